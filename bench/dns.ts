@@ -8,7 +8,7 @@ import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { encode, type Packet, RECURSION_DESIRED } from "dns-packet";
-import type { NamedService } from "../src/dns/cluster_records.ts";
+import type { DnsService } from "../src/dns/cluster_records.ts";
 import { realClock } from "../src/env/real/clock.ts";
 import { proxyState } from "../src/proxy/state.test_support.ts";
 import type { ProxyState } from "../src/proxy/state.ts";
@@ -86,7 +86,7 @@ const podAddresses = Array.from({ length: 10 }, (_, n) => `10.42.0.${n + 2}`);
 
 function wherryState(): ProxyState {
   const ports = [{ name: "http", protocol: "tcp", port: 80 }];
-  const services: NamedService[] = Array.from({ length: serviceCount }, (_, n) => ({
+  const services: DnsService[] = Array.from({ length: serviceCount }, (_, n) => ({
     namespace: "default",
     name: `s${n}`,
     addresses: [addressOf(n)],

@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { pauseProgram } from "../src/node/docker/pause_image.ts";
+import { buildPauseBinary } from "../src/node/docker/pause_image.ts";
 import { unpackBunRuntime } from "./bun_runtime.ts";
 
 const scratch = mkdtempSync(join(tmpdir(), "wherry-architecture-"));
@@ -31,7 +31,7 @@ function install(builtFor: string, machine: string, bits = 64) {
   ];
   const directory = writeTree({
     ...Object.fromEntries(texts.map((name) => [`archive/${name}`, name])),
-    "archive/wherry": pauseProgram(builtFor),
+    "archive/wherry": buildPauseBinary(builtFor),
     "bin/uname": `#!/bin/sh\nif [ "$1" = -m ]; then echo ${machine}; else echo Linux; fi\n`,
     "bin/getconf": `#!/bin/sh\necho ${bits}\n`,
   });

@@ -2,7 +2,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type CatalogRow, type CatalogSection, catalog } from "../src/ingress/annotations/catalog.ts";
-import { harmlessDirectives, snippetRisk } from "../src/ingress/annotations/snippets.ts";
+import { ignorableDirectives, snippetRisk } from "../src/ingress/annotations/snippets.ts";
 
 export const pagePath = join(import.meta.dirname, "../docs/reference/ingress-annotations.md");
 
@@ -69,7 +69,7 @@ An \`AccessControlWaived\` event names them.
 Wherry does not run nginx, so snippets are not applied. A snippet closes its route, and a server snippet closes every
 Ingress of its host, unless it contains only these directives:
 
-${wrapped(code(harmlessDirectives))}
+${wrapped(code(ignorableDirectives))}
 
 Also harmless are \`if\` blocks of such directives, \`set\` for your own variables, and \`proxy_set_header\` and
 \`grpc_set_header\` unless they remove a header or set one that identifies the client. A \`location\` block, \`return\` and

@@ -7,17 +7,17 @@ import type { Cli } from "../src/cli/cli.ts";
 import type { CommandEntry } from "../src/cli/command_table/entry.ts";
 import { commandTable } from "../src/cli/command_table.ts";
 import {
+  commandGroups,
   commandPage,
+  commandsOutsideTable,
   globalFlagSection,
   globalFlagsNote,
-  groupPage,
-  groups,
-  otherCommands,
+  parentCommandPage,
 } from "../src/cli/help/pages.ts";
 import type { HelpPage, HelpSection } from "../src/cli/help/render.ts";
 import { missingCommands, missingFlags, missingGlobalFlags, printerFlags } from "../src/cli/kubectl_exceptions.ts";
 import { wrapText } from "../src/cli/output/word_wrap.ts";
-import { flagTerm, type ServerCommand, type Setting, settingHelp } from "../src/server/config/settings.ts";
+import { flagUsage, type ServerCommand, type Setting, settingHelp } from "../src/server/config/settings.ts";
 import { upCommand } from "../src/server/config/up_command.ts";
 import { witnessCommand } from "../src/server/config/witness_config.ts";
 
@@ -61,7 +61,7 @@ export async function documented(entries: readonly Entry[], parent = "wherry"): 
   for (const entry of entries) {
     const path = `${parent} ${entry.name}`;
     const command = (await entry.load?.())?.define(idleCli);
-    const page = command === undefined ? groupPage(path, entry) : commandPage(path, entry, command);
+    const page = command === undefined ? parentCommandPage(path, entry) : commandPage(path, entry, command);
     commands.push({ path, aliases: entry.aliases ?? [], page }, ...(await documented(entry.subcommands ?? [], path)));
   }
   return commands;
@@ -144,10 +144,10 @@ existing file, and does not interpret quotes in it. Repeat \`-f\` instead.`;
 
 export async function cliReference(): Promise<string> {
   const blocks: string[] = [];
-  for (const [group, title] of groups) {
+  for (const [group, title] of commandGroups) {
     const entries = commandTable.filter((entry) => entry.group === group);
     const isFirst = group === "node";
-    const items = [...(isFirst ? otherCommands : []), ...entries].map(({ name, summary }) => ({
+    const items = [...(isFirst ? commandsOutsideTable : []), ...entries].map(({ name, summary }) => ({
       term: name,
       text: summary,
     }));
@@ -165,7 +165,7 @@ ${generated}
 This page lists every \`wherry\` command. \`wherry COMMAND --help\` prints the same text. Commands that kubectl also has use
 its flags and output, with [some exceptions](#differences-from-kubectl).
 
-${groups.map(([, title]) => `- [${title}](${anchor(title.toLowerCase())})`).join("\n")}
+${commandGroups.map(([, title]) => `- [${title}](${anchor(title.toLowerCase())})`).join("\n")}
 - [Differences from kubectl](#differences-from-kubectl)
 
 ## Global flags
@@ -193,7 +193,7 @@ ${kubectlDifferences()}
 function settingRow(setting: Setting): string[] {
   const { name, default: value, defaultDescription = "none" } = setting;
   return [
-    code(flagTerm(setting)),
+    code(flagUsage(setting)),
     code(environmentVariableOf(name)),
     // A configuration file cannot include another one.
     name === "config" ? "none" : code(name),

@@ -1,7 +1,7 @@
 /** Generates the reference page and the security model's tables from src/registry: `bun scripts/registry_docs.ts`. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Key, keys, type Reach, type Writer } from "../src/registry/keys.ts";
+import { type Key, type Reach, registeredKeys, type Writer } from "../src/registry/keys.ts";
 import { operations } from "../src/registry/operations.ts";
 import { type Callers, type Route, routes } from "../src/registry/routes.ts";
 
@@ -49,7 +49,7 @@ const legend = (title: string, meanings: Readonly<Record<string, string>>) =>
 const keyTable = (type: Key["type"]) =>
   table(
     ["Key", "On", "Set by", "Reach", "Effect"],
-    keys
+    registeredKeys
       .filter((key) => key.type === type)
       .map(({ key, on, writer, reach, effect }) => [code(key), on.join(", "), writer, reach, effect]),
   );
@@ -147,7 +147,7 @@ const securityTables: Readonly<Record<string, () => string>> = {
       ["Set by", "Can affect", "Annotations and labels"],
       Object.entries(writers).flatMap(([writer, who]) =>
         Object.entries(reaches).flatMap(([reach, what]) => {
-          const found = keys.filter(
+          const found = registeredKeys.filter(
             (key) => key.writer === writer && key.reach === reach && ["annotation", "label"].includes(key.type),
           );
           return found.length === 0 ? [] : [[who, what, list(found.map(({ key }) => key))]];

@@ -121,11 +121,11 @@ if (flag !== undefined) {
     process.exit(await simulateSequences({ flag, drawPlan, simulatePlan }, seeds, parsed));
   }
   if (parsed.tenants) {
-    const { drawPlan } = await import("../src/sim/workloads/tenants/plan.ts");
+    const { generatePlan: drawPlan } = await import("../src/sim/workloads/tenants/plan.ts");
     const { simulatePlan } = await import("../src/sim/workloads/tenants/sequence.ts");
     process.exit(await simulateSequences({ flag, drawPlan, simulatePlan }, seeds, parsed));
   }
-  const { drawPlan } = await import("../src/sim/workloads/deploys/plan.ts");
+  const { generatePlan: drawPlan } = await import("../src/sim/workloads/deploys/plan.ts");
   const { simulatePlan } = await import("../src/sim/workloads/deploys/simulate_plan.ts");
   process.exit(await simulateSequences({ flag, drawPlan, simulatePlan }, seeds, parsed));
 }

@@ -126,10 +126,10 @@ async function runCli(): Promise<number> {
     webSocketClient: {
       // Only exec and attach load this module.
       connect: async (url, options) =>
-        (await import("./env/real/http/websocket_client.ts")).commandWebSocketClient.connect(url, options),
+        (await import("./env/real/http/websocket_client.ts")).cliWebSocketClient.connect(url, options),
     },
     httpRelay: {
-      send: async (request) => (await import("./env/real/http/relay.ts")).commandHttpRelay.send(request),
+      send: async (request) => (await import("./env/real/http/relay.ts")).cliHttpRelay.send(request),
     },
     httpServer: {
       listen: async (options, handler) => {
@@ -149,17 +149,17 @@ async function runCli(): Promise<number> {
         (await import("./env/real/net/tcp_server.ts")).realTcpServer.listen(address, port, accept),
     },
     files: realLocalFiles,
-    programs: realCommandRunner,
+    commandRunner: realCommandRunner,
     restic: (await import("./additions/volumes/backup/real/lazy_restic.ts")).lazyRestic(),
     hostInspector: {
-      inspect: async (where) => (await import("./env/real/host/inspector.ts")).realHostInspector.inspect(where),
-      run: async (line) => (await import("./env/real/host/inspector.ts")).realHostInspector.run(line),
+      inspect: async (options) => (await import("./env/real/host/inspector.ts")).realHostInspector.inspect(options),
+      run: async (commandLine) => (await import("./env/real/host/inspector.ts")).realHostInspector.run(commandLine),
     },
     environment: process.env,
     workingDirectory: process.cwd(),
     memoryBytes: (await import("node:os")).totalmem(),
     version,
-    runningNode: async () => (await import("./server/process/host.ts")).runningNodeDataDir(),
+    runningNodeDataDir: async () => (await import("./server/process/host.ts")).runningNodeDataDir(),
     listeningPorts: async () => (await import("./env/real/net/listening_ports.ts")).readListeningPorts(),
     onSignal: (signals, callback) => {
       for (const signal of signals) process.on(signal, callback);

@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createHttpHandler } from "../../src/api/http/app.ts";
 import { createApiCore } from "../../src/api/registry/api_core.ts";
-import { createJsonBytes } from "../../src/api/registry/storage/json_bytes.ts";
+import { createCachingJsonSerializer } from "../../src/api/registry/storage/json_bytes.ts";
 import { ensureSystemObjects } from "../../src/api/registry/system_objects.ts";
 import { realEnv } from "../../src/env/real/env.ts";
 import { allKinds } from "../../src/kinds/all.ts";
@@ -81,7 +81,7 @@ async function main(): Promise<void> {
     kubelets: () => undefined,
     build: { version: "0.0.0" },
     relay: env.httpRelay,
-    jsonBytes: createJsonBytes(),
+    jsonBytes: createCachingJsonSerializer(),
   });
 
   const headers = { "user-agent": "bench/1", accept: "application/json" };

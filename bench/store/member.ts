@@ -9,10 +9,10 @@ import { releaseMemoryWhenIdle } from "../../src/env/real/host/idle_memory.ts";
 import { createLog } from "../../src/env/real/log.ts";
 import { realPeerLink } from "../../src/env/real/peer/link.ts";
 import { realRandom } from "../../src/env/real/random.ts";
-import type { MemberSlot } from "../../src/store/cluster.ts";
+import type { AssignedMembership } from "../../src/store/cluster.ts";
 import { openEmbeddedStore } from "../../src/store/embedded_store.ts";
 import { startEtcdServer } from "../../src/store/etcd/server/server.ts";
-import { idText, memberText, readIdText, readMemberText } from "../../src/store/membership/members_file.ts";
+import { formatHexId, memberFromJson, memberToJson, parseHexId } from "../../src/store/membership/members_file.ts";
 import { serveCommands } from "../child.ts";
 import { LoadCommand, Loader } from "./loader.ts";
 import { MemberSetup, type MemberSlotJson } from "./member_setup.ts";
@@ -32,10 +32,10 @@ const log = createLog({
   clock: realClock,
   write: (line) => void process.stderr.write(`${line}\n`),
 });
-const parseMemberSlot = ({ clusterId, memberId, members }: z.infer<typeof MemberSlotJson>): MemberSlot => ({
-  clusterId: readIdText(clusterId),
-  memberId: readIdText(memberId),
-  members: members.map(readMemberText),
+const parseMemberSlot = ({ clusterId, memberId, members }: z.infer<typeof MemberSlotJson>): AssignedMembership => ({
+  clusterId: parseHexId(clusterId),
+  memberId: parseHexId(memberId),
+  members: members.map(memberFromJson),
 });
 const store = await openEmbeddedStore({
   disk: realDisk,
@@ -73,8 +73,8 @@ await serveCommands(async (text) => {
       const { name, publicKey, peerPort } = command;
       const peerAddresses = [`127.0.0.1:${peerPort}`];
       const member = await store.memberAdd({ name, publicKey, peerAddresses, clientUrls: [], role: "learner" });
-      const members = store.members().map(memberText);
-      return { clusterId: idText(store.status().clusterId), memberId: idText(member.id), members };
+      const members = store.members().map(memberToJson);
+      return { clusterId: formatHexId(store.status().clusterId), memberId: formatHexId(member.id), members };
     }
     case "promote":
       return store.memberPromote(store.status().memberId);

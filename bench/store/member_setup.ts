@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { IdText, MemberText } from "../../src/store/membership/members_file.ts";
 
-/** A `MemberSlot` as JSON. */
+/** A `AssignedMembership` as JSON. */
 export const MemberSlotJson = z.object({ clusterId: IdText, memberId: IdText, members: z.array(MemberText) });
 
 export const MemberSetup = z.object({

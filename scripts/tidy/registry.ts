@@ -1,5 +1,5 @@
 /** Compares the annotations, labels, routes and node operations in the source with src/registry/. */
-import { isListedKey, keys } from "../../src/registry/keys.ts";
+import { isListedKey, registeredKeys } from "../../src/registry/keys.ts";
 import { operations } from "../../src/registry/operations.ts";
 import { dispatchers, isListedRoute, routes } from "../../src/registry/routes.ts";
 import { isTest, lineAt, type SourceFile, type Violation } from "./source.ts";
@@ -150,7 +150,7 @@ export function checkStale(sources: readonly SourceFile[]): Violation[] {
     rule: `${what} is not in the source: update or remove its entry`,
   });
   return [
-    ...keys.filter(({ key }) => !used.has(key.replace(/\*$/, ""))).map(({ key }) => stale("keys.ts", key)),
+    ...registeredKeys.filter(({ key }) => !used.has(key.replace(/\*$/, ""))).map(({ key }) => stale("keys.ts", key)),
     ...operations.filter(({ name }) => !text.includes(`"${name}"`)).map(({ name }) => stale("operations.ts", name)),
     ...dispatchers
       .filter(({ file, cases }) => !files.find(({ path }) => path === file)?.code.match(cases))

@@ -114,7 +114,7 @@ export function forbidden(attributes: Attributes, reason: string): StatusError {
   const text = forbiddenMessage(attributes);
   const message = reason === "" ? text : `${text}: ${reason}`;
   if ("path" in attributes) return new StatusError(403, "Forbidden", `forbidden: ${message}`, {});
-  return forbiddenObject(attributes, attributes.name ?? "", message);
+  return forbiddenObjectError(attributes, attributes.name ?? "", message);
 }
 
 /** Formats a denial: `User "x" cannot get resource "pods" in API group "" in the namespace "y"`. */
@@ -131,7 +131,7 @@ export function forbiddenMessage(attributes: Attributes): string {
 }
 
 /** Builds a 403 with a message such as `clusterroles.rbac.authorization.k8s.io "x" is forbidden: REASON`. */
-export function forbiddenObject(
+export function forbiddenObjectError(
   { group, resource }: { readonly group: string; readonly resource: string },
   name: string,
   why: string,

@@ -102,4 +102,4 @@ export interface CoreEvent {
 }
 
 /** Serializes an object from a CoreResponse or CoreEvent. The bytes are cached and shared by all responses. */
-export type JsonBytes = (object: unknown) => Uint8Array;
+export type JsonSerializer = (object: unknown) => Uint8Array;

@@ -34,7 +34,7 @@ test("the CA is not created until the clock is set", async () => {
   await loadCa(pki, options());
 });
 
-test("the server certificate is reused until a name is missing or it is about to expire", async () => {
+test("the server certificate is reused unless it lacks a required SAN or is about to expire", async () => {
   const ca = await loadCa(pki, options());
   const loadAt = (nowMs: number, serverNames = names) =>
     loadServerCertificate(pki, ca, serverNames, { ...options(), nowMs });
@@ -55,7 +55,7 @@ test("the server certificate is reused until a name is missing or it is about to
   expect((await pki.inspect(withNewIp.certificatePem)).ipAddresses).toContain("192.0.2.8");
 });
 
-test("certificates are valid after correcting a clock that ran ahead at the first start", async () => {
+test("certificates are valid after the clock is corrected, even if it was 30 days ahead at the first start", async () => {
   const now = realClock.now();
   const pkiWithFastClock = realPki({ ...realClock, now: () => now + 30 * dayMs }, realRandom);
   const ca = await loadCa(pkiWithFastClock, options());
@@ -105,18 +105,18 @@ test("a damaged CA is not replaced, and the error explains how to restore it", a
   const file = (name: string) => join(dataDir, "pki", name);
   const ca = await loadCa(pki, options());
   await loadServerCertificate(pki, ca, names, { ...options(), nowMs: realClock.now() });
-  const failure = async () => {
+  const loadCaErrorMessage = async () => {
     const error = await loadCa(pki, options()).catch((thrown: unknown) => thrown);
     if (!(error instanceof CaError)) throw new Error("no CaError");
     return error.message;
   };
 
   writeFileSync(file("ca.key"), (await pki.createCa("another", 1)).privateKeyPem);
-  expect(await failure()).toContain(`${file("ca.crt")} does not belong to ${file("ca.key")}`);
+  expect(await loadCaErrorMessage()).toContain(`${file("ca.crt")} does not belong to ${file("ca.key")}`);
   rmSync(file("ca.key"));
-  expect(await failure()).toContain("Restore both files from a backup");
+  expect(await loadCaErrorMessage()).toContain("Restore both files from a backup");
   rmSync(file("ca.crt"));
-  expect(await failure()).toContain("is missing");
+  expect(await loadCaErrorMessage()).toContain("is missing");
 
   writeFileSync(file("ca.crt"), ca.certificatePem);
   writeFileSync(file("ca.key"), ca.privateKeyPem);
@@ -141,7 +141,7 @@ test("a kubeconfig contains the server, its CA and the token", () => {
   });
 });
 
-test("the server certificate is re-issued when its extra names change", async () => {
+test("the server certificate is re-issued when the configured extra SANs change", async () => {
   const ca = await loadCa(pki, options());
   const load = (...extraNames: string[]) =>
     loadServerCertificate(pki, ca, { ...names, extraNames }, { ...options(), nowMs: realClock.now() });

@@ -177,9 +177,9 @@ export async function loadCertificate(
   // If the current time is before the CA's notBefore, the clock is wrong. Keep the certificate, which will be valid
   // again once the clock is set.
   const isClockUnset = options.nowMs < issuer.notBefore;
-  const isWithinValidity =
+  const hasUsableDates =
     isClockUnset || (info.notAfter - options.nowMs > renewBeforeMs && info.notBefore <= options.nowMs);
-  if (hasAllNames && isWithinValidity && isIssuedByCa) return stored;
+  if (hasAllNames && hasUsableDates && isIssuedByCa) return stored;
   return renew();
 }
 

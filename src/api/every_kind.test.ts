@@ -14,7 +14,7 @@ import { isRecord } from "../lib/record.ts";
 import type { CoreRequest } from "./core.ts";
 import { verbsOf } from "./http/api_resources.ts";
 import { toTable } from "./http/codec/table.ts";
-import { admin, rejectionOf, TestCluster, valueAt, WatchedEvents } from "./registry/cluster.test_support.ts";
+import { admin, rejectionOf, TestCluster, valueAt, WatchReader } from "./registry/cluster.test_support.ts";
 import type { Fields } from "./registry/object.ts";
 
 const directory = join(import.meta.dirname, "../kinds/examples");
@@ -54,9 +54,9 @@ class Client {
     return object;
   }
 
-  watch(): WatchedEvents {
+  watch(): WatchReader {
     const abort = new AbortController();
-    return new WatchedEvents(this.#cluster.core.watch({ ...this.#target(), query: {} }, abort.signal), abort);
+    return new WatchReader(this.#cluster.core.watch({ ...this.#target(), query: {} }, abort.signal), abort);
   }
 
   #target() {

@@ -66,7 +66,7 @@ async function reviewToken(tokens: BearerTokens | undefined, body: unknown): Pro
 
 const reviewAccess: Procedure = async ({ authorizer }, _scope, { body }) => {
   const { object } = checkObject(subjectAccessReviewKind, body);
-  const errors = specProblems(object.spec);
+  const errors = validateSpec(object.spec);
   if (errors.length > 0) throw invalid(subjectAccessReviewKind, "", errors);
   return { ...object, status: accessReviewStatus(authorizer, object.spec, subjectOf(object.spec)) };
 };
@@ -74,7 +74,7 @@ const reviewAccess: Procedure = async ({ authorizer }, _scope, { body }) => {
 const reviewLocalAccess: Procedure = async ({ authorizer }, { namespace = "" }, { body }) => {
   const { object } = checkObject(localSubjectAccessReviewKind, body);
   const { spec } = object;
-  const errors = specProblems(spec);
+  const errors = validateSpec(spec);
   const requestedNamespace = spec.resourceAttributes?.namespace ?? "";
   const path = "spec.resourceAttributes.namespace";
   if (spec.resourceAttributes && requestedNamespace !== (object.metadata?.namespace ?? namespace))
@@ -88,7 +88,7 @@ const reviewLocalAccess: Procedure = async ({ authorizer }, { namespace = "" }, 
 
 const reviewOwnAccess: Procedure = async ({ authorizer }, { identity }, { body }) => {
   const { object } = checkObject(selfSubjectAccessReviewKind, body);
-  const errors = attributeProblems(object.spec);
+  const errors = validateAttributes(object.spec);
   if (errors.length > 0) throw invalid(selfSubjectAccessReviewKind, "", errors);
   return { ...object, status: accessReviewStatus(authorizer, object.spec, identity) };
 };
@@ -149,14 +149,14 @@ function attributesOf({ resourceAttributes, nonResourceAttributes }: AccessAttri
   };
 }
 
-function specProblems(spec: SubjectAccessReviewSpec): FieldError[] {
-  const errors = attributeProblems(spec);
+function validateSpec(spec: SubjectAccessReviewSpec): FieldError[] {
+  const errors = validateAttributes(spec);
   if (!spec.user && !spec.groups?.length)
     errors.push(invalidValue("spec.user", spec.user ?? "", "at least one of user or group must be specified"));
   return errors;
 }
 
-function attributeProblems({ resourceAttributes, nonResourceAttributes }: AccessAttributes): FieldError[] {
+function validateAttributes({ resourceAttributes, nonResourceAttributes }: AccessAttributes): FieldError[] {
   if ((resourceAttributes === undefined) !== (nonResourceAttributes === undefined)) return [];
   const why = "exactly one of nonResourceAttributes or resourceAttributes must be specified";
   return [invalidValue("spec", nonResourceAttributes ?? null, why)];

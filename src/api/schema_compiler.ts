@@ -18,11 +18,11 @@ async function load(): Promise<SchemaCompiler> {
     import("../cel/schema_rule_check.ts"),
   ]);
   return {
-    pattern(text) {
+    compilePattern(text) {
       const compiled = compilePattern(text);
       return { size: compiled.programSize(), test: (value) => compiled.matcher(value).find() };
     },
-    rules: compileRules,
+    compileRules,
     ruleProblems,
   };
 }

@@ -5,4 +5,4 @@ import type { NodeOperationRequest } from "../additions/wherry_api/storage/node_
  * Runs an operation on a node. Returns the response body once the node has accepted the request. Throws StatusError on
  * failure.
  */
-export type VolumeService = (request: NodeOperationRequest) => Promise<AsyncIterable<Uint8Array>>;
+export type RunNodeOperation = (request: NodeOperationRequest) => Promise<AsyncIterable<Uint8Array>>;

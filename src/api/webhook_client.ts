@@ -51,7 +51,7 @@ export class WebhookClient {
           signal: timeout.signal,
           tls: target.tls,
           // A URL may point outside the cluster, whereas a Service is always in the cluster.
-          isOutside: config.service === undefined,
+          isExternal: config.service === undefined,
         })
         .then(readResponse);
       pending.catch(() => undefined);

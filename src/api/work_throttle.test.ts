@@ -24,7 +24,7 @@ test("a small request does not wait for all queued large request bodies", async 
   expect(handledVerbs.indexOf("get")).toBeLessThan(9);
 });
 
-test("a user with many queued tasks does not delay users with few", async () => {
+test("users are served round-robin, so one user's long queue does not block the other users", async () => {
   const clock = new VirtualClock();
   const throttle = new WorkThrottle(clock);
   const order: string[] = [];

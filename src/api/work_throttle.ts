@@ -22,10 +22,10 @@ export class WorkThrottle {
 
   /** Resolves when the caller may run its task. The task lasts until the caller's next `await`. */
   acquire(user: string): Promise<void> {
-    return new Promise((begin) => {
+    return new Promise((startTask) => {
       const userQueue = this.#queuesByUser.get(user);
-      if (userQueue) userQueue.push(begin);
-      else this.#queuesByUser.set(user, [begin]);
+      if (userQueue) userQueue.push(startTask);
+      else this.#queuesByUser.set(user, [startTask]);
       if (!this.#isRunning) void this.#run();
     });
   }
@@ -33,11 +33,11 @@ export class WorkThrottle {
   async #run(): Promise<void> {
     this.#isRunning = true;
     for (let [first] = this.#queuesByUser; first !== undefined; [first] = this.#queuesByUser) {
-      const [user, [begin, ...others]] = first;
+      const [user, [startTask, ...others]] = first;
       this.#queuesByUser.delete(user);
       if (others.length > 0) this.#queuesByUser.set(user, others);
       const startMs = this.#clock.monotonicMs();
-      begin?.();
+      startTask?.();
       // The timer fires only after the task's synchronous work has finished.
       await this.#sleep(0);
       if (this.#idleRatio > 0) await this.#sleep((this.#clock.monotonicMs() - startMs) * this.#idleRatio);

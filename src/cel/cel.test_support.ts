@@ -1,4 +1,4 @@
-import { Environment, type Outcome } from "./environment.ts";
+import { Environment, type EvaluationResult } from "./environment.ts";
 import type { Variables } from "./evaluation.ts";
 import { toJson } from "./json.ts";
 import { dyn, type Type } from "./types.ts";
@@ -9,7 +9,7 @@ export function evaluate(
   source: string,
   variables: Variables = {},
   types: Readonly<Record<string, Type>> = {},
-): Outcome {
+): EvaluationResult {
   const names = Object.keys({ ...variables, ...types });
   const environment = new Environment({ variables: new Map(names.map((name) => [name, types[name] ?? dyn])) });
   const compiled = environment.compile(source);

@@ -13,11 +13,11 @@ import {
   mapOf,
   nullType,
   optionalOf,
-  optionalValue,
   string,
   type Type,
   typeText,
   uint,
+  unwrapOptionalType,
 } from "./types.ts";
 import { argumentsText, moreGeneral, Unification } from "./unification.ts";
 import { Uint, type Value } from "./values.ts";
@@ -141,22 +141,24 @@ class Checker {
           this.#reportUndeclared(expr.at, expr.name)
         );
       case "select":
-        return this.#select(expr);
+        return this.#checkSelect(expr);
       case "call":
-        return this.#call(expr);
+        return this.#checkCall(expr);
       case "list":
-        return this.#list(expr);
+        return this.#checkList(expr);
       case "map": {
         const savedAllowsMixedTypes = this.#allowsMixedTypes;
         const keys = expr.entries.map(({ key }) => [key, this.#checkAndResolve(key)] as const);
-        const values = expr.entries.map((entry) => [entry.value, this.#item(entry.value, entry.optional)] as const);
+        const values = expr.entries.map(
+          (entry) => [entry.value, this.#checkElement(entry.value, entry.optional)] as const,
+        );
         this.#allowsMixedTypes = savedAllowsMixedTypes;
         return mapOf(this.#commonType(keys), this.#commonType(values));
       }
       case "struct":
-        return this.#struct(expr);
+        return this.#checkStruct(expr);
       case "fold":
-        return this.#fold(expr);
+        return this.#checkFold(expr);
       case "let": {
         if (expr.isExplicitBind && !this.#declarations.allowsBind) return this.#reportUndeclared(expr.at, "cel");
         const value = this.check(expr.value);
@@ -196,21 +198,21 @@ class Checker {
     return this.#reportProblem(at, `undeclared reference to '${name}' (in container '')`);
   }
 
-  #select(expr: Select): Type {
+  #checkSelect(expr: Select): Type {
     const name = qualifiedName(expr);
     if (name !== undefined && this.#lookUpLocal(name.slice(0, name.indexOf("."))) === undefined) {
       const global = this.#lookUpGlobal(expr, name);
       if (global !== undefined) return global;
     }
     const operand = this.#checkAndResolve(expr.operand);
-    const inner = optionalValue(operand);
-    const field = this.#field(inner ?? operand, expr);
+    const inner = unwrapOptionalType(operand);
+    const field = this.#fieldType(inner ?? operand, expr);
     // The mode "test" is the presence test `has(a.b)`.
     if (expr.mode === "test") return bool;
-    return expr.mode === "optional" || inner !== undefined ? optionalOf(optionalValue(field) ?? field) : field;
+    return expr.mode === "optional" || inner !== undefined ? optionalOf(unwrapOptionalType(field) ?? field) : field;
   }
 
-  #field(operand: Type, { field, at }: Select): Type {
+  #fieldType(operand: Type, { field, at }: Select): Type {
     switch (operand.kind) {
       case "dyn":
       case "param":
@@ -224,7 +226,7 @@ class Checker {
     }
   }
 
-  #call(expr: Call): Type {
+  #checkCall(expr: Call): Type {
     const { name, target, args, at } = expr;
     const container = target === undefined ? undefined : qualifiedName(target);
     const fullName = container === undefined ? name : `${container}.${name}`;
@@ -249,13 +251,13 @@ class Checker {
     let result: Type | undefined;
     for (const overload of candidates) {
       if (overload.isMember !== isMemberCall || overload.params.length !== types.length) continue;
-      const instance = this.#unification.instantiate([...overload.params, overload.result]);
+      const signatureTypes = this.#unification.instantiate([...overload.params, overload.result]);
       const fits = this.#unification.withRollback(() =>
-        types.every((type, at) => this.#unification.assignable(type, instance[at] ?? dyn)),
+        types.every((type, at) => this.#unification.assignable(type, signatureTypes[at] ?? dyn)),
       );
       if (!fits) continue;
       matching.push(overload);
-      const resultType = this.#unification.resolve(instance[types.length] ?? dyn);
+      const resultType = this.#unification.resolve(signatureTypes[types.length] ?? dyn);
       result = result === undefined || typeText(result) === typeText(resultType) ? resultType : dyn;
     }
     if (result === undefined) {
@@ -279,45 +281,45 @@ class Checker {
     const isInvalid =
       (name === "duration" && parseDuration(literal.value) === undefined) ||
       (name === "timestamp" && parseTimestamp(literal.value) === undefined) ||
-      (name === "matches" && !isPattern(literal.value));
+      (name === "matches" && !isValidRegex(literal.value));
     if (isInvalid) this.#reportProblem(literal.at ?? at, `invalid ${name} argument`);
   }
 
-  #list(expr: List): Type {
-    const items = expr.items.map((item, at) => [item, this.#item(item, expr.optional.has(at))] as const);
+  #checkList(expr: List): Type {
+    const items = expr.items.map((item, at) => [item, this.#checkElement(item, expr.optional.has(at))] as const);
     return listOf(this.#commonType(items));
   }
 
   /** The type of a list or map element. For `?item`, this unwraps optional_type(T) to T. */
-  #item(item: Expr, optional: boolean): Type {
+  #checkElement(item: Expr, optional: boolean): Type {
     const type = this.#checkAndResolve(item);
     if (!optional || type.kind === "dyn") return type;
     return (
-      optionalValue(type) ??
+      unwrapOptionalType(type) ??
       this.#reportProblem(item.at, `expected type 'optional_type(${typeText(type)})' but found '${typeText(type)}'`)
     );
   }
 
   /** The common type of a literal's elements. They must all have the same type, unless one is dyn. */
   #commonType(items: readonly (readonly [Expr, Type])[]): Type {
-    let joined: Type | undefined;
+    let commonType: Type | undefined;
     for (const [expr, type] of items) {
-      if (joined === undefined) joined = type;
-      else if (!this.#unification.withRollback(() => this.#unification.assignable(type, joined ?? dyn))) {
+      if (commonType === undefined) commonType = type;
+      else if (!this.#unification.withRollback(() => this.#unification.assignable(type, commonType ?? dyn))) {
         if (!this.#allowsMixedTypes)
-          this.#reportProblem(expr.at, `expected type '${typeText(joined)}' but found '${typeText(type)}'`);
+          this.#reportProblem(expr.at, `expected type '${typeText(commonType)}' but found '${typeText(type)}'`);
         return dyn;
-      } else joined = moreGeneral(joined, type);
+      } else commonType = moreGeneral(commonType, type);
     }
-    return joined ?? this.#unification.freshParameter();
+    return commonType ?? this.#unification.freshParameter();
   }
 
-  #struct(expr: Struct): Type {
+  #checkStruct(expr: Struct): Type {
     const struct = this.#declarations.struct?.(expr.type);
     if (struct === undefined) return this.#reportUndeclared(expr.at, expr.type);
     this.#structs.set(expr, struct);
     for (const { name, value, optional } of expr.fields) {
-      const type = this.#item(value, optional);
+      const type = this.#checkElement(value, optional);
       const expected = struct.field(name);
       if (expected === undefined) this.#reportProblem(value.at, `undefined field '${name}'`);
       else if (!this.#unification.assignable(type, expected))
@@ -330,7 +332,7 @@ class Checker {
   }
 
   /** Type-checks a fold, which is the comprehension that a macro such as `all` or `map` expands to. */
-  #fold(expr: Fold): Type {
+  #checkFold(expr: Fold): Type {
     const range = this.#checkAndResolve(expr.range);
     const [first = "", second] = expr.variables;
     const types = this.#loopVariableTypes(range, second !== undefined, expr.range.at);
@@ -342,8 +344,8 @@ class Checker {
       ...(second === undefined ? [] : [[second, types[1]] as const]),
     ]);
     this.#withScope(loopScope, () => {
-      this.#expect(expr.condition, bool);
-      this.#expect(expr.step, init);
+      this.#expectType(expr.condition, bool);
+      this.#expectType(expr.step, init);
     });
     return this.#withScope(scope, () => this.check(expr.result));
   }
@@ -359,7 +361,7 @@ class Checker {
     return [dyn, dyn];
   }
 
-  #expect(expr: Expr, expected: Type): void {
+  #expectType(expr: Expr, expected: Type): void {
     const type = this.check(expr);
     if (this.#unification.withRollback(() => this.#unification.assignable(type, expected))) return;
     const text = (shown: Type) => typeText(this.#unification.resolve(shown, dyn));
@@ -380,7 +382,7 @@ function literalType(value: Value): Type {
         : string;
 }
 
-function isPattern(text: string): boolean {
+function isValidRegex(text: string): boolean {
   try {
     compilePattern(text);
     return true;

@@ -46,7 +46,7 @@ export const costs = {
   map: 30,
   struct: 40,
   /** The cost per character of a string. */
-  text: 0.1,
+  perCharacter: 0.1,
   /** The cost per character of a regex pattern. */
   pattern: 0.25,
 } as const;
@@ -73,13 +73,13 @@ const actualSizeAt = (args: readonly Value[], index: number) => costSize(args[in
  */
 export function traversalCost(
   index = 0,
-  factor: number = costs.text,
-  size?: (sizes: readonly SizeEstimate[]) => SizeEstimate,
+  factor: number = costs.perCharacter,
+  estimateResultSize?: (sizes: readonly SizeEstimate[]) => SizeEstimate,
 ): CostRule {
   return {
     estimate: (sizes) => ({
       cost: scaled(sizeAt(sizes, index), factor),
-      ...(size === undefined ? {} : { size: size(sizes) }),
+      ...(estimateResultSize === undefined ? {} : { size: estimateResultSize(sizes) }),
     }),
     actual: (args) => Math.ceil(actualSizeAt(args, index) * factor),
   };
@@ -89,9 +89,9 @@ export function traversalCost(
 export const comparisonCost: CostRule = {
   estimate: (sizes) => {
     const max = Math.min(sizeAt(sizes, 0).max, sizeAt(sizes, 1).max);
-    return { cost: scaled({ min: max > 0 ? 1 : 0, max }, costs.text) };
+    return { cost: scaled({ min: max > 0 ? 1 : 0, max }, costs.perCharacter) };
   },
-  actual: (args) => Math.ceil(Math.min(actualSizeAt(args, 0), actualSizeAt(args, 1)) * costs.text),
+  actual: (args) => Math.ceil(Math.min(actualSizeAt(args, 0), actualSizeAt(args, 1)) * costs.perCharacter),
 };
 
 /**
@@ -102,8 +102,9 @@ export const equalityCost: CostRule = {
   estimate: (sizes) => {
     const [{ typeName } = unknownSize, { typeName: rightTypeName, ...right } = unknownSize] = sizes;
     if (typeName === undefined || typeName !== rightTypeName) return comparisonCost.estimate(sizes);
-    if (typeName === "kubernetes.NamedFormat") return { cost: scaled({ min: 1, max: maxFormatLength }, costs.text) };
-    if (typeName === "kubernetes.URL") return { cost: scaled({ min: 1, max: right.max }, costs.text) };
+    if (typeName === "kubernetes.NamedFormat")
+      return { cost: scaled({ min: 1, max: maxFormatLength }, costs.perCharacter) };
+    if (typeName === "kubernetes.URL") return { cost: scaled({ min: 1, max: right.max }, costs.perCharacter) };
     return { cost: exactly(1) };
   },
   actual: comparisonCost.actual,
@@ -111,15 +112,15 @@ export const equalityCost: CostRule = {
 const maxFormatLength = 64;
 
 /** The cost of matching the string in argument 0 against the pattern in argument 1. */
-export function patternMatchCost(size?: (sizes: readonly SizeEstimate[]) => SizeEstimate): CostRule {
+export function patternMatchCost(estimateResultSize?: (sizes: readonly SizeEstimate[]) => SizeEstimate): CostRule {
   return {
     estimate: (sizes) => {
-      const text = scaled(plus(sizeAt(sizes, 0), exactly(1)), costs.text);
+      const text = scaled(plus(sizeAt(sizes, 0), exactly(1)), costs.perCharacter);
       const cost = times(text, scaled(sizeAt(sizes, 1), costs.pattern));
-      return { cost, ...(size === undefined ? {} : { size: size(sizes) }) };
+      return { cost, ...(estimateResultSize === undefined ? {} : { size: estimateResultSize(sizes) }) };
     },
     actual: (args) =>
-      Math.ceil((1 + actualSizeAt(args, 0)) * costs.text) * Math.ceil(actualSizeAt(args, 1) * costs.pattern),
+      Math.ceil((1 + actualSizeAt(args, 0)) * costs.perCharacter) * Math.ceil(actualSizeAt(args, 1) * costs.pattern),
   };
 }
 
@@ -138,7 +139,7 @@ export function fixedCost(cost: number): CostRule {
 /** The cost of traversing every item of the list in argument 0, including the characters of string items. */
 export const listTraversalCost: CostRule = {
   estimate: ([list = unknownSize]) => ({
-    cost: list.items === undefined ? list : times(list, plus(exactly(1), scaled(list.items, costs.text))),
+    cost: list.items === undefined ? list : times(list, plus(exactly(1), scaled(list.items, costs.perCharacter))),
   }),
   actual: ([list]) => treeCost(list ?? null),
 };
@@ -152,7 +153,7 @@ function treeCost(root: Value): number {
   let cost = 0;
   const visit = (value: Value): void => {
     if (cost > maxTreeCost) return;
-    if (typeof value === "string" || value instanceof Uint8Array) cost += Math.floor(value.length * costs.text);
+    if (typeof value === "string" || value instanceof Uint8Array) cost += Math.floor(value.length * costs.perCharacter);
     else if (value instanceof ListValue)
       for (let at = 0; at < value.size && cost <= maxTreeCost; at++) visit(value.at(at));
     else if (value instanceof MapValue)

@@ -1,6 +1,6 @@
 import { check, type Declarations, type Problem } from "./checker.ts";
 import type { Range } from "./cost.ts";
-import { estimateCost, type Sizes } from "./estimate.ts";
+import { estimateCost, type SizeLookup } from "./estimate.ts";
 import { AccessDecisionCache, CostExceeded, Evaluation, Suspended, type Variables } from "./evaluation.ts";
 import { type Functions, functionsOf, isError, Library } from "./functions.ts";
 import { authorizerLibrary } from "./libraries/authorizer.ts";
@@ -21,7 +21,7 @@ import type { Type } from "./types.ts";
 import { noSuchOverload, type Value } from "./values.ts";
 
 /** The cost limit of one expression. Reaching it takes about a tenth of a second. */
-const maxCallCost = 1_000_000;
+const maxExpressionCost = 1_000_000;
 /**
  * The limit for the combined cost of an object's CRD rules, or of one admission policy's validations. Reaching it takes
  * about a second.
@@ -32,14 +32,14 @@ export const maxRequestCost = 10_000_000;
  * Internal functions that appear only in expanded macros. They are declared here for type checking, and implemented in
  * planner.ts.
  */
-const foldLibrary = new Library()
+const macroLibrary = new Library()
   .add("global cel.@mapInsert(map(A, B), A, B) -> map(A, B)", () => noSuchOverload)
   .add("global cel.@mapInsert(map(A, B), map(A, B)) -> map(A, B)", () => noSuchOverload);
 
 /** All libraries of Kubernetes 1.37. */
 export const kubernetesFunctions: Functions = functionsOf([
   ...standardLibraries,
-  foldLibrary,
+  macroLibrary,
   optionalLibrary,
   regexLibrary,
   textLibrary,
@@ -53,7 +53,7 @@ export const kubernetesFunctions: Functions = functionsOf([
   authorizerLibrary,
 ]);
 
-export type Outcome =
+export type EvaluationResult =
   | { readonly value: Value; readonly cost: number }
   /** `isCostExceeded` means that the cost limit was reached, and no further expression should be evaluated. */
   | { readonly error: string; readonly cost: number; readonly isCostExceeded: boolean };
@@ -72,14 +72,14 @@ export interface Program {
   /** Whether the expression reads the variable. */
   readsVariable(variable: string): boolean;
   /** The estimated cost in Kubernetes' units, for inputs within `sizes`. */
-  estimate(sizes: Sizes): Range;
+  estimate(sizes: SizeLookup): Range;
   /**
    * Evaluates in bounded time, and returns evaluation errors instead of throwing them. Throws Suspended if an
    * authorizer's decision is not available yet.
    */
-  run(variables: Variables, options?: RunOptions): Outcome;
+  run(variables: Variables, options?: RunOptions): EvaluationResult;
   /** Like `run`, but waits for asynchronous authorizers. */
-  runAsync(variables: Variables, options?: RunOptions): Promise<Outcome>;
+  runAsync(variables: Variables, options?: RunOptions): Promise<EvaluationResult>;
 }
 
 /**
@@ -106,17 +106,17 @@ export class Environment {
     try {
       const checked = check(parse(source), this.#declarations);
       if (!("expr" in checked)) return { problems: checked.map((problem) => problemText(source, problem)).join("\n") };
-      const step = plan(checked);
+      const evaluate = plan(checked);
       const usedVariables = new Set(
         [...checked.references.values()].map((found) => ("variable" in found ? found.variable : "")),
       );
       const run = (
         variables: Variables,
-        { costLimit = maxCallCost, decisions = new AccessDecisionCache() }: RunOptions = {},
+        { costLimit = maxExpressionCost, decisions = new AccessDecisionCache() }: RunOptions = {},
       ) => {
         const evaluation = new Evaluation(variables, decisions, costLimit);
         try {
-          const value = step(evaluation);
+          const value = evaluate(evaluation);
           const { cost } = evaluation;
           return isError(value) ? { error: value.message, cost, isCostExceeded: false } : { value, cost };
         } catch (error) {

@@ -1,14 +1,14 @@
 import type { CheckedExpression } from "./checker.ts";
 import { costs, exactly, plus, type Range, type SizeEstimate, times, union, unknownSize } from "./cost.ts";
 import { accumulator, type Call, type Expr, type Fold } from "./syntax.ts";
-import { optionalValue, type Type } from "./types.ts";
+import { type Type, unwrapOptionalType } from "./types.ts";
 import { Uint } from "./values.ts";
 
 /**
  * Returns the size range that the schema allows for the value at a path, such as ["self", "spec", "names", "@items"].
  * In a path, "@items" and "@indices" step into a list, and "@keys" and "@values" step into a map.
  */
-export type Sizes = (path: readonly string[]) => SizeEstimate | undefined;
+export type SizeLookup = (path: readonly string[]) => SizeEstimate | undefined;
 
 /** The size ranges of a list's or map's keys (or indices) and values. */
 interface EntrySizes {
@@ -29,16 +29,16 @@ interface ExprEstimate {
 const zero = exactly(0);
 
 /** Returns the expression's minimum and maximum cost for any input within `sizes`, by cel-go's rules. */
-export function estimateCost(checked: CheckedExpression, sizes: Sizes): Range {
+export function estimateCost(checked: CheckedExpression, sizes: SizeLookup): Range {
   return new Estimator(checked, sizes).visit(checked.expr).cost;
 }
 
 class Estimator {
   readonly #checked: CheckedExpression;
-  readonly #sizes: Sizes;
+  readonly #sizes: SizeLookup;
   readonly #scopes: ReadonlyMap<string, ExprEstimate>[] = [];
 
-  constructor(checked: CheckedExpression, sizes: Sizes) {
+  constructor(checked: CheckedExpression, sizes: SizeLookup) {
     this.#checked = checked;
     this.#sizes = sizes;
   }
@@ -119,7 +119,7 @@ class Estimator {
       return {
         cost: plus(first.cost, union(second.cost, third.cost)),
         size: union(second.size ?? unknownSize, third.size ?? unknownSize),
-        entries: unionEntries(this.#entriesOf(second, expr.args[1]), this.#entriesOf(third, expr.args[2])),
+        entries: unionEntries(this.#entrySizesOf(second, expr.args[1]), this.#entrySizesOf(third, expr.args[2])),
       };
 
     const sizes = args.map((arg, at) => this.#argumentSize(arg, operands[at]));
@@ -143,7 +143,7 @@ class Estimator {
    * Returns the entry sizes of a list or map. For a literal, they come from its elements. Otherwise they come from the
    * schema.
    */
-  #entriesOf({ entries, path }: ExprEstimate, expr: Expr | undefined): EntrySizes | undefined {
+  #entrySizesOf({ entries, path }: ExprEstimate, expr: Expr | undefined): EntrySizes | undefined {
     const kind = expr && this.#checked.typeOf(expr).kind;
     if (entries !== undefined || path === undefined || (kind !== "list" && kind !== "map")) return entries;
     const sizeAt = (step: string) => this.#sizes([...path, step]) ?? unknownSize;
@@ -169,14 +169,15 @@ class Estimator {
 
   /** Estimates a fold, which is the comprehension that a macro such as `all` or `map` expands to. */
   #fold(expr: Fold): ExprEstimate {
-    const range = this.visit(expr.range);
+    const collection = this.visit(expr.range);
     const init = this.visit(expr.init);
     const [first = "", second] = expr.variables;
-    const isList = range.entries?.kind === "list" || (range.entries === undefined && this.#isList(expr.range));
+    const isList =
+      collection.entries?.kind === "list" || (collection.entries === undefined && this.#isList(expr.range));
     const loopVariable = (which: "key" | "value"): ExprEstimate => ({
       cost: zero,
-      size: range.entries?.[which],
-      path: childPath(range, which === "key" ? (isList ? "@indices" : "@keys") : isList ? "@items" : "@values"),
+      size: collection.entries?.[which],
+      path: childPath(collection, which === "key" ? (isList ? "@indices" : "@keys") : isList ? "@items" : "@values"),
     });
     const accumulatorBinding = [accumulator, init] as const;
     const variables: (readonly [string, ExprEstimate])[] =
@@ -191,8 +192,8 @@ class Estimator {
       this.visit(expr.step),
     ]);
     const result = this.#withScope([accumulatorBinding], () => this.visit(expr.result));
-    const count = range.size ?? unknownSize;
-    const cost = plus(totalCost([range, init, result]), times(count, plus(condition.cost, step.cost)));
+    const count = collection.size ?? unknownSize;
+    const cost = plus(totalCost([collection, init, result]), times(count, plus(condition.cost, step.cost)));
     return expr.init.op === "literal" ? { cost, size: init.size } : { cost, size: count, entries: step.entries };
   }
 }
@@ -215,7 +216,7 @@ function unionEntries(a: EntrySizes | undefined, b: EntrySizes | undefined): Ent
 }
 
 function isScalar(type: Type): boolean {
-  const inner = optionalValue(type);
+  const inner = unwrapOptionalType(type);
   if (inner !== undefined) return isScalar(inner);
   return ["bool", "int", "uint", "double", "duration", "timestamp"].includes(type.kind);
 }

@@ -56,13 +56,13 @@ export class Evaluation implements CallContext {
   readonly #costLimit: number;
   #workSteps = 0;
 
-  constructor(variables: Variables, checks: AccessChecker, limit: number) {
+  constructor(variables: Variables, accessChecker: AccessChecker, costLimit: number) {
     this.variables = variables;
-    this.accessChecker = checks;
-    this.#costLimit = limit;
+    this.accessChecker = accessChecker;
+    this.#costLimit = costLimit;
   }
 
-  spend(cost: number): void {
+  addCost(cost: number): void {
     this.cost += cost;
     if (this.cost > this.#costLimit) throw new CostExceeded();
   }

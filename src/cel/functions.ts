@@ -5,7 +5,6 @@ import {
   Duration,
   ListValue,
   MapValue,
-  type Meter,
   ObjectValue,
   Optional,
   Timestamp,
@@ -13,6 +12,7 @@ import {
   typeName,
   Uint,
   type Value,
+  type WorkCounter,
 } from "./values.ts";
 
 /** One overload of a function, with its implementation and cost. */
@@ -22,13 +22,13 @@ export interface Overload {
   readonly isMember: boolean;
   readonly params: readonly Type[];
   readonly result: Type;
-  call(args: readonly Value[], run: CallContext): Value;
+  call(args: readonly Value[], context: CallContext): Value;
   /** If absent, the cost is 1. */
   readonly cost?: CostRule;
 }
 
 /** The part of the running evaluation that a function may use. */
-export interface CallContext extends Meter {
+export interface CallContext extends WorkCounter {
   /** Makes and caches the expression's authorization checks (see libraries/authorizer.ts). */
   readonly accessChecker: AccessChecker;
 }
@@ -81,12 +81,12 @@ export class Library {
  * Adapts an implementation to `Overload.call`. Every operator goes through here, so calls with one or two arguments
  * avoid the spread for speed.
  */
-function adaptImplementation(count: number, implementation: Implementation): Overload["call"] {
+function adaptImplementation(parameterCount: number, implementation: Implementation): Overload["call"] {
   // Safe cast: the evaluator calls an overload only with values that `accepts` has matched to its parameters.
   const call = implementation as (...args: unknown[]) => Value;
-  if (count === 1) return ([a], run) => call(a, run);
-  if (count === 2) return ([a, b], run) => call(a, b, run);
-  return (args, run) => call(...args, run);
+  if (parameterCount === 1) return ([a], context) => call(a, context);
+  if (parameterCount === 2) return ([a, b], context) => call(a, b, context);
+  return (args, context) => call(...args, context);
 }
 
 function parseSignature(signature: string): Pick<Overload, "name" | "isMember" | "params" | "result"> {

@@ -7,7 +7,7 @@ import { fromJson, toJson } from "./json.ts";
 import { dyn } from "./types.ts";
 
 /** Expression fragments. Random combinations of them are often nearly valid, and sometimes valid. */
-const pieces = [
+const fragments = [
   ..."()[]{},.?:+-*/%!<>'\"\\ \n",
   ..."== != <= >= && || in has( .all(x, .map(x, .exists(i, x, .filter( .orValue( .?a [?0] .matches( .format( .split( .optMap(x,".split(
     " ",
@@ -17,7 +17,7 @@ const pieces = [
   ),
 ];
 const source = fc.oneof(
-  fc.array(fc.constantFrom(...pieces), { maxLength: 40 }).map((parts) => parts.join("")),
+  fc.array(fc.constantFrom(...fragments), { maxLength: 40 }).map((parts) => parts.join("")),
   fc.string({ unit: "binary", maxLength: 60 }),
 );
 const environment = new Environment({
@@ -134,7 +134,7 @@ describe("properties", () => {
     );
   });
 
-  test("JSON round-trips, and equals itself", () => {
+  test("a JSON value survives conversion to CEL and back, and equals a copy of itself", () => {
     fc.assert(
       fc.property(fc.jsonValue({ noUnicodeString: false }), (value) => {
         const roundTripped = JSON.parse(JSON.stringify(value));

@@ -171,7 +171,7 @@ const cases: Readonly<Record<string, readonly (readonly [string, unknown])[]>> =
     ["duration('90m').getHours() + duration('90m').getMinutes()", 91],
     ["int(timestamp('1969-12-31T23:59:59.5Z'))", -1],
   ],
-  mistakes: [
+  "compile errors": [
     ["cel.bind(x, 1, x)", "!undeclared reference to 'cel' (in container '')"],
     [
       "1 +",
@@ -254,12 +254,12 @@ describe("limits", () => {
 
   test("string growth is bounded by the limits", () => {
     const t = "a".repeat(100_000);
-    for (const growth of [
+    for (const expression of [
       "t.replace('', t)",
       "t.split('').join(t)",
       "t.replace('a', '%s').format(t.split('').map(c, t))",
     ])
-      expect(evaluateToJson(growth, { t })).toBe("!operation cancelled: actual cost limit exceeded");
+      expect(evaluateToJson(expression, { t })).toBe("!operation cancelled: actual cost limit exceeded");
   });
 
   test("rejects an expression longer than 100,000 characters", () => {

@@ -7,7 +7,7 @@ export type Token =
   | { readonly type: "end"; readonly text: "<EOF>"; readonly at: number };
 
 const symbols = ["==", "!=", "<=", ">=", "&&", "||", ..."()[]{}.,:?+-*/%!<>"];
-const blankPattern = /(?:[ \t\r\n\f]|\/\/[^\n]*)*/y;
+const spaceOrCommentPattern = /(?:[ \t\r\n\f]|\/\/[^\n]*)*/y;
 const namePattern = /[A-Za-z_][A-Za-z0-9_]*/y;
 const numberPattern =
   /0x[0-9a-fA-F]+[uU]?|(?:\d+\.\d+(?:[eE][+-]?\d+)?|\d+[eE][+-]?\d+|\.\d+(?:[eE][+-]?\d+)?)|\d+[uU]?/y;
@@ -16,11 +16,11 @@ const stringStart = /(?:[rR]?[bB]|[bB]?[rR])?("""|'''|"|')/y;
 /** Splits the source into tokens. The last token has the type "end". Throws SyntaxProblem. */
 export function tokenize(source: string): Token[] {
   const tokens: Token[] = [];
-  let at = skipBlanks(source, 0);
+  let at = skipSpaceAndComments(source, 0);
   while (at < source.length) {
     const token = nextToken(source, at);
     tokens.push(token);
-    at = skipBlanks(source, at + token.text.length);
+    at = skipSpaceAndComments(source, at + token.text.length);
   }
   tokens.push({ type: "end", text: "<EOF>", at: source.length });
   return tokens;
@@ -31,8 +31,8 @@ function match(pattern: RegExp, source: string, at: number): RegExpExecArray | n
   return pattern.exec(source);
 }
 
-function skipBlanks(source: string, at: number): number {
-  return at + (match(blankPattern, source, at)?.[0].length ?? 0);
+function skipSpaceAndComments(source: string, at: number): number {
+  return at + (match(spaceOrCommentPattern, source, at)?.[0].length ?? 0);
 }
 
 function nextToken(source: string, at: number): Token {
@@ -75,10 +75,10 @@ function numberOf(text: string, at: number): Literal {
   return value;
 }
 
-function stringToken(source: string, at: number, start: string, quote: string): Token {
-  const prefix = start.slice(0, start.length - quote.length).toLowerCase();
+function stringToken(source: string, at: number, opening: string, quote: string): Token {
+  const prefix = opening.slice(0, opening.length - quote.length).toLowerCase();
   const raw = prefix.includes("r");
-  const from = at + start.length;
+  const from = at + opening.length;
   let end = from;
   while (!source.startsWith(quote, end)) {
     const char = source[end];
@@ -132,9 +132,9 @@ function unescapeString(body: string, at: number): string {
 function byteString(body: string, raw: boolean, at: number): Uint8Array {
   const encoder = new TextEncoder();
   if (raw || !body.includes("\\")) return encoder.encode(body);
-  const parts: number[] = [];
+  const bytes: number[] = [];
   const add = (text: string) => {
-    for (const byte of encoder.encode(text)) parts.push(byte);
+    for (const byte of encoder.encode(text)) bytes.push(byte);
   };
   let last = 0;
   for (const found of body.matchAll(escapePattern)) {
@@ -142,11 +142,11 @@ function byteString(body: string, raw: boolean, at: number): Uint8Array {
     const [sequence, , hex, hex4, hex8, octal] = found;
     if (hex4 !== undefined || hex8 !== undefined)
       throw new SyntaxProblem("invalid bytes literal: unable to unescape string", at);
-    if (hex !== undefined) parts.push(Number.parseInt(hex, 16));
-    else if (octal !== undefined) parts.push(Number.parseInt(octal, 8));
+    if (hex !== undefined) bytes.push(Number.parseInt(hex, 16));
+    else if (octal !== undefined) bytes.push(Number.parseInt(octal, 8));
     else add(unescapeString(sequence, at));
     last = found.index + sequence.length;
   }
   add(body.slice(last));
-  return Uint8Array.from(parts);
+  return Uint8Array.from(bytes);
 }

@@ -1,7 +1,7 @@
 import { accumulator, type Call, type Expr, SyntaxProblem } from "./syntax.ts";
 
 const literal = (value: boolean | bigint, at: number): Expr => ({ op: "literal", at, value });
-const name = (text: string, at: number): Expr => ({ op: "name", at, name: text });
+const nameExpr = (text: string, at: number): Expr => ({ op: "name", at, name: text });
 const call = (text: string, at: number, ...args: Expr[]): Expr => ({
   op: "call",
   at,
@@ -12,90 +12,95 @@ const call = (text: string, at: number, ...args: Expr[]): Expr => ({
 const list = (at: number, ...items: Expr[]): Expr => ({ op: "list", at, items, optional: new Set() });
 
 /** Expands a macro call, and returns any other call unchanged. Throws SyntaxProblem. */
-export function expand(original: Call): Expr {
+export function expandMacro(original: Call): Expr {
   const { target, args, at } = original;
   const [first, second, third, fourth] = args;
-  if (target === undefined) return original.name === "has" && first && args.length === 1 ? has(first, at) : original;
+  if (target === undefined)
+    return original.name === "has" && first && args.length === 1 ? expandHas(first, at) : original;
   if (first === undefined || second === undefined) return original;
   if (original.name === "bind" && third && args.length === 3 && target.op === "name" && target.name === "cel")
-    return { op: "let", at, name: variable(first), value: second, body: third, isExplicitBind: true };
+    return { op: "let", at, name: variableNameOf(first), value: second, body: third, isExplicitBind: true };
   if (args.length === 2) {
     if (original.name === "optMap" || original.name === "optFlatMap")
-      return optionalMap(target, variable(first), second, original.name === "optFlatMap", at);
+      return expandOptMap(target, variableNameOf(first), second, original.name === "optFlatMap", at);
     if (original.name === "sortBy") return sortBy(target, first, second, at);
   }
-  if (args.length === 2) return fold(original.name, target, [first], undefined, second, at) ?? original;
+  if (args.length === 2) return expandComprehension(original.name, target, [first], undefined, second, at) ?? original;
   if (third === undefined) return original;
   if (args.length === 3) {
-    if (original.name === "map") return fold("map", target, [first], second, third, at) ?? original;
-    return fold(original.name, target, [first, second], undefined, third, at) ?? original;
+    if (original.name === "map") return expandComprehension("map", target, [first], second, third, at) ?? original;
+    return expandComprehension(original.name, target, [first, second], undefined, third, at) ?? original;
   }
   if (args.length === 4 && fourth && original.name.startsWith("transform"))
-    return fold(original.name, target, [first, second], third, fourth, at) ?? original;
+    return expandComprehension(original.name, target, [first, second], third, fourth, at) ?? original;
   return original;
 }
 
-function has(operand: Expr, at: number): Expr {
+function expandHas(operand: Expr, at: number): Expr {
   if (operand.op !== "select" || operand.mode === "test")
     throw new SyntaxProblem("invalid argument to has() macro", at);
   return { ...operand, at, mode: "test" };
 }
 
-function variable(expr: Expr): string {
+function variableNameOf(expr: Expr): string {
   if (expr.op === "name" && expr.name !== accumulator) return expr.name;
   throw new SyntaxProblem("argument must be a simple name", expr.at);
 }
 
 /** Expands a comprehension macro. Returns undefined if no macro has this name and number of variables. */
-function fold(
+function expandComprehension(
   macro: string,
   range: Expr,
   names: readonly Expr[],
-  condition: Expr | undefined,
+  filter: Expr | undefined,
   body: Expr,
   at: number,
 ): Expr | undefined {
-  const result = name(accumulator, at);
-  const build = (init: Expr, whileTrue: Expr, step: Expr, value: Expr = result): Expr => {
-    const variables = names.map(variable);
+  const accumulatorExpr = nameExpr(accumulator, at);
+  const build = (init: Expr, whileTrue: Expr, step: Expr, finalResult: Expr = accumulatorExpr): Expr => {
+    const variables = names.map(variableNameOf);
     if (variables.length === 2 && variables[0] === variables[1])
       throw new SyntaxProblem(`duplicate variable name: ${variables[0]}`, names[1]?.at ?? at);
-    return { op: "fold", at, range, variables, init, condition: whileTrue, step, result: value };
+    return { op: "fold", at, range, variables, init, condition: whileTrue, step, result: finalResult };
   };
   const alwaysTrue = literal(true, at);
   const stepIf = (test: Expr | undefined, step: Expr) =>
-    test === undefined ? step : call("_?_:_", at, test, step, result);
-  const append = (item: Expr) => call("_+_", at, result, list(at, item));
+    test === undefined ? step : call("_?_:_", at, test, step, accumulatorExpr);
+  const append = (item: Expr) => call("_+_", at, accumulatorExpr, list(at, item));
   const hasTwoVariables = names.length === 2;
   switch (macro) {
     case "all":
-      return build(literal(true, at), call("@not_strictly_false", at, result), call("_&&_", at, result, body));
+      return build(
+        literal(true, at),
+        call("@not_strictly_false", at, accumulatorExpr),
+        call("_&&_", at, accumulatorExpr, body),
+      );
     case "exists":
       return build(
         literal(false, at),
-        call("@not_strictly_false", at, call("!_", at, result)),
-        call("_||_", at, result, body),
+        call("@not_strictly_false", at, call("!_", at, accumulatorExpr)),
+        call("_||_", at, accumulatorExpr, body),
       );
     case "exists_one":
     case "existsOne":
       return build(
         literal(0n, at),
         alwaysTrue,
-        stepIf(body, call("_+_", at, result, literal(1n, at))),
-        call("_==_", at, result, literal(1n, at)),
+        stepIf(body, call("_+_", at, accumulatorExpr, literal(1n, at))),
+        call("_==_", at, accumulatorExpr, literal(1n, at)),
       );
     case "map":
-      return hasTwoVariables ? undefined : build(list(at), alwaysTrue, stepIf(condition, append(body)));
+      return hasTwoVariables ? undefined : build(list(at), alwaysTrue, stepIf(filter, append(body)));
     case "filter":
       return hasTwoVariables || !names[0] ? undefined : build(list(at), alwaysTrue, stepIf(body, append(names[0])));
     case "transformList":
-      return hasTwoVariables ? build(list(at), alwaysTrue, stepIf(condition, append(body))) : undefined;
+      return hasTwoVariables ? build(list(at), alwaysTrue, stepIf(filter, append(body))) : undefined;
     case "transformMap":
     case "transformMapEntry": {
       if (!hasTwoVariables || !names[0]) return undefined;
       const entry = macro === "transformMap" ? [names[0], body] : [body];
       const empty: Expr = { op: "map", at, entries: [] };
-      return build(empty, alwaysTrue, stepIf(condition, call("cel.@mapInsert", at, result, ...entry)));
+      return build(empty, alwaysTrue, stepIf(filter, call("cel.@mapInsert", at, accumulatorExpr, ...entry)));
     }
     default:
       return undefined;
@@ -106,12 +111,12 @@ function fold(
  * Expands `optMap` and `optFlatMap`. The expansion uses the target twice, so it binds the target to a variable. Copying
  * the target instead would double the size of the tree for each macro in a chain.
  */
-function optionalMap(target: Expr, variableName: string, body: Expr, flat: boolean, at: number): Expr {
+function expandOptMap(target: Expr, variableName: string, body: Expr, flat: boolean, at: number): Expr {
   const callOnTarget = (text: string): Expr => ({
     op: "call",
     at,
     name: text,
-    target: name("@optional", at),
+    target: nameExpr("@optional", at),
     args: [],
   });
   const inner: Expr = { op: "let", at, name: variableName, value: callOnTarget("value"), body };
@@ -122,8 +127,8 @@ function optionalMap(target: Expr, variableName: string, body: Expr, flat: boole
 
 /** Expands `sortBy`, so that each item's key is computed only once. */
 function sortBy(target: Expr, item: Expr, key: Expr, at: number): Expr {
-  const input = name("@input", at);
-  const keys = fold("map", input, [item], undefined, key, at) ?? input;
+  const input = nameExpr("@input", at);
+  const keys = expandComprehension("map", input, [item], undefined, key, at) ?? input;
   const sorted: Expr = { op: "call", at, name: "@sortByAssociatedKeys", target: input, args: [keys] };
   return { op: "let", at, name: "@input", value: target, body: sorted };
 }

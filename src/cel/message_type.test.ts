@@ -3,7 +3,7 @@ import { rootDescriptor } from "../kinds/custom/descriptor.ts";
 import { Environment } from "./environment.ts";
 import { messageType } from "./message_type.ts";
 
-test("types a custom resource from its schema, with dyn for preserve-unknown-fields", () => {
+test("derives a custom resource's CEL type from its schema, and uses dyn where unknown fields are preserved", () => {
   const anything = { type: "object", "x-kubernetes-preserve-unknown-fields": true } as const;
   const schema = { type: "object", properties: { spec: anything, size: { type: "integer" } } } as const;
   const object = messageType(rootDescriptor("Boat", schema));

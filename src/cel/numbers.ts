@@ -3,8 +3,8 @@ import { CelError, fitsInt, maxUint, Uint } from "./values.ts";
 export const intOverflow = new CelError("integer overflow");
 export const uintOverflow = new CelError("unsigned integer overflow");
 
-export const intOf = (value: bigint): bigint | CelError => (fitsInt(value) ? value : intOverflow);
-export const uintOf = (value: bigint): Uint | CelError =>
+export const checkedInt = (value: bigint): bigint | CelError => (fitsInt(value) ? value : intOverflow);
+export const checkedUint = (value: bigint): Uint | CelError =>
   value < 0n || value > maxUint ? uintOverflow : new Uint(value);
 
 /** Go's strconv.ParseFloat without the hexadecimal form. Returns undefined if the text is not a number. */

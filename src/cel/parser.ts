@@ -1,5 +1,5 @@
 import { minIntMagnitude, type Token, tokenize } from "./lexer.ts";
-import { expand } from "./macros.ts";
+import { expandMacro } from "./macros.ts";
 import { children, type Expr, type MapEntry, type Struct, SyntaxProblem } from "./syntax.ts";
 
 /** The maximum length in code points, as in cel-go. */
@@ -43,9 +43,13 @@ function checkDepth(root: Expr): void {
   }
 }
 
-const relations: ReadonlySet<string> = new Set(["==", "!=", "<", "<=", ">", ">=", "in"]);
+const relationalOperators: ReadonlySet<string> = new Set(["==", "!=", "<", "<=", ">", ">=", "in"]);
 /** The binary operators, grouped by precedence from lowest to highest. */
-const binaryOperators: readonly ReadonlySet<string>[] = [relations, new Set(["+", "-"]), new Set(["*", "/", "%"])];
+const binaryOperators: readonly ReadonlySet<string>[] = [
+  relationalOperators,
+  new Set(["+", "-"]),
+  new Set(["*", "/", "%"]),
+];
 
 class Parser {
   readonly #tokens: readonly Token[];
@@ -104,12 +108,12 @@ class Parser {
    * Parses a chain of `&&` or `||` into a balanced tree, so that a long chain does not overflow the stack in the
    * checker or the evaluator.
    */
-  #logicalChain(operator: "&&" | "||", operand: () => Expr): Expr {
-    const terms = [operand()];
+  #logicalChain(operator: "&&" | "||", parseOperand: () => Expr): Expr {
+    const terms = [parseOperand()];
     const offsets: number[] = [];
     for (let at = this.#token.at; this.#accept(operator); at = this.#token.at) {
       offsets.push(at);
-      terms.push(operand());
+      terms.push(parseOperand());
     }
     const balance = (from: number, to: number): Expr => {
       const firstTerm = terms[from];
@@ -121,17 +125,17 @@ class Parser {
     return balance(0, terms.length - 1);
   }
 
-  #binaryOperation(level: number): Expr {
-    const operators = binaryOperators[level];
+  #binaryOperation(precedence: number): Expr {
+    const operators = binaryOperators[precedence];
     if (operators === undefined) return this.#unary();
-    let left = this.#binaryOperation(level + 1);
+    let left = this.#binaryOperation(precedence + 1);
     for (let length = 0; operators.has(this.#token.text) && this.#token.type !== "literal"; length++) {
       if (length >= maxDepth)
         throw new SyntaxProblem(`expression recursion limit exceeded: ${maxDepth}`, this.#token.at);
       const { text, at } = this.#token;
       this.#position++;
       const name = text === "in" ? "@in" : `_${text}_`;
-      left = { op: "call", at, name, target: undefined, args: [left, this.#binaryOperation(level + 1)] };
+      left = { op: "call", at, name, target: undefined, args: [left, this.#binaryOperation(precedence + 1)] };
     }
     return left;
   }
@@ -172,7 +176,13 @@ class Parser {
         const field = this.#name();
         const parenOffset = this.#token.at;
         if (!optional && this.#accept("("))
-          operand = expand({ op: "call", at: parenOffset, name: field, target: operand, args: this.#items(")").items });
+          operand = expandMacro({
+            op: "call",
+            at: parenOffset,
+            name: field,
+            target: operand,
+            args: this.#items(")").items,
+          });
         else operand = { op: "select", at, operand, field, mode: optional ? "optional" : "value" };
       } else if (this.#accept("[")) {
         const name = this.#accept("?") ? "_[?_]" : "_[_]";
@@ -221,7 +231,7 @@ class Parser {
     if (reservedWords.has(name)) throw new SyntaxProblem(`reserved identifier: ${name}`, at);
     const parenOffset = this.#token.at;
     if (this.#accept("("))
-      return expand({ op: "call", at: parenOffset, name, target: undefined, args: this.#items(")").items });
+      return expandMacro({ op: "call", at: parenOffset, name, target: undefined, args: this.#items(")").items });
     return { op: "name", at, name };
   }
 

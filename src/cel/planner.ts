@@ -8,7 +8,7 @@ import { accumulator, type Call, type Expr, type Fold, type List, type Select, t
 import type { Type } from "./types.ts";
 import {
   CelError,
-  keyText,
+  canonicalKey,
   ListValue,
   MapValue,
   noSuchKey,
@@ -25,7 +25,7 @@ export type Step = (evaluation: Evaluation) => Value;
 
 /** Compiles a type-checked expression to a function. cel-go calls this planning. */
 export function plan(checked: CheckedExpression): Step {
-  return new Planner(checked).step(checked.expr);
+  return new Planner(checked).compile(checked.expr);
 }
 
 /**
@@ -60,7 +60,7 @@ class Planner {
     this.#checked = checked;
   }
 
-  step(expr: Expr): Step {
+  compile(expr: Expr): Step {
     switch (expr.op) {
       case "literal": {
         const { value } = expr;
@@ -84,11 +84,11 @@ class Planner {
         return this.#fold(expr);
       case "let": {
         const slot = this.#slotCount++;
-        const initializer = this.step(expr.value);
-        const body = this.#withScope(new Map([[expr.name, { slot, initializer }]]), () => this.step(expr.body));
+        const initializer = this.compile(expr.value);
+        const body = this.#withScope(new Map([[expr.name, { slot, initializer }]]), () => this.compile(expr.body));
         return (evaluation) => {
           evaluation.locals[slot] = undefined;
-          evaluation.spend(costs.list);
+          evaluation.addCost(costs.list);
           return body(evaluation);
         };
       }
@@ -112,7 +112,7 @@ class Planner {
       const { variable } = reference;
       const missingVariableError = new CelError(`no such attribute(s): ${variable}`);
       return (evaluation) => {
-        evaluation.spend(costs.name);
+        evaluation.addCost(costs.name);
         const value = evaluation.variables[variable];
         return value === undefined ? missingVariableError : value;
       };
@@ -121,7 +121,7 @@ class Planner {
     for (const scope of this.#scopes) local = scope.get(name) ?? local;
     const { slot = 0, initializer } = local ?? {};
     return (evaluation) => {
-      evaluation.spend(costs.name);
+      evaluation.addCost(costs.name);
       const cached = evaluation.locals[slot];
       if (cached !== undefined) return cached;
       const value = initializer?.(evaluation) ?? null;
@@ -132,12 +132,12 @@ class Planner {
 
   /** Compiles a field selection. `mode` is "value" for `a.b`, "test" for `has(a.b)`, and "optional" for `a.?b`. */
   #select({ operand: from, field, mode }: Select): Step {
-    const operand = this.step(from);
+    const operand = this.compile(from);
     const noSuchKeyError = noSuchKey(field);
     return (evaluation) => {
       const base = operand(evaluation);
       if (isError(base)) return base;
-      if (mode !== "test") evaluation.spend(costs.select);
+      if (mode !== "test") evaluation.addCost(costs.select);
       const isOptionalChain = base instanceof Optional;
       const container = isOptionalChain ? base.value : base;
       if (container === undefined) return mode === "test" ? false : base;
@@ -160,7 +160,7 @@ class Planner {
     const isMemberCall = overloads[0]?.isMember === true && target !== undefined;
     const special = this.#specialCall(name, isMemberCall ? [target, ...args] : args);
     if (special !== undefined) return special;
-    const steps = (isMemberCall ? [target, ...args] : args).map((arg) => this.step(arg));
+    const steps = (isMemberCall ? [target, ...args] : args).map((arg) => this.compile(arg));
     return (evaluation) => {
       const values: Value[] = [];
       for (const step of steps) {
@@ -179,24 +179,24 @@ class Planner {
   #specialCall(name: string, args: readonly Expr[]): Step | undefined {
     const [first, second, third] = args;
     if (first === undefined) return undefined;
-    if (name === "@not_strictly_false") return notFalseStep(this.step(first));
+    if (name === "@not_strictly_false") return notFalseStep(this.compile(first));
     if (second === undefined) return undefined;
     switch (name) {
       case "_&&_":
       case "_||_":
-        return logicalStep(this.step(first), this.step(second), name === "_||_");
+        return logicalStep(this.compile(first), this.compile(second), name === "_||_");
       case "_?_:_":
-        return third && ternaryStep(this.step(first), this.step(second), this.step(third));
+        return third && ternaryStep(this.compile(first), this.compile(second), this.compile(third));
       case "or":
       case "orValue":
-        return optionalOrStep(this.step(first), this.step(second), name === "or");
+        return optionalOrStep(this.compile(first), this.compile(second), name === "or");
       case "_+_":
         if (first.op !== "name" || first.name !== accumulator || second.op !== "list") return undefined;
-        return second.items[0] && appendStep(this.step(first), this.step(second.items[0]));
+        return second.items[0] && appendStep(this.compile(first), this.compile(second.items[0]));
       case "_[_]":
-        return indexStep(this.step(first), this.step(second));
+        return indexStep(this.compile(first), this.compile(second));
       case "cel.@mapInsert":
-        return insertStep(this.step(first), this.step(second), third && this.step(third));
+        return insertStep(this.compile(first), this.compile(second), third && this.compile(third));
       default:
         return undefined;
     }
@@ -208,7 +208,7 @@ class Planner {
       const constant = new PlainList(items.map((item) => (item.op === "literal" ? item.value : null)));
       if (items.length > 0 && optional.size === 0) return () => constant;
     }
-    const steps = items.map((item) => this.step(item));
+    const steps = items.map((item) => this.compile(item));
     return (evaluation) => {
       const values: Value[] = [];
       for (const [at, step] of steps.entries()) {
@@ -218,15 +218,15 @@ class Planner {
         else if (!(value instanceof Optional)) return noSuchOverload;
         else if (value.value !== undefined) values.push(value.value);
       }
-      evaluation.spend(costs.list);
+      evaluation.addCost(costs.list);
       return new PlainList(values);
     };
   }
 
   #map({ entries }: Extract<Expr, { op: "map" }>): Step {
     const steps = entries.map(({ key, value, optional }) => ({
-      key: this.step(key),
-      value: this.step(value),
+      key: this.compile(key),
+      value: this.compile(value),
       optional,
     }));
     return (evaluation) => {
@@ -244,14 +244,14 @@ class Planner {
         const problem = put(mapEntries, key, value);
         if (problem !== undefined) return problem;
       }
-      evaluation.spend(costs.map);
+      evaluation.addCost(costs.map);
       return new PlainMap(mapEntries);
     };
   }
 
   #struct(expr: Struct): Step {
     const struct = this.#checked.structs.get(expr);
-    const steps = expr.fields.map(({ name, value, optional }) => ({ name, value: this.step(value), optional }));
+    const steps = expr.fields.map(({ name, value, optional }) => ({ name, value: this.compile(value), optional }));
     return (evaluation) => {
       const fields = new Map<string, Value>();
       for (const { name, value, optional } of steps) {
@@ -260,24 +260,31 @@ class Planner {
         const inner = optional && evaluated instanceof Optional ? evaluated.value : evaluated;
         if (inner !== undefined) fields.set(name, inner);
       }
-      evaluation.spend(costs.struct);
+      evaluation.addCost(costs.struct);
       return struct?.build(fields) ?? noSuchOverload;
     };
   }
 
-  #fold({ range: rangeExpr, variables, init: start, condition: test, step: next, result: last }: Fold): Step {
-    const range = this.step(rangeExpr);
-    const growsList = start.op === "list";
-    const growsMap = start.op === "map";
-    const init = this.step(start);
+  #fold({
+    range: rangeExpr,
+    variables,
+    init: initExpr,
+    condition: conditionExpr,
+    step: stepExpr,
+    result: resultExpr,
+  }: Fold): Step {
+    const range = this.compile(rangeExpr);
+    const growsList = initExpr.op === "list";
+    const growsMap = initExpr.op === "map";
+    const init = this.compile(initExpr);
     const slots = { accumulator: this.#slotCount++, first: this.#slotCount++, second: this.#slotCount++ };
     const [firstName = "", secondName] = variables;
     const resultScope = new Map<string, Local>([[accumulator, { slot: slots.accumulator }]]);
     const loopScope = new Map<string, Local>([...resultScope, [firstName, { slot: slots.first }]]);
     if (secondName !== undefined) loopScope.set(secondName, { slot: slots.second });
-    const [condition, step] = this.#withScope(loopScope, () => [this.step(test), this.step(next)]);
-    const result = this.#withScope(resultScope, () => this.step(last));
-    const visitsAll = test.op === "literal";
+    const [condition, step] = this.#withScope(loopScope, () => [this.compile(conditionExpr), this.compile(stepExpr)]);
+    const result = this.#withScope(resultScope, () => this.compile(resultExpr));
+    const hasNoLoopCondition = conditionExpr.op === "literal";
 
     return (evaluation) => {
       const items = range(evaluation);
@@ -290,12 +297,12 @@ class Planner {
         evaluation.addWork(1);
         locals[slots.first] = first;
         locals[slots.second] = second;
-        if (!visitsAll && condition(evaluation) === false) return false;
+        if (!hasNoLoopCondition && condition(evaluation) === false) return false;
         const value = step(evaluation);
         locals[slots.accumulator] = value;
         // Most macros stop at the first error. `all` and `exists`, the only macros with a loop condition, continue
         // because a later item can still decide their result.
-        return !(visitsAll && isError(value));
+        return !(hasNoLoopCondition && isError(value));
       };
       if (items instanceof ListValue) {
         const { size } = items;
@@ -315,7 +322,7 @@ class Planner {
 const notFalseStep =
   (operand: Step): Step =>
   (evaluation) => {
-    evaluation.spend(1);
+    evaluation.addCost(1);
     return operand(evaluation) !== false;
   };
 
@@ -340,7 +347,7 @@ const optionalOrStep =
   (evaluation) => {
     const first = optional(evaluation);
     if (isError(first)) return first;
-    evaluation.spend(1);
+    evaluation.addCost(1);
     if (!(first instanceof Optional)) return noSuchOverload;
     if (first.value === undefined) return other(evaluation);
     return keepsOptional ? first : first.value;
@@ -366,7 +373,7 @@ const indexStep =
     if (isError(base)) return base;
     const key = index(evaluation);
     if (isError(key)) return key;
-    evaluation.spend(1);
+    evaluation.addCost(1);
     if (base instanceof ListValue) return itemAt(base, key);
     if (base instanceof Optional) return optionalItem(base, key);
     const item = base instanceof MapValue ? base.get(key) : undefined;
@@ -380,7 +387,7 @@ function appendStep(list: Step, item: Step): Step {
     const value = item(evaluation);
     if (isError(growingList)) return growingList;
     if (isError(value)) return value;
-    evaluation.spend(costs.list + 1);
+    evaluation.addCost(costs.list + 1);
     if (!(growingList instanceof GrowingList)) return noSuchOverload;
     growingList.items.push(value);
     return growingList;
@@ -391,13 +398,13 @@ function appendStep(list: Step, item: Step): Step {
  * Inserts an entry into the map that a fold builds. If `value` is undefined, `keyOrMap` evaluates to a map, and all of
  * its entries are inserted.
  */
-function insertStep(map: Step, key: Step, value: Step | undefined): Step {
+function insertStep(map: Step, keyOrMap: Step, value: Step | undefined): Step {
   return (evaluation) => {
     const growingMap = map(evaluation);
     if (isError(growingMap)) return growingMap;
-    const first = key(evaluation);
+    const first = keyOrMap(evaluation);
     if (isError(first)) return first;
-    evaluation.spend(1);
+    evaluation.addCost(1);
     if (!(growingMap instanceof GrowingMap)) return noSuchOverload;
     if (value !== undefined) {
       const evaluated = value(evaluation);
@@ -425,7 +432,7 @@ function put(
   value: Value,
   duplicateKeyMessage = "Failed with repeated key",
 ): CelError | undefined {
-  const text = keyText(key);
+  const text = canonicalKey(key);
   if (text === undefined) return new CelError("unsupported key type");
   if (entries.has(text)) return new CelError(duplicateKeyMessage.replace("%s", text.slice(1)));
   entries.set(text, [key, value]);
@@ -436,10 +443,10 @@ function invoke(overloads: readonly Overload[], values: readonly Value[], evalua
   for (const overload of overloads) {
     if (!argumentsMatch(overload.params, values)) continue;
     const result = overload.call(values, evaluation);
-    evaluation.spend(overload.cost?.actual(values, result) ?? 1);
+    evaluation.addCost(overload.cost?.actual(values, result) ?? 1);
     return result;
   }
-  evaluation.spend(1);
+  evaluation.addCost(1);
   return noSuchOverload;
 }
 

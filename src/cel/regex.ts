@@ -1,7 +1,7 @@
 import { RE2JS, RE2JSException } from "re2js";
 import { patternMatchCost, unknownSize } from "./cost.ts";
 import { Library } from "./functions.ts";
-import { CelError, type Meter, PlainList } from "./values.ts";
+import { CelError, PlainList, type WorkCounter } from "./values.ts";
 
 /**
  * A cache of compiled RE2 patterns, most recently used last. RE2 matches in time linear in the input for any pattern,
@@ -47,19 +47,19 @@ function compile(pattern: string): RE2JS {
   return program;
 }
 
-function compileMetered(pattern: string, text: string, meter: Meter): RE2JS | CelError {
+function compileAndCountWork(pattern: string, text: string, meter: WorkCounter): RE2JS | CelError {
   try {
-    const found = compilePattern(pattern);
-    meter.addWork(20 + (text.length * found.programSize()) / 16);
-    return found;
+    const program = compilePattern(pattern);
+    meter.addWork(20 + (text.length * program.programSize()) / 16);
+    return program;
   } catch (error) {
     if (error instanceof PatternProblem) return new CelError(error.message);
     throw error;
   }
 }
 
-function findAll(text: string, pattern: string, limit: bigint, meter: Meter): PlainList | CelError {
-  const program = compileMetered(pattern, text, meter);
+function findAll(text: string, pattern: string, limit: bigint, meter: WorkCounter): PlainList | CelError {
+  const program = compileAndCountWork(pattern, text, meter);
   if (program instanceof CelError) return program;
   const found: string[] = [];
   const matcher = program.matcher(text);
@@ -67,8 +67,8 @@ function findAll(text: string, pattern: string, limit: bigint, meter: Meter): Pl
   return new PlainList(found);
 }
 
-const matches = (text: string, pattern: string, meter: Meter) => {
-  const program = compileMetered(pattern, text, meter);
+const matches = (text: string, pattern: string, meter: WorkCounter) => {
+  const program = compileAndCountWork(pattern, text, meter);
   return program instanceof CelError ? program : program.matcher(text).find();
 };
 const findCost = patternMatchCost((sizes) => ({ min: 0, max: (sizes[0] ?? unknownSize).max }));
@@ -77,8 +77,8 @@ export const regexLibrary = new Library()
   .add(["string.matches(string) -> bool", "matches(string, string) -> bool"], matches, patternMatchCost())
   .add(
     "string.find(string) -> string",
-    (text: string, pattern: string, meter: Meter) => {
-      const program = compileMetered(pattern, text, meter);
+    (text: string, pattern: string, meter: WorkCounter) => {
+      const program = compileAndCountWork(pattern, text, meter);
       if (program instanceof CelError) return program;
       const matcher = program.matcher(text);
       return matcher.find() ? (matcher.group() ?? "") : "";
@@ -87,11 +87,11 @@ export const regexLibrary = new Library()
   )
   .add(
     "string.findAll(string) -> list(string)",
-    (text: string, pattern: string, meter: Meter) => findAll(text, pattern, -1n, meter),
+    (text: string, pattern: string, meter: WorkCounter) => findAll(text, pattern, -1n, meter),
     findCost,
   )
   .add(
     "string.findAll(string, int) -> list(string)",
-    (text: string, pattern: string, limit: bigint, meter: Meter) => findAll(text, pattern, limit, meter),
+    (text: string, pattern: string, limit: bigint, meter: WorkCounter) => findAll(text, pattern, limit, meter),
     findCost,
   );

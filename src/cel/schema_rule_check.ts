@@ -9,13 +9,13 @@ import { exactly, times } from "./cost.ts";
 import type { Program } from "./environment.ts";
 import { compileRuleList } from "./schema_rules.ts";
 import {
-  itemsOf,
+  itemSchemaOf,
+  mapValueSchemaOf,
   type RuleSchema,
   type SchemaRule,
   type SchemaType,
   schemaType,
   sizesOf,
-  valuesOf,
 } from "./schema_type.ts";
 
 /** The cost limit for one rule, on an object of the maximum size. */
@@ -29,9 +29,9 @@ const reasons = ["FieldValueDuplicate", "FieldValueForbidden", "FieldValueInvali
  * "spec.versions[0].schema.openAPIV3Schema".
  */
 export function ruleProblems(schema: RuleSchema, path: string): FieldError[] {
-  const check = new RuleChecker();
-  check.visit(schema, { path, isResourceRoot: true, maxOccurrences: 1, uncorrelatablePath: undefined });
-  return [...check.errors, ...check.totalCostErrors(path)];
+  const checker = new RuleChecker();
+  checker.visit(schema, { path, isResourceRoot: true, maxOccurrences: 1, uncorrelatablePath: undefined });
+  return [...checker.errors, ...checker.totalCostErrors(path)];
 }
 
 interface SchemaContext {
@@ -53,7 +53,8 @@ class RuleChecker {
 
   visit(schema: RuleSchema, context: SchemaContext): void {
     const { path, uncorrelatablePath } = context;
-    const count = context.maxOccurrences === undefined ? undefined : childCount(schema, context.maxOccurrences);
+    const count =
+      context.maxOccurrences === undefined ? undefined : maxChildOccurrences(schema, context.maxOccurrences);
     const visitChild = (part: RuleSchema | undefined, step: string, childUncorrelatablePath = uncorrelatablePath) => {
       if (part === undefined) return;
       const isResourceRoot = part["x-kubernetes-embedded-resource"] === true;
@@ -64,10 +65,10 @@ class RuleChecker {
         uncorrelatablePath: childUncorrelatablePath,
       });
     };
-    visitChild(valuesOf(schema), "additionalProperties");
+    visitChild(mapValueSchemaOf(schema), "additionalProperties");
     for (const [name, property] of Object.entries(schema.properties ?? {})) visitChild(property, `properties[${name}]`);
     visitChild(
-      itemsOf(schema),
+      itemSchemaOf(schema),
       "items",
       schema["x-kubernetes-list-type"] === "map" ? uncorrelatablePath : (uncorrelatablePath ?? path),
     );
@@ -86,7 +87,7 @@ class RuleChecker {
       this.errors.push(invalidValue(at, schema.type ?? "", unsupportedMessage));
       return;
     }
-    for (const [index, { rule, program, message, readsOldSelf }] of compileRuleList(rules, type).entries()) {
+    for (const [index, { rule, program, messageProgram, readsOldSelf }] of compileRuleList(rules, type).entries()) {
       const path = `${at}[${index}]`;
       // A string in place of a program is a compile error.
       if (typeof program === "string") this.errors.push(invalidRuleError(`${path}.rule`, rule, program));
@@ -96,11 +97,12 @@ class RuleChecker {
           "estimated rule cost",
           program,
           type,
-          context.maxOccurrences ?? unboundedCount(type),
+          context.maxOccurrences ?? maxOccurrencesPerRequest(type),
         );
-      if (typeof message === "string") this.errors.push(invalidRuleError(`${path}.messageExpression`, rule, message));
-      else if (message !== undefined)
-        this.#recordCost(`${path}.messageExpression`, "estimated messageExpression cost", message, type, 1);
+      if (typeof messageProgram === "string")
+        this.errors.push(invalidRuleError(`${path}.messageExpression`, rule, messageProgram));
+      else if (messageProgram !== undefined)
+        this.#recordCost(`${path}.messageExpression`, "estimated messageExpression cost", messageProgram, type, 1);
       if (readsOldSelf && context.uncorrelatablePath !== undefined)
         this.errors.push(
           invalidValue(
@@ -151,7 +153,7 @@ class RuleChecker {
   }
 }
 
-function childCount(schema: RuleSchema, count: number): number | undefined {
+function maxChildOccurrences(schema: RuleSchema, count: number): number | undefined {
   const isMap = schema.type === "object" && schema.additionalProperties !== undefined;
   if (!isMap && schema.type !== "array") return count;
   const maxEntries = isMap ? schema.maxProperties : schema.maxItems;
@@ -162,13 +164,13 @@ function childCount(schema: RuleSchema, count: number): number | undefined {
  * Returns how many values of this type fit in a request of the maximum size (3 MiB). Each value takes its smallest JSON
  * encoding plus a comma. This bounds a list or map that has no size limit.
  */
-function unboundedCount(type: SchemaType): number {
+function maxOccurrencesPerRequest(type: SchemaType): number {
   return Math.floor((3 * 1024 * 1024) / (type.minJsonBytes + 1));
 }
 
 function overBudgetMessage(label: string, factor: number): string {
-  const times = factor > 100 ? "more than 100x" : `${factor.toFixed(factor < 1.5 ? 6 : 1)}x`;
-  return `${label} exceeds budget by factor of ${times} (try simplifying the rule, or adding maxItems, maxProperties, and maxLength where arrays, maps, and strings are declared)`;
+  const factorText = factor > 100 ? "more than 100x" : `${factor.toFixed(factor < 1.5 ? 6 : 1)}x`;
+  return `${label} exceeds budget by factor of ${factorText} (try simplifying the rule, or adding maxItems, maxProperties, and maxLength where arrays, maps, and strings are declared)`;
 }
 
 const hasLineBreak = (text: string) => /[\n\r]/.test(text);

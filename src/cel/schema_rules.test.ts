@@ -16,7 +16,7 @@ function validationMessages(schema: RuleSchema, value: unknown, old?: unknown): 
   const { errors = [], warnings = [] } = compileRules(schema)?.validate(value, old) ?? {};
   return [...errors.map(({ field, message }) => `${field}: ${message}`), ...warnings.map((text) => `warning: ${text}`)];
 }
-const problems = (schema: RuleSchema) =>
+const schemaErrors = (schema: RuleSchema) =>
   ruleProblems(schema, "schema").map(({ field, message }) => `${field}: ${message}`);
 
 describe("rules of a custom resource", () => {
@@ -61,7 +61,7 @@ describe("rules of a custom resource", () => {
       "<nil>: Invalid value: \"object\": failed rule: self.metadata.name.startsWith('x')",
     ]);
     const labels = object({}, { rule: "self.metadata.labels.size() == 0" });
-    expect(problems(labels)[0]).toContain("undefined field 'labels'");
+    expect(schemaErrors(labels)[0]).toContain("undefined field 'labels'");
   });
 
   test("list items and map values can have their own rules", () => {
@@ -125,7 +125,7 @@ describe("rules of a custom resource", () => {
     expect(validationMessages(minMaxSchema, { spec: { ...old.spec, name: "b" } }, old)[0]).not.toStartWith("warning");
   });
 
-  test("formatted strings have the format's type, and int-or-string is dyn", () => {
+  test("a date-time string has the CEL type timestamp, int-or-string has the type dyn, and field names are escaped", () => {
     const schema = object(
       {
         until: { type: "string", format: "date-time" },
@@ -138,7 +138,7 @@ describe("rules of a custom resource", () => {
       },
       { rule: "self.a__dash__b == 1 && self.__namespace__ == 'x'" },
     );
-    expect(problems(schema)).toEqual([]);
+    expect(schemaErrors(schema)).toEqual([]);
     const value = { until: "2021-01-01T00:00:00Z", port: "http", "a-b": 1, namespace: "x" };
     expect(validationMessages(schema, value)).toEqual([]);
     expect(validationMessages(schema, { ...value, port: 0 })).toHaveLength(1);
@@ -162,12 +162,12 @@ describe("rules of a custom resource", () => {
 
 describe("validation of a CRD's rules", () => {
   test("an invalid expression is reported with its compile error", () => {
-    const [problem = ""] = problems(object({ n: int }, { rule: "self.m > 1" }));
+    const [problem = ""] = schemaErrors(object({ n: int }, { rule: "self.m > 1" }));
     expect(problem).toBe(
       'schema.x-kubernetes-validations[0].rule: Invalid value: apiextensions.ValidationRule{Rule:"self.m > 1", Message:"", MessageExpression:"", Reason:(*apiextensions.FieldValueErrorReason)(nil), FieldPath:"", OptionalOldSelf:(*bool)(nil)}: compilation failed: ERROR: <input>:1:5: undefined field \'m\'\n | self.m > 1\n | ....^',
     );
-    expect(problems(object({ n: int }, { rule: "self.n" }))[0]).toEndWith("cel expression must evaluate to a bool");
-    expect(problems(object({ n: int }, { rule: "true", messageExpression: "1" }))[0]).toEndWith(
+    expect(schemaErrors(object({ n: int }, { rule: "self.n" }))[0]).toEndWith("cel expression must evaluate to a bool");
+    expect(schemaErrors(object({ n: int }, { rule: "true", messageExpression: "1" }))[0]).toEndWith(
       "messageExpression must evaluate to a string",
     );
   });
@@ -177,40 +177,42 @@ describe("validation of a CRD's rules", () => {
       const list = { type: "array", items: text, ...(max === undefined ? {} : { maxItems: max }) };
       return object({ l: list }, { rule: "self.l.all(x, self.l.exists(y, x == y))" });
     };
-    expect(problems(nestedLoopSchema())).toContain(
+    expect(schemaErrors(nestedLoopSchema())).toContain(
       "schema.x-kubernetes-validations[0].rule: Forbidden: estimated rule cost exceeds budget by factor of more than 100x (try simplifying the rule, or adding maxItems, maxProperties, and maxLength where arrays, maps, and strings are declared)",
     );
     const boundedSchema = object(
       { l: { type: "array", items: { ...text, maxLength: 10 }, maxItems: 10 } },
       { rule: "self.l.all(x, self.l.exists(y, x == y))" },
     );
-    expect(problems(boundedSchema)).toEqual([]);
+    expect(schemaErrors(boundedSchema)).toEqual([]);
   });
 
-  test("a rule in an unbounded list is counted once for each item that fits in a request", () => {
+  test("in an unbounded list, a rule's cost is multiplied by the number of items that fit in a request", () => {
     const item = { ...text, "x-kubernetes-validations": [{ rule: "self.contains('x')" }] };
-    expect(problems(object({ l: { type: "array", items: item } }))[0]).toContain("estimated rule cost exceeds budget");
+    expect(schemaErrors(object({ l: { type: "array", items: item } }))[0]).toContain(
+      "estimated rule cost exceeds budget",
+    );
     const bounded = { type: "array", items: { ...item, maxLength: 20 }, maxItems: 100 };
-    expect(problems(object({ l: bounded }))).toEqual([]);
+    expect(schemaErrors(object({ l: bounded }))).toEqual([]);
   });
 
   test("oldSelf is rejected where old and new values cannot be correlated", () => {
     const item = { ...text, "x-kubernetes-validations": [{ rule: "self == oldSelf" }], maxLength: 5 };
-    expect(problems(object({ l: { type: "array", items: item, maxItems: 5 } }))).toEqual([
+    expect(schemaErrors(object({ l: { type: "array", items: item, maxItems: 5 } }))).toEqual([
       'schema.properties[l].items.x-kubernetes-validations[0].rule: Invalid value: "self == oldSelf": oldSelf cannot be used on the uncorrelatable portion of the schema within schema.properties[l]',
     ]);
-    expect(problems(object({}, { rule: "true", optionalOldSelf: true }))).toEqual([
+    expect(schemaErrors(object({}, { rule: "true", optionalOldSelf: true }))).toEqual([
       "schema.x-kubernetes-validations[0].optionalOldSelf: Invalid value: true: may not be set if oldSelf is not used in rule",
     ]);
   });
 
   test("the other fields of a rule are checked", () => {
     const rule = { rule: " ", reason: "Because", fieldPath: ".missing" };
-    expect(problems(object({ n: int }, rule))).toEqual([
+    expect(schemaErrors(object({ n: int }, rule))).toEqual([
       "schema.x-kubernetes-validations[0].rule: Required value: rule is not specified",
       'schema.x-kubernetes-validations[0].reason: Unsupported value: "Because": supported values: "FieldValueDuplicate", "FieldValueForbidden", "FieldValueInvalid", "FieldValueRequired"',
       'schema.x-kubernetes-validations[0].fieldPath: Invalid value: ".missing": fieldPath must be a valid path',
     ]);
-    expect(problems(object({ n: int }, { rule: "true", fieldPath: ".n" }))).toEqual([]);
+    expect(schemaErrors(object({ n: int }, { rule: "true", fieldPath: ".n" }))).toEqual([]);
   });
 });

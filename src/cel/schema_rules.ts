@@ -10,7 +10,14 @@ import { stringifyJson } from "../lib/json/text.ts";
 import { isRecord } from "../lib/record.ts";
 import { Environment, maxRequestCost, type Program } from "./environment.ts";
 import { fromJson } from "./json.ts";
-import { itemsOf, type RuleSchema, type SchemaRule, type SchemaType, schemaType, valuesOf } from "./schema_type.ts";
+import {
+  itemSchemaOf,
+  mapValueSchemaOf,
+  type RuleSchema,
+  type SchemaRule,
+  type SchemaType,
+  schemaType,
+} from "./schema_type.ts";
 import { Optional, type Value } from "./values.ts";
 
 /**
@@ -31,12 +38,12 @@ export interface SchemaRules {
 
 /** Compiles a schema's rules. Returns undefined if it has none, so that most CRDs have no overhead. */
 export function compileRules(schema: RuleSchema): SchemaRules | undefined {
-  const root = compileNode(schema, schema, true, "self");
+  const root = compileNode(schema, schema, /* isResourceRoot */ true, "self");
   if (root === undefined) return undefined;
   return {
     validate(object, old) {
-      const run = new RuleEvaluator();
-      run.validateNode(
+      const evaluator = new RuleEvaluator();
+      evaluator.validateNode(
         root,
         object,
         {
@@ -46,7 +53,7 @@ export function compileRules(schema: RuleSchema): SchemaRules | undefined {
         },
         "",
       );
-      return { errors: run.errors, warnings: run.warnings };
+      return { errors: evaluator.errors, warnings: evaluator.warnings };
     },
   };
 }
@@ -56,7 +63,7 @@ export interface CompiledRule {
   /** The compiled rule, or the compile error as a string. */
   readonly program: Program | string;
   /** The compiled `messageExpression`, or its compile error. */
-  readonly message: Program | string | undefined;
+  readonly messageProgram: Program | string | undefined;
   readonly readsOldSelf: boolean;
 }
 
@@ -74,33 +81,43 @@ interface RuleNode {
  * Compiles the rules of the schema `ruleSource`, using the types that `schema` declares. Usually both are the same
  * schema. Inside an allOf, `ruleSource` is the branch, and `schema` is the enclosing schema.
  */
-function compileNode(rules: RuleSchema, schema: RuleSchema, root: boolean, name: string): RuleNode | undefined {
-  if (!hasRules(rules)) return undefined;
-  const type = schemaType(schema, root, name);
+function compileNode(
+  ruleSource: RuleSchema,
+  schema: RuleSchema,
+  isResourceRoot: boolean,
+  name: string,
+): RuleNode | undefined {
+  if (!hasRules(ruleSource)) return undefined;
+  const type = schemaType(schema, isResourceRoot, name);
   if (type === undefined) return undefined;
   const compileChild = (childRules: RuleSchema | undefined, childSchema: RuleSchema | undefined, step: string) =>
     childRules &&
     childSchema &&
     compileNode(childRules, childSchema, childSchema["x-kubernetes-embedded-resource"] === true, `${name}.${step}`);
   const properties = new Map<string, RuleNode>();
-  for (const [property, part] of Object.entries(rules.properties ?? {})) {
+  for (const [property, part] of Object.entries(ruleSource.properties ?? {})) {
     const node = compileChild(part, schema.properties?.[property], property);
     if (node !== undefined) properties.set(property, node);
   }
   return {
     schema,
     type,
-    rules: compileRuleList(rules["x-kubernetes-validations"] ?? [], type),
+    rules: compileRuleList(ruleSource["x-kubernetes-validations"] ?? [], type),
     properties,
-    values: compileChild(valuesOf(rules), valuesOf(schema), "@values"),
-    items: compileChild(itemsOf(rules), itemsOf(schema), "@items"),
-    allOf: (rules.allOf ?? []).flatMap((part) => compileNode(part, schema, root, name) ?? []),
+    values: compileChild(mapValueSchemaOf(ruleSource), mapValueSchemaOf(schema), "@values"),
+    items: compileChild(itemSchemaOf(ruleSource), itemSchemaOf(schema), "@items"),
+    allOf: (ruleSource.allOf ?? []).flatMap((part) => compileNode(part, schema, isResourceRoot, name) ?? []),
   };
 }
 
 function hasRules(schema: RuleSchema): boolean {
   if ((schema["x-kubernetes-validations"] ?? []).length > 0) return true;
-  const parts = [itemsOf(schema), valuesOf(schema), ...Object.values(schema.properties ?? {}), ...(schema.allOf ?? [])];
+  const parts = [
+    itemSchemaOf(schema),
+    mapValueSchemaOf(schema),
+    ...Object.values(schema.properties ?? {}),
+    ...(schema.allOf ?? []),
+  ];
   return parts.some((part) => part !== undefined && hasRules(part));
 }
 
@@ -130,13 +147,15 @@ export function compileRuleList(rules: readonly SchemaRule[], { type }: SchemaTy
     return {
       rule,
       program,
-      message: rule.messageExpression ? messageProgram(environment, rule.messageExpression) : undefined,
+      messageProgram: rule.messageExpression
+        ? compileMessageExpression(environment, rule.messageExpression)
+        : undefined,
       readsOldSelf: typeof program !== "string" && program.readsVariable("oldSelf"),
     };
   });
 }
 
-function messageProgram(environment: Environment, source: string): Program | string {
+function compileMessageExpression(environment: Environment, source: string): Program | string {
   const compiled = environment.compile(source);
   if ("problems" in compiled) return `messageExpression compilation failed: ${compiled.problems}`;
   return compiled.program.type.kind === "string" ? compiled.program : "messageExpression must evaluate to a string";
@@ -178,13 +197,13 @@ class RuleEvaluator {
       if (node.items === undefined) return;
       const keys =
         node.schema["x-kubernetes-list-type"] === "map" ? node.schema["x-kubernetes-list-map-keys"] : undefined;
-      const old = keys && Array.isArray(before.value) ? byKeys(before.value, keys) : undefined;
+      const oldItemsByKey = keys && Array.isArray(before.value) ? byKeys(before.value, keys) : undefined;
       for (const [index, item] of value.entries()) {
-        const found = old?.get(keyOf(item, keys ?? []));
+        const oldItem = oldItemsByKey?.get(keyOf(item, keys ?? []));
         this.validateNode(
           node.items,
           item,
-          childOldValue(before, item, found, keys !== undefined),
+          childOldValue(before, item, oldItem, keys !== undefined),
           `${path}[${index}]`,
         );
       }
@@ -197,7 +216,7 @@ class RuleEvaluator {
         this.validateNode(
           childNode,
           part,
-          childOldValue(before, part, Object.hasOwn(old, name) ? old[name] : undefined, true),
+          childOldValue(before, part, Object.hasOwn(old, name) ? old[name] : undefined, /* canCorrelate */ true),
           childPath,
         );
       }
@@ -211,7 +230,7 @@ class RuleEvaluator {
     const self = fromJson(value, node.type.type);
     const hasOldValue = before.value !== undefined && before.value !== null;
     const oldSelf: Value = hasOldValue ? fromJson(before.value, node.type.type) : null;
-    for (const { rule, program, message, readsOldSelf } of node.rules) {
+    for (const { rule, program, messageProgram, readsOldSelf } of node.rules) {
       if (typeof program === "string") {
         this.errors.push(invalidValue(at, schemaTypeName, `rule compile error: ${program}`));
         continue;
@@ -239,7 +258,8 @@ class RuleEvaluator {
         continue;
       }
       if (outcome.value === true) continue;
-      const detail = this.#evaluateMessage(message, variables) ?? (rule.message?.trim() || `failed rule: ${ruleLabel}`);
+      const detail =
+        this.#evaluateMessage(messageProgram, variables) ?? (rule.message?.trim() || `failed rule: ${ruleLabel}`);
       const target = rule.fieldPath ? `${path}${path === "" ? rule.fieldPath.replace(/^\./, "") : rule.fieldPath}` : at;
       const error = errorFor(rule.reason, target, schemaTypeName, detail);
       if (!readsOldSelf && before.isUnchanged()) this.warnings.push(`${error.field}: ${error.message}`);
@@ -284,8 +304,8 @@ function errorFor(reason: string | undefined, path: string, value: string, detai
   return reason === "FieldValueDuplicate" ? duplicateValue(path, value) : invalidValue(path, value, detail);
 }
 
-function childOldValue(before: OldValue, value: unknown, old: unknown, comparable: boolean): OldValue {
-  const isCorrelated = before.isCorrelated && comparable;
+function childOldValue(before: OldValue, value: unknown, old: unknown, canCorrelate: boolean): OldValue {
+  const isCorrelated = before.isCorrelated && canCorrelate;
   return {
     value: isCorrelated ? old : undefined,
     isCorrelated,

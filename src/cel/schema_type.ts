@@ -1,5 +1,5 @@
 import type { SizeEstimate } from "./cost.ts";
-import type { Sizes } from "./estimate.ts";
+import type { SizeLookup } from "./estimate.ts";
 import { bool, bytes, double, duration, dyn, int, type ObjectField, string, type Type, timestamp } from "./types.ts";
 
 /** The part of a structural schema (JSONSchemaProps) that is relevant to expressions. */
@@ -58,13 +58,13 @@ const mapKeyType = scalar(string, 2, 0);
  * `name` becomes the CEL type name if the schema is an object.
  */
 export function schemaType(declared: RuleSchema, isResourceRoot: boolean, name = "self"): SchemaType | undefined {
-  if (declared["x-kubernetes-int-or-string"] === true) return scalar(dyn, 1, textLimit(declared));
+  if (declared["x-kubernetes-int-or-string"] === true) return scalar(dyn, 1, maxStringBytes(declared));
   const schema = isResourceRoot ? withImplicitFields(declared) : declared;
   switch (schema.type) {
     case "array":
       return listType(schema, name);
     case "object":
-      return valuesOf(schema) === undefined ? objectType(schema, name) : mapType(schema, name);
+      return mapValueSchemaOf(schema) === undefined ? objectType(schema, name) : mapType(schema, name);
     case "string":
       return textType(schema);
     case "boolean":
@@ -78,19 +78,19 @@ export function schemaType(declared: RuleSchema, isResourceRoot: boolean, name =
   }
 }
 
-export function itemsOf({ items }: RuleSchema): RuleSchema | undefined {
+export function itemSchemaOf({ items }: RuleSchema): RuleSchema | undefined {
   // Safe cast: Array.isArray has excluded arrays, but TypeScript does not narrow readonly arrays.
   return Array.isArray(items) ? undefined : (items as RuleSchema | undefined);
 }
 
-export function valuesOf({ additionalProperties: values }: RuleSchema): RuleSchema | undefined {
+export function mapValueSchemaOf({ additionalProperties: values }: RuleSchema): RuleSchema | undefined {
   return typeof values === "object" ? values : undefined;
 }
 
 const isEmbeddedResource = (schema: RuleSchema) => schema["x-kubernetes-embedded-resource"] === true;
 
 function listType(schema: RuleSchema, name: string): SchemaType | undefined {
-  const items = itemsOf(schema);
+  const items = itemSchemaOf(schema);
   const item = items && schemaType(items, isEmbeddedResource(items), `${name}.@items`);
   if (item === undefined) return undefined;
   const keys = schema["x-kubernetes-list-map-keys"];
@@ -106,7 +106,7 @@ function listType(schema: RuleSchema, name: string): SchemaType | undefined {
 }
 
 function mapType(schema: RuleSchema, name: string): SchemaType | undefined {
-  const values = valuesOf(schema);
+  const values = mapValueSchemaOf(schema);
   const item = values && schemaType(values, isEmbeddedResource(values), `${name}.@values`);
   if (item === undefined) return undefined;
   return {
@@ -137,7 +137,7 @@ function objectType(schema: RuleSchema, name: string): SchemaType {
 }
 
 /** The maximum length in bytes, at up to four bytes per character. */
-function textLimit({ maxLength }: RuleSchema): number {
+function maxStringBytes({ maxLength }: RuleSchema): number {
   return maxLength === undefined ? maxRequestBytes - 2 : Math.max(0, maxLength) * 4;
 }
 
@@ -153,7 +153,7 @@ function textType(schema: RuleSchema): SchemaType {
       return scalar(timestamp, 21, 32);
   }
   const values = schema.maxLength === undefined ? (schema.enum ?? []) : [];
-  if (values.length === 0) return scalar(string, 2, textLimit(schema));
+  if (values.length === 0) return scalar(string, 2, maxStringBytes(schema));
   return scalar(string, 2, Math.max(...values.map((value) => (typeof value === "string" ? value.length : 0))));
 }
 
@@ -193,7 +193,7 @@ function escapeName(name: string): string | undefined {
 }
 
 /** Returns the size bounds for estimating the cost of an expression whose `self` and `oldSelf` have the type `root`. */
-export function sizesOf(root: SchemaType): Sizes {
+export function sizesOf(root: SchemaType): SizeLookup {
   return ([, ...path]): SizeEstimate | undefined => {
     let node: SchemaType | undefined = root;
     for (const step of path) {

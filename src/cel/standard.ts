@@ -11,16 +11,16 @@ import {
   unknownSize,
 } from "./cost.ts";
 import { Library } from "./functions.ts";
-import { intOf, intOverflow, parseDouble, uintOf, uintOverflow } from "./numbers.ts";
+import { checkedInt, checkedUint, intOverflow, parseDouble, uintOverflow } from "./numbers.ts";
 import {
   durationOf,
   durationText,
   floorSeconds,
+  localTimeIn,
   parseDuration,
   parseTimestamp,
   timestampOf,
   timestampText,
-  wallClock,
 } from "./time.ts";
 import {
   CelError,
@@ -32,7 +32,6 @@ import {
   JoinedList,
   type ListValue,
   type MapValue,
-  type Meter,
   maxUint,
   noSuchOverload,
   PlainList,
@@ -41,6 +40,7 @@ import {
   typeName,
   Uint,
   type Value,
+  type WorkCounter,
 } from "./values.ts";
 
 const divisionByZero = new CelError("division by zero");
@@ -55,7 +55,7 @@ const logic = new Library()
   .add("@not_strictly_false(bool) -> bool", implementedByPlanner)
   .add("!_(bool) -> bool", (value: boolean) => !value)
   .add("_==_(A, A) -> bool", equal, equalityCost)
-  .add("_!=_(A, A) -> bool", (a: Value, b: Value, meter: Meter) => !equal(a, b, meter), comparisonCost);
+  .add("_!=_(A, A) -> bool", (a: Value, b: Value, meter: WorkCounter) => !equal(a, b, meter), comparisonCost);
 
 const stringConcatCost: CostRule = {
   estimate: ([a = unknownSize, b = unknownSize]) => ({ cost: scaled(plus(a, b), 0.1), size: plus(a, b) }),
@@ -71,12 +71,12 @@ const listConcatCost: CostRule = {
  * The maximum nesting depth of concatenated list views. A deeper list is copied into a flat list, and the copy counts
  * against the evaluation's work limit.
  */
-const maxJoins = 32;
+const maxConcatDepth = 32;
 
-function join(a: ListValue, b: ListValue, meter: Meter): ListValue {
+function concatLists(a: ListValue, b: ListValue, meter: WorkCounter): ListValue {
   if (a.merge !== undefined) return mergeLists(a, b, a.merge, meter);
   const list = new JoinedList(a, b);
-  if (list.depth <= maxJoins) return list;
+  if (list.depth <= maxConcatDepth) return list;
   meter.addWork(list.size);
   return new PlainList(Array.from({ length: list.size }, (_, index) => list.at(index)));
 }
@@ -85,13 +85,13 @@ function join(a: ListValue, b: ListValue, meter: Meter): ListValue {
  * Concatenates lists whose x-kubernetes-list-type is set or map. New items are appended, and an item with an existing
  * key replaces the old one.
  */
-function mergeLists(a: ListValue, b: ListValue, merge: NonNullable<ListValue["merge"]>, meter: Meter): ListValue {
+function mergeLists(a: ListValue, b: ListValue, merge: NonNullable<ListValue["merge"]>, meter: WorkCounter): ListValue {
   const items = Array.from({ length: a.size }, (_, index) => a.at(index));
-  const identity = (item: Value) =>
+  const mergeKeyOf = (item: Value) =>
     merge === "set" || !isMap(item) ? item : new PlainList(merge.keys.map((key) => item.get(key) ?? null));
   for (let index = 0; index < b.size; index++) {
     const item = b.at(index);
-    const position = items.findIndex((existing) => equal(identity(existing), identity(item), meter));
+    const position = items.findIndex((existing) => equal(mergeKeyOf(existing), mergeKeyOf(item), meter));
     if (position < 0) items.push(item);
     else items[position] = item;
   }
@@ -101,17 +101,21 @@ function mergeLists(a: ListValue, b: ListValue, merge: NonNullable<ListValue["me
 const isMap = (value: Value): value is MapValue => value instanceof Object && "keys" in value;
 
 const arithmetic = new Library()
-  .add("_+_(int, int) -> int", (a: bigint, b: bigint) => intOf(a + b))
-  .add("_-_(int, int) -> int", (a: bigint, b: bigint) => intOf(a - b))
-  .add("_*_(int, int) -> int", (a: bigint, b: bigint) => intOf(a * b))
-  .add("_/_(int, int) -> int", (a: bigint, b: bigint) => (b === 0n ? divisionByZero : intOf(a / b)))
+  .add("_+_(int, int) -> int", (a: bigint, b: bigint) => checkedInt(a + b))
+  .add("_-_(int, int) -> int", (a: bigint, b: bigint) => checkedInt(a - b))
+  .add("_*_(int, int) -> int", (a: bigint, b: bigint) => checkedInt(a * b))
+  .add("_/_(int, int) -> int", (a: bigint, b: bigint) => (b === 0n ? divisionByZero : checkedInt(a / b)))
   .add("_%_(int, int) -> int", (a: bigint, b: bigint) => (b === 0n ? modulusByZero : a % b))
-  .add("-_(int) -> int", (a: bigint) => intOf(-a))
-  .add("_+_(uint, uint) -> uint", (a: Uint, b: Uint) => uintOf(a.value + b.value))
-  .add("_-_(uint, uint) -> uint", (a: Uint, b: Uint) => uintOf(a.value - b.value))
-  .add("_*_(uint, uint) -> uint", (a: Uint, b: Uint) => uintOf(a.value * b.value))
-  .add("_/_(uint, uint) -> uint", (a: Uint, b: Uint) => (b.value === 0n ? divisionByZero : uintOf(a.value / b.value)))
-  .add("_%_(uint, uint) -> uint", (a: Uint, b: Uint) => (b.value === 0n ? modulusByZero : uintOf(a.value % b.value)))
+  .add("-_(int) -> int", (a: bigint) => checkedInt(-a))
+  .add("_+_(uint, uint) -> uint", (a: Uint, b: Uint) => checkedUint(a.value + b.value))
+  .add("_-_(uint, uint) -> uint", (a: Uint, b: Uint) => checkedUint(a.value - b.value))
+  .add("_*_(uint, uint) -> uint", (a: Uint, b: Uint) => checkedUint(a.value * b.value))
+  .add("_/_(uint, uint) -> uint", (a: Uint, b: Uint) =>
+    b.value === 0n ? divisionByZero : checkedUint(a.value / b.value),
+  )
+  .add("_%_(uint, uint) -> uint", (a: Uint, b: Uint) =>
+    b.value === 0n ? modulusByZero : checkedUint(a.value % b.value),
+  )
   .add("_+_(double, double) -> double", (a: number, b: number) => a + b)
   .add("_-_(double, double) -> double", (a: number, b: number) => a - b)
   .add("_*_(double, double) -> double", (a: number, b: number) => a * b)
@@ -120,7 +124,7 @@ const arithmetic = new Library()
   .add("_+_(string, string) -> string", (a: string, b: string) => a + b, stringConcatCost)
   .add(
     "_+_(bytes, bytes) -> bytes",
-    (a: Uint8Array, b: Uint8Array, meter: Meter) => {
+    (a: Uint8Array, b: Uint8Array, meter: WorkCounter) => {
       meter.addWork((a.length + b.length) / 64);
       const sum = new Uint8Array(a.length + b.length);
       sum.set(a);
@@ -129,7 +133,7 @@ const arithmetic = new Library()
     },
     stringConcatCost,
   )
-  .add("_+_(list(A), list(A)) -> list(A)", join, listConcatCost)
+  .add("_+_(list(A), list(A)) -> list(A)", concatLists, listConcatCost)
   .add("_+_(duration, duration) -> duration", (a: Duration, b: Duration) => durationOf(a.nanos + b.nanos))
   .add("_-_(duration, duration) -> duration", (a: Duration, b: Duration) => durationOf(a.nanos - b.nanos))
   .add(
@@ -147,10 +151,10 @@ const orderingOperators: readonly [string, (order: number) => boolean][] = [
   ["_>=_", (order) => order >= 0],
 ];
 const numericTypes = ["int", "uint", "double"];
-for (const [operator, holds] of orderingOperators) {
-  const test = (a: Value, b: Value, meter: Meter) => {
+for (const [operator, acceptsOrder] of orderingOperators) {
+  const test = (a: Value, b: Value, meter: WorkCounter) => {
     const order = compare(a, b, meter);
-    return order === undefined ? noSuchOverload : holds(order);
+    return order === undefined ? noSuchOverload : acceptsOrder(order);
   };
   const numericOverloads = numericTypes.flatMap((left) =>
     numericTypes.map((right) => `${operator}(${left}, ${right}) -> bool`),
@@ -174,11 +178,11 @@ const collections = new Library()
   .add(["_[_](list(A), int) -> A", "_[_](map(A, B), A) -> B"], implementedByPlanner)
   .add(
     "@in(A, list(A)) -> bool",
-    (item: Value, list: ListValue, meter: Meter) => includes(list, item, meter),
+    (item: Value, list: ListValue, meter: WorkCounter) => includes(list, item, meter),
     traversalCost(1, 1),
   )
   .add("@in(A, map(A, B)) -> bool", (key: Value, map: MapValue) => map.get(key) !== undefined)
-  .add(["size(string) -> int", "string.size() -> int"], (text: string, meter: Meter) => {
+  .add(["size(string) -> int", "string.size() -> int"], (text: string, meter: WorkCounter) => {
     meter.addWork(text.length / 4);
     return BigInt(countCodePoints(text));
   })
@@ -215,7 +219,7 @@ const conversions = new Library()
         : conversionError("string", "bool"),
   )
   .add("int(int) -> int", identityConversion)
-  .add("int(uint) -> int", ({ value }: Uint) => intOf(value))
+  .add("int(uint) -> int", ({ value }: Uint) => checkedInt(value))
   .add("int(double) -> int", (value: number) => {
     const integer = truncateToBigInt(value);
     // cel-go rejects the int64 limits themselves, because doubles of that size are imprecise.
@@ -228,10 +232,10 @@ const conversions = new Library()
   .add("int(timestamp) -> int", ({ nanos }: Timestamp) => floorSeconds(nanos))
   .add("int(duration) -> int", ({ nanos }: Duration) => nanos)
   .add("uint(uint) -> uint", identityConversion)
-  .add("uint(int) -> uint", (value: bigint) => uintOf(value))
+  .add("uint(int) -> uint", (value: bigint) => checkedUint(value))
   .add("uint(double) -> uint", (value: number) => {
     const integer = truncateToBigInt(value);
-    return integer === undefined || value < 0 ? uintOverflow : uintOf(integer);
+    return integer === undefined || value < 0 ? uintOverflow : checkedUint(integer);
   })
   .add("uint(string) -> uint", (text: string) => {
     if (!/^\d{1,30}$/.test(text) || BigInt(text) > maxUint) return conversionError("string", "uint");
@@ -279,7 +283,7 @@ const conversions = new Library()
 const stringFunctions = new Library()
   .add(
     "string.contains(string) -> bool",
-    (whole: string, part: string, meter: Meter) => {
+    (whole: string, part: string, meter: WorkCounter) => {
       meter.addWork(whole.length / 16);
       return whole.includes(part);
     },
@@ -316,12 +320,12 @@ const fields: readonly [string, (date: Date) => number][] = [
 for (const [name, field] of fields) {
   timeFunctions.add(`timestamp.${name}() -> int`, (time: Timestamp) => {
     // The empty zone means UTC.
-    const date = wallClock(time, "");
+    const date = localTimeIn(time, "");
     return date instanceof CelError ? date : BigInt(field(date));
   });
-  timeFunctions.add(`timestamp.${name}(string) -> int`, (time: Timestamp, zone: string, meter: Meter) => {
+  timeFunctions.add(`timestamp.${name}(string) -> int`, (time: Timestamp, zone: string, meter: WorkCounter) => {
     meter.addWork(5_000);
-    const date = wallClock(time, zone);
+    const date = localTimeIn(time, zone);
     return date instanceof CelError ? date : BigInt(field(date));
   });
 }

@@ -1,4 +1,4 @@
-import { goDuration } from "../kinds/meta/timestamp.ts";
+import { goDurationPattern } from "../kinds/meta/timestamp.ts";
 import { CelError, Duration, maxInt, minInt, Timestamp } from "./values.ts";
 
 const nanosPerSecond = 1_000_000_000n;
@@ -51,7 +51,7 @@ const units: Readonly<Record<string, bigint>> = {
 export function parseDuration(text: string): Duration | undefined {
   if (/^[+-]?0$/.test(text)) return new Duration(0n);
   if (text.length > 200) return undefined;
-  const match = goDuration.exec(text);
+  const match = goDurationPattern.exec(text);
   if (match === null) return undefined;
   let nanos = 0n;
   for (const [, amount = "", unit = ""] of (match[2] ?? "").matchAll(/([\d.]+)(ns|us|µs|μs|ms|s|m|h)/g)) {
@@ -88,7 +88,7 @@ export function durationText({ nanos }: Duration): string {
  * Converts a timestamp to the local time in `zone`, such as "America/New_York", "+05:30", or "" for UTC. Read the local
  * time from the returned Date with its getUTC* methods.
  */
-export function wallClock({ nanos }: Timestamp, zone: string): Date | CelError {
+export function localTimeIn({ nanos }: Timestamp, zone: string): Date | CelError {
   const milliseconds =
     Number(floorSeconds(nanos)) * 1000 +
     Number((((nanos % nanosPerSecond) + nanosPerSecond) % nanosPerSecond) / 1_000_000n);

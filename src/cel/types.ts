@@ -71,7 +71,7 @@ export function objectOf(name: string, fields: Readonly<Record<string, Type>>): 
 }
 
 /** The T of optional_type(T); undefined for other types. */
-export function optionalValue(type: Type): Type | undefined {
+export function unwrapOptionalType(type: Type): Type | undefined {
   return type.kind === "opaque" && type.name === "optional_type" ? type.params[0] : undefined;
 }
 

@@ -23,26 +23,26 @@ export class Unification {
       freshParams.set(name, parameter);
       return parameter;
     };
-    return types.map((type) => mapParams(type, rename));
+    return types.map((type) => replaceTypeParams(type, rename));
   }
 
   /** Runs `attempt`, and undoes its bindings if it returns false. */
   withRollback(attempt: () => boolean): boolean {
     const outerUndoLog = this.#undoLog;
     this.#undoLog = [];
-    const fits = attempt();
-    if (!fits)
+    const succeeded = attempt();
+    if (!succeeded)
       for (const [name, before] of this.#undoLog.reverse()) {
         if (before === undefined) this.#bindings.delete(name);
         else this.#bindings.set(name, before);
       }
-    this.#undoLog = fits ? [...outerUndoLog, ...this.#undoLog] : outerUndoLog;
-    return fits;
+    this.#undoLog = succeeded ? [...outerUndoLog, ...this.#undoLog] : outerUndoLog;
+    return succeeded;
   }
 
   /** Replaces the bound type parameters with their types. Unbound parameters are replaced with `fallback`, if given. */
   resolve(type: Type, fallback?: Type): Type {
-    return mapParams(type, (name) => {
+    return replaceTypeParams(type, (name) => {
       const bound = this.#bindings.get(name);
       return bound === undefined ? (fallback ?? { kind: "param", name }) : this.resolve(bound, fallback);
     });
@@ -94,7 +94,7 @@ export class Unification {
 
   #containsParameter(type: Type, name: string): boolean {
     let found = false;
-    mapParams(this.resolve(type), (param) => {
+    replaceTypeParams(this.resolve(type), (param) => {
       found ||= param === name;
       return dyn;
     });
@@ -102,20 +102,20 @@ export class Unification {
   }
 }
 
-function mapParams(type: Type, replace: (name: string) => Type): Type {
+function replaceTypeParams(type: Type, replace: (name: string) => Type): Type {
   switch (type.kind) {
     case "param":
       return replace(type.name);
     case "list":
-      return { ...type, item: mapParams(type.item, replace) };
+      return { ...type, item: replaceTypeParams(type.item, replace) };
     case "map":
-      return { kind: "map", key: mapParams(type.key, replace), value: mapParams(type.value, replace) };
+      return { kind: "map", key: replaceTypeParams(type.key, replace), value: replaceTypeParams(type.value, replace) };
     case "type":
-      return { kind: "type", of: mapParams(type.of, replace) };
+      return { kind: "type", of: replaceTypeParams(type.of, replace) };
     case "opaque":
       return type.params.length === 0
         ? type
-        : { ...type, params: type.params.map((inner) => mapParams(inner, replace)) };
+        : { ...type, params: type.params.map((inner) => replaceTypeParams(inner, replace)) };
     default:
       return type;
   }

@@ -100,9 +100,9 @@ export class CelError {
 }
 
 export const noSuchOverload = new CelError("no such overload");
-export const noSuchKey = (key: Value) => new CelError(`no such key: ${keyName(key)}`);
+export const noSuchKey = (key: Value) => new CelError(`no such key: ${describeKey(key)}`);
 
-function keyName(key: Value): string {
+function describeKey(key: Value): string {
   if (key instanceof Uint) return String(key.value);
   return typeof key === "object" ? typeName(key) : String(key);
 }
@@ -145,7 +145,7 @@ const depthOf = (list: ListValue) => (list instanceof JoinedList ? list.depth : 
 /**
  * The canonical string for a map key, so that 1, 1u and 1.0 are the same key. Undefined if the value cannot be a key.
  */
-export function keyText(key: Value): string | undefined {
+export function canonicalKey(key: Value): string | undefined {
   switch (typeof key) {
     case "string":
       return `s${key}`;
@@ -171,7 +171,7 @@ export class PlainMap extends MapValue {
     return this.#entries.size;
   }
   get(key: Value): Value | undefined {
-    const text = keyText(key);
+    const text = canonicalKey(key);
     return text === undefined ? undefined : this.#entries.get(text)?.[1];
   }
   *keys(): Iterable<Value> {
@@ -206,7 +206,7 @@ export function typeName(value: Value): string {
  * Counts the work of an evaluation (items and characters processed), including work that Kubernetes' cost model treats
  * as free. `addWork` throws if the limit is exceeded.
  */
-export interface Meter {
+export interface WorkCounter {
   addWork(steps: number): void;
 }
 
@@ -217,7 +217,7 @@ const numericValueOf = (value: Value): bigint | number | undefined =>
  * Implements CEL's `==`. Numbers are compared by value across types, and lists and maps by their items. Other types
  * must match.
  */
-export function equal(a: Value, b: Value, meter: Meter): boolean {
+export function equal(a: Value, b: Value, meter: WorkCounter): boolean {
   meter.addWork(1);
   const left = numericValueOf(a);
   if (left !== undefined) {
@@ -244,7 +244,7 @@ export function equal(a: Value, b: Value, meter: Meter): boolean {
   return a === b;
 }
 
-function equalLists(a: ListValue, b: ListValue, meter: Meter): boolean {
+function equalLists(a: ListValue, b: ListValue, meter: WorkCounter): boolean {
   if (a.size !== b.size) return false;
   if (a.merge !== undefined) {
     for (let at = 0; at < a.size; at++) if (!includes(b, a.at(at), meter)) return false;
@@ -254,12 +254,12 @@ function equalLists(a: ListValue, b: ListValue, meter: Meter): boolean {
   return true;
 }
 
-export function includes(list: ListValue, item: Value, meter: Meter): boolean {
+export function includes(list: ListValue, item: Value, meter: WorkCounter): boolean {
   for (let at = 0; at < list.size; at++) if (equal(list.at(at), item, meter)) return true;
   return false;
 }
 
-function equalMaps(a: MapValue, b: MapValue, meter: Meter): boolean {
+function equalMaps(a: MapValue, b: MapValue, meter: WorkCounter): boolean {
   if (a.size !== b.size) return false;
   for (const key of a.keys()) {
     const [left, right] = [a.get(key), b.get(key)];
@@ -294,7 +294,7 @@ function compareText(a: string, b: string): number {
  * Compares two values for ordering. Returns a negative number, 0 or a positive number. Returns NaN if an operand is
  * NaN, and undefined if the types are not comparable.
  */
-export function compare(a: Value, b: Value, meter: Meter): number | undefined {
+export function compare(a: Value, b: Value, meter: WorkCounter): number | undefined {
   const left = numericValueOf(a);
   const right = numericValueOf(b);
   if (left !== undefined && right !== undefined)

@@ -32,7 +32,7 @@ export interface CliEnv {
   readonly tcpServer: TcpServer;
   readonly files: LocalFiles;
   readonly hostInspector: HostInspector;
-  readonly programs: CommandRunner;
+  readonly commandRunner: CommandRunner;
   /** Reads volume backups without a cluster. */
   readonly restic?: Restic;
   readonly environment: Readonly<Record<string, string | undefined>>;
@@ -45,7 +45,7 @@ export interface CliEnv {
    * Returns the data directory of the node that is running on this host. Returns undefined if no node is running, or if
    * the node belongs to neither root nor the current user.
    */
-  runningNode(): Promise<string | undefined>;
+  runningNodeDataDir(): Promise<string | undefined>;
   /** Inspects this host's files and free space before a cluster is restored here. */
   readonly restoreFiles?: Pick<RestoreFiles, "freeBytes" | "list" | "kindOf" | "resolve">;
   /** The ports on which this host's processes listen. */

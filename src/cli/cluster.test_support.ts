@@ -23,7 +23,7 @@ export interface RecordedRequest {
 /** Handles a request to the fake server. Returns a JSON body, a Response, or undefined for 404 Not Found. */
 export type Responder = (request: RecordedRequest) => unknown;
 
-export interface Outcome {
+export interface CliResult {
   readonly code: number;
   readonly out: string;
   readonly err: string;
@@ -79,9 +79,9 @@ function memoryDisk(files: Readonly<Record<string, string>>, saved: Record<strin
     exists: async (path) => files[path] !== undefined,
     list: async (path) => {
       if (files[path] !== undefined) throw new DiskError("list", path, "ENOTDIR");
-      const inside = Object.keys(files).filter((file) => file.startsWith(`${path}/`));
-      if (inside.length === 0) throw notFoundError(path);
-      return [...new Set(inside.map((file) => file.slice(path.length + 1).split("/")[0] ?? ""))].sort();
+      const filesInDirectory = Object.keys(files).filter((file) => file.startsWith(`${path}/`));
+      if (filesInDirectory.length === 0) throw notFoundError(path);
+      return [...new Set(filesInDirectory.map((file) => file.slice(path.length + 1).split("/")[0] ?? ""))].sort();
     },
   };
 }
@@ -114,14 +114,14 @@ export interface CliTestOptions {
    * once.
    */
   readonly maxTimerMs?: number;
-  readonly runningNode?: string;
+  readonly runningNodeDataDir?: string;
   readonly localFiles?: CliEnv["files"];
   readonly hostInspector?: CliEnv["hostInspector"];
-  readonly programs?: CliEnv["programs"];
+  readonly commandRunner?: CliEnv["commandRunner"];
 }
 
 /** Runs one command line to completion. */
-export async function wherry(argv: readonly string[], options: CliTestOptions = {}): Promise<Outcome> {
+export async function wherry(argv: readonly string[], options: CliTestOptions = {}): Promise<CliResult> {
   const { respond = () => undefined, files = {}, input = "", terminal: isTerminal = false } = options;
   const requests: RecordedRequest[] = [];
   const saved: Record<string, string> = {};
@@ -200,13 +200,13 @@ export async function wherry(argv: readonly string[], options: CliTestOptions = 
       inspect: () => Promise.reject(new Error("no host here")),
       run: () => Promise.reject(new Error("no programs here")),
     },
-    programs: options.programs ?? {
+    commandRunner: options.commandRunner ?? {
       start: () => {
         throw new Error("no programs here");
       },
     },
     environment: options.environment ?? { KUBECONFIG: "/home/me/config" },
-    runningNode: async () => options.runningNode,
+    runningNodeDataDir: async () => options.runningNodeDataDir,
     workingDirectory: "/home/me",
     version: "0.1.0",
     uninstall: options.uninstall ?? { list: async () => [], remove: async () => undefined },

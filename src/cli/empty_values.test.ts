@@ -37,7 +37,7 @@ test.each([
   expectUsageError([...command.split(" "), "-n", ""], "--namespace is empty"),
 );
 
-test("an empty -n is ignored if the namespace is an argument", async () => {
+test("an empty -n is ignored if the namespace is given as a positional argument", async () => {
   const { err } = await wherry(["volume", "purge", "namespace", "shop", "--yes", "-n", ""]);
   expect(err).not.toContain("--namespace is empty");
 });

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { Command, Option } from "@commander-js/extra-typings";
-import { dryRunOption, durationMs, normaliseFlags, outputOption } from "./flags.ts";
+import { dryRunOption, normaliseFlags, outputOption, parseDurationMs } from "./flags.ts";
 
 const command = () =>
   new Command()
@@ -59,11 +59,11 @@ describe("kubectl flag syntax", () => {
 });
 
 test("parses Go durations, and a bare number as seconds", () => {
-  expect(["60s", "1m30s", "1h", "500ms", "1.5s", "7"].map(durationMs)).toEqual([
+  expect(["60s", "1m30s", "1h", "500ms", "1.5s", "7"].map(parseDurationMs)).toEqual([
     60000, 90000, 3600000, 500, 1500, 7000,
   ]);
   for (const invalid of ["", "s", "1x", "1m 30s", "-1s"])
-    expect(() => durationMs(invalid)).toThrow("must be a duration");
+    expect(() => parseDurationMs(invalid)).toThrow("must be a duration");
 });
 
 test("--dry-run accepts kubectl's boolean values", () => {

@@ -11,14 +11,14 @@ const falseValues = new Set(["false", "0", "f", "F", "FALSE", "False"]);
 export function normaliseFlags(
   args: readonly string[],
   command: CommandUnknownOpts,
-  stopsAtFirstArgument = false,
+  stopsAtFirstPositional = false,
 ): string[] {
   const argv = [...args];
   const normalised: string[] = [];
   /** The positions of the boolean flags in `normalised`, so that a later `--flag=false` can remove them. */
   const booleanFlagsByPosition = new Map<number, Option>();
   const cancelledPositions = new Set<number>();
-  const result = () => normalised.filter((_, position) => !cancelledPositions.has(position));
+  const uncancelledArgs = () => normalised.filter((_, position) => !cancelledPositions.has(position));
   const byName = new Map<string, Option>();
   for (const option of command.options) {
     if (option.long) byName.set(option.long, option);
@@ -30,7 +30,8 @@ export function normaliseFlags(
     if (byName.get(first)?.isBoolean() && byName.get(`-${second}`)?.optional === false)
       argv.splice(index, 1, first, `-${second}${rest}`);
     const arg = argv[index] ?? "";
-    if (arg === "--" || (stopsAtFirstArgument && !arg.startsWith("-"))) return [...result(), ...argv.slice(index)];
+    if (arg === "--" || (stopsAtFirstPositional && !arg.startsWith("-")))
+      return [...uncancelledArgs(), ...argv.slice(index)];
     const assignment = /^(--[^=]+|-[A-Za-z])=([\s\S]*)$/.exec(arg);
     const name = assignment?.[1] ?? arg;
     const option = byName.get(name);
@@ -53,7 +54,7 @@ export function normaliseFlags(
       if (byName.has(negated)) normalised.push(negated);
     } else throw new UsageError(`invalid argument "${assignment[2]}" for "${name}" flag: must be true or false`);
   }
-  return result();
+  return uncancelledArgs();
 }
 
 export function parseInteger(text: string): number {
@@ -62,7 +63,7 @@ export function parseInteger(text: string): number {
 }
 
 /** Parses a Go duration such as "60s", "1m30s" or "500ms" into milliseconds. A bare number is seconds. */
-export function durationMs(text: string): number {
+export function parseDurationMs(text: string): number {
   if (/^\d+$/.test(text)) return Number(text) * 1000;
   const unitsMs: Readonly<Record<string, number>> = { h: 3_600_000, m: 60_000, s: 1000, ms: 1 };
   const parts = [...text.matchAll(/(\d+(?:\.\d+)?)(h|ms|m|s)/g)];

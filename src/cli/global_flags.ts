@@ -1,7 +1,7 @@
 import { Option } from "@commander-js/extra-typings";
 import type { GlobalFlags } from "./cli.ts";
 import { UsageError } from "./errors.ts";
-import { collect, durationMs } from "./flags.ts";
+import { collect, parseDurationMs } from "./flags.ts";
 
 /** The flags that every command accepts, unless it defines a flag of the same name. */
 export const globalOptions: readonly Option[] = [
@@ -16,7 +16,7 @@ export const globalOptions: readonly Option[] = [
   new Option("-s, --server <url>", "URL of the API server"),
   new Option("--token <token>", "Bearer token for authentication; sent only over HTTPS"),
   new Option("--request-timeout <duration>", "Timeout for each request, such as 30s (default: no timeout)").argParser(
-    durationMs,
+    parseDurationMs,
   ),
   new Option(
     "--insecure-skip-tls-verify",
@@ -64,7 +64,7 @@ export function readGlobalFlags(options: Readonly<Record<string, unknown>>): Glo
     tlsServerName: asString(options.tlsServerName),
     requestTimeoutMs: typeof options.requestTimeout === "number" ? options.requestTimeout : 0,
     insecureSkipTlsVerify: options.insecureSkipTlsVerify === true,
-    as: user === undefined ? undefined : { user, groups: groups ?? [], uid, extra: extraOf(extra ?? []) },
+    as: user === undefined ? undefined : { user, groups: groups ?? [], uid, extra: parseUserExtra(extra ?? []) },
   };
 }
 
@@ -76,7 +76,7 @@ export function rejectEmptyNamespace({ hasEmptyNamespace }: GlobalFlags): void {
   if (hasEmptyNamespace) throw new UsageError("--namespace is empty: specify a namespace, or omit the flag");
 }
 
-function extraOf(pairs: readonly string[]): Readonly<Record<string, readonly string[]>> {
+function parseUserExtra(pairs: readonly string[]): Readonly<Record<string, readonly string[]>> {
   const extra: Record<string, string[]> = {};
   for (const pair of pairs) {
     const equalsIndex = pair.indexOf("=");

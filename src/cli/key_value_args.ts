@@ -1,7 +1,7 @@
 import type { Cli } from "./cli.ts";
 import { UsageError } from "./errors.ts";
 import { absolutePath, baseName } from "./path.ts";
-import { readNamedFile } from "./read_file.ts";
+import { readUserFile } from "./read_file.ts";
 
 /** Parses labels such as "app=web,tier=front". */
 export function parseLabels(text: string): Record<string, string> {
@@ -48,7 +48,7 @@ export async function readDataSources(cli: Cli, sources: DataSources): Promise<M
     const path = absolutePath(workingDirectory, source.slice(equals + 1));
     const entries = equals < 0 ? await disk.list(path).catch(() => undefined) : undefined;
     if (entries === undefined)
-      add(equals < 0 ? baseName(path) : source.slice(0, equals), await readNamedFile(disk, path));
+      add(equals < 0 ? baseName(path) : source.slice(0, equals), await readUserFile(disk, path));
     else
       for (const name of entries) {
         const content = await disk.readFile(`${path}/${name}`).catch(() => undefined);
@@ -56,7 +56,7 @@ export async function readDataSources(cli: Cli, sources: DataSources): Promise<M
       }
   }
   for (const source of sources.fromEnvFile ?? []) {
-    const text = new TextDecoder().decode(await readNamedFile(disk, absolutePath(workingDirectory, source)));
+    const text = new TextDecoder().decode(await readUserFile(disk, absolutePath(workingDirectory, source)));
     for (const line of text.split("\n").map((l) => l.trimStart().replace(/\r$/, ""))) {
       if (line === "" || line.startsWith("#")) continue;
       const equals = line.indexOf("=");

@@ -125,14 +125,14 @@ export const missingFlags: Readonly<Record<string, string>> = {
   wait: `--local ${printerFlags}`,
 };
 
-const useKubectl =
+const kubectlHint =
   "use kubectl instead. To point kubectl at the node on this host, run: export KUBECONFIG=$(wherry kubeconfig --path)";
 
 /** The error for a command that only kubectl has. Undefined for any other command. */
-export function missingCommandError(path: readonly string[]): UsageError | undefined {
+export function kubectlOnlyCommandError(path: readonly string[]): UsageError | undefined {
   const command = path.join(" ");
   return missingCommands.includes(command)
-    ? new UsageError(`wherry has no "${command}" command; ${useKubectl}`)
+    ? new UsageError(`wherry has no "${command}" command; ${kubectlHint}`)
     : undefined;
 }
 
@@ -140,7 +140,7 @@ export function missingCommandError(path: readonly string[]): UsageError | undef
  * The error for a flag that only kubectl has. Undefined for any other flag. `path` is the command, such as ["rollout",
  * "undo"]. If it is empty, only the global flags are checked.
  */
-export function missingFlagError(path: readonly string[], flag: string): UsageError | undefined {
+export function kubectlOnlyFlagError(path: readonly string[], flag: string): UsageError | undefined {
   const commandFlags = path.length === 0 ? "" : missingFlags[path.join(" ")];
   if (
     commandFlags === undefined ||
@@ -148,5 +148,5 @@ export function missingFlagError(path: readonly string[], flag: string): UsageEr
     !`${commandFlags} ${missingGlobalFlags}`.split(/[ ,]/).includes(flag)
   )
     return undefined;
-  return new UsageError(`${["wherry", ...path].join(" ")} has no ${flag} flag; ${useKubectl}`);
+  return new UsageError(`${["wherry", ...path].join(" ")} has no ${flag} flag; ${kubectlHint}`);
 }

@@ -1,7 +1,7 @@
 import { type Disk, DiskError } from "../env/disk.ts";
 
 /** Reads a file that the user named. On failure, throws an error with the path and a readable reason. */
-export async function readNamedFile(disk: Pick<Disk, "readFile">, path: string): Promise<Uint8Array> {
+export async function readUserFile(disk: Pick<Disk, "readFile">, path: string): Promise<Uint8Array> {
   try {
     return await disk.readFile(path);
   } catch (cause) {

@@ -139,7 +139,7 @@ describe("the command line", () => {
       "/srv/named/kubeconfig.yaml": kubeconfig("named"),
     };
     const serverFor = async (environment: Record<string, string>, runningNode?: string) => {
-      const nodeOption = runningNode === undefined ? {} : { runningNode };
+      const nodeOption = runningNode === undefined ? {} : { runningNodeDataDir: runningNode };
       return (await wherry(["get", "pods"], { files, environment, ...nodeOption })).requests[0]?.server;
     };
     expect(await serverFor({}, "/srv/boat")).toBe("running");

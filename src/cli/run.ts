@@ -9,10 +9,10 @@ import { commandTable } from "./command_table.ts";
 import { ExitError, formatError, UsageError } from "./errors.ts";
 import { normaliseFlags } from "./flags.ts";
 import { globalOptions, globalValueFlags, readGlobalFlags } from "./global_flags.ts";
-import { commandPage, groupPage, otherCommands, rootPage } from "./help/pages.ts";
+import { commandPage, commandsOutsideTable, parentCommandPage, rootPage } from "./help/pages.ts";
 import { renderHelp } from "./help/render.ts";
-import { missingCommandError, missingFlagError } from "./kubectl_exceptions.ts";
-import { UnknownKind } from "./objects/resource_args.ts";
+import { kubectlOnlyCommandError, kubectlOnlyFlagError } from "./kubectl_exceptions.ts";
+import { UnknownKindError } from "./objects/resource_args.ts";
 import { textWidth } from "./output/word_wrap.ts";
 import { openSession } from "./session.ts";
 import { suggestionsFor } from "./suggestions.ts";
@@ -50,7 +50,7 @@ export async function runCommandLine(argv: readonly string[], env: CliEnv): Prom
     const resolved = resolveCommand(args);
     path = ["wherry", ...resolved.path].join(" ");
     if (resolved.entry.load === undefined) {
-      await terminal.write(renderHelp(groupPage(path, resolved.entry), textWidth(terminal)));
+      await terminal.write(renderHelp(parentCommandPage(path, resolved.entry), textWidth(terminal)));
       return resolved.rest.some((arg) => arg === "--help" || arg === "-h") ? 0 : 2;
     }
     const { define } = await resolved.entry.load();
@@ -111,7 +111,9 @@ async function execute(
       if (excessArgs.length > 0 && registeredArguments.at(-1)?.variadic !== true)
         throw new UsageError(`unexpected argument "${excessArgs.join(" ")}"\nSee ${path} --help.`);
     });
-    await command.parseAsync(normaliseFlags(resolved.rest, command, resolved.entry.endsFlagsEarly), { from: "user" });
+    await command.parseAsync(normaliseFlags(resolved.rest, command, resolved.entry.stopsFlagsAtFirstArg), {
+      from: "user",
+    });
   } catch (error) {
     if (error instanceof CommanderError && error.code === "commander.helpDisplayed")
       return await terminal.write(renderHelp(commandPage(path, resolved.entry, command), textWidth(terminal)));
@@ -119,10 +121,10 @@ async function execute(
     // required flag instead of the unknown flag, which it leaves in `args`.
     if (error instanceof CommanderError)
       for (const arg of command.args.filter((argument) => !cli.afterDash?.includes(argument))) {
-        const kubectlOnlyError = missingFlagError(resolved.path, /^(--[^=]+|-\w)/.exec(arg)?.[0] ?? "");
+        const kubectlOnlyError = kubectlOnlyFlagError(resolved.path, /^(--[^=]+|-\w)/.exec(arg)?.[0] ?? "");
         if (kubectlOnlyError !== undefined) throw kubectlOnlyError;
       }
-    if (!(error instanceof UnknownKind) || kinds.generation > 1) throw error;
+    if (!(error instanceof UnknownKindError) || kinds.generation > 1) throw error;
     const { discoverCustomKinds } = await import("./client/custom_kinds.ts");
     await discoverCustomKinds(cli);
     throw new CustomKindsDiscovered();
@@ -167,10 +169,11 @@ function resolveCommand(argv: readonly string[]): ResolvedCommand {
       // the check, because it may be a kubectl subcommand, as in `apply view-last-applied`.
       const wordsToCheck =
         found === undefined ? [arg] : found.subcommands ? [] : [found.name, argv[position + 1] ?? ""];
-      const kubectlOnlyError = missingCommandError([...path, ...wordsToCheck]);
+      const kubectlOnlyError = kubectlOnlyCommandError([...path, ...wordsToCheck]);
       if (kubectlOnlyError !== undefined) throw kubectlOnlyError;
       // The unknown word may be the value of a preceding kubectl-only flag. If so, report that flag instead.
-      if (found === undefined) throw missingFlagError([], argv[position - 1] ?? "") ?? unknownCommand(arg, path, table);
+      if (found === undefined)
+        throw kubectlOnlyFlagError([], argv[position - 1] ?? "") ?? unknownCommand(arg, path, table);
       entry = found;
       path.push(found.name);
       if (found.subcommands === undefined)
@@ -194,7 +197,9 @@ function toResolvedCommand(
 }
 
 function unknownCommand(arg: string, path: readonly string[], table: readonly { readonly name: string }[]): UsageError {
-  const names = table.map(({ name }) => name).concat(path.length === 0 ? otherCommands.map(({ name }) => name) : []);
+  const names = table
+    .map(({ name }) => name)
+    .concat(path.length === 0 ? commandsOutsideTable.map(({ name }) => name) : []);
   const suggestions = suggestionsFor(arg, names);
   const hint =
     suggestions.length === 0 ? "" : `\n\nDid you mean this?\n${suggestions.map((name) => `\t${name}`).join("\n")}\n`;

@@ -25,7 +25,7 @@ async function findKubeconfig(env: CliEnv, flags: GlobalFlags): Promise<string> 
   const candidates =
     pathsFromEnvironment.length > 0
       ? pathsFromEnvironment.map((path) => absolutePath(env.workingDirectory, path))
-      : [...(await nodeKubeconfigs(env)), ...(home === undefined ? [] : [`${home}/.kube/config`])];
+      : [...(await nodeKubeconfigPaths(env)), ...(home === undefined ? [] : [`${home}/.kube/config`])];
   for (const path of candidates) if (await env.disk.exists(path)) return path;
   for (const path of candidates)
     if (await env.disk.exists(`${directoryOf(path)}/${agentStateFile}`))
@@ -38,7 +38,7 @@ async function findKubeconfig(env: CliEnv, flags: GlobalFlags): Promise<string> 
 }
 
 /** Returns the paths to which a node on this host may have written its kubeconfig, most likely first. */
-export async function nodeKubeconfigs(env: LocalHost): Promise<string[]> {
+export async function nodeKubeconfigPaths(env: LocalHost): Promise<string[]> {
   const { WHERRY_WRITE_KUBECONFIG: writePath, WHERRY_DATA_DIR: customDataDir } = env.environment;
   const { dataDir, settings } = await findLocalNode(writePath ? { disk: env.disk, environment: env.environment } : env);
   const paths = [writePath, settings["write-kubeconfig"], `${dataDir}/kubeconfig.yaml`];

@@ -18,7 +18,7 @@ export function runOverSsh(
   line: string,
   input?: AsyncIterable<Uint8Array>,
 ): RunningCommand {
-  return env.programs.start("ssh", ["--", checkedTarget(target), sudoPrefix + line], input);
+  return env.commandRunner.start("ssh", ["--", checkedTarget(target), sudoPrefix + line], input);
 }
 
 function checkedTarget(target: string): string {
@@ -35,10 +35,10 @@ export async function readOutput(running: RunningCommand, action: string): Promi
   return text;
 }
 
-export async function waitForSuccess({ ended }: RunningCommand, action: string): Promise<void> {
-  const { code, errors } = await ended;
+export async function waitForSuccess({ exited }: RunningCommand, action: string): Promise<void> {
+  const { code, stderr } = await exited;
   if (code !== 0)
-    throw new Error(`cannot ${action}: ${errors === "" ? `the command exited with code ${code}` : errors}`);
+    throw new Error(`cannot ${action}: ${stderr === "" ? `the command exited with code ${code}` : stderr}`);
 }
 
 /** Quotes a string as one shell argument. */

@@ -2,7 +2,7 @@ import { parseEnvFile } from "../additions/compose/env_file.ts";
 import type { Cli } from "./cli.ts";
 import { UsageError } from "./errors.ts";
 import { absolutePath } from "./path.ts";
-import { readNamedFile } from "./read_file.ts";
+import { readUserFile } from "./read_file.ts";
 
 /**
  * Reads the variables from --env-file and --env. Values from --env take precedence. A null value means that the
@@ -14,8 +14,8 @@ export async function readVariableFlags(
 ): Promise<Record<string, string | null>> {
   const fromFiles: Record<string, string> = {};
   for (const file of flags.envFile ?? []) {
-    const text = new TextDecoder().decode(await readNamedFile(env.disk, absolutePath(env.workingDirectory, file)));
-    Object.assign(fromFiles, parseEnvFile(text, file, {}, { earlier: fromFiles }));
+    const text = new TextDecoder().decode(await readUserFile(env.disk, absolutePath(env.workingDirectory, file)));
+    Object.assign(fromFiles, parseEnvFile(text, file, {}, { earlierValues: fromFiles }));
   }
   const variables: Record<string, string | null> = fromFiles;
   for (const pair of flags.env ?? []) {

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import type { Log } from "../env/log.ts";
 import { configMapKind } from "../kinds/core/config_map.ts";
 import { eventKind } from "../kinds/core/event.ts";
-import { editable } from "../kinds/kind.ts";
+import { mutableCopy } from "../kinds/kind.ts";
 import { StatusError } from "../kinds/meta/status_error.ts";
 import { FakeApi } from "../sim/fake_api.ts";
 import { type Simulation, simulate } from "../sim/simulation.ts";
@@ -28,11 +28,11 @@ test("a client creates, reads, updates and deletes objects", () =>
     const created = await client.create(configMapKind, configMap("a"));
     expect(created.metadata.uid).toHaveLength(36);
     expect((await client.list(configMapKind, { namespace: "default" })).items).toHaveLength(1);
-    const copy = editable(created);
+    const copy = mutableCopy(created);
     copy.data = { value: "2" };
     const updated = await client.update(configMapKind, copy);
     expect(updated.data).toEqual({ value: "2" });
-    await expect(client.update(configMapKind, editable(created))).rejects.toMatchObject({ reason: "Conflict" });
+    await expect(client.update(configMapKind, mutableCopy(created))).rejects.toMatchObject({ reason: "Conflict" });
     await client.patch(configMapKind, { namespace: "default", name: "a" }, "application/merge-patch+json", {
       data: { more: "3" },
     });
@@ -63,7 +63,7 @@ test("an informer stays in sync across dropped watches and compaction", () =>
     const { metadata } = await client.create(configMapKind, configMap("new"));
     await clock.advance(1);
     await client.update(configMapKind, {
-      metadata: editable(metadata),
+      metadata: mutableCopy(metadata),
       data: { value: "2" },
     });
     await clock.advance(1);
@@ -138,10 +138,10 @@ test("a controller logs a warning when a reconcile fails, but not in a terminati
     const log: Log = { debug() {}, info() {}, warn, error() {}, with: () => log };
     const causes = [{ reason: "NamespaceTerminating", message: "", field: "metadata.namespace" }];
     const reconcile = async (key: string) => {
-      throw new StatusError(403, "Forbidden", "no", key === "ending" ? { causes } : {});
+      throw new StatusError(403, "Forbidden", "no", key === "terminating" ? { causes } : {});
     };
     runController({ ...sim, log, name: "test", queue, synced: [], reconcile }, sim.signal);
-    for (const key of ["ending", "refused"]) queue.add(key);
+    for (const key of ["terminating", "refused"]) queue.add(key);
     await sim.clock.advance(4);
     expect(warnings).toEqual([{ key: "refused", error: "no" }]);
   }));

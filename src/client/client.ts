@@ -5,7 +5,7 @@ import type { Kind, KubeObject, Observed } from "../kinds/kind.ts";
 import { checkMessage } from "../kinds/machinery/check.ts";
 import type { DeleteOptions } from "../kinds/meta/meta.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
-import { anyObserved } from "./object.ts";
+import { asAnyObserved } from "./object.ts";
 import type { PatchType, Transport } from "./transport.ts";
 
 /** `namespace` is absent for cluster-scoped kinds. */
@@ -219,8 +219,8 @@ export class Client {
       if (event.type === "BOOKMARK") {
         yield {
           type: "BOOKMARK",
-          resourceVersion: anyObserved<T>(object).metadata.resourceVersion,
-          initialEventsEnd: anyObserved<T>(object).metadata.annotations?.[initialEventsEndAnnotation] === "true",
+          resourceVersion: asAnyObserved<T>(object).metadata.resourceVersion,
+          initialEventsEnd: asAnyObserved<T>(object).metadata.annotations?.[initialEventsEndAnnotation] === "true",
         };
       } else yield { type: event.type, object };
     }
@@ -300,7 +300,7 @@ function asObserved<T extends KubeObject>(object: unknown): Observed<T> {
 
 /** Adds apiVersion and kind, which list items may omit. */
 function withTypeMeta<T extends KubeObject>(kind: Kind<T>, item: Observed<T>): Observed<T> {
-  const { apiVersion, kind: kindName } = anyObserved<T>(item);
+  const { apiVersion, kind: kindName } = asAnyObserved<T>(item);
   if (apiVersion && kindName) return item;
   return { ...item, apiVersion: kind.apiVersion, kind: kind.kind };
 }

@@ -16,7 +16,7 @@ export interface ControllerOptions {
   /** Event handlers add keys to this queue. */
   readonly queue: WorkQueue;
   /** Where to record the queue's metrics. If absent, no metrics are recorded. */
-  readonly meters?: ControllerMetrics | undefined;
+  readonly controllerMetrics?: ControllerMetrics | undefined;
   /** Promises that resolve when the caches read by `reconcile` have synced. No key is processed before then. */
   readonly synced: readonly Promise<unknown>[];
   /** The number of keys to process concurrently. Default: 1. */
@@ -35,7 +35,7 @@ export interface ControllerOptions {
 export async function runController(options: ControllerOptions, signal: AbortSignal): Promise<void> {
   const { queue, name } = options;
   const log = options.log.with({ area: name });
-  options.meters?.register(name, queue);
+  options.controllerMetrics?.register(name, queue);
   const stop = () => queue.shutDown();
   if (signal.aborted) stop();
   else signal.addEventListener("abort", stop, { once: true });

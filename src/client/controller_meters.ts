@@ -1,7 +1,7 @@
 /** Prometheus metrics for the controllers' work queues, with the names that Kubernetes uses. */
 import type { Clock } from "../env/clock.ts";
 import { Counter, Histogram } from "../lib/prometheus_metrics.ts";
-import type { Family } from "../lib/prometheus_text.ts";
+import type { MetricFamily } from "../lib/prometheus_text.ts";
 import type { WorkQueue } from "./workqueue.ts";
 
 const buckets = [1e-8, 1e-7, 1e-6, 1e-5, 1e-4, 1e-3, 1e-2, 1e-1, 1, 10];
@@ -52,7 +52,7 @@ export class ControllerMetrics {
     });
   }
 
-  families(): Family[] {
+  families(): MetricFamily[] {
     const depths = [...this.#queues].map(([name, queue]) => ({ labels: { name }, value: queue.length }));
     return [
       this.#adds.family(),

@@ -134,9 +134,9 @@ export class EventRecorder {
     atMs: number,
   ): Promise<void> {
     const { client, component, host } = this.#options;
-    const combined = this.#shouldCombine(involvedObject.uid, type, reason, originalMessage, atMs);
-    const message = combined ? `(combined from similar events): ${originalMessage}` : originalMessage;
-    const details = combined ? [] : [involvedObject.fieldPath ?? "", message];
+    const isCombined = this.#shouldCombine(involvedObject.uid, type, reason, originalMessage, atMs);
+    const message = isCombined ? `(combined from similar events): ${originalMessage}` : originalMessage;
+    const details = isCombined ? [] : [involvedObject.fieldPath ?? "", message];
     const key = JSON.stringify([involvedObject.uid, type, reason, ...details]);
     const recorded = this.#recordedEvents.get(key);
     if (recorded !== undefined) {

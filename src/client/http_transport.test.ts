@@ -5,9 +5,9 @@ import { createHttpHandler } from "../api/http/app.ts";
 import { createAuthenticator } from "../api/http/authentication.ts";
 import { createApiCore, type RunningApiCore } from "../api/registry/api_core.ts";
 import { silentLog } from "../api/registry/cluster.test_support.ts";
-import { createJsonBytes } from "../api/registry/storage/json_bytes.ts";
+import { createCachingJsonSerializer } from "../api/registry/storage/json_bytes.ts";
 import { MemoryStore } from "../api/registry/storage/memory_store.test_support.ts";
-import type { Listening } from "../env/http.ts";
+import type { HttpListener } from "../env/http.ts";
 import { realClock } from "../env/real/clock.ts";
 import { realHttpClient } from "../env/real/http/client.ts";
 import { realHttpRelay } from "../env/real/http/relay.ts";
@@ -25,7 +25,7 @@ const token = "a-token-for-this-test";
 const configMaps = { group: "", version: "v1", plural: "configmaps" };
 const namespace = "default";
 let core: RunningApiCore;
-let listening: Listening;
+let listener: HttpListener;
 let transport: Transport;
 let unauthenticatedTransport: Transport;
 
@@ -67,11 +67,11 @@ beforeAll(async () => {
     clock: realClock,
     log: silentLog,
     build: { version: "0.1.0" },
-    jsonBytes: createJsonBytes(),
+    jsonBytes: createCachingJsonSerializer(),
   });
   const tls = { ...certificate, clientCaPem: ca.certificatePem };
-  listening = await realHttpServer(silentLog).listen({ address: "127.0.0.1", port: 0, tls }, handler);
-  const server = `https://127.0.0.1:${listening.port}`;
+  listener = await realHttpServer(silentLog).listen({ address: "127.0.0.1", port: 0, tls }, handler);
+  const server = `https://127.0.0.1:${listener.port}`;
   const options = { http: realHttpClient, server, tls: { caPem: ca.certificatePem } };
   transport = httpTransport({ ...options, token });
   unauthenticatedTransport = httpTransport({ ...options, token: "not-the-token" });
@@ -83,12 +83,12 @@ beforeAll(async () => {
 });
 afterAll(async () => {
   core.close();
-  await listening.close(0);
+  await listener.close(0);
 });
 
 async function expectStatusError(promise: Promise<unknown>): Promise<StatusError> {
   const error = await promise.then(
-    () => new Error("it was not refused"),
+    () => new Error("expected the request to fail"),
     (reason: unknown) => reason,
   );
   if (!(error instanceof StatusError)) throw error;
@@ -156,7 +156,7 @@ test("a watch yields events as they happen, and ends when it is aborted", async 
   const watching = (async () => {
     const call = { resource: configMaps, namespace, query: { resourceVersion: "0" } };
     for await (const event of transport.watch(call, stop.signal)) {
-      received.push(nameOf(event));
+      received.push(describeEvent(event));
       if (received.length === 1) firstEvent.resolve();
       if (received.length === 3) stop.abort();
     }
@@ -177,7 +177,7 @@ test("a rejected watch throws its StatusError", async () => {
   expect((await expectStatusError(Promise.resolve(watch.next()))).code).toBe(400);
 });
 
-function nameOf({ type, object }: TransportEvent): string {
+function describeEvent({ type, object }: TransportEvent): string {
   // Safe cast: the watch is on ConfigMaps, which always have a name.
   const { metadata } = object as { metadata: { name: string } };
   return `${type} ${metadata.name}`;

@@ -18,7 +18,7 @@ export interface HttpTransportOptions {
   readonly userAgent?: string;
 }
 
-export const methods: Readonly<Record<ApiCall["verb"], "GET" | "POST" | "PUT" | "PATCH" | "DELETE">> = {
+export const httpMethodByVerb: Readonly<Record<ApiCall["verb"], "GET" | "POST" | "PUT" | "PATCH" | "DELETE">> = {
   get: "GET",
   list: "GET",
   create: "POST",
@@ -63,7 +63,7 @@ export function httpTransport(options: HttpTransportOptions): Transport {
   return {
     async send(call, signal): Promise<unknown> {
       const response = await requestOr503(pathOf(call) + queryString(call.query), {
-        method: methods[call.verb],
+        method: httpMethodByVerb[call.verb],
         ...(signal ? { signal } : {}),
         ...(call.body === undefined
           ? {}
@@ -148,11 +148,11 @@ function parse(text: string, server: string): unknown {
     const value: unknown = JSON.parse(text);
     return value;
   } catch (cause) {
-    const start = JSON.stringify(text.slice(0, 100));
+    const excerpt = JSON.stringify(text.slice(0, 100));
     throw new StatusError(
       500,
       "InternalError",
-      `${server} returned a response that is not JSON: ${start}`,
+      `${server} returned a response that is not JSON: ${excerpt}`,
       undefined,
       cause,
     );

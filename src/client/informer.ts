@@ -5,7 +5,7 @@ import type { Kind, KubeObject, Observed } from "../kinds/kind.ts";
 import { StatusError } from "../kinds/meta/status_error.ts";
 import { backoffDelayMs } from "../lib/backoff.ts";
 import type { Client, SelectOptions } from "./client.ts";
-import { type AnyObserved, anyObserved, keyOf } from "./object.ts";
+import { type AnyObserved, asAnyObserved, keyOf } from "./object.ts";
 
 /**
  * A cache of one kind, kept up to date by list and watch. It guarantees:
@@ -38,7 +38,7 @@ export class Informer<T extends KubeObject> {
     this.synced = new Promise((resolve) => {
       this.#resolveSynced = resolve;
     });
-    this.addIndex(byNamespace, (object) => [anyObserved<T>(object).metadata.namespace ?? ""]);
+    this.addIndex(namespaceIndexName, (object) => [asAnyObserved<T>(object).metadata.namespace ?? ""]);
   }
 
   get hasSynced(): boolean {
@@ -69,9 +69,9 @@ export class Informer<T extends KubeObject> {
    * Adds an index. `indexFunction` returns the values under which an object is indexed. A second call with the same
    * name is ignored.
    */
-  addIndex(name: string, values: (object: Observed<T>) => readonly string[]): void {
+  addIndex(name: string, indexFunction: (object: Observed<T>) => readonly string[]): void {
     if (this.#indexes.has(name)) return;
-    const index = new Index(values);
+    const index = new Index(indexFunction);
     this.#indexes.set(name, index);
     for (const [key, object] of this.#objects) index.put(key, object);
   }
@@ -90,12 +90,14 @@ export class Informer<T extends KubeObject> {
     if (isCaughtUp) return true;
     const key = keyOf(object);
     const cached = this.#objects.get(key);
-    return cached !== undefined && anyObserved<T>(cached).metadata.resourceVersion === object.metadata.resourceVersion;
+    return (
+      cached !== undefined && asAnyObserved<T>(cached).metadata.resourceVersion === object.metadata.resourceVersion
+    );
   }
 
   /** Lists the cached objects, sorted by key. */
   list(namespace?: string): Observed<T>[] {
-    if (namespace !== undefined) return this.byIndex(byNamespace, namespace);
+    if (namespace !== undefined) return this.byIndex(namespaceIndexName, namespace);
     return this.#objectsFor([...this.#objects.keys()].sort());
   }
 
@@ -171,11 +173,11 @@ export class Informer<T extends KubeObject> {
     const unlistedObjects = new Map(this.#objects);
     this.#resourceVersion = version;
     for (const item of items) {
-      const { metadata } = anyObserved<T>(item);
+      const { metadata } = asAnyObserved<T>(item);
       const key = keyOf({ metadata });
       const old = unlistedObjects.get(key);
       unlistedObjects.delete(key);
-      const oldMetadata = old && anyObserved<T>(old).metadata;
+      const oldMetadata = old && asAnyObserved<T>(old).metadata;
       if (old === undefined) this.#put(key, item, undefined);
       else if (oldMetadata?.uid !== metadata.uid) {
         this.#remove(key, old);
@@ -192,7 +194,7 @@ export class Informer<T extends KubeObject> {
   }
 
   #apply(type: "ADDED" | "MODIFIED" | "DELETED", object: Observed<T>): void {
-    const { metadata } = anyObserved<T>(object);
+    const { metadata } = asAnyObserved<T>(object);
     this.#resourceVersion = metadata.resourceVersion;
     const key = keyOf({ metadata });
     const old = this.#objects.get(key);
@@ -236,7 +238,7 @@ export interface Handlers<T extends KubeObject> {
 }
 
 /** The name of the namespace index, which every informer has. */
-export const byNamespace = "namespace";
+export const namespaceIndexName = "namespace";
 
 const initialBackoffMs = 400;
 const maxBackoffMs = 30_000;
@@ -248,8 +250,8 @@ class Index<T extends KubeObject> {
   readonly #valuesByKey = new Map<string, readonly string[]>();
   readonly #sortedKeysByValue = new Map<string, readonly string[]>();
 
-  constructor(values: (object: Observed<T>) => readonly string[]) {
-    this.#indexFunction = values;
+  constructor(indexFunction: (object: Observed<T>) => readonly string[]) {
+    this.#indexFunction = indexFunction;
   }
 
   put(key: string, object: Observed<T>): void {

@@ -1,5 +1,5 @@
 import type { Kind, KubeObject } from "../kinds/kind.ts";
-import { abortedWith } from "../lib/abort.ts";
+import { childAbortController } from "../lib/abort.ts";
 import { Informer, type InformerOptions } from "./informer.ts";
 
 /**
@@ -39,7 +39,7 @@ export class Informers {
   }
 
   #run(name: string, signal: AbortSignal): void {
-    const abortController = abortedWith(signal);
+    const abortController = childAbortController(signal);
     this.#abortControllers.set(name, abortController);
     const running = this.#informers.get(name)?.run(abortController.signal);
     if (running !== undefined) this.#running.push(running);

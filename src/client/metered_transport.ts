@@ -2,10 +2,10 @@
 import type { Clock } from "../env/clock.ts";
 import { StatusError } from "../kinds/meta/status_error.ts";
 import { Counter, Histogram } from "../lib/prometheus_metrics.ts";
-import type { Family } from "../lib/prometheus_text.ts";
+import type { MetricFamily } from "../lib/prometheus_text.ts";
 import type { ApiCall, Transport } from "./transport.ts";
 
-const methods = {
+const httpMethodByVerb = {
   get: "GET",
   list: "GET",
   create: "POST",
@@ -34,14 +34,14 @@ export class ClientMetrics {
     this.#host = host;
   }
 
-  families(): Family[] {
+  families(): MetricFamily[] {
     return [this.#requests.family(), this.#durations.family()];
   }
 
   instrument(transport: Transport): Transport {
     const host = this.#host;
     const send = async (call: ApiCall, signal?: AbortSignal) => {
-      const method = methods[call.verb];
+      const method = httpMethodByVerb[call.verb];
       const startedAt = this.#clock.monotonicMs();
       let code = call.verb === "create" ? 201 : 200;
       try {

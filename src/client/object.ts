@@ -7,7 +7,7 @@ export type AnyObserved = Observed<KubeObject>;
  * Widens an object to the fields common to all kinds. Safe cast: `Observed<T>` has these fields for every T, but the
  * compiler cannot prove that for a generic T.
  */
-export function anyObserved<T extends KubeObject>(object: Observed<T>): AnyObserved {
+export function asAnyObserved<T extends KubeObject>(object: Observed<T>): AnyObserved {
   return object as AnyObserved;
 }
 

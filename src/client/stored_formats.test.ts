@@ -4,9 +4,9 @@ import { VirtualClock } from "../sim/clock.ts";
 import { FakeApi } from "../sim/fake_api.ts";
 import { SeededRandom } from "../sim/random.ts";
 import { Client } from "./client.ts";
-import { checkVersion, pinFormats, requiredRelease, unpinFormats, useFormat } from "./stored_formats.ts";
+import { checkVersion, markFormatInUse, pinFormats, requiredRelease, unpinFormats } from "./stored_formats.ts";
 
-async function clusterOf(...versions: string[]) {
+async function clusterWithNodeVersions(...versions: string[]) {
   const api = new FakeApi(new VirtualClock(), new SeededRandom(1));
   const client = new Client(api);
   const emptyNodeInfo = {
@@ -34,16 +34,16 @@ async function clusterOf(...versions: string[]) {
 
 // "volume-holds" and "agents" are names of stored data formats. Both require Wherry 0.2.0.
 test("rejects a stored data format while any node runs a release that does not support it", async () => {
-  const { client } = await clusterOf("v1.35.0+wherry.0.2.0.g1a2b3c4d", "v1.35.0+wherry.0.1.0");
-  await expect(useFormat(client, "volume-holds")).rejects.toThrow('node "n1" runs 0.1.0');
+  const { client } = await clusterWithNodeVersions("v1.35.0+wherry.0.2.0.g1a2b3c4d", "v1.35.0+wherry.0.1.0");
+  await expect(markFormatInUse(client, "volume-holds")).rejects.toThrow('node "n1" runs 0.1.0');
   expect(await requiredRelease(client)).toBeUndefined();
   await checkVersion(client, "0.1.0");
 });
 
-test("rejects older versions once a format has been used", async () => {
-  const { api, client } = await clusterOf("v1.35.0+wherry.0.2.0.g1a2b3c4d", "v1.34.0");
-  await useFormat(client, "volume-holds");
-  await useFormat(client, "volume-holds");
+test("rejects older Wherry versions once a newer format has been used", async () => {
+  const { api, client } = await clusterWithNodeVersions("v1.35.0+wherry.0.2.0.g1a2b3c4d", "v1.34.0");
+  await markFormatInUse(client, "volume-holds");
+  await markFormatInUse(client, "volume-holds");
   expect(api.calls.filter((call) => /^(create|update) configmaps/.test(call))).toHaveLength(1);
   await expect(checkVersion(client, "0.1.0")).rejects.toThrow("has used volume-holds, which requires 0.2.0");
   await expect(pinFormats(client, "0.1.0")).rejects.toThrow("too old");
@@ -51,10 +51,10 @@ test("rejects older versions once a format has been used", async () => {
 });
 
 test("rejects a format while an upgrade could still roll back to an older version", async () => {
-  const { client } = await clusterOf("v1.35.0+wherry.0.2.0.g1a2b3c4d");
+  const { client } = await clusterWithNodeVersions("v1.35.0+wherry.0.2.0.g1a2b3c4d");
   await pinFormats(client, "0.1.0");
-  await expect(useFormat(client, "agents")).rejects.toThrow("is in progress");
+  await expect(markFormatInUse(client, "agents")).rejects.toThrow("is in progress");
   await unpinFormats(client);
-  await useFormat(client, "agents");
+  await markFormatInUse(client, "agents");
   expect(await requiredRelease(client)).toEqual({ format: "agents", release: "0.2.0" });
 });

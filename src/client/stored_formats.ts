@@ -1,5 +1,5 @@
 /**
- * Guards stored data formats that older releases would mishandle. Call `useFormat` before storing such data. That
+ * Guards stored data formats that older releases would mishandle. Call `markFormatInUse` before storing such data. That
  * function checks that every node supports the format, and records the format in a ConfigMap. From then on, no node can
  * be downgraded to a release that lacks the format.
  */
@@ -48,10 +48,10 @@ const tooOldError = (message: string) => new StatusError(409, "VersionTooOld", m
  * Records that the format is in use. Throws a 409 error if a node's version is too old for the format, or if an upgrade
  * in progress could leave a node on such a version.
  */
-export async function useFormat(client: Client, format: keyof typeof storedFormats): Promise<void> {
+export async function markFormatInUse(client: Client, format: keyof typeof storedFormats): Promise<void> {
   const release = storedFormats[format];
   const problem = `cannot use ${format} until every node runs Wherry ${release} or later`;
-  await updateRecord(client, async (stored) => {
+  await updateFormatsConfigMap(client, async (stored) => {
     for (const { metadata, status } of (await client.listAll(nodeKind)).items) {
       const version = versionInKubelet(status.nodeInfo?.kubeletVersion);
       if (version !== undefined && isOlderRelease(version, release))
@@ -72,20 +72,20 @@ export async function useFormat(client: Client, format: keyof typeof storedForma
  * the minimum release with each format, so this works even for formats that were added by a newer Wherry.
  */
 export async function requiredRelease(client: Client): Promise<Requirement | undefined> {
-  return requirementOf(await readRecord(client));
+  return requirementOf(await readFormatsConfigMap(client));
 }
 
 /** Throws a 409 error if a node running `version` would not support the cluster's data. */
 export async function checkVersion(client: Client, version: string): Promise<void> {
-  rejectIfTooOld(await readRecord(client), version);
+  rejectIfTooOld(await readFormatsConfigMap(client), version);
 }
 
 /**
  * Like `checkVersion`, but also blocks formats newer than `version` until `unpinFormats` is called. This function and
- * `useFormat` write the same ConfigMap, so if they race, one of them gets a conflict and checks again.
+ * `markFormatInUse` write the same ConfigMap, so if they race, one of them gets a conflict and checks again.
  */
 export function pinFormats(client: Client, version: string): Promise<void> {
-  return updateRecord(client, async (stored) => {
+  return updateFormatsConfigMap(client, async (stored) => {
     rejectIfTooOld(stored, version);
     const annotations = stored.metadata?.annotations;
     if (annotations?.[pinAnnotation] === version) return undefined;
@@ -94,7 +94,7 @@ export function pinFormats(client: Client, version: string): Promise<void> {
 }
 
 export function unpinFormats(client: Client): Promise<void> {
-  return updateRecord(client, async (stored) => {
+  return updateFormatsConfigMap(client, async (stored) => {
     const { [pinAnnotation]: pinnedVersion, ...annotations } = stored.metadata?.annotations ?? {};
     return pinnedVersion === undefined ? undefined : { ...stored, metadata: { ...stored.metadata, annotations } };
   });
@@ -116,7 +116,7 @@ function rejectIfTooOld(stored: ConfigMap, version: string): void {
   );
 }
 
-async function readRecord(client: Client): Promise<ConfigMap> {
+async function readFormatsConfigMap(client: Client): Promise<ConfigMap> {
   try {
     // Safe cast: callers copy the object before changing it.
     return (await client.get(configMapKind, formatsConfigMap)) as ConfigMap;
@@ -126,12 +126,12 @@ async function readRecord(client: Client): Promise<ConfigMap> {
   }
 }
 
-async function updateRecord(
+async function updateFormatsConfigMap(
   client: Client,
   edit: (stored: ConfigMap) => Promise<ConfigMap | undefined>,
 ): Promise<void> {
   for (let attempt = 1; ; attempt++) {
-    const edited = await edit(await readRecord(client));
+    const edited = await edit(await readFormatsConfigMap(client));
     if (edited === undefined) return;
     try {
       const copy = structuredClone(edited);

@@ -7,7 +7,7 @@ import type { DaemonSet } from "../kinds/apps/daemon_set.ts";
 import type { Deployment } from "../kinds/apps/deployment.ts";
 import type { StatefulSet } from "../kinds/apps/stateful_set.ts";
 import { podKind } from "../kinds/core/pod.ts";
-import { editable } from "../kinds/kind.ts";
+import { mutableCopy } from "../kinds/kind.ts";
 import { isConflict, isNotFound, StatusError } from "../kinds/meta/status_error.ts";
 import type { VirtualClock } from "../sim/clock.ts";
 import { FakeApi } from "../sim/fake_api.ts";
@@ -45,11 +45,11 @@ export function testCluster(sim: Simulation): TestCluster {
  * Starts controllers on a leader whose client loses a tenth of its requests and responses. The returned function ends
  * the leader's term, after which all of its requests fail.
  */
-export function flakyLeader({ api, clock, log, sim }: TestCluster, ...controllers: StartController[]): () => void {
+export function startFlakyLeader({ api, clock, log, sim }: TestCluster, ...controllers: StartController[]): () => void {
   const term = new AbortController();
   const signal = AbortSignal.any([term.signal, sim.signal]);
   const random = sim.random.fork();
-  const unavailableError = () => new StatusError(503, "ServiceUnavailable", "away for a moment");
+  const unavailableError = () => new StatusError(503, "ServiceUnavailable", "temporarily unavailable");
   const client = new Client({
     async send(call) {
       if (signal.aborted || random.chance(0.1)) throw unavailableError();
@@ -121,7 +121,7 @@ export function runFakeNode(
     later(delay, async () => {
       const latest = pods.byKey(keyOf(pod));
       if (latest?.metadata.uid !== uid || latest.metadata.deletionTimestamp !== undefined) return;
-      const copy = editable(latest);
+      const copy = mutableCopy(latest);
       const ready = { type: "Ready", status: "True", lastTransitionTime: rfc3339(clock.now()) };
       copy.status = {
         ...copy.status,
@@ -136,7 +136,7 @@ export function runFakeNode(
     });
   };
   const terminate = async ({ metadata }: ObservedPod, exitCode: number) => {
-    const copy = editable(await client.get(podKind, metadata));
+    const copy = mutableCopy(await client.get(podKind, metadata));
     if (copy.metadata.uid !== metadata.uid) return;
     const finishedAt = rfc3339(clock.now());
     const terminated = { exitCode, finishedAt };
@@ -223,7 +223,7 @@ export function injectFaults(
   let isInjecting = true;
   api.intercept = (call) => {
     if (isInjecting && isControllerWrite(call) && !isExempt(call) && random.chance(0.1))
-      throw new StatusError(503, "ServiceUnavailable", "away for a moment");
+      throw new StatusError(503, "ServiceUnavailable", "temporarily unavailable");
   };
   const injectWatchFaults = () => {
     if (!isInjecting) return;

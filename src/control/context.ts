@@ -18,8 +18,8 @@ export interface ControlContext {
   readonly log: Log;
   /** Default: "cluster.local". */
   readonly clusterDomain?: string | undefined;
-  readonly meters?: ControllerMetrics | undefined;
-  readonly deletions?: DeletionHooks | undefined;
+  readonly controllerMetrics?: ControllerMetrics | undefined;
+  readonly deletionHooks?: DeletionHooks | undefined;
 }
 
 /**

@@ -10,7 +10,7 @@ import { type CertificateAuthority, runCertificateSigning } from "./access/certi
 import { runClusterRoleAggregation } from "./access/cluster_role_aggregation.ts";
 import { runPodCertificateCleaner } from "./access/pod_certificate_cleaner.ts";
 import { runServiceAccountController } from "./access/service_account.ts";
-import { type IssueSecretToken, runTokenSecrets } from "./access/token_secrets.ts";
+import { type IssueSecretToken, runTokenSecretController } from "./access/token_secrets.ts";
 import { runTrustBundlePublisher } from "./access/trust_bundle_publisher.ts";
 import { runAutoscalerController } from "./autoscaling/horizontal_pod_autoscaler.ts";
 import type { ReadExtension } from "./autoscaling/metrics.ts";
@@ -39,7 +39,7 @@ import { runEndpointSliceMirroring } from "./services/endpoint_slice_mirroring.t
 import { runEndpointsController } from "./services/endpoints.ts";
 import { type LoadBalancerOptions, runLoadBalancerController } from "./services/load_balancer.ts";
 import { runServiceCidrController } from "./services/service_cidr.ts";
-import { runUnservedPorts } from "./services/unserved_ports.ts";
+import { runUnsupportedPortReporter } from "./services/unserved_ports.ts";
 import { runAttachments } from "./storage/attachments.ts";
 import { runEphemeralVolumes } from "./storage/ephemeral_volumes.ts";
 import { runExpansionController } from "./storage/expansion.ts";
@@ -52,7 +52,7 @@ import { runCronJobController } from "./workloads/cron_job/controller.ts";
 import { runDaemonSetController } from "./workloads/daemon_set/controller.ts";
 import { runDeploymentController } from "./workloads/deployment/controller.ts";
 import { runJobController } from "./workloads/job/controller.ts";
-import { runJobOrphans } from "./workloads/job/orphans.ts";
+import { runOrphanedJobPodCleanup } from "./workloads/job/orphans.ts";
 import { runTtlAfterFinished } from "./workloads/job/ttl_after_finished.ts";
 import { runReplicaSetController } from "./workloads/replica_set/controller.ts";
 import { runReplicationController } from "./workloads/replica_set/replication_controller.ts";
@@ -63,8 +63,8 @@ export interface ControllersOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
-  readonly meters?: ControllerMetrics;
-  readonly deletions?: DeletionHooks | undefined;
+  readonly controllerMetrics?: ControllerMetrics;
+  readonly deletionHooks?: DeletionHooks | undefined;
   /** The pod network, such as "10.42.0.0/16". Each node gets a /24 of it. */
   readonly clusterCidr: string;
   /** Allocates and returns the node's /24. If absent, no pod CIDRs are assigned to Nodes. */
@@ -149,7 +149,7 @@ function startClusterControllers(
     runDeploymentController(context, signal),
     runReplicaSetController(context, signal),
     runJobController(context, signal),
-    runJobOrphans(context, signal),
+    runOrphanedJobPodCleanup(context, signal),
     runTtlAfterFinished(context, signal),
     runReplicationController(context, signal),
     runStatefulSetController(context, signal),
@@ -159,7 +159,7 @@ function startClusterControllers(
     runEndpointSliceController(context, signal),
     runEndpointSliceMirroring(context, signal),
     runEndpointsController(context, signal),
-    runUnservedPorts(context, signal),
+    runUnsupportedPortReporter(context, signal),
     runServiceCidrController(context, signal),
     runNamespaceController(context, signal),
     runResourceQuotaController(context, signal),
@@ -173,7 +173,7 @@ function startClusterControllers(
     runPodGarbageCollector(context, signal),
     runGarbageCollector(context, signal),
     runClusterRoleAggregation(context, signal),
-    runTokenSecrets(context, signal),
+    runTokenSecretController(context, signal),
     runCertificateSigning(context, signal),
     runTrustBundlePublisher(context, signal),
     runPodCertificateCleaner(context, signal),

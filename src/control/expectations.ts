@@ -1,5 +1,5 @@
 import type { Informer } from "../client/informer.ts";
-import { type AnyObserved, anyObserved } from "../client/object.ts";
+import { type AnyObserved, asAnyObserved } from "../client/object.ts";
 import type { KubeObject } from "../kinds/kind.ts";
 
 /**
@@ -20,10 +20,10 @@ export class Expectations<T extends KubeObject> {
     this.#informer = informer;
     informer.on({
       update: (object) => {
-        const { metadata } = anyObserved<T>(object);
+        const { metadata } = asAnyObserved<T>(object);
         if (metadata.deletionTimestamp !== undefined) this.#deletedUids.delete(metadata.uid);
       },
-      delete: (object) => this.#deletedUids.delete(anyObserved<T>(object).metadata.uid),
+      delete: (object) => this.#deletedUids.delete(asAnyObserved<T>(object).metadata.uid),
     });
   }
 

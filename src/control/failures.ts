@@ -1,7 +1,7 @@
 import { isNotFound } from "../kinds/meta/status_error.ts";
 
 /** Collects the errors of one pass over many objects, so that one object's error does not hold up the others. */
-export class Failures {
+export class ErrorCollector {
   readonly #errors: unknown[] = [];
 
   get isEmpty(): boolean {

@@ -3,7 +3,7 @@ import { deploymentKind } from "../kinds/apps/deployment.ts";
 import { podKind } from "../kinds/core/pod.ts";
 import { serviceKind } from "../kinds/core/service.ts";
 import { endpointSliceKind } from "../kinds/discovery/endpoint_slice.ts";
-import { editable } from "../kinds/kind.ts";
+import { mutableCopy } from "../kinds/kind.ts";
 import { simulate } from "../sim/simulation.ts";
 import { deploymentOf, injectFaults, runFakeNode, testCluster } from "./cluster.test_support.ts";
 import { isPodActive, isPodReady } from "./pod_state.ts";
@@ -59,13 +59,13 @@ test("rollouts stay within their bounds and converge under API faults", async ()
       };
       for (const image of ["nginx:2", "nginx:3"]) {
         stopFaults();
-        const copy = editable(await client.get(deploymentKind, web));
+        const copy = mutableCopy(await client.get(deploymentKind, web));
         copy.spec.template.spec = { containers: [{ name: "main", image }] };
         await client.update(deploymentKind, copy);
         stopFaults = startFaults();
         await clock.runUntil(() => isSettled(image), 900_000, `the rollout of ${image}`);
       }
-      expect({ seed, bounds: violations }).toEqual({ seed, bounds: [] });
+      expect({ seed, violations }).toEqual({ seed, violations: [] });
     });
   }
 }, 120_000);

@@ -1,5 +1,5 @@
 import type { Informer } from "../client/informer.ts";
-import { anyObserved, keyOf } from "../client/object.ts";
+import { asAnyObserved, keyOf } from "../client/object.ts";
 import type { WorkQueue } from "../client/workqueue.ts";
 import type { Kind, KubeObject, Observed } from "../kinds/kind.ts";
 import { controllerOf } from "./ownership.ts";
@@ -20,15 +20,15 @@ export interface EnqueueOwnersOptions<Owner extends KubeObject, Owned extends Ku
  * its current dependents, those it has just lost, and orphans it may adopt. Returns a function that enqueues the owners
  * of a given object.
  */
-export function enqueueOwners<Owner extends KubeObject, Owned extends KubeObject>(
+export function enqueueOwnersOnChange<Owner extends KubeObject, Owned extends KubeObject>(
   options: EnqueueOwnersOptions<Owner, Owned>,
 ): (object: Observed<Owned>) => void {
   const { queue, kind, owners, owned, mayAdopt, batchMs } = options;
-  const enqueue = (owner: Observed<Owner>) => queue.add(keyOf(anyObserved<Owner>(owner)));
+  const enqueue = (owner: Observed<Owner>) => queue.add(keyOf(asAnyObserved<Owner>(owner)));
   owners.on({ add: enqueue, update: enqueue, delete: enqueue });
-  const ownerOf = (object: Observed<Owned>) => controllerOf(anyObserved<Owned>(object));
+  const ownerOf = (object: Observed<Owned>) => controllerOf(asAnyObserved<Owned>(object));
   const enqueueOwner = (object: Observed<Owned>) => {
-    const { namespace } = anyObserved<Owned>(object).metadata;
+    const { namespace } = asAnyObserved<Owned>(object).metadata;
     const owner = ownerOf(object);
     if (owner === undefined) {
       for (const each of owners.list(namespace)) if (mayAdopt(each, object)) enqueue(each);

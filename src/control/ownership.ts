@@ -1,6 +1,6 @@
 import type { Client } from "../client/client.ts";
 import type { Informer } from "../client/informer.ts";
-import { type AnyObserved, anyObserved } from "../client/object.ts";
+import { type AnyObserved, asAnyObserved } from "../client/object.ts";
 import type { Kind, KubeObject, Observed } from "../kinds/kind.ts";
 import { matchesLabels, requirementsOf } from "../kinds/meta/label_selector.ts";
 import type { LabelSelector, OwnerReference } from "../kinds/meta/meta.ts";
@@ -22,12 +22,12 @@ export function controllerUids(object: AnyObserved): string[] {
  * Returns a function that lists the objects an owner may claim: those it controls, and the orphans in its namespace. An
  * index avoids scanning the other objects.
  */
-export function indexClaimCandidates<T extends KubeObject>(
+export function indexOwnershipCandidates<T extends KubeObject>(
   informer: Informer<T>,
 ): (owner: AnyObserved) => Observed<T>[] {
   const indexKey = ({ metadata }: AnyObserved, uid = "") => `${metadata.namespace}/${uid}`;
   informer.addIndex("claimant", (each) => {
-    const object = anyObserved<T>(each);
+    const object = asAnyObserved<T>(each);
     return [indexKey(object, controllerOf(object)?.uid)];
   });
   return (owner) => [
@@ -48,7 +48,7 @@ export function controllerReference(owner: AnyObserved): OwnerReference {
 }
 
 /** The objects that an owner keeps, adopts and releases, as in Kubernetes' ControllerRefManager. */
-export interface Claims<T> {
+export interface OwnershipPlan<T> {
   /** Controlled by the owner, and matching its selector. */
   readonly owned: readonly T[];
   /** Matching the selector, and without a controller. */
@@ -60,11 +60,11 @@ export interface Claims<T> {
 /**
  * Decides which candidates `owner` keeps, adopts and releases. Terminating objects are neither adopted nor released.
  */
-export function claim<T extends AnyObserved>(
+export function planOwnership<T extends AnyObserved>(
   owner: AnyObserved,
   selector: DeepReadonly<LabelSelector> | undefined,
   candidates: readonly T[],
-): Claims<T> {
+): OwnershipPlan<T> {
   const owned: T[] = [];
   const adopt: T[] = [];
   const release: T[] = [];
@@ -87,23 +87,23 @@ export function claim<T extends AnyObserved>(
  * its reconcile, because the resulting watch events trigger a new one. Before adopting, this checks with the API server
  * that the owner has not been deleted. `finalizer` is added on adoption and removed on release.
  */
-export async function enforceClaims<Owner extends KubeObject, T extends KubeObject>(
+export async function applyOwnershipPlan<Owner extends KubeObject, T extends KubeObject>(
   client: Client,
   ownerKind: Kind<Owner>,
   owner: AnyObserved,
   kind: Kind<T>,
-  claims: Claims<AnyObserved>,
+  plan: OwnershipPlan<AnyObserved>,
   finalizer?: string,
 ): Promise<boolean> {
-  if (claims.adopt.length + claims.release.length === 0) return false;
-  if (claims.adopt.length > 0) {
+  if (plan.adopt.length + plan.release.length === 0) return false;
+  if (plan.adopt.length > 0) {
     // Safe cast: objects of every kind have metadata.
     const fresh = (await client.get(ownerKind, owner.metadata)) as AnyObserved;
     if (fresh.metadata.uid !== owner.metadata.uid || fresh.metadata.deletionTimestamp !== undefined) return true;
   }
   const otherFinalizers = ({ metadata }: AnyObserved) =>
     (metadata.finalizers ?? []).filter((each) => each !== finalizer);
-  for (const object of claims.adopt)
+  for (const object of plan.adopt)
     await setOwners(
       client,
       kind,
@@ -111,7 +111,7 @@ export async function enforceClaims<Owner extends KubeObject, T extends KubeObje
       [...(object.metadata.ownerReferences ?? []), controllerReference(owner)],
       finalizer === undefined ? undefined : [...otherFinalizers(object), finalizer],
     );
-  for (const object of claims.release)
+  for (const object of plan.release)
     await setOwners(
       client,
       kind,

@@ -5,7 +5,7 @@ import { describeError } from "../env/log.ts";
 import { nameSuffix, type Random } from "../env/random.ts";
 import type { PodTemplateSpec } from "../kinds/core/pod/spec.ts";
 import { type Pod, podKind } from "../kinds/core/pod.ts";
-import { editable } from "../kinds/kind.ts";
+import { mutableCopy } from "../kinds/kind.ts";
 import { isNotFound, StatusError } from "../kinds/meta/status_error.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
 import type { ControlContext } from "./context.ts";
@@ -121,7 +121,7 @@ export class PodControl {
 
 /** Builds a pod from the owner's template. The pod's name starts with the owner's name. */
 export function podFromTemplate(owner: AnyObserved, template: DeepReadonly<PodTemplateSpec> | undefined): Pod {
-  const { metadata, spec } = editable(template ?? {});
+  const { metadata, spec } = mutableCopy(template ?? {});
   return {
     metadata: {
       generateName: `${owner.metadata.name}-`,

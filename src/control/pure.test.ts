@@ -4,12 +4,12 @@ import type { ReplicaSet } from "../kinds/apps/replica_set.ts";
 import { type Node, nodeKind } from "../kinds/core/node.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Live, Observed } from "../kinds/kind.ts";
-import { freePodCidr } from "./nodes/node_ipam.ts";
+import { findFreePodCidr } from "./nodes/node_ipam.ts";
 import { desiredTaints, unknownConditions } from "./nodes/node_lifecycle.ts";
 import { planPodGarbage } from "./nodes/pod_gc.ts";
 import { type OwnerState, planCollection } from "./objects/garbage_collector.ts";
 import { namespaceConditions } from "./objects/namespace.ts";
-import { claim } from "./ownership.ts";
+import { planOwnership } from "./ownership.ts";
 import { planDeployment } from "./workloads/deployment/plan.ts";
 import { rollingUpdateLimits } from "./workloads/deployment/rollout.ts";
 import { sameTemplate, templateHash } from "./workloads/deployment/template_hash.ts";
@@ -17,7 +17,7 @@ import { planReplicaSet, replicaSetStatus } from "./workloads/replica_set/plan.t
 
 const nowMs = Date.UTC(2026, 0, 1, 12);
 const timeAgo = (secondsAgo: number) => new Date(nowMs - secondsAgo * 1000).toISOString().replace(".000Z", "Z");
-const identity = (name: string, secondsAgo = 3600) => ({
+const baseMetadata = (name: string, secondsAgo = 3600) => ({
   namespace: "default",
   name,
   uid: `uid-${name}`,
@@ -30,7 +30,7 @@ function deployment(spec: Partial<Live<Deployment>["spec"]> = {}): Observed<Depl
   return {
     apiVersion: "apps/v1",
     kind: "Deployment",
-    metadata: identity("web"),
+    metadata: baseMetadata("web"),
     spec: {
       replicas: 3,
       selector: { matchLabels: { app: "web" } },
@@ -49,7 +49,7 @@ function replicaSet(
   return {
     apiVersion: "apps/v1",
     kind: "ReplicaSet",
-    metadata: identity(name),
+    metadata: baseMetadata(name),
     spec: {
       replicas: 3,
       selector: { matchLabels: { app: "web" } },
@@ -67,7 +67,7 @@ interface PodOptions {
   readonly readySecondsAgo?: number;
   readonly ageSeconds?: number;
   readonly restarts?: number;
-  readonly cost?: string;
+  readonly deletionCost?: string;
   readonly labels?: Record<string, string>;
   readonly deleting?: boolean;
   readonly owner?: string;
@@ -79,7 +79,7 @@ function pod(name: string, options: PodOptions = {}): Observed<Pod> {
     readySecondsAgo,
     ageSeconds,
     restarts = 0,
-    cost,
+    deletionCost,
     labels,
     deleting,
     owner,
@@ -92,9 +92,11 @@ function pod(name: string, options: PodOptions = {}): Observed<Pod> {
     apiVersion: "v1",
     kind: "Pod",
     metadata: {
-      ...identity(name, ageSeconds),
+      ...baseMetadata(name, ageSeconds),
       labels: labels ?? { app: "web" },
-      ...(cost === undefined ? {} : { annotations: { "controller.kubernetes.io/pod-deletion-cost": cost } }),
+      ...(deletionCost === undefined
+        ? {}
+        : { annotations: { "controller.kubernetes.io/pod-deletion-cost": deletionCost } }),
       ...(deleting ? { deletionTimestamp: timeAgo(0) } : {}),
       ...(owner === undefined
         ? {}
@@ -140,10 +142,10 @@ for (const [replicas, surge, unavailable, maxSurge, maxUnavailable] of surgeCase
 
 const rolloutCases: readonly [
   name: string,
-  old: number,
+  oldReplicas: number,
   oldAvailable: number,
-  fresh: number,
-  freshAvailable: number,
+  newReplicas: number,
+  newAvailable: number,
   want: Record<string, number>,
 ][] = [
   ["the new ReplicaSet grows by maxSurge", 10, 10, 0, 0, { new: 3 }],
@@ -153,7 +155,7 @@ const rolloutCases: readonly [
   ["unavailable old pods are removed first", 10, 6, 3, 3, { old: 5 }],
   ["the remaining old pods are removed at the end", 2, 2, 10, 10, { old: 0 }],
 ];
-for (const [name, old, oldAvailable, newReplicas, newAvailable, expected] of rolloutCases) {
+for (const [name, oldReplicas, oldAvailable, newReplicas, newAvailable, expected] of rolloutCases) {
   test(`rolling: ${name}`, () => {
     const strategy = { type: "RollingUpdate", rollingUpdate: { maxSurge: 3, maxUnavailable: 2 } };
     const desired = deployment({ replicas: 10, strategy, template: { metadata: { labels: { app: "web", v: "2" } } } });
@@ -161,7 +163,7 @@ for (const [name, old, oldAvailable, newReplicas, newAvailable, expected] of rol
     const plan = planDeployment({
       deployment: desired,
       replicaSets: [
-        replicaSet("old", { replicas: old }, { replicas: old, availableReplicas: oldAvailable }),
+        replicaSet("old", { replicas: oldReplicas }, { replicas: oldReplicas, availableReplicas: oldAvailable }),
         replicaSet(
           "new",
           { replicas: newReplicas, template },
@@ -213,7 +215,7 @@ const scaleDownCases: readonly [name: string, first: PodOptions, second: PodOpti
   ["an unscheduled pod before a scheduled one", { node: "" }, {}],
   ["a pending pod before a running one", { phase: "Pending" }, {}],
   ["an unready pod before a ready one", {}, { readySecondsAgo: 10 }],
-  ["the pod with the lower deletion cost", { readySecondsAgo: 99, cost: "-1" }, { readySecondsAgo: 1 }],
+  ["the pod with the lower deletion cost", { readySecondsAgo: 99, deletionCost: "-1" }, { readySecondsAgo: 1 }],
   ["the pod on the node with more replicas", { readySecondsAgo: 99, node: "crowded" }, { readySecondsAgo: 1 }],
   ["the pod that became ready last", { readySecondsAgo: 1 }, { readySecondsAgo: 99 }],
   ["the pod with more restarts", { readySecondsAgo: 9, restarts: 3 }, { readySecondsAgo: 9 }],
@@ -285,7 +287,7 @@ test("a persistent ReplicaFailure condition keeps its first message", () => {
 test("an owner adopts matching orphans, releases pods that no longer match, and ignores other owners' pods", () => {
   const set = replicaSet("rs");
   const names = (pods: readonly Observed<Pod>[]) => pods.map(({ metadata }) => metadata.name);
-  const claims = claim(set, set.spec.selector, [
+  const plan = planOwnership(set, set.spec.selector, [
     pod("free"),
     pod("mine", { owner: "rs" }),
     pod("strayed", { owner: "rs", labels: { app: "else" } }),
@@ -293,7 +295,7 @@ test("an owner adopts matching orphans, releases pods that no longer match, and 
     pod("unrelated", { labels: {} }),
     pod("free-but-leaving", { deleting: true }),
   ]);
-  expect([names(claims.adopt), names(claims.owned), names(claims.release)]).toEqual([["free"], ["mine"], ["strayed"]]);
+  expect([names(plan.adopt), names(plan.owned), names(plan.release)]).toEqual([["free"], ["mine"], ["strayed"]]);
 });
 
 /** As in Kubernetes' garbage collector, a "solid" owner exists, and a "waiting" owner is in foreground deletion. */
@@ -323,17 +325,17 @@ for (const [states, dependents, finalizers, expected] of collectionCases) {
 }
 
 test("pod CIDRs are allocated lowest first until none are left", () => {
-  expect(freePodCidr("10.42.0.0/16", new Set())).toBe("10.42.0.0/24");
-  expect(freePodCidr("10.42.0.0/16", new Set(["10.42.0.0/24", "10.42.2.0/24"]))).toBe("10.42.1.0/24");
-  expect(freePodCidr("172.16.254.0/23", new Set(["172.16.254.0/24"]))).toBe("172.16.255.0/24");
-  expect(freePodCidr("10.0.0.0/24", new Set(["10.0.0.0/24"]))).toBeUndefined();
+  expect(findFreePodCidr("10.42.0.0/16", new Set())).toBe("10.42.0.0/24");
+  expect(findFreePodCidr("10.42.0.0/16", new Set(["10.42.0.0/24", "10.42.2.0/24"]))).toBe("10.42.1.0/24");
+  expect(findFreePodCidr("172.16.254.0/23", new Set(["172.16.254.0/24"]))).toBe("172.16.255.0/24");
+  expect(findFreePodCidr("10.0.0.0/24", new Set(["10.0.0.0/24"]))).toBeUndefined();
 });
 
 function node(conditions: Record<string, string>, spec: Live<Node>["spec"] = {}): Observed<Node> {
   return {
     apiVersion: nodeKind.apiVersion,
     kind: nodeKind.kind,
-    metadata: identity("n"),
+    metadata: baseMetadata("n"),
     spec,
     status: { conditions: Object.entries(conditions).map(([type, status]) => ({ type, status })) },
   };
@@ -407,9 +409,9 @@ test("pod garbage collection selects orphaned, stuck and excess terminated pods"
   const pods = [
     pod("fine"),
     pod("lost", { node: "gone" }),
-    pod("unborn", { node: "", deleting: true }),
-    pod("there", { node: "off" }),
-    pod("ending", { node: "off", deleting: true }),
+    pod("unscheduled", { node: "", deleting: true }),
+    pod("not-terminating", { node: "off" }),
+    pod("terminating", { node: "off", deleting: true }),
     pod("ended-old", { phase: "Succeeded", ageSeconds: 100 }),
     pod("ended-new", { phase: "Failed", ageSeconds: 10 }),
   ];
@@ -417,19 +419,19 @@ test("pod garbage collection selects orphaned, stuck and excess terminated pods"
   const garbage = planPodGarbage(pods, nodeState, 1);
   expect(garbage.map(({ pod: { metadata }, isNodeGone }) => [metadata.name, isNodeGone])).toEqual([
     ["lost", true],
-    ["unborn", false],
-    ["ending", false],
+    ["unscheduled", false],
+    ["terminating", false],
     ["ended-old", false],
   ]);
 });
 
-test("a template stored with zero values by an older release equals the same template without them", () => {
+test("template comparison ignores zero values that an older Wherry release stored", () => {
   const container = { name: "x", image: "y", env: [{ name: "A" }], readinessProbe: { tcpSocket: { port: 80 } } };
   const current = { metadata: { labels: { a: "1" } }, spec: { containers: [container] } };
   const readinessProbe = { ...container.readinessProbe, initialDelaySeconds: 0 };
   const containers = [{ ...container, args: [], tty: false, env: [{ name: "A", value: "" }], readinessProbe }];
   const stored = {
-    metadata: { labels: { a: "1", "pod-template-hash": "of-then" }, annotations: {} },
+    metadata: { labels: { a: "1", "pod-template-hash": "old-hash" }, annotations: {} },
     spec: { hostNetwork: false, nodeSelector: {}, containers },
   };
   expect(sameTemplate(stored, current)).toBe(true);

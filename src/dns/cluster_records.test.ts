@@ -26,7 +26,7 @@ test("only ready endpoints get records, and the input order does not matter", ()
     service("db", { clusterIP: "None", clusterIPs: ["None"], ports: [{ name: "sql", port: 1 }] }),
     service("away", { type: "ExternalName", externalName: "DB.Example.com." }),
     service("address", { type: "ExternalName", externalName: "192.0.2.9" }),
-    service("unborn", { ports: [{ port: 1 }] }),
+    service("no-cluster-ip", { ports: [{ port: 1 }] }),
   ];
   const slices = [
     slice("b", [{ addresses: ["10.42.0.2"], hostname: "db-0", conditions: { ready: true } }]),

@@ -17,7 +17,7 @@ export interface ClusterRecords {
   /** The DNS server's addresses. Pods use the first, such as "10.43.0.10". */
   readonly addresses: readonly string[];
   readonly namespaces: readonly string[];
-  readonly services: readonly NamedService[];
+  readonly services: readonly DnsService[];
   /** Host entries: the user-defined entries and the nodes' names. */
   readonly hosts?: readonly HostEntry[];
   /**
@@ -47,7 +47,7 @@ export interface RuleBlock {
 }
 
 /** A placeholder for the host's DNS servers in a zone's `servers`. */
-export const hostServers = "/etc/resolv.conf";
+export const hostServersPlaceholder = "/etc/resolv.conf";
 
 export interface ForwardedZone {
   /** Such as "example.com". "." matches every name. */
@@ -58,7 +58,7 @@ export interface ForwardedZone {
   readonly servers: readonly string[];
 }
 
-export interface NamedService {
+export interface DnsService {
   readonly namespace: string;
   readonly name: string;
   /** The target of an ExternalName Service. */
@@ -77,12 +77,12 @@ export interface NamedService {
   readonly pods?: readonly { readonly name: string; readonly address: string }[];
   /** Its cluster IPs. Absent for a headless Service, which resolves to its endpoints. */
   readonly addresses?: readonly string[];
-  readonly ports: readonly NamedPort[];
+  readonly ports: readonly DnsPort[];
   /** The ready endpoints, grouped by their ports. */
   readonly endpoints: readonly EndpointGroup[];
 }
 
-export interface NamedPort {
+export interface DnsPort {
   /** May be "" if the Service has only one port. */
   readonly name: string;
   /** "tcp", "udp" or "sctp" */
@@ -91,11 +91,11 @@ export interface NamedPort {
 }
 
 export interface EndpointGroup {
-  readonly ports: readonly NamedPort[];
-  readonly members: readonly NamedEndpoint[];
+  readonly ports: readonly DnsPort[];
+  readonly members: readonly DnsEndpoint[];
 }
 
-export interface NamedEndpoint {
+export interface DnsEndpoint {
   readonly address: string;
   /**
    * The pod's hostname. Set only if the pod's `subdomain` is the Service's name. An endpoint without a hostname is
@@ -129,14 +129,14 @@ export function clusterRecordsOf({
     if (group === undefined) continue;
     groupsByService.set(key, [...(groupsByService.get(key) ?? []), { slice: name, group }]);
   }
-  const namedServices: NamedService[] = [];
+  const dnsServices: DnsService[] = [];
   for (const { metadata, spec } of services) {
     const { namespace = "", name } = metadata;
     if (spec.type === "ExternalName") {
       const alias = (spec.externalName ?? "").toLowerCase().replace(/\.$/, "");
       // An ExternalName may be set to an IP address, but that is not a valid CNAME target.
       if (alias !== "" && ipFamily(alias) === undefined)
-        namedServices.push({ namespace, name, alias, ports: [], endpoints: [] });
+        dnsServices.push({ namespace, name, alias, ports: [], endpoints: [] });
       continue;
     }
     const addresses = (spec.clusterIPs ?? [spec.clusterIP ?? ""]).filter((address) => address !== "");
@@ -145,7 +145,7 @@ export function clusterRecordsOf({
     const serviceGroups = groupsByService.get(`${namespace}/${name}`) ?? [];
     const otherNames = dnsAliasesOf({ metadata });
     const networks = metadata.annotations?.[networksAnnotation];
-    namedServices.push({
+    dnsServices.push({
       namespace,
       name,
       ...(networks
@@ -157,14 +157,14 @@ export function clusterRecordsOf({
       endpoints: serviceGroups.sort((a, b) => (a.slice < b.slice ? -1 : 1)).map(({ group }) => group),
     });
   }
-  const keyOf = ({ namespace, name }: NamedService) => `${namespace}/${name}`;
+  const keyOf = ({ namespace, name }: DnsService) => `${namespace}/${name}`;
   return {
     namespaces: [...namespaces].map(({ metadata }) => metadata.name).sort(),
-    services: namedServices.sort((a, b) => (keyOf(a) < keyOf(b) ? -1 : 1)),
+    services: dnsServices.sort((a, b) => (keyOf(a) < keyOf(b) ? -1 : 1)),
   };
 }
 
-function podsIn(slices: readonly Observed<EndpointSlice>[]): NonNullable<NamedService["pods"]> {
+function podsIn(slices: readonly Observed<EndpointSlice>[]): NonNullable<DnsService["pods"]> {
   return slices
     .flatMap(({ addressType, endpoints }) => (addressType === "IPv4" ? endpoints : []))
     .flatMap(({ addresses: [address], targetRef }) =>
@@ -188,6 +188,6 @@ function portsOf(
     readonly protocol?: string | undefined;
     readonly port?: number | undefined;
   }[],
-): NamedPort[] {
+): DnsPort[] {
   return ports.map(({ name = "", protocol = "TCP", port = 0 }) => ({ name, protocol: protocol.toLowerCase(), port }));
 }

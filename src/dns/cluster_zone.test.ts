@@ -81,7 +81,7 @@ describe("the cluster zone", () => {
     expect(resolveName("portless.default.svc.cluster.local", "SRV")).toBe("NOERROR, SOA");
   });
 
-  test("answers NOERROR for a name without the requested type, and NXDOMAIN for a missing name", () => {
+  test("answers NOERROR if the name exists but has no record of the requested type, and NXDOMAIN if the name does not exist", () => {
     for (const name of ["web.default.svc", "default.svc", "empty.svc", "svc", "pod", "default.pod"])
       expect([name, resolveName(`${name}.cluster.local`, "AAAA")]).toEqual([name, "NOERROR, SOA"]);
     expect(resolveName("cluster.local")).toBe("NOERROR, SOA");

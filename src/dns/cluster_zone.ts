@@ -1,5 +1,5 @@
 import { ipFamily, parseCidr, parseIp } from "../lib/ip.ts";
-import type { ClusterRecords, NamedPort, NamedService } from "./cluster_records.ts";
+import type { ClusterRecords, DnsPort, DnsService } from "./cluster_records.ts";
 import { isInZone } from "./domain_name.ts";
 import { type Reply, type ResourceRecord, recordType, responseCode, typeCode } from "./message.ts";
 import { addressOfReverse } from "./reverse_name.ts";
@@ -28,13 +28,13 @@ export class ClusterZone {
   readonly #records: ClusterRecords;
   readonly #options: ZoneOptions;
   readonly #namespaces: ReadonlySet<string>;
-  readonly #services = new Map<string, NamedService>();
+  readonly #services = new Map<string, DnsService>();
   /**
    * A Service can have extra DNS names (`otherNames`), which come from an annotation. This maps each such
    * "NAME.NAMESPACE" to its addresses.
    */
-  readonly #otherNames = new Map<string, string[]>();
-  #reverse: ReadonlyMap<string, readonly string[]> | undefined;
+  readonly #addressesByOtherName = new Map<string, string[]>();
+  #namesByAddress: ReadonlyMap<string, readonly string[]> | undefined;
 
   constructor(records: ClusterRecords, options: ZoneOptions) {
     this.#records = records;
@@ -46,7 +46,7 @@ export class ClusterZone {
         const key = `${other}.${namespace}`;
         const serviceAddresses = addresses ?? endpoints.flatMap(({ members }) => members.map(({ address }) => address));
         if (!this.#services.has(key))
-          this.#otherNames.set(key, [...(this.#otherNames.get(key) ?? []), ...serviceAddresses]);
+          this.#addressesByOtherName.set(key, [...(this.#addressesByOtherName.get(key) ?? []), ...serviceAddresses]);
       }
   }
 
@@ -62,7 +62,7 @@ export class ClusterZone {
     const labels = name === domain ? [] : name.slice(0, -domain.length - 1).split(".");
     switch (labels.pop()) {
       case undefined:
-        return this.#apex(type);
+        return this.#answerApex(type);
       case "dns-version":
         if (labels.length > 0) return this.#nxdomain();
         return this.#replyWith(type, [{ name, ttl: schemaTtl, type: "TXT", text: schemaVersion }]);
@@ -71,9 +71,9 @@ export class ClusterZone {
         if (name !== this.#nameServer) return this.#nxdomain();
         return this.#replyWith(type, [addressRecord(name, this.#records.addresses[0] ?? "")]);
       case "svc":
-        return this.#inNamespace(labels, type, () => this.#service(name, labels, type));
+        return this.#answerInNamespace(labels, type, () => this.#answerServiceName(name, labels, type));
       case "pod":
-        return this.#inNamespace(labels, type, () => this.#pod(name, labels, type));
+        return this.#answerInNamespace(labels, type, () => this.#answerPodName(name, labels, type));
       default:
         return this.#nxdomain();
     }
@@ -101,7 +101,7 @@ export class ClusterZone {
     };
   }
 
-  #apex(type: number): Reply {
+  #answerApex(type: number): Reply {
     const { domain: name, addresses } = this.#records;
     const server = this.#nameServer;
     return this.#replyWith(
@@ -115,7 +115,7 @@ export class ClusterZone {
    * Checks that the namespace exists, then calls `resolveInNamespace` to resolve the labels under it. `labels` are the
    * labels before "svc" or "pod", so the last label is the namespace.
    */
-  #inNamespace(labels: string[], type: number, resolveInNamespace: () => ZoneAnswer): ZoneAnswer {
+  #answerInNamespace(labels: string[], type: number, resolveInNamespace: () => ZoneAnswer): ZoneAnswer {
     const namespace = labels.at(-1);
     if (namespace !== undefined && !this.#namespaces.has(namespace)) return this.#nxdomain();
     return labels.length < 2 ? this.#replyWith(type, []) : resolveInNamespace();
@@ -125,7 +125,7 @@ export class ClusterZone {
    * Resolves a name such as "1-2-3-4.NAMESPACE.pod" to its address, even if no pod has that address (`pods insecure`).
    * Such names are used with wildcard certificates.
    */
-  #pod(name: string, labels: readonly string[], type: number): Reply {
+  #answerPodName(name: string, labels: readonly string[], type: number): Reply {
     const dashedAddress = labels[0] ?? "";
     const address = dashedAddress.replaceAll("-", /^\d+-\d+-\d+-\d+$/.test(dashedAddress) ? "." : ":");
     return labels.length === 2 && ipFamily(address) !== undefined
@@ -133,9 +133,9 @@ export class ClusterZone {
       : this.#nxdomain();
   }
 
-  #service(name: string, labels: readonly string[], type: number): ZoneAnswer {
+  #answerServiceName(name: string, labels: readonly string[], type: number): ZoneAnswer {
     const addressesOf = (all: Iterable<string>) => [...new Set(all)].map((address) => addressRecord(name, address));
-    const otherNameAddresses = this.#otherNames.get(labels.join("."));
+    const otherNameAddresses = this.#addressesByOtherName.get(labels.join("."));
     if (otherNameAddresses !== undefined) return this.#replyWith(type, addressesOf(otherNameAddresses));
     const service = this.#services.get(labels.slice(-2).join("."));
     const prefixLabels = labels.slice(0, -2);
@@ -148,7 +148,7 @@ export class ClusterZone {
       return this.#replyWith(type, addressesOf(service.addresses));
     const [port, protocol] = prefixLabels;
     const hostname = prefixLabels.length === 1 ? prefixLabels[0] : undefined;
-    const isRequested = (one: NamedPort) =>
+    const isRequested = (one: DnsPort) =>
       protocol === undefined || (port === `_${one.name}` && protocol === `_${one.protocol}`);
     const matchingTargets =
       service.addresses === undefined || hostname !== undefined
@@ -172,25 +172,25 @@ export class ClusterZone {
     );
   }
 
-  #nameOf({ name, namespace }: NamedService): string {
+  #nameOf({ name, namespace }: DnsService): string {
     return `${name}.${namespace}.svc.${this.#records.domain}`;
   }
 
   #serviceTargets(
-    service: NamedService,
+    service: DnsService,
     addresses: readonly string[],
-    isRequested: (port: NamedPort) => boolean,
-  ): Target[] {
+    isRequested: (port: DnsPort) => boolean,
+  ): SrvTarget[] {
     const target = this.#nameOf(service);
     return service.ports.filter(isRequested).map(({ port }) => ({ target, port, addresses }));
   }
 
   #endpointTargets(
-    service: NamedService,
-    isRequested: (port: NamedPort) => boolean,
+    service: DnsService,
+    isRequested: (port: DnsPort) => boolean,
     hostname: string | undefined,
-  ): Target[] {
-    const found = new Map<string, Target>();
+  ): SrvTarget[] {
+    const found = new Map<string, SrvTarget>();
     for (const { ports, members } of service.endpoints) {
       // An endpoint without ports still has an address record.
       const requestedPorts =
@@ -208,9 +208,9 @@ export class ClusterZone {
   }
 
   #reverseAnswer(name: string, address: string, type: number): Reply | undefined {
-    this.#reverse ??= this.#reverseNames();
-    const targets = this.#reverse.get(address);
-    const isClusterAddress = this.#options.networks.some((network) => contains(network, address));
+    this.#namesByAddress ??= this.#reverseNames();
+    const targets = this.#namesByAddress.get(address);
+    const isClusterAddress = this.#options.networks.some((network) => cidrContains(network, address));
     if (targets === undefined && !isClusterAddress) return undefined;
     const authority = [this.#soa(name.endsWith(".in-addr.arpa") ? "in-addr.arpa" : "ip6.arpa")];
     if (targets === undefined) return { code: responseCode.NXDOMAIN, authority };
@@ -250,7 +250,7 @@ export class ClusterZone {
 }
 
 /** The target of an SRV record. */
-interface Target {
+interface SrvTarget {
   readonly target: string;
   readonly port: number;
   readonly addresses: readonly string[];
@@ -264,7 +264,7 @@ function labelOf({ hostname, address }: { readonly hostname?: string; readonly a
   return hostname ?? address.replaceAll(/[.:]/g, "-");
 }
 
-function contains(network: string, address: string): boolean {
+function cidrContains(network: string, address: string): boolean {
   const cidr = parseCidr(network);
   const ip = parseIp(address);
   if (cidr === undefined || ip === undefined || cidr.family !== ip.family) return false;

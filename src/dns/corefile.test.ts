@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
-import { hostServers } from "./cluster_records.ts";
-import { hostsFileRecords, noRecords, overrideRecords, serverRecords } from "./corefile.ts";
+import { hostServersPlaceholder } from "./cluster_records.ts";
+import { noRecords, parseHostsFile, parseOverrideDirectives, parseServerBlocks } from "./corefile.ts";
 
 test("hosts, forward and rewrite directives are parsed, and unsupported lines are reported", () => {
-  const records = overrideRecords(`
+  const records = parseOverrideDirectives(`
     log
     hosts /etc/coredns/more {   # comes first
       192.0.2.7 NAS.lan. nas   # in the cellar
@@ -38,7 +38,7 @@ test("hosts, forward and rewrite directives are parsed, and unsupported lines ar
 });
 
 test("a server block applies to its zones, and a zone without `forward` has no upstream servers", () => {
-  const { forwards, hosts } = serverRecords(`
+  const { forwards, hosts } = parseServerBlocks(`
     one.example:53, two.example { errors
       forward . 192.0.2.53
     }
@@ -82,7 +82,7 @@ test("kubeadm's default Corefile adds no records or rules", () => {
     reload
     loadbalance
 }`;
-  expect(serverRecords(corefile)).toEqual(noRecords);
+  expect(parseServerBlocks(corefile)).toEqual(noRecords);
 });
 
 test("k3s's default Corefile adds no records or rules", () => {
@@ -96,15 +96,17 @@ test("k3s's default Corefile adds no records or rules", () => {
     forward . /etc/resolv.conf
 }
 import /etc/coredns/custom/*.server`;
-  expect(serverRecords(corefile)).toEqual(noRecords);
+  expect(parseServerBlocks(corefile)).toEqual(noRecords);
 });
 
 test("accepts a BOM, CRLF, tabs, a brace on its own line, and CIDRs as zones", () => {
-  const { forwards, ignored } = serverRecords(
+  const { forwards, ignored } = parseServerBlocks(
     "\uFEFFa.example 10.1.0.0/16\r\n{\r\n\tforward . /etc/resolv.conf\r\n}\r\n",
   );
   expect(ignored).toEqual([]);
-  expect(forwards).toEqual(["a.example", "1.10.in-addr.arpa"].map((zone) => ({ zone, servers: [hostServers] })));
+  expect(forwards).toEqual(
+    ["a.example", "1.10.in-addr.arpa"].map((zone) => ({ zone, servers: [hostServersPlaceholder] })),
+  );
 });
 
 test.each([
@@ -118,13 +120,13 @@ test.each([
   ["forward . 192.0.2.1", "expected a server block"],
   ["a.example {\n log", "is not closed"],
 ])("reports an ignored line in %j", (text, expectedMessage) => {
-  expect(serverRecords(text).ignored.map(({ line, reason }) => `${line}: ${reason}`)).toEqual([
+  expect(parseServerBlocks(text).ignored.map(({ line, reason }) => `${line}: ${reason}`)).toEqual([
     expect.stringContaining(expectedMessage),
   ]);
 });
 
 test("comments and invalid lines in a hosts file are skipped", () => {
-  expect(hostsFileRecords("# nodes\n192.0.2.1 boat\n\nno address\n192.0.2.2\n")).toEqual([
+  expect(parseHostsFile("# nodes\n192.0.2.1 boat\n\nno address\n192.0.2.2\n")).toEqual([
     { address: "192.0.2.1", names: ["boat"] },
   ]);
 });

@@ -1,8 +1,14 @@
 /** Reads the parts of a CoreDNS configuration that define names: `hosts`, `forward`, `rewrite` and `template`. Pure. */
 import { ipFamily } from "../lib/ip.ts";
-import { type ForwardedZone, type HostEntry, hostServers, type NameAlias, type RuleBlock } from "./cluster_records.ts";
+import {
+  type ForwardedZone,
+  type HostEntry,
+  hostServersPlaceholder,
+  type NameAlias,
+  type RuleBlock,
+} from "./cluster_records.ts";
 import { type Directive, DirectiveError, parseDirectives, zoneOf } from "./directives.ts";
-import { isValidName, unqualified } from "./domain_name.ts";
+import { isValidName, normalizeDomainName } from "./domain_name.ts";
 import { parseUpstreamAddress } from "./upstream_address.ts";
 
 export interface IgnoredLine {
@@ -33,22 +39,22 @@ const ignoredHostsOptions = setOf("fallthrough reload ttl");
 const ignoredForwardOptions = setOf("expire health_check max_concurrent max_fails policy prefer_udp");
 
 /** Parses a hosts file, with lines such as "192.0.2.7 nas.example nas". */
-export function hostsFileRecords(text: string): HostEntry[] {
+export function parseHostsFile(text: string): HostEntry[] {
   return parseDirectives(text).directives.flatMap(({ words }) => hostEntry(words) ?? []);
 }
 
 /** Parses directives for the root zone's server block, as in the *.override keys of the coredns-custom ConfigMap. */
-export function overrideRecords(text: string): StaticRecords {
-  return parseRecords(text, (directives) => blockRecords(directives, ["."]));
+export function parseOverrideDirectives(text: string): StaticRecords {
+  return parseRecords(text, (directives) => recordsOfBlock(directives, ["."]));
 }
 
 /**
  * Parses server blocks such as "example.com { forward . 192.0.2.53 }", as in a Corefile or the *.server keys of the
  * coredns-custom ConfigMap.
  */
-export function serverRecords(text: string): StaticRecords {
+export function parseServerBlocks(text: string): StaticRecords {
   return parseRecords(text, (directives) =>
-    mergeRecords(directives.map((server) => readOrReport(server, serverBlockRecords))),
+    mergeRecords(directives.map((server) => readOrMarkIgnored(server, serverBlockRecords))),
   );
 }
 
@@ -74,7 +80,10 @@ function parseRecords(text: string, read: (directives: readonly Directive[]) => 
   return mergeRecords([read(directives), { ...noRecords, ignored }]);
 }
 
-function readOrReport(directive: Directive, read: (directive: Directive) => Partial<StaticRecords>): StaticRecords {
+function readOrMarkIgnored(
+  directive: Directive,
+  read: (directive: Directive) => Partial<StaticRecords>,
+): StaticRecords {
   try {
     return { ...noRecords, ...read(directive) };
   } catch (error) {
@@ -84,10 +93,10 @@ function readOrReport(directive: Directive, read: (directive: Directive) => Part
 }
 
 function serverBlockRecords(server: Directive): Partial<StaticRecords> {
-  if (server.words[0] === "import") return importRecords(server);
+  if (server.words[0] === "import") return checkImportDirective(server);
   if (server.block.length === 0) throw new DirectiveError('expected a server block, such as "example.com { ... }"');
   const zones = server.words.flatMap((word) => word.split(",").filter((zone) => zone !== "")).map(zoneOf);
-  const records = blockRecords(server.block, zones);
+  const records = recordsOfBlock(server.block, zones);
   // A zone that is not forwarded contains only the names that its block defines.
   const localOnlyZones = zones.filter(
     (zone) => zone !== "." && !records.forwards.some((forward) => forward.zone === zone),
@@ -95,9 +104,9 @@ function serverBlockRecords(server: Directive): Partial<StaticRecords> {
   return { ...records, forwards: [...records.forwards, ...localOnlyZones.map((zone) => ({ zone, servers: [] }))] };
 }
 
-function blockRecords(block: readonly Directive[], zones: readonly string[]): StaticRecords {
+function recordsOfBlock(block: readonly Directive[], zones: readonly string[]): StaticRecords {
   const directives = block.filter(({ words }) => words[0] === "rewrite" || words[0] === "template");
-  const records = block.map((directive) => readOrReport(directive, () => directiveRecords(directive, zones)));
+  const records = block.map((directive) => readOrMarkIgnored(directive, () => directiveRecords(directive, zones)));
   // Add an entry for the block even if it has no rewrites or templates. The empty entry stops its zones from inheriting
   // a parent zone's rules.
   const rules = directives.length > 0 || zones.some((zone) => zone !== ".") ? [{ zones, directives }] : [];
@@ -106,20 +115,20 @@ function blockRecords(block: readonly Directive[], zones: readonly string[]): St
 
 function directiveRecords(directive: Directive, zones: readonly string[]): Partial<StaticRecords> {
   const [plugin = ""] = directive.words;
-  if (plugin === "hosts") return hostsRecords(directive);
-  if (plugin === "forward") return forwardRecords(directive, zones);
+  if (plugin === "hosts") return readHostsDirective(directive);
+  if (plugin === "forward") return readForwardDirective(directive, zones);
   if (plugin === "rewrite") return { aliases: aliasOf(directive) };
-  if (plugin === "import") return importRecords(directive);
+  if (plugin === "import") return checkImportDirective(directive);
   return plugin === "template" || builtInDirectives.has(plugin) ? {} : { ignored: [{ line: lineOf(directive) }] };
 }
 
 /** Rejects `import`, except for k3s's import of the coredns-custom keys, which Wherry reads anyway. */
-function importRecords({ words }: Directive): Partial<StaticRecords> {
+function checkImportDirective({ words }: Directive): Partial<StaticRecords> {
   if (/\*\.(override|server)$/.test(words[1] ?? "")) return {};
   throw new DirectiveError("files and snippets cannot be imported; write their directives here");
 }
 
-function hostsRecords(directive: Directive): Partial<StaticRecords> {
+function readHostsDirective(directive: Directive): Partial<StaticRecords> {
   const [, file = ""] = directive.words;
   const ignored: IgnoredLine[] = [];
   if (file.startsWith("/") && !file.endsWith("/NodeHosts"))
@@ -135,16 +144,16 @@ function hostsRecords(directive: Directive): Partial<StaticRecords> {
 }
 
 function hostEntry([address = "", ...words]: readonly string[]): HostEntry | undefined {
-  const names = words.map(unqualified).filter((name) => name !== "" && isValidName(name));
+  const names = words.map(normalizeDomainName).filter((name) => name !== "" && isValidName(name));
   return ipFamily(address) === undefined || names.length === 0 ? undefined : { address, names };
 }
 
-function forwardRecords(directive: Directive, zones: readonly string[]): Partial<StaticRecords> {
+function readForwardDirective(directive: Directive, zones: readonly string[]): Partial<StaticRecords> {
   const [, from = ".", ...upstreams] = directive.words;
   if (upstreams.length === 0) throw new DirectiveError("a zone and at least one server are required");
   const ignored: IgnoredLine[] = [];
   const servers = upstreams.flatMap((word) => {
-    const server = word.startsWith("/") ? hostServers : parseUpstreamAddress(word);
+    const server = word.startsWith("/") ? hostServersPlaceholder : parseUpstreamAddress(word);
     if (server === undefined)
       ignored.push({ line: lineOf(directive), reason: `"${word}" is not an IP address of a plain DNS server` });
     return server ?? [];
@@ -154,7 +163,7 @@ function forwardRecords(directive: Directive, zones: readonly string[]): Partial
       ignored.push({ line: lineOf(option), reason: 'this option of "forward" is not supported' });
   const targetZones = from === "." ? zones : [zoneOf(from)];
   // Omit the root zone if it is forwarded to the host's DNS servers, because that is already the default.
-  const isDefault = (zone: string) => zone === "." && servers.every((server) => server === hostServers);
+  const isDefault = (zone: string) => zone === "." && servers.every((server) => server === hostServersPlaceholder);
   const forwardedZones = servers.length === 0 ? [] : targetZones.filter((zone) => !isDefault(zone));
   return { forwards: forwardedZones.map((zone) => ({ zone, servers })), ignored };
 }
@@ -162,5 +171,7 @@ function forwardRecords(directive: Directive, zones: readonly string[]): Partial
 /** Returns the alias for a rewrite of one exact name. Such a rewrite also applies outside its server block. */
 function aliasOf({ words }: Directive): NameAlias[] {
   const [, name, target] = /^rewrite (?:stop )?name (?:exact )?(\S+) (\S+)$/.exec(words.join(" ")) ?? [];
-  return name === undefined || target === undefined ? [] : [{ name: unqualified(name), target: unqualified(target) }];
+  return name === undefined || target === undefined
+    ? []
+    : [{ name: normalizeDomainName(name), target: normalizeDomainName(target) }];
 }

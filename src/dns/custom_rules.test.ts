@@ -13,7 +13,7 @@ import { type Answer, decode, encode, type RecordType } from "dns-packet";
 import fc from "fast-check";
 import { VirtualClock } from "../sim/clock.ts";
 import { SeededRandom } from "../sim/random.ts";
-import { overrideRecords, type StaticRecords, serverRecords } from "./corefile.ts";
+import { parseOverrideDirectives, parseServerBlocks, type StaticRecords } from "./corefile.ts";
 import { CustomRules } from "./custom_rules.ts";
 import { queryOf } from "./dns.test_support.ts";
 import { Forwarder } from "./forwarder.ts";
@@ -123,7 +123,7 @@ const cases: [name: string, type: RecordType, expected: string][] = [
  * A fake upstream server for all names under up.example. The last byte of each A record is the length of the queried
  * name.
  */
-function upstream(query: Uint8Array): Buffer {
+function fakeUpstreamReply(query: Uint8Array): Buffer {
   const { id = 0, questions = [] } = decode(Buffer.from(query));
   const name = questions[0]?.name.toLowerCase() ?? "";
   const records: Answer[] = [
@@ -152,10 +152,10 @@ function describeReply(reply: Uint8Array): string {
 
 function resolverOf(records: StaticRecords) {
   const clock = new VirtualClock();
-  const queried: string[] = [];
+  const queriedServers: string[] = [];
   const exchange = async (server: string, query: Uint8Array) => {
-    queried.push(server);
-    return upstream(query);
+    queriedServers.push(server);
+    return fakeUpstreamReply(query);
   };
   const forwarder = new Forwarder({ exchange, clock, random: new SeededRandom(1) });
   const resolver = new Resolver({ clock, forwarder, servers: () => ["192.0.2.53:53"] });
@@ -167,12 +167,12 @@ function resolverOf(records: StaticRecords) {
   );
   const resolveName = async (name: string, type: RecordType = "A") =>
     describeReply((await resolver.answer(queryOf(name, type), "udp")) ?? new Uint8Array());
-  return { ask: resolveName, asked: queried };
+  return { resolveName, queriedServers };
 }
 
 describe("Wherry", () => {
-  const records = serverRecords(corefile(53, "192.0.2.54"));
-  const { ask: resolveName } = resolverOf(records);
+  const records = parseServerBlocks(corefile(53, "192.0.2.54"));
+  const { resolveName } = resolverOf(records);
 
   test("accepts every rule", () => {
     expect([...records.ignored, ...new CustomRules(records.rules).rejected]).toEqual([]);
@@ -189,7 +189,7 @@ describe("Wherry", () => {
     expect(await resolveName("a.first.example", "TXT")).toBe("NOERROR; a.first.example 30 TXT a.up.example");
   });
 
-  test("returns SERVFAIL for a name in a template's zone that matches no pattern", async () => {
+  test("returns SERVFAIL if a name is in a template's zone but matches none of its patterns", async () => {
     expect(await resolveName("cname.example")).toBe("SERVFAIL");
   });
 });
@@ -200,7 +200,7 @@ const coredns = process.env.COREDNS ?? "/opt/k8s/bin/coredns";
 describe.skipIf(!existsSync(coredns))("CoreDNS (needs coredns at the path in COREDNS)", () => {
   let directory: string;
   let child: ChildProcess;
-  let mock: Socket;
+  let upstreamSocket: Socket;
   let port: number;
 
   async function bindSocket(): Promise<Socket> {
@@ -210,13 +210,15 @@ describe.skipIf(!existsSync(coredns))("CoreDNS (needs coredns at the path in COR
   }
 
   beforeAll(async () => {
-    mock = await bindSocket();
-    mock.on("message", (query, from) => mock.send(upstream(query), from.port, from.address));
+    upstreamSocket = await bindSocket();
+    upstreamSocket.on("message", (query, from) =>
+      upstreamSocket.send(fakeUpstreamReply(query), from.port, from.address),
+    );
     const probe = await bindSocket();
     port = probe.address().port;
     await once(probe.close(), "close");
     directory = mkdtempSync(join(tmpdir(), "coredns-"));
-    writeFileSync(join(directory, "Corefile"), corefile(port, `127.0.0.1:${mock.address().port}`));
+    writeFileSync(join(directory, "Corefile"), corefile(port, `127.0.0.1:${upstreamSocket.address().port}`));
     child = spawn(coredns, [], { cwd: directory, stdio: ["ignore", "pipe", "inherit"] });
     await new Promise((resolve, reject) => {
       child.stdout?.on("data", (text: Buffer) => text.includes("CoreDNS-") && resolve(undefined));
@@ -226,7 +228,7 @@ describe.skipIf(!existsSync(coredns))("CoreDNS (needs coredns at the path in COR
 
   afterAll(() => {
     child.kill("SIGKILL");
-    mock.close();
+    upstreamSocket.close();
     rmSync(directory, { recursive: true });
   });
 
@@ -239,18 +241,18 @@ describe.skipIf(!existsSync(coredns))("CoreDNS (needs coredns at the path in COR
   });
 });
 
-test("a rewrite to a Service is answered under the original name, even without an answer rule", async () => {
-  const { ask: resolveName, asked: queried } = resolverOf(
-    overrideRecords(String.raw`rewrite name regex .*\.lan web.default.svc.cluster.local`),
+test("a query that is rewritten to a Service is answered under its original name, even without an `answer` option", async () => {
+  const { resolveName, queriedServers } = resolverOf(
+    parseOverrideDirectives(String.raw`rewrite name regex .*\.lan web.default.svc.cluster.local`),
   );
   expect(await resolveName("shop.lan")).toBe("NOERROR; shop.lan 5 A 10.43.0.5");
   expect(await resolveName("shop.lan", "AAAA")).toStartWith("NOERROR; cluster.local 5 SOA");
-  expect(queried).toEqual([]);
+  expect(queriedServers).toEqual([]);
 });
 
 test("a rewritten query is forwarded to the upstream servers of the block that rewrote it", async () => {
-  const { ask: resolveName, asked: queried } = resolverOf(
-    serverRecords(`a.example {
+  const { resolveName, queriedServers } = resolverOf(
+    parseServerBlocks(`a.example {
       rewrite name suffix a.example up.example
       forward . 192.0.2.1
     }
@@ -262,12 +264,12 @@ test("a rewritten query is forwarded to the upstream servers of the block that r
   expect(await resolveName("x.a.example")).toBe("NOERROR; x.a.example 30 A 192.0.2.12");
   expect(await resolveName("x.up.example")).toBe("NOERROR; x.up.example 30 A 192.0.2.12");
   expect(await resolveName("x.b.example")).toBe("NOERROR; x.b.example 5 A 10.43.0.5");
-  expect(queried).toEqual(["192.0.2.1:53", "192.0.2.53:53"]);
+  expect(queriedServers).toEqual(["192.0.2.1:53", "192.0.2.53:53"]);
 });
 
 test("a name defined by a template never gets NXDOMAIN in a zone without `forward`", async () => {
-  const { ask: resolveName } = resolverOf(
-    serverRecords(`lan {
+  const { resolveName } = resolverOf(
+    parseServerBlocks(`lan {
       template IN A {
         match ^ip(?P<hex>..)[.]
         answer "{{ .Name }} 60 IN A 10.0.0.{{ parseInt .Group.hex 16 8 }}"
@@ -284,14 +286,14 @@ test("a name defined by a template never gets NXDOMAIN in a zone without `forwar
 });
 
 test("a template's CNAME to itself fails instead of looping", async () => {
-  const { ask: resolveName } = resolverOf(
-    overrideRecords('template IN A lan {\nanswer "{{ .Name }} 60 IN CNAME a.lan"\n}'),
+  const { resolveName } = resolverOf(
+    parseOverrideDirectives('template IN A lan {\nanswer "{{ .Name }} 60 IN CNAME a.lan"\n}'),
   );
   expect(await resolveName("b.lan")).toBe("SERVFAIL");
 });
 
 test("a pattern with catastrophic backtracking is matched quickly", async () => {
-  const { ask: resolveName } = resolverOf(overrideRecords("rewrite name regex ^(([a.]+)+)+b$ a.up.example"));
+  const { resolveName } = resolverOf(parseOverrideDirectives("rewrite name regex ^(([a.]+)+)+b$ a.up.example"));
   expect(await resolveName(new Array(4).fill("a".repeat(60)).join("."))).toBe("NXDOMAIN");
 });
 
@@ -315,9 +317,9 @@ test.each([
   ['template IN A {\nanswer "{{ .Name 60 IN A 192.0.2.1"\n}', "is not closed"],
   ['template IN CAA {\nanswer "{{ .Name }} 60 IN CAA 0 issue x"\n}', "one of the types"],
 ])("%j is rejected with its reason, and other rules still apply", async (text, reason) => {
-  const records = overrideRecords(`${text}\nrewrite name suffix .lan .up.example`);
+  const records = parseOverrideDirectives(`${text}\nrewrite name suffix .lan .up.example`);
   expect(new CustomRules(records.rules).rejected.map((one) => one.reason)).toEqual([expect.stringContaining(reason)]);
-  expect(await resolverOf(records).ask("a.lan")).toBe("NOERROR; a.lan 30 A 192.0.2.12");
+  expect(await resolverOf(records).resolveName("a.lan")).toBe("NOERROR; a.lan 30 A 192.0.2.12");
 });
 
 test("the server responds even with a corrupted configuration", async () => {
@@ -330,7 +332,7 @@ test("the server responds even with a corrupted configuration", async () => {
         (all, [at, deletedCount, insertion]) => all.slice(0, at) + insertion + all.slice(at + deletedCount),
         valid,
       );
-      const { ask: resolveName } = resolverOf(serverRecords(text));
+      const { resolveName } = resolverOf(parseServerBlocks(text));
       for (const [name, type] of cases) expect(await resolveName(name, type)).toMatch(/^[A-Z]+(;|$)/);
     }),
     { seed: 21, numRuns: 40 },

@@ -1,7 +1,7 @@
 /** Applies the `rewrite` and `template` rules of a Corefile to queries, in CoreDNS's order. */
 import type { NameAlias, RuleBlock } from "./cluster_records.ts";
 import { type Directive, DirectiveError } from "./directives.ts";
-import { closestZone, isValidName, qualified, unqualified } from "./domain_name.ts";
+import { closestZone, isValidName, normalizeDomainName, toFqdn } from "./domain_name.ts";
 import { type Reply, type ResourceRecord, responseCode } from "./message.ts";
 import { PatternCompiler } from "./name_pattern.ts";
 import { parseRewrite, type ResponseRewrite, type RewriteRule } from "./rewrite_rule.ts";
@@ -77,22 +77,22 @@ export class CustomRules {
     const alias = this.#aliases.get(name);
     if (rules === undefined && alias === undefined) return undefined;
     const rewritten = rewrite(rules?.rewrites ?? [], name) ?? (alias && rewrite([alias], name));
-    if (rewritten === "invalid") return { name, reply: { code: responseCode.SERVFAIL }, restoreReply: keepReply };
+    if (rewritten === "invalid") return { name, reply: { code: responseCode.SERVFAIL }, restoreReply: unchangedReply };
     let reply: Reply | undefined;
     for (const template of rules?.templates ?? []) reply ??= template.respond(rewritten?.name ?? name, type);
-    if (rewritten === undefined) return reply && { name, reply, restoreReply: keepReply };
+    if (rewritten === undefined) return reply && { name, reply, restoreReply: unchangedReply };
     return { name: rewritten.name, reply, restoreReply: (found) => restoreReply(found, rewritten, name) };
   }
 
   /**
    * True if a template has records of any type for the name. The name then exists, so no query for it may get NXDOMAIN.
    */
-  defines(name: string): boolean {
-    return this.#rulesFor(name)?.templates.some((template) => template.defines(name)) ?? false;
+  hasTemplateRecords(name: string): boolean {
+    return this.#rulesFor(name)?.templates.some((template) => template.hasRecordsFor(name)) ?? false;
   }
 }
 
-const keepReply = (reply: Reply) => reply;
+const unchangedReply = (reply: Reply) => reply;
 
 interface RewriteResult {
   readonly name: string;
@@ -102,17 +102,17 @@ interface RewriteResult {
 
 /** Applies the rules to `name`. Returns undefined if none matches, or "invalid" if a rule produces an invalid name. */
 function rewrite(rules: readonly RewriteRule[], name: string): RewriteResult | "invalid" | undefined {
-  let current = qualified(name);
+  let current = toFqdn(name);
   let responseRewrites: ResponseRewrite[] | undefined;
   for (const rule of rules) {
     const next = rule.map(current);
     if (next === undefined) continue;
-    if (!isValidName(unqualified(next))) return "invalid";
+    if (!isValidName(normalizeDomainName(next))) return "invalid";
     responseRewrites = [...rule.responseRewrites(current, next).toReversed(), ...(responseRewrites ?? [])];
     current = next;
     if (rule.stopsRewriting) break;
   }
-  return responseRewrites && { name: unqualified(current), responseRewrites };
+  return responseRewrites && { name: normalizeDomainName(current), responseRewrites };
 }
 
 function restoreReply(reply: Reply, { name: rewrittenName, responseRewrites }: RewriteResult, original: string): Reply {
@@ -122,7 +122,7 @@ function restoreReply(reply: Reply, { name: rewrittenName, responseRewrites }: R
     return (name: string) => {
       const mapped =
         mappedNames.get(name) ??
-        unqualified(partRewrites.reduce((text, { map }) => map(text) ?? text, qualified(name)));
+        normalizeDomainName(partRewrites.reduce((text, { map }) => map(text) ?? text, toFqdn(name)));
       mappedNames.set(name, mapped);
       return mapped;
     };

@@ -1,6 +1,6 @@
 /** The syntax of a Corefile: lines of words, quoted strings, comments and nested blocks. */
 import { parseCidr } from "../lib/ip.ts";
-import { isValidName, unqualified } from "./domain_name.ts";
+import { isValidName, normalizeDomainName } from "./domain_name.ts";
 
 export interface Directive {
   readonly words: readonly string[];
@@ -66,7 +66,7 @@ export function zoneOf(word: string): string {
     return [...bareZone.split(/[./]/, network.length / 8).reverse(), "in-addr.arpa"].join(".");
   if (network !== undefined)
     throw new DirectiveError(`write the network ${word} as reverse zones, such as 2.0.192.in-addr.arpa`);
-  const zone = unqualified(bareZone);
+  const zone = normalizeDomainName(bareZone);
   if (!isValidName(zone) || /[:(){}$]/.test(zone)) throw new DirectiveError(`"${word}" is not a domain name`);
   return zone;
 }

@@ -48,10 +48,10 @@ export function closestZone(name: string, zones: readonly string[]): string | un
 }
 
 /** Returns the name in lower case with a trailing dot, which is the form that CoreDNS rules match and produce. */
-export function qualified(name: string): string {
+export function toFqdn(name: string): string {
   const lower = name.replace(/[A-Z]+/g, (letters) => letters.toLowerCase());
   return lower.endsWith(".") ? lower : `${lower}.`;
 }
 
 /** Returns the name in lower case, without a trailing dot. */
-export const unqualified = (name: string): string => qualified(name).slice(0, -1);
+export const normalizeDomainName = (name: string): string => toFqdn(name).slice(0, -1);

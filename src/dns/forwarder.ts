@@ -47,7 +47,7 @@ const offlineTimeoutMs = 300;
 /** The maximum number of concurrent queries, each of which holds a few sockets. Further queries fail immediately. */
 const maxQueriesInFlight = 256;
 /** For how long an unresponsive server is tried last. */
-const unresponsiveMs = 10_000;
+const unresponsivePenaltyMs = 10_000;
 
 /**
  * Forwards queries to upstream servers. It starts with the first server that is not known to be unresponsive, and moves
@@ -73,7 +73,7 @@ export class Forwarder {
     const inFlight = this.#inFlight.get(key);
     if (inFlight !== undefined) return inFlight;
     if (this.#inFlight.size >= maxQueriesInFlight) return Promise.resolve(undefined);
-    const pending = this.#race(query, servers).finally(() => this.#inFlight.delete(key));
+    const pending = this.#queryWithFailover(query, servers).finally(() => this.#inFlight.delete(key));
     this.#inFlight.set(key, pending);
     return pending;
   }
@@ -82,7 +82,7 @@ export class Forwarder {
     return (this.#unresponsiveUntilMs.get(server) ?? Number.NEGATIVE_INFINITY) > this.#options.clock.monotonicMs();
   }
 
-  #race(query: Query, servers: readonly ServerAddress[]): Promise<UpstreamReply | undefined> {
+  #queryWithFailover(query: Query, servers: readonly ServerAddress[]): Promise<UpstreamReply | undefined> {
     const { clock, random } = this.#options;
     const responsive = servers.filter((server) => !this.#isUnresponsive(server));
     const startedMs = clock.monotonicMs();
@@ -126,7 +126,8 @@ export class Forwarder {
     const scheduleRetry = (pauseMs: number) => {
       retry = clock.schedule(pauseMs, () => {
         for (const server of order.slice(0, attempts))
-          if (!responded.has(server)) this.#unresponsiveUntilMs.set(server, clock.monotonicMs() + unresponsiveMs);
+          if (!responded.has(server))
+            this.#unresponsiveUntilMs.set(server, clock.monotonicMs() + unresponsivePenaltyMs);
         tryNext();
         scheduleRetry(2 * pauseMs);
       });
@@ -152,7 +153,7 @@ export class Forwarder {
       let message = upstreamQuery(query, id);
       let datagram = await exchange(server, message, "udp", signal);
       if (mayLackEdns(datagram)) {
-        message = upstreamQuery(query, id, false);
+        message = upstreamQuery(query, id, /* withEdns */ false);
         datagram = await exchange(server, message, "udp", signal);
       }
       if (!hasTruncatedBit(datagram)) return readUpstreamReply(datagram);

@@ -104,7 +104,7 @@ export function readQuery(bytes: Uint8Array): Query | { readonly code: ResponseC
 }
 
 /** Returns a copy of the query with a different name, or undefined if the name is invalid. */
-export function queryFor(name: string, { bytes, type, hasEdns, dnssecOk }: Query): Query | undefined {
+export function copyQueryWithName(name: string, { bytes, type, hasEdns, dnssecOk }: Query): Query | undefined {
   return buildQuery(bytes.subarray(0, 4), name, type, hasEdns ? optRecord(0, dnssecOk) : []);
 }
 
@@ -113,11 +113,13 @@ export function addressQuery(name: string): Query | undefined {
   return buildQuery([0, 0, 0x01, 0], name, recordType.A, []);
 }
 
-function buildQuery(head: Iterable<number>, name: string, type: number, opt: Uint8Array | []): Query | undefined {
+function buildQuery(idAndFlags: Iterable<number>, name: string, type: number, opt: Uint8Array | []): Query | undefined {
   const labels = labelsOf(name)?.flatMap(labelBytes);
   if (labels === undefined) return undefined;
   const counts = [0, 1, 0, 0, 0, 0, 0, opt.length > 0 ? 1 : 0];
-  const query = readQuery(Uint8Array.of(...head, ...counts, ...labels, 0, type >> 8, type & 255, 0, classIn, ...opt));
+  const query = readQuery(
+    Uint8Array.of(...idAndFlags, ...counts, ...labels, 0, type >> 8, type & 255, 0, classIn, ...opt),
+  );
   return query === undefined || "code" in query ? undefined : query;
 }
 
@@ -228,11 +230,11 @@ function writeSections(query: Query, reply: Reply, maxBytes: number): Uint8Array
   const isTruncated = answerCount < (reply.answers?.length ?? 0);
   const authorityCount = isTruncated ? 0 : write(reply.authority);
   const additionalCount = isTruncated ? 0 : write(reply.additional);
-  if (query.hasEdns) writer.opt(reply.code, query.dnssecOk);
-  const aa = reply.isForwarded ? 0 : 0x04;
+  if (query.hasEdns) writer.writeOptRecord(reply.code, query.dnssecOk);
+  const authoritativeBit = reply.isForwarded ? 0 : 0x04;
   const counts = [1, answerCount, authorityCount, additionalCount + (query.hasEdns ? 1 : 0)];
   return writer.finish(
-    0x80 | aa | (isTruncated ? 0x02 : 0) | (byteAt(query.bytes, 2) & 0x01),
+    0x80 | authoritativeBit | (isTruncated ? 0x02 : 0) | (byteAt(query.bytes, 2) & 0x01),
     0x80 | (byteAt(query.bytes, 3) & 0x10) | (reply.code & 15),
     counts,
   );
@@ -255,9 +257,9 @@ export function writeErrorReply(bytes: Uint8Array, code: ResponseCode): Uint8Arr
  * Builds the EDNS OPT record, which ends a message. `dnssecOk` is the DO bit, which a response copies from the
  * query (RFC 3225).
  */
-export function optRecord(code: number, wantsSignatures = false): Uint8Array {
+export function optRecord(code: number, dnssecOk = false): Uint8Array {
   const size = [ednsUdpBytes >> 8, ednsUdpBytes & 255];
-  return Uint8Array.of(0, 0, recordType.OPT, ...size, code >> 4, 0, wantsSignatures ? 0x80 : 0, 0, 0, 0);
+  return Uint8Array.of(0, 0, recordType.OPT, ...size, code >> 4, 0, dnssecOk ? 0x80 : 0, 0, 0, 0);
 }
 /** The size of the OPT record. */
 const optBytes = 11;
@@ -268,11 +270,11 @@ class Writer {
   /** The offsets of names already in the message, for compression pointers. */
   readonly #offsets = new Map<string, number>();
 
-  constructor(head: Uint8Array, question: string) {
-    this.#append(head);
+  constructor(headerAndQuestion: Uint8Array, questionName: string) {
+    this.#append(headerAndQuestion);
     let position = headerBytes;
     for (
-      let suffix = question;
+      let suffix = questionName;
       suffix !== "" && !suffix.includes("\\");
       suffix = suffix.slice(suffix.indexOf(".") + 1)
     ) {
@@ -292,14 +294,14 @@ class Writer {
     return false;
   }
 
-  opt(code: number, dnssecOk: boolean): void {
+  writeOptRecord(code: number, dnssecOk: boolean): void {
     this.#append(optRecord(code, dnssecOk));
   }
 
-  finish(flags: number, moreFlags: number, counts: readonly number[]): Uint8Array {
+  finish(highFlagByte: number, lowFlagByte: number, counts: readonly number[]): Uint8Array {
     const reply = this.#bytes.slice(0, this.#length);
-    reply[2] = flags;
-    reply[3] = moreFlags;
+    reply[2] = highFlagByte;
+    reply[3] = lowFlagByte;
     for (const [index, count] of counts.entries()) {
       reply[4 + 2 * index] = count >> 8;
       reply[5 + 2 * index] = count & 255;
@@ -358,8 +360,8 @@ class Writer {
     }
   }
 
-  #writeName(name: string, isCompressed = true): void {
-    const pointer = isCompressed ? this.#offsets.get(name) : undefined;
+  #writeName(name: string, mayCompress = true): void {
+    const pointer = mayCompress ? this.#offsets.get(name) : undefined;
     if (pointer !== undefined) {
       this.#uint16(0xc000 | pointer);
       return;
@@ -370,7 +372,7 @@ class Writer {
     const isPlain = !name.includes("\\");
     let suffix = name;
     for (const label of labels) {
-      const suffixOffset = isCompressed && isPlain ? this.#offsets.get(suffix) : undefined;
+      const suffixOffset = mayCompress && isPlain ? this.#offsets.get(suffix) : undefined;
       if (suffixOffset !== undefined) {
         this.#uint16(0xc000 | suffixOffset);
         return;

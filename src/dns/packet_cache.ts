@@ -5,7 +5,7 @@ interface Entry {
   readonly reply: Uint8Array;
   /** The location of the address records to rotate for round robin: start offset, record size and end offset. */
   readonly rotation: { readonly start: number; readonly size: number; readonly end: number } | undefined;
-  readonly untilMs: number;
+  readonly expiresAtMs: number;
 }
 
 /**
@@ -30,7 +30,7 @@ export class PacketCache {
   /** Returns the cached reply to `query`. Send it immediately, because the next call may modify the buffer. */
   get(query: Uint8Array, nowMs: number): Uint8Array | undefined {
     const entry = this.#entries.get(hashOf(query));
-    if (entry === undefined || entry.untilMs <= nowMs || !equalsIgnoringId(entry.query, query)) return undefined;
+    if (entry === undefined || entry.expiresAtMs <= nowMs || !equalsIgnoringId(entry.query, query)) return undefined;
     const { reply, rotation } = entry;
     reply[0] = byteAt(query, 0);
     reply[1] = byteAt(query, 1);
@@ -42,7 +42,7 @@ export class PacketCache {
     return reply;
   }
 
-  put(query: Uint8Array, questionEnd: number, reply: Uint8Array, untilMs = Number.POSITIVE_INFINITY): void {
+  put(query: Uint8Array, questionEnd: number, reply: Uint8Array, expiresAtMs = Number.POSITIVE_INFINITY): void {
     if (query.length > maxQueryBytes) return;
     // Clear the whole cache instead of tracking usage. Frequent queries are soon cached again.
     if (this.#entries.size >= this.#limit) this.#entries.clear();
@@ -50,7 +50,7 @@ export class PacketCache {
       query,
       reply: reply.slice(),
       rotation: rotationOf(reply, questionEnd),
-      untilMs,
+      expiresAtMs,
     });
   }
 

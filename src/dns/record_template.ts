@@ -1,7 +1,7 @@
 /** Parses a record in a CoreDNS `template` directive: one zone file line, with a subset of Go's template actions. */
 import { ipFamily } from "../lib/ip.ts";
 import { DirectiveError } from "./directives.ts";
-import { isValidName, unqualified } from "./domain_name.ts";
+import { isValidName, normalizeDomainName } from "./domain_name.ts";
 import { type ResourceRecord, recordType } from "./message.ts";
 import type { NamePattern } from "./name_pattern.ts";
 
@@ -17,7 +17,7 @@ export interface TemplateValues {
 /** Renders a record. Throws DirectiveError if the result is not a valid record. */
 export type RecordTemplate = (values: TemplateValues) => ResourceRecord;
 
-type Action = (values: TemplateValues) => string;
+type TemplateAction = (values: TemplateValues) => string;
 
 /** The TTL of a record that specifies none. Matches CoreDNS's zone file parser. */
 const defaultTtl = 3600;
@@ -63,7 +63,7 @@ function splitFields(text: string): string[] {
   });
 }
 
-function parseAction(text: string, patterns: readonly NamePattern[]): Action {
+function parseAction(text: string, patterns: readonly NamePattern[]): TemplateAction {
   if (text === ".Name" || text === ".Question.Name") return ({ name }) => name;
   if (text === ".Zone") return ({ zone }) => zone;
   if (text === ".Class") return () => "IN";
@@ -82,7 +82,7 @@ function parseAction(text: string, patterns: readonly NamePattern[]): Action {
   };
 }
 
-function groupAction(key: string, patterns: readonly NamePattern[]): Action {
+function groupAction(key: string, patterns: readonly NamePattern[]): TemplateAction {
   const indexIn = (pattern: NamePattern | undefined) =>
     /^\d+$/.test(key) ? Number(key) : (pattern?.namedGroups.get(key) ?? Number.NaN);
   if (key !== "0" && !patterns.some((pattern) => indexIn(pattern) <= pattern.groupCount))
@@ -146,7 +146,7 @@ function parseRecord([owner = "", ...rest]: readonly string[]): ResourceRecord {
 }
 
 function domainName(text: string): string {
-  const name = text === "@" ? "" : unqualified(text);
+  const name = text === "@" ? "" : normalizeDomainName(text);
   if (text === "" || !isValidName(name)) throw new DirectiveError(`"${text}" is not a domain name`);
   return name;
 }

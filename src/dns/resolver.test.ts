@@ -1,15 +1,15 @@
 import { beforeEach, describe, expect, test } from "bun:test";
 import { type Answer, decode, encode, type RecordType } from "dns-packet";
-import { constant, assert as holds, oneof, property, uint8Array } from "fast-check";
+import { assert as assertProperty, constant, oneof, property, uint8Array } from "fast-check";
 import { VirtualClock } from "../sim/clock.ts";
 import { SeededRandom } from "../sim/random.ts";
-import type { ClusterRecords, NamedService } from "./cluster_records.ts";
+import type { ClusterRecords, DnsService } from "./cluster_records.ts";
 import { formatReply, queryOf } from "./dns.test_support.ts";
 import { Forwarder } from "./forwarder.ts";
 import { Resolver } from "./resolver.ts";
 
 const ports = [{ name: "", protocol: "tcp", port: 80 }];
-const alias = (name: string, target: string): NamedService => ({
+const externalNameService = (name: string, target: string): DnsService => ({
   namespace: "default",
   name,
   alias: target,
@@ -25,10 +25,10 @@ const records: ClusterRecords = {
     { namespace: "default", name: "web", addresses: ["10.43.0.5"], ports, endpoints: [] },
     { namespace: "default", name: "crowd", ports, endpoints: [{ ports, members: manyEndpoints }] },
     { namespace: "default", name: "few", ports, endpoints: [{ ports, members: manyEndpoints.slice(0, 3) }] },
-    alias("inner", "web.default.svc.cluster.local"),
-    alias("outer", "www.example.com"),
-    alias("one", "other.default.svc.cluster.local"),
-    alias("other", "one.default.svc.cluster.local"),
+    externalNameService("inner", "web.default.svc.cluster.local"),
+    externalNameService("outer", "www.example.com"),
+    externalNameService("one", "other.default.svc.cluster.local"),
+    externalNameService("other", "one.default.svc.cluster.local"),
   ],
 };
 
@@ -47,7 +47,7 @@ const negativeSoa: Answer = {
   data: { mname: "ns", rname: "who", serial: 1, refresh: 1, retry: 1, expire: 1, minimum: 60 },
 };
 
-function upstream(query: Uint8Array): Uint8Array {
+function fakeUpstreamReply(query: Uint8Array): Uint8Array {
   const { id = 0, questions = [] } = decode(Buffer.from(query));
   const name = questions[0]?.name.toLowerCase() ?? "";
   const matching = upstreamRecords.filter((record) => record.name === name);
@@ -76,7 +76,7 @@ describe("the resolver", () => {
     upstreamQueries = [];
     const exchange = async (server: string, query: Uint8Array) => {
       upstreamQueries.push(`${server} ${decode(Buffer.from(query)).questions?.[0]?.name}`);
-      return upstream(query);
+      return fakeUpstreamReply(query);
     };
     const forwarder = new Forwarder({ exchange, clock, random: new SeededRandom(1) });
     resolver = new Resolver({ clock, forwarder, servers: () => ["10.43.0.10:53", "192.0.2.53:53"] });
@@ -84,13 +84,13 @@ describe("the resolver", () => {
   });
 
   describe("for a Compose service", () => {
-    const composeService = (namespace: string, name: string, host: number, ...networks: string[]): NamedService => ({
+    const composeService = (namespace: string, name: string, lastOctet: number, ...networks: string[]): DnsService => ({
       namespace,
       name,
       otherNames: [`${name}.example.com`],
       networks,
-      pods: [{ name: `${name}-pod`, address: `10.42.0.${host}` }],
-      addresses: [`10.43.0.${host}`],
+      pods: [{ name: `${name}-pod`, address: `10.42.0.${lastOctet}` }],
+      addresses: [`10.43.0.${lastOctet}`],
       ports: [],
       endpoints: [],
     });
@@ -101,11 +101,11 @@ describe("the resolver", () => {
       composeService("shop", "db", 3, "shop_default"),
       composeService("staging", "db", 4, "shop_default"),
     ];
-    const useServices = (services: NamedService[]) =>
+    const useServices = (services: DnsService[]) =>
       resolver.setRecords({ ...records, namespaces: ["edge", "shop", "staging"], services }, []);
     // Sends a query from the pod at 10.42.0.`lastOctet`. Returns the resolved address, or "SOA" for a negative answer.
-    const resolveFromHost = async (name: string, host: number) => {
-      const reply = Promise.resolve(resolver.answer(queryOf(name, "A"), "udp", `10.42.0.${host}`));
+    const resolveFromPod = async (name: string, lastOctet: number) => {
+      const reply = Promise.resolve(resolver.answer(queryOf(name, "A"), "udp", `10.42.0.${lastOctet}`));
       return formatReply((await clock.complete(reply, 5000)) ?? new Uint8Array())
         .split(/[ ,]+/)
         .at(-1);
@@ -113,31 +113,31 @@ describe("the resolver", () => {
 
     test("resolves short names only within the client's networks", async () => {
       useServices([proxy, ...otherServices]);
-      expect([await resolveFromHost("db", 2), await resolveFromHost("db", 4), await resolveFromHost("db", 1)]).toEqual([
+      expect([await resolveFromPod("db", 2), await resolveFromPod("db", 4), await resolveFromPod("db", 1)]).toEqual([
         "10.43.0.3",
         "10.43.0.4",
         "SOA",
       ]);
-      expect([await resolveFromHost("app", 1), await resolveFromHost("app.edge.svc.cluster.local", 1)]).toEqual([
+      expect([await resolveFromPod("app", 1), await resolveFromPod("app.edge.svc.cluster.local", 1)]).toEqual([
         "10.43.0.2",
         "10.43.0.2",
       ]);
       expect([
-        await resolveFromHost("app", 4),
-        await resolveFromHost("app", 99),
-        await resolveFromHost("db-pod", 2),
+        await resolveFromPod("app", 4),
+        await resolveFromPod("app", 99),
+        await resolveFromPod("db-pod", 2),
       ]).toEqual(["SOA", "SOA", "10.42.0.3"]);
-      expect([await resolveFromHost("app.example.com", 3), await resolveFromHost("app.example.com", 1)]).toEqual([
+      expect([await resolveFromPod("app.example.com", 3), await resolveFromPod("app.example.com", 1)]).toEqual([
         "10.43.0.2",
         "SOA",
       ]);
     });
 
-    test("waits briefly for the address of a pod that has just started", async () => {
+    test("delays the query of a new pod until the pod's address is in the records", async () => {
       useServices([{ ...proxy, pods: [] }, ...otherServices]);
-      expect(await resolveFromHost("app.edge.svc.cluster.local", 1)).toBe("SOA");
+      expect(await resolveFromPod("app.edge.svc.cluster.local", 1)).toBe("SOA");
       clock.schedule(300, () => useServices([proxy, ...otherServices]));
-      expect(await resolveFromHost("app.edge.svc.cluster.local", 1)).toBe("10.43.0.2");
+      expect(await resolveFromPod("app.edge.svc.cluster.local", 1)).toBe("10.43.0.2");
     });
   });
 
@@ -150,7 +150,7 @@ describe("the resolver", () => {
     if (reply === undefined) throw new Error("there is no answer");
     return reply.slice();
   }
-  const answer = async (...question: Parameters<typeof resolveName>) =>
+  const replyText = async (...question: Parameters<typeof resolveName>) =>
     formatReply(await resolveName(...question)).replaceAll(".default.svc.cluster.local", "");
 
   test("echoes each query's ID and letter case, even from the cache", async () => {
@@ -184,14 +184,14 @@ describe("the resolver", () => {
       flag_tc: true,
       answers: [{ ttl: 100 }],
     });
-    expect(await answer("text.example.com", "TXT", { udpBytes: 1232 })).toMatch(
+    expect(await replyText("text.example.com", "TXT", { udpBytes: 1232 })).toMatch(
       /^NOERROR(, [^,]* TXT [^,]*){3}, \+OPT$/,
     );
   });
 
   test("rotates the endpoints of a headless Service", async () => {
     const addressOrder = async () =>
-      (await answer("few.default.svc.cluster.local"))
+      (await replyText("few.default.svc.cluster.local"))
         .match(/10\.42\.0\.\d/g)
         ?.join(" ")
         .replaceAll("10.42.0.", "");
@@ -204,20 +204,20 @@ describe("the resolver", () => {
   });
 
   test("applies record changes immediately", async () => {
-    expect(await answer("web.default.svc.cluster.local")).toBe("NOERROR, web A 10.43.0.5");
-    expect(await answer("web.default.svc.cluster.local")).toBe("NOERROR, web A 10.43.0.5");
+    expect(await replyText("web.default.svc.cluster.local")).toBe("NOERROR, web A 10.43.0.5");
+    expect(await replyText("web.default.svc.cluster.local")).toBe("NOERROR, web A 10.43.0.5");
     resolver.setRecords({ ...records, services: [] }, []);
-    expect(await answer("web.default.svc.cluster.local")).toBe("NXDOMAIN, SOA");
+    expect(await replyText("web.default.svc.cluster.local")).toBe("NXDOMAIN, SOA");
   });
 
   test("follows an ExternalName inside and outside the cluster, but fails on a loop", async () => {
-    expect(await answer("inner.default.svc.cluster.local")).toBe("NOERROR, inner CNAME web, web A 10.43.0.5");
+    expect(await replyText("inner.default.svc.cluster.local")).toBe("NOERROR, inner CNAME web, web A 10.43.0.5");
     const outer = "outer CNAME www.example.com";
     const expectedReply = `NOERROR, ${outer}, www.example.com CNAME host.example.com, host.example.com A 192.0.2.80`;
-    expect(await answer("outer.default.svc.cluster.local")).toBe(expectedReply);
-    expect(await answer("outer.default.svc.cluster.local")).toBe(expectedReply);
-    expect(await answer("outer.default.svc.cluster.local", "CNAME")).toBe(`NOERROR, ${outer}`);
-    expect(await answer("one.default.svc.cluster.local")).toBe("SERVFAIL");
+    expect(await replyText("outer.default.svc.cluster.local")).toBe(expectedReply);
+    expect(await replyText("outer.default.svc.cluster.local")).toBe(expectedReply);
+    expect(await replyText("outer.default.svc.cluster.local", "CNAME")).toBe(`NOERROR, ${outer}`);
+    expect(await replyText("one.default.svc.cluster.local")).toBe("SERVFAIL");
     expect(upstreamQueries).toHaveLength(1);
   });
 
@@ -254,29 +254,32 @@ describe("the resolver", () => {
       "192.0.2.53:53 example.org",
       "192.0.2.53:53 notexample.com",
     ]);
-    expect(await answer("nas.closed.example")).toBe("NOERROR, nas.closed.example A 192.0.2.9");
-    expect(await answer("nas", "AAAA")).toBe("NOERROR");
-    expect(await answer("9.2.0.192.in-addr.arpa", "PTR")).toEndWith("PTR nas.closed.example");
-    expect(await answer("other.closed.example")).toBe("NXDOMAIN");
-    expect(await answer("shop.example.com")).toBe("NOERROR, shop.example.com A 10.43.0.5");
+    expect(await replyText("nas.closed.example")).toBe("NOERROR, nas.closed.example A 192.0.2.9");
+    expect(await replyText("nas", "AAAA")).toBe("NOERROR");
+    expect(await replyText("9.2.0.192.in-addr.arpa", "PTR")).toEndWith("PTR nas.closed.example");
+    expect(await replyText("other.closed.example")).toBe("NXDOMAIN");
+    expect(await replyText("shop.example.com")).toBe("NOERROR, shop.example.com A 10.43.0.5");
     expect(upstreamQueries).toHaveLength(4);
   });
 
   test("serves a cluster domain under .arpa, and still answers reverse lookups", async () => {
     resolver.setRecords({ ...records, domain: "k8s.home.arpa" }, ["10.43.0.0/16"]);
-    expect(await answer("web.default.svc.k8s.home.arpa")).toEndWith("A 10.43.0.5");
-    expect(await answer("no.default.svc.k8s.home.arpa")).toBe("NXDOMAIN, SOA");
-    expect(await answer("5.0.43.10.in-addr.arpa", "PTR")).toEndWith("PTR web.default.svc.k8s.home.arpa");
+    expect(await replyText("web.default.svc.k8s.home.arpa")).toEndWith("A 10.43.0.5");
+    expect(await replyText("no.default.svc.k8s.home.arpa")).toBe("NXDOMAIN, SOA");
+    expect(await replyText("5.0.43.10.in-addr.arpa", "PTR")).toEndWith("PTR web.default.svc.k8s.home.arpa");
     await resolveName("nas.home.arpa");
     expect(upstreamQueries).toEqual(["192.0.2.53:53 nas.home.arpa"]);
   });
 
   test("follows an ExternalName for any record type, and fails if the target is invalid", async () => {
-    const services = [alias("text", "text.example.com"), alias("long", `${"x".repeat(64)}.example.com`)];
+    const services = [
+      externalNameService("text", "text.example.com"),
+      externalNameService("long", `${"x".repeat(64)}.example.com`),
+    ];
     resolver.setRecords({ ...records, services }, []);
-    expect(await answer("text.default.svc.cluster.local", "TXT", { over: "tcp" })).toMatch(/CNAME(.* TXT ){3}/);
+    expect(await replyText("text.default.svc.cluster.local", "TXT", { over: "tcp" })).toMatch(/CNAME(.* TXT ){3}/);
     for (const type of ["A", "CNAME"] as const)
-      expect(await answer("long.default.svc.cluster.local", type)).toBe("SERVFAIL");
+      expect(await replyText("long.default.svc.cluster.local", type)).toBe("SERVFAIL");
   });
 
   test("copies the DO bit into authoritative, forwarded and cached responses", async () => {
@@ -294,7 +297,7 @@ describe("the resolver", () => {
       addresses: ["10.43.0.5"],
       ttlSeconds: 5,
     });
-    const exchange = async (_: string, query: Uint8Array) => upstream(query);
+    const exchange = async (_: string, query: Uint8Array) => fakeUpstreamReply(query);
     const forwarder = new Forwarder({ exchange, clock, random: new SeededRandom(1) });
     const resolverWithoutRecords = new Resolver({ clock, forwarder, servers: () => ["192.0.2.53:53"] });
     expect(await resolverWithoutRecords.lookup("www.example.com")).toEqual({
@@ -310,7 +313,7 @@ describe("the resolver", () => {
       const query = queryOf("web.default.svc.cluster.local", "A", udpBytes === undefined ? {} : { udpBytes });
       change(query);
       const reply = resolver.answer(query, "udp");
-      if (reply instanceof Promise) throw new Error("somebody else is asked");
+      if (reply instanceof Promise) throw new Error("the query was unexpectedly forwarded");
       return reply && formatReply(reply);
     };
     const setByte = (index: number, value: number) => (bytes: Uint8Array) => void bytes.set([value], index);
@@ -342,12 +345,16 @@ describe("the resolver", () => {
     const fuzzed = new Resolver({ clock, forwarder, servers: () => ["192.0.2.53:53"] });
     fuzzed.setRecords(records, []);
     const anyMessage = oneof(uint8Array({ maxLength: 80 }), corruptionsOf(query), constant(query));
-    await holds(
-      property(anyMessage, oneof(uint8Array({ maxLength: 80 }), corruptionsOf(upstream(query))), (message, reply) => {
-        replies.push(reply);
-        const response = fuzzed.answer(message, "udp");
-        if (response instanceof Uint8Array) expect(response.length).toBeLessThanOrEqual(1232);
-      }),
+    await assertProperty(
+      property(
+        anyMessage,
+        oneof(uint8Array({ maxLength: 80 }), corruptionsOf(fakeUpstreamReply(query))),
+        (message, reply) => {
+          replies.push(reply);
+          const response = fuzzed.answer(message, "udp");
+          if (response instanceof Uint8Array) expect(response.length).toBeLessThanOrEqual(1232);
+        },
+      ),
       { numRuns: 2000 },
     );
     await clock.advance(5000);

@@ -1,13 +1,13 @@
 import { type Clock, sleep } from "../env/clock.ts";
-import { type ClusterRecords, hostServers } from "./cluster_records.ts";
+import { type ClusterRecords, hostServersPlaceholder } from "./cluster_records.ts";
 import { ClusterZone, type ZoneAnswer } from "./cluster_zone.ts";
 import { CustomRules, type RuleResult } from "./custom_rules.ts";
-import { unqualified } from "./domain_name.ts";
+import { normalizeDomainName } from "./domain_name.ts";
 import { type Forwarder, questionKey, type ServerAddress } from "./forwarder.ts";
 import {
   addressQuery,
+  copyQueryWithName,
   type Query,
-  queryFor,
   type Reply,
   readQuery,
   recordType,
@@ -43,7 +43,7 @@ const shortNameTtl = 5;
 /** Resolves cluster names from the latest records, and forwards all other queries. */
 export class Resolver {
   readonly #options: ResolverOptions;
-  readonly #cache = new ReplyCache();
+  readonly #upstreamCache = new ReplyCache();
   /** Caches encoded replies. Used only for UDP, which carries nearly all queries. */
   readonly #packetCache = new PacketCache();
   #zone: ClusterZone | undefined;
@@ -67,7 +67,7 @@ export class Resolver {
     this.#packetCache.clear();
     const forwards = JSON.stringify(records.forwards ?? []);
     // Drop cached replies if the upstream servers have changed, because the new servers may answer differently.
-    if (forwards !== this.#forwardsJson) this.#cache.clear();
+    if (forwards !== this.#forwardsJson) this.#upstreamCache.clear();
     this.#forwardsJson = forwards;
     const rulesSource = JSON.stringify([records.rules, records.aliases]);
     if (rulesSource !== this.#rulesSource) this.#rules = new CustomRules(records.rules ?? [], records.aliases);
@@ -150,7 +150,7 @@ export class Resolver {
    * exist or cannot be resolved, there are no addresses and the TTL is 0.
    */
   async lookup(name: string): Promise<{ addresses: string[]; ttlSeconds: number }> {
-    const query = addressQuery(unqualified(name));
+    const query = addressQuery(normalizeDomainName(name));
     const reply = query && (await this.#resolve(query, query.name, this.#rules.apply(query.name, query.type), 0));
     const answers = reply?.code === responseCode.NOERROR ? (reply.answers ?? []) : [];
     const addresses = answers.flatMap((record) => {
@@ -167,7 +167,7 @@ export class Resolver {
     const localAnswer = this.#findLocalRecords(name, type);
     // A zone with an empty list of upstream servers is never forwarded.
     if (localAnswer !== undefined || this.#staticZone?.serversOf(name)?.length !== 0) return localAnswer;
-    return { code: this.#rules.defines(name) ? responseCode.NOERROR : responseCode.NXDOMAIN };
+    return { code: this.#rules.hasTemplateRecords(name) ? responseCode.NOERROR : responseCode.NXDOMAIN };
   }
 
   #findLocalRecords(name: string, type: number): ZoneAnswer | undefined {
@@ -187,11 +187,11 @@ export class Resolver {
   #queryCacheOrUpstream(query: Query, servers?: readonly ServerAddress[]): MaybePromise<AgedReply | undefined> {
     const { clock, forwarder } = this.#options;
     const key = servers === undefined ? questionKey(query) : `${servers.join()} ${questionKey(query)}`;
-    const cached = this.#cache.get(key, clock.monotonicMs());
+    const cached = this.#upstreamCache.get(key, clock.monotonicMs());
     if (cached !== undefined) return cached;
-    const upstreams = servers ?? this.#upstreams(this.#staticZone?.serversOf(query.name) ?? [hostServers]);
+    const upstreams = servers ?? this.#upstreams(this.#staticZone?.serversOf(query.name) ?? [hostServersPlaceholder]);
     return forwarder.forward(key, query, upstreams).then((reply) => {
-      if (reply !== undefined) this.#cache.put(key, reply, clock.monotonicMs());
+      if (reply !== undefined) this.#upstreamCache.put(key, reply, clock.monotonicMs());
       return reply && { reply, ageSeconds: 0 };
     });
   }
@@ -202,7 +202,7 @@ export class Resolver {
    */
   #upstreams(servers: readonly ServerAddress[]): ServerAddress[] {
     return servers
-      .flatMap((server) => (server === hostServers ? this.#options.servers() : server))
+      .flatMap((server) => (server === hostServersPlaceholder ? this.#options.servers() : server))
       .filter((server) => !this.#ownAddresses.has(server));
   }
 
@@ -232,7 +232,7 @@ export class Resolver {
       return "alias" in localAnswer
         ? this.#followCname(query, { code: responseCode.NOERROR, answers: [localAnswer.alias] }, depth)
         : localAnswer;
-    const upstreamQuery = queryFor(name, query);
+    const upstreamQuery = copyQueryWithName(name, query);
     if (upstreamQuery === undefined) return { code: responseCode.SERVFAIL };
     return andThen(this.#queryCacheOrUpstream(upstreamQuery, servers), (found) =>
       found === undefined ? { code: responseCode.SERVFAIL } : decodeUpstreamReply(found.reply, found.ageSeconds),

@@ -1,10 +1,10 @@
 /** Implements CoreDNS's `rewrite name` directive. Every name in this file has a trailing dot. */
 import { type Directive, DirectiveError } from "./directives.ts";
-import { isValidName, qualified, unqualified } from "./domain_name.ts";
+import { isValidName, normalizeDomainName, toFqdn } from "./domain_name.ts";
 import type { PatternCompiler } from "./name_pattern.ts";
 
 /** Rewrites a name. Returns undefined if the name does not match. */
-type NameMap = (name: string) => string | undefined;
+type NameRewriter = (name: string) => string | undefined;
 
 /**
  * A rewrite of the records in a response. The part "name" is a record's own name, and "value" is a domain name in its
@@ -12,13 +12,13 @@ type NameMap = (name: string) => string | undefined;
  */
 export interface ResponseRewrite {
   readonly part: "name" | "value";
-  readonly map: NameMap;
+  readonly map: NameRewriter;
 }
 
 export interface RewriteRule {
   /** Whether rewriting stops after this rule. With `rewrite continue`, later rules see the rewritten name instead. */
   readonly stopsRewriting: boolean;
-  readonly map: NameMap;
+  readonly map: NameRewriter;
   responseRewrites(original: string, rewritten: string): readonly ResponseRewrite[];
 }
 
@@ -31,18 +31,18 @@ export function parseRewrite({ words, block }: Directive, patterns: PatternCompi
   if (from === undefined || to === undefined) throw new DirectiveError("a name and its replacement are required");
   const matchType = kind.toLowerCase();
   const map =
-    matchType === "regex" ? regexMap(from, to, patterns) : literalMap(matchType, qualified(from), qualified(to));
+    matchType === "regex" ? regexRewriter(from, to, patterns) : literalRewriter(matchType, toFqdn(from), toFqdn(to));
   const { isAuto, explicit } = parseAnswerRules(rest, patterns);
   return {
     stopsRewriting: mode === "stop",
     map,
     responseRewrites(original, rewritten) {
       if (!isAuto && matchType !== "exact") return explicit;
-      const reverseMap =
+      const inverseRewriter =
         matchType === "suffix"
-          ? literalMap(matchType, qualified(to), qualified(from))
-          : subtreeMap(rewritten, original);
-      return [{ part: "name", map: reverseMap }, { part: "value", map: reverseMap }, ...explicit];
+          ? literalRewriter(matchType, toFqdn(to), toFqdn(from))
+          : subtreeRewriter(rewritten, original);
+      return [{ part: "name", map: inverseRewriter }, { part: "value", map: inverseRewriter }, ...explicit];
     },
   };
 }
@@ -51,11 +51,11 @@ export function parseRewrite({ words, block }: Directive, patterns: PatternCompi
  * Builds a rewrite that matches literal text. As in CoreDNS, `from` has a trailing dot even for prefix and substring
  * matches, so a match always ends at a label boundary.
  */
-function literalMap(matchType: string, from: string, to: string): NameMap {
+function literalRewriter(matchType: string, from: string, to: string): NameRewriter {
   switch (matchType) {
     case "exact":
       for (const name of [from, to])
-        if (!isValidName(unqualified(name))) throw new DirectiveError(`"${name}" is not a domain name`);
+        if (!isValidName(normalizeDomainName(name))) throw new DirectiveError(`"${name}" is not a domain name`);
       return (name) => (name === from ? to : undefined);
     case "prefix":
       return (name) => (name.startsWith(from) ? to + name.slice(from.length) : undefined);
@@ -68,17 +68,17 @@ function literalMap(matchType: string, from: string, to: string): NameMap {
   }
 }
 
-function subtreeMap(from: string, to: string): NameMap {
+function subtreeRewriter(from: string, to: string): NameRewriter {
   return (name) => (name === from || name.endsWith(`.${from}`) ? name.slice(0, -from.length) + to : undefined);
 }
 
 const placeholder = /\{(\d+)\}/g;
 
-function regexMap(source: string, replacement: string, patterns: PatternCompiler): NameMap {
+function regexRewriter(source: string, replacement: string, patterns: PatternCompiler): NameRewriter {
   const pattern = patterns.compile(source);
   for (const [text, group] of replacement.matchAll(placeholder))
     if (Number(group) > pattern.groupCount) throw new DirectiveError(`the regular expression has no group ${text}`);
-  const target = qualified(replacement);
+  const target = toFqdn(replacement);
   return (name) => {
     const groups = pattern.match(name);
     return groups && target.replace(placeholder, (_, group: string) => groups[Number(group)] ?? "");
@@ -104,7 +104,7 @@ function parseAnswerRules(words: readonly string[], patterns: PatternCompiler) {
     const [from, to] = args.splice(0, 2);
     if ((part !== "name" && part !== "value") || from === undefined || to === undefined)
       throw new DirectiveError('"answer" takes "auto", "name FROM TO" or "value FROM TO"');
-    explicit.push({ part, map: regexMap(from, to, patterns) });
+    explicit.push({ part, map: regexRewriter(from, to, patterns) });
   }
   return { isAuto, explicit };
 }

@@ -5,7 +5,7 @@
  * - They work across projects that share a network.
  * - Pod hostnames resolve too.
  */
-import type { ClusterRecords, NamedService } from "./cluster_records.ts";
+import type { ClusterRecords, DnsService } from "./cluster_records.ts";
 
 /**
  * The prefix of a network that is shared across namespaces. A network is shared if the Compose file declares it as
@@ -16,11 +16,11 @@ const withoutSharedPrefix = (network: string) =>
   network.startsWith(sharedPrefix) ? network.slice(sharedPrefix.length) : network;
 
 interface Entry {
-  readonly service: NamedService;
+  readonly service: DnsService;
   readonly addresses: readonly string[];
 }
 
-function haveCommonNetwork(one: NamedService, other: NamedService): boolean {
+function haveCommonNetwork(one: DnsService, other: DnsService): boolean {
   const isSameNamespace = one.namespace === other.namespace;
   return (one.networks ?? []).some((network) =>
     other.networks?.some(
@@ -37,7 +37,7 @@ export class ShortNames {
   readonly #suffix: string;
   readonly #entries = new Map<string, Entry[]>();
   /** Compose services by the addresses of their pods. */
-  readonly #clients = new Map<string, NamedService>();
+  readonly #servicesByPodAddress = new Map<string, DnsService>();
   readonly #namespaces = new Set<string>();
 
   constructor({ domain, services }: ClusterRecords) {
@@ -51,7 +51,7 @@ export class ShortNames {
         add(name, service.addresses ?? readyAddresses());
       for (const { name, address } of service.pods ?? []) {
         add(name, [address]);
-        this.#clients.set(address, service);
+        this.#servicesByPodAddress.set(address, service);
       }
       this.#namespaces.add(service.namespace);
     }
@@ -66,7 +66,7 @@ export class ShortNames {
    * first search domain, as in "db.shop.svc.cluster.local".
    */
   find(name: string, client: string): string[] {
-    const clientService = this.#clients.get(client);
+    const clientService = this.#servicesByPodAddress.get(client);
     if (clientService === undefined) return [];
     const suffix = `.${clientService.namespace}${this.#suffix}`;
     const shortName = name.endsWith(suffix) ? name.slice(0, -suffix.length) : name;
@@ -82,7 +82,7 @@ export class ShortNames {
 
   /** Returns true if the query may come from a new Compose pod whose IP address is not in the records yet. */
   mayBeFromNewPod(name: string, client: string): boolean {
-    if (this.#clients.has(client) || !name.endsWith(this.#suffix)) return false;
+    if (this.#servicesByPodAddress.has(client) || !name.endsWith(this.#suffix)) return false;
     const [short = "", namespace = "", ...more] = name.slice(0, -this.#suffix.length).split(".");
     return more.length === 0 && this.#namespaces.has(namespace) && this.#entries.has(short);
   }

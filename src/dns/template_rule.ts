@@ -1,6 +1,6 @@
 /** Implements CoreDNS's `template` directive, which generates responses from the query name. */
 import { type Directive, DirectiveError, zoneOf } from "./directives.ts";
-import { closestZone, qualified } from "./domain_name.ts";
+import { closestZone, toFqdn } from "./domain_name.ts";
 import { type Reply, type ResponseCode, recordType, responseCode } from "./message.ts";
 import type { NamePattern, PatternCompiler } from "./name_pattern.ts";
 import { parseRecordTemplate, type RecordTemplate, type TemplateValues } from "./record_template.ts";
@@ -9,7 +9,7 @@ export interface TemplateRule {
   /** Returns the response, or undefined to pass the query to the next rule. */
   respond(name: string, type: number): Reply | undefined;
   /** True if the rule has records for the name, of any type. */
-  defines(name: string): boolean;
+  hasRecordsFor(name: string): boolean;
 }
 
 const anyType = 255;
@@ -20,7 +20,7 @@ const typeNames = new Map([...queryTypes].map(([name, code]) => [code, name]));
 const responseCodes: ReadonlyMap<string, ResponseCode> = new Map(
   Object.entries(responseCode).filter(([, code]) => code !== responseCode.BADVERS),
 );
-const options = ["match", "answer", "authority", "additional", "rcode", "fallthrough", "upstream"];
+const supportedOptions = ["match", "answer", "authority", "additional", "rcode", "fallthrough", "upstream"];
 
 /**
  * Parses a `template` directive. If it names no zone, it applies to `serverZones`. Throws DirectiveError if it is
@@ -36,7 +36,7 @@ export function parseTemplate(
   if (ruleType === undefined) throw new DirectiveError(`the query type "${typeName}" is not supported`);
   for (const { words } of block) {
     const [option = ""] = words;
-    if (!options.includes(option)) throw new DirectiveError(`the option "${option}" is not supported`);
+    if (!supportedOptions.includes(option)) throw new DirectiveError(`the option "${option}" is not supported`);
     if (words.length === 1 && option !== "fallthrough" && option !== "upstream")
       throw new DirectiveError(`the option "${option}" needs a value`);
   }
@@ -63,7 +63,7 @@ export function parseTemplate(
       if (match === undefined)
         return closestZone(name, fallthrough) === undefined ? { code: responseCode.SERVFAIL } : undefined;
       const typeText = type === anyType ? typeName : (typeNames.get(type) ?? `TYPE${type}`);
-      const values = { ...match, name: qualified(name), zone: qualified(zone), type: typeText };
+      const values = { ...match, name: toFqdn(name), zone: toFqdn(zone), type: typeText };
       const render = (records: readonly RecordTemplate[]) => records.map((record) => record(values));
       try {
         return { code, answers: render(answers), authority: render(authority), additional: render(additional) };
@@ -72,7 +72,7 @@ export function parseTemplate(
         throw error;
       }
     },
-    defines: (name) =>
+    hasRecordsFor: (name) =>
       answers.length > 0 && closestZone(name, zones) !== undefined && firstMatch(patterns, name) !== undefined,
   };
 }
@@ -81,7 +81,7 @@ function firstMatch(
   patterns: readonly NamePattern[],
   name: string,
 ): Pick<TemplateValues, "pattern" | "groups"> | undefined {
-  const text = qualified(name);
+  const text = toFqdn(name);
   if (patterns.length === 0) return { pattern: undefined, groups: [text] };
   for (const pattern of patterns) {
     const groups = pattern.match(text);

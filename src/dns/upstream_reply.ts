@@ -159,7 +159,7 @@ export function decodeUpstreamReply(reply: UpstreamReply, ageSeconds: number): R
   const records: ResourceRecord[] = [];
   let start = reply.questionEnd;
   for (const ttlOffset of ttlOffsets) {
-    const owner = readName(bytes, start, true);
+    const owner = readName(bytes, start, /* allowPointers */ true);
     const type = uint16(bytes, ttlOffset - 4);
     const dataOffset = ttlOffset + 6;
     const end = dataOffset + uint16(bytes, ttlOffset + 4);
@@ -167,7 +167,7 @@ export function decodeUpstreamReply(reply: UpstreamReply, ageSeconds: number): R
     const names: string[] = [];
     let position = dataOffset + offset;
     while (names.length < count) {
-      const name = readName(bytes, position, true);
+      const name = readName(bytes, position, /* allowPointers */ true);
       if (name === undefined) return failure;
       names.push(name.text);
       position = name.end;

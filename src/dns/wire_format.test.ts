@@ -4,7 +4,7 @@ import { type Answer, decode, encode, TRUNCATED_RESPONSE } from "dns-packet";
 import fc from "fast-check";
 import { VirtualClock } from "../sim/clock.ts";
 import { SeededRandom } from "../sim/random.ts";
-import { overrideRecords } from "./corefile.ts";
+import { parseOverrideDirectives } from "./corefile.ts";
 import { queryOf } from "./dns.test_support.ts";
 import { type Exchange, Forwarder } from "./forwarder.ts";
 import { addressQuery, type Query, readName, readQuery, responseCode, writeReply } from "./message.ts";
@@ -59,34 +59,45 @@ function resolverWith(exchange: Exchange): Resolver {
   const clock = new VirtualClock();
   const forwarder = new Forwarder({ exchange, clock, random: new SeededRandom(1) });
   const resolver = new Resolver({ clock, forwarder, servers: () => ["192.0.2.53:53"] });
-  const rules = overrideRecords("rewrite name regex (.*)\\.b\\.$ {1}.a answer auto");
-  resolver.setRecords({ domain: "example", addresses: ["10.43.0.10"], namespaces: [], services: [], ...rules }, []);
+  const rewriteRules = parseOverrideDirectives("rewrite name regex (.*)\\.b\\.$ {1}.a answer auto");
+  resolver.setRecords(
+    { domain: "example", addresses: ["10.43.0.10"], namespaces: [], services: [], ...rewriteRules },
+    [],
+  );
   return resolver;
 }
 
 describe("properties", () => {
   test("forwarding or re-encoding a response preserves every record that fits", () => {
-    const limit = fc.constantFrom(512, 1232, 65_535);
+    const sizeLimit = fc.constantFrom(512, 1232, 65_535);
     fc.assert(
-      fc.property(name, records, records, limit, fc.boolean(), (queryName, answers, authorities, maxBytes, hasEdns) => {
-        const query = parseQuery(queryOf(queryName, "A", hasEdns ? { udpBytes: 1232 } : {}));
-        const original = responseTo(query.bytes, answers, authorities);
-        const expected = decode(original);
-        const reencoded = writeReply(query, decodeUpstreamReply(parseReply(original), 0), 65_535);
-        // The second output is built from Wherry's own encoding. This tests the parsing of compression pointers, which
-        // Wherry writes and dns-packet does not.
-        for (const output of [
-          encodeForwardedReply(query, parseReply(original), 0, maxBytes),
-          writeReply(query, decodeUpstreamReply(parseReply(reencoded), 0), maxBytes),
-        ]) {
-          expect(output.length).toBeLessThanOrEqual(maxBytes);
-          const actual = decode(Buffer.from(output));
-          expect(decode.bytes).toBe(output.length);
-          expect(actual.questions).toEqual(expected.questions);
-          expect(actual.answers).toEqual(expected.answers?.slice(0, actual.flag_tc ? actual.answers?.length : 30));
-          if (maxBytes === 65_535) expect([actual.flag_tc, actual.authorities]).toEqual([false, expected.authorities]);
-        }
-      }),
+      fc.property(
+        name,
+        records,
+        records,
+        sizeLimit,
+        fc.boolean(),
+        (queryName, answers, authorities, maxBytes, hasEdns) => {
+          const query = parseQuery(queryOf(queryName, "A", hasEdns ? { udpBytes: 1232 } : {}));
+          const original = responseTo(query.bytes, answers, authorities);
+          const expected = decode(original);
+          const reencoded = writeReply(query, decodeUpstreamReply(parseReply(original), 0), 65_535);
+          // The second output is built from Wherry's own encoding. This tests the parsing of compression pointers,
+          // which Wherry writes and dns-packet does not.
+          for (const output of [
+            encodeForwardedReply(query, parseReply(original), 0, maxBytes),
+            writeReply(query, decodeUpstreamReply(parseReply(reencoded), 0), maxBytes),
+          ]) {
+            expect(output.length).toBeLessThanOrEqual(maxBytes);
+            const actual = decode(Buffer.from(output));
+            expect(decode.bytes).toBe(output.length);
+            expect(actual.questions).toEqual(expected.questions);
+            expect(actual.answers).toEqual(expected.answers?.slice(0, actual.flag_tc ? actual.answers?.length : 30));
+            if (maxBytes === 65_535)
+              expect([actual.flag_tc, actual.authorities]).toEqual([false, expected.authorities]);
+          }
+        },
+      ),
       { seed, numRuns: 150 },
     );
   });
@@ -112,9 +123,9 @@ describe("properties", () => {
   });
 
   test("corrupt queries and upstream responses never produce a malformed or oversized reply", async () => {
-    const edit = fc.tuple(fc.nat(400), fc.oneof(fc.constantFrom(0, 1, 12, 0x3f, 0xc0, 0xff), fc.nat(255)));
+    const byteEdit = fc.tuple(fc.nat(400), fc.oneof(fc.constantFrom(0, 1, 12, 0x3f, 0xc0, 0xff), fc.nat(255)));
     // Damage consists of byte edits (offset and new value), and an optional length to truncate the message to.
-    const damage = fc.tuple(fc.array(edit, { maxLength: 4 }), fc.option(fc.nat(400), { freq: 2 }));
+    const damage = fc.tuple(fc.array(byteEdit, { maxLength: 4 }), fc.option(fc.nat(400), { freq: 2 }));
     const applyDamage = (message: Uint8Array, [edits, length]: [[number, number][], number | null]) => {
       const copy = new Uint8Array(message);
       for (const [at, value] of edits) copy[at % copy.length] = value;
@@ -157,22 +168,22 @@ describe("properties", () => {
     );
   });
 
-  test("TCP messages are the same for any split of the stream", () => {
+  test("the same TCP messages are read no matter how the stream is split into chunks", () => {
     const messages = fc.array(fc.uint8Array({ maxLength: 700, size: "max" }), { maxLength: 8 });
     const sizes = fc.array(fc.oneof(fc.constant(1), fc.integer({ min: 1, max: 900 })), { minLength: 1 });
     fc.assert(
       fc.property(messages, sizes, (sent, chunkSizes) => {
         const stream = Buffer.concat(sent.map(frameMessage));
         const reader = new MessageReader();
-        const read: Uint8Array[] = [];
+        const received: Uint8Array[] = [];
         for (let at = 0, chunkIndex = 0; at < stream.length; chunkIndex++) {
           const chunk = Buffer.from(stream.subarray(at, at + (chunkSizes[chunkIndex % chunkSizes.length] ?? 1)));
           at += chunk.length;
           reader.push(chunk);
           chunk.fill(0);
-          for (let message = reader.next(); message !== undefined; message = reader.next()) read.push(message);
+          for (let message = reader.next(); message !== undefined; message = reader.next()) received.push(message);
         }
-        expect(read).toEqual(sent);
+        expect(received).toEqual(sent);
       }),
       { seed, numRuns: 200 },
     );
@@ -210,7 +221,7 @@ describe("upstream servers", () => {
     expect(await countAddresses(respond)).toBe(2);
   });
 
-  test("a response for another type does not match the query", () => {
+  test("a response for a different record type does not match the query", () => {
     const query = upstreamQuery(parseQuery(queryOf("x.a", "UNKNOWN_65" as "A")), 4711, false);
     expect(isReplyTo(query, responseTo(query, []))).toBe(true);
     expect(isReplyTo(query, responseTo(queryOf("x.a", "UNKNOWN_97" as "A"), []))).toBe(false);

@@ -17,14 +17,14 @@ const pumps = new WeakMap<ReadableStream<Uint8Array>, BodyPump>();
  * Creates a stream whose chunks come from `pump`. After each chunk, the pump waits for the next read. If the stream is
  * cancelled, `onCancel` is called, and the pump must stop writing.
  */
-export function pumpedStream(pump: BodyPump, cancel: () => void): ReadableStream<Uint8Array> {
+export function pumpedStream(pump: BodyPump, onCancel: () => void): ReadableStream<Uint8Array> {
   let isCancelled = false;
-  let demand: PromiseWithResolvers<void> | undefined;
+  let nextRead: PromiseWithResolvers<void> | undefined;
   const start = (controller: ReadableStreamDefaultController<Uint8Array>) =>
     pump((chunk) => {
-      demand = Promise.withResolvers();
+      nextRead = Promise.withResolvers();
       controller.enqueue(chunk);
-      return demand.promise;
+      return nextRead.promise;
     }).then(
       () => isCancelled || controller.close(),
       (error: unknown) => controller.error(error),
@@ -33,12 +33,12 @@ export function pumpedStream(pump: BodyPump, cancel: () => void): ReadableStream
     {
       pull(controller) {
         if (pumps.delete(stream)) void start(controller);
-        else demand?.resolve();
+        else nextRead?.resolve();
       },
       cancel() {
         isCancelled = true;
-        cancel();
-        demand?.resolve();
+        onCancel();
+        nextRead?.resolve();
       },
     },
     { highWaterMark: 0 },

@@ -39,10 +39,10 @@ export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
  * the same moments, because waking up costs more CPU than most polls do.
  */
 export function untilNextTickMs(clock: Clock, intervalMs: number): number {
-  const leftMs = intervalMs - (clock.monotonicMs() % intervalMs);
+  const remainingMs = intervalMs - (clock.monotonicMs() % intervalMs);
   // If the next tick is almost due, the caller's timer for that tick fired slightly early, so skip to the following
   // tick.
-  return leftMs < intervalMs / 100 ? leftMs + intervalMs : leftMs;
+  return remainingMs < intervalMs / 100 ? remainingMs + intervalMs : remainingMs;
 }
 
 export function nextAlignedTick(clock: Clock, intervalMs: number, signal?: AbortSignal): Promise<void> {

@@ -8,5 +8,5 @@ export interface RunningCommand {
   /** Standard output. The caller must read all of it. */
   readonly output: AsyncIterable<Uint8Array>;
   /** Resolves to the exit code and standard error when the command exits. Rejects if the command is not installed. */
-  readonly ended: Promise<{ readonly code: number; readonly errors: string }>;
+  readonly exited: Promise<{ readonly code: number; readonly stderr: string }>;
 }

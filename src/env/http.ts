@@ -76,9 +76,9 @@ export function splitHeaderValues(header: string | null): readonly string[] {
 
 /** For servers: adds a received header. `name` must be in lower case. */
 export function addHeader(headers: Headers, name: string, value: string): void {
-  const before = name.startsWith("impersonate-") ? headers.get(name) : null;
-  if (before === null) headers.append(name, value);
-  else headers.set(name, joinHeaderValues([before, value]));
+  const existingValue = name.startsWith("impersonate-") ? headers.get(name) : null;
+  if (existingValue === null) headers.append(name, value);
+  else headers.set(name, joinHeaderValues([existingValue, value]));
 }
 
 /** For clients: converts a value for node:http, which sends an array as repeated headers. */
@@ -141,7 +141,7 @@ export interface ListenOptions {
   readonly tls?: { readonly certificatePem: string; readonly privateKeyPem: string; readonly clientCaPem: string };
 }
 
-export interface Listening {
+export interface HttpListener {
   readonly port: number;
   /** Replaces the certificate for new connections. Existing connections stay open. */
   replaceCertificate(tls: { readonly certificatePem: string; readonly privateKeyPem: string }): void;
@@ -150,7 +150,7 @@ export interface Listening {
 }
 
 export interface HttpServer {
-  listen(options: ListenOptions, handler: HttpHandler): Promise<Listening>;
+  listen(options: ListenOptions, handler: HttpHandler): Promise<HttpListener>;
   /** The host's stable, global IPv6 addresses, at which a dual-stack listener is reached. */
   ipv6Addresses?(): readonly string[];
 }
@@ -171,7 +171,7 @@ export interface ClientInit extends RequestInit {
    * Set if the target is outside the cluster. The request then has time and size limits and may be retried (see
    * outbound.ts). A Wherry server uses the host's HTTP proxy only for such requests.
    */
-  readonly isOutside?: boolean | undefined;
+  readonly isExternal?: boolean | undefined;
   /** Overrides the default limits. Applies only if `isExternal` is set. */
   readonly limits?: Partial<OutboundLimits>;
   /**
@@ -224,7 +224,7 @@ export interface RelayedRequest {
   /**
    * Headers to send as one line per value. They are separate from `headers`, which would join the values with commas.
    */
-  readonly repeated?: Readonly<Record<string, readonly string[]>>;
+  readonly repeatedHeaders?: Readonly<Record<string, readonly string[]>>;
   readonly body: ReadableStream<Uint8Array> | null;
   /** `serverName` is the name to verify the certificate against. It defaults to the URL's host. */
   readonly tls?: ClientTls & { readonly serverName?: string };
@@ -236,7 +236,7 @@ export interface RelayedResponse {
   readonly headers: Headers;
   readonly body: ReadableStream<Uint8Array> | null;
   /** Set after status 101: the upgraded connection. The caller must close it. */
-  readonly switched?: RawConnection;
+  readonly upgradedConnection?: RawConnection;
 }
 
 /** The HTTP client that reverse proxies use to forward requests. */

@@ -1,5 +1,5 @@
 /** The policy for HTTP calls to targets outside the cluster: deadline, size limit, redirects, retries and logging. */
-import { abortedWith } from "../lib/abort.ts";
+import { childAbortController } from "../lib/abort.ts";
 import { backoffDelayMs } from "../lib/backoff.ts";
 import { type Clock, sleep } from "./clock.ts";
 import { bodyChunks, type ClientInit, type HttpClient, type OutboundLimits, ResponseTooLarge } from "./http.ts";
@@ -84,7 +84,7 @@ export function outboundClient(options: OutboundOptions): HttpClient {
       const retry = idempotentMethods.has(method) ? "always" : "never";
       const limits: OutboundLimits = { ...defaultLimits, retry, ...init.limits };
       const { host } = new URL(url);
-      const abort = init.signal ? abortedWith(init.signal) : new AbortController();
+      const abort = init.signal ? childAbortController(init.signal) : new AbortController();
       const deadline = clock.schedule(limits.totalMs, () =>
         abort.abort(
           new OutboundError(`${host}: timed out after ${limits.totalMs / 1000} s`, "ETIMEDOUT", "interrupted"),
@@ -109,12 +109,12 @@ export function outboundClient(options: OutboundOptions): HttpClient {
   };
 }
 
-type Call = ClientInit & { readonly method: string; readonly signal: AbortSignal };
+type CallOptions = ClientInit & { readonly method: string; readonly signal: AbortSignal };
 
 async function withRetries(
   { transport, clock, random }: OutboundOptions,
   url: string,
-  call: Call,
+  call: CallOptions,
   limits: OutboundLimits,
 ): Promise<Response> {
   const deadlineMs = clock.monotonicMs() + limits.totalMs;
@@ -146,7 +146,7 @@ function isRetryable(outcome: Response | OutboundError, retry: OutboundLimits["r
 async function withRedirects(
   transport: Transport,
   initialUrl: string,
-  call: Call,
+  call: CallOptions,
   limits: OutboundLimits,
 ): Promise<Response> {
   let url = new URL(initialUrl);
@@ -198,7 +198,7 @@ function failureLogger({ clock, log }: OutboundOptions): (method: string, host: 
   const loggedAtMs = new Map<string, number>();
   return (method, host, error) => {
     const nowMs = clock.monotonicMs();
-    for (const [other, atMs] of loggedAtMs) if (nowMs - atMs >= logIntervalMs) loggedAtMs.delete(other);
+    for (const [loggedHost, atMs] of loggedAtMs) if (nowMs - atMs >= logIntervalMs) loggedAtMs.delete(loggedHost);
     if (loggedAtMs.has(host)) return;
     loggedAtMs.set(host, nowMs);
     log?.warn("outbound request failed", { method, host, error });

@@ -93,7 +93,7 @@ export interface PeerStatus {
   readonly publicKey: string;
   readonly connected: boolean;
   /** Whether the last dial reached the peer, but the peer did not admit this member. */
-  readonly refuses: boolean;
+  readonly deniedAdmission: boolean;
   /**
    * Set if another process is already connected to the peer using this member's key, so the peer has just rejected this
    * member.

@@ -8,7 +8,7 @@ import type { PeerIdentity } from "./pki.ts";
 
 export interface PeerLinkUnderTest {
   readonly link: PeerLink;
-  identity(name: string): Promise<PeerIdentity>;
+  createIdentity(name: string): Promise<PeerIdentity>;
   /**
    * Waits until `condition` holds. Throws if that takes more than 15 seconds on the link's clock, which may be
    * simulated.
@@ -33,11 +33,11 @@ class TestPeer {
   readonly events: string[] = [];
   readonly frames: Uint8Array[] = [];
   clusterId: bigint | undefined = 7n;
-  readonly #subject: PeerLinkUnderTest;
+  readonly #fixture: PeerLinkUnderTest;
   #network: PeerNetwork | undefined;
 
-  constructor(subject: PeerLinkUnderTest, identity: PeerIdentity) {
-    this.#subject = subject;
+  constructor(fixture: PeerLinkUnderTest, identity: PeerIdentity) {
+    this.#fixture = fixture;
     this.identity = identity;
   }
 
@@ -50,13 +50,13 @@ class TestPeer {
   }
 
   get network(): PeerNetwork {
-    if (this.#network === undefined) throw new Error("It is not open");
+    if (this.#network === undefined) throw new Error("The peer's network is not open");
     return this.#network;
   }
 
   async open(listens = true, port = 0): Promise<void> {
     this.events.length = 0;
-    const opening = this.#subject.link.open(
+    const opening = this.#fixture.link.open(
       {
         listen: listens ? { address: "127.0.0.1", port } : undefined,
         identity: this.identity,
@@ -70,7 +70,7 @@ class TestPeer {
         disconnected: () => void this.events.push("disconnected"),
       },
     );
-    this.#network = await this.#subject.complete(opening);
+    this.#network = await this.#fixture.complete(opening);
   }
 
   admit(...others: readonly TestPeer[]): this {
@@ -88,24 +88,24 @@ class TestPeer {
 
   async close(): Promise<void> {
     const closing = this.#network?.close();
-    if (closing !== undefined) await this.#subject.complete(closing);
+    if (closing !== undefined) await this.#fixture.complete(closing);
   }
 }
 
-export function peerLinkContract(name: string, createSubject: () => Promise<PeerLinkUnderTest>): void {
+export function peerLinkContract(name: string, createFixture: () => Promise<PeerLinkUnderTest>): void {
   describe(`${name} meets the PeerLink contract`, () => {
-    let subject: PeerLinkUnderTest;
+    let fixture: PeerLinkUnderTest;
     let peers: TestPeer[];
     let a: TestPeer;
     let b: TestPeer;
 
     const newPeer = async (name: string) => {
-      const peer = new TestPeer(subject, await subject.identity(name));
+      const peer = new TestPeer(fixture, await fixture.createIdentity(name));
       peers.push(peer);
       return peer;
     };
     const waitUntilConnected = (...all: readonly TestPeer[]) =>
-      subject.until(() => all.every(({ events }) => events.at(-1) === "connected"), "the connections");
+      fixture.until(() => all.every(({ events }) => events.at(-1) === "connected"), "the connections");
     /** Connects `a` and `b`. Both listen and admit each other, and `a` dials. */
     const connect = async () => {
       await a.admit(b).open();
@@ -115,7 +115,7 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
     };
 
     beforeEach(async () => {
-      subject = await createSubject();
+      fixture = await createFixture();
       peers = [];
       [a, b] = [await newPeer("a"), await newPeer("b")];
     });
@@ -129,7 +129,7 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
         expect(a.network.send(b.key, numberedFrame(number, 8 + (number % 3000)))).toBe(true);
         expect(b.network.send(a.key, numberedFrame(number, 8))).toBe(true);
       }
-      await subject.until(() => a.frames.length === 1000 && b.frames.length === 1000, "the frames");
+      await fixture.until(() => a.frames.length === 1000 && b.frames.length === 1000, "the frames");
       expect(b.frames.map(numberOf)).toEqual(Array.from({ length: 1000 }, (_, number) => number));
       expect(b.frames.map(({ length }) => length)).toEqual(
         Array.from({ length: 1000 }, (_, number) => 8 + (number % 3000)),
@@ -143,7 +143,7 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
       await connect();
       a.network.send(b.key, new Uint8Array(0));
       a.network.send(b.key, new Uint8Array(maxFrameBytes).fill(7));
-      await subject.until(() => b.frames.length === 2, "the frames");
+      await fixture.until(() => b.frames.length === 2, "the frames");
       expect(b.frames.map(({ length }) => length)).toEqual([0, maxFrameBytes]);
       expect(b.frames[1]?.every((byte) => byte === 7)).toBe(true);
       expect(() => a.network.send(b.key, new Uint8Array(maxFrameBytes + 1))).toThrow(RangeError);
@@ -154,7 +154,7 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
       const frame = numberedFrame(1);
       a.network.send(b.key, frame);
       frame.fill(0xff);
-      await subject.until(() => b.frames.length === 1, "the frame");
+      await fixture.until(() => b.frames.length === 1, "the frame");
       expect(numberOf(b.frames[0])).toBe(1);
     });
 
@@ -168,7 +168,7 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
       }
       expect(accepted).toBeGreaterThanOrEqual(maxQueuedBytes / frame.length - 1);
       expect(a.network.queuedBytes(b.key)).toBeLessThanOrEqual(maxQueuedBytes);
-      await subject.until(() => b.frames.length === accepted, "the frames");
+      await fixture.until(() => b.frames.length === accepted, "the frames");
       expect(b.frames.map(numberOf)).toEqual(Array.from({ length: accepted }, (_, number) => number));
       expect(a.network.send(b.key, frame)).toBe(true);
     });
@@ -190,7 +190,7 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
       a.dial(b, b.address);
       await waitUntilConnected(a, b);
       b.network.send(a.key, numberedFrame(5));
-      await subject.until(() => a.frames.length === 1, "the frame");
+      await fixture.until(() => a.frames.length === 1, "the frame");
       expect(numberOf(a.frames[0])).toBe(5);
     });
 
@@ -200,12 +200,12 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
       a.dial(b, b.address);
       b.dial(a, a.address);
       const sent = { a: 0, b: 0 };
-      await subject.until(() => {
+      await fixture.until(() => {
         if (a.network.send(b.key, numberedFrame(sent.a))) sent.a++;
         if (b.network.send(a.key, numberedFrame(sent.b))) sent.b++;
         return sent.a >= 200 && sent.b >= 200;
       }, "sending");
-      await subject.until(() => a.frames.length === sent.b && b.frames.length === sent.a, "the frames");
+      await fixture.until(() => a.frames.length === sent.b && b.frames.length === sent.a, "the frames");
       expect(a.frames.map(numberOf)).toEqual(Array.from({ length: sent.b }, (_, number) => number));
       expect(b.frames.map(numberOf)).toEqual(Array.from({ length: sent.a }, (_, number) => number));
       expect([a.events, b.events]).toEqual([["connected"], ["connected"]]);
@@ -223,12 +223,13 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
       await waitUntilConnected(c);
       expect(a.isConnectedTo(b)).toBe(false);
       expect(b.events).toEqual([]);
-      const rejectingPeers = () => a.network.status().flatMap(({ publicKey, refuses }) => (refuses ? [publicKey] : []));
-      await subject.until(() => rejectingPeers().length > 0, "the refusal");
+      const rejectingPeers = () =>
+        a.network.status().flatMap(({ publicKey, deniedAdmission }) => (deniedAdmission ? [publicKey] : []));
+      await fixture.until(() => rejectingPeers().length > 0, "the refusal");
       expect(rejectingPeers()).toEqual([b.key]);
       b.admit(a);
       await waitUntilConnected(b);
-      await subject.until(() => a.isConnectedTo(b), "the connection");
+      await fixture.until(() => a.isConnectedTo(b), "the connection");
       expect(rejectingPeers()).toEqual([]);
     });
 
@@ -239,7 +240,7 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
       a.network.setPeers([]);
       expect(a.network.send(b.key, numberedFrame(1))).toBe(false);
       expect(a.events).toEqual(["connected"]);
-      await subject.until(() => a.events.length > 1 && b.events.length > 1, "the end of the connection");
+      await fixture.until(() => a.events.length > 1 && b.events.length > 1, "the end of the connection");
       expect([a.events, b.events]).toEqual([
         ["connected", "disconnected"],
         ["connected", "disconnected"],
@@ -257,13 +258,13 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
       ]);
       await waitUntilConnected(c);
       b.network.send(a.key, numberedFrame(3));
-      await subject.until(() => a.frames.length === 1, "the frame");
+      await fixture.until(() => a.frames.length === 1, "the frame");
       expect(b.events).toEqual(["connected"]);
       const peerStates = a.network.status().map(({ publicKey, connected }) => [publicKey, connected]);
       expect(peerStates).toEqual([b.key, c.key].sort().map((key) => [key, true]));
     });
 
-    test("a member of another cluster is rejected, and one without a cluster ID is accepted", async () => {
+    test("a member of another cluster is rejected, and a member without a cluster ID is accepted", async () => {
       const c = await newPeer("c");
       await a.admit(b, c).open();
       b.clusterId = 8n;
@@ -278,7 +279,7 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
       await waitUntilConnected(b);
     });
 
-    test("a peer with a different key is not accepted as the dialled peer", async () => {
+    test("a dial fails if the peer at the address does not have the expected key", async () => {
       const c = await newPeer("c");
       await a.admit(b, c).open();
       await b.admit(a).open();
@@ -291,12 +292,12 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
       await waitUntilConnected(a, c);
       expect(a.isConnectedTo(b)).toBe(false);
       a.network.send(c.key, numberedFrame(2));
-      await subject.until(() => c.frames.length === 1, "the frame");
+      await fixture.until(() => c.frames.length === 1, "the frame");
       expect(b.events).toEqual([]);
       expect(a.events).toEqual(["connected"]);
     });
 
-    test("the next address is tried if one is unreachable", async () => {
+    test("the next address is tried if an address is unreachable", async () => {
       await a.admit(b).open();
       await b.admit(a).open();
       a.dial(b, "127.0.0.1:1", "127.0.0.1:2", b.address);
@@ -308,13 +309,13 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
       await connect();
       b.network.send(a.key, numberedFrame(1));
       await b.close();
-      await subject.until(() => a.events.length === 2, "the end of the connection");
+      await fixture.until(() => a.events.length === 2, "the end of the connection");
       expect(a.frames.map(numberOf)).toEqual([1]);
       await b.open();
       b.dial(a, a.address);
       await waitUntilConnected(a, b);
       b.network.send(a.key, numberedFrame(2));
-      await subject.until(() => a.frames.length === 2, "the frame");
+      await fixture.until(() => a.frames.length === 2, "the frame");
       expect(a.events).toEqual(["connected", "disconnected", "connected"]);
     });
 
@@ -322,29 +323,29 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
       await connect();
       const { port } = b.network;
       await b.close();
-      await subject.until(() => a.events.length === 2, "the end of the connection");
+      await fixture.until(() => a.events.length === 2, "the end of the connection");
       await b.open(true, port);
       await waitUntilConnected(a, b);
       expect(a.network.send(b.key, numberedFrame(9))).toBe(true);
-      await subject.until(() => b.frames.length === 1, "the frame");
+      await fixture.until(() => b.frames.length === 1, "the frame");
     });
 
     test("a closed link reports no events, sends nothing and releases its port", async () => {
       await connect();
-      const old = a.network;
+      const closedNetwork = a.network;
       await a.close();
-      expect(old.send(b.key, numberedFrame(1))).toBe(false);
-      old.setPeers([{ publicKey: b.key, addresses: [b.address] }]);
-      await subject.until(() => b.events.length === 2, "the end of the connection");
+      expect(closedNetwork.send(b.key, numberedFrame(1))).toBe(false);
+      closedNetwork.setPeers([{ publicKey: b.key, addresses: [b.address] }]);
+      await fixture.until(() => b.events.length === 2, "the end of the connection");
       expect(a.events).toEqual(["connected"]);
-      await a.open(true, old.port);
+      await a.open(true, closedNetwork.port);
       let failure = "it opened";
       try {
-        await b.open(true, old.port);
+        await b.open(true, closedNetwork.port);
       } catch (error) {
         failure = String(error);
       }
-      expect(failure).toContain(`Cannot listen on 127.0.0.1:${old.port}`);
+      expect(failure).toContain(`Cannot listen on 127.0.0.1:${closedNetwork.port}`);
     });
   });
 }

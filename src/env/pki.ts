@@ -35,7 +35,7 @@ export interface PeerIdentity extends KeyPair {
 }
 
 /** The subject and alternative names of a certificate signing request (PKCS#10, RFC 2986). */
-export interface RequestedNames {
+export interface CsrIdentity {
   readonly commonName: string;
   readonly organizations: readonly string[];
   readonly dnsNames: readonly string[];
@@ -91,7 +91,7 @@ export interface Pki {
    */
   createStubRequest(keyType: string): Promise<StubRequest>;
   /** Parses a certificate signing request. Throws if it cannot be parsed or its signature is invalid. */
-  readRequest(requestPem: string): Promise<RequestedNames>;
+  readRequest(requestPem: string): Promise<CsrIdentity>;
   /** Issues a PEM certificate with the subject, names and key of a request that `readRequest` has verified. */
   signRequest(ca: KeyPair, requestPem: string, options: SigningOptions): Promise<string>;
   /** Whether the CA signed the certificate. False if either cannot be parsed. */

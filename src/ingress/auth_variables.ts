@@ -1,6 +1,6 @@
 /** Expands the nginx variables ("$name" or "${name}") in forward-authentication annotations such as auth-url. */
 
-const names = [
+const supportedVariables = [
   "args",
   "best_http_host",
   "escaped_request_uri",
@@ -22,12 +22,12 @@ const names = [
   "uri",
 ] as const;
 
-export type AuthVariable = (typeof names)[number] | `${"http" | "cookie" | "arg"}_${string}`;
+export type AuthVariable = (typeof supportedVariables)[number] | `${"http" | "cookie" | "arg"}_${string}`;
 
 const variablePattern = /\$(?:\{(\w+)\}|(\w*))/g;
 
 const isAuthVariable = (name: string): name is AuthVariable =>
-  names.some((known) => known === name) || /^(http|cookie|arg)_\w/.test(name);
+  supportedVariables.some((known) => known === name) || /^(http|cookie|arg)_\w/.test(name);
 
 /** Returns the first unsupported variable in a template, exactly as it is written there. */
 export function unsupportedVariable(template: string): string | undefined {

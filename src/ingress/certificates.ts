@@ -22,7 +22,7 @@ export type CertificateOrProblem = ServedCertificate | { readonly problem: strin
  */
 const parsedCertificates = new WeakMap<Observed<Secret>, CertificateOrProblem>();
 
-export function certificateIn(secret: Observed<Secret>): CertificateOrProblem {
+export function parseTlsSecret(secret: Observed<Secret>): CertificateOrProblem {
   let found = parsedCertificates.get(secret);
   if (found === undefined) {
     found = parse(secret);
@@ -32,7 +32,7 @@ export function certificateIn(secret: Observed<Secret>): CertificateOrProblem {
 }
 
 function parse({ data = {} }: Observed<Secret>): CertificateOrProblem {
-  const [certificate, key] = [textOf(data["tls.crt"]), textOf(data["tls.key"])];
+  const [certificate, key] = [decodeBase64(data["tls.crt"]), decodeBase64(data["tls.key"])];
   if (certificate === "" || key === "")
     return {
       problem: `has no ${certificate === "" ? "tls.crt" : "tls.key"}: create the Secret with "kubectl create secret tls"`,
@@ -53,7 +53,7 @@ function parse({ data = {} }: Observed<Secret>): CertificateOrProblem {
   return { certificate, key, names: namesOf(leaf), notBeforeMs, notAfterMs };
 }
 
-const textOf = (base64 = "") => Buffer.from(base64, "base64").toString().trim();
+const decodeBase64 = (base64 = "") => Buffer.from(base64, "base64").toString().trim();
 const spki = (key: X509Certificate["publicKey"]) => key.export({ type: "spki", format: "der" }).toString("base64");
 
 function namesOf({ subjectAltName = "", subject }: X509Certificate): string[] {

@@ -25,7 +25,7 @@ test("a range matches only its own family, and IPv4-mapped addresses count as IP
   expect(matching("::/0")).toEqual(["2001:db8::1", "fe80::1%eth0"]);
 });
 
-test("agrees with the runtime's BlockList", () => {
+test("CidrSet matches the same addresses as BlockList from node:net", () => {
   const ipv6 = fc.array(fc.constantFrom("0", "1", "8000", "db8"), { minLength: 7, maxLength: 7 });
   const families = [
     { family: "ipv4", bits: 32, address: fc.ipV4() },

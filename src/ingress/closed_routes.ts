@@ -10,9 +10,9 @@ import type { Kind, KubeObject, Observed } from "../kinds/kind.ts";
 import { isNotFound, StatusError } from "../kinds/meta/status_error.ts";
 import { type Ingress, ingressKind } from "../kinds/networking/ingress.ts";
 import { ingressClassKind } from "../kinds/networking/ingress_class.ts";
-import { closedReason } from "./annotations/closing.ts";
+import { closedRouteEventReason } from "./annotations/closing.ts";
 import { type IngressObjects, ingressRoutes } from "./ingress_routes.ts";
-import { ingressReady } from "./node_condition.ts";
+import { ingressReadyCondition } from "./node_condition.ts";
 import { ingressClaims } from "./owners/host_claims.ts";
 import { HostOwners } from "./owners/host_owners.ts";
 
@@ -43,7 +43,9 @@ export async function findClosedRoutes(
       throw error;
     }),
   ]);
-  const isProxyEnabled = nodes.some(({ status }) => status.conditions?.some(({ type }) => type === ingressReady));
+  const isProxyEnabled = nodes.some(({ status }) =>
+    status.conditions?.some(({ type }) => type === ingressReadyCondition),
+  );
   if (!isProxyEnabled) return [];
   const secrets = new LazyObjectCache(reader, secretKind);
   const configMaps = new LazyObjectCache(reader, configMapKind);
@@ -63,7 +65,7 @@ export async function findClosedRoutes(
     const didLoadObjects = await Promise.all([secrets.load(), configMaps.load()]);
     if (didLoadObjects.includes(true)) continue;
     const closedRoutes = findings
-      .filter(({ reason }) => reason === closedReason)
+      .filter(({ reason }) => reason === closedRouteEventReason)
       .map(({ ingress, message }) => {
         const { namespace = "", name } = ingress.metadata;
         return { namespace, name, services: servicesOf(ingress), message };

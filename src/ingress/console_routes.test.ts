@@ -56,12 +56,12 @@ test("the console's host is proxied to the API servers over verified HTTPS", () 
   ]);
 });
 
-test("the console returns 503 if the CA is missing or the Ingress is in another namespace", () => {
+test("the console returns 503 if the CA is missing or its Ingress is not in kube-system", () => {
   expect(responseFor(routesOf([consoleIngressIn()], { hasCa: false }).httpsHosts, host, "/")).toBe("503");
   expect(responseFor(routesOf([consoleIngressIn("shop")]).httpsHosts, host, "/")).toBe("503");
 });
 
-test("other Ingresses cannot change the routes or get the certificate of the console's host", () => {
+test("other Ingresses can neither change the routes of the console's host nor get a certificate for that host", () => {
   const tenantIngresses = [
     ingressOf("root", { paths: [{ host, to: "web" }], annotations: { "wherry.io/tls": "auto" } }),
     ingressOf("path", { paths: [{ host, path: "/console/app.js", type: "Exact", to: "web" }] }),
@@ -100,7 +100,7 @@ test("a Gateway cannot serve the console's host on any port", () => {
     { port: 443, tls: true, hosts: [{ name: host, routes }] },
     { port: 8443, tls: true, hosts: [{ name: "", routes }] },
   ];
-  const state = mergedState(routesOf([consoleIngressIn()]), { listeners, certificates: [] }, true);
+  const state = mergedState(routesOf([consoleIngressIn()]), { listeners, certificates: [] }, /* hasIngresses */ true);
   expect(state.listeners.map(({ hosts }) => responseFor(hosts, host, "/console/"))).toEqual([
     "308",
     "192.0.2.11",
@@ -108,7 +108,7 @@ test("a Gateway cannot serve the console's host on any port", () => {
   ]);
 });
 
-test("a sign-in request is routed to the server named in its query, with the same access control", () => {
+test("each API server gets its own sign-in route, which is selected by a query parameter and keeps the IP allowlist", () => {
   const ingress = consoleIngressIn(undefined, { [`${nginx}/whitelist-source-range`]: "198.51.100.0/24" });
   const routes = routesOf([ingress], { servers: ["192.0.2.11", "192.0.2.12"] }).httpsHosts.at(-1)?.routes ?? [];
   expect(

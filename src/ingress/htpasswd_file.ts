@@ -21,7 +21,7 @@ const maxBcryptCost = 17;
 const maxShaRounds = 1_000_000;
 
 /** Returns the scheme of a hash, or the reason why the hash is unusable. The reason never contains the hash. */
-export function hashScheme(hash: string): HashScheme | { readonly problem: string } {
+export function detectHashScheme(hash: string): HashScheme | { readonly problem: string } {
   const [scheme] = formats.find(([, format]) => format.test(hash)) ?? [];
   if (scheme === undefined) {
     const [prefix] = /^(\$\w{1,8}\$|\{[A-Z\d-]{1,12}\})/.exec(hash) ?? [];

@@ -93,7 +93,7 @@ export interface AuthCacheSettings {
   readonly durations: readonly { readonly statuses?: readonly number[]; readonly ms: number }[];
 }
 
-interface Alternatives {
+interface SatisfyAnyBase {
   readonly type: "satisfyAny";
   readonly allowed?: readonly string[];
   /** Address ranges that are excluded from `allowed`. These clients can still get access by authenticating. */
@@ -102,7 +102,7 @@ interface Alternatives {
 }
 
 /** A request is served if it passes any one of the checks: source address, password or authentication service. */
-export type SatisfyAny = Alternatives | (Alternatives & AuthService);
+export type SatisfyAny = SatisfyAnyBase | (SatisfyAnyBase & AuthService);
 
 /** Limits for each client address. A request over a limit gets 503. */
 export interface RateLimit {

@@ -1,10 +1,10 @@
 import type { Secret } from "../kinds/core/secret.ts";
 import type { Observed } from "../kinds/kind.ts";
 import type { Ingress } from "../kinds/networking/ingress.ts";
-import { certificateIn, matchesHost } from "./certificates.ts";
+import { matchesHost, parseTlsSecret } from "./certificates.ts";
 import { tlsModeOf, tlsOf } from "./managed_tls.ts";
 import type { HostOwners } from "./owners/host_owners.ts";
-import { sourceOf } from "./owners/namespace_limits.ts";
+import { sourceKeyOf } from "./owners/namespace_limits.ts";
 import type { OfferedCertificate } from "./owners/owned_certificates.ts";
 import type { Report } from "./report.ts";
 
@@ -41,7 +41,7 @@ export class HostCertificates {
         );
         continue;
       }
-      const parsedCertificate = certificateIn(secret);
+      const parsedCertificate = parseTlsSecret(secret);
       if ("problem" in parsedCertificate) {
         report("TLSSecretUnusable", `${secretLabel} ${parsedCertificate.problem}`);
         continue;
@@ -56,7 +56,7 @@ export class HostCertificates {
       const names = (hosts.length > 0 ? hosts : parsedCertificate.names).map((host) => host.toLowerCase());
       this.offers.push({
         namespace,
-        source: sourceOf("Ingress", ingress),
+        source: sourceKeyOf("Ingress", ingress),
         hosts: names,
         certificate: parsedCertificate.certificate,
         key: parsedCertificate.key,
@@ -77,7 +77,7 @@ export class HostCertificates {
    * from a namespace that may serve the host. If an Ingress lists the host under `tls`, a wildcard certificate from any
    * namespace is enough.
    */
-  has(host: string): boolean {
+  hasCertificateFor(host: string): boolean {
     const [exactNamespaces = [], wildcardNamespaces = []] = [host, host.replace(/^[^.]+/, "*")].map((name) => [
       ...(this.#byHost.get(name) ?? []),
     ]);

@@ -4,7 +4,7 @@ import type { IngressClass } from "../kinds/networking/ingress_class.ts";
 
 /** The controller name of the IngressClasses that Wherry serves. */
 export const ingressController = "wherry.io/ingress";
-export const ownClassName = "wherry";
+export const wherryClassName = "wherry";
 const defaultClassAnnotation = "ingressclass.kubernetes.io/is-default-class";
 /** The deprecated annotation for the class name. */
 const classAnnotation = "kubernetes.io/ingress.class";
@@ -15,9 +15,9 @@ const classAnnotation = "kubernetes.io/ingress.class";
 const adoptedClassNames: ReadonlySet<string> = new Set(["nginx", "traefik"]);
 
 /** Builds Wherry's IngressClass. It is marked as the default, unless another class is already the default. */
-export function ownIngressClass(others: readonly Observed<IngressClass>[]): IngressClass {
+export function builtInIngressClass(others: readonly Observed<IngressClass>[]): IngressClass {
   const annotations = others.some(isDefault) ? {} : { [defaultClassAnnotation]: "true" };
-  return { metadata: { name: ownClassName, annotations }, spec: { controller: ingressController } };
+  return { metadata: { name: wherryClassName, annotations }, spec: { controller: ingressController } };
 }
 
 const isDefault = ({ metadata }: Observed<IngressClass>) => metadata.annotations?.[defaultClassAnnotation] === "true";
@@ -31,13 +31,15 @@ export function classNameOf({ metadata, spec }: Observed<Ingress>): string | und
  * Why Wherry serves an Ingress. "own" means that the Ingress has Wherry's class, or no class. "adopted" means that its
  * class names a controller that is not installed. Undefined means that Wherry does not serve the Ingress.
  */
-export type Serving = "own" | "adopted" | undefined;
+export type ServingReason = "own" | "adopted" | undefined;
 
 /**
  * Returns a function that decides whether Wherry serves an Ingress. Ingresses that belong to another installed
  * controller are not served.
  */
-export function createServingCheck(classes: Iterable<Observed<IngressClass>>): (ingress: Observed<Ingress>) => Serving {
+export function createServingCheck(
+  classes: Iterable<Observed<IngressClass>>,
+): (ingress: Observed<Ingress>) => ServingReason {
   const controllers = new Map<string, string | undefined>();
   let hasOtherDefault = false;
   for (const ingressClass of classes) {
@@ -48,7 +50,7 @@ export function createServingCheck(classes: Iterable<Observed<IngressClass>>): (
     const name = classNameOf(ingress);
     if (name === undefined) return hasOtherDefault ? undefined : "own";
     if (controllers.has(name)) return controllers.get(name) === ingressController ? "own" : undefined;
-    if (name === ownClassName) return "own";
+    if (name === wherryClassName) return "own";
     return adoptedClassNames.has(name) ? "adopted" : undefined;
   };
 }

@@ -2,10 +2,10 @@ import { expect, test } from "bun:test";
 import { ingressHostsOf } from "./ingress_hosts.ts";
 import { ingressRoutes } from "./ingress_routes.ts";
 import { challengePath } from "./managed_tls.ts";
-import { certificateSecret, clusterOf, type IngressSpecs, ingressOf } from "./objects.test_support.ts";
+import { certificateSecret, clusterOf, ingressOf, type TestIngressOptions } from "./objects.test_support.ts";
 
 test("a host counts as HTTPS regardless of how its Ingress gets the certificate", () => {
-  const ingressFor = (host: string, specs: IngressSpecs = {}, path = "/") =>
+  const ingressFor = (host: string, specs: TestIngressOptions = {}, path = "/") =>
     ingressOf(host, { ...specs, paths: [{ host, path, to: "web" }] });
   const ingresses = [
     ingressFor("wildcard.a.test", { tls: [{ secretName: "tls", hosts: ["*.a.test", "listed.test"] }] }),
@@ -21,7 +21,7 @@ test("a host counts as HTTPS regardless of how its Ingress gets the certificate"
   expect(all.sort()).toEqual([...https, "plain.test", "solver.a.test"].sort());
 });
 
-test("a host that only the default backend serves counts as HTTPS", () => {
+test("a host without paths counts as HTTPS if its Ingress has TLS and a default backend", () => {
   const base = ingressOf("web", { defaultBackend: "web", tls: [{ secretName: "tls" }] });
   const ingress = { ...base, spec: { ...base.spec, rules: [{ host: "shop.test" }] } };
   const objects = clusterOf([ingress], { secrets: [certificateSecret("tls", "other.test")] });

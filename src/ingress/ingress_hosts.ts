@@ -12,21 +12,21 @@ export function ingressHostsOf({ served, owners, reservedHosts, certificates }: 
   const all = new Set(reservedHosts);
   const withTls = new Set(reservedHosts);
   for (const ingress of served) {
-    const add = (name: string, isHttps: boolean) => {
+    const addHost = (name: string, isHttps: boolean) => {
       const host = name.toLowerCase();
       if (host === "" || !owners.allows(ingress.metadata.namespace ?? "", host)) return;
       all.add(host);
       if (isHttps) withTls.add(host);
     };
     const tls = tlsOf(ingress);
-    for (const { hosts = [] } of tls) for (const host of hosts) add(host, true);
+    for (const { hosts = [] } of tls) for (const host of hosts) addHost(host, /* isHttps */ true);
     for (const { host = "", http } of ingress.spec.rules ?? []) {
       // Do not count ACME HTTP-01 solver rules, which need only port 80. Otherwise, renewing a certificate would mark
       // the host as HTTPS and interrupt its TLS passthrough route.
       const hasPaths = http?.paths.some(({ path = "" }) => !isChallengePath(path)) === true;
       const isServed = hasPaths || ingress.spec.defaultBackend !== undefined;
       const hasCertificate = certificateHosts.has(host) || certificateHosts.has(host.replace(/^[^.]+/, "*"));
-      add(host, isServed && (tls.length > 0 || hasCertificate));
+      addHost(host, isServed && (tls.length > 0 || hasCertificate));
     }
   }
   return { all: [...all], withTls };

@@ -8,11 +8,11 @@ import { mergedState } from "./merged_state.ts";
 import {
   certificateSecret,
   clusterOf,
-  type IngressSpecs,
   ingressOf,
   responseFor,
   routeFor,
   stored,
+  type TestIngressOptions,
 } from "./objects.test_support.ts";
 
 /** Earlier than the expiry of any certificate that a test creates. */
@@ -29,7 +29,7 @@ function expectResponses(ingresses: readonly Observed<Ingress>[], responses: Rea
   expect(Object.fromEntries(found)).toEqual(responses);
 }
 
-const findingMessages = (specs: IngressSpecs, objects?: Parameters<typeof clusterOf>[1], atMs = nowMs) =>
+const findingMessages = (specs: TestIngressOptions, objects?: Parameters<typeof clusterOf>[1], atMs = nowMs) =>
   ingressRoutes(clusterOf([ingressOf("web", specs)], objects), atMs).findings.map(
     ({ reason, message }) => `${reason}: ${message}`,
   );
@@ -101,7 +101,7 @@ test("the older Ingress wins a path conflict on a shared host, and the newer one
   expect(finding?.message).toContain("the older Ingress shop/older has it");
 });
 
-test("a backend port is found by number or name, and a missing one gives 503 and an event", () => {
+test("a backend port is found by number or name, and a missing Service or port causes a 503 and an event", () => {
   const [web, named, missing] = ["web", "web:http", "no-service"].map((to) => ({ path: `/${to}`, to }));
   if (!web || !named || !missing) throw new Error("three paths");
   const specs = { paths: [web, named, missing, { path: "/port", to: "web:81" }] };
@@ -150,10 +150,15 @@ test("certificates are served by host, exact names first, and their problems are
   });
   const both = [ingressOf("wild", withTls("wild")), ingressOf("shop", withTls("shop", [host]))];
   const noGateways = { listeners: [], certificates: [] };
-  const { certificates } = mergedState(ingressRoutes(clusterOf(both, { secrets }), nowMs), noGateways, true);
+  const { certificates } = mergedState(
+    ingressRoutes(clusterOf(both, { secrets }), nowMs),
+    noGateways,
+    /* hasIngresses */ true,
+  );
   expect(certificates.map(({ hosts }) => hosts)).toEqual([[host], ["*.example.com"]]);
   expect(certificates[0]?.certificate).toStartWith("-----BEGIN CERTIFICATE-----");
-  const findingsText = (specs: IngressSpecs, atMs?: number) => findingMessages(specs, { secrets }, atMs).join("; ");
+  const findingsText = (specs: TestIngressOptions, atMs?: number) =>
+    findingMessages(specs, { secrets }, atMs).join("; ");
   expect(findingsText(withTls("none"))).toStartWith('TLSSecretMissing: Secret "none" does not exist');
   expect(findingsText(withTls("mixed"))).toStartWith(
     'TLSSecretUnusable: Secret "mixed" has a tls.key that does not match',
@@ -164,7 +169,7 @@ test("certificates are served by host, exact names first, and their problems are
 
 test("plain HTTP is redirected to HTTPS only for Ingresses written for ingress-nginx", () => {
   const secrets = [certificateSecret("tls", host)];
-  const plainResponse = (specs: IngressSpecs, path = "/") => {
+  const httpResponse = (specs: TestIngressOptions, path = "/") => {
     const ingress = ingressOf("web", { tls: [{ secretName: "tls", hosts: [host] }], ...specs });
     const { httpHosts, httpsHosts } = ingressRoutes(clusterOf([ingress], { secrets }), nowMs);
     expect(responseFor(httpsHosts, host, path)).toBe("web");
@@ -172,15 +177,15 @@ test("plain HTTP is redirected to HTTPS only for Ingresses written for ingress-n
   };
   const paths = [{ host, to: "web" }];
   const enable = (name: string) => ({ [`nginx.ingress.kubernetes.io/${name}`]: "true" });
-  expect(plainResponse({ paths })).toBe("web");
-  expect(plainResponse({ paths, className: "nginx" })).toBe("308");
+  expect(httpResponse({ paths })).toBe("web");
+  expect(httpResponse({ paths, className: "nginx" })).toBe("308");
   const challenge = "/.well-known/acme-challenge/token";
   expect(
-    plainResponse({ paths: [{ host, path: challenge, type: "Exact", to: "web" }], className: "nginx" }, challenge),
+    httpResponse({ paths: [{ host, path: challenge, type: "Exact", to: "web" }], className: "nginx" }, challenge),
   ).toBe("web");
-  expect(plainResponse({ paths, annotations: enable("ssl-redirect") })).toBe("308");
-  expect(plainResponse({ paths, className: "nginx", tls: [{ secretName: "not-yet", hosts: [host] }] })).toBe("web");
-  expect(plainResponse({ paths, annotations: enable("force-ssl-redirect"), tls: [] })).toBe("308");
+  expect(httpResponse({ paths, annotations: enable("ssl-redirect") })).toBe("308");
+  expect(httpResponse({ paths, className: "nginx", tls: [{ secretName: "not-yet", hosts: [host] }] })).toBe("web");
+  expect(httpResponse({ paths, annotations: enable("force-ssl-redirect"), tls: [] })).toBe("308");
 });
 
 test("a rewrite can use the groups of a regular expression", () => {
@@ -213,7 +218,7 @@ test("use-regex also applies to the host's other ingress-nginx Ingresses", () =>
   });
 });
 
-test("an ImplementationSpecific path with a trailing slash also handles the path without it", () => {
+test("the ImplementationSpecific path /docs/ also matches /docs, which is redirected if the class is nginx", () => {
   const paths = [{ host, path: "/docs/", type: "ImplementationSpecific", to: "docs" }] as const;
   expectResponses([ingressOf("web", { paths })], { [`${host} /docs`]: "docs", [`${host} /docsx`]: "404" });
   expectResponses([ingressOf("web", { paths, className: "nginx" })], { [`${host} /docs`]: "301" });

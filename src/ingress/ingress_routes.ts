@@ -16,11 +16,11 @@ import type { HostRoute } from "./hosts.ts";
 import type { HttpFilter, HttpHost } from "./http_state.ts";
 import { HostCertificates } from "./ingress_certificates.ts";
 import { classNameOf, createServingCheck } from "./ingress_classes.ts";
-import { challengePath, challengeSecret, challengesIn, isChallengePath, tlsModeOf, tlsOf } from "./managed_tls.ts";
+import { challengePath, challengeSecret, isChallengePath, parseChallenges, tlsModeOf, tlsOf } from "./managed_tls.ts";
 import { allowedIngress } from "./owners/allowed_ingress.ts";
 import { ingressClaims } from "./owners/host_claims.ts";
 import { HostOwners } from "./owners/host_owners.ts";
-import { limitMessage, oversizedIngresses } from "./owners/namespace_limits.ts";
+import { ingressesOverRouteLimit, routeLimitMessage } from "./owners/namespace_limits.ts";
 import type { OfferedCertificate } from "./owners/owned_certificates.ts";
 import type { Report } from "./report.ts";
 import { Canaries } from "./rules/canaries.ts";
@@ -73,8 +73,8 @@ export function ingressRoutes(
   nowMs: number,
   owners = new HostOwners(ingressClaims(objects), []),
 ): IngressRoutes {
-  const servingOf = createServingCheck(objects.classes);
-  const served = objects.ingresses.filter((ingress) => servingOf(ingress) !== undefined).sort(olderFirst);
+  const servingReasonOf = createServingCheck(objects.classes);
+  const served = objects.ingresses.filter((ingress) => servingReasonOf(ingress) !== undefined).sort(olderFirst);
   // Findings are deduplicated by key, because each rule is processed once per listener.
   const findings = new Map<string, IngressFinding>();
   const reporterFor = (ingress: Observed<Ingress>, type: IngressFinding["type"] = "Warning"): Report => {
@@ -85,21 +85,21 @@ export function ingressRoutes(
   const certificates = new HostCertificates(nowMs, owners);
   const consoleIngresses = served.filter((ingress) => consoleHosts(ingress).length > 0);
   const reservedHosts = consoleIngresses.flatMap(consoleHosts);
-  const oversized = oversizedIngresses(served);
+  const overLimit = ingressesOverRouteLimit(served);
   const rejectedUids = new Set<string>();
   const regularIngresses = served.flatMap((ingress) => {
     if (consoleIngresses.includes(ingress)) return [];
     const report = reporterFor(ingress);
     reportReservedHosts(ingress, reservedHosts, report);
-    if (oversized.has(ingress)) report(tooManyRoutesReason, `this Ingress is not served: ${limitMessage}`);
-    const allowed = oversized.has(ingress) ? undefined : withoutForeignHosts(ingress, owners, reservedHosts, report);
+    if (overLimit.has(ingress)) report(tooManyRoutesReason, `this Ingress is not served: ${routeLimitMessage}`);
+    const allowed = overLimit.has(ingress) ? undefined : withoutDisallowedHosts(ingress, owners, reservedHosts, report);
     if (allowed === undefined) rejectedUids.add(ingress.metadata.uid);
     return allowed ?? [];
   });
   for (const ingress of [...consoleIngresses, ...regularIngresses]) {
     const { namespace = "" } = ingress.metadata;
     certificates.add(ingress, (name) => objects.secret(namespace, name, "certificate"), reporterFor(ingress));
-    if (servingOf(ingress) === "adopted")
+    if (servingReasonOf(ingress) === "adopted")
       reporterFor(ingress, "Normal")(
         "ServedByWherry",
         `there is no IngressClass "${classNameOf(ingress)}", so Wherry serves this Ingress`,
@@ -107,7 +107,7 @@ export function ingressRoutes(
   }
 
   const challenges = served.some((ingress) => tlsModeOf(ingress) === "auto") ? challengeRoutes(objects) : [];
-  const hasCertificate = (host: string) => certificates.has(host);
+  const hasCertificate = (host: string) => certificates.hasCertificateFor(host);
   const tablesOf = (ingresses: readonly Observed<Ingress>[], overrides: Partial<ParsedIngress> = {}) => {
     const parsed = ingresses.map((ingress) => ({
       ...parseIngress({ ingress, objects, report: reporterFor(ingress) }),
@@ -156,7 +156,7 @@ const maxReportedHosts = 5;
 const solverAdvice =
   ". Until then, this HTTP-01 challenge cannot succeed. You can also create the Certificate in that namespace, or use a DNS-01 solver";
 
-function withoutForeignHosts(
+function withoutDisallowedHosts(
   ingress: Observed<Ingress>,
   owners: HostOwners,
   reservedHosts: readonly string[],
@@ -193,9 +193,13 @@ function olderFirst({ metadata: a }: Observed<Ingress>, { metadata: b }: Observe
 /** The responses to pending ACME challenges. They take precedence over every Ingress. */
 function challengeRoutes(objects: IngressObjects): HostRoute[] {
   const { namespace, name } = challengeSecret;
-  return challengesIn(objects.secret(namespace, name, "challenges")?.data).map(({ host, token, keyAuthorization }) => {
-    const path = { type: "exact", value: `${challengePath}${token}` } as const;
-    const filters: HttpFilter[] = [{ type: "answer", status: 200, body: keyAuthorization, contentType: "text/plain" }];
-    return { host, route: { key: `acme/${host}`, path, filters, backends: [] } };
-  });
+  return parseChallenges(objects.secret(namespace, name, "challenges")?.data).map(
+    ({ host, token, keyAuthorization }) => {
+      const path = { type: "exact", value: `${challengePath}${token}` } as const;
+      const filters: HttpFilter[] = [
+        { type: "answer", status: 200, body: keyAuthorization, contentType: "text/plain" },
+      ];
+      return { host, route: { key: `acme/${host}`, path, filters, backends: [] } };
+    },
+  );
 }

@@ -47,7 +47,7 @@ export interface Challenge {
   readonly keyAuthorization: string;
 }
 
-export function challengesIn(data: Readonly<Record<string, string>> = {}): Challenge[] {
+export function parseChallenges(data: Readonly<Record<string, string>> = {}): Challenge[] {
   return Object.entries(data).map(([key, value]) => {
     const separatorIndex = key.indexOf("_");
     return {

@@ -3,7 +3,7 @@ import type { GatewayRoutes } from "./gateway/gateway_routes.ts";
 import { compareRoutes } from "./hosts.ts";
 import type { HttpHost, HttpListener, HttpRoute, HttpState } from "./http_state.ts";
 import type { IngressRoutes } from "./ingress_routes.ts";
-import { ownedCertificates } from "./owners/owned_certificates.ts";
+import { chooseCertificates } from "./owners/owned_certificates.ts";
 
 /**
  * Merges the Ingress routes and the Gateway routes into one proxy state, because both use the same ports and hosts. If
@@ -34,7 +34,7 @@ export function mergedState(
     ...(gateways.forwardedPorts?.length ? { hasForwardedPorts: true } : {}),
     listeners: [...listeners.values()].sort((a, b) => a.port - b.port),
     certificates: [
-      ...ownedCertificates([...certificates, ...gateways.certificates], owners),
+      ...chooseCertificates([...certificates, ...gateways.certificates], owners),
       ...(gateways.clientCertificates ?? []),
     ],
   };
@@ -58,9 +58,9 @@ function interleaveRoutes(fromIngresses: readonly HttpRoute[], fromGateways: rea
   const routes: HttpRoute[] = [];
   const remainingGatewayRoutes = [...fromGateways];
   for (const route of fromIngresses) {
-    const firstLaterIndex = remainingGatewayRoutes.findIndex((other) => compareRoutes(other, route) >= 0);
+    const insertionIndex = remainingGatewayRoutes.findIndex((other) => compareRoutes(other, route) >= 0);
     routes.push(
-      ...remainingGatewayRoutes.splice(0, firstLaterIndex < 0 ? remainingGatewayRoutes.length : firstLaterIndex),
+      ...remainingGatewayRoutes.splice(0, insertionIndex < 0 ? remainingGatewayRoutes.length : insertionIndex),
       route,
     );
   }

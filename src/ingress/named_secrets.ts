@@ -6,7 +6,7 @@ import type { Random } from "../env/random.ts";
 import { type Secret, secretKind } from "../kinds/core/secret.ts";
 import type { Kind, KubeObject, Observed } from "../kinds/kind.ts";
 import { dnsLabelProblems, dnsSubdomainProblems } from "../kinds/machinery/names.ts";
-import { abortedWith } from "../lib/abort.ts";
+import { childAbortController } from "../lib/abort.ts";
 
 export interface WatchOptions {
   readonly client: Client;
@@ -26,7 +26,7 @@ interface ObjectWatch<T extends KubeObject> {
  * Watches individual Secrets or ConfigMaps, starting when `get` first requests them. Watching all of them would be
  * wasteful, because routes use only a few.
  */
-export class NamedObjects<T extends KubeObject> {
+export class OnDemandWatcher<T extends KubeObject> {
   readonly #kind: Kind<T>;
   readonly #options: WatchOptions;
   readonly #onChange: () => void;
@@ -78,14 +78,14 @@ export class NamedObjects<T extends KubeObject> {
     const informer = new Informer(this.#kind, { ...this.#options, select });
     const onChange = () => this.#onChange();
     informer.on({ add: onChange, update: onChange, delete: onChange });
-    const watched = { informer, abort: abortedWith(this.#signal), isWanted: true };
+    const watched = { informer, abort: childAbortController(this.#signal), isWanted: true };
     this.#watched.set(key, watched);
     informer.run(watched.abort.signal).catch(() => undefined);
     return watched;
   }
 }
 
-export class NamedSecrets extends NamedObjects<Secret> {
+export class OnDemandSecretWatcher extends OnDemandWatcher<Secret> {
   constructor(options: WatchOptions, onChange: () => void, signal: AbortSignal) {
     super(secretKind, options, onChange, signal);
   }

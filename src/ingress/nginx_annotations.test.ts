@@ -15,7 +15,7 @@ const settingsOf = (values: Readonly<Record<string, string>>) => {
   const context = { ingress, objects: clusterOf([]), report() {} };
   const settings = ingressSettings(annotations, context);
   accessFilters(annotations, context);
-  return { ...settings, ...annotations.notApplied() };
+  return { ...settings, ...annotations.summarizeUnapplied() };
 };
 
 test("sizes and times are parsed in nginx's syntax", () => {
@@ -48,7 +48,7 @@ test("the affinity cookie and the backend's protocol have ingress-nginx's defaul
   ]);
 });
 
-test("the annotations limit retries", () => {
+test("the proxy-next-upstream annotations set the retry limits", () => {
   expect(routeWith({ "proxy-next-upstream": "off", "proxy-next-upstream-tries": "5" })?.retries).toEqual({
     maxAttempts: 1,
   });
@@ -105,7 +105,7 @@ test.each<[string, string, Record<string, string>?]>([
   ["canary-weight", "ten", { canary: "true" }],
   ["canary-weight-total", "10", { canary: "true" }],
   ["canary-by-header-pattern", "(?R)", { canary: "true", "canary-by-header": "x" }],
-])("the unsupported annotation %s: %s is ignored, and the event names the value", (name, value, others = {}) => {
+])("the unsupported value in %s=%s is ignored and reported", (name, value, others = {}) => {
   const { ignored } = settingsOf({ ...others, [name]: value });
   expect(ignored).toHaveLength(1);
   expect(ignored[0]).toStartWith(`nginx.ingress.kubernetes.io/${name} (`);
@@ -117,7 +117,7 @@ test("a line break in a value never reaches a header", () => {
     expect(routeWith({ [name]: "/a\r\nx-injected: 1" })?.filters).toBeUndefined();
 });
 
-test("an unused annotation is reported unless it matches Wherry's own behaviour", () => {
+test("an unimplemented annotation is reported as ignored, unless Wherry already behaves as it requests", () => {
   const { ignored, unenforcedAccessRules } = settingsOf({
     "proxy-buffering": "off",
     "websocket-services": "web",

@@ -5,11 +5,11 @@ import type { Observed } from "../kinds/kind.ts";
  * A Node condition type. The condition is "True" while the node serves at least one port for Ingresses or Gateways. Its
  * message lists any ports that the node could not open.
  */
-export const ingressReady = "IngressReady";
+export const ingressReadyCondition = "IngressReady";
 
 /** Why the node cannot serve a port, or undefined if there is no problem. */
 export function portProblem({ metadata, status }: Observed<Node>): string | undefined {
-  const condition = status.conditions?.find(({ type }) => type === ingressReady);
+  const condition = status.conditions?.find(({ type }) => type === ingressReadyCondition);
   return condition?.reason === "PortTaken" ? `on node ${metadata.name} ${condition.message}` : undefined;
 }
 
@@ -21,7 +21,7 @@ export const portAdvice = ": stop that process, or start this node with --disabl
  * condition's message, which has the same format in all releases.
  */
 export function unavailablePorts({ status }: Observed<Node>): Map<number, string> {
-  const condition = status.conditions?.find(({ type }) => type === ingressReady);
+  const condition = status.conditions?.find(({ type }) => type === ingressReadyCondition);
   const problems =
     condition?.reason === "PortTaken" ? (condition.message ?? "").replace(portAdvice, "").split("; ") : [];
   return new Map(

@@ -10,7 +10,7 @@ import type { KubeObject, Observed } from "../kinds/kind.ts";
 import type { Ingress } from "../kinds/networking/ingress.ts";
 import type { IngressClass } from "../kinds/networking/ingress_class.ts";
 import { matchesHost } from "./certificates.ts";
-import { ownGatewayClass } from "./gateway/gateway_objects.ts";
+import { builtInGatewayClass } from "./gateway/gateway_objects.ts";
 import type { HttpHost, HttpRoute } from "./http_state.ts";
 import type { IngressObjects } from "./ingress_routes.ts";
 
@@ -45,7 +45,7 @@ const backendOf = (to: string) => {
   return { service: { name, port: /^\d+$/.test(port) ? { number: Number(port) } : { name: port } } };
 };
 
-export interface IngressSpecs {
+export interface TestIngressOptions {
   readonly paths?: readonly PathSpec[];
   readonly defaultBackend?: string;
   readonly className?: string;
@@ -57,7 +57,7 @@ export interface IngressSpecs {
 export const nginxAnnotations = (values: Readonly<Record<string, string>>): Record<string, string> =>
   Object.fromEntries(Object.entries(values).map(([key, value]) => [`nginx.ingress.kubernetes.io/${key}`, value]));
 
-export function ingressOf(name: string, specs: IngressSpecs): Observed<Ingress> {
+export function ingressOf(name: string, specs: TestIngressOptions): Observed<Ingress> {
   const { paths = [], defaultBackend, className, annotations, tls } = specs;
   return stored<Ingress>({
     metadata: { name, ...(annotations ? { annotations: { ...annotations } } : {}) },
@@ -153,7 +153,7 @@ export function certificateSecret(name: string, host: string): Observed<Secret> 
  * <namespace>`.
  */
 export const gatewayDefaults = () => ({
-  gatewayClasses: [stored<GatewayClass>(structuredClone(ownGatewayClass))],
+  gatewayClasses: [stored<GatewayClass>(structuredClone(builtInGatewayClass))],
   gateways: [],
   httpRoutes: [],
   grpcRoutes: [],

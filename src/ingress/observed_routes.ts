@@ -1,4 +1,4 @@
-import { addressPoolEntry, apiService, heldPortsOf } from "../additions/wherry_api/networking/held_ports.ts";
+import { addressPoolEntry, heldPortsOf, kubernetesService } from "../additions/wherry_api/networking/held_ports.ts";
 import type { Informer } from "../client/informer.ts";
 import type { Informers } from "../client/informers.ts";
 import { type ConfigMap, configMapKind } from "../kinds/core/config_map.ts";
@@ -12,12 +12,12 @@ import type { HttpState } from "./http_state.ts";
 import { ingressHostsOf } from "./ingress_hosts.ts";
 import { type IngressRoutes, ingressRoutes } from "./ingress_routes.ts";
 import { mergedState } from "./merged_state.ts";
-import { NamedObjects, NamedSecrets, type WatchOptions } from "./named_secrets.ts";
+import { OnDemandSecretWatcher, OnDemandWatcher, type WatchOptions } from "./named_secrets.ts";
 import type { HostOwners } from "./owners/host_owners.ts";
 import { ObservedHosts } from "./owners/observed_hosts.ts";
 import { type ReportedRoutes, withShedReports } from "./owners/shed_reports.ts";
-import { type Translation, withinBudget } from "./owners/state_budget.ts";
-import { dataFor, type SecretUse } from "./secret_uses.ts";
+import { applySizeLimit, type Translation } from "./owners/state_budget.ts";
+import { type SecretUse, secretDataFor } from "./secret_uses.ts";
 
 /** The label that names an EndpointSlice's Service. */
 const serviceNameLabel = "kubernetes.io/service-name";
@@ -48,13 +48,13 @@ export interface RoutesOptions extends RouteSources {
 export class ObservedRoutes {
   readonly #options: RoutesOptions;
   readonly hosts: ObservedHosts;
-  readonly #secrets: NamedSecrets;
+  readonly #secrets: OnDemandSecretWatcher;
   /** How each Secret was used in the last call of `routes`, keyed by "NAMESPACE/NAME". */
   readonly #secretUses = new Map<string, Set<SecretUse>>();
-  readonly #configMaps: NamedObjects<ConfigMap>;
+  readonly #configMaps: OnDemandWatcher<ConfigMap>;
   readonly synced: Promise<unknown>;
   /** Ports 80 and 443 are opened only once there is an Ingress to serve, and stay open from then on. */
-  #hasServed = false;
+  #hasEverServedIngress = false;
   /**
    * The last known entries of that Service's PortsHeld condition. They include `addressPoolEntry` if there is an
    * address pool.
@@ -65,8 +65,8 @@ export class ObservedRoutes {
     this.#options = options;
     const { informers, services, slices } = options;
     this.hosts = new ObservedHosts(informers, onChange);
-    this.#secrets = new NamedSecrets(options, onChange, signal);
-    this.#configMaps = new NamedObjects(configMapKind, options, onChange, signal);
+    this.#secrets = new OnDemandSecretWatcher(options, onChange, signal);
+    this.#configMaps = new OnDemandWatcher(configMapKind, options, onChange, signal);
     slices?.addIndex(sliceIndexName, ({ metadata }) => [
       `${metadata.namespace}/${metadata.labels?.[serviceNameLabel] ?? ""}`,
     ]);
@@ -82,7 +82,8 @@ export class ObservedRoutes {
   #hasAddressPool(): boolean {
     const { hasAddressPool, services } = this.#options;
     // Keep the last recorded value while the API server's Service is being re-created.
-    this.#lastHeldPorts = heldPortsOf(services.get(apiService.namespace, apiService.name)) ?? this.#lastHeldPorts;
+    this.#lastHeldPorts =
+      heldPortsOf(services.get(kubernetesService.namespace, kubernetesService.name)) ?? this.#lastHeldPorts;
     return hasAddressPool ?? this.#lastHeldPorts?.has(addressPoolEntry) === true;
   }
 
@@ -141,7 +142,7 @@ export class ObservedRoutes {
     const uses = this.#secretUses.get(`${namespace}/${name}`);
     const secret = uses && this.#secrets.get(namespace, name);
     if (uses === undefined || secret === undefined) return undefined;
-    return { secret, data: Object.fromEntries([...uses].flatMap((use) => Object.entries(dataFor(use, secret)))) };
+    return { secret, data: Object.fromEntries([...uses].flatMap((use) => Object.entries(secretDataFor(use, secret)))) };
   }
 
   /** Computes the ingress proxy's desired state, within the cluster-wide size limit. */
@@ -151,8 +152,11 @@ export class ObservedRoutes {
     readonly translation: Translation;
   } {
     const { ingresses, gateways } = this.routes();
-    this.#hasServed ||= ingresses.served.length > 0;
-    const { http } = withinBudget(mergedState(ingresses, gateways, this.#hasServed), { ingresses, gateways });
+    this.#hasEverServedIngress ||= ingresses.served.length > 0;
+    const { http } = applySizeLimit(mergedState(ingresses, gateways, this.#hasEverServedIngress), {
+      ingresses,
+      gateways,
+    });
     return { http, forwardedPorts: gateways.forwardedPorts, translation: { ingresses, gateways } };
   }
 
@@ -162,7 +166,7 @@ export class ObservedRoutes {
    */
   reports(): ReportedRoutes {
     const { ingresses, gateways } = this.routes();
-    const { shed } = withinBudget(mergedState(ingresses, gateways, ingresses.served.length > 0), {
+    const { shed } = applySizeLimit(mergedState(ingresses, gateways, ingresses.served.length > 0), {
       ingresses,
       gateways,
     });

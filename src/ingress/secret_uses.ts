@@ -4,8 +4,8 @@
  */
 import type { Secret } from "../kinds/core/secret.ts";
 import type { Observed } from "../kinds/kind.ts";
-import { certificateIn } from "./certificates.ts";
-import { hashesByUser, hashScheme, htpasswdLines } from "./htpasswd_file.ts";
+import { parseTlsSecret } from "./certificates.ts";
+import { detectHashScheme, hashesByUser, htpasswdLines } from "./htpasswd_file.ts";
 
 /**
  * "auth-file" and "auth-map" are ingress-nginx's two formats for basic auth. "challenges" is for pending ACME
@@ -17,19 +17,19 @@ type Data = Readonly<Record<string, string>>;
 
 const decodeBase64 = (base64: string) => Buffer.from(base64, "base64").toString();
 const firstField = (text: string) => /^\s*([^:\r\n]*)/.exec(text)?.[1]?.trim() ?? "";
-const isHash = (hash: string) => typeof hashScheme(hash) === "string";
+const isHash = (hash: string) => typeof detectHashScheme(hash) === "string";
 
 /**
  * Returns only the Secret data that is valid for `use`. A route therefore cannot leak an unrelated Secret just by
  * referring to it.
  */
-export function dataFor(use: SecretUse, secret: Observed<Secret>): Data {
+export function secretDataFor(use: SecretUse, secret: Observed<Secret>): Data {
   const { data = {} } = secret;
   const filterData = (isNeeded: (key: string, value: string) => boolean): Data =>
     Object.fromEntries(Object.entries(data).filter(([key, value]) => isNeeded(key, value)));
   switch (use) {
     case "certificate":
-      return "problem" in certificateIn(secret) ? {} : filterData((key) => key === "tls.crt" || key === "tls.key");
+      return "problem" in parseTlsSecret(secret) ? {} : filterData((key) => key === "tls.crt" || key === "tls.key");
     case "ca":
       return filterData((key) => key === "ca.crt" || key === "ca.crl");
     case "auth-file": {

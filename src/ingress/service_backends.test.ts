@@ -13,11 +13,11 @@ const externalNameSpec = (externalName: string, ports?: Spec["ports"]): Spec => 
 });
 
 /** A cluster with the Services "blog/web" and "blog/db" (headless), plus `extraServices`. */
-function cluster(extra: Record<string, Spec> = {}, clusterDomain?: string): ServiceObjects {
+function cluster(extraServices: Record<string, Spec> = {}, clusterDomain?: string): ServiceObjects {
   const specs: Record<string, Spec> = {
     "blog/web": { clusterIP: "10.43.0.7", ports: [{ name: "http", port: 80, targetPort: 8080 }] },
     "blog/db": { clusterIP: "None", ports: [{ name: "http", port: 80, targetPort: 8080 }] },
-    ...extra,
+    ...extraServices,
   };
   const service = (namespace: string, name: string) => {
     const spec = specs[`${namespace}/${name}`];
@@ -49,8 +49,8 @@ function destination(found: ReturnType<typeof findBackendForHost>): string {
 const webPods = "10.42.0.5:8080,10.42.0.6:8080";
 
 describe("an ExternalName backend", () => {
-  const resolve = (spec: Spec, port: string | number = 80, extra = {}, domain?: string) =>
-    destination(findServicePort(cluster({ "shop/far": spec, ...extra }, domain), "shop", "far", port));
+  const resolve = (spec: Spec, port: string | number = 80, extraServices = {}, domain?: string) =>
+    destination(findServicePort(cluster({ "shop/far": spec, ...extraServices }, domain), "shop", "far", port));
 
   test.each([
     ["web.blog.svc.cluster.local", webPods],
@@ -73,7 +73,7 @@ describe("an ExternalName backend", () => {
     expect(resolve(externalNameSpec("web.blog.svc.k8s.example"), 80, {}, "k8s.example")).toBe(webPods);
   });
 
-  test("uses its own ports as ingress-nginx does", () => {
+  test("maps a listed port to its targetPort and accepts an unlisted port number, as ingress-nginx does", () => {
     const spec = externalNameSpec("example.com", [{ name: "https", port: 443, targetPort: 8443 }]);
     expect(resolve(spec, "https")).toBe("dns example.com:8443");
     expect(resolve(spec, 443)).toBe("dns example.com:8443");

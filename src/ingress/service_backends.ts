@@ -49,7 +49,7 @@ export function findServicePort(
 ): FoundPort {
   const service = objects.service(namespace, name);
   if (service === undefined) return { problem: noSuchService(namespace, name) };
-  const declaredPort = listedPort(service, portNameOrNumber, protocol);
+  const declaredPort = findDeclaredPort(service, portNameOrNumber, protocol);
   if (service.spec.type !== "ExternalName") {
     if (declaredPort === undefined) return { problem: noSuchPort(service, portNameOrNumber, protocol) };
     return { service, port: declaredPort, target: { endpoints: endpointsOfPort(objects, service, declaredPort) } };
@@ -79,7 +79,7 @@ function resolveHost(
   objects: ServiceObjects,
   host: string,
   port: number,
-  aliases: readonly Observed<Service>[],
+  visitedAliases: readonly Observed<Service>[],
 ): FoundTarget {
   const parsed = parseBackendHost(host, objects.clusterDomain);
   switch (parsed.type) {
@@ -87,20 +87,20 @@ function resolveHost(
       return { problem: parsed.problem };
     case "address": {
       const service = objects.serviceByClusterIp?.(parsed.address);
-      if (service !== undefined) return resolveService(objects, service, port, aliases);
+      if (service !== undefined) return resolveService(objects, service, port, visitedAliases);
       return { target: { endpoints: [{ address: parsed.address, port }] } };
     }
     case "service": {
       const service = objects.service(parsed.namespace, parsed.name);
       if (service === undefined) return { problem: noSuchService(parsed.namespace, parsed.name) };
-      if (parsed.hostname === undefined) return resolveService(objects, service, port, aliases);
+      if (parsed.hostname === undefined) return resolveService(objects, service, port, visitedAliases);
       return { target: { endpoints: podEndpointsAtPort(objects, service, port, parsed.hostname) } };
     }
     case "name": {
       // Treat "service.namespace" as a Service if that Service exists, as a pod's DNS search path would.
       const [, name = "", namespace = ""] = /^([^.]+)\.([^.]+)$/.exec(host.toLowerCase()) ?? [];
       const service = name === "" ? undefined : objects.service(namespace, name);
-      if (service !== undefined) return resolveService(objects, service, port, aliases);
+      if (service !== undefined) return resolveService(objects, service, port, visitedAliases);
       return { target: { endpoints: [], dnsName: { name: parsed.name, port } } };
     }
   }
@@ -111,18 +111,18 @@ function resolveService(
   objects: ServiceObjects,
   service: Observed<Service>,
   port: number,
-  aliases: readonly Observed<Service>[],
+  visitedAliases: readonly Observed<Service>[],
 ): FoundTarget {
   const { type, externalName = "", clusterIP } = service.spec;
   if (type === "ExternalName") {
-    const chain = [...aliases, service].map(({ metadata }) => `${metadata.namespace}/${metadata.name}`);
+    const chain = [...visitedAliases, service].map(({ metadata }) => `${metadata.namespace}/${metadata.name}`);
     if (new Set(chain).size < chain.length) return { problem: `ExternalNames form a loop: ${chain.join(" -> ")}` };
     if (chain.length > maxAliases) return { problem: `more than ${maxAliases} ExternalNames refer to each other` };
-    return resolveHost(objects, externalName, port, [...aliases, service]);
+    return resolveHost(objects, externalName, port, [...visitedAliases, service]);
   }
   // The name of a headless Service resolves directly to its pods, so `port` is not mapped to a targetPort.
   if (clusterIP === "None") return { target: { endpoints: podEndpointsAtPort(objects, service, port) } };
-  const declaredPort = listedPort(service, port);
+  const declaredPort = findDeclaredPort(service, port);
   if (declaredPort === undefined) return { problem: noSuchPort(service, port) };
   return { target: { endpoints: endpointsOfPort(objects, service, declaredPort) } };
 }
@@ -130,7 +130,11 @@ function resolveService(
 const portsOf = ({ spec }: Observed<Service>, wantedProtocol: string) =>
   (spec.ports ?? []).filter(({ protocol = "TCP" }) => protocol === wantedProtocol);
 
-function listedPort(service: Observed<Service>, portNameOrNumber: string | number, protocol = "TCP"): Port | undefined {
+function findDeclaredPort(
+  service: Observed<Service>,
+  portNameOrNumber: string | number,
+  protocol = "TCP",
+): Port | undefined {
   return portsOf(service, protocol).find(({ port, name }) =>
     typeof portNameOrNumber === "number" ? port === portNameOrNumber : name === portNameOrNumber,
   );

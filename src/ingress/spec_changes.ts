@@ -1,5 +1,5 @@
 import type { Informer } from "../client/informer.ts";
-import { anyObserved } from "../client/object.ts";
+import { asAnyObserved } from "../client/object.ts";
 import type { KubeObject } from "../kinds/kind.ts";
 
 /**
@@ -10,7 +10,7 @@ export function onSpecChange<T extends KubeObject>(informer: Informer<T>, onChan
   informer.on({
     add: onChange,
     update(object, old) {
-      const [{ metadata: a }, { metadata: b }] = [anyObserved<T>(object), anyObserved<T>(old)];
+      const [{ metadata: a }, { metadata: b }] = [asAnyObserved<T>(object), asAnyObserved<T>(old)];
       if (a.generation !== b.generation || JSON.stringify(a.annotations) !== JSON.stringify(b.annotations)) onChange();
     },
     delete: onChange,

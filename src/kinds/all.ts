@@ -48,7 +48,7 @@ import { secretKind } from "./core/secret.ts";
 import { serviceKind } from "./core/service.ts";
 import { serviceAccountKind } from "./core/service_account.ts";
 import { endpointSliceKind } from "./discovery/endpoint_slice.ts";
-import { eventsEventKind } from "./events/event.ts";
+import { eventsV1EventKind } from "./events/event.ts";
 import { flowSchemaKind } from "./flowcontrol/flow_schema.ts";
 import { priorityLevelConfigurationKind } from "./flowcontrol/priority_level_configuration.ts";
 import type { AnyKind } from "./kind.ts";
@@ -134,7 +134,7 @@ export const allKinds: readonly AnyKind[] = [
   mutatingAdmissionPolicyV1Kind,
   mutatingAdmissionPolicyBindingV1Kind,
   customResourceDefinitionKind,
-  eventsEventKind,
+  eventsV1EventKind,
   ingressKind,
   ingressClassKind,
   ipAddressKind,

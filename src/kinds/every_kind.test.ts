@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { allKinds } from "./all.ts";
 import type { AnyKind, KubeObject, Observed } from "./kind.ts";
-import { valuesOf } from "./machinery/arbitrary.test_support.ts";
+import { arbitraryValueOf } from "./machinery/arbitrary.test_support.ts";
 import { checkObject } from "./machinery/check.ts";
 import { validateMetadata } from "./meta/metadata_validation.ts";
 
@@ -54,7 +54,7 @@ describe("no hook throws for any object that passes the type check:", () => {
   for (const kind of allKinds)
     test(kind.kind, () => {
       fc.assert(
-        fc.property(valuesOf(kind.schema, 7), (body) => {
+        fc.property(arbitraryValueOf(kind.schema, 7), (body) => {
           if (typeof body !== "object" || body === null) return;
           runAllHooks(kind, { ...body, apiVersion: kind.apiVersion, kind: kind.kind });
         }),

@@ -11,7 +11,7 @@ export interface KubeObject {
   metadata?: ObjectMeta | undefined;
 }
 
-type Present<T, Key extends string> = Key extends keyof T ? { [K in Key]: NonNullable<T[Key]> } : unknown;
+type RequiredIfDeclared<T, Key extends string> = Key extends keyof T ? { [K in Key]: NonNullable<T[Key]> } : unknown;
 
 /**
  * An object as the API server returns it: its identifying metadata is set, and `spec` and `status` are present (at
@@ -21,8 +21,8 @@ export type Live<T> = Omit<T, "metadata" | "spec" | "status" | "apiVersion" | "k
   apiVersion: string;
   kind: string;
   metadata: ObjectMeta & { name: string; uid: string; resourceVersion: string; creationTimestamp: string };
-} & Present<T, "spec"> &
-  Present<T, "status">;
+} & RequiredIfDeclared<T, "spec"> &
+  RequiredIfDeclared<T, "status">;
 
 /**
  * A read-only `Live` object. Caches and the in-process API share these objects between callers, so they must not be
@@ -38,7 +38,7 @@ export type Editable<T> = T extends readonly (infer Item)[]
     : T;
 
 /** Returns a mutable deep copy. */
-export function editable<T>(object: T): Editable<T> {
+export function mutableCopy<T>(object: T): Editable<T> {
   // Safe cast: the copy is not shared.
   return copyJson(object) as Editable<T>;
 }
@@ -105,7 +105,7 @@ export interface CheckOptions {
    * If true, every quantity is canonicalized ("+1" becomes "1"), so that objects can be compared. By default, some
    * non-canonical spellings are preserved, as in Kubernetes.
    */
-  readonly onlyCanonicalQuantities?: boolean;
+  readonly canonicalizeAllQuantities?: boolean;
   /** If true, fields whose feature gate is off are kept. For tests of the codecs (default: false). */
   readonly keepDisabledFields?: boolean;
 }
@@ -116,7 +116,7 @@ export interface CheckOptions {
  */
 export interface CustomResource {
   /** The CustomResourceDefinition's name. */
-  readonly definition: string;
+  readonly crdName: string;
   /**
    * Set if the CRD ships with Wherry. Such a CRD is served until a user creates one with the same name. Its validation
    * code is loaded on demand, so await `prepareValidation` before each write.
@@ -151,10 +151,13 @@ export interface Versions {
    * and annotations may change. Results are cached per input object, so the same input must always give the same
    * result.
    */
-  convert(objects: readonly DeepReadonly<KubeObject>[], apiVersion: string): Converted | Promise<Converted>;
+  convert(
+    objects: readonly DeepReadonly<KubeObject>[],
+    apiVersion: string,
+  ): ConvertedObjects | Promise<ConvertedObjects>;
 }
 
-export type Converted = readonly DeepReadonly<KubeObject>[];
+export type ConvertedObjects = readonly DeepReadonly<KubeObject>[];
 
 /**
  * The complete definition of a kind. Routes, discovery, OpenAPI v3, type checks, defaults, Table columns, protobuf
@@ -189,7 +192,7 @@ export interface KindDefinition<T extends KubeObject> {
   readonly status?: boolean;
   /** Whether metadata.generation is maintained: it starts at 1, and is incremented whenever the spec changes. */
   readonly generation?: boolean;
-  readonly scale?: ScaleAccess<T>;
+  readonly scale?: ScaleAccessors<T>;
   readonly subresources?: readonly Subresource[];
   /** The supported verbs (default: all). For example, a Binding can only be created. */
   readonly verbs?: readonly string[];
@@ -249,7 +252,7 @@ export interface KindDefinition<T extends KubeObject> {
 /** The verbs of a subresource that passes any HTTP method through. */
 export const connectVerbs: readonly string[] = ["create", "delete", "get", "patch", "update"];
 
-interface ScaleAccess<T> {
+interface ScaleAccessors<T> {
   replicas(object: Observed<T>): number;
   statusReplicas(object: Observed<T>): number;
   /** The serialised label selector, for autoscalers. */
@@ -270,7 +273,7 @@ export type AnyKind = Kind<KubeObject>;
  * Whether this is the resource's primary version: the storage version, or `controllerVersion` if that is set. Code that
  * iterates over all objects uses only primary versions, so that it visits each object once.
  */
-export function isStoredVersion({ apiVersion, versions }: AnyKind): boolean {
+export function isPrimaryVersion({ apiVersion, versions }: AnyKind): boolean {
   return versions === undefined || (versions.controllerVersion ?? versions.storedVersion) === apiVersion;
 }
 

@@ -45,7 +45,7 @@ describe("the registry", () => {
     expect(registry.byName("events.events.k8s.io")?.group).toBe("events.k8s.io");
   });
 
-  test("finds kinds by URL and by object", () => {
+  test("finds a kind by group, version and plural, or by apiVersion and kind", () => {
     expect(registry.byResource("", "v1", "pods")?.kind).toBe("Pod");
     expect(registry.byResource("apps", "v1", "pods")).toBeUndefined();
     expect(registry.byKind("apps/v1", "Deployment")?.plural).toBe("deployments");

@@ -1,4 +1,4 @@
-import { type AnyKind, isStoredVersion } from "./kind.ts";
+import { type AnyKind, isPrimaryVersion } from "./kind.ts";
 import { qualifiedResource } from "./meta/status_error.ts";
 
 /**
@@ -123,7 +123,7 @@ export class KindRegistry {
 
   /** The kinds in a category such as "all", with one version of each resource. */
   inCategory(category: string): AnyKind[] {
-    return this.kinds.filter((kind) => kind.categories?.includes(category) === true && isStoredVersion(kind));
+    return this.kinds.filter((kind) => kind.categories?.includes(category) === true && isPrimaryVersion(kind));
   }
 
   /** Every name that `byName` accepts, for completion and typo suggestions. */

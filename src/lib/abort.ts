@@ -3,7 +3,7 @@
  * long-lived signals. On Bun, a signal from `AbortSignal.any` keeps its listeners until it is aborted, so the listeners
  * leak if it is never aborted. This happens, for example, when a simulation test kills a simulated process.
  */
-export function abortedWith(signal: AbortSignal): AbortController {
+export function childAbortController(signal: AbortSignal): AbortController {
   const child = new AbortController();
   const abort = () => child.abort(signal.reason);
   if (signal.aborted) abort();

@@ -6,7 +6,7 @@ test("parts are concatenated in order", () => {
   expect(concatBytes([])).toEqual(new Uint8Array(0));
 });
 
-test("slicing the result copies, even if the parts are Buffers", () => {
+test("slice() on the result returns a copy, even if the parts are Buffers", () => {
   const bytes = concatBytes([Buffer.from([1, 2])]);
   bytes.slice().fill(0);
   expect([...bytes]).toEqual([1, 2]);

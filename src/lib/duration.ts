@@ -8,20 +8,20 @@ export function humanDuration(milliseconds: number): string {
   if (seconds < 0) return "0s";
   if (seconds < 120) return `${seconds}s`;
   const minutes = Math.trunc(seconds / 60);
-  if (minutes < 10) return pair(minutes, "m", seconds % 60, "s");
+  if (minutes < 10) return formatTwoUnits(minutes, "m", seconds % 60, "s");
   if (minutes < 180) return `${minutes}m`;
   const hours = Math.trunc(minutes / 60);
-  if (hours < 8) return pair(hours, "h", minutes % 60, "m");
+  if (hours < 8) return formatTwoUnits(hours, "h", minutes % 60, "m");
   if (hours < 48) return `${hours}h`;
   const days = Math.trunc(hours / 24);
-  if (hours < 192) return pair(days, "d", hours % 24, "h");
+  if (hours < 192) return formatTwoUnits(days, "d", hours % 24, "h");
   if (hours < 24 * 365 * 2) return `${days}d`;
   const years = Math.trunc(hours / 24 / 365);
-  if (hours < 24 * 365 * 8) return pair(years, "y", days % 365, "d");
+  if (hours < 24 * 365 * 8) return formatTwoUnits(years, "y", days % 365, "d");
   return `${years}y`;
 }
 
-function pair(coarse: number, coarseUnit: string, fine: number, fineUnit: string): string {
+function formatTwoUnits(coarse: number, coarseUnit: string, fine: number, fineUnit: string): string {
   return fine === 0 ? `${coarse}${coarseUnit}` : `${coarse}${coarseUnit}${fine}${fineUnit}`;
 }
 

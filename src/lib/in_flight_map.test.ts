@@ -8,10 +8,10 @@ test("InFlightMap behaves like a Map sorted by key", () => {
     fc.property(numbers, fc.array(fc.nat(100)), (numbers, deletions) => {
       const inFlight = new InFlightMap<string>();
       const model = new Map<number, string>();
-      for (const [at, number] of numbers.entries()) {
-        inFlight.add(number, `${number}`);
-        model.set(number, `${number}`);
-        const deletedKey = deletions[at] ?? number;
+      for (const [at, key] of numbers.entries()) {
+        inFlight.add(key, `${key}`);
+        model.set(key, `${key}`);
+        const deletedKey = deletions[at] ?? key;
         expect(inFlight.get(deletedKey)).toBe(model.get(deletedKey));
         inFlight.delete(deletedKey);
         model.delete(deletedKey);

@@ -5,7 +5,7 @@
  * slower each time.
  */
 export class InFlightMap<Item> {
-  #numbers: number[] = [];
+  #keys: number[] = [];
   #items: Item[] = [];
 
   get size(): number {
@@ -13,26 +13,26 @@ export class InFlightMap<Item> {
   }
 
   /** Adds an item. `key` must not be in the map yet. */
-  add(number: number, item: Item): void {
-    const index = this.#indexOf(number);
-    this.#numbers.splice(index, 0, number);
+  add(key: number, item: Item): void {
+    const index = this.#indexOf(key);
+    this.#keys.splice(index, 0, key);
     this.#items.splice(index, 0, item);
   }
 
-  get(number: number): Item | undefined {
-    const index = this.#indexOf(number);
-    return this.#numbers[index] === number ? this.#items[index] : undefined;
+  get(key: number): Item | undefined {
+    const index = this.#indexOf(key);
+    return this.#keys[index] === key ? this.#items[index] : undefined;
   }
 
-  delete(number: number): void {
-    const index = this.#indexOf(number);
-    if (this.#numbers[index] !== number) return;
-    this.#numbers.splice(index, 1);
+  delete(key: number): void {
+    const index = this.#indexOf(key);
+    if (this.#keys[index] !== key) return;
+    this.#keys.splice(index, 1);
     this.#items.splice(index, 1);
   }
 
   clear(): void {
-    this.#numbers = [];
+    this.#keys = [];
     this.#items = [];
   }
 
@@ -42,11 +42,11 @@ export class InFlightMap<Item> {
   }
 
   /** Returns the index of `key`. For a missing key, returns the index at which it would be inserted. */
-  #indexOf(number: number): number {
-    let [low, high] = [0, this.#numbers.length];
+  #indexOf(key: number): number {
+    let [low, high] = [0, this.#keys.length];
     while (low < high) {
       const middle = (low + high) >> 1;
-      if ((this.#numbers[middle] ?? 0) < number) low = middle + 1;
+      if ((this.#keys[middle] ?? 0) < key) low = middle + 1;
       else high = middle;
     }
     return low;

@@ -55,16 +55,16 @@ describe("addresses", () => {
 });
 
 describe("networks", () => {
-  test("isStrictSubnet accepts only a smaller network inside the other", () => {
-    const inside = (inner: string, outer: string) => {
+  test("isStrictSubnet is true only if the first network is inside the second and smaller", () => {
+    const isSubnetOf = (inner: string, outer: string) => {
       const [a, b] = [parseCidr(inner), parseCidr(outer)];
       return a !== undefined && b !== undefined && isStrictSubnet(a, b);
     };
-    expect(inside("10.0.1.0/24", "10.0.0.0/16")).toBe(true);
-    expect(inside("10.0.0.0/16", "10.0.0.0/16")).toBe(false);
-    expect(inside("10.1.0.0/24", "10.0.0.0/16")).toBe(false);
-    expect(inside("2001:db8:1::/48", "2001:db8::/32")).toBe(true);
-    expect(inside("10.0.0.0/24", "::/0")).toBe(false);
+    expect(isSubnetOf("10.0.1.0/24", "10.0.0.0/16")).toBe(true);
+    expect(isSubnetOf("10.0.0.0/16", "10.0.0.0/16")).toBe(false);
+    expect(isSubnetOf("10.1.0.0/24", "10.0.0.0/16")).toBe(false);
+    expect(isSubnetOf("2001:db8:1::/48", "2001:db8::/32")).toBe(true);
+    expect(isSubnetOf("10.0.0.0/24", "::/0")).toBe(false);
   });
 
   test("get a warning if they are valid but not canonical", () => {

@@ -32,10 +32,10 @@ type Operand =
  * A part of a parsed template. Paths store no root, because outside a filter both "@" and "$" mean the current value,
  * as in kubectl. Inside a {range}, the current value is the current item.
  */
-type Node =
+type TemplateNode =
   | { readonly type: "text"; readonly text: string }
   | { readonly type: "path"; readonly steps: readonly Step[] }
-  | { readonly type: "range"; readonly steps: readonly Step[]; readonly body: readonly Node[] };
+  | { readonly type: "range"; readonly steps: readonly Step[]; readonly body: readonly TemplateNode[] };
 
 export interface JsonPathOptions {
   /** If true, a missing key prints nothing, as in kubectl get. Otherwise it is an error. */
@@ -48,7 +48,7 @@ export function jsonPath(
   { allowMissingKeys = true }: JsonPathOptions = {},
 ): (value: unknown) => string {
   const parser = new Parser(normalizeTemplate(template));
-  const nodes = parser.template(false);
+  const nodes = parser.parseTemplate(false);
   return (value) => render(nodes, value, value, allowMissingKeys);
 }
 
@@ -56,8 +56,8 @@ export function jsonPath(
  * Compiles a template into a function that returns the matched values and ignores literal text (-o jsonpath-as-json).
  */
 export function jsonPathList(template: string): (value: unknown) => unknown[] {
-  const nodes = new Parser(normalizeTemplate(template)).template(false);
-  const list = (templateNodes: readonly Node[], value: unknown, root: unknown): unknown[] =>
+  const nodes = new Parser(normalizeTemplate(template)).parseTemplate(false);
+  const list = (templateNodes: readonly TemplateNode[], value: unknown, root: unknown): unknown[] =>
     templateNodes.flatMap((node) => {
       if (node.type === "text") return [];
       const found = walk(node.steps, [value], root, true);
@@ -68,7 +68,7 @@ export function jsonPathList(template: string): (value: unknown) => unknown[] {
 
 /** Compiles one path ("{.status.phase}", ".status.phase" or "status.phase") into a function that lists matches. */
 export function jsonPathFinder(path: string): (value: unknown) => unknown[] {
-  const nodes = new Parser(normalizeTemplate(path)).template(false);
+  const nodes = new Parser(normalizeTemplate(path)).parseTemplate(false);
   const pathNode = nodes.find((node) => node.type === "path");
   return pathNode?.type === "path" ? (value) => walk(pathNode.steps, [value], value, true) : () => [];
 }
@@ -107,8 +107,8 @@ class Parser {
   }
 
   /** Parses to the end of the text, or to {end} inside a range. */
-  template(inRange: boolean): Node[] {
-    const nodes: Node[] = [];
+  parseTemplate(inRange: boolean): TemplateNode[] {
+    const nodes: TemplateNode[] = [];
     while (this.#at < this.#text.length) {
       const open = this.#text.indexOf("{", this.#at);
       const end = open < 0 ? this.#text.length : open;
@@ -126,8 +126,8 @@ class Parser {
         this.#at += "range".length;
         this.#skipSpaces();
         const { steps } = this.#path();
-        this.#close();
-        nodes.push({ type: "range", steps, body: this.template(true) });
+        this.#closeBrace();
+        nodes.push({ type: "range", steps, body: this.parseTemplate(true) });
         continue;
       }
       while (!this.#eat("}")) {
@@ -145,7 +145,7 @@ class Parser {
     return nodes;
   }
 
-  #close(): void {
+  #closeBrace(): void {
     this.#skipSpaces();
     if (!this.#eat("}")) this.#fail("needs a }");
   }
@@ -179,15 +179,16 @@ class Parser {
         else if (this.#text[this.#at] !== "[") steps.push({ type: "field", names: [this.#name()] });
       } else if (this.#eat(".")) {
         if (this.#eat("*")) steps.push({ type: "all" });
-        else if (this.#text[this.#at] !== "[" && !this.#atEnd()) steps.push({ type: "field", names: [this.#name()] });
+        else if (this.#text[this.#at] !== "[" && !this.#isAtPathEnd())
+          steps.push({ type: "field", names: [this.#name()] });
       } else if (this.#eat("[")) steps.push(this.#bracket());
       else break;
     }
-    if (steps.length === 0 && this.#text[this.#at] !== "}" && !this.#atEnd()) this.#fail("needs a path");
+    if (steps.length === 0 && this.#text[this.#at] !== "}" && !this.#isAtPathEnd()) this.#fail("needs a path");
     return { root, steps };
   }
 
-  #atEnd(): boolean {
+  #isAtPathEnd(): boolean {
     return /^[\s})\]=<>!]|^$/.test(this.#text.slice(this.#at));
   }
 
@@ -273,7 +274,7 @@ class Parser {
   }
 }
 
-function render(nodes: readonly Node[], value: unknown, root: unknown, allowMissing: boolean): string {
+function render(nodes: readonly TemplateNode[], value: unknown, root: unknown, allowMissing: boolean): string {
   let text = "";
   for (const node of nodes) {
     if (node.type === "text") text += node.text;

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { Counter, Histogram } from "./prometheus_metrics.ts";
 
-test("a counter keeps one series per label set, and forget() deletes a series", () => {
+test("a counter keeps one series per label set, and deleteSeries() deletes the matching series", () => {
   const counter = new Counter("requests_total", "Requests.");
   counter.add({ pod: "a" });
   counter.add({ pod: "b" });

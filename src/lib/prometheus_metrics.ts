@@ -1,5 +1,5 @@
 /** Counters and histograms for Prometheus. */
-import type { Family, Labels, Sample } from "./prometheus_text.ts";
+import type { Labels, MetricFamily, Sample } from "./prometheus_text.ts";
 
 interface Descriptor {
   readonly name: string;
@@ -26,7 +26,7 @@ export class Counter {
     for (const [key, { labels }] of this.#counts) if (isGone(labels)) this.#counts.delete(key);
   }
 
-  family(): Family {
+  family(): MetricFamily {
     return { ...this.#descriptor, type: "counter", samples: [...this.#counts.values()] };
   }
 }
@@ -55,7 +55,7 @@ export class Histogram {
     series.sum += seconds;
   }
 
-  family(): Family {
+  family(): MetricFamily {
     const samples: Sample[] = [];
     for (const { labels, counts, sum } of this.#series.values()) {
       let total = 0;

@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
-import { exposition } from "./prometheus_text.ts";
+import { formatPrometheusText } from "./prometheus_text.ts";
 
 test("samples are written with escaped labels, and empty families are omitted", () => {
   const samples = [{ value: 1 }, { labels: { path: 'a"\\\n' }, value: 2, atMs: 9.6 }];
-  const text = exposition([
+  const text = formatPrometheusText([
     { name: "empty", type: "counter", help: "Nothing.", samples: [] },
     { name: "up", type: "gauge", help: "Up.", samples },
   ]);

@@ -10,7 +10,7 @@ export interface Sample {
   readonly suffix?: string;
 }
 
-export interface Family {
+export interface MetricFamily {
   readonly name: string;
   readonly type: "counter" | "gauge" | "histogram";
   readonly help: string;
@@ -18,7 +18,7 @@ export interface Family {
 }
 
 /** Formats metric families in the Prometheus text format. Like Kubernetes, omits families without samples. */
-export function exposition(families: Iterable<Family>): string {
+export function formatPrometheusText(families: Iterable<MetricFamily>): string {
   let text = "";
   for (const { name, type, help, samples } of families) {
     if (samples.length === 0) continue;

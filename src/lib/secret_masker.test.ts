@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { SecretMasker } from "./secret_masker.ts";
 
-test("masks overlapping secrets and each line of a CRLF secret, but no short values", () => {
+test("masks overlapping secrets and each line of a multi-line secret, but does not mask short values", () => {
   const masker = SecretMasker.forLogs(["token", "token-two", "first\r\nsecond\r\n", "on"], 4);
   expect(masker.mask("token-two, token, first, second, on")).toBe("***, ***, ***, ***, on");
 });

@@ -121,22 +121,22 @@ export async function* readTar(
    * Yields the next `section.remainingBytes` bytes, and decrements that count as it goes. If the caller stops early, a
    * later call can read the rest.
    */
-  async function* take(part: { left: number }): AsyncGenerator<Uint8Array> {
-    while (part.left > 0) {
+  async function* take(section: { remainingBytes: number }): AsyncGenerator<Uint8Array> {
+    while (section.remainingBytes > 0) {
       if (buffered.length === 0) {
         const { done, value } = await chunks.next();
         if (done === true) throw new TruncatedArchive("the archive ends in the middle of an entry");
         buffered = value;
       }
-      const piece = buffered.subarray(0, part.left);
+      const piece = buffered.subarray(0, section.remainingBytes);
       buffered = buffered.subarray(piece.length);
-      part.left -= piece.length;
+      section.remainingBytes -= piece.length;
       if (piece.length > 0) yield piece;
     }
   }
   const readBytes = async (length: number) => {
     const pieces: Uint8Array[] = [];
-    for await (const piece of take({ left: length })) pieces.push(piece);
+    for await (const piece of take({ remainingBytes: length })) pieces.push(piece);
     return concatenate(pieces);
   };
   let [longPath, longTarget] = ["", ""];
@@ -186,7 +186,7 @@ export async function* readTar(
     const path = longPath || (prefix === "" ? readTextField(0, 100) : `${prefix}/${readTextField(0, 100)}`);
     const isHardLink = hardLinks && flag === "1";
     const type = isHardLink ? "file" : ({ "": "file", "0": "file", "2": "symlink", "5": "directory" } as const)[flag];
-    const body = { left: size };
+    const body = { remainingBytes: size };
     if (type !== undefined) {
       const target = longTarget || readTextField(157, 100);
       yield {

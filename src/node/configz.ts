@@ -5,7 +5,7 @@
 import { formatQuantity, quantityOf } from "../kinds/machinery/quantity.ts";
 import type { RuntimeVersion } from "./container/runtime.ts";
 import type { Amount, Threshold } from "./eviction/thresholds.ts";
-import type { NodeSettings, Reserved } from "./node_settings.ts";
+import type { NodeSettings, ReservedResources } from "./node_settings.ts";
 
 export interface ConfigzSources {
   readonly settings: NodeSettings;
@@ -30,7 +30,7 @@ function recordOfPresentValues(entries: readonly (readonly [string, string | fal
   return present.length === 0 ? undefined : Object.fromEntries(present);
 }
 
-function reservedResources({ cpuMillis, memoryBytes, storageBytes }: Reserved) {
+function reservedResources({ cpuMillis, memoryBytes, storageBytes }: ReservedResources) {
   return recordOfPresentValues([
     ["cpu", cpuMillis > 0 && `${cpuMillis}m`],
     ["memory", memoryBytes > 0 && bytesText(memoryBytes)],
@@ -81,7 +81,7 @@ export function configz(sources: ConfigzSources, runtime: RuntimeVersion | undef
     evictionHard: bySignal(({ graceMs, minAvailable }) => graceMs === 0 && amountText(minAvailable)),
     evictionSoft: bySignal(({ graceMs, minAvailable }) => graceMs > 0 && amountText(minAvailable)),
     evictionSoftGracePeriod: bySignal(({ graceMs }) => graceMs > 0 && durationText(graceMs)),
-    evictionMinimumReclaim: bySignal(({ reclaim }) => reclaim && amountText(reclaim)),
+    evictionMinimumReclaim: bySignal(({ minimumReclaim }) => minimumReclaim && amountText(minimumReclaim)),
     evictionPressureTransitionPeriod: durationText(transitionMs),
     evictionMaxPodGracePeriod: maxGraceSeconds || undefined,
     allowedUnsafeSysctls: settings.allowedUnsafeSysctls.length === 0 ? undefined : settings.allowedUnsafeSysctls,

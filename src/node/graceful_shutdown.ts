@@ -50,7 +50,7 @@ export class GracefulShutdown {
   }
 
   /** Why the node accepts no pods, or undefined if the host is not shutting down. */
-  get problem(): string | undefined {
+  get notReadyReason(): string | undefined {
     return this.#isShuttingDown ? "node is shutting down" : undefined;
   }
 

@@ -71,7 +71,7 @@ export interface PodFiles {
    * Bind-mounts `base`/`path` at `target`, replacing any earlier mount. This is safe even if containers modify `base`
    * concurrently. Throws if a symlink points outside `base`. Missing directories are created with the mode of `base`.
    */
-  mountInside(base: string, path: string, target: string): Promise<void>;
+  mountSubPath(base: string, path: string, target: string): Promise<void>;
   /**
    * Makes the directory a shared mount, so that mounts below it propagate between the host and containers. This works
    * even if the host's root mount is private.
@@ -110,7 +110,7 @@ export interface Dialer {
    */
   connect(address: string, port: number, signal: AbortSignal): Promise<Connection>;
   /** Like `connect`, but to the loopback address in the network namespace of the process `pid`. */
-  connectInside(pid: number, port: number, signal: AbortSignal): Promise<Connection>;
+  connectInNetns(pid: number, port: number, signal: AbortSignal): Promise<Connection>;
   /** Makes one unary gRPC call without TLS; `method` is "/SERVICE/METHOD". Throws the same errors as `connect`. */
   callGrpc(address: string, port: number, method: string, body: Uint8Array, signal: AbortSignal): Promise<GrpcResponse>;
 }

@@ -3,13 +3,13 @@ import { configMapKind } from "../kinds/core/config_map.ts";
 import { podKind } from "../kinds/core/pod.ts";
 import { secretKind } from "../kinds/core/secret.ts";
 import { simHostInfo } from "../sim/devices/host.ts";
-import { NodeInTest, scripted, web } from "./kubelet.test_support.ts";
+import { scriptedContainer, TestNode, web } from "./kubelet.test_support.ts";
 
-let node: NodeInTest;
+let node: TestNode;
 afterEach(() => node.stop());
 
-async function startNode(seed = 1): Promise<NodeInTest> {
-  node = new NodeInTest(seed);
+async function startNode(seed = 1): Promise<TestNode> {
+  node = new TestNode(seed);
   node.start();
   await node.until(() => node.nodeReady(), "a ready node");
   return node;
@@ -72,7 +72,7 @@ describe("a pod that is bound to the node", () => {
   test("is not affected by a kubelet restart", async () => {
     await startNode();
     await node.createPod("web", { containers: [{ ...web, readinessProbe: { httpGet: { port: 80 } } }] });
-    node.http.set("http://10.42.0.2:80/", 200);
+    node.httpStatusByUrl.set("http://10.42.0.2:80/", 200);
     await node.until(() => node.isReady("web"), "a ready pod");
     const transition = node.pod("web")?.status.conditions?.find(({ type }) => type === "Ready")?.lastTransitionTime;
     await node.stop();
@@ -94,13 +94,13 @@ describe("a pod that is bound to the node", () => {
     // Simulate a kubelet that was killed after starting the sandbox and before attaching its network.
     await node.stop();
     node.network.attached.clear();
-    node.docker.kill(node.containerOf("web"));
+    node.docker.kill(node.runningContainerId("web"));
     node.start();
     await node.until(() => node.containers().includes("web/1 running"), "a second instance");
     expect([...node.network.attached]).toEqual(attached);
   });
 
-  test("gets a missing veth back after a kubelet restart, and keeps running", async () => {
+  test("keeps running and has its missing veth re-created after a kubelet restart", async () => {
     await startNode();
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
@@ -109,14 +109,14 @@ describe("a pod that is bound to the node", () => {
     await node.stop();
     node.network.attached.clear();
     node.start();
-    await node.until(() => node.network.attached.size === 1, "the link");
+    await node.until(() => node.network.attached.size === 1, "the re-created veth");
     expect([...node.network.attached]).toEqual(attached);
     expect(node.containers()).toEqual(["web/0 running"]);
   });
 
   test("restarts an exited container immediately, then with exponential back-off", async () => {
     await startNode();
-    await node.createPod("crash", { containers: [scripted("sleep", "1000", "exit", "3")] });
+    await node.createPod("crash", { containers: [scriptedContainer("sleep", "1000", "exit", "3")] });
     const starts: number[] = [];
     let attempt = -1;
     await node.until(
@@ -152,7 +152,7 @@ describe("a pod that is bound to the node", () => {
 
   test("is not reported as ContainerCreating if the kubelet restarts during CrashLoopBackOff", async () => {
     await startNode();
-    await node.createPod("crash", { containers: [scripted("sleep", "1000", "exit", "3")] });
+    await node.createPod("crash", { containers: [scriptedContainer("sleep", "1000", "exit", "3")] });
     const state = () => node.pod("crash")?.status.containerStatuses?.[0]?.state;
     await node.until(() => state()?.waiting?.reason === "CrashLoopBackOff", "a crash loop");
     await node.stop();
@@ -172,7 +172,7 @@ describe("a pod that is bound to the node", () => {
       ["once", "0", "Succeeded"],
       ["fails", "2", "Failed"],
     ] as const) {
-      await node.createPod(name, { restartPolicy: "Never", containers: [scripted("exit", code)] });
+      await node.createPod(name, { restartPolicy: "Never", containers: [scriptedContainer("exit", code)] });
       await node.until(() => node.pod(name)?.status.phase === phase, "the terminal phase");
       expect(node.pod(name)?.status.conditions).toContainEqual(
         expect.objectContaining({ type: "PodReadyToStartContainers", status: "False" }),
@@ -183,8 +183,11 @@ describe("a pod that is bound to the node", () => {
 
   test("runs once if its restart policy is Never, and releases its IP", async () => {
     await startNode();
-    await node.createPod("once", { restartPolicy: "Never", containers: [scripted("print", "done", "exit", "0")] });
-    await node.createPod("fails", { restartPolicy: "Never", containers: [scripted("exit", "2")] });
+    await node.createPod("once", {
+      restartPolicy: "Never",
+      containers: [scriptedContainer("print", "done", "exit", "0")],
+    });
+    await node.createPod("fails", { restartPolicy: "Never", containers: [scriptedContainer("exit", "2")] });
     await node.until(() => node.pod("once")?.status.phase === "Succeeded", "success");
     await node.until(() => node.pod("fails")?.status.phase === "Failed", "failure");
     await node.clock.advance(5000);
@@ -209,15 +212,15 @@ describe("a pod that is bound to the node", () => {
       ],
       containers: [web],
     });
-    await node.until(() => node.containers().includes("first/0 running"), "the first");
+    await node.until(() => node.containers().includes("first/0 running"), "the first init container");
     await node.clock.advance(100);
     expect(node.containers()).toEqual(["first/0 running"]);
     expect(node.pod("staged")?.status.phase).toBe("Pending");
     expect(node.pod("staged")?.status.containerStatuses?.[0]?.state?.waiting?.reason).toBe("PodInitializing");
-    expect(node.condition("staged", "Initialized")).toBe("False");
+    expect(node.podConditionStatus("staged", "Initialized")).toBe("False");
     await node.until(() => node.isReady("staged"), "a ready pod");
     expect(node.containers()).toEqual(["first/0 exited", "second/0 exited", "web/0 running"]);
-    expect(node.condition("staged", "Initialized")).toBe("True");
+    expect(node.podConditionStatus("staged", "Initialized")).toBe("True");
   });
 
   test("fails if an init container fails and the restart policy is Never", async () => {
@@ -239,7 +242,7 @@ describe("a pod that is bound to the node", () => {
       containers: [web],
     });
     await node.until(() => node.isReady("side"), "a ready pod");
-    node.docker.kill(node.containerOf("helper"), 1);
+    node.docker.kill(node.runningContainerId("helper"), 1);
     await node.until(() => node.containers().includes("helper/1 running"), "the sidecar again");
     expect(node.containers()).toContain("web/0 running");
   });
@@ -259,7 +262,7 @@ describe("a pod that is bound to the node", () => {
       containers: [web],
     });
     await node.until(() => node.isReady("side"), "a ready pod");
-    node.docker.kill(node.containerOf("web"), 0);
+    node.docker.kill(node.runningContainerId("web"), 0);
     await node.until(() => node.containers().includes("web/0 exited"), "the main container's exit");
     await node.clock.advance(1000);
     expect(node.pod("side")?.status.phase).toBe("Running");
@@ -296,7 +299,7 @@ describe("a pod that is bound to the node", () => {
     // The allocated resources survive restarts of the kubelet and of the container.
     await node.stop();
     node.start();
-    node.docker.kill(node.containerOf("main"));
+    node.docker.kill(node.runningContainerId("main"));
     await node.until(() => node.containers().includes("main/1 running") && node.isReady("web"), "the next instance");
     expect(dockerResources()).toMatchObject({ cpuShares: 512 });
     expect(reportedResources()).toEqual(resourcesOf("500m", "32Mi"));
@@ -348,11 +351,11 @@ describe("a pod that is bound to the node", () => {
     expect(node.containers()).toContain("a/0 running");
   });
 
-  test("restarts a container for a resize, even if it exits with 0 under OnFailure", async () => {
+  test("restarts a container for a resize, even if the container exits with 0 and the restart policy is OnFailure", async () => {
     await startNode();
     const resourcesOf = (memory: string) => ({ requests: { memory } });
     const resizePolicy = [{ resourceName: "memory", restartPolicy: "RestartContainer" }];
-    const main = { ...scripted("exit-on-sigterm"), resources: resourcesOf("64Mi"), resizePolicy };
+    const main = { ...scriptedContainer("exit-on-sigterm"), resources: resourcesOf("64Mi"), resizePolicy };
     await node.createPod("web", { restartPolicy: "OnFailure", containers: [main] });
     await node.until(() => node.isReady("web"), "the pod to be ready");
     await node.resize("web", resourcesOf("32Mi"));
@@ -379,9 +382,9 @@ describe("a pod that is bound to the node", () => {
     expect(node.events("web").join("\n")).toContain(
       'Warning Unhealthy: Readiness probe failed: Get "http://10.42.0.2:80/ready": dial tcp 10.42.0.2:80: connect: connection refused',
     );
-    node.http.set("http://10.42.0.2:80/ready", 204);
+    node.httpStatusByUrl.set("http://10.42.0.2:80/ready", 204);
     await node.until(() => node.isReady("web"), "a ready pod");
-    node.http.set("http://10.42.0.2:80/ready", 500);
+    node.httpStatusByUrl.set("http://10.42.0.2:80/ready", 500);
     await node.until(() => !node.isReady("web"), "an unready pod");
     expect(node.containers()).toEqual(["web/0 running"]);
     expect(node.events("web").join("\n")).toContain("HTTP probe failed with statuscode: 500");
@@ -390,11 +393,11 @@ describe("a pod that is bound to the node", () => {
   test("is still probed for readiness while it terminates", async () => {
     await startNode();
     const readinessProbe = { httpGet: { path: "/", port: 80 }, periodSeconds: 1, failureThreshold: 1 };
-    node.http.set("http://10.42.0.2:80/", 200);
-    await node.createPod("web", { containers: [{ ...scripted("ignore-sigterm"), readinessProbe }] });
+    node.httpStatusByUrl.set("http://10.42.0.2:80/", 200);
+    await node.createPod("web", { containers: [{ ...scriptedContainer("ignore-sigterm"), readinessProbe }] });
     await node.until(() => node.isReady("web"), "a ready pod");
     await node.clock.complete(node.client.delete(podKind, { namespace: "default", name: "web" }), 1000);
-    node.http.set("http://10.42.0.2:80/", 500);
+    node.httpStatusByUrl.set("http://10.42.0.2:80/", 500);
     await node.until(() => node.pod("web") !== undefined && !node.isReady("web"), "an unready pod", 5000);
     expect(node.containers()).toEqual(["main/0 running"]);
   });
@@ -453,7 +456,7 @@ describe("a pod that is bound to the node", () => {
     expect(node.pod("far")?.status.phase).toBe("Pending");
     const pod = { namespace: "default", name: "far", uid: node.pod("far")?.metadata.uid ?? "" };
     const request = { pod, container: "main", follow: false, previous: false, timestamps: false };
-    await expect(node.kubelet?.link.logs(request, new AbortController().signal)).rejects.toThrow(
+    await expect(node.kubelet?.requestHandler.logs(request, new AbortController().signal)).rejects.toThrow(
       'container "main" in pod "far" is waiting to start: trying and failing to pull image',
     );
     node.docker.addImage("registry.invalid/far:1");
@@ -482,7 +485,7 @@ describe("a pod that is bound to the node", () => {
     expect(container?.config.env).toContainEqual({ name: "COLOUR", value: "blue" });
   });
 
-  test("gets volume updates at the legacy path if an earlier Wherry version started it", async () => {
+  test("still gets ConfigMap updates if its volume is at the path that an earlier Wherry version used", async () => {
     await startNode();
     const settings = { namespace: "default", name: "settings" };
     await node.clock.complete(node.client.create(configMapKind, { metadata: settings, data: { a: "old" } }), 1000);
@@ -519,26 +522,26 @@ describe("a pod that is bound to the node", () => {
     const file = (path: string) => node.files.text(`/data/kubelet/memory/${uid}/${path}`);
     expect([file("needed/colour"), file("later/key"), file("about/labels")]).toEqual(["blue", undefined, ""]);
 
-    const awaitChange = async <T>(request: Promise<T>) => node.clock.complete(request, 1000);
-    await awaitChange(
+    const completeRequest = async <T>(request: Promise<T>) => node.clock.complete(request, 1000);
+    await completeRequest(
       node.client.patch(podKind, { namespace: "default", name: "web" }, "application/merge-patch+json", {
         metadata: { labels: { a: "b" } },
       }),
     );
     await node.until(() => file("about/labels") === 'a="b"', "the label", 1000);
-    await awaitChange(
+    await completeRequest(
       node.client.patch(configMapKind, settings, "application/merge-patch+json", {
         data: { colour: null, shape: "round" },
       }),
     );
     const secret = { metadata: { namespace: "default", name: "later" }, data: { key: "dmFsdWU=" } };
-    await awaitChange(node.client.create(secretKind, secret));
-    await node.until(() => file("needed/shape") === "round", "the other settings", 61_000);
+    await completeRequest(node.client.create(secretKind, secret));
+    await node.until(() => file("needed/shape") === "round", "the updated ConfigMap file", 61_000);
     expect([file("needed/colour"), file("later/key")]).toEqual([undefined, "value"]);
 
     // If the source is deleted, a required volume keeps its files and an optional volume is emptied.
-    await awaitChange(node.client.delete(configMapKind, settings));
-    await awaitChange(node.client.delete(secretKind, { namespace: "default", name: "later" }));
+    await completeRequest(node.client.delete(configMapKind, settings));
+    await completeRequest(node.client.delete(secretKind, { namespace: "default", name: "later" }));
     await node.until(() => file("later/key") === undefined, "the removal of the Secret's file", 61_000);
     expect(file("needed/shape")).toBe("round");
     expect(node.events("web").at(-1)).toContain('MountVolume.SetUp failed for volume "needed"');

@@ -10,7 +10,7 @@ import { type Node, nodeKind } from "../kinds/core/node.ts";
 import type { EphemeralContainer, ResourceRequirements } from "../kinds/core/pod/container.ts";
 import type { PodSpec } from "../kinds/core/pod/spec.ts";
 import { type Pod, podKind } from "../kinds/core/pod.ts";
-import { editable, type Observed } from "../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../kinds/kind.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
 import { VirtualClock } from "../sim/clock.ts";
 import { SimDocker } from "../sim/devices/docker.ts";
@@ -25,7 +25,7 @@ import { createKubelet, type Kubelet } from "./kubelet.ts";
 import type { EndpointGate } from "./network/endpoint_gate.ts";
 import { defaultNodeSettings, type NodeSettings } from "./node_settings.ts";
 
-export class NodeInTest {
+export class TestNode {
   readonly clock = new VirtualClock();
   readonly random: SeededRandom;
   readonly api: FakeApi;
@@ -46,8 +46,8 @@ export class NodeInTest {
   /** The messages that were logged as warnings. */
   readonly warnings: string[] = [];
   /** HTTP status codes by URL. Requests to other URLs fail with ConnectionRefused. */
-  readonly http = new Map<string, number>();
-  readonly power = new SimShutdownInhibitor();
+  readonly httpStatusByUrl = new Map<string, number>();
+  readonly shutdownInhibitor = new SimShutdownInhibitor();
   settings: NodeSettings = defaultNodeSettings;
   /** Stands in for the Service proxy. The kubelet waits for the proxy to drain a pod before it stops the containers. */
   endpointGate: EndpointGate = { waitUntilDrained: () => Promise.resolve() };
@@ -76,7 +76,7 @@ export class NodeInTest {
 
   /** The kubelet's HTTP client, for probes and hooks. */
   async fetch(...[url]: Parameters<HttpClient["fetch"]>): Promise<Response> {
-    const status = this.http.get(url);
+    const status = this.httpStatusByUrl.get(url);
     if (status === undefined) throw new Error("ConnectionRefused");
     return new Response("", { status });
   }
@@ -118,8 +118,8 @@ export class NodeInTest {
       serviceCidr: "10.43.0.0/16",
       clusterDomain: "cluster.local",
       settings: this.settings,
-      shutdownInhibitor: this.power,
-      requestMetrics: () => [],
+      shutdownInhibitor: this.shutdownInhibitor,
+      apiClientMetrics: () => [],
       kubeletPort: 10250,
       kubeletVersion: "v1.35.0+wherry.0.1.0",
     });
@@ -152,20 +152,25 @@ export class NodeInTest {
 
   /** Adds an ephemeral container. */
   addEphemeralContainer(name: string, container: EphemeralContainer): Promise<void> {
-    return this.#change(name, ({ ephemeralContainers = [] }) => ({
+    return this.#updatePodSpec(name, ({ ephemeralContainers = [] }) => ({
       ephemeralContainers: [...ephemeralContainers, container],
     }));
   }
 
   /** Sets these resources on all containers of the pod. */
   resize(name: string, resources: ResourceRequirements): Promise<void> {
-    return this.#change(name, ({ containers }) => ({ containers: containers.map((each) => ({ ...each, resources })) }));
+    return this.#updatePodSpec(name, ({ containers }) => ({
+      containers: containers.map((each) => ({ ...each, resources })),
+    }));
   }
 
-  async #change(name: string, change: (spec: DeepReadonly<PodSpec>) => DeepReadonly<Partial<PodSpec>>): Promise<void> {
+  async #updatePodSpec(
+    name: string,
+    change: (spec: DeepReadonly<PodSpec>) => DeepReadonly<Partial<PodSpec>>,
+  ): Promise<void> {
     const pod = this.pod(name);
     if (pod === undefined) throw new Error(`no pod ${name}`);
-    const changed = editable({ ...pod, spec: { ...pod.spec, ...change(pod.spec) } });
+    const changed = mutableCopy({ ...pod, spec: { ...pod.spec, ...change(pod.spec) } });
     await this.clock.complete(this.client.update(podKind, changed), 1000);
   }
 
@@ -173,20 +178,20 @@ export class NodeInTest {
     return this.api.stored(podKind).find(({ metadata }) => metadata.name === name);
   }
 
-  node(): Observed<Node> | undefined {
+  nodeObject(): Observed<Node> | undefined {
     return this.api.stored(nodeKind)[0];
   }
 
-  condition(pod: string, type: string): string | undefined {
+  podConditionStatus(pod: string, type: string): string | undefined {
     return this.pod(pod)?.status.conditions?.find((condition) => condition.type === type)?.status;
   }
 
   nodeReady(): boolean {
-    return this.node()?.status.conditions?.find(({ type }) => type === "Ready")?.status === "True";
+    return this.nodeObject()?.status.conditions?.find(({ type }) => type === "Ready")?.status === "True";
   }
 
   isReady(name: string): boolean {
-    return this.condition(name, "Ready") === "True";
+    return this.podConditionStatus(name, "Ready") === "True";
   }
 
   events(pod: string): string[] {
@@ -207,7 +212,7 @@ export class NodeInTest {
       .sort();
   }
 
-  containerOf(name: string): string {
+  runningContainerId(name: string): string {
     const found = [...this.docker.containers.values()].find(
       ({ config, state }) => config.name === name && state === "running",
     );
@@ -219,4 +224,8 @@ export class NodeInTest {
 /** A container that runs until it is stopped. */
 export const web = { name: "web", image: "nginx" };
 /** A container that runs a script of the simulated runtime, such as `"sleep", "1000", "exit", "3"`. */
-export const scripted = (...script: string[]) => ({ name: "main", image: "busybox", command: ["sim", ...script] });
+export const scriptedContainer = (...script: string[]) => ({
+  name: "main",
+  image: "busybox",
+  command: ["sim", ...script],
+});

@@ -19,10 +19,10 @@ import { ImageExchange } from "./images/exchange.ts";
 import { keptImagesReader } from "./images/kept_images.ts";
 import { ImageOrigins } from "./images/origins.ts";
 import { noImagePeers } from "./images/peers.ts";
-import { PodLink } from "./kubelet_link.ts";
+import { KubeletRequestHandler } from "./kubelet_link.ts";
 import type { KubeletOptions } from "./kubelet_options.ts";
 import { KubeletRoot } from "./kubelet_root.ts";
-import { KubeletMeters } from "./metrics/kubelet_meters.ts";
+import { KubeletOperationMetrics } from "./metrics/kubelet_meters.ts";
 import { KubeletStats } from "./metrics/kubelet_stats.ts";
 import { meteredRuntime } from "./metrics/metered_runtime.ts";
 import { MeteredStorage } from "./metrics/metered_storage.ts";
@@ -43,9 +43,9 @@ export interface Kubelet {
   /** Runs until `signal` is aborted, and leaves all containers running. Never throws. */
   run(signal: AbortSignal): Promise<void>;
   /** Serves the API server's logs, exec, attach and port-forward requests. */
-  readonly link: PodLink;
+  readonly requestHandler: KubeletRequestHandler;
   /** Serves this node's images to other nodes. */
-  readonly images: ImageExchange;
+  readonly imageExchange: ImageExchange;
   /** Resolves when the Node is ready in the API. */
   readonly ready: Promise<void>;
   /** Deletes the usage history of a namespace that no longer exists. */
@@ -61,8 +61,8 @@ export function createKubelet(options: KubeletOptions): Kubelet {
   const log = options.log.with({ area: "kubelet" });
   const events = new EventRecorder({ client, clock, log, component: "kubelet", host: nodeName });
   const kubeletRoot = new KubeletRoot(options.dataDir);
-  const meters = new KubeletMeters(clock);
-  const runtime = meteredRuntime(options.runtime, clock, meters.runtime);
+  const metrics = new KubeletOperationMetrics(clock);
+  const runtime = meteredRuntime(options.runtime, clock, metrics.runtime);
   const ready = Promise.withResolvers<void>();
   // The signal that was passed to `run`. Until `run` is called, an aborted signal is the placeholder.
   let runSignal = AbortSignal.abort();
@@ -89,7 +89,7 @@ export function createKubelet(options: KubeletOptions): Kubelet {
   const origins = options.imageOrigins ?? new ImageOrigins(files, options.dataDir, runtime);
   const keptImages = keptImagesReader(options.serverClient ?? client, clock);
   const peers = options.imagePeers ?? noImagePeers;
-  const images = new ImageExchange({ runtime, clock, architecture: hostInfo.architecture, origins, peers });
+  const imageExchange = new ImageExchange({ runtime, clock, architecture: hostInfo.architecture, origins, peers });
 
   // Devices, storage and the network
   const devices = new NodeDevices({
@@ -120,9 +120,9 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     onProblemChanged: triggerNodeStatusUpdate,
   });
   const context = createWorkerContext(options, {
-    ...{ runtime, runtimeCache, images, origins, storage, devices, policies },
-    ...{ meters, events, log, kubeletRoot, pressures, assignedPods },
-    isShuttingDown: () => shutdown.problem !== undefined,
+    ...{ runtime, runtimeCache, imageExchange, origins, storage, devices, policies },
+    ...{ metrics, events, log, kubeletRoot, pressures, assignedPods },
+    isShuttingDown: () => shutdown.notReadyReason !== undefined,
     networkReady: () => network.ready,
     terminatingPods: () => workers.terminatingPods(),
   });
@@ -134,7 +134,7 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     runtime,
     runtimeCache,
     storage,
-    meters,
+    metrics,
     podsDir: kubeletRoot.podsDir,
     pods,
   });
@@ -145,7 +145,7 @@ export function createKubelet(options: KubeletOptions): Kubelet {
       events,
       runtimeCache,
       runtime,
-      meters,
+      metrics,
       pods,
       failPod,
       onConditionsChanged: triggerNodeStatusUpdate,
@@ -154,19 +154,20 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     reservedBytes: settings.reserved.memoryBytes,
     files: options.kernelFiles,
     cgroups: stats.usage.cgroups,
-    podDisks: stats.podDisks,
+    podDiskUsage: stats.podDisks,
     imageGc: new ImageGc({ runtime, origins, settings: settings.eviction.images, keptImages, clock, log }),
   });
   const registration = new NodeRegistration({
     ...options,
     ...{ events, runtime, log, pressures },
     serverClient: options.serverClient,
-    problems: () => [runtimeProblem, network.problem, shutdown.problem].filter((problem) => problem !== undefined),
+    problems: () =>
+      [runtimeProblem, network.problem, shutdown.notReadyReason].filter((problem) => problem !== undefined),
     networkProblems: () => networkRepair.problems,
     devices: (capacity) => devices.counts(capacity),
     onReady: () => ready.resolve(),
   });
-  const link = new PodLink({
+  const requestHandler = new KubeletRequestHandler({
     ...{ stats, runtime, origins, runtimeCache, clock, pods },
     config: options,
     dialer: options.dialer,
@@ -223,5 +224,11 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     await workers.stopped();
   }
 
-  return { run, link, images, ready: ready.promise, forgetUsage: (namespace) => stats.usage.forget(namespace) };
+  return {
+    run,
+    requestHandler,
+    imageExchange,
+    ready: ready.promise,
+    forgetUsage: (namespace) => stats.usage.forgetNamespace(namespace),
+  };
 }

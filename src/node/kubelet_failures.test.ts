@@ -1,25 +1,26 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { nodeKind } from "../kinds/core/node.ts";
-import { NodeInTest, scripted, web } from "./kubelet.test_support.ts";
+import { scriptedContainer, TestNode, web } from "./kubelet.test_support.ts";
 
-let node: NodeInTest;
+let node: TestNode;
 afterEach(() => node.stop());
 
-async function startNode(seed = 1): Promise<NodeInTest> {
-  node = new NodeInTest(seed);
+async function startNode(seed = 1): Promise<TestNode> {
+  node = new TestNode(seed);
   node.start();
   await node.until(() => node.nodeReady(), "a ready node");
   return node;
 }
 
 describe("after a failure on the host, the kubelet", () => {
-  const idOf = (name: string) => [...node.docker.containers].find(([, { config }]) => config.name === name)?.[0] ?? "";
+  const containerIdOf = (name: string) =>
+    [...node.docker.containers].find(([, { config }]) => config.name === name)?.[0] ?? "";
 
   test("fails a pod with restartPolicy: Never if its container is removed", async () => {
     await startNode();
-    await node.createPod("once", { containers: [scripted("ignore-sigterm")], restartPolicy: "Never" });
+    await node.createPod("once", { containers: [scriptedContainer("ignore-sigterm")], restartPolicy: "Never" });
     await node.until(() => node.isReady("once"), "a ready pod");
-    node.docker.forceRemove(idOf("main"));
+    node.docker.forceRemove(containerIdOf("main"));
     await node.until(() => node.pod("once")?.status.phase === "Failed", "the failure");
     await node.clock.advance(120_000);
     expect(node.containers()).toEqual([]);
@@ -33,9 +34,9 @@ describe("after a failure on the host, the kubelet", () => {
     await startNode();
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
-    node.docker.forceRemove(idOf("web"));
+    node.docker.forceRemove(containerIdOf("web"));
     await node.until(() => node.containers().includes("web/1 running"), "a second instance");
-    await node.createPod("loop", { containers: [scripted("exit", "3")] });
+    await node.createPod("loop", { containers: [scriptedContainer("exit", "3")] });
     const loopStatus = () => node.pod("loop")?.status.containerStatuses?.[0];
     await node.until(
       () => loopStatus()?.restartCount === 1 && loopStatus()?.state?.waiting !== undefined,
@@ -55,7 +56,7 @@ describe("after a failure on the host, the kubelet", () => {
     await node.until(() => node.pod("done")?.status.phase === "Succeeded", "the phase Succeeded");
     await node.until(() => node.containers().includes("part/0 exited"), "one container's exit");
     await node.clock.advance(5000);
-    for (const name of ["job", "part"]) node.docker.forceRemove(idOf(name));
+    for (const name of ["job", "part"]) node.docker.forceRemove(containerIdOf(name));
     await node.clock.advance(60_000);
     expect(node.containers()).toEqual(["web/0 running"]);
     for (const [pod, at] of [
@@ -65,7 +66,7 @@ describe("after a failure on the host, the kubelet", () => {
       expect(node.pod(pod)?.status.containerStatuses?.[at]?.state?.terminated).toMatchObject({ reason: "Completed" });
   });
 
-  test("kills containers whose sandbox was removed, so that they do not run twice", async () => {
+  test("kills the old containers if their sandbox was removed, so that two instances never run at once", async () => {
     await startNode();
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
@@ -94,7 +95,7 @@ describe("after a failure on the host, the kubelet", () => {
     const restarted = (name: string) => node.pod(name)?.status.containerStatuses?.[0]?.restartCount === 1;
     await node.until(
       () => ["a", "b", "c"].every((name) => restarted(name) && node.isReady(name)),
-      "all of them again",
+      "all pods to restart",
       10_000,
     );
   });
@@ -104,15 +105,15 @@ describe("after a failure on the host, the kubelet", () => {
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
     // Simulate Docker shutting down, during which container starts fail.
-    node.docker.fail("start", 1);
+    node.docker.setFailureRate("start", 1);
     node.docker.restart();
     const hasSandboxFailed = () =>
       node.events("web").filter((line) => line.includes("FailedCreatePodSandBox")).length > 0;
     await node.until(hasSandboxFailed, "a sandbox that does not start");
     await node.clock.advance(300_000);
     expect(node.docker.sandboxes.size).toBeLessThan(4);
-    node.docker.fail("start", 0);
-    await node.until(() => node.containers().includes("web/1 running"), "the pod again");
+    node.docker.setFailureRate("start", 0);
+    await node.until(() => node.containers().includes("web/1 running"), "the restarted container");
     await node.clock.advance(60_000);
     expect(node.isReady("web")).toBe(true);
     const running = [...node.docker.sandboxes.values()].filter(({ state }) => state === "running");
@@ -124,14 +125,14 @@ describe("after a failure on the host, the kubelet", () => {
   test("retries a failing sandbox with exponential back-off", async () => {
     await startNode();
     // Delay each failure, so that the containers are created while the sandbox is still starting.
-    node.docker.fail("start", 1, "StartFailed", 200);
+    node.docker.setFailureRate("start", 1, "StartFailed", 200);
     await node.createPod("web", { containers: [web] });
     await node.clock.advance(300_000);
     const attempts = [...node.docker.sandboxes.values()].map(({ config }) => config.attempt);
     expect(Math.max(...attempts)).toBeWithin(8, 20);
     const failures = node.events("web").filter((line) => line.startsWith("Warning"));
     expect(failures.filter((line) => !line.includes("FailedCreatePodSandBox"))).toEqual([]);
-    node.docker.fail("start", 0);
+    node.docker.setFailureRate("start", 0);
     await node.until(() => node.isReady("web"), "a ready pod", 40_000);
     expect(node.pod("web")?.status.containerStatuses?.[0]?.restartCount).toBe(0);
   });
@@ -139,11 +140,13 @@ describe("after a failure on the host, the kubelet", () => {
   test("reports readiness changes immediately, even while the pod's sync is backing off", async () => {
     await startNode();
     const readinessProbe = { httpGet: { path: "/", port: 80 }, periodSeconds: 1, failureThreshold: 1 };
-    node.http.set("http://10.42.0.2:80/", 200);
-    await node.createPod("web", { containers: [{ ...web, readinessProbe }, scripted("sleep", "5000", "exit", "1")] });
+    node.httpStatusByUrl.set("http://10.42.0.2:80/", 200);
+    await node.createPod("web", {
+      containers: [{ ...web, readinessProbe }, scriptedContainer("sleep", "5000", "exit", "1")],
+    });
     const isReady = () => node.pod("web")?.status.containerStatuses?.find(({ name }) => name === "web")?.ready;
     await node.until(() => isReady() === true, "a ready container");
-    node.docker.fail("remove", 1, "Unavailable");
+    node.docker.setFailureRate("remove", 1, "Unavailable");
     // Let the retry delay grow to its maximum.
     await node.clock.advance(300_000);
     for (const [code, ready] of [
@@ -151,23 +154,23 @@ describe("after a failure on the host, the kubelet", () => {
       [200, true],
       [500, false],
     ] as const) {
-      node.http.set("http://10.42.0.2:80/", code);
+      node.httpStatusByUrl.set("http://10.42.0.2:80/", code);
       await node.until(() => isReady() === ready, `${ready}`, 3000);
     }
   });
 
-  test("reports the new sandbox's IP even if Docker's list missed a failed first sandbox", async () => {
+  test("reports the second sandbox's IP if the first sandbox failed while Docker could not list containers", async () => {
     await startNode();
-    node.docker.fail("list", 1);
-    node.docker.fail("start", 1);
+    node.docker.setFailureRate("list", 1);
+    node.docker.setFailureRate("start", 1);
     await node.createPod("web", { containers: [web] });
     await node.until(
       () => node.events("web").some((line) => line.includes("FailedCreatePodSandBox")),
       "a failed attempt",
     );
-    node.docker.fail("start", 0);
+    node.docker.setFailureRate("start", 0);
     await node.until(() => [...node.docker.sandboxes.values()].some(({ state }) => state === "running"), "a sandbox");
-    node.docker.fail("list", 0);
+    node.docker.setFailureRate("list", 0);
     await node.until(() => node.isReady("web"), "a ready pod");
     await node.clock.advance(60_000);
     expect([...node.network.attached.values()]).toEqual([`${node.pod("web")?.status.podIP}/24`]);
@@ -179,14 +182,14 @@ describe("after a failure on the host, the kubelet", () => {
     await node.until(() => node.isReady("web"), "a ready pod");
     node.docker.becomeUnavailable();
     await node.until(() => !node.nodeReady(), "an unready node");
-    const condition = node.node()?.status.conditions?.find(({ type }) => type === "Ready");
+    const condition = node.nodeObject()?.status.conditions?.find(({ type }) => type === "Ready");
     expect(condition?.reason).toBe("KubeletNotReady");
     expect(condition?.message).toContain("container runtime is down");
     await node.createPod("later", { containers: [web] });
     await node.clock.advance(60_000);
     expect(node.isReady("web")).toBe(true);
     node.docker.becomeAvailable();
-    await node.until(() => node.nodeReady() && node.isReady("later"), "both");
+    await node.until(() => node.nodeReady() && node.isReady("later"), "a ready node and a ready pod");
     expect(node.containers()).toEqual(["web/0 running", "web/0 running"]);
   });
 
@@ -198,7 +201,7 @@ describe("after a failure on the host, the kubelet", () => {
       await node.clock.advance(5000);
     }
     expect(warnings()).toEqual(["restored parts of the pod network that another process removed"]);
-    const problemCondition = () => node.node()?.status.conditions?.find(({ type }) => type === "NetworkProblem");
+    const problemCondition = () => node.nodeObject()?.status.conditions?.find(({ type }) => type === "NetworkProblem");
     expect(problemCondition()).toBeUndefined();
     node.network.restoreError = "Cannot set the routes";
     await node.until(() => problemCondition()?.status === "True", "a condition", 10_000);
@@ -210,8 +213,12 @@ describe("after a failure on the host, the kubelet", () => {
     node.network.restoreError = undefined;
     await node.until(() => problemCondition() === undefined, "no condition", 10_000);
     // The Service proxy reports its problems through `endpointGate`. They set the same condition.
-    node.endpointGate = { ...node.endpointGate, problem: () => "Services do not follow" };
-    await node.until(() => problemCondition()?.message === "Services do not follow", "the proxy's problem", 10_000);
+    node.endpointGate = { ...node.endpointGate, problem: () => "Cannot update Service rules" };
+    await node.until(
+      () => problemCondition()?.message === "Cannot update Service rules",
+      "the proxy's problem",
+      10_000,
+    );
   });
 
   test("records Node events when readiness changes and when the node is cordoned", async () => {
@@ -227,11 +234,11 @@ describe("after a failure on the host, the kubelet", () => {
     node.docker.becomeAvailable();
     // The second NodeReady only increments the count of the first event.
     await node.until(() => node.nodeReady(), "a ready node");
-    const cordon = (unschedulable: boolean) =>
+    const setUnschedulable = (unschedulable: boolean) =>
       node.client.patch(nodeKind, { name: "boat" }, "application/merge-patch+json", { spec: { unschedulable } });
-    await node.clock.complete(cordon(true), 1000);
+    await node.clock.complete(setUnschedulable(true), 1000);
     await untilEventCount(3);
-    await node.clock.complete(cordon(false), 1000);
+    await node.clock.complete(setUnschedulable(false), 1000);
     await untilEventCount(4);
     expect(node.events("boat")).toEqual(expected);
   });
@@ -242,7 +249,7 @@ describe("after a failure on the host, the kubelet", () => {
       const names = ["a", "b", "c", "d", "e"];
       for (const name of names) await node.createPod(name, { containers: [{ ...web, name }] });
       for (const verb of ["create", "start", "stop", "remove", "list", "image"] as const)
-        node.docker.fail(verb, 0.2, "Unknown", node.random.fraction() * 500);
+        node.docker.setFailureRate(verb, 0.2, "Unknown", node.random.fraction() * 500);
       for (let step = 0; step < 10; step++) {
         await node.clock.advance(node.random.fraction() * 4000);
         const running = [...node.docker.containers.values()].filter(({ state }) => state === "running");
@@ -256,7 +263,8 @@ describe("after a failure on the host, the kubelet", () => {
           node.start();
         }
       }
-      for (const verb of ["create", "start", "stop", "remove", "list", "image"] as const) node.docker.fail(verb, 0);
+      for (const verb of ["create", "start", "stop", "remove", "list", "image"] as const)
+        node.docker.setFailureRate(verb, 0);
       await node.until(() => names.every((name) => node.isReady(name)), `ready pods with seed ${seed}`, 900_000);
       await node.clock.advance(60_000);
       const running = node.containers().filter((line) => line.endsWith("running"));

@@ -3,7 +3,7 @@
 import type { AttachRequest, ExecRequest, LogRequest } from "../additions/wherry_api/node/kubelet_link.ts";
 import { abortAfter, type Clock } from "../env/clock.ts";
 import type { ContainerStatus } from "../kinds/core/pod/status.ts";
-import { waitingText } from "../kinds/core/pod/waiting_container.ts";
+import { containerWaitingMessage } from "../kinds/core/pod/waiting_container.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { badRequest, notFound, StatusError } from "../kinds/meta/status_error.ts";
@@ -23,7 +23,7 @@ import { instancesOf, runningSandbox } from "./pod/actions.ts";
 import type { RuntimeCache } from "./pod/runtime_cache.ts";
 import { containerSpec } from "./pod/worker_context.ts";
 
-export interface LinkOptions extends KubeletApiSources {
+export interface KubeletRequestHandlerOptions extends KubeletApiSources {
   readonly runtime: ContainerRuntime;
   readonly runtimeCache: RuntimeCache;
   readonly dialer: Dialer;
@@ -47,10 +47,10 @@ function asStatusError(error: unknown): StatusError {
   return new StatusError(500, "InternalError", error.message, undefined, error);
 }
 
-export class PodLink {
-  readonly #options: LinkOptions;
+export class KubeletRequestHandler {
+  readonly #options: KubeletRequestHandlerOptions;
 
-  constructor(options: LinkOptions) {
+  constructor(options: KubeletRequestHandlerOptions) {
     this.#options = options;
   }
 
@@ -90,7 +90,7 @@ export class PodLink {
 
   #waitingError(pod: PodIdentity, container: string): StatusError {
     const reason = this.#statusOf(pod, container)?.state?.waiting?.reason ?? "ContainerCreating";
-    return badRequest(waitingText(container, pod.name, reason));
+    return badRequest(containerWaitingMessage(container, pod.name, reason));
   }
 
   /**
@@ -182,7 +182,7 @@ export class PodLink {
         // Try the pod's loopback address next, because databases and admin pages often listen only there.
         const sandbox = runningSandbox(runtimeCache.forPod(pod.uid));
         if (!sandbox?.pid || timeout.signal.aborted) throw error;
-        return dialer.connectInside(sandbox.pid, port, timeout.signal);
+        return dialer.connectInNetns(sandbox.pid, port, timeout.signal);
       });
     } catch (error) {
       throw new StatusError(

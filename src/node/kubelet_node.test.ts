@@ -1,31 +1,31 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { nodeKind } from "../kinds/core/node.ts";
 import { StatusError } from "../kinds/meta/status_error.ts";
-import { NodeInTest, scripted, web } from "./kubelet.test_support.ts";
+import { scriptedContainer, TestNode, web } from "./kubelet.test_support.ts";
 
-let node: NodeInTest;
+let node: TestNode;
 afterEach(() => node.stop());
 
-async function startNode(seed = 1): Promise<NodeInTest> {
-  node = new NodeInTest(seed);
+async function startNode(seed = 1): Promise<TestNode> {
+  node = new TestNode(seed);
   node.start();
   await node.until(() => node.nodeReady(), "a ready node");
   return node;
 }
 
-const ready = () => node.kubelet?.ready ?? Promise.reject(new Error("no kubelet was started"));
+const kubeletReady = () => node.kubelet?.ready ?? Promise.reject(new Error("no kubelet was started"));
 
 describe("the node", () => {
-  test("logs one warning for each period in which its status cannot be written", async () => {
+  test("logs only one status update warning per API outage", async () => {
     await startNode();
     const warningCount = () =>
       node.warnings.filter((text) => text.startsWith("cannot update the node's status")).length;
-    for (const times of [1, 2]) {
+    for (const outageCount of [1, 2]) {
       node.api.intercept = () => {
         throw new StatusError(503, "ServiceUnavailable", "There has been no leader for 6 s");
       };
       await node.clock.advance(120_000);
-      expect(warningCount()).toBe(times);
+      expect(warningCount()).toBe(outageCount);
       node.api.intercept = undefined;
       await node.clock.advance(60_000);
     }
@@ -40,7 +40,7 @@ describe("the node", () => {
 
   test("registers itself and renews its Lease, with few other API writes", async () => {
     await startNode();
-    expect(node.node()).toMatchObject({
+    expect(node.nodeObject()).toMatchObject({
       metadata: { name: "boat", labels: { "kubernetes.io/hostname": "boat", "kubernetes.io/arch": "amd64" } },
       spec: { podCIDR: "10.42.0.0/24" },
       status: {
@@ -60,7 +60,7 @@ describe("the node", () => {
 
   test("is Ready in its first status, and stays Ready across a kubelet restart", async () => {
     const readySince = () =>
-      node.node()?.status.conditions?.find(({ type, status }) => type === "Ready" && status === "True")
+      node.nodeObject()?.status.conditions?.find(({ type, status }) => type === "Ready" && status === "True")
         ?.lastTransitionTime;
     await startNode();
     const first = readySince();
@@ -68,12 +68,12 @@ describe("the node", () => {
     expect(node.api.calls.filter((call) => !/^(get|list|watch) /.test(call) && call.includes("nodes"))).toHaveLength(1);
     await node.stop();
     node.start();
-    await node.clock.complete(ready(), 5000);
+    await node.clock.complete(kubeletReady(), 5000);
     await node.clock.advance(20_000);
     expect(readySince()).toBe(first);
   });
 
-  test("resolves `ready` when its not-ready taint is removed, or after a short timeout", async () => {
+  test("resolves the `kubelet.ready` promise when the not-ready taint is removed, or after a short timeout", async () => {
     await startNode();
     const taints = [{ key: "node.kubernetes.io/not-ready", effect: "NoSchedule" }];
     for (const isTaintRemoved of [true, false]) {
@@ -84,7 +84,7 @@ describe("the node", () => {
       node.start();
       const startMs = node.clock.monotonicMs();
       let isReady = false;
-      ready().then(() => {
+      kubeletReady().then(() => {
         isReady = true;
       });
       await node.clock.advance(1500);
@@ -100,11 +100,13 @@ describe("the node", () => {
     const uid = await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
     const state = () => node.pod("web")?.status.ephemeralContainerStatuses?.[0]?.state;
-    const debug = { ...scripted("sleep", "5000", "exit", "3"), name: "debug" };
+    const debug = { ...scriptedContainer("sleep", "5000", "exit", "3"), name: "debug" };
     await node.addEphemeralContainer("web", { ...debug, targetContainerName: "web" });
     await node.until(() => state()?.running !== undefined, "the ephemeral container");
-    expect(node.docker.containers.get(node.containerOf("debug"))?.config.pidNamespaceOf).toBe(node.containerOf("web"));
-    const debugId = node.containerOf("debug");
+    expect(node.docker.containers.get(node.runningContainerId("debug"))?.config.pidNamespaceOf).toBe(
+      node.runningContainerId("web"),
+    );
+    const debugId = node.runningContainerId("debug");
     await node.until(() => state()?.terminated?.exitCode === 3, "its exit");
     // A restarted kubelet does not rerun the ephemeral container, even if it was removed from Docker.
     node.docker.forceRemove(debugId);
@@ -122,9 +124,11 @@ describe("the node", () => {
 
   test("serves the logs of a container's current and previous instances", async () => {
     await startNode();
-    const uid = await node.createPod("web", { containers: [scripted("print", "hello", "sleep", "5000", "exit", "1")] });
-    const link = node.kubelet?.link;
-    if (!link) throw new Error("no kubelet");
+    const uid = await node.createPod("web", {
+      containers: [scriptedContainer("print", "hello", "sleep", "5000", "exit", "1")],
+    });
+    const requestHandler = node.kubelet?.requestHandler;
+    if (!requestHandler) throw new Error("no kubelet");
     const request = (overrides: object) => ({
       pod: { namespace: "default", name: "web", uid },
       container: "main",
@@ -135,7 +139,7 @@ describe("the node", () => {
     });
     const read = async (overrides: object) => {
       let text = "";
-      const logStream = link.logs(request(overrides), new AbortController().signal);
+      const logStream = requestHandler.logs(request(overrides), new AbortController().signal);
       for await (const bytes of await node.clock.complete(logStream, 1000)) text += new TextDecoder().decode(bytes);
       return text;
     };

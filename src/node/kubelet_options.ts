@@ -12,9 +12,9 @@ import type { Log } from "../env/log.ts";
 import type { Pki } from "../env/pki.ts";
 import type { Random } from "../env/random.ts";
 import type { Pod } from "../kinds/core/pod.ts";
-import type { Family } from "../lib/prometheus_text.ts";
+import type { MetricFamily } from "../lib/prometheus_text.ts";
 import type { ContainerRuntime } from "./container/runtime.ts";
-import type { PluginLink } from "./csi/plugin_link.ts";
+import type { PluginSockets } from "./csi/plugin_link.ts";
 import type { EvictionOptions } from "./eviction/eviction.ts";
 import type { Dialer, HostInfo, PodFiles, ShutdownInhibitor } from "./host.ts";
 import type { ImageOrigins } from "./images/origins.ts";
@@ -58,7 +58,7 @@ export interface KubeletOptions {
   readonly dialer: Dialer;
   readonly files: PodFiles;
   readonly pki: Pick<Pki, "createStubRequest">;
-  readonly plugins: PluginLink;
+  readonly plugins: PluginSockets;
   /** Built-in CSI drivers. */
   readonly storagePlugins?: readonly StoragePlugin[];
   readonly hostInfo: HostInfo;
@@ -97,13 +97,13 @@ export interface KubeletOptions {
   readonly settings: NodeSettings;
   readonly shutdownInhibitor: ShutdownInhibitor;
   /** Metrics about the API requests of the kubelet's clients. */
-  readonly requestMetrics: () => readonly Family[] | Promise<readonly Family[]>;
+  readonly apiClientMetrics: () => readonly MetricFamily[] | Promise<readonly MetricFamily[]>;
   /** Statistics of the connections between this node's pods. Absent if they are not collected. */
-  readonly traffic?: KubeletTraffic;
+  readonly traffic?: TrafficStatsReader;
   /** The port that serves the kubelet's metrics. */
   readonly kubeletPort: number;
   /** For example "v1.37.0+wherry.0.1.0". */
   readonly kubeletVersion: string;
 }
 
-type KubeletTraffic = (() => Promise<NodeTraffic>) | undefined;
+type TrafficStatsReader = (() => Promise<NodeTraffic>) | undefined;

@@ -1,38 +1,38 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { podKind } from "../kinds/core/pod.ts";
-import { NodeInTest, scripted, web } from "./kubelet.test_support.ts";
+import { scriptedContainer, TestNode, web } from "./kubelet.test_support.ts";
 
-let node: NodeInTest;
+let node: TestNode;
 afterEach(() => node.stop());
 
-async function startNode(seed = 1): Promise<NodeInTest> {
-  node = new NodeInTest(seed);
+async function startNode(seed = 1): Promise<TestNode> {
+  node = new TestNode(seed);
   node.start();
   await node.until(() => node.nodeReady(), "a ready node");
   return node;
 }
 
 describe("pod termination", () => {
-  const remove = (name: string, options = {}) =>
+  const deletePod = (name: string, options = {}) =>
     node.clock.complete(node.client.delete(podKind, { namespace: "default", name }, options), 1000);
 
-  test("waits for the proxy to withdraw the pod's IP before stopping containers", async () => {
+  test("waits for the Service proxy to drain the pod's IP before stopping containers", async () => {
     await startNode();
-    const withdrawn = Promise.withResolvers<void>();
+    const drained = Promise.withResolvers<void>();
     const addresses: string[] = [];
     node.endpointGate = {
       waitUntilDrained: (address) => {
         addresses.push(address);
-        return withdrawn.promise;
+        return drained.promise;
       },
     };
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
-    await remove("web");
+    await deletePod("web");
     await node.clock.advance(2000);
     expect(addresses).toEqual(["10.42.0.2"]);
     expect(node.containers()).toEqual(["web/0 running"]);
-    withdrawn.resolve();
+    drained.resolve();
     await node.until(() => node.pod("web") === undefined, "the pod's deletion");
     await node.clock.advance(1000);
     expect(node.containers()).toEqual([]);
@@ -50,15 +50,18 @@ describe("pod termination", () => {
     };
     await node.createPod("web", { containers: [web], terminationGracePeriodSeconds: 60 });
     await node.until(() => node.isReady("web"), "a ready pod");
-    await remove("web", { gracePeriodSeconds: 60 });
+    await deletePod("web", { gracePeriodSeconds: 60 });
     await node.until(() => node.pod("web") === undefined, "the pod's deletion", 15_000);
   });
 
   test("sends SIGKILL after the grace period to a container that ignores SIGTERM", async () => {
     await startNode();
-    await node.createPod("stubborn", { containers: [scripted("ignore-sigterm")], terminationGracePeriodSeconds: 5 });
+    await node.createPod("stubborn", {
+      containers: [scriptedContainer("ignore-sigterm")],
+      terminationGracePeriodSeconds: 5,
+    });
     await node.until(() => node.isReady("stubborn"), "a ready pod");
-    await remove("stubborn");
+    await deletePod("stubborn");
     await node.clock.advance(4500);
     expect(node.pod("stubborn")).toBeDefined();
     await node.until(() => node.pod("stubborn") === undefined, "the pod's deletion", 2000);
@@ -67,13 +70,20 @@ describe("pod termination", () => {
   test("is immediate after a forced deletion, even if the pod is already terminating", async () => {
     await startNode();
     for (const name of ["running", "terminating"])
-      await node.createPod(name, { containers: [scripted("ignore-sigterm")], terminationGracePeriodSeconds: 300 });
+      await node.createPod(name, {
+        containers: [scriptedContainer("ignore-sigterm")],
+        terminationGracePeriodSeconds: 300,
+      });
     await node.until(() => node.isReady("running") && node.isReady("terminating"), "ready pods");
-    await remove("terminating");
+    await deletePod("terminating");
     await node.clock.advance(5000);
     expect(node.containers()).toEqual(["main/0 running", "main/0 running"]);
-    for (const name of ["running", "terminating"]) await remove(name, { gracePeriodSeconds: 0 });
-    await node.until(() => node.docker.sandboxes.size === 0 && node.containers().length === 0, "nothing", 4000);
+    for (const name of ["running", "terminating"]) await deletePod(name, { gracePeriodSeconds: 0 });
+    await node.until(
+      () => node.docker.sandboxes.size === 0 && node.containers().length === 0,
+      "no sandboxes or containers",
+      4000,
+    );
   });
 
   test("cleans up a pod that was deleted while the kubelet was down", async () => {
@@ -81,17 +91,17 @@ describe("pod termination", () => {
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
     await node.stop();
-    await remove("web", { gracePeriodSeconds: 0 });
+    await deletePod("web", { gracePeriodSeconds: 0 });
     node.start();
     await node.until(() => node.containers().length === 0, "no containers");
     await node.until(() => node.docker.sandboxes.size === 0, "no sandboxes");
   });
 
-  test("shortens the grace period of a container that a failed probe is already stopping", async () => {
+  test("shortens the grace period if the container is already stopping because of a failed probe", async () => {
     await startNode();
     const livenessProbe = { exec: { command: ["false"] }, periodSeconds: 1, failureThreshold: 1 };
     await node.createPod("slow", {
-      containers: [{ ...scripted("ignore-sigterm"), livenessProbe }],
+      containers: [{ ...scriptedContainer("ignore-sigterm"), livenessProbe }],
       terminationGracePeriodSeconds: 600,
     });
     await node.until(() => node.events("slow").some((event) => event.includes("Killing")), "the failed probe");
@@ -115,35 +125,38 @@ describe("pod termination", () => {
       containers: [web],
     });
     await node.until(() => node.isReady("side"), "a ready pod");
-    node.docker.kill(node.containerOf("web"), 0);
+    node.docker.kill(node.runningContainerId("web"), 0);
     await node.until(() => node.containers().includes("web/0 exited"), "the main container's exit");
     await node.clock.advance(2000);
-    await remove("side");
+    await deletePod("side");
     await node.clock.advance(5000);
     expect(node.containers()).toEqual(expect.arrayContaining(["first/0 running", "second/0 running"]));
-    await remove("side", { gracePeriodSeconds: 1 });
+    await deletePod("side", { gracePeriodSeconds: 1 });
     await node.until(() => node.pod("side") === undefined, "the pod's deletion", 6000);
   });
 
   test("finishes sooner if a second deletion shortens the grace period", async () => {
     await startNode();
-    await node.createPod("stubborn", { containers: [scripted("ignore-sigterm")], terminationGracePeriodSeconds: 300 });
+    await node.createPod("stubborn", {
+      containers: [scriptedContainer("ignore-sigterm")],
+      terminationGracePeriodSeconds: 300,
+    });
     await node.until(() => node.isReady("stubborn"), "a ready pod");
-    await remove("stubborn");
+    await deletePod("stubborn");
     await node.clock.advance(5000);
     expect(node.pod("stubborn")).toBeDefined();
-    await remove("stubborn", { gracePeriodSeconds: 3 });
+    await deletePod("stubborn", { gracePeriodSeconds: 3 });
     await node.until(() => node.pod("stubborn") === undefined, "the pod's deletion", 5000);
   });
 
-  test("removes containers that were created while Docker's lists were failing", async () => {
+  test("removes containers that were created while Docker could not list containers", async () => {
     await startNode();
-    node.docker.fail("list", 1);
+    node.docker.setFailureRate("list", 1);
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.containers().includes("web/0 running"), "a running container");
     node.client.delete(podKind, { namespace: "default", name: "web" }).catch(() => undefined);
     await node.clock.advance(2000);
-    node.docker.fail("list", 0);
+    node.docker.setFailureRate("list", 0);
     await node.clock.advance(60_000);
     expect(node.pod("web")).toBeUndefined();
     expect(node.containers()).toEqual([]);

@@ -6,7 +6,7 @@ import type { ShutdownSettings } from "./graceful_shutdown.ts";
  * The resources that are reserved for the system and unavailable to pods: the sum of `--system-reserved` and
  * `--kube-reserved`.
  */
-export interface Reserved {
+export interface ReservedResources {
   readonly cpuMillis: number;
   readonly memoryBytes: number;
   readonly storageBytes: number;
@@ -24,9 +24,9 @@ export interface NodeSettings {
   readonly shutdown: ShutdownSettings;
   /** The eviction thresholds and image garbage collection settings. */
   readonly eviction: EvictionSettings;
-  readonly reserved: Reserved;
+  readonly reserved: ReservedResources;
   /** `reserved`, split into `--system-reserved` and `--kube-reserved`. Reported by `/configz`. */
-  readonly reservedBy?: { readonly system: Reserved; readonly kube: Reserved };
+  readonly reservedBy?: { readonly system: ReservedResources; readonly kube: ReservedResources };
   readonly maxPods: number;
   /** From `--node-label`. */
   readonly labels: Readonly<Record<string, string>>;

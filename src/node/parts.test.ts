@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { BackOff } from "./container/back_off.ts";
 import { RuntimeError } from "./container/runtime.ts";
 import { dockerError, pullError } from "./docker/errors.ts";
-import { pauseProgram } from "./docker/pause_image.ts";
+import { buildPauseBinary } from "./docker/pause_image.ts";
 import { demultiplex, jsonLines } from "./docker/streams.ts";
 import { credentialsFor } from "./images/pull_secrets.ts";
 import { imageNameProblem } from "./images/reference.ts";
@@ -50,36 +50,36 @@ describe("Docker's streams", () => {
 });
 
 describe("a Docker error", () => {
-  const failure = (statusCode: number | undefined, message: string) =>
+  const httpError = (statusCode: number | undefined, message: string) =>
     Object.assign(new Error(message), statusCode === undefined ? {} : { statusCode });
   const codeOf = (error: unknown) => (error instanceof RuntimeError ? error.code : "");
 
   test("is mapped to a RuntimeError code", () => {
-    expect(codeOf(dockerError("x", failure(undefined, "connect ENOENT /var/run/docker.sock")))).toBe("Unavailable");
-    expect(codeOf(dockerError("x", failure(404, "(HTTP code 404) no such container - No such container: a ")))).toBe(
+    expect(codeOf(dockerError("x", httpError(undefined, "connect ENOENT /var/run/docker.sock")))).toBe("Unavailable");
+    expect(codeOf(dockerError("x", httpError(404, "(HTTP code 404) no such container - No such container: a ")))).toBe(
       "NotFound",
     );
-    expect(codeOf(dockerError("x", failure(404, "(HTTP code 404) unexpected - No such image: a:latest ")))).toBe(
+    expect(codeOf(dockerError("x", httpError(404, "(HTTP code 404) unexpected - No such image: a:latest ")))).toBe(
       "ImageNotFound",
     );
-    expect(codeOf(dockerError("x", failure(400, "OCI runtime create failed"), "start"))).toBe("StartFailed");
-    expect(dockerError("start it", failure(500, "(HTTP code 500) server error - no space left ")).message).toBe(
+    expect(codeOf(dockerError("x", httpError(400, "OCI runtime create failed"), "start"))).toBe("StartFailed");
+    expect(dockerError("start it", httpError(500, "(HTTP code 500) server error - no space left ")).message).toBe(
       "Cannot start it: no space left",
     );
   });
 
   test("is ImageNotFound if a pull finds no image, and RegistryUnavailable if the registry is unreachable", () => {
-    const unreachable = [
+    const unreachableMessages = [
       'Get "https://registry.invalid/v2/": dial tcp: lookup registry.invalid: no such host',
       'Get "https://registry-1.docker.io/v2/": net/http: TLS handshake timeout',
       'Get "https://r/v2/": context deadline exceeded (Client.Timeout exceeded while awaiting headers)',
     ];
-    for (const text of unreachable) expect(pullError("a", text).code).toBe("RegistryUnavailable");
-    const absent = [
+    for (const text of unreachableMessages) expect(pullError("a", text).code).toBe("RegistryUnavailable");
+    const notFoundMessages = [
       "manifest for nginx:nope not found: manifest unknown: manifest unknown",
       "pull access denied for absent, repository does not exist or may require 'docker login'",
     ];
-    for (const text of absent) expect(pullError("a", text).code).toBe("ImageNotFound");
+    for (const text of notFoundMessages) expect(pullError("a", text).code).toBe("ImageNotFound");
   });
 });
 
@@ -174,15 +174,15 @@ describe("the back-off", () => {
 
 describe("the pause binary", () => {
   test("is a small static ELF file, built only for amd64 and arm64", () => {
-    for (const [architecture, machine] of [
+    for (const [architecture, elfMachine] of [
       ["amd64", 62],
       ["arm64", 183],
     ] as const) {
-      const program = pauseProgram(architecture);
+      const program = buildPauseBinary(architecture);
       expect(program.length).toBeLessThan(250);
       expect([...program.subarray(0, 4)]).toEqual([0x7f, 0x45, 0x4c, 0x46]);
-      expect(new DataView(program.buffer).getUint16(18, true)).toBe(machine);
+      expect(new DataView(program.buffer).getUint16(18, true)).toBe(elfMachine);
     }
-    expect(() => pauseProgram("mips")).toThrow("mips");
+    expect(() => buildPauseBinary("mips")).toThrow("mips");
   });
 });

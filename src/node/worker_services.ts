@@ -11,7 +11,7 @@ import { IpAllocator } from "./network/ip_allocator.ts";
 import { PodAdmitter } from "./pod/admitter.ts";
 import { ObjectCache } from "./pod/object_cache.ts";
 import { ResourceAllocations } from "./pod/resource_allocations.ts";
-import { concurrentStarts, StartQueue } from "./pod/start_queue.ts";
+import { maxConcurrentSteps, StartQueue } from "./pod/start_queue.ts";
 import type { WorkerContext } from "./pod/worker_context.ts";
 import { allocatableOf } from "./status/node_status.ts";
 import { UnpackedImages } from "./volumes/unpacked_images.ts";
@@ -24,7 +24,7 @@ export interface KubeletComponents
     | "runtimeCache"
     | "storage"
     | "devices"
-    | "meters"
+    | "metrics"
     | "policies"
     | "events"
     | "log"
@@ -32,7 +32,7 @@ export interface KubeletComponents
     | "networkReady"
     | "terminatingPods"
   > {
-  readonly images: ImageExchange;
+  readonly imageExchange: ImageExchange;
   /** Records which images Wherry pulled from a registry. */
   readonly origins: ImageOrigins;
   pressures(): readonly PressureCondition[];
@@ -42,7 +42,7 @@ export interface KubeletComponents
 
 export function createWorkerContext(options: KubeletOptions, components: KubeletComponents): WorkerContext {
   const { client, clock, files, hostInfo, settings, nodeName } = options;
-  const { images, origins, pressures, isShuttingDown, assignedPods, ...shared } = components;
+  const { imageExchange, origins, pressures, isShuttingDown, assignedPods, ...shared } = components;
   const { runtime, runtimeCache, devices, kubeletRoot } = shared;
   const allocations = new ResourceAllocations();
   return {
@@ -66,14 +66,14 @@ export function createWorkerContext(options: KubeletOptions, components: Kubelet
     }),
     podNetwork: options.podNetwork,
     ipAllocator: new IpAllocator(options.podCidr, () => runtimeCache.addresses()),
-    puller: new ImagePuller(runtime, clock, images, origins),
+    puller: new ImagePuller(runtime, clock, imageExchange, origins),
     pki: options.pki,
     unpackedImages: new UnpackedImages(files, runtime, kubeletRoot.imageVolumesDir),
     probeEffects: { runtime, http: options.http, dialer: options.dialer, clock, paused: options.paused },
     lastFrozenMs: options.lastFrozenMs,
     endpointGate: options.endpointGate,
     objectCache: new ObjectCache(client, clock),
-    startQueue: new StartQueue(clock, concurrentStarts(hostInfo.cpus)),
+    startQueue: new StartQueue(clock, maxConcurrentSteps(hostInfo.cpus)),
     attachGate: new AttachGate(clock),
     nodeIp: options.nodeIp,
     allocatable: allocatableOf(hostInfo, settings),

@@ -37,7 +37,7 @@ test("the admitted addresses are the union of all policies' pods and IP blocks, 
   expect(admittedCidrs(allowFrom({ ipBlock: { cidr: "0.0.0.0/0", except: ["128.0.0.0/1"] } }))).toEqual(["0.0.0.0/1"]);
 });
 
-test("0.0.0.0/0 also admits IPv6 clients, unless the policy has IPv6 blocks", () => {
+test("0.0.0.0/0 also admits IPv6 clients, unless the policy lists IPv6 CIDRs", () => {
   const allIpv4 = { ipBlock: { cidr: "0.0.0.0/0" } };
   const office = { ipBlock: { cidr: "2001:db8::/32", except: ["2001:db8::/33"] } };
   expect(admittedCidrs(allowFrom({ ipBlock: { cidr: "::/0" } }))).toEqual(["::/0"]);

@@ -20,7 +20,7 @@ class PolicyFixture {
   readonly client = new Client(this.api);
   readonly kernel = new SimPolicies();
   readonly #stop = new AbortController();
-  readonly policies = new PolicyController({
+  readonly controller = new PolicyController({
     client: this.client,
     clock: this.clock,
     random: new SeededRandom(2),
@@ -41,16 +41,16 @@ class PolicyFixture {
 
   async start(): Promise<void> {
     await this.client.create(namespaceKind, { metadata: { name: "shop" } });
-    void this.policies.run(this.#stop.signal);
+    void this.controller.run(this.#stop.signal);
     await this.clock.advance(1000);
   }
 
-  pod(name: string): Promise<Observed<Pod>> {
+  createPod(name: string): Promise<Observed<Pod>> {
     const spec = { nodeName: "n1", containers: [{ name: "main", image: "tide:1" }] };
     return this.client.create(podKind, { metadata: { name, namespace: "shop", labels: { app: name } }, spec });
   }
 
-  async deny(): Promise<void> {
+  async createDenyPolicy(): Promise<void> {
     await this.client.create(networkPolicyKind, {
       metadata: { name: "deny", namespace: "shop" },
       spec: { podSelector: {}, policyTypes: ["Ingress"] },
@@ -66,42 +66,44 @@ describe("NetworkPolicies on a node", () => {
   test("cause no pod or namespace watches and no kernel rules while no policy exists", async () => {
     await using fixture = new PolicyFixture();
     await fixture.start();
-    const pod = await fixture.pod("web");
-    await fixture.policies.waitUntilEnforced(pod, "10.42.0.2");
+    const pod = await fixture.createPod("web");
+    await fixture.controller.waitUntilEnforced(pod, "10.42.0.2");
     const requestCount = () => fixture.api.calls.filter((call) => /^(list|watch) (pods|namespaces)/.test(call)).length;
     expect([requestCount(), fixture.kernel.view]).toEqual([0, undefined]);
-    await fixture.deny();
+    await fixture.createDenyPolicy();
     await fixture.clock.advance(1000);
     expect(fixture.restrictedPodIps).toEqual(["10.42.0.2"]);
     await fixture.client.delete(networkPolicyKind, { namespace: "shop", name: "deny" });
     await fixture.clock.advance(1000);
     expect(fixture.kernel.view).toBeUndefined();
     const before = requestCount();
-    await fixture.pod("other");
+    await fixture.createPod("other");
     await fixture.clock.advance(600_000);
     expect(requestCount()).toBe(before);
   });
 
-  test("are enforced before a pod is connected, even if the API does not have its IP yet", async () => {
+  test("are enforced before a pod joins the network, even if the pod's IP is not in the API yet", async () => {
     await using fixture = new PolicyFixture();
     await fixture.start();
-    await fixture.deny();
+    await fixture.createDenyPolicy();
     await fixture.clock.advance(1000);
     fixture.kernel.applyError = "nft says no";
-    const pod = await fixture.pod("web");
-    let isGuarded = false;
-    const guarded = fixture.policies.waitUntilEnforced(pod, "10.42.0.2").then(() => {
-      isGuarded = true;
+    const pod = await fixture.createPod("web");
+    let isEnforced = false;
+    const enforcement = fixture.controller.waitUntilEnforced(pod, "10.42.0.2").then(() => {
+      isEnforced = true;
     });
     await fixture.clock.advance(20_000);
-    expect(isGuarded).toBe(false);
-    expect((await fixture.policies.restore(false)).problems).toEqual(["NetworkPolicies are not enforced: nft says no"]);
+    expect(isEnforced).toBe(false);
+    expect((await fixture.controller.restore(/* checkKernel */ false)).problems).toEqual([
+      "NetworkPolicies are not enforced: nft says no",
+    ]);
     fixture.kernel.applyError = undefined;
     await fixture.clock.advance(6000);
-    await guarded;
+    await enforcement;
     expect(fixture.restrictedPodIps).toEqual(["10.42.0.2"]);
-    expect((await fixture.policies.restore(false)).problems).toEqual([]);
-    fixture.policies.releasePod(pod.metadata.uid);
+    expect((await fixture.controller.restore(/* checkKernel */ false)).problems).toEqual([]);
+    fixture.controller.releasePod(pod.metadata.uid);
     await fixture.clock.advance(1000);
     expect(fixture.restrictedPodIps).toEqual([]);
   });
@@ -115,7 +117,10 @@ describe("NetworkPolicies on a node", () => {
       spec: { podSelector: {}, egress: [{ to }] },
     });
     const node = await fixture.client.create(nodeKind, { metadata: { name: "n2" } });
-    await fixture.clock.complete(fixture.policies.waitUntilEnforced(await fixture.pod("web"), "10.42.0.2"), 5000);
+    await fixture.clock.complete(
+      fixture.controller.waitUntilEnforced(await fixture.createPod("web"), "10.42.0.2"),
+      5000,
+    );
     const rules = () => [...(fixture.kernel.view?.chains.values() ?? [])].join();
     expect(rules()).not.toContain("192.0.2.2");
     const status = {
@@ -137,8 +142,8 @@ describe("NetworkPolicies on a node", () => {
     const metadata = { name: "web-n1", namespace: "shop", uid: "u1", resourceVersion: "", annotations };
     const kind = { apiVersion: "v1", kind: "Pod" };
     const pod: Observed<Pod> = { ...kind, metadata: { ...metadata, creationTimestamp: "" }, spec, status: {} };
-    const running = fixture.policies.run(fixture.signal);
-    await fixture.clock.complete(fixture.policies.waitUntilEnforced(pod, "10.42.0.2"), 11_000);
+    const running = fixture.controller.run(fixture.signal);
+    await fixture.clock.complete(fixture.controller.waitUntilEnforced(pod, "10.42.0.2"), 11_000);
     expect(fixture.kernel.applyCount).toBe(0);
     void running;
   });
@@ -146,9 +151,9 @@ describe("NetworkPolicies on a node", () => {
   test("are not reapplied after irrelevant pod changes", async () => {
     await using fixture = new PolicyFixture();
     await fixture.start();
-    await fixture.deny();
-    const pod = await fixture.pod("web");
-    await fixture.clock.complete(fixture.policies.waitUntilEnforced(pod, "10.42.0.2"), 5000);
+    await fixture.createDenyPolicy();
+    const pod = await fixture.createPod("web");
+    await fixture.clock.complete(fixture.controller.waitUntilEnforced(pod, "10.42.0.2"), 5000);
     await fixture.clock.advance(1000);
     const { applyCount } = fixture.kernel;
     const status = { phase: "Running", podIP: "10.42.0.2" };

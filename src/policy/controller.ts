@@ -10,15 +10,15 @@ import type { Observed } from "../kinds/kind.ts";
 import { type NetworkPolicy, networkPolicyKind } from "../kinds/networking/network_policy.ts";
 import { backoffDelayMs } from "../lib/backoff.ts";
 import { type AdmittedClients, admittedClients } from "./admitted_clients.ts";
-import { LimitEvents } from "./limit_events.ts";
+import { ComposePolicyWarnings } from "./limit_events.ts";
 import { type PolicyInputs, type PolicyPod, policyView } from "./policy_plan.ts";
 import { policyPod } from "./policy_pod.ts";
-import type { NodeNetwork, PolicyLink } from "./policy_view.ts";
+import type { NodeNetwork, PolicyFirewall } from "./policy_view.ts";
 import { ReferencedObjects, type ReferencedObjectsOptions } from "./referenced_objects.ts";
 
 export interface PolicyControllerOptions extends ReferencedObjectsOptions {
   /** The interface through which rules are written to the kernel. */
-  readonly link: PolicyLink;
+  readonly link: PolicyFirewall;
   readonly node: NodeNetwork;
   /** The cluster DNS address, if the nodes serve DNS. */
   readonly clusterDns?: string | undefined;
@@ -51,7 +51,7 @@ interface LocalPod {
 export class PolicyController {
   readonly #options: PolicyControllerOptions;
   readonly #policies: Informer<NetworkPolicy>;
-  readonly #limitEvents: LimitEvents;
+  readonly #composePolicyWarnings: ComposePolicyWarnings;
   readonly #localPods = new Map<string, LocalPod>();
   readonly #waiters = new Set<{ readonly generation: number; readonly resolve: () => void }>();
   /** Watches the objects that policies refer to, such as pods and namespaces. Undefined while there are no policies. */
@@ -68,7 +68,7 @@ export class PolicyController {
   constructor(options: PolicyControllerOptions) {
     this.#options = options;
     this.#policies = new Informer(networkPolicyKind, options);
-    this.#limitEvents = new LimitEvents({ ...options, host: options.nodeName });
+    this.#composePolicyWarnings = new ComposePolicyWarnings({ ...options, host: options.nodeName });
     const markChanged = () => this.#markChanged();
     this.#policies.on({
       add: markChanged,
@@ -174,7 +174,7 @@ export class PolicyController {
     this.#options.onRestrictedPods?.(new Set(view?.sets.get("ingress")?.elements.keys()), admitted);
     await this.#serialize(() => this.#options.link.apply(view));
     this.#appliedGeneration = generation;
-    this.#limitEvents.update(
+    this.#composePolicyWarnings.update(
       inputs?.policies ?? [],
       [...this.#localPods.values()].map(({ pod }) => pod),
     );

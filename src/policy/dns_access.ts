@@ -9,8 +9,8 @@ import type { DeepReadonly } from "../kinds/schema.ts";
 import { parseIp } from "../lib/ip.ts";
 import { blockRanges } from "./rule_text.ts";
 
-const serverLabels = { "k8s-app": "kube-dns" };
-const serverNamespace = "kube-system";
+const kubeDnsLabels = { "k8s-app": "kube-dns" };
+const kubeDnsNamespace = "kube-system";
 const portNames = { udp: "dns", tcp: "dns-tcp" } as const;
 
 type Namespaces = ReadonlyMap<string, Readonly<Record<string, string>>>;
@@ -27,9 +27,9 @@ export function blockedDnsProtocols(
     if (ipBlock !== undefined) return blockRanges(ipBlock).some(({ from, to }) => from <= address && address <= to);
     const isInNamespace =
       namespaceSelector === undefined
-        ? metadata?.namespace === serverNamespace
-        : matchesSelector(namespaceSelector, namespaces.get(serverNamespace));
-    return isInNamespace && matchesSelector(podSelector ?? {}, serverLabels);
+        ? metadata?.namespace === kubeDnsNamespace
+        : matchesSelector(namespaceSelector, namespaces.get(kubeDnsNamespace));
+    return isInNamespace && matchesSelector(podSelector ?? {}, kubeDnsLabels);
   };
   return (["udp", "tcp"] as const).filter(
     (protocol) =>

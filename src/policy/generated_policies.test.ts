@@ -20,9 +20,9 @@ const policy = (name: string, spec: NetworkPolicy["spec"]): NetworkPolicy => ({
   metadata: { namespace: "shop", name },
   spec,
 });
-const pod = (host: number, namespace: string, labels: Record<string, string>) => ({
+const pod = (lastOctet: number, namespace: string, labels: Record<string, string>) => ({
   ...{ namespace, labels, ports: [], isLocal: true },
-  address: `10.42.0.${host}`,
+  address: `10.42.0.${lastOctet}`,
 });
 
 // Wherry generates a NetworkPolicy for each Compose service. If a user's policy selects the same pod, the generated
@@ -30,7 +30,7 @@ const pod = (host: number, namespace: string, labels: Record<string, string>) =>
 test.each([
   ["db-networks", serviceLabels],
   ["db-run-1", oneOffLabels],
-])("a user's policy limits the generated policy %s to same-namespace Compose networks", (name, matchLabels) => {
+])("the generated policy %s is narrowed if a user's policy selects the same pod", (name, matchLabels) => {
   const generated = policy(name, {
     podSelector: { matchLabels },
     policyTypes: ["Ingress", "Egress"],
@@ -41,29 +41,34 @@ test.each([
     pod(1, "shop", { ...matchLabels, ...networkLabels }),
     ...[pod(3, "shop", networkLabels), pod(5, "shop", {}), pod(7, "other", networkLabels), pod(9, "other", {})],
   ];
-  const outcome = (...userPolicies: NetworkPolicy["spec"][]) => {
+  const allowedTraffic = (...userPolicies: NetworkPolicy["spec"][]) => {
     const policies = [generated, ...userPolicies.map((spec) => policy("own", spec))];
     const inputs = { policies, pods, namespaces: new Map(["shop", "other"].map((one) => [one, {}])) };
     const node = { podCidr: "10.42.0.0/24", clusterCidr: "10.42.0.0/16", bridge: "wherry0" };
     const { sets, chains } = policyView({ ...inputs, node, clusterDns: "10.43.0.10" });
     const rules = chains.get(sets.get("ingress")?.elements.get("10.42.0.1")?.replace("jump ", "") ?? "") ?? [];
     const sources = (rule: string) => sets.get(/@(\S+)/.exec(rule)?.[1] ?? "")?.elements.keys() ?? [rule];
-    const hosts = (addresses?: readonly string[]) =>
+    const lastOctets = (addresses?: readonly string[]) =>
       addresses
         ?.map((one) => one.replace(/^10.42.0.|.32$/g, ""))
         .sort()
         .join();
     return {
-      kernel: hosts(rules.filter((rule) => rule !== "drop").flatMap((rule) => [...sources(rule)])),
-      proxy: hosts(admittedClients(inputs)("10.42.0.1", 80)),
+      kernel: lastOctets(rules.filter((rule) => rule !== "drop").flatMap((rule) => [...sources(rule)])),
+      proxy: lastOctets(admittedClients(inputs)("10.42.0.1", 80)),
       // The nft set "nameless" lists the pods whose DNS queries are blocked.
       hasDns: !sets.get("nameless")?.elements.has("10.42.0.1 . udp"),
     };
   };
-  const unrestrictedOutcome = { kernel: "1,3,5,7,9,tcp dport { 80 } return", proxy: undefined, hasDns: true };
-  expect(outcome()).toEqual(unrestrictedOutcome);
-  expect(outcome({ podSelector: { matchLabels: { app: "unrelated" } } })).toEqual(unrestrictedOutcome);
-  expect(outcome({ podSelector: {} })).toEqual({ kernel: "1,3", proxy: "1,3", hasDns: true });
-  expect(outcome({ podSelector: {}, policyTypes: ["Egress"] })).toEqual({ ...unrestrictedOutcome, hasDns: false });
-  expect(outcome({ podSelector: {} }, { podSelector: {}, ingress: [{ ports: [{ port: 80 }] }] }).proxy).toBeUndefined();
+  const unrestrictedTraffic = { kernel: "1,3,5,7,9,tcp dport { 80 } return", proxy: undefined, hasDns: true };
+  expect(allowedTraffic()).toEqual(unrestrictedTraffic);
+  expect(allowedTraffic({ podSelector: { matchLabels: { app: "unrelated" } } })).toEqual(unrestrictedTraffic);
+  expect(allowedTraffic({ podSelector: {} })).toEqual({ kernel: "1,3", proxy: "1,3", hasDns: true });
+  expect(allowedTraffic({ podSelector: {}, policyTypes: ["Egress"] })).toEqual({
+    ...unrestrictedTraffic,
+    hasDns: false,
+  });
+  expect(
+    allowedTraffic({ podSelector: {} }, { podSelector: {}, ingress: [{ ports: [{ port: 80 }] }] }).proxy,
+  ).toBeUndefined();
 });

@@ -21,17 +21,17 @@ export function isGenerated({ metadata, spec }: Policy): boolean {
   return labels[composeProjectLabel] !== undefined && metadata?.name === `${labels["app.kubernetes.io/name"]}-networks`;
 }
 
-export const isLimited = (podPolicies: readonly Policy[]): boolean =>
+export const hasGeneratedAndUserPolicies = (podPolicies: readonly Policy[]): boolean =>
   podPolicies.some(isGenerated) && !podPolicies.every(isGenerated);
 
 /** Returns the policies to enforce for one pod and direction, with the generated policies narrowed if necessary. */
 export function enforcedPolicies(podPolicies: readonly Policy[]): readonly Policy[] {
-  return isLimited(podPolicies)
-    ? podPolicies.map((policy) => (isGenerated(policy) ? limitToComposeNetworks(policy) : policy))
+  return hasGeneratedAndUserPolicies(podPolicies)
+    ? podPolicies.map((policy) => (isGenerated(policy) ? narrowToComposeNetworks(policy) : policy))
     : podPolicies;
 }
 
-function limitToComposeNetworks(policy: Policy): Policy {
+function narrowToComposeNetworks(policy: Policy): Policy {
   const { ingress = [], egress = [], ...spec } = policy.spec ?? {};
   return {
     ...policy,
@@ -39,15 +39,15 @@ function limitToComposeNetworks(policy: Policy): Policy {
       ...spec,
       // Drop rules that have no peers left, because such a rule would allow everything.
       ingress: ingress
-        .map((rule) => ({ ...rule, from: networkPeers(rule.from) }))
+        .map((rule) => ({ ...rule, from: composeNetworkPeers(rule.from) }))
         .filter(({ from }) => from.length > 0),
-      egress: egress.map((rule) => ({ ...rule, to: networkPeers(rule.to) })).filter(({ to }) => to.length > 0),
+      egress: egress.map((rule) => ({ ...rule, to: composeNetworkPeers(rule.to) })).filter(({ to }) => to.length > 0),
     },
   };
 }
 
 /** Keeps only the peers that select members of a Compose network, and restricts them to the policy's namespace. */
-function networkPeers(peers: readonly Peer[] = []): Peer[] {
+function composeNetworkPeers(peers: readonly Peer[] = []): Peer[] {
   const isNetwork = (key: string) => /^(shared-)?network\.compose\.wherry\.io\//.test(key);
   return peers.flatMap(({ podSelector }) =>
     podSelector && Object.keys(podSelector.matchLabels ?? {}).some(isNetwork) ? [{ podSelector }] : [],

@@ -13,7 +13,7 @@ const podPeer = (name: string) => ({ podSelector: { matchLabels: { "app.kubernet
 test.each<[string, NetworkPolicyPeer[], NetworkPolicyPort[], number[]]>([
   ["the node", [{ ipBlock: { cidr: "192.0.2.0/24" } }], [], [80, 443]],
   ["one port of the node", [{ ipBlock: { cidr: "192.0.2.1/32" } }], [{ port: 400, endPort: 500 }], [443]],
-  ["a block without the node", [{ ipBlock: { cidr: "0.0.0.0/0", except: ["192.0.2.0/24"] } }], [], []],
+  ["an ipBlock that excludes the node", [{ ipBlock: { cidr: "0.0.0.0/0", except: ["192.0.2.0/24"] } }], [], []],
   ["ingress-nginx", [namespacePeer("ingress-nginx")], [], [80, 443]],
   ["a named port of ingress-nginx", [namespacePeer("ingress-nginx")], [{ port: "https" }], [443]],
   ["Traefik's container port", [{ ...namespacePeer("kube-system"), ...podPeer("traefik") }], [{ port: 8000 }], [80]],
@@ -23,7 +23,7 @@ test.each<[string, NetworkPolicyPeer[], NetworkPolicyPort[], number[]]>([
   ["UDP to ingress-nginx", [namespacePeer("ingress-nginx")], [{ protocol: "UDP" }], []],
   ["another namespace", [namespacePeer("monitoring")], [], []],
   ["port 8443 anywhere", [], [{ port: 8443 }], []],
-])("an egress rule for %s opens the right ingress ports", (_, peers, ports, expected) => {
+])("an egress rule for %s allows the expected ports of the ingress proxy", (_, peers, ports, expected) => {
   const text = proxyRuleText({ peers, ports }, "shop", inputs).join("\n");
   expect([...text.matchAll(/192\.0\.2\.1 \. (\d+)/g)].map(([, port]) => Number(port)).sort((a, b) => a - b)).toEqual(
     expected,

@@ -7,7 +7,7 @@ import { type EventOptions, EventRecorder } from "../client/events.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { matchesSelector } from "../kinds/meta/label_selector.ts";
-import { isGenerated, isLimited } from "./generated_policies.ts";
+import { hasGeneratedAndUserPolicies, isGenerated } from "./generated_policies.ts";
 import { type PolicyInputs, restricts } from "./policy_plan.ts";
 
 const advice = {
@@ -15,7 +15,7 @@ const advice = {
   egress: "Allow other destinations, including DNS, in a policy of your own",
 };
 
-export class LimitEvents {
+export class ComposePolicyWarnings {
   readonly #events: EventRecorder;
   #reported = new Set<string>();
 
@@ -30,12 +30,12 @@ export class LimitEvents {
     const byNamespace = Map.groupBy(policies, ({ metadata }) => metadata?.namespace);
     for (const pod of pods) {
       const namespacePolicies = byNamespace.get(pod.metadata.namespace) ?? [];
-      if (!isLimited(namespacePolicies)) continue;
+      if (!hasGeneratedAndUserPolicies(namespacePolicies)) continue;
       for (const direction of ["ingress", "egress"] as const) {
         const selectingPolicies = namespacePolicies.filter(
           ({ spec }) => restricts(spec, direction) && matchesSelector(spec?.podSelector ?? {}, pod.metadata.labels),
         );
-        if (!isLimited(selectingPolicies)) continue;
+        if (!hasGeneratedAndUserPolicies(selectingPolicies)) continue;
         const policyNames = (generated: boolean) =>
           selectingPolicies
             .flatMap((policy) => (isGenerated(policy) === generated ? [policy.metadata?.name] : []))

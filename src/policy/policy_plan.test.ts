@@ -13,9 +13,9 @@ const pod = (name: string, labels: Record<string, string>, overrides: Partial<Po
 
 const node = { podCidr: "10.42.0.0/24", clusterCidr: "10.42.0.0/16", bridge: "wherry0" };
 const web = pod("10.42.0.2", { app: "web" }, { ports: [{ name: "http", protocol: "tcp", port: 8080 }] });
-const till = pod("10.42.0.3", { app: "till" });
-const remotePod = pod("10.42.1.2", { app: "till" }, { isLocal: false });
-const guest = pod("10.42.0.4", { app: "till" }, { namespace: "guests" });
+const checkoutPod = pod("10.42.0.3", { app: "checkout" });
+const remotePod = pod("10.42.1.2", { app: "checkout" }, { isLocal: false });
+const guest = pod("10.42.0.4", { app: "checkout" }, { namespace: "guests" });
 const namespaces = new Map([
   ["shop", { team: "a" }],
   ["guests", { team: "b" }],
@@ -25,7 +25,7 @@ const view = (...specs: NetworkPolicySpec[]) =>
   policyView({
     node,
     policies: specs.map((spec, at) => ({ metadata: { name: `p${at}`, namespace: "shop" }, spec })),
-    pods: [web, till, remotePod, guest],
+    pods: [web, checkoutPod, remotePod, guest],
     namespaces,
   });
 
@@ -42,13 +42,13 @@ describe("a pod's traffic", () => {
   const webPolicy = { podSelector: { matchLabels: { app: "web" } } };
 
   test("is unrestricted if no policy selects the pod, and dropped if a policy allows nothing", () => {
-    expect(rules("ingress", till.address, webPolicy)).toBeUndefined();
+    expect(rules("ingress", checkoutPod.address, webPolicy)).toBeUndefined();
     expect(rules("ingress", web.address, webPolicy)).toEqual(["drop"]);
     expect(rules("egress", web.address, webPolicy)).toBeUndefined();
     expect(rules("ingress", guest.address, { podSelector: {} })).toBeUndefined();
   });
 
-  test("is checked on this node for ingress, but not egress, if the pod runs on another node", () => {
+  test("is checked only for ingress if the pod runs on another node", () => {
     const bothDirections = { podSelector: {}, policyTypes: ["Ingress", "Egress"] };
     expect(rules("ingress", remotePod.address, bothDirections)).toEqual(["drop"]);
     expect(rules("egress", remotePod.address, bothDirections)).toBeUndefined();
@@ -62,9 +62,9 @@ describe("a pod's traffic", () => {
   });
 
   test("is allowed if any of the pod's policies allows it", () => {
-    const fromTill = { ...webPolicy, ingress: [{ from: [{ podSelector: { matchLabels: { app: "till" } } }] }] };
+    const fromCheckout = { ...webPolicy, ingress: [{ from: [{ podSelector: { matchLabels: { app: "checkout" } } }] }] };
     const onPort = { ...webPolicy, ingress: [{ ports: [{ port: 80 }] }] };
-    expect(rules("ingress", web.address, fromTill, onPort)).toEqual([
+    expect(rules("ingress", web.address, fromCheckout, onPort)).toEqual([
       "ip saddr [10.42.0.3 10.42.1.2] return",
       "tcp dport { 80 } return",
       "drop",
@@ -78,8 +78,8 @@ describe("a pod's traffic", () => {
     expect(from({ ...teamB, podSelector: { matchLabels: { app: "web" } } })).toBe("ip saddr [] return");
     expect(from({ namespaceSelector: {} })).toBe("ip saddr [10.42.0.2 10.42.0.3 10.42.1.2 10.42.0.4] return");
     expect(from({ podSelector: {} })).toBe("ip saddr [10.42.0.2 10.42.0.3 10.42.1.2] return");
-    const notTill = { key: "app", operator: "NotIn", values: ["till"] };
-    expect(from({ podSelector: { matchExpressions: [notTill] } })).toBe("ip saddr [10.42.0.2] return");
+    const notCheckout = { key: "app", operator: "NotIn", values: ["checkout"] };
+    expect(from({ podSelector: { matchExpressions: [notCheckout] } })).toBe("ip saddr [10.42.0.2] return");
   });
 
   test("can be selected by IP blocks minus their exceptions", () => {
@@ -126,7 +126,7 @@ test("pods with the same policies share a chain, and a new pod changes only set 
   const viewWithNewPod = policyView({
     node,
     policies: [{ metadata: { name: "p0", namespace: "shop" }, spec: allowNamespace }],
-    pods: [web, till, remotePod, guest, pod("10.42.0.9", {})],
+    pods: [web, checkoutPod, remotePod, guest, pod("10.42.0.9", {})],
     namespaces,
   });
   expect([...viewWithNewPod.chains]).toEqual([...chains]);

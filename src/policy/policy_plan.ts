@@ -10,7 +10,7 @@ import { blockedDnsProtocols } from "./dns_access.ts";
 import { enforcedPolicies } from "./generated_policies.ts";
 import { type Frontend, type ProxyInputs, proxyRuleText } from "./ingress_proxy.ts";
 import type { NodeNetwork, PolicySet, PolicyView } from "./policy_view.ts";
-import { type Direction, type PolicyRule, peerKey, type RuleSets, ruleText, shortHash } from "./rule_text.ts";
+import { type Direction, nftRulesFor, type PolicyRule, peerKey, type RuleSets, shortHash } from "./rule_text.ts";
 
 type Labels = Readonly<Record<string, string>>;
 
@@ -122,7 +122,7 @@ function nftRulesOfPolicy(
 ): string[] {
   const namespace = metadata?.namespace ?? "";
   return rulesOf(spec, direction).flatMap((rule) => [
-    ...ruleText(direction, rule, namespace, sets),
+    ...nftRulesFor(direction, rule, namespace, sets),
     ...(direction === "egress" && proxy !== undefined ? proxyRuleText(rule, namespace, proxy) : []),
   ]);
 }
@@ -143,7 +143,7 @@ class PodSets implements RuleSets {
     this.#namespaces = namespaces;
   }
 
-  pods(peer: DeepReadonly<NetworkPolicyPeer>, namespace: string): string {
+  setNameForPeer(peer: DeepReadonly<NetworkPolicyPeer>, namespace: string): string {
     const name = `pods_${shortHash(peerKey(peer, namespace))}`;
     if (this.sets.has(name)) return name;
     const elements = new Map<string, string>();
@@ -160,7 +160,7 @@ class PodSets implements RuleSets {
     return [...this.#namespaces].filter(([, labels]) => matches(labels)).map(([name]) => name);
   }
 
-  namedPort(protocol: string, name: string): string {
+  setNameForPort(protocol: string, name: string): string {
     const setName = `port_${protocol}_${name}`;
     if (this.sets.has(setName)) return setName;
     const elements = new Map<string, string>();

@@ -27,7 +27,7 @@ export interface PolicySet {
 }
 
 /** The interface to the kernel. real/kernel_policies.ts implements it with nft. */
-export interface PolicyLink {
+export interface PolicyFirewall {
   /**
    * Applies `view` atomically, or throws without changing anything. If `view` is undefined, removes all policy rules.
    */

@@ -7,7 +7,7 @@ import { type Namespace, namespaceKind } from "../kinds/core/namespace.ts";
 import { type Node, nodeKind } from "../kinds/core/node.ts";
 import { type Pod, podKind } from "../kinds/core/pod.ts";
 import { type Gateway, gatewayKind } from "../kinds/gateway/gateway.ts";
-import { type GatewayClass, gatewayClassKind, gatewayController } from "../kinds/gateway/gateway_class.ts";
+import { type GatewayClass, gatewayClassKind, gatewayControllerName } from "../kinds/gateway/gateway_class.ts";
 import type { KubeObject, Observed } from "../kinds/kind.ts";
 import type { Frontend } from "./ingress_proxy.ts";
 import { policyPod } from "./policy_pod.ts";
@@ -63,11 +63,11 @@ export class ReferencedObjects {
 
   /** The IPs and ports at which Ingresses and Gateways are served. */
   get frontends(): Frontend[] {
-    const isServed = ({ spec }: Observed<Gateway>) =>
-      this.#gatewayClasses.get(undefined, spec.gatewayClassName)?.spec.controllerName === gatewayController;
+    const isWherryGateway = ({ spec }: Observed<Gateway>) =>
+      this.#gatewayClasses.get(undefined, spec.gatewayClassName)?.spec.controllerName === gatewayControllerName;
     return [
       ...this.#nodes.list().flatMap(nodeFrontends),
-      ...this.#gateways.list().filter(isServed).flatMap(gatewayFrontends),
+      ...this.#gateways.list().filter(isWherryGateway).flatMap(gatewayFrontends),
     ];
   }
 

@@ -19,9 +19,9 @@ export interface RuleSets {
    * Returns the name of the set that holds the IPs of the pods that `peer` selects. `namespace` is the policy's
    * namespace.
    */
-  pods(peer: DeepReadonly<NetworkPolicyPeer>, namespace: string): string;
+  setNameForPeer(peer: DeepReadonly<NetworkPolicyPeer>, namespace: string): string;
   /** Returns the name of the set that holds the (pod IP, port number) pairs for a named port. */
-  namedPort(protocol: string, name: string): string;
+  setNameForPort(protocol: string, name: string): string;
 }
 
 export const shortHash = (text: string) => createHash("sha256").update(text).digest("hex").slice(0, 12);
@@ -36,7 +36,7 @@ export function peerKey(peer: DeepReadonly<NetworkPolicyPeer>, namespace: string
  * Converts a NetworkPolicy rule to nft rules. Each nft rule matches some allowed traffic and has the verdict "return".
  * The list is empty if nothing is allowed, for example because the rule lists only IPv6 addresses.
  */
-export function ruleText(
+export function nftRulesFor(
   direction: Direction,
   { peers, ports }: PolicyRule,
   namespace: string,
@@ -56,7 +56,7 @@ function peerMatches(
 ): string[] {
   const selectorPeers = peers.filter(({ ipBlock }) => ipBlock === undefined);
   const blocks = mergeRanges(peers.flatMap(({ ipBlock }) => (ipBlock === undefined ? [] : blockRanges(ipBlock))));
-  const matches = new Set(selectorPeers.map((peer) => `${addressField} @${sets.pods(peer, namespace)} `));
+  const matches = new Set(selectorPeers.map((peer) => `${addressField} @${sets.setNameForPeer(peer, namespace)} `));
   if (blocks.length > 0) {
     const coversAllAddresses = blocks.length === 1 && blocks[0]?.from === 0n && blocks[0].to === lastAddress;
     matches.add(coversAllAddresses ? "" : `${addressField} { ${blocks.map(addressText).join(", ")} } `);
@@ -90,7 +90,7 @@ function portMatches(ports: readonly DeepReadonly<NetworkPolicyPort>[], sets: Ru
   for (const { protocol = "TCP", port, endPort } of ports) {
     const l4 = protocol.toLowerCase();
     if (port === undefined) matches.add(`meta l4proto ${l4} `);
-    else if (typeof port === "string") matches.add(`ip daddr . ${l4} dport @${sets.namedPort(l4, port)} `);
+    else if (typeof port === "string") matches.add(`ip daddr . ${l4} dport @${sets.setNameForPort(l4, port)} `);
     else {
       const range = { from: BigInt(port), to: BigInt(endPort ?? port) };
       portRangesByProtocol.set(l4, [...(portRangesByProtocol.get(l4) ?? []), range]);

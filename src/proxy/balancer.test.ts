@@ -12,7 +12,7 @@ function createBalancer(count: number, affinitySeconds = 0) {
     Array.from({ length: count }, (_, n) => endpoint(n)),
     affinitySeconds,
   );
-  return { subject: loadBalancer, time };
+  return { loadBalancer, time };
 }
 /** Calls `pick` repeatedly, and joins the last octets of the picked IPs into one string, such as "0120". */
 const picks = (loadBalancer: Balancer, times: number, client = "c") =>
@@ -20,13 +20,13 @@ const picks = (loadBalancer: Balancer, times: number, client = "c") =>
 
 describe("Balancer", () => {
   test("picks endpoints in round-robin order", () => {
-    expect(picks(createBalancer(3).subject, 7)).toBe("0120120");
-    expect(picks(createBalancer(1).subject, 3)).toBe("000");
-    expect(createBalancer(0).subject.pick("c")).toBeUndefined();
+    expect(picks(createBalancer(3).loadBalancer, 7)).toBe("0120120");
+    expect(picks(createBalancer(1).loadBalancer, 3)).toBe("000");
+    expect(createBalancer(0).loadBalancer.pick("c")).toBeUndefined();
   });
 
   test("skips a failed endpoint during its cooldown, then tries it again", () => {
-    const { subject: loadBalancer, time } = createBalancer(3);
+    const { loadBalancer, time } = createBalancer(3);
     loadBalancer.recordFailure(endpoint(1));
     expect(picks(loadBalancer, 4)).toBe("0202");
     time.ms = 2000;
@@ -34,21 +34,21 @@ describe("Balancer", () => {
   });
 
   test("a success ends an endpoint's cooldown immediately", () => {
-    const { subject: loadBalancer } = createBalancer(2);
+    const { loadBalancer } = createBalancer(2);
     loadBalancer.recordFailure(endpoint(1));
     loadBalancer.recordSuccess(endpoint(1));
     expect(picks(loadBalancer, 2)).toBe("01");
   });
 
   test("still picks an endpoint if all have failed", () => {
-    const { subject: loadBalancer } = createBalancer(2);
+    const { loadBalancer } = createBalancer(2);
     loadBalancer.recordFailure(endpoint(0));
     loadBalancer.recordFailure(endpoint(1));
     expect(loadBalancer.pick("c")).toBeDefined();
   });
 
   test("tries each endpoint once per connection", () => {
-    const { subject: loadBalancer } = createBalancer(3);
+    const { loadBalancer } = createBalancer(3);
     const tried = new Set<EndpointAddress>();
     for (let next = loadBalancer.pick("c", tried); next !== undefined; next = loadBalancer.pick("c", tried)) {
       expect(tried.has(next)).toBe(false);
@@ -59,7 +59,7 @@ describe("Balancer", () => {
   });
 
   test("session affinity ends on idle timeout, endpoint removal or endpoint failure", () => {
-    const { subject: loadBalancer, time } = createBalancer(3, 60);
+    const { loadBalancer, time } = createBalancer(3, 60);
     expect(picks(loadBalancer, 3, "a")).toBe("000");
     expect(picks(loadBalancer, 2, "b")).toBe("11");
     time.ms = 59_000;
@@ -74,7 +74,7 @@ describe("Balancer", () => {
   });
 
   test("the affinity table is bounded", () => {
-    const { subject: loadBalancer } = createBalancer(2, 60);
+    const { loadBalancer } = createBalancer(2, 60);
     const first = loadBalancer.pick("a");
     for (const client of ["b", "c", "d"]) loadBalancer.pick(client);
     loadBalancer.pick("e");
@@ -82,8 +82,8 @@ describe("Balancer", () => {
     expect(loadBalancer.pick("a")).not.toEqual(first);
   });
 
-  test("replace returns the time of the last pick if an endpoint was removed", () => {
-    const { subject: loadBalancer, time } = createBalancer(2);
+  test("setEndpoints returns the time of the last pick if an endpoint was removed", () => {
+    const { loadBalancer, time } = createBalancer(2);
     time.ms = 500;
     loadBalancer.pick("c");
     time.ms = 900;
@@ -102,7 +102,7 @@ describe("Balancer", () => {
     );
     fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
-        const { subject: loadBalancer, time } = createBalancer(2);
+        const { loadBalancer, time } = createBalancer(2);
         let present = new Set([0, 1]);
         for (const s of steps) {
           if (s.do === "replace") {

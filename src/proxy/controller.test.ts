@@ -24,7 +24,7 @@ const silentLog: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () 
 /** A fake connection to the proxy process, which records each desired state that the controller sends. */
 class FakeLink implements ProxyLink {
   readonly states: ProxyState[] = [];
-  acknowledged = 0;
+  acknowledgedGeneration = 0;
   /**
    * Whether a state is acknowledged immediately ("prompt"), only after `release` ("hold"), or not at all ("reject").
    */
@@ -35,7 +35,7 @@ class FakeLink implements ProxyLink {
     this.states.push(state);
     if (this.mode === "reject") throw new Error("nft failed");
     if (this.mode === "hold") await new Promise<void>((resolve) => this.#held.push(resolve));
-    this.acknowledged = state.generation;
+    this.acknowledgedGeneration = state.generation;
   }
 
   release(): void {
@@ -70,7 +70,7 @@ class TestCluster {
     return this.proxy;
   }
 
-  async service(name: string, clusterIP: string): Promise<void> {
+  async createService(name: string, clusterIP: string): Promise<void> {
     const spec = { type: "ClusterIP", clusterIP, clusterIPs: [clusterIP], ports: [{ port: 80 }] };
     await this.client.create(serviceKind, {
       apiVersion: "v1",
@@ -80,7 +80,7 @@ class TestCluster {
     });
   }
 
-  async slice(name: string, endpoints: Endpoint[]): Promise<void> {
+  async createEndpointSlice(name: string, endpoints: Endpoint[]): Promise<void> {
     const body = {
       apiVersion: "discovery.k8s.io/v1",
       kind: "EndpointSlice",
@@ -103,7 +103,7 @@ class TestCluster {
   }
 
   /** Starts an informer for this node's pods. */
-  pods(): Informer<Pod> {
+  startPodInformer(): Informer<Pod> {
     const { clock, client } = this;
     const pods = new Informer(podKind, { client, clock, random: new SeededRandom(3), log: silentLog });
     pods.run(this.#stop.signal);
@@ -114,7 +114,7 @@ class TestCluster {
    * Calls the proxy controller's `waitUntilDrained`, which resolves once the address gets no new connections.
    * The returned `done` flag becomes true at that point.
    */
-  watch(address: string, podUid?: string): { done: boolean; abort(): void } {
+  startDrainWait(address: string, podUid?: string): { done: boolean; abort(): void } {
     const abort = new AbortController();
     const state = { done: false, abort: () => abort.abort() };
     this.proxy?.waitUntilDrained(address, abort.signal, podUid).then(() => {
@@ -144,8 +144,8 @@ const terminating = (address: string): Endpoint => ({
 
 async function startedCluster(endpoints: Endpoint[]): Promise<TestCluster> {
   const cluster = new TestCluster();
-  await cluster.service("web", "10.43.0.9");
-  await cluster.slice("web", endpoints);
+  await cluster.createService("web", "10.43.0.9");
+  await cluster.createEndpointSlice("web", endpoints);
   const proxy = cluster.start();
   await cluster.clock.complete(proxy.ready, 5000);
   return cluster;
@@ -160,9 +160,9 @@ describe("the proxy controller", () => {
     cluster.stop();
   });
 
-  test("batches changes into one state, and skips changes that have no effect", async () => {
+  test("batches changes into one state update, and skips changes that have no effect", async () => {
     const cluster = await startedCluster([ready("10.42.0.5")]);
-    for (let n = 1; n <= 20; n++) await cluster.service(`more-${n}`, `10.43.1.${n}`);
+    for (let n = 1; n <= 20; n++) await cluster.createService(`more-${n}`, `10.43.1.${n}`);
     await cluster.settle();
     expect(cluster.link.states).toHaveLength(2);
     expect(cluster.link.states[1]?.listeners).toHaveLength(21);
@@ -181,7 +181,7 @@ describe("the proxy controller", () => {
     await cluster.until(() => cluster.link.states.length === 3, "a second attempt");
     await cluster.replaceEndpoints("web", [ready("10.42.0.8")]);
     cluster.link.mode = "prompt";
-    await cluster.until(() => cluster.link.acknowledged > 1, "an acknowledgement");
+    await cluster.until(() => cluster.link.acknowledgedGeneration > 1, "an acknowledgement");
     expect(cluster.link.endpoints).toEqual(["10.42.0.8"]);
     cluster.stop();
   });
@@ -205,16 +205,16 @@ describe("the proxy controller", () => {
   test("`waitUntilDrained` waits until the EndpointSlice is updated and the proxy acknowledges it", async () => {
     const cluster = await startedCluster([ready("10.42.0.5"), ready("10.42.0.6")]);
     cluster.link.mode = "hold";
-    const withdrawal = cluster.watch("10.42.0.5");
+    const drainWait = cluster.startDrainWait("10.42.0.5");
     await cluster.settle();
-    expect(withdrawal.done).toBe(false);
+    expect(drainWait.done).toBe(false);
     await cluster.replaceEndpoints("web", [terminating("10.42.0.5"), ready("10.42.0.6")]);
     await cluster.settle();
     expect(cluster.link.endpoints).toEqual(["10.42.0.6"]);
-    expect(withdrawal.done).toBe(false);
+    expect(drainWait.done).toBe(false);
     cluster.link.release();
     await cluster.settle();
-    expect(withdrawal.done).toBe(true);
+    expect(drainWait.done).toBe(true);
     cluster.stop();
   });
 
@@ -223,10 +223,10 @@ describe("the proxy controller", () => {
     cluster.link.mode = "hold";
     await cluster.replaceEndpoints("web", [ready("10.42.0.6")]);
     await cluster.settle();
-    const withdrawal = cluster.watch("10.42.0.99");
+    const drainWait = cluster.startDrainWait("10.42.0.99");
     await Promise.resolve();
     await Promise.resolve();
-    expect(withdrawal.done).toBe(true);
+    expect(drainWait.done).toBe(true);
     cluster.stop();
   });
 
@@ -237,31 +237,31 @@ describe("the proxy controller", () => {
     await cluster.settle();
     await cluster.replaceEndpoints("web", [ready("10.42.0.5")]);
     await cluster.settle();
-    const withdrawal = cluster.watch("10.42.0.6");
+    const drainWait = cluster.startDrainWait("10.42.0.6");
     await cluster.settle();
-    expect(withdrawal.done).toBe(false);
+    expect(drainWait.done).toBe(false);
     cluster.link.release();
     await cluster.settle();
-    expect(withdrawal.done).toBe(true);
+    expect(drainWait.done).toBe(true);
     expect(cluster.link.endpoints).toEqual(["10.42.0.5"]);
     cluster.stop();
   });
 
-  test("a Service's last endpoint counts as withdrawn while it is terminating but still serving", async () => {
+  test("a Service's last endpoint counts as drained once it is terminating, although it still receives traffic", async () => {
     const cluster = await startedCluster([ready("10.42.0.5")]);
-    const withdrawal = cluster.watch("10.42.0.5");
+    const drainWait = cluster.startDrainWait("10.42.0.5");
     await cluster.settle();
-    expect(withdrawal.done).toBe(false);
+    expect(drainWait.done).toBe(false);
     await cluster.replaceEndpoints("web", [terminating("10.42.0.5")]);
     await cluster.settle();
-    expect(withdrawal.done).toBe(true);
+    expect(drainWait.done).toBe(true);
     expect(cluster.link.endpoints).toEqual(["10.42.0.5"]);
     cluster.stop();
   });
 
   test("`waitUntilDrained` stops waiting after five seconds or when aborted", async () => {
     const cluster = await startedCluster([ready("10.42.0.5")]);
-    const [waiting, aborted] = [cluster.watch("10.42.0.5"), cluster.watch("10.42.0.5")];
+    const [waiting, aborted] = [cluster.startDrainWait("10.42.0.5"), cluster.startDrainWait("10.42.0.5")];
     await cluster.clock.advance(4900);
     expect([waiting.done, aborted.done]).toEqual([false, false]);
     aborted.abort();
@@ -275,13 +275,13 @@ describe("the proxy controller", () => {
   test("`waitUntilDrained` distinguishes host-network pods by UID", async () => {
     const withPodUid = (uid: string, endpoint: Endpoint) => ({ ...endpoint, targetRef: { kind: "Pod", uid } });
     const cluster = await startedCluster([withPodUid("a", ready("192.0.2.7")), withPodUid("b", ready("192.0.2.7"))]);
-    const withdrawal = cluster.watch("192.0.2.7", "a");
+    const drainWait = cluster.startDrainWait("192.0.2.7", "a");
     await cluster.replaceEndpoints("web", [
       withPodUid("a", terminating("192.0.2.7")),
       withPodUid("b", ready("192.0.2.7")),
     ]);
     await cluster.settle();
-    expect(withdrawal.done).toBe(true);
+    expect(drainWait.done).toBe(true);
     cluster.stop();
   });
 
@@ -295,7 +295,7 @@ describe("the proxy controller", () => {
     });
     let listeningPorts: HostListeningPort[] = [];
     const events = new EventRecorder({ client, clock, log: silentLog, component: "kube-proxy" });
-    cluster.start({ pods: cluster.pods(), events, listeningPorts: async () => listeningPorts });
+    cluster.start({ pods: cluster.startPodInformer(), events, listeningPorts: async () => listeningPorts });
     await cluster.until(() => cluster.link.endpoints.length === 1, "the pod's port");
     // Simulate an SSH server that starts after Wherry.
     listeningPorts = [{ protocol: "TCP", address: "0.0.0.0", port: 22 }];
@@ -322,8 +322,8 @@ describe("the proxy controller", () => {
     const options = { client, clock, random: new SeededRandom(4), log: silentLog };
     const informers = new Informers(options);
     informers.start(cluster.signal);
-    await cluster.service("web", "10.43.0.7");
-    await cluster.slice("web", [ready("10.42.0.5")]);
+    await cluster.createService("web", "10.43.0.7");
+    await cluster.createEndpointSlice("web", [ready("10.42.0.5")]);
     await clock.complete(cluster.start({ http: { ...options, informers } }).ready, 5000);
     expect(link.states.at(-1)?.http).toEqual({ listeners: [], certificates: [], settings: {} });
     const defaultBackend = { service: { name: "web", port: { number: 80 } } };
@@ -350,8 +350,8 @@ describe("the proxy controller", () => {
     const options = { client, clock, random: new SeededRandom(4), log: silentLog };
     const informers = new Informers(options);
     informers.start(cluster.signal);
-    await cluster.service("web", "10.43.0.7");
-    await cluster.slice("web", [ready("10.42.0.5")]);
+    await cluster.createService("web", "10.43.0.7");
+    await cluster.createEndpointSlice("web", [ready("10.42.0.5")]);
     const defaultBackend = { service: { name: "web", port: { number: 80 } } };
     await client.create(ingressKind, { metadata: { namespace: "default", name: "web" }, spec: { defaultBackend } });
     const proxy = cluster.start({ http: { ...options, informers }, hasNetworkPolicies: true });
@@ -369,7 +369,7 @@ describe("the proxy controller", () => {
     cluster.stop();
   });
 
-  test("a pod of a headless Service is withdrawn when its DNS record is removed", async () => {
+  test("a pod of a headless Service counts as drained once its DNS record is removed", async () => {
     const cluster = new TestCluster();
     const { client, clock } = cluster;
     const options = { client, clock, random: new SeededRandom(4), log: silentLog };
@@ -388,18 +388,18 @@ describe("the proxy controller", () => {
       metadata: { name: "db", namespace: "default" },
       spec: { clusterIP: "None", clusterIPs: ["None"] },
     });
-    await cluster.slice("db", [ready("10.42.0.5")]);
+    await cluster.createEndpointSlice("db", [ready("10.42.0.5")]);
     await clock.complete(cluster.start({ dns }).ready, 5000);
-    const withdrawal = cluster.watch("10.42.0.5");
+    const drainWait = cluster.startDrainWait("10.42.0.5");
     await cluster.settle();
-    expect(withdrawal.done).toBe(false);
+    expect(drainWait.done).toBe(false);
     cluster.link.mode = "hold";
     await cluster.replaceEndpoints("db", [terminating("10.42.0.5")]);
     await cluster.settle();
-    expect(withdrawal.done).toBe(false);
+    expect(drainWait.done).toBe(false);
     cluster.link.release();
     await cluster.settle();
-    expect(withdrawal.done).toBe(true);
+    expect(drainWait.done).toBe(true);
     cluster.stop();
   });
 
@@ -413,7 +413,7 @@ describe("the proxy controller", () => {
     };
     const events = new EventRecorder({ client, clock, log: silentLog, component: "kube-proxy" });
     await client.create(namespaceKind, { metadata: { name: "default" } });
-    await cluster.service("web", "10.43.0.9");
+    await cluster.createService("web", "10.43.0.9");
     const dns = {
       domain: "cluster.local",
       address: "10.43.0.10",
@@ -425,8 +425,8 @@ describe("the proxy controller", () => {
       events,
     };
     await clock.complete(cluster.start({ dns }).ready, 5000);
-    const names = () => cluster.link.states.at(-1)?.names;
-    expect(names()).toMatchObject({
+    const dnsRecords = () => cluster.link.states.at(-1)?.names;
+    expect(dnsRecords()).toMatchObject({
       domain: "cluster.local",
       addresses: ["10.43.0.10"],
       namespaces: ["default"],
@@ -446,8 +446,8 @@ describe("the proxy controller", () => {
         "c.override": "rewrite name regex (a) {2}",
       },
     });
-    await cluster.until(() => names()?.hosts?.length === 2, "the custom DNS records");
-    expect(names()).toMatchObject({
+    await cluster.until(() => dnsRecords()?.hosts?.length === 2, "the custom DNS records");
+    expect(dnsRecords()).toMatchObject({
       hosts: [
         { address: "192.0.2.9", names: ["nas.lan"] },
         { address: "192.0.2.7", names: ["boat"] },

@@ -1,4 +1,4 @@
-import { heldPortsOf, isApiService } from "../additions/wherry_api/networking/held_ports.ts";
+import { heldPortsOf, isKubernetesService } from "../additions/wherry_api/networking/held_ports.ts";
 import type { EventRecorder } from "../client/events.ts";
 import type { Informer } from "../client/informer.ts";
 import type { Informers } from "../client/informers.ts";
@@ -7,7 +7,7 @@ import { describeError, type Log } from "../env/log.ts";
 import type { HttpSettings } from "../ingress/http_settings.ts";
 import type { HttpState } from "../ingress/http_state.ts";
 import { ObservedRoutes, type RouteSources } from "../ingress/observed_routes.ts";
-import { type Translation, withinBudget } from "../ingress/owners/state_budget.ts";
+import { applySizeLimit, type Translation } from "../ingress/owners/state_budget.ts";
 import { withSharedCas } from "../ingress/shared_cas.ts";
 import { type Node, nodeKind } from "../kinds/core/node.ts";
 import type { Pod } from "../kinds/core/pod.ts";
@@ -20,9 +20,9 @@ import { portsOfHostProcesses, type RoutedEndpoints, routedEndpoints, withUnavai
 import { type HostPorts, hasHostPorts, hostPorts, type RejectedHostPort } from "./host_ports.ts";
 import { type DnsOptions, ObservedDns } from "./observed_dns.ts";
 import { ObservedServices, type ServiceProblem, type ServicesView } from "./observed_services.ts";
-import { Frontends } from "./restricted_frontends.ts";
+import { RestrictedFrontendIndex } from "./restricted_frontends.ts";
 import { type AdmittedClients, applyRoutePolicies } from "./route_policies.ts";
-import { dnsAddressesOf, listsAsReady, type RuleOptions } from "./rules.ts";
+import { dnsAddressesOf, hasReadyEndpoint, type RuleOptions } from "./rules.ts";
 import type { HostListeningPort, Listener, ProxyLink, ProxyState } from "./state.ts";
 
 export interface ProxyControllerOptions extends RuleOptions {
@@ -94,7 +94,7 @@ const zoneLabel = "topology.kubernetes.io/zone";
  * The size limit of the HTTP routes, including the address ranges that NetworkPolicies add to them. A message to the
  * proxy can hold 32 MiB, so 8 MiB remain for Services and DNS.
  */
-const maxRestrictedStateBytes = 24 * 1024 * 1024;
+const maxHttpRoutesBytes = 24 * 1024 * 1024;
 const initialBackoffMs = 100;
 const maxBackoffMs = 5000;
 /**
@@ -106,7 +106,7 @@ const persistentFailureCount = 6;
 const listeningPortsPollMs = 30_000;
 
 /** A pending call of `waitUntilDrained`. */
-interface Waiter {
+interface DrainWaiter {
   readonly address: string;
   readonly podUid: string | undefined;
   /**
@@ -127,8 +127,8 @@ class Controller implements ProxyController {
   readonly #dns: ObservedDns | undefined;
   readonly #routes: ObservedRoutes | undefined;
   /** ClusterIPs outside the primary Service CIDR, keyed by the Service's namespace and name. */
-  readonly #otherClusterIps = new Map<string, string>();
-  readonly #waiters = new Set<Waiter>();
+  readonly #extraClusterIps = new Map<string, string>();
+  readonly #waiters = new Set<DrainWaiter>();
   #markReady: () => void = () => {};
   /** The number of changes observed so far. */
   #observedChanges = 1;
@@ -168,21 +168,21 @@ class Controller implements ProxyController {
     const noteClusterIp = (service: Observed<Service>) => {
       const { clusterIP = "" } = service.spec;
       if (parseIpv4(clusterIP) === undefined || cidrsOverlap(options.serviceCidr, `${clusterIP}/32`))
-        this.#otherClusterIps.delete(keyOf(service));
-      else this.#otherClusterIps.set(keyOf(service), clusterIP);
+        this.#extraClusterIps.delete(keyOf(service));
+      else this.#extraClusterIps.set(keyOf(service), clusterIP);
     };
-    const forgetClusterIp = (service: Observed<Service>) => void this.#otherClusterIps.delete(keyOf(service));
+    const forgetClusterIp = (service: Observed<Service>) => void this.#extraClusterIps.delete(keyOf(service));
     this.#services.on({ add: noteClusterIp, update: noteClusterIp, delete: forgetClusterIp });
     const nodes = options.dns?.nodes;
     const zoneOf = (node: Observed<Node> | undefined) => node?.metadata.labels?.[zoneLabel];
-    let recordedServerPorts: ReadonlySet<string> | undefined;
+    let reservedPorts: ReadonlySet<string> | undefined;
     const ruleOptions: RuleOptions = {
       ...options,
       dnsAddress: options.dns?.address,
       isRestricted: (address) => this.#restrictedAddresses.has(address),
       routedEndpoints: (service, port) => this.#routedEndpoints.get(service)?.get(port),
-      get recordedServerPorts() {
-        return recordedServerPorts;
+      get reservedPorts() {
+        return reservedPorts;
       },
       get zone() {
         return options.nodeName === undefined ? undefined : zoneOf(nodes?.get(undefined, options.nodeName));
@@ -190,19 +190,19 @@ class Controller implements ProxyController {
     };
     this.#observedServices = new ObservedServices(this.#services, this.#slices, ruleOptions, notifyChange);
     const noteServerPorts = (service: Observed<Service>) => {
-      if (!isApiService(service)) return;
+      if (!isKubernetesService(service)) return;
       // The `kubernetes` Service records which ports the cluster's servers listen on. If that list is missing, such as
       // while the Service is re-created, keep the previous list.
-      recordedServerPorts = heldPortsOf(service) ?? recordedServerPorts;
+      reservedPorts = heldPortsOf(service) ?? reservedPorts;
       this.#observedServices.recomputeAll();
     };
     this.#services.on({ add: noteServerPorts, update: noteServerPorts });
     this.#nodes = nodes ?? options.informers.of(nodeKind);
-    const addressesChanged = () => this.#restrictedAddresses.size > 0 && notifyChange();
+    const onNodeAddressesChanged = () => this.#restrictedAddresses.size > 0 && notifyChange();
     this.#nodes.on({
-      add: addressesChanged,
-      update: (node, old) => nodeAddresses(node).join() !== nodeAddresses(old).join() && addressesChanged(),
-      delete: addressesChanged,
+      add: onNodeAddressesChanged,
+      update: (node, old) => nodeAddresses(node).join() !== nodeAddresses(old).join() && onNodeAddressesChanged(),
+      delete: onNodeAddressesChanged,
     });
     this.#nodes.on({
       update: (node, old) => {
@@ -289,12 +289,12 @@ class Controller implements ProxyController {
           {
             address,
             waitedMs: drainTimeoutMs,
-            offered: listsAsReady(this.#slices.list(), address, podUid),
+            offered: hasReadyEndpoint(this.#slices.list(), address, podUid),
           },
         );
         finish();
       });
-      const waiter: Waiter = { address, podUid, notReadySinceChange: undefined, resolve: finish };
+      const waiter: DrainWaiter = { address, podUid, notReadySinceChange: undefined, resolve: finish };
       this.#waiters.add(waiter);
       signal.addEventListener("abort", finish, { once: true });
       this.#resolveIfDrained(waiter);
@@ -306,7 +306,7 @@ class Controller implements ProxyController {
     this.#restrictedAddresses = addresses;
     this.#admittedClients = admitted;
     this.#policiesKnown.resolve();
-    if (hasChanged) this.#observedServices.recomputeRelayed();
+    if (hasChanged) this.#observedServices.recomputeUserspaceServices();
     if (hasChanged || addresses.size > 0) this.#onChange();
   }
 
@@ -316,9 +316,9 @@ class Controller implements ProxyController {
     this.#wake();
   }
 
-  #resolveIfDrained(waiter: Waiter): void {
+  #resolveIfDrained(waiter: DrainWaiter): void {
     if (!this.#slices.hasSynced) return;
-    if (listsAsReady(this.#slices.list(), waiter.address, waiter.podUid)) {
+    if (hasReadyEndpoint(this.#slices.list(), waiter.address, waiter.podUid)) {
       waiter.notReadySinceChange = undefined;
       return;
     }
@@ -334,14 +334,14 @@ class Controller implements ProxyController {
     const routes = this.#routes?.current();
     this.#setRoutedEndpoints(routedEndpoints(routes?.forwardedPorts ?? [], serviceCidr));
     const services = this.#observedServices.current();
-    const podHostPorts = await this.#hostPorts(services.onAllAddresses);
+    const podHostPorts = await this.#syncHostPorts(services.onAllAddresses);
     // These ports belong to host processes, so the proxy must not forward them.
     const keptPorts = podHostPorts.exemptPorts;
     this.#reportServiceProblems(services.problems);
     // `services.named` holds the Services' DNS records.
     const dnsState = this.#dns?.current(services.named, this.#ownDnsAddresses());
     const http = routes && withSharedCas(this.#httpState(routes, services.listeners, podHostPorts.listeners));
-    const otherClusterIps = [...this.#otherClusterIps.values()].sort();
+    const otherClusterIps = [...this.#extraClusterIps.values()].sort();
     const extrasJson = JSON.stringify([podHostPorts.listeners, keptPorts, http, otherClusterIps]);
     // `ownEndpoints` are the IPs of the endpoints on this node.
     const { listeners, ownEndpoints, healthChecks } = services;
@@ -389,20 +389,24 @@ class Controller implements ProxyController {
     hostListeners: readonly Listener[],
   ): HttpState {
     const { nodeName = "", serverPorts } = this.#options;
-    const { recordedServerPorts } = this.#observedServices;
+    const { reservedPorts } = this.#observedServices;
     const routes = withUnavailablePorts(translated, this.#nodes.get(undefined, nodeName), {
       serverPorts,
-      recordedServerPorts,
+      reservedPorts,
     });
     if (routes.listeners.length === 0 || this.#restrictedAddresses.size === 0) return routes;
     const addresses = this.#nodes.list().flatMap(nodeAddresses);
-    const frontends = new Frontends([...serviceListeners, ...hostListeners], addresses, this.#restrictedAddresses);
+    const frontends = new RestrictedFrontendIndex(
+      [...serviceListeners, ...hostListeners],
+      addresses,
+      this.#restrictedAddresses,
+    );
     const restricted = applyRoutePolicies(routes, this.#admittedClients, frontends);
-    const { http, shed } = withinBudget(restricted, translation, maxRestrictedStateBytes);
-    const namespaces = [...new Set(shed.values())].sort().join(", ");
+    const { http, shed: droppedObjects } = applySizeLimit(restricted, translation, maxHttpRoutesBytes);
+    const namespaces = [...new Set(droppedObjects.values())].sort().join(", ");
     if (namespaces !== "" && namespaces !== this.#oversizedNamespaces)
       this.#options.log.warn(
-        `some routes are not served: with the address ranges of their NetworkPolicies, the routes exceed ${maxRestrictedStateBytes >> 20} MiB. Remove routes or address ranges`,
+        `some routes are not served: with the address ranges of their NetworkPolicies, the routes exceed ${maxHttpRoutesBytes >> 20} MiB. Remove routes or address ranges`,
         { namespaces },
       );
     this.#oversizedNamespaces = namespaces;
@@ -414,18 +418,18 @@ class Controller implements ProxyController {
     return dnsAddressesOf(this.#observedServices.slicesOf("kube-system/kube-dns"), this.#options.nodeName);
   }
 
-  async #hostPorts(onAllAddresses: readonly Listener[]): Promise<Pick<HostPorts, "listeners" | "exemptPorts">> {
+  async #syncHostPorts(wildcardListeners: readonly Listener[]): Promise<Pick<HostPorts, "listeners" | "exemptPorts">> {
     const { clock, pods, listeningPorts, serviceCidr, serverPorts } = this.#options;
     this.#pollTimer?.cancel();
     const hostPortPods = pods?.list().filter(hasHostPorts) ?? [];
-    const needsListeningPorts = hostPortPods.length > 0 || onAllAddresses.length > 0;
+    const needsListeningPorts = hostPortPods.length > 0 || wildcardListeners.length > 0;
     const hostProcessPorts = needsListeningPorts ? await listeningPorts?.() : [];
     const { rejected, ...result } = hostPorts(hostPortPods, {
       serviceCidr,
       serverPorts,
-      reservedPorts: this.#routes && this.#observedServices.recordedServerPorts,
+      reservedPorts: this.#routes && this.#observedServices.reservedPorts,
       listeningPorts: hostProcessPorts,
-      onAllAddresses,
+      wildcardListeners,
     });
     this.#reportRejectedHostPorts(rejected);
     if (needsListeningPorts && !this.#signal.aborted)

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { reportAnnotations } from "../additions/wherry_api/node/host_report.ts";
+import { hostReportAnnotations } from "../additions/wherry_api/node/host_report.ts";
 import { portAdvice } from "../ingress/node_condition.ts";
 import { stored } from "../ingress/objects.test_support.ts";
 import type { Node } from "../kinds/core/node.ts";
@@ -31,11 +31,14 @@ test("marks the ports of Wherry servers and host processes as unavailable", () =
   // always retries port 80, and the node's annotations show that no process listens on port 8080 anymore.
   const message = [22, 80, 8080].map((port) => `port ${port} is in use by x (process 1)`).join("; ") + portAdvice;
   const node = stored<Node>({
-    metadata: { name: "a", annotations: reportAnnotations({ ports: ["22/TCP", "80/TCP", "9000/TCP"], networks: [] }) },
+    metadata: {
+      name: "a",
+      annotations: hostReportAnnotations({ ports: ["22/TCP", "80/TCP", "9000/TCP"], networks: [] }),
+    },
     status: { conditions: [{ type: "IngressReady", status: "True", reason: "PortTaken", message }] },
   });
   const listeners = [22, 80, 6443, 7443, 8080, 9000].map((port) => ({ port, tls: false, hosts: [] }));
-  const servers = { serverPorts: [6443], recordedServerPorts: new Set(["7443/TCP"]) };
+  const servers = { serverPorts: [6443], reservedPorts: new Set(["7443/TCP"]) };
   const markedListeners = withUnavailablePorts({ listeners, certificates: [] }, node, servers).listeners;
   expect(markedListeners.flatMap(({ unavailable }) => unavailable ?? [])).toEqual([
     "port 22 is in use by x (process 1)",

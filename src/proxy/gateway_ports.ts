@@ -1,6 +1,6 @@
 /** Computes the endpoints of Gateways' TCP and UDP listeners, and the ports that the ingress proxy must not open. */
 
-import { portName } from "../additions/wherry_api/networking/held_ports.ts";
+import { formatPort } from "../additions/wherry_api/networking/held_ports.ts";
 import { hostReportOf } from "../additions/wherry_api/node/host_report.ts";
 import type { ForwardedPort } from "../ingress/gateway/gateway_routes.ts";
 import type { HttpState } from "../ingress/http_state.ts";
@@ -21,7 +21,7 @@ export function routedEndpoints(ports: readonly ForwardedPort[], serviceCidr: st
   for (const port of ports) {
     const endpoints = weightedEndpoints(port.backends, rejectEndpoint);
     for (const key of port.services)
-      byService.set(key, (byService.get(key) ?? new Map()).set(portName(port), endpoints));
+      byService.set(key, (byService.get(key) ?? new Map()).set(formatPort(port), endpoints));
   }
   return byService;
 }
@@ -74,7 +74,9 @@ export function portsOfHostProcesses(node: Observed<Node> | undefined): Map<numb
   if (node === undefined) return new Map();
   const reportedPorts = hostReportOf(node)?.ports ?? [];
   return new Map(
-    [...unavailablePorts(node)].filter(([port]) => !isIngressPort(port) && reportedPorts.includes(portName({ port }))),
+    [...unavailablePorts(node)].filter(
+      ([port]) => !isIngressPort(port) && reportedPorts.includes(formatPort({ port })),
+    ),
   );
 }
 
@@ -87,13 +89,13 @@ const isIngressPort = (port: number) => port === 80 || port === 443;
 export function withUnavailablePorts(
   state: HttpState,
   node: Observed<Node> | undefined,
-  { serverPorts = [], recordedServerPorts }: Pick<RuleOptions, "serverPorts" | "recordedServerPorts">,
+  { serverPorts = [], reservedPorts }: Pick<RuleOptions, "serverPorts" | "reservedPorts">,
 ): HttpState {
   const hostProcessPorts = portsOfHostProcesses(node);
   const listeners = state.listeners.map((listener) => {
     const { port } = listener;
     const isServerPort =
-      serverPorts.includes(port) || (!isIngressPort(port) && recordedServerPorts?.has(portName({ port })));
+      serverPorts.includes(port) || (!isIngressPort(port) && reservedPorts?.has(formatPort({ port })));
     const unavailable = isServerPort ? `port ${port} is in use by the Wherry server` : hostProcessPorts.get(port);
     return unavailable === undefined ? listener : { ...listener, unavailable };
   });

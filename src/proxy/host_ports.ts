@@ -1,6 +1,6 @@
 /** Computes the listeners for pods' host ports (`hostPort`). */
 
-import { isHeldForHttp } from "../additions/wherry_api/networking/held_ports.ts";
+import { isReservedForHttp } from "../additions/wherry_api/networking/held_ports.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { isStrictSubnet, parseCidr } from "../lib/ip.ts";
@@ -28,7 +28,7 @@ export interface HostPortOptions {
    * Service listeners that use their port on all addresses of the node. If a host process listens on the same port,
    * that process keeps its traffic.
    */
-  readonly onAllAddresses?: readonly Listener[] | undefined;
+  readonly wildcardListeners?: readonly Listener[] | undefined;
 }
 
 export interface RejectedHostPort {
@@ -59,7 +59,7 @@ export interface HostPorts {
  */
 export function hostPorts(
   pods: Iterable<Observed<Pod>>,
-  { serviceCidr, serverPorts = [], reservedPorts, listeningPorts = [], onAllAddresses = [] }: HostPortOptions,
+  { serviceCidr, serverPorts = [], reservedPorts, listeningPorts = [], wildcardListeners = [] }: HostPortOptions,
 ): HostPorts {
   const serviceNetwork = parseCidr(serviceCidr);
   const isServiceAddress = (address: string): boolean => {
@@ -80,7 +80,7 @@ export function hostPorts(
         const hostSockets = listeningPorts.filter((socket) => socket.protocol === protocol && socket.port === hostPort);
         const reject = (reason: string) => rejected.push({ pod, port: `${hostPort}/${protocol}`, reason });
         if (protocol === "TCP" && serverPorts.includes(hostPort)) reject("the Wherry server listens on that port");
-        else if (!hostIP.startsWith("127.") && isHeldForHttp(reservedPorts, `${hostPort}/${protocol}`, namespace))
+        else if (!hostIP.startsWith("127.") && isReservedForHttp(reservedPorts, `${hostPort}/${protocol}`, namespace))
           reject(
             "Ingresses or Gateways hold that port. Use an Ingress or another port, or start the node with --disable ingress",
           );
@@ -103,7 +103,7 @@ export function hostPorts(
         }
       }
   }
-  for (const listener of onAllAddresses) {
+  for (const listener of wildcardListeners) {
     const { protocol, frontend } = listener;
     const hostSockets = listeningPorts.filter(
       (socket) => socket.protocol === protocol && socket.port === frontend.port,

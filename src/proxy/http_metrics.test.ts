@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
-import { exposition } from "../lib/prometheus_text.ts";
+import { formatPrometheusText } from "../lib/prometheus_text.ts";
 import { RouteMetrics } from "./dataplane/http/metrics.ts";
-import { httpFamilies } from "./http_metrics.ts";
+import { httpMetricFamilies } from "./http_metrics.ts";
 
 test("exports request counts, durations and bytes for routes that have had requests", () => {
   const shop = new RouteMetrics();
@@ -12,7 +12,7 @@ test("exports request counts, durations and bytes for routes that have had reque
   ] as const)
     shop.record(status, durationMs);
   shop.sentBytes = 7;
-  const text = exposition(httpFamilies({ "ingress/default/shop/0": shop, idle: new RouteMetrics() }));
+  const text = formatPrometheusText(httpMetricFamilies({ "ingress/default/shop/0": shop, idle: new RouteMetrics() }));
   for (const line of [
     'wherry_http_requests_total{route="ingress/default/shop/0",code="2xx"} 2',
     'wherry_http_requests_total{route="ingress/default/shop/0",code="5xx"} 1',

@@ -1,4 +1,4 @@
-import type { Family, Labels, Sample } from "../lib/prometheus_text.ts";
+import type { Labels, MetricFamily, Sample } from "../lib/prometheus_text.ts";
 
 /** Metrics of one Ingress or Gateway route since the proxy started. */
 export interface HttpMetrics {
@@ -23,11 +23,11 @@ export interface HttpMetrics {
 export const durationBounds = [5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000] as const;
 
 /** Converts route metrics to Prometheus metric families. */
-export function httpFamilies(routes: Readonly<Record<string, HttpMetrics>>): readonly Family[] {
+export function httpMetricFamilies(routes: Readonly<Record<string, HttpMetrics>>): readonly MetricFamily[] {
   const activeRoutes = Object.entries(routes).filter(([, { requests }]) => requests > 0);
   const family = (
     name: string,
-    type: Family["type"],
+    type: MetricFamily["type"],
     help: string,
     samplesOf: (metrics: HttpMetrics, labels: Labels) => Sample[],
   ) => ({

@@ -8,12 +8,12 @@ import { portsOfOtherProcesses, withHttpPortStatus } from "./http_ports.ts";
 import { proxyState } from "./state.test_support.ts";
 import type { HostListeningPort, ProxyLink } from "./state.ts";
 
-const stateWith = (...ports: number[]) =>
+const stateWithHttpPorts = (...ports: number[]) =>
   proxyState({
     http: { listeners: ports.map((port) => ({ port, tls: port === 443, hosts: [] })), certificates: [] },
   });
 
-test("a node condition reports HTTP ports while another process holds them", () =>
+test("the node's IngressReady condition reports which HTTP ports are in use by another process", () =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     const { client, clock, log, informers } = cluster;
@@ -42,16 +42,16 @@ test("a node condition reports HTTP ports while another process holds them", () 
     };
     const reportingLink = withHttpPortStatus(link, { client, events, clock, log, nodeName: "a" }, sim.signal);
 
-    await reportingLink.apply(stateWith());
+    await reportingLink.apply(stateWithHttpPorts());
     await clock.advance(60_000);
     expect(condition()).toBeUndefined();
-    await reportingLink.apply(stateWith(80));
+    await reportingLink.apply(stateWithHttpPorts(80));
     await clock.runUntil(() => condition() === "False PortTaken", 1000, "no port is served");
     await clock.runUntil(() => recordedEvents.list().length === 1, 1000, "the event");
     expect(recordedEvents.list()[0]?.message).toStartWith(
       "port 80 is in use by nginx (process 812): stop that process, or",
     );
-    await reportingLink.apply(stateWith(80, 443));
+    await reportingLink.apply(stateWithHttpPorts(80, 443));
     await clock.runUntil(() => condition() === "True PortTaken", 1000, "one port is served");
     problemsByPort.clear();
     await clock.runUntil(() => condition() === "True PortsOpen", 60_000, "both are served");

@@ -2,9 +2,9 @@ import type { Client } from "../client/client.ts";
 import type { EventRecorder } from "../client/events.ts";
 import { type Clock, rfc3339, sleep } from "../env/clock.ts";
 import { describeError, type Log } from "../env/log.ts";
-import { ingressReady, portAdvice } from "../ingress/node_condition.ts";
+import { ingressReadyCondition, portAdvice } from "../ingress/node_condition.ts";
 import { nodeKind } from "../kinds/core/node.ts";
-import { editable } from "../kinds/kind.ts";
+import { mutableCopy } from "../kinds/kind.ts";
 import { isConflict } from "../kinds/meta/status_error.ts";
 import type { HostListeningPort, ProxyLink, ProxyState } from "./state.ts";
 
@@ -102,16 +102,16 @@ async function updateCondition(
   const reason = problems.length === 0 ? "PortsOpen" : "PortTaken";
   for (;;) {
     const node = await client.get(nodeKind, { name: nodeName });
-    const oldCondition = node.status.conditions?.find(({ type }) => type === ingressReady);
+    const oldCondition = node.status.conditions?.find(({ type }) => type === ingressReadyCondition);
     const status = isServing ? "True" : "False";
     if (oldCondition?.status === status && oldCondition.message === message) return;
     const now = rfc3339(clock.now());
     const lastTransitionTime = oldCondition?.status === status ? (oldCondition.lastTransitionTime ?? now) : now;
-    const copy = editable(node);
-    const otherConditions = (copy.status.conditions ?? []).filter(({ type }) => type !== ingressReady);
+    const copy = mutableCopy(node);
+    const otherConditions = (copy.status.conditions ?? []).filter(({ type }) => type !== ingressReadyCondition);
     copy.status.conditions = [
       ...otherConditions,
-      { type: ingressReady, status, reason, message, lastTransitionTime, lastHeartbeatTime: now },
+      { type: ingressReadyCondition, status, reason, message, lastTransitionTime, lastHeartbeatTime: now },
     ];
     try {
       await client.updateStatus(nodeKind, copy);

@@ -1,14 +1,14 @@
 import type { EventRecorder } from "../client/events.ts";
 import type { Informer } from "../client/informer.ts";
-import type { ClusterRecords, ForwardedZone, HostEntry, NamedService } from "../dns/cluster_records.ts";
+import type { ClusterRecords, DnsService, ForwardedZone, HostEntry } from "../dns/cluster_records.ts";
 import {
-  hostsFileRecords,
   lineOf,
   mergeRecords,
   noRecords,
-  overrideRecords,
+  parseHostsFile,
+  parseOverrideDirectives,
+  parseServerBlocks,
   type StaticRecords,
-  serverRecords,
 } from "../dns/corefile.ts";
 import { CustomRules } from "../dns/custom_rules.ts";
 import type { Log } from "../env/log.ts";
@@ -58,7 +58,7 @@ export class ObservedDns {
     nodes.on({
       add: markStale,
       // A node's status changes often, but its address rarely does.
-      update: (node, old) => nodeHost(node)?.address !== nodeHost(old)?.address && markStale(),
+      update: (node, old) => hostEntryOf(node)?.address !== hostEntryOf(old)?.address && markStale(),
       delete: markStale,
     });
     const onConfigMapChange = (configMap: Observed<ConfigMap>) => {
@@ -74,7 +74,7 @@ export class ObservedDns {
    * Returns the current DNS records. If nothing has changed, returns the same object as the previous call.
    * `nodeAddresses` are addresses of this node on which the DNS server also listens.
    */
-  current(services: readonly NamedService[], nodeAddresses: readonly string[]): ClusterRecords {
+  current(services: readonly DnsService[], nodeAddresses: readonly string[]): ClusterRecords {
     const { domain, address, namespaces, nodes, forwards } = this.#options;
     const addresses = [address, ...nodeAddresses];
     // Fast path: nearly all changes affect only endpoints, so avoid rebuilding the records of every node.
@@ -89,7 +89,7 @@ export class ObservedDns {
       addresses,
       namespaces: namespaces.list().map(({ metadata }) => metadata.name),
       services,
-      hosts: [...hosts, ...nodes.list().flatMap((node) => nodeHost(node) ?? [])],
+      hosts: [...hosts, ...nodes.list().flatMap((node) => hostEntryOf(node) ?? [])],
       aliases,
       rules,
       forwards: [...forwards, ...this.#staticRecords.forwards],
@@ -106,11 +106,11 @@ export class ObservedDns {
     const dnsConfigMaps = dnsConfigMapNames.flatMap((name) =>
       configMaps.flatMap((informer) => informer.get("kube-system", name) ?? []),
     );
-    const recordsByConfigMap = dnsConfigMaps.map((configMap) => ({ configMap, names: recordsIn(configMap) }));
-    this.#staticRecords = mergeRecords(recordsByConfigMap.map(({ names: records }) => records));
+    const recordsByConfigMap = dnsConfigMaps.map((configMap) => ({ configMap, records: recordsIn(configMap) }));
+    this.#staticRecords = mergeRecords(recordsByConfigMap.map(({ records }) => records));
     // Compile all rules together, as the proxy does, because their regular expressions share one size limit.
     const { rejected } = new CustomRules(this.#staticRecords.rules);
-    for (const { configMap, names: records } of recordsByConfigMap) {
+    for (const { configMap, records } of recordsByConfigMap) {
       const ownDirectives = new Set(records.rules.flatMap(({ directives }) => directives));
       const invalidLines = rejected
         .filter(({ directive }) => ownDirectives.has(directive))
@@ -128,9 +128,9 @@ function recordsIn({ data = {} }: Observed<ConfigMap>): StaticRecords {
   // Rules are ordered, and CoreDNS imports files in the order of their names.
   const entries = Object.entries(data).sort(([a], [b]) => (a < b ? -1 : 1));
   const parts = entries.map(([key, text]) => {
-    if (key === "NodeHosts") return { ...noRecords, hosts: hostsFileRecords(text) };
-    if (key === "Corefile" || key.endsWith(".server")) return serverRecords(text);
-    if (key.endsWith(".override")) return overrideRecords(text);
+    if (key === "NodeHosts") return { ...noRecords, hosts: parseHostsFile(text) };
+    if (key === "Corefile" || key.endsWith(".server")) return parseServerBlocks(text);
+    if (key.endsWith(".override")) return parseOverrideDirectives(text);
     const reason = "only the keys *.override, *.server, Corefile and NodeHosts are read";
     return { ...noRecords, ignored: [{ line: key, reason }] };
   });
@@ -138,7 +138,7 @@ function recordsIn({ data = {} }: Observed<ConfigMap>): StaticRecords {
 }
 
 /** Returns the record that resolves a node's name to its IP. k3s provides the same record. */
-function nodeHost({ metadata, status }: Observed<Node>): HostEntry | undefined {
+function hostEntryOf({ metadata, status }: Observed<Node>): HostEntry | undefined {
   const address = status.addresses?.find(({ type }) => type === "InternalIP")?.address;
   return address === undefined ? undefined : { address, names: [metadata.name] };
 }

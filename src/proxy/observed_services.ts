@@ -1,5 +1,5 @@
 import type { Informer } from "../client/informer.ts";
-import { clusterRecordsOf, type NamedService } from "../dns/cluster_records.ts";
+import { clusterRecordsOf, type DnsService } from "../dns/cluster_records.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
@@ -26,8 +26,8 @@ export interface ServicesView {
   /** The IPs of the endpoints on this node. */
   readonly ownEndpoints: readonly string[];
   readonly healthChecks: readonly HealthCheck[];
-  /** The DNS records of the Services: one `NamedService` for each Service that has a DNS name. */
-  readonly named: readonly NamedService[];
+  /** The DNS records of the Services: one `DnsService` for each Service that has a DNS name. */
+  readonly named: readonly DnsService[];
   /** Parts of Services' configuration that cannot be applied. */
   readonly problems: readonly ServiceProblem[];
 }
@@ -40,16 +40,16 @@ export interface ServiceProblem {
 }
 
 /** The proxy configuration that is derived from one Service. */
-interface ServiceResult {
+interface ServiceConfig {
   readonly listeners: readonly Listener[];
   readonly onAllAddresses: readonly Listener[];
   readonly ownEndpoints: readonly string[];
   readonly healthChecks: readonly HealthCheck[];
-  readonly named: readonly NamedService[];
+  readonly named: readonly DnsService[];
   readonly problems: readonly ServiceProblem[];
 }
 
-const emptyResult: ServiceResult = {
+const emptyConfig: ServiceConfig = {
   listeners: [],
   onAllAddresses: [],
   ownEndpoints: [],
@@ -67,11 +67,11 @@ export class ObservedServices {
   readonly #services: Informer<Service>;
   readonly #slices: Informer<EndpointSlice>;
   readonly #options: RuleOptions;
-  readonly #results = new Map<string, ServiceResult>();
+  readonly #configsByService = new Map<string, ServiceConfig>();
   readonly #changedKeys = new Set<string>();
   /** The sorted keys of the Services. */
   #sortedKeys: readonly string[] = [];
-  #view: ServicesView = emptyResult;
+  #view: ServicesView = emptyConfig;
 
   constructor(
     services: Informer<Service>,
@@ -96,8 +96,8 @@ export class ObservedServices {
     slices.on({ add: (slice) => sliceChanged(slice), update: sliceChanged, delete: (slice) => sliceChanged(slice) });
   }
 
-  get recordedServerPorts(): ReadonlySet<string> | undefined {
-    return this.#options.recordedServerPorts;
+  get reservedPorts(): ReadonlySet<string> | undefined {
+    return this.#options.reservedPorts;
   }
 
   slicesOf(key: string): readonly Observed<EndpointSlice>[] {
@@ -121,7 +121,7 @@ export class ObservedServices {
    * Marks the Services that use the userspace proxy (`relay`) for recomputation. Call this when a pod starts or stops
    * being restricted by a NetworkPolicy. Such a change does not affect other Services.
    */
-  recomputeRelayed(): void {
+  recomputeUserspaceServices(): void {
     for (const service of this.#services.list())
       if (parseProxyAnnotations(service).relay !== undefined)
         this.#changedKeys.add(`${service.metadata.namespace}/${service.metadata.name}`);
@@ -130,24 +130,27 @@ export class ObservedServices {
   current(): ServicesView {
     const staleFields = new Set<keyof ServicesView>();
     for (const key of this.#changedKeys) {
-      const old = this.#results.get(key) ?? emptyResult;
+      const old = this.#configsByService.get(key) ?? emptyConfig;
       const service = this.#services.byKey(key);
-      const computed = service === undefined ? emptyResult : this.#compute(service, this.slicesOf(key));
-      const result = { ...computed, listeners: reuseUnchanged(old.listeners, computed.listeners) };
-      for (const field of viewFields) if (differs(old[field], result[field])) staleFields.add(field);
-      if (service === undefined) this.#results.delete(key);
-      else this.#results.set(key, result);
+      const computed = service === undefined ? emptyConfig : this.#compute(service, this.slicesOf(key));
+      const config = { ...computed, listeners: reuseUnchanged(old.listeners, computed.listeners) };
+      for (const field of viewFields) if (differs(old[field], config[field])) staleFields.add(field);
+      if (service === undefined) this.#configsByService.delete(key);
+      else this.#configsByService.set(key, config);
     }
     this.#changedKeys.clear();
     if (staleFields.size === 0) return this.#view;
-    if (this.#sortedKeys.length !== this.#results.size || this.#sortedKeys.some((key) => !this.#results.has(key)))
+    if (
+      this.#sortedKeys.length !== this.#configsByService.size ||
+      this.#sortedKeys.some((key) => !this.#configsByService.has(key))
+    )
       // A listener's key starts with its Service's key and a colon. Sort with that colon, so that the concatenated
       // listeners are sorted too.
-      this.#sortedKeys = [...this.#results.keys()].sort((a, b) => (`${a}:` < `${b}:` ? -1 : 1));
+      this.#sortedKeys = [...this.#configsByService.keys()].sort((a, b) => (`${a}:` < `${b}:` ? -1 : 1));
     const oldView = this.#view;
     const concatField = <P extends keyof ServicesView>(field: P): ServicesView[P][number][] => {
       const list: ServicesView[P][number][] = [];
-      for (const key of this.#sortedKeys) list.push(...(this.#results.get(key)?.[field] ?? []));
+      for (const key of this.#sortedKeys) list.push(...(this.#configsByService.get(key)?.[field] ?? []));
       return list;
     };
     this.#view = {
@@ -163,7 +166,7 @@ export class ObservedServices {
     return this.#view;
   }
 
-  #compute(service: Observed<Service>, slices: readonly Observed<EndpointSlice>[]): ServiceResult {
+  #compute(service: Observed<Service>, slices: readonly Observed<EndpointSlice>[]): ServiceConfig {
     const check = healthCheckOf(service, slices, this.#options);
     const listeners = serviceListeners(service, slices, this.#options).sort((a, b) => (a.key < b.key ? -1 : 1));
     return {

@@ -7,9 +7,9 @@ import type { RestrictedFrontends } from "../ingress/http_state.ts";
 import type { EndpointAddress, Listener } from "./state.ts";
 
 /** The frontends (Service addresses and node ports) that forward to restricted pods. */
-export class Frontends {
+export class RestrictedFrontendIndex {
   /** The pods behind each frontend, keyed by "ADDRESS:PORT", or by "PORT" for a node port. */
-  readonly #pods = new Map<string, readonly EndpointAddress[]>();
+  readonly #podsByFrontend = new Map<string, readonly EndpointAddress[]>();
   readonly #nodeAddresses: ReadonlySet<string>;
   /** The list of these frontends that is sent to the ingress proxy. */
   readonly forProxy: RestrictedFrontends;
@@ -24,12 +24,12 @@ export class Frontends {
       if (protocol !== "TCP" || otherPorts || !inside.some(({ address }) => restrictedPodIps.has(address))) continue;
       if (frontend.type === "clusterIP") {
         addressed.push(`${frontend.address}:${frontend.port}`);
-        this.#pods.set(`${frontend.address}:${frontend.port}`, inside);
+        this.#podsByFrontend.set(`${frontend.address}:${frontend.port}`, inside);
       } else {
         nodePorts.push(frontend.port);
         // Record the pods only for a real node port, whose key ends in "/node". A host port has the same frontend type,
         // but forwards to a different pod on each node.
-        if (key.endsWith("/node")) this.#pods.set(`${frontend.port}`, inside);
+        if (key.endsWith("/node")) this.#podsByFrontend.set(`${frontend.port}`, inside);
       }
     }
     this.forProxy = { addressed, nodePorts, nodeAddresses: nodeAddresses.toSorted() };
@@ -38,7 +38,7 @@ export class Frontends {
   /** Returns the pods behind `endpoint` if it is a restricted frontend. Otherwise returns just `endpoint`. */
   podsBehind(endpoint: EndpointAddress): readonly EndpointAddress[] {
     const { address, port } = endpoint;
-    const behindNodePort = this.#nodeAddresses.has(address) ? this.#pods.get(`${port}`) : undefined;
-    return this.#pods.get(`${address}:${port}`) ?? behindNodePort ?? [endpoint];
+    const behindNodePort = this.#nodeAddresses.has(address) ? this.#podsByFrontend.get(`${port}`) : undefined;
+    return this.#podsByFrontend.get(`${address}:${port}`) ?? behindNodePort ?? [endpoint];
   }
 }

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { HttpBackend, HttpRoute } from "../ingress/http_state.ts";
-import { Frontends } from "./restricted_frontends.ts";
+import { RestrictedFrontendIndex } from "./restricted_frontends.ts";
 import { applyRoutePolicies } from "./route_policies.ts";
 import type { Listener } from "./state.ts";
 
@@ -16,7 +16,7 @@ const backend = (...pods: string[]): HttpBackend => ({
   protocol: "http",
   endpoints: pods.map((address) => ({ address, port: 80 })),
 });
-const sourcesFilter = (...allowed: string[]) => ({ type: "sources", allowed }) as const;
+const allowlistFilter = (...allowed: string[]) => ({ type: "sources", allowed }) as const;
 
 function withPolicies(overrides: Pick<HttpRoute, "backends" | "filters">): HttpRoute | undefined {
   const routes = [{ key: "web", path: { type: "prefix", value: "/" } as const, ...overrides }];
@@ -28,10 +28,10 @@ test("a backend serves only the clients that all of its pods admit", () => {
   const backendFor = (...pods: string[]) => withPolicies({ backends: [backend(...pods)] })?.backends[0];
   expect(backendFor("open")).toEqual(backend("open"));
   expect(backendFor()).toEqual(backend());
-  expect(backendFor("closed")?.filters).toEqual([sourcesFilter()]);
+  expect(backendFor("closed")?.filters).toEqual([allowlistFilter()]);
   expect(backendFor("office", "office", "open", "desk")?.filters).toEqual([
-    sourcesFilter("192.0.2.0/24"),
-    sourcesFilter("192.0.2.7/32"),
+    allowlistFilter("192.0.2.0/24"),
+    allowlistFilter("192.0.2.7/32"),
   ]);
   expect(backendFor("closed", "open")).toEqual(backend("open"));
 });
@@ -43,7 +43,7 @@ test("requests are not mirrored to pods that a NetworkPolicy restricts", () => {
   expect([route?.filters, route?.backends[0]?.filters]).toEqual([mirror("open"), mirror("open")]);
 });
 
-test("an authentication service is subject to its own pods' policies", () => {
+test("applies the NetworkPolicies of an authentication service's pods to forward-auth requests", () => {
   const subrequest = {
     method: "GET",
     target: "/",
@@ -54,10 +54,10 @@ test("an authentication service is subject to its own pods' policies", () => {
   };
   const filter = { type: "forwardAuth", subrequest, authority: "sso", backend: backend("office") } as const;
   const route = withPolicies({ filters: [filter], backends: [backend("open")] });
-  expect(route?.filters).toMatchObject([{ backend: { filters: [sourcesFilter("192.0.2.0/24")] } }]);
+  expect(route?.filters).toMatchObject([{ backend: { filters: [allowlistFilter("192.0.2.0/24")] } }]);
 });
 
-test("applies the pods' policies to a backend at a node port, load balancer or external IP", () => {
+test("applies NetworkPolicies even if a backend reaches its pods through a node port, load balancer or external IP", () => {
   const endpoints = [{ address: "office", port: 8080 }];
   const listeners: Listener[] = [
     { key: "a/a:/TCP/node", protocol: "TCP", frontend: { type: "nodePort", port: 30080 }, endpoints },
@@ -69,7 +69,7 @@ test("applies the pods' policies to a backend at a node port, load balancer or e
     },
     { key: "a/p:.82/TCP/host", protocol: "TCP", frontend: { type: "nodePort", port: 82 }, endpoints },
   ];
-  const frontends = new Frontends(listeners, ["192.0.2.1"], new Set(["office"]));
+  const frontends = new RestrictedFrontendIndex(listeners, ["192.0.2.1"], new Set(["office"]));
   const backendAt = (address: string, port: number) => {
     const backends = [{ ...backend(), endpoints: [{ address, port }] }];
     const routes = [{ key: "web", path: { type: "prefix", value: "/" } as const, backends }];
@@ -77,8 +77,8 @@ test("applies the pods' policies to a backend at a node port, load balancer or e
     return applyRoutePolicies(state, (pod) => admittedClientsByPod[pod], frontends).listeners[0]?.hosts[0]?.routes[0]
       ?.backends[0];
   };
-  expect(backendAt("192.0.2.1", 30080)).toMatchObject({ endpoints, filters: [sourcesFilter("192.0.2.0/24")] });
-  expect(backendAt("192.0.2.9", 81)).toMatchObject({ endpoints, filters: [sourcesFilter("192.0.2.0/24")] });
+  expect(backendAt("192.0.2.1", 30080)).toMatchObject({ endpoints, filters: [allowlistFilter("192.0.2.0/24")] });
+  expect(backendAt("192.0.2.9", 81)).toMatchObject({ endpoints, filters: [allowlistFilter("192.0.2.0/24")] });
   expect(backendAt("192.0.2.1", 9000)?.filters).toBeUndefined();
   expect(backendAt("198.51.100.1", 30080)?.filters).toBeUndefined();
   expect(frontends.forProxy).toEqual({

@@ -4,7 +4,7 @@
  */
 
 import type { HttpBackend, HttpFilter, HttpRoute, HttpState } from "../ingress/http_state.ts";
-import type { Frontends } from "./restricted_frontends.ts";
+import type { RestrictedFrontendIndex } from "./restricted_frontends.ts";
 
 /** The IPv4 and IPv6 CIDRs of the clients that may reach a pod's port, or undefined if all may. */
 export type AdmittedClients = (address: string, port: number) => readonly string[] | undefined;
@@ -12,7 +12,7 @@ export type AdmittedClients = (address: string, port: number) => readonly string
 export function applyRoutePolicies(
   state: HttpState,
   admittedClients: AdmittedClients,
-  frontends?: Frontends,
+  frontends?: RestrictedFrontendIndex,
 ): HttpState {
   const podsOf = ({ endpoints }: HttpBackend) =>
     endpoints.flatMap((endpoint) => frontends?.podsBehind(endpoint) ?? endpoint);

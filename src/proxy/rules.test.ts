@@ -10,19 +10,25 @@ import { serviceKeyOf } from "./observed_services.ts";
 import {
   allAddressListeners,
   dnsAddressesOf,
+  hasReadyEndpoint,
   healthCheckOf,
-  listsAsReady,
   type RuleOptions,
   restrictedPodProblems,
   serviceListeners,
 } from "./rules.ts";
 import { parseProxyAnnotations } from "./service_annotations.ts";
 
-const identity = { uid: "u", resourceVersion: "1", creationTimestamp: "2026-01-01T00:00:00Z" };
+const commonMetadata = { uid: "u", resourceVersion: "1", creationTimestamp: "2026-01-01T00:00:00Z" };
 
 function service(name: string, spec: NonNullable<Service["spec"]>, namespace = "default"): Live<Service> {
   const filled = { type: "ClusterIP", clusterIP: "10.43.0.9", ports: [{ port: 80 }], ...spec };
-  return { apiVersion: "v1", kind: "Service", metadata: { ...identity, name, namespace }, spec: filled, status: {} };
+  return {
+    apiVersion: "v1",
+    kind: "Service",
+    metadata: { ...commonMetadata, name, namespace },
+    spec: filled,
+    status: {},
+  };
 }
 
 function slice(
@@ -34,7 +40,7 @@ function slice(
     apiVersion: "discovery.k8s.io/v1",
     kind: "EndpointSlice",
     metadata: {
-      ...identity,
+      ...commonMetadata,
       name: `${serviceName}-x`,
       namespace: "default",
       labels: { "kubernetes.io/service-name": serviceName },
@@ -199,7 +205,7 @@ describe("serviceListeners", () => {
     expect(proxyListeners([internal], slices, { nodeName: "c" })[0]?.endpoints).toEqual([]);
   });
 
-  test("externalTrafficPolicy Local restricts only external clients to this node's endpoints", () => {
+  test("externalTrafficPolicy Local limits external clients to local endpoints, but does not limit in-cluster clients", () => {
     const spec = {
       type: "LoadBalancer",
       externalTrafficPolicy: "Local",
@@ -250,10 +256,10 @@ describe("serviceListeners", () => {
     expect(keys).toEqual(["/TCP", "b/TCP", "b/TCP/at/192.0.2.7", "b/TCP/at/192.0.2.8"]);
   });
 
-  test("forwards a node port that a Gateway also uses only if the Service's namespace holds the port", () => {
+  test("if a node port conflicts with a Gateway's port, it is forwarded only if the Service's namespace used it first", () => {
     const web = service("web", { type: "NodePort", ports: [{ port: 80, nodePort: 30080 }] });
-    const isForwarded = (...record: string[]) =>
-      proxyListeners([web], [], { recordedServerPorts: new Set(record) }).some(({ key }) => key.endsWith("/node"));
+    const isForwarded = (...reservations: string[]) =>
+      proxyListeners([web], [], { reservedPorts: new Set(reservations) }).some(({ key }) => key.endsWith("/node"));
     // "http:PORT" reserves a port for Ingresses and Gateways. "http:PORT@NAMESPACE" exempts a namespace that used it
     // first.
     expect(isForwarded("http:30080/TCP", "http:30080/TCP@other")).toBe(false);
@@ -273,7 +279,7 @@ describe("serviceListeners", () => {
           ? []
           : [{ type: "PortsHeld", status: "True", reason: "Held", message, lastTransitionTime: "" }];
       web.status = { conditions, loadBalancer: { ingress: [{ ip: "192.0.2.9" }] } };
-      return proxyListeners([web], [], { recordedServerPorts: new Set(["6443/TCP"]) }).flatMap(({ key, frontend }) =>
+      return proxyListeners([web], [], { reservedPorts: new Set(["6443/TCP"]) }).flatMap(({ key, frontend }) =>
         key.includes("/at/") && frontend.type === "clusterIP" ? `${frontend.address}:${frontend.port}` : [],
       );
     };
@@ -287,7 +293,7 @@ describe("serviceListeners", () => {
       ...endpoint(address),
       hints: { ...(zone && { forZones: [{ name: zone }] }), ...(node && { forNodes: [{ name: node }] }) },
     });
-    const usedLastOctets = (endpoints: Endpoint[], topology = { nodeName: "a", zone: "north" }) =>
+    const selectedLastOctets = (endpoints: Endpoint[], topology = { nodeName: "a", zone: "north" }) =>
       proxyListeners([service("web", {})], [slice("web", endpoints)], topology)[0]?.endpoints.map(({ address }) =>
         Number(address.split(".")[3]),
       );
@@ -296,10 +302,10 @@ describe("serviceListeners", () => {
       hinted("10.42.0.2", "north", "b"),
       hinted("10.42.0.3", "south", "c"),
     ];
-    expect(usedLastOctets(all)).toEqual([1]);
-    expect(usedLastOctets(all, { nodeName: "d", zone: "north" })).toEqual([1, 2]);
-    expect(usedLastOctets(all, { nodeName: "d", zone: "west" })).toEqual([1, 2, 3]);
-    expect(usedLastOctets([...all.slice(1), endpoint("10.42.0.4")])).toEqual([2, 3, 4]);
+    expect(selectedLastOctets(all)).toEqual([1]);
+    expect(selectedLastOctets(all, { nodeName: "d", zone: "north" })).toEqual([1, 2]);
+    expect(selectedLastOctets(all, { nodeName: "d", zone: "west" })).toEqual([1, 2, 3]);
+    expect(selectedLastOctets([...all.slice(1), endpoint("10.42.0.4")])).toEqual([2, 3, 4]);
   });
 
   test("proxy annotations apply to a Service's TCP ports, and an invalid value is reported", () => {
@@ -371,18 +377,18 @@ describe("serviceListeners", () => {
       { ready: fc.boolean(), serving: fc.boolean(), terminating: fc.boolean() },
       { requiredKeys: [] },
     );
-    const someEndpoint = fc.record({ n: fc.integer({ min: 1, max: 6 }), conditions });
-    const someSlice = fc.record({
-      of: names,
-      endpoints: fc.array(someEndpoint, { maxLength: 5 }),
+    const arbitraryEndpoint = fc.record({ n: fc.integer({ min: 1, max: 6 }), conditions });
+    const arbitrarySlice = fc.record({
+      serviceName: names,
+      endpoints: fc.array(arbitraryEndpoint, { maxLength: 5 }),
       port: fc.integer({ min: 1, max: 2 }),
     });
     fc.assert(
-      fc.property(fc.uniqueArray(names), fc.array(someSlice, { maxLength: 6 }), (services, slices) => {
+      fc.property(fc.uniqueArray(names), fc.array(arbitrarySlice, { maxLength: 6 }), (services, slices) => {
         const all = services.map((name) => service(name, { type: "NodePort", ports: [{ port: 80, nodePort: 30000 }] }));
-        const endpointSlices = slices.map(({ of, endpoints, port }) =>
+        const endpointSlices = slices.map(({ serviceName, endpoints, port }) =>
           slice(
-            of,
+            serviceName,
             endpoints.map(({ n, conditions: c }) => endpoint(`10.42.0.${n}`, c)),
             [{ port }],
           ),
@@ -414,7 +420,7 @@ test("forwards a running pod's host ports unless they conflict with a server por
   const pod = (name: string, { ports, status, hostNetwork = false }: PodOptions): Live<Pod> => ({
     apiVersion: "v1",
     kind: "Pod",
-    metadata: { ...identity, namespace: "default", name },
+    metadata: { ...commonMetadata, namespace: "default", name },
     spec: { containers: [{ name: "main", image: "x", ports }], hostNetwork },
     status: { phase: "Running", podIP: "10.42.0.5", ...status },
   });
@@ -423,13 +429,13 @@ test("forwards a running pod's host ports unless they conflict with a server por
   const pods = [
     pod("web", { ports: [web, { ...web, hostIP: "127.0.0.1", protocol: "UDP" }, { containerPort: 9 }] }),
     pod("new", { ports: [web], status: { podIP: "" } }),
-    pod("over", { ports: [web], status: { phase: "Failed" } }),
+    pod("failed", { ports: [web], status: { phase: "Failed" } }),
     pod("host", { ports: [web], hostNetwork: true }),
-    pod("thief", { ports: [{ ...web, hostIP: "10.43.0.9" }] }),
-    pod("usurper", { ports: [{ ...web, hostPort: 6443 }] }),
+    pod("on-service-ip", { ports: [{ ...web, hostIP: "10.43.0.9" }] }),
+    pod("on-server-port", { ports: [{ ...web, hostPort: 6443 }] }),
   ];
-  const listenersFor = (...record: string[]) =>
-    hostPorts([pod("web", { ports: [web] })], { serviceCidr: "10.43.0.0/16", reservedPorts: new Set(record) })
+  const listenersFor = (...reservations: string[]) =>
+    hostPorts([pod("web", { ports: [web] })], { serviceCidr: "10.43.0.0/16", reservedPorts: new Set(reservations) })
       .listeners;
   expect(listenersFor("http:80/TCP")).toHaveLength(0);
   expect(listenersFor("http:80/TCP", "http:80/TCP@default")).toHaveLength(1);
@@ -455,8 +461,8 @@ test("forwards a running pod's host ports unless they conflict with a server por
       },
     ],
     rejected: [
-      "thief 80/TCP: the address belongs to a Service",
-      "usurper 6443/TCP: the Wherry server listens on that port",
+      "on-service-ip 80/TCP: the address belongs to a Service",
+      "on-server-port 6443/TCP: the Wherry server listens on that port",
     ],
   });
 });
@@ -467,7 +473,7 @@ test("a host port is rejected if a host process listens on it, unless that proce
     const pod: Live<Pod> = {
       apiVersion: "v1",
       kind: "Pod",
-      metadata: { ...identity, namespace: "default", name: "git" },
+      metadata: { ...commonMetadata, namespace: "default", name: "git" },
       spec: { containers: [{ name: "main", image: "x", ports }] },
       status: { phase: "Running", podIP: "10.42.0.5" },
     };
@@ -487,21 +493,21 @@ test("a host port is rejected if a host process listens on it, unless that proce
   expect(outcomeFor("127.0.0.1", "127.0.0.1")).toEqual(conflict);
 });
 
-test("listsAsReady requires an endpoint that is ready and not terminating", () => {
-  expect(listsAsReady([slice("web", [endpoint("10.42.0.5")])], "10.42.0.5")).toBe(true);
-  expect(listsAsReady([slice("web", [endpoint("10.42.0.5")])], "10.42.0.6")).toBe(false);
-  expect(listsAsReady([slice("web", [endpoint("10.42.0.5", { ready: false })])], "10.42.0.5")).toBe(false);
+test("hasReadyEndpoint requires an endpoint that is ready and not terminating", () => {
+  expect(hasReadyEndpoint([slice("web", [endpoint("10.42.0.5")])], "10.42.0.5")).toBe(true);
+  expect(hasReadyEndpoint([slice("web", [endpoint("10.42.0.5")])], "10.42.0.6")).toBe(false);
+  expect(hasReadyEndpoint([slice("web", [endpoint("10.42.0.5", { ready: false })])], "10.42.0.5")).toBe(false);
   // With publishNotReadyAddresses, an endpoint stays ready, so only `terminating` shows that it is going away.
-  expect(listsAsReady([slice("web", [endpoint("10.42.0.5", { ready: true, terminating: true })])], "10.42.0.5")).toBe(
-    false,
-  );
+  expect(
+    hasReadyEndpoint([slice("web", [endpoint("10.42.0.5", { ready: true, terminating: true })])], "10.42.0.5"),
+  ).toBe(false);
   const ownEndpoint = { ...endpoint("192.0.2.7"), targetRef: { kind: "Pod", uid: "mine" } };
   const otherPodEndpoint = { ...endpoint("192.0.2.7"), targetRef: { kind: "Pod", uid: "theirs" } };
-  expect(listsAsReady([slice("web", [otherPodEndpoint])], "192.0.2.7", "mine")).toBe(false);
-  expect(listsAsReady([slice("web", [otherPodEndpoint, ownEndpoint])], "192.0.2.7", "mine")).toBe(true);
+  expect(hasReadyEndpoint([slice("web", [otherPodEndpoint])], "192.0.2.7", "mine")).toBe(false);
+  expect(hasReadyEndpoint([slice("web", [otherPodEndpoint, ownEndpoint])], "192.0.2.7", "mine")).toBe(true);
 });
 
-describe("a load balancer on all addresses", () => {
+describe("a LoadBalancer Service that is exposed on all of the node's addresses", () => {
   const options = { nodeName: "a", nodeIp: "192.0.2.1" };
   const listenersOf = (ip: string, nodeNames: readonly string[], specOverrides: NonNullable<Service["spec"]> = {}) => {
     const plain = service("web", { type: "LoadBalancer", ...specOverrides });
@@ -533,7 +539,7 @@ describe("a load balancer on all addresses", () => {
     const withHostProcessAt = (address: string) =>
       hostPorts([], {
         serviceCidr: "10.43.0.0/16",
-        onAllAddresses: listenersOf("192.0.2.1", ["a"]),
+        wildcardListeners: listenersOf("192.0.2.1", ["a"]),
         listeningPorts: [{ protocol: "TCP", address, port: 80 }],
       });
     expect(withHostProcessAt("127.0.0.53")).toMatchObject({

@@ -1,7 +1,12 @@
 /** Computes the proxy's listeners from Services and their endpoints. The result does not depend on the input order. */
 
-import { frontendName, heldPortsOf, isHeldForHttp, portName } from "../additions/wherry_api/networking/held_ports.ts";
-import { hasAllAddresses, hasAllPorts } from "../kinds/core/service/annotations.ts";
+import {
+  formatPort,
+  heldPortEntry,
+  heldPortsOf,
+  isReservedForHttp,
+} from "../additions/wherry_api/networking/held_ports.ts";
+import { forwardsAllPorts, usesAllNodeAddresses } from "../kinds/core/service/annotations.ts";
 import type { Service, ServicePort } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
@@ -26,7 +31,7 @@ export interface RuleOptions extends NodeTopology {
    * The ports that are reserved for Wherry's servers, Ingresses and Gateways. The leader records them on the
    * `kubernetes` Service, after it has granted all other Services their ports. Undefined until then.
    */
-  readonly recordedServerPorts?: ReadonlySet<string> | undefined;
+  readonly reservedPorts?: ReadonlySet<string> | undefined;
   /**
    * The address of the built-in DNS server. If a Service has this address and a selector, its pods serve DNS instead.
    */
@@ -62,7 +67,7 @@ export function serviceListeners(
         ? listener
         : { ...withoutRestrictedPods(listener, options), relay },
     );
-  return hasAllPorts(service) ? [...listeners, otherPortsListener(service, address, slices, options)] : listeners;
+  return forwardsAllPorts(service) ? [...listeners, otherPortsListener(service, address, slices, options)] : listeners;
 }
 
 /**
@@ -78,7 +83,8 @@ export function allAddressListeners(
   regularListeners: readonly Listener[],
   { nodeIp }: RuleOptions,
 ): Listener[] {
-  if (!hasAllAddresses(service) || nodeIp === undefined || !loadBalancerAddresses(service).includes(nodeIp)) return [];
+  if (!usesAllNodeAddresses(service) || nodeIp === undefined || !loadBalancerAddresses(service).includes(nodeIp))
+    return [];
   return regularListeners
     .filter(({ key, sources, endpoints }) => key.endsWith(`/at/${nodeIp}`) && !sources && endpoints.length > 0)
     .map((listener) => ({
@@ -156,7 +162,7 @@ function portListeners(
   let { cluster, local } = usableEndpoints(candidatesFor(slices, port, options), options);
   if (cluster.length === 0 && id === "default/kubernetes" && options.apiServer !== undefined && port.port === 443)
     cluster = local = [options.apiServer];
-  const routeEndpoints = options.routedEndpoints?.(id, portName(port));
+  const routeEndpoints = options.routedEndpoints?.(id, formatPort(port));
   if (routeEndpoints !== undefined) [cluster, local] = [[...routeEndpoints], []];
   const affinitySeconds = affinityOf(service);
   const key = `${id}:${port.name ?? ""}/${protocol}`;
@@ -173,7 +179,7 @@ function portListeners(
   const externalTraffic =
     spec.externalTrafficPolicy === "Local" && routeEndpoints === undefined
       ? ({ exposure: "local", ...localOnly, inside: cluster } as const)
-      : ({ exposure: hasAllAddresses(service) && isAllLocal ? "host" : "outside", endpoints: cluster } as const);
+      : ({ exposure: usesAllNodeAddresses(service) && isAllLocal ? "host" : "outside", endpoints: cluster } as const);
   const listeners: Listener[] = [
     {
       ...commonFields,
@@ -185,7 +191,7 @@ function portListeners(
   if (
     hasNodePort(service) &&
     port.nodePort &&
-    mayUseNodePort(service, portName({ port: port.nodePort, protocol }), options)
+    mayUseNodePort(service, formatPort({ port: port.nodePort, protocol }), options)
   )
     listeners.push({
       ...commonFields,
@@ -212,11 +218,11 @@ function portListeners(
 }
 
 /** Whether a Wherry server listens on the port `name`, such as "6443/TCP". */
-const isServerPort = (name: string, { serverPorts = [], recordedServerPorts }: RuleOptions) =>
-  recordedServerPorts?.has(name) === true || serverPorts.some((port) => portName({ port }) === name);
+const isServerPort = (name: string, { serverPorts = [], reservedPorts }: RuleOptions) =>
+  reservedPorts?.has(name) === true || serverPorts.some((port) => formatPort({ port }) === name);
 
 const mayUseNodePort = ({ metadata }: Observed<Service>, name: string, options: RuleOptions) =>
-  !isServerPort(name, options) && !isHeldForHttp(options.recordedServerPorts, name, metadata.namespace);
+  !isServerPort(name, options) && !isReservedForHttp(options.reservedPorts, name, metadata.namespace);
 
 type IsGranted = (address: string, port: DeepReadonly<ServicePort>) => boolean;
 
@@ -225,16 +231,16 @@ type IsGranted = (address: string, port: DeepReadonly<ServicePort>) => boolean;
  * compete for such a port, so the leader decides which Service is granted it (see control/services/port_owners.ts).
  */
 function grantChecker(service: Observed<Service>, options: RuleOptions): IsGranted {
-  const { apiServer, recordedServerPorts } = options;
+  const { apiServer, reservedPorts } = options;
   const grantedPorts = heldPortsOf(service);
   const loadBalancerIps = loadBalancerAddresses(service);
   return (address, port) => {
-    const [name, isLoadBalancerIp] = [portName(port), loadBalancerIps.includes(address)];
+    const [name, isLoadBalancerIp] = [formatPort(port), loadBalancerIps.includes(address)];
     if (isServerPort(name, options) && (!isLoadBalancerIp || address === apiServer?.address)) return false;
     // The Service's status may not list granted ports, for example if the leader runs an earlier release. In that case,
     // allow load balancer IPs. Allow external IPs only if the leader has not recorded the reserved ports either.
-    if (grantedPorts === undefined) return isLoadBalancerIp || recordedServerPorts === undefined;
-    return grantedPorts.has(frontendName(address, name)) || (isLoadBalancerIp && grantedPorts.has(name));
+    if (grantedPorts === undefined) return isLoadBalancerIp || reservedPorts === undefined;
+    return grantedPorts.has(heldPortEntry(address, name)) || (isLoadBalancerIp && grantedPorts.has(name));
   };
 }
 
@@ -246,7 +252,7 @@ export function healthCheckOf(
 ): HealthCheck | undefined {
   const { type, externalTrafficPolicy, healthCheckNodePort: port, ports = [] } = service.spec;
   if (type !== "LoadBalancer" || externalTrafficPolicy !== "Local" || !port) return undefined;
-  if (!mayUseNodePort(service, portName({ port }), options)) return undefined;
+  if (!mayUseNodePort(service, formatPort({ port }), options)) return undefined;
   const ready = ports
     .flatMap((servicePort) => candidatesFor(slices, servicePort, options))
     .filter(({ isLocal, state }) => isLocal && state === "ready");
@@ -269,7 +275,7 @@ function loadBalancerAddresses({ spec, status }: Observed<Service>): string[] {
 const isIpv4 = (address: string) => /^\d+\.\d+\.\d+\.\d+$/.test(address);
 
 /** Whether a slice lists `address` (or the pod `podUid` at that address) as ready and not terminating. */
-export function listsAsReady(
+export function hasReadyEndpoint(
   slices: Iterable<Observed<EndpointSlice>>,
   address: string,
   podUid?: string | undefined,

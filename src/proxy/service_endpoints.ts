@@ -69,8 +69,9 @@ export interface UsableEndpoints {
  */
 export function usableEndpoints(candidates: readonly Candidate[], topology: NodeTopology): UsableEndpoints {
   const ready = candidates.filter(({ state }) => state === "ready");
-  const nodeHintMatches = matchingHints(ready, ({ nodeHints }) => nodeHints, topology.nodeName);
-  const cluster = nodeHintMatches ?? matchingHints(ready, ({ zoneHints }) => zoneHints, topology.zone) ?? ready;
+  const nodeHintMatches = endpointsMatchingHints(ready, ({ nodeHints }) => nodeHints, topology.nodeName);
+  const cluster =
+    nodeHintMatches ?? endpointsMatchingHints(ready, ({ zoneHints }) => zoneHints, topology.zone) ?? ready;
   const localReady = ready.filter(({ isLocal }) => isLocal);
   return {
     cluster: addresses(cluster.length > 0 ? cluster : candidates),
@@ -78,13 +79,13 @@ export function usableEndpoints(candidates: readonly Candidate[], topology: Node
   };
 }
 
-function matchingHints(
+function endpointsMatchingHints(
   ready: readonly Candidate[],
   hintsOf: (candidate: Candidate) => readonly string[],
-  location: string | undefined,
+  nodeOrZone: string | undefined,
 ): readonly Candidate[] | undefined {
-  if (location === undefined || ready.some((candidate) => hintsOf(candidate).length === 0)) return undefined;
-  const matching = ready.filter((candidate) => hintsOf(candidate).includes(location));
+  if (nodeOrZone === undefined || ready.some((candidate) => hintsOf(candidate).length === 0)) return undefined;
+  const matching = ready.filter((candidate) => hintsOf(candidate).includes(nodeOrZone));
   return matching.length > 0 ? matching : undefined;
 }
 

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
 /** A function needs no citation of the Raft thesis if it has at most this many lines after its first line. */
-const trivialLines = 2;
+const maxTrivialLines = 2;
 /** Matches the first line of a function, method or accessor as Biome formats it. */
 const functionHeadPattern = /^(?:export )?(?:async )?function (\w+)|^ {2}(?:async )?(?:get )?(#?\w+)\((?:.*\{)?$/;
 
@@ -17,7 +17,7 @@ function uncitedFunctions(source: string): string[] {
     const end = lines.indexOf(`${indent}}`, start);
     let first = start;
     while (/^ *(\/?\*|\/\/)/.test(lines[first - 1] ?? "")) first--;
-    const isTrivial = end - start <= trivialLines;
+    const isTrivial = end - start <= maxTrivialLines;
     return isTrivial || lines.slice(first, end).some((text) => text.includes("§")) ? [] : [name];
   });
 }

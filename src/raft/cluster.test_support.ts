@@ -24,7 +24,7 @@ import {
  * Bugs that a test can inject, to prove that the invariant checks catch them. They are implemented in this harness, not
  * in Raft itself.
  */
-export interface Mutations {
+export interface InjectedBugs {
   /** A member does not persist its vote or term, so after a restart it falls back to the term of its last log entry. */
   readonly forgetsVotes?: boolean;
   /** A member acknowledges entries that it never wrote. */
@@ -61,10 +61,10 @@ export interface ClusterOptions {
    * How witnesses are implemented: as a separate process, or as a record in shared storage (a register) that the
    * members update.
    */
-  readonly witnessOn?: "process" | "register";
+  readonly witnessKind?: "process" | "register";
   /** If true, the leader sends one entry per message, and has one message in flight at a time. */
   readonly slow?: boolean;
-  readonly mutations?: Mutations;
+  readonly mutations?: InjectedBugs;
 }
 
 /** The contents of a member's disk. */
@@ -79,9 +79,9 @@ class Member {
   readonly durable: DiskState;
   raft: Raft | undefined;
   /** The write in flight. */
-  writing: Ready | undefined;
+  pendingWrite: Ready | undefined;
   /** Whether its disk is hung. */
-  hangs = false;
+  isDiskHung = false;
   appliedIndex = 0;
   lastVoteRequest: Message | undefined;
 
@@ -103,10 +103,10 @@ class Witness {
   record: WitnessRecord = emptyWitnessRecord;
   writes = 0;
   up = true;
-  pending: { readonly message: Message; read: WitnessRecord | undefined }[] = [];
+  pending: { readonly message: Message; observedRecord: WitnessRecord | undefined }[] = [];
 }
 
-const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
+const decodeText = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 
 export function encodeChange(change: ConfChange): Uint8Array {
   const encodeBigint = (_: string, value: unknown) => (typeof value === "bigint" ? `n${value}` : value);
@@ -114,7 +114,7 @@ export function encodeChange(change: ConfChange): Uint8Array {
 }
 
 function decodeChange(bytes: Uint8Array): ConfChange {
-  return JSON.parse(text(bytes), (key, value) => (key === "id" ? BigInt(value.slice(1)) : value));
+  return JSON.parse(decodeText(bytes), (key, value) => (key === "id" ? BigInt(value.slice(1)) : value));
 }
 
 /**
@@ -129,13 +129,13 @@ export class Cluster {
   /** The entry that was first applied at each index. */
   readonly committed: string[] = [];
   readonly #leaders = new Map<number, MemberId>();
-  readonly #reads = new Map<number, { readonly atLeast: number; readonly by: MemberId }>();
+  readonly #reads = new Map<number, { readonly minIndex: number; readonly memberId: MemberId }>();
   /** A description of each completed read. Scripted tests print these lines. */
   readonly completedReads: string[] = [];
   #nextRead = 1;
   readonly #options: ClusterOptions;
   readonly #random: () => number;
-  readonly #mutations: Mutations;
+  readonly #mutations: InjectedBugs;
 
   constructor(options: ClusterOptions) {
     this.#options = options;
@@ -163,12 +163,12 @@ export class Cluster {
     return this.#member(id).raft;
   }
 
-  get alive(): Member[] {
+  get runningMembers(): Member[] {
     return [...this.members.values()].filter(({ raft }) => raft !== undefined);
   }
 
   get leader(): Raft | undefined {
-    const leaders = this.alive.flatMap(({ raft }) => (raft?.role === "leader" ? [raft] : []));
+    const leaders = this.runningMembers.flatMap(({ raft }) => (raft?.role === "leader" ? [raft] : []));
     return leaders.sort((a, b) => b.term - a.term)[0];
   }
 
@@ -180,7 +180,7 @@ export class Cluster {
     }
     const member = this.#member(id);
     const { hardState, snapshot, entries } = member.durable;
-    member.writing = undefined;
+    member.pendingWrite = undefined;
     const logTerm = entries[entries.length - 1]?.term ?? snapshot.term;
     member.appliedIndex = snapshot.index;
     member.raft = new Raft({
@@ -220,13 +220,14 @@ export class Cluster {
       return;
     }
     const member = this.#member(id);
-    if (member.writing !== undefined && !member.hangs && this.#random() < 0.5) this.#persist(member, member.writing);
+    if (member.pendingWrite !== undefined && !member.isDiskHung && this.#random() < 0.5)
+      this.#persist(member, member.pendingWrite);
     member.raft = undefined;
-    member.writing = undefined;
+    member.pendingWrite = undefined;
   }
 
   /** Returns a copy of the member's disk. */
-  image(id: MemberId): DiskState {
+  copyDisk(id: MemberId): DiskState {
     return { ...this.#member(id).durable };
   }
 
@@ -236,9 +237,9 @@ export class Cluster {
   }
 
   /** Hangs or resumes the member's disk. */
-  hang(id: MemberId, hangs: boolean): void {
+  setDiskHung(id: MemberId, isHung: boolean): void {
     const member = this.members.get(id);
-    if (member !== undefined) member.hangs = hangs;
+    if (member !== undefined) member.isDiskHung = isHung;
   }
 
   isUp(id: MemberId): boolean {
@@ -246,7 +247,7 @@ export class Cluster {
   }
 
   /** Runs an action on a member, then handles the resulting Ready. */
-  act(id: MemberId, action: (raft: Raft) => void): void {
+  runOnMember(id: MemberId, action: (raft: Raft) => void): void {
     const member = this.members.get(id);
     if (member?.raft === undefined) return;
     action(member.raft);
@@ -258,21 +259,21 @@ export class Cluster {
     if (member?.raft === undefined) return;
     const context = this.#nextRead++;
     // The read must see every entry that any member has applied, because a client may already know of those entries.
-    this.#reads.set(context, { atLeast: this.committed.length - 1, by: id });
+    this.#reads.set(context, { minIndex: this.committed.length - 1, memberId: id });
     if (this.#mutations.readsWithoutQuorum && member.raft.role === "leader")
       this.#completeRead(context, member.raft.log.commit);
-    else this.act(id, (raft) => raft.readIndex(context));
+    else this.runOnMember(id, (raft) => raft.readIndex(context));
   }
 
   deliver(message: Message): void {
     const witness = this.witnesses.get(message.to);
     if (witness !== undefined) {
-      if (witness.up) witness.pending.push({ message, read: undefined });
+      if (witness.up) witness.pending.push({ message, observedRecord: undefined });
       return;
     }
     const member = this.members.get(message.to);
     if (member !== undefined && message.type === "requestVote") member.lastVoteRequest = message;
-    this.act(message.to, (raft) => raft.step(message));
+    this.runOnMember(message.to, (raft) => raft.step(message));
   }
 
   #sendMessages(sender: Member, messages: readonly Message[]): void {
@@ -319,9 +320,9 @@ export class Cluster {
       return;
     }
     const member = this.#member(id);
-    const ready = member.writing;
-    if (ready === undefined || member.raft === undefined || member.hangs) return;
-    member.writing = undefined;
+    const ready = member.pendingWrite;
+    if (ready === undefined || member.raft === undefined || member.isDiskHung) return;
+    member.pendingWrite = undefined;
     if (!this.#mutations.skipsWrites) this.#persist(member, ready);
     else if (ready.hardState !== undefined) member.durable.hardState = ready.hardState;
     this.#sendMessages(member, ready.messagesAfterAppend);
@@ -330,19 +331,19 @@ export class Cluster {
   }
 
   #witnessStep(id: MemberId, witness: Witness): void {
-    const onRegister = this.#options.witnessOn === "register";
+    const onRegister = this.#options.witnessKind === "register";
     const at = onRegister ? Math.floor(this.#random() * witness.pending.length) : 0;
     const operation = witness.pending[at];
     if (operation === undefined) return;
-    if (operation.read === undefined) {
-      operation.read = witness.record;
+    if (operation.observedRecord === undefined) {
+      operation.observedRecord = witness.record;
       if (onRegister) return;
     }
-    const step = stepWitness(id, operation.read, operation.message);
-    if (step.record !== operation.read) {
+    const step = stepWitness(id, operation.observedRecord, operation.message);
+    if (step.record !== operation.observedRecord) {
       // Simulate compare-and-swap: if another member has changed the record since this operation read it, start over.
-      if (operation.read !== witness.record) {
-        operation.read = undefined;
+      if (operation.observedRecord !== witness.record) {
+        operation.observedRecord = undefined;
         return;
       }
       const { lastTerm, lastIndex } = witness.record;
@@ -376,8 +377,8 @@ export class Cluster {
       for (const entry of entries) this.#apply(member, raft, entry);
       for (const { context, index } of ready.readStates) this.#completeRead(context, index);
       if (ready.hardState !== undefined) {
-        if (member.writing !== undefined) throw new Error(`Member ${member.id} was asked to write twice at once`);
-        member.writing = ready;
+        if (member.pendingWrite !== undefined) throw new Error(`Member ${member.id} was asked to write twice at once`);
+        member.pendingWrite = ready;
       }
     }
     if (raft.role === "leader") {
@@ -392,7 +393,7 @@ export class Cluster {
     if (entry.index !== member.appliedIndex + 1)
       throw new Error(`Member ${member.id} applies ${entry.index} after ${member.appliedIndex}`);
     member.appliedIndex = entry.index;
-    const description = `${entry.term} ${entry.type} ${text(entry.data)}`;
+    const description = `${entry.term} ${entry.type} ${decodeText(entry.data)}`;
     const firstApplied = this.committed[entry.index];
     if (firstApplied !== undefined && firstApplied !== description)
       throw new Error(
@@ -406,11 +407,11 @@ export class Cluster {
     const read = this.#reads.get(context);
     if (read === undefined) return;
     this.#reads.delete(context);
-    if (index < read.atLeast)
+    if (index < read.minIndex)
       throw new Error(
-        `A read of member ${read.by} may see index ${index}, but ${read.atLeast} was applied before it began`,
+        `A read of member ${read.memberId} may see index ${index}, but ${read.minIndex} was applied before it began`,
       );
-    this.completedReads.push(`member ${read.by} reads at ${index}`);
+    this.completedReads.push(`member ${read.memberId} reads at ${index}`);
   }
 
   /** Takes a snapshot at the applied index and compacts the log. */
@@ -439,7 +440,7 @@ export class Cluster {
         continue;
       }
       const writer =
-        this.alive.find(({ writing, hangs }) => writing !== undefined && !hangs)?.id ??
+        this.runningMembers.find(({ pendingWrite, isDiskHung }) => pendingWrite !== undefined && !isDiskHung)?.id ??
         [...this.witnesses].find(([, { pending }]) => pending.length > 0)?.[0];
       if (writer === undefined) return;
       this.completeWrite(writer);

@@ -47,7 +47,7 @@ describe("A simple change", () => {
 });
 
 describe("A joint change", () => {
-  test("keeps the old and new voters, and demotes voters only when it ends", () => {
+  test("keeps both voter sets, and delays demoting a voter to a learner until the joint configuration ends", () => {
     const steps = [step("addVoter", 4n), step("addLearner", 1n), step("remove", 2n), step("addLearner", 5n)];
     const joint = changeConf(threeVoters, { type: "joint", steps, autoLeave: true });
     expect(joint).toEqual({

@@ -22,14 +22,14 @@ export type ConfChange =
 /** An invalid or unsafe membership change. The configuration is unchanged. */
 export class ConfChangeError extends Error {}
 
-interface Draft {
+interface MutableConf {
   voters: Set<MemberId>;
   learners: Set<MemberId>;
   witnesses: Set<MemberId>;
 }
 
 /** Adds or removes one server (§4.1). */
-function applyStep(draft: Draft, { type, id }: ConfStep): void {
+function applyStep(draft: MutableConf, { type, id }: ConfStep): void {
   const isWitness = draft.witnesses.has(id);
   if (isWitness && (type === "addVoter" || type === "addLearner"))
     throw new ConfChangeError(
@@ -50,7 +50,7 @@ function applyStep(draft: Draft, { type, id }: ConfStep): void {
 }
 
 /** Requires a voter with data in every quorum, so that committed entries survive a crash (§3.7). */
-function checkQuorumHasData({ voters, witnesses }: Draft): void {
+function checkQuorumHasData({ voters, witnesses }: MutableConf): void {
   if (voters.size === witnesses.size)
     throw new ConfChangeError("Cannot change membership: at least one voting member with data must remain");
   if (witnesses.size > 1)
@@ -69,7 +69,7 @@ export function changeConf(conf: ConfState, change: ConfChange): ConfState {
     throw new ConfChangeError(
       "Cannot change membership: a joint configuration change is in progress and must finish first",
     );
-  const draft: Draft = {
+  const draft: MutableConf = {
     voters: new Set(conf.voters),
     learners: new Set(conf.learners),
     witnesses: new Set(conf.witnesses),

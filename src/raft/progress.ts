@@ -25,7 +25,7 @@ export class Progress {
    * The leader numbers its heartbeats by round. This is the round in which the follower was last unreachable. A
    * response to this round or an earlier round does not prove that the follower is back.
    */
-  staleRound = 0;
+  lastUnreachableRound = 0;
   /** The newest heartbeat round that the follower has acknowledged (§6.4). */
   ackedRound = 0;
   /** Whether the follower responds and acknowledges entries within an election timeout. Assumed true at first. */
@@ -39,7 +39,7 @@ export class Progress {
   /** The heartbeat round at the time of the last send. */
   #sentRound = 0;
   #silentTicks = 0;
-  #matchAtTick = 0;
+  #matchAtLastTick = 0;
   /** The target of the current catch-up round (§4.2.1): the leader's last index when the round began. */
   #catchUpGoal = 0;
   #catchUpTicks = 0;
@@ -126,8 +126,8 @@ export class Progress {
    * Whether the follower was heard from within `timeoutTicks`, and has acknowledged a heartbeat since it was last
    * unreachable.
    */
-  isResponsive(limit: number): boolean {
-    return this.ackedRound > this.staleRound && this.#silentTicks < limit;
+  isResponsive(timeoutTicks: number): boolean {
+    return this.ackedRound > this.lastUnreachableRound && this.#silentTicks < timeoutTicks;
   }
 
   /** Marks the follower as active (§6.2). */
@@ -150,18 +150,18 @@ export class Progress {
    * Handles a rejected append (§3.5). `prevIndex` is the index at which the follower's consistency check failed, and
    * `hint` is an index at which the logs may match. Returns false if the response is stale.
    */
-  reject(rejected: number, hint: number): boolean {
+  handleRejection(prevIndex: number, hint: number): boolean {
     if (this.state === "snapshot") return false;
     if (this.state === "replicate") {
-      if (rejected <= this.match) return false;
+      if (prevIndex <= this.match) return false;
       this.becomeProbe();
       return true;
     }
-    if (this.next - 1 !== rejected) return false;
+    if (this.next - 1 !== prevIndex) return false;
     this.sentCommit = 0;
     // All logs match at index 0, so a rejection there means that the follower needs a snapshot. Setting `next` to 0
     // makes the leader send a snapshot.
-    this.next = rejected === 0 ? 0 : Math.max(Math.min(rejected, hint + 1), this.match + 1);
+    this.next = prevIndex === 0 ? 0 : Math.max(Math.min(prevIndex, hint + 1), this.match + 1);
     this.probeSent = false;
     return true;
   }
@@ -177,18 +177,18 @@ export class Progress {
    * Updates `inSync`. A follower falls out of sync after `timeoutTicks` of silence, or after being stuck for that long.
    * It is in sync again once it completes a catch-up round within `timeoutTicks` (§4.2.1).
    */
-  tick(lastIndex: number, limit: number): void {
+  tick(lastIndex: number, timeoutTicks: number): void {
     this.#silentTicks++;
-    const isProgressing = this.match > this.#matchAtTick || this.match >= lastIndex;
+    const isProgressing = this.match > this.#matchAtLastTick || this.match >= lastIndex;
     this.stuckTicks = isProgressing ? 0 : this.stuckTicks + 1;
-    this.#matchAtTick = this.match;
+    this.#matchAtLastTick = this.match;
     if (this.inSync) {
-      if (this.#silentTicks >= limit || this.stuckTicks >= limit) this.markOutOfSync(lastIndex);
+      if (this.#silentTicks >= timeoutTicks || this.stuckTicks >= timeoutTicks) this.markOutOfSync(lastIndex);
       return;
     }
     this.#catchUpTicks++;
-    if (this.#silentTicks >= limit || this.match < this.#catchUpGoal) return;
-    if (this.#catchUpTicks > limit) {
+    if (this.#silentTicks >= timeoutTicks || this.match < this.#catchUpGoal) return;
+    if (this.#catchUpTicks > timeoutTicks) {
       this.markOutOfSync(lastIndex);
       return;
     }

@@ -17,7 +17,7 @@ export function isVoter(conf: ConfState, id: MemberId): boolean {
   return conf.voters.includes(id) || conf.votersOutgoing.includes(id);
 }
 
-export function majority(voters: readonly MemberId[]): number {
+export function majoritySize(voters: readonly MemberId[]): number {
   return Math.floor(voters.length / 2) + 1;
 }
 
@@ -45,11 +45,11 @@ export function quorumValue(conf: ConfState, getValue: (id: MemberId) => number)
 export function voteResult(conf: ConfState, voteOf: (id: MemberId) => boolean | undefined): "won" | "lost" | "pending" {
   let result: "won" | "pending" = "won";
   for (const voters of isJoint(conf) ? [conf.voters, conf.votersOutgoing] : [conf.voters]) {
-    const need = majority(voters);
-    const yes = voters.filter((id) => voteOf(id) === true).length;
+    const requiredVotes = majoritySize(voters);
+    const grantedVotes = voters.filter((id) => voteOf(id) === true).length;
     const undecided = voters.filter((id) => voteOf(id) === undefined).length;
-    if (yes >= need) continue;
-    if (yes + undecided < need) return "lost";
+    if (grantedVotes >= requiredVotes) continue;
+    if (grantedVotes + undecided < requiredVotes) return "lost";
     result = "pending";
   }
   return result;

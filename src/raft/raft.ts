@@ -2,7 +2,7 @@ import type { RaftConfig } from "./config.ts";
 import { RaftLog } from "./log.ts";
 import { Progress } from "./progress.ts";
 import { isJoint, isVoter, membersOf, quorumValue, voteResult, votersOf } from "./quorum.ts";
-import { ForwardedReads, type PendingRead, roundAfter, roundSentAt } from "./reads.ts";
+import { ForwardedReads, type PendingRead, roundAfter, tickOfRound } from "./reads.ts";
 import { provesLostWrites, Recovery } from "./recovery.ts";
 import {
   type ConfState,
@@ -130,7 +130,7 @@ export class Raft {
   // Reads
   /** The current heartbeat round. */
   #round = 0;
-  #roundWanted = false;
+  #heartbeatRoundWanted = false;
   /** Heartbeat rounds up to and including this one cannot grant a lease for reads. */
   #lastRoundWithoutLease = 0;
   /** Whether this leader has sent timeoutNow, which starts an election that ignores leases. */
@@ -138,7 +138,7 @@ export class Raft {
   /** Reads that are waiting for a quorum to confirm leadership, oldest first. */
   #reads: PendingRead[] = [];
   /** Reads that are waiting for this leader's first commit. */
-  #earlyReads: { readonly from: MemberId; readonly context: number }[] = [];
+  #readsAwaitingFirstCommit: { readonly from: MemberId; readonly context: number }[] = [];
   readonly #forwardedReads: ForwardedReads;
   #readForwardWanted = false;
 
@@ -367,7 +367,7 @@ export class Raft {
    */
   dropLease(): void {
     this.#lastRoundWithoutLease = this.#round;
-    for (const progress of this.#progress.values()) progress.staleRound = this.#round;
+    for (const progress of this.#progress.values()) progress.lastUnreachableRound = this.#round;
   }
 
   /**
@@ -472,7 +472,7 @@ export class Raft {
   reportUnreachable(id: MemberId): void {
     const progress = this.#progress.get(id);
     if (progress === undefined) return;
-    progress.staleRound = this.#round;
+    progress.lastUnreachableRound = this.#round;
     if (progress.state === "replicate") progress.becomeProbe();
   }
 
@@ -498,7 +498,7 @@ export class Raft {
     if (this.#readStates.length > 0 || this.#messages.length > 0) return true;
     if (mayApply && this.canApply) return true;
     if (this.#pendingWrite === undefined && (this.#mustWrite() || this.#messagesAfterAppend.length > 0)) return true;
-    if (this.#role === "leader") return this.#replicateWanted || this.#roundWanted || this.#shouldLeaveJoint();
+    if (this.#role === "leader") return this.#replicateWanted || this.#heartbeatRoundWanted || this.#shouldLeaveJoint();
     return this.#leader !== noMember && (this.#readForwardWanted || this.#proposalsToForward.length > 0);
   }
 
@@ -523,8 +523,10 @@ export class Raft {
   ready(mayApply = true): Ready {
     this.#batchMessages();
     const { maxAppliedEntries, maxAppliedBytes } = this.#config;
-    const until = mayApply ? Math.min(this.#applicableIndex, this.log.applied + maxAppliedEntries) : this.log.applied;
-    const { entries: committedEntries } = this.log.batch(this.log.applied + 1, maxAppliedBytes, until);
+    const lastIndexToApply = mayApply
+      ? Math.min(this.#applicableIndex, this.log.applied + maxAppliedEntries)
+      : this.log.applied;
+    const { entries: committedEntries } = this.log.batch(this.log.applied + 1, maxAppliedBytes, lastIndexToApply);
     this.log.applied += committedEntries.length;
     const writes = this.#pendingWrite === undefined && this.#mustWrite() ? this.#startAppend() : undefined;
     if (writes === undefined && this.#pendingWrite === undefined) this.#flushAfterAppend();
@@ -549,7 +551,7 @@ export class Raft {
       return;
     }
     if (this.#shouldLeaveJoint()) this.#appendEntry("confChange", noData);
-    if (this.#roundWanted) this.#broadcastHeartbeat();
+    if (this.#heartbeatRoundWanted) this.#broadcastHeartbeat();
     if (!this.#replicateWanted) return;
     this.#replicateWanted = false;
     for (const [id, progress] of this.#progress) if (id !== this.id) this.#replicate(id, progress);
@@ -878,13 +880,14 @@ export class Raft {
     this.#uncommittedBytes = 0;
     this.#witnessNeeded = false;
     this.#snapshotWanted = false;
-    this.#roundWanted = false;
+    this.#heartbeatRoundWanted = false;
     this.#leaseForfeited = false;
     this.#lastRoundWithoutLease = this.#round;
     this.#proposalsToForward = [];
     // This member's own reads are sent to the next leader.
     for (const { from, context } of this.#reads.splice(0)) if (from === this.id) this.#forwardedReads.add(context);
-    for (const { from, context } of this.#earlyReads.splice(0)) if (from === this.id) this.#forwardedReads.add(context);
+    for (const { from, context } of this.#readsAwaitingFirstCommit.splice(0))
+      if (from === this.id) this.#forwardedReads.add(context);
     this.#retryReads(0);
   }
 
@@ -1196,7 +1199,7 @@ export class Raft {
    * entry must be from this term, or an append must have verified it since startup.
    */
   #onHeartbeatCommit({ commit, from }: MessageOf<"heartbeat">): void {
-    if (!this.#recovery.isResending(from)) this.#reportedMatch = Math.max(this.#reportedMatch, commit);
+    if (!this.#recovery.resendsLostEntries(from)) this.#reportedMatch = Math.max(this.#reportedMatch, commit);
     if (this.#reportedMatch > this.log.lastIndex) this.#stopAfterDataLoss();
     else if (commit <= this.#verifiedIndex || this.log.term(commit) === this.#term)
       this.log.commit = Math.max(this.log.commit, commit);
@@ -1248,7 +1251,7 @@ export class Raft {
       // In a two-voter cluster, a hint below `match` means that the follower has lost acknowledged entries. Resend
       // them.
       if (hint < progress.match && this.#isPairWith(message.from)) progress.reset(hint + 1);
-      else progress.reject(message.index, hint);
+      else progress.handleRejection(message.index, hint);
       return;
     }
     const advanced = progress.acknowledge(message.index);
@@ -1269,8 +1272,8 @@ export class Raft {
     this.#uncommittedBytes -= this.log.bytesBetween(this.log.commit, index);
     this.log.commit = index;
     this.#replicateWanted = true;
-    if (this.#earlyReads.length === 0) return;
-    for (const { from, context } of this.#earlyReads.splice(0)) this.#leaderRead(from, context);
+    if (this.#readsAwaitingFirstCommit.length === 0) return;
+    for (const { from, context } of this.#readsAwaitingFirstCommit.splice(0)) this.#leaderRead(from, context);
   }
 
   // The witness (witness.ts)
@@ -1281,7 +1284,7 @@ export class Raft {
     if (needed && !this.#witnessNeeded) {
       this.#replicateWanted = true;
       // Pending reads now need a heartbeat response from the witness too.
-      this.#roundWanted = true;
+      this.#heartbeatRoundWanted = true;
     }
     this.#witnessNeeded = needed;
   }
@@ -1307,7 +1310,7 @@ export class Raft {
       conf: this.#conf,
       log: this.log,
       pendingConfIndex: this.#pendingConfIndex,
-      match: (member) => this.#progress.get(member)?.match ?? 0,
+      matchIndexOf: (member) => this.#progress.get(member)?.match ?? 0,
       confAfter: this.#config.confAfter,
     });
     if (index <= this.log.commit || index <= progress.match || this.log.term(index) !== this.#term) return;
@@ -1320,7 +1323,7 @@ export class Raft {
 
   /** Starts a new heartbeat round (§3.4, §6.4). */
   #broadcastHeartbeat(): void {
-    this.#roundWanted = false;
+    this.#heartbeatRoundWanted = false;
     this.#round = roundAfter(this.#round, this.#nowTicks);
     for (const [id, progress] of this.#progress) {
       if (id === this.id || (!this.#witnessNeeded && this.#isWitness(id))) continue;
@@ -1350,7 +1353,7 @@ export class Raft {
   #leaderRead(from: MemberId, context: number): void {
     // A new leader does not know the commit index until it has committed an entry in its own term.
     if (this.log.term(this.log.commit) !== this.#term) {
-      this.#earlyReads.push({ from, context });
+      this.#readsAwaitingFirstCommit.push({ from, context });
       return;
     }
     const read: PendingRead = { from, context, index: this.log.commit, round: this.#round + 1 };
@@ -1359,7 +1362,7 @@ export class Raft {
       return;
     }
     this.#reads.push(read);
-    this.#roundWanted = true;
+    this.#heartbeatRoundWanted = true;
   }
 
   /** The newest heartbeat round that a quorum has acknowledged (§6.4). */
@@ -1389,7 +1392,7 @@ export class Raft {
       if (id === this.id) return this.#round;
       return this.#isWitness(id) ? 0 : (this.#progress.get(id)?.ackedRound ?? 0);
     });
-    return round > this.#lastRoundWithoutLease && this.#nowTicks - roundSentAt(round) < this.#leaseTicks;
+    return round > this.#lastRoundWithoutLease && this.#nowTicks - tickOfRound(round) < this.#leaseTicks;
   }
 
   /** Responds to a local or forwarded read (§6.4). */

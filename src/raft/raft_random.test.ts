@@ -1,12 +1,19 @@
 import { describe, expect, test } from "bun:test";
-import type { Mutations } from "./cluster.test_support.ts";
-import { type Loss, type Rollback, runLoss, runRollback, runTrial, type Trial } from "./random_runs.test_support.ts";
+import type { InjectedBugs } from "./cluster.test_support.ts";
+import {
+  type DiskRollbackScenario,
+  type MemberLossScenario,
+  type RandomRunOptions,
+  runWithRandomFaults,
+  ticksToRecoverFromLoss,
+  ticksToRecoverFromRollback,
+} from "./random_runs.test_support.ts";
 
 /*
  * By default, each test runs 40 seeds. `SEEDS=5000 bun test src/raft/raft_random.test.ts` runs that many, and
  * `SEEDS=71..71` runs one. A failure's message starts with its seed.
  */
-const [from, to] = seedRange(process.env.SEEDS);
+const [firstSeed, lastSeed] = seedRange(process.env.SEEDS);
 
 function seedRange(range: string | undefined): readonly [number, number] {
   const [first = "", last] = (range ?? "40").split("..");
@@ -16,19 +23,19 @@ function seedRange(range: string | undefined): readonly [number, number] {
 /** Calls the function once for each seed, and returns the mean result. */
 function meanOverSeeds(runSeed: (seed: number) => number): number {
   let sum = 0;
-  for (let seed = from; seed <= to; seed++) {
+  for (let seed = firstSeed; seed <= lastSeed; seed++) {
     try {
       sum += runSeed(seed);
     } catch (error) {
       throw new Error(`seed ${seed}: ${error instanceof Error ? error.message : error}`, { cause: error });
     }
   }
-  return sum / (to - from + 1);
+  return sum / (lastSeed - firstSeed + 1);
 }
 
 const stepCountOf = ({ lease }: { readonly lease?: boolean }) => (lease ? 6000 : 3000);
-const meanCommittedEntries = (trial: Omit<Trial, "seed" | "steps">) =>
-  meanOverSeeds((seed) => runTrial({ ...trial, seed, steps: stepCountOf(trial) }).committed.length);
+const meanCommittedEntries = (trial: Omit<RandomRunOptions, "seed" | "steps">) =>
+  meanOverSeeds((seed) => runWithRandomFaults({ ...trial, seed, steps: stepCountOf(trial) }).committed.length);
 
 /**
  * Settings that make messages and writes take as long as elections, so that leaders are usually replaced in
@@ -36,7 +43,7 @@ const meanCommittedEntries = (trial: Omit<Trial, "seed" | "steps">) =>
  */
 const leaderChurn = {
   slow: true,
-  often: { deliver: 25, tick: 60, write: 30, crash: 2, restart: 4, cut: 0, hang: 0, propose: 3, read: 0 },
+  actionWeights: { deliver: 25, tick: 60, write: 30, crash: 2, restart: 4, cut: 0, hang: 0, propose: 3, read: 0 },
 };
 
 const timeoutMs = 3_600_000;
@@ -106,32 +113,32 @@ describe("Under message loss, duplication, reordering, crashes, hung disks and p
 describe("A healthy cluster", () => {
   // The failure "cut" disconnects a member from all others, "part" disconnects it only from the leader, and "hang"
   // hangs its disk.
-  const cases: Omit<Loss, "seed">[] = [
-    { members: 3, lost: 1, how: "crash" },
-    { members: 3, lost: 1, how: "hang" },
-    { members: 3, lost: 1, how: "cut" },
-    { members: 3, lost: 1, how: "part" },
-    { members: 5, lost: 2, how: "crash" },
-    { members: 2, witness: "process", lost: 1, how: "crash" },
-    { members: 2, witness: "process", lost: 1, how: "hang" },
-    { members: 2, witness: "process", lost: 1, how: "cut" },
-    { members: 2, witness: "process", lost: 1, how: "part" },
-    { members: 2, witness: "register", lost: 1, how: "crash" },
-    { members: 2, witness: "register", lost: 1, how: "part" },
-    { members: 2, witness: "register", lost: 1, how: "cut" },
-    { members: 4, witness: "process", lost: 2, how: "crash" },
-    { members: 4, witness: "register", lost: 2, how: "hang" },
+  const cases: Omit<MemberLossScenario, "seed">[] = [
+    { members: 3, lost: 1, failureMode: "crash" },
+    { members: 3, lost: 1, failureMode: "hang" },
+    { members: 3, lost: 1, failureMode: "cut" },
+    { members: 3, lost: 1, failureMode: "part" },
+    { members: 5, lost: 2, failureMode: "crash" },
+    { members: 2, witness: "process", lost: 1, failureMode: "crash" },
+    { members: 2, witness: "process", lost: 1, failureMode: "hang" },
+    { members: 2, witness: "process", lost: 1, failureMode: "cut" },
+    { members: 2, witness: "process", lost: 1, failureMode: "part" },
+    { members: 2, witness: "register", lost: 1, failureMode: "crash" },
+    { members: 2, witness: "register", lost: 1, failureMode: "part" },
+    { members: 2, witness: "register", lost: 1, failureMode: "cut" },
+    { members: 4, witness: "process", lost: 2, failureMode: "crash" },
+    { members: 4, witness: "register", lost: 2, failureMode: "hang" },
   ];
   for (const loss of cases)
     test(
-      `survives the loss of any ${loss.lost} of ${loss.members}${loss.witness ? ` and a witness (${loss.witness})` : ""}: ${loss.how}`,
-      () => expect(meanOverSeeds((seed) => runLoss({ ...loss, seed }))).toBeLessThan(60),
+      `survives the loss of any ${loss.lost} of ${loss.members} members${loss.witness ? ` and a witness (${loss.witness})` : ""}: ${loss.failureMode}`,
+      () => expect(meanOverSeeds((seed) => ticksToRecoverFromLoss({ ...loss, seed }))).toBeLessThan(60),
       timeoutMs,
     );
 });
 
 describe("A cluster with one rolled-back disk", () => {
-  const cases: Omit<Rollback, "seed" | "powerCut">[] = [
+  const cases: Omit<DiskRollbackScenario, "seed" | "powerCut">[] = [
     { members: 2 },
     { members: 3 },
     { members: 5 },
@@ -141,39 +148,43 @@ describe("A cluster with one rolled-back disk", () => {
   for (const rollback of cases)
     for (const powerCut of [false, true])
       test(
-        `loses nothing and makes progress: ${rollback.members}${rollback.witness ? ` and a witness (${rollback.witness})` : ""}${powerCut ? ", after a cluster-wide power cut" : ""}`,
-        () => expect(meanOverSeeds((seed) => runRollback({ ...rollback, powerCut, seed }))).toBeLessThan(60),
+        `loses nothing and makes progress with ${rollback.members} members${rollback.witness ? ` and a witness (${rollback.witness})` : ""}${powerCut ? ", after a cluster-wide power cut" : ""}`,
+        () =>
+          expect(meanOverSeeds((seed) => ticksToRecoverFromRollback({ ...rollback, powerCut, seed }))).toBeLessThan(60),
         timeoutMs,
       );
 
   test("fails the checks if startup recovery is skipped", () => {
     const mutations = { skipsRecovery: true };
     for (const powerCut of [false, true])
-      expect(() => meanOverSeeds((seed) => runRollback({ members: 3, powerCut, seed, mutations }))).toThrow(
-        /log was lost|[Tt]wo leaders|applied before/,
-      );
+      expect(() =>
+        meanOverSeeds((seed) => ticksToRecoverFromRollback({ members: 3, powerCut, seed, mutations })),
+      ).toThrow(/log was lost|[Tt]wo leaders|applied before/);
   });
 });
 
 describe("The invariant checks", () => {
   // These settings expose particular bugs quickly. They were found by random search.
   const frequentCrashes = {
-    often: { deliver: 80, tick: 200, write: 40, crash: 6, restart: 12, cut: 1, heal: 3, hang: 0, read: 0 },
+    actionWeights: { deliver: 80, tick: 200, write: 40, crash: 6, restart: 12, cut: 1, heal: 3, hang: 0, read: 0 },
   };
   const competingCandidates = {
     slow: true,
-    often: { deliver: 80, tick: 60, write: 40, crash: 0, cut: 3, propose: 8, read: 0, campaign: 5 },
+    actionWeights: { deliver: 80, tick: 60, write: 40, crash: 0, cut: 3, propose: 8, read: 0, campaign: 5 },
   };
   const longPartitions = {
     slow: true,
-    often: { tick: 40, write: 120, crash: 0, cut: 1, heal: 0, read: 10, hang: 0, campaign: 0 },
+    actionWeights: { tick: 40, write: 120, crash: 0, cut: 1, heal: 0, read: 10, hang: 0, campaign: 0 },
   };
 
   /** Returns the error of the first seed that exposes the bug. */
-  const firstFailure = (mutations: Mutations, trial: Omit<Trial, "seed" | "steps"> = { members: 3 }): string => {
+  const firstFailure = (
+    mutations: InjectedBugs,
+    trial: Omit<RandomRunOptions, "seed" | "steps"> = { members: 3 },
+  ): string => {
     for (let seed = 1; seed <= 500; seed++) {
       try {
-        runTrial({ ...trial, seed, steps: stepCountOf(trial), mutations });
+        runWithRandomFaults({ ...trial, seed, steps: stepCountOf(trial), mutations });
       } catch (error) {
         return String(error);
       }
@@ -195,7 +206,7 @@ describe("The invariant checks", () => {
   // Disable startup recovery, in which a restarted member queries its peers, because it would usually mask this bug.
   test("catch a member that does not persist its vote", () => {
     const mutations = { forgetsVotes: true, skipsRecovery: true };
-    expect(firstFailure(mutations, { members: 3, cuts: "member", ...frequentCrashes })).toContain(
+    expect(firstFailure(mutations, { members: 3, partitionKind: "member", ...frequentCrashes })).toContain(
       "Two leaders of term",
     );
   }, 120_000);
@@ -207,9 +218,9 @@ describe("The invariant checks", () => {
   }, 120_000);
 
   test("catch a leader that commits an earlier term's entry by counting replicas", () => {
-    expect(firstFailure({ commitsEarlierTerms: true }, { members: 3, cuts: "member", ...competingCandidates })).toMatch(
-      divergencePattern,
-    );
+    expect(
+      firstFailure({ commitsEarlierTerms: true }, { members: 3, partitionKind: "member", ...competingCandidates }),
+    ).toMatch(divergencePattern);
   }, 120_000);
 
   test("catch a witness that forgets its last acknowledged entry", () => {
@@ -222,7 +233,7 @@ describe("The invariant checks", () => {
 
   test("catch voters that ignore the leader's lease", () => {
     expect(
-      firstFailure({ votersIgnoreLease: true }, { members: 3, lease: true, cuts: "pair", ...longPartitions }),
+      firstFailure({ votersIgnoreLease: true }, { members: 3, lease: true, partitionKind: "pair", ...longPartitions }),
     ).toContain("was applied before it began");
   }, 120_000);
 

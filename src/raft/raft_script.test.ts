@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { Cluster, encodeChange, type Mutations } from "./cluster.test_support.ts";
+import { Cluster, encodeChange, type InjectedBugs } from "./cluster.test_support.ts";
 import type { ConfChange, ConfStep } from "./raft.ts";
 import { type ConfState, type MemberId, type Message, noConf } from "./types.ts";
 
@@ -99,15 +99,15 @@ function parseChange(args: readonly string[]): ConfChange {
 
 class Script {
   #cluster = new Cluster({ ids: [], conf: noConf, random: () => 0.5 });
-  readonly #mutations: Mutations;
+  readonly #mutations: InjectedBugs;
   /** The partitioned members ("1") and links ("1-2"). */
   readonly #partitions = new Set<string>();
 
-  constructor(mutations: Mutations) {
+  constructor(mutations: InjectedBugs) {
     this.#mutations = mutations;
   }
 
-  #isCut({ from, to }: Message): boolean {
+  #isPartitioned({ from, to }: Message): boolean {
     const names = [`${from}`, `${to}`, `${from}-${to}`, `${to}-${from}`];
     return names.some((name) => this.#partitions.has(name));
   }
@@ -121,11 +121,11 @@ class Script {
     const isRecovery = ({ type }: Message) => type === "recovery" || type === "recoveryResponse";
     const pendingMessages = cluster.network;
     cluster.network = [];
-    for (const { id, raft } of cluster.alive)
+    for (const { id, raft } of cluster.runningMembers)
       if (raft?.isRecovering)
         for (const to of [...cluster.members.keys(), ...cluster.witnesses.keys()])
-          if (to !== id && cluster.isUp(to)) cluster.act(id, (member) => member.reportReachable(to));
-    cluster.settle((message) => this.#isCut(message) || !isRecovery(message) || !cluster.isUp(message.to));
+          if (to !== id && cluster.isUp(to)) cluster.runOnMember(id, (member) => member.reportReachable(to));
+    cluster.settle((message) => this.#isPartitioned(message) || !isRecovery(message) || !cluster.isUp(message.to));
     cluster.network = pendingMessages;
   }
 
@@ -139,44 +139,44 @@ class Script {
       case "cluster": {
         const conf = {
           ...noConf,
-          voters: listOf(args, "voters"),
-          learners: listOf(args, "learners"),
-          witnesses: listOf(args, "witnesses"),
+          voters: parseIdList(args, "voters"),
+          learners: parseIdList(args, "learners"),
+          witnesses: parseIdList(args, "witnesses"),
         };
-        const ids = [...conf.voters, ...conf.learners, ...listOf(args, "also")];
+        const ids = [...conf.voters, ...conf.learners, ...parseIdList(args, "also")];
         const reads = args.includes("reads=lease") ? "lease" : "readIndex";
-        const witnesses = listOf(args, "later-witness");
+        const witnesses = parseIdList(args, "later-witness");
         this.#cluster = new Cluster({ ids, conf, reads, witnesses, random: () => 0.5, mutations: this.#mutations });
         this.#partitions.clear();
         return [];
       }
       case "campaign": {
         let hasCampaigned = true;
-        cluster.act(id, (member) => {
+        cluster.runOnMember(id, (member) => {
           hasCampaigned = member.campaign();
         });
         return hasCampaigned ? [] : ["may not stand"];
       }
       case "propose": {
         let result = "";
-        cluster.act(id, (member) => {
+        cluster.runOnMember(id, (member) => {
           for (const arg of args.slice(1)) result = member.propose(new TextEncoder().encode(arg));
         });
         return [result];
       }
       case "change": {
         let result = "";
-        cluster.act(id, (member) => {
+        cluster.runOnMember(id, (member) => {
           result = member.propose(encodeChange(parseChange(args.slice(1))), "confChange");
         });
         return [result];
       }
       case "tick":
-        for (let count = Number(args[1] ?? "1"); count > 0; count--) cluster.act(id, (member) => member.tick());
+        for (let count = Number(args[1] ?? "1"); count > 0; count--) cluster.runOnMember(id, (member) => member.tick());
         return [];
       case "transfer": {
         let isAccepted = true;
-        cluster.act(id, (member) => {
+        cluster.runOnMember(id, (member) => {
           isAccepted = member.transferLeadership(other);
         });
         return isAccepted ? [] : ["refused"];
@@ -185,10 +185,10 @@ class Script {
         cluster.read(id);
         return [];
       case "forget-lease":
-        cluster.act(id, (member) => member.dropLease());
+        cluster.runOnMember(id, (member) => member.dropLease());
         return [];
       case "unreachable":
-        cluster.act(id, (member) => member.reportUnreachable(other));
+        cluster.runOnMember(id, (member) => member.reportUnreachable(other));
         return [];
       case "snapshot-wanted":
         return [raft?.snapshotWanted ? "yes" : "no"];
@@ -198,10 +198,10 @@ class Script {
         return [];
       }
       case "snapshot-arrived":
-        cluster.act(id, (member) => member.reportSnapshot(other, true));
+        cluster.runOnMember(id, (member) => member.reportSnapshot(other, true));
         return [];
       case "snapshot-failed":
-        cluster.act(id, (member) => member.reportSnapshot(other, false));
+        cluster.runOnMember(id, (member) => member.reportSnapshot(other, false));
         return [];
       case "answers":
         return cluster.completedReads.splice(0);
@@ -220,7 +220,7 @@ class Script {
         return [];
       case "hang":
       case "unhang":
-        cluster.hang(id, command === "hang");
+        cluster.setDiskHung(id, command === "hang");
         return [];
       case "cut":
         this.#partitions.add(args.join("-"));
@@ -240,7 +240,7 @@ class Script {
         const verbose = args.includes("tell");
         let remainingDeliveries = args[0] === "first" ? Number(args[1]) : Number.POSITIVE_INFINITY;
         cluster.settle((message) => {
-          const lost = this.#isCut(message) || !cluster.isUp(message.to) || remainingDeliveries <= 0;
+          const lost = this.#isPartitioned(message) || !cluster.isUp(message.to) || remainingDeliveries <= 0;
           remainingDeliveries--;
           if (verbose) trace.push(`${describeMessage(message)}${lost ? " (lost)" : ""}`);
           return lost;
@@ -275,11 +275,11 @@ class Script {
   }
 }
 
-const listOf = (args: readonly string[], name: string): MemberId[] =>
+const parseIdList = (args: readonly string[], name: string): MemberId[] =>
   (args.find((arg) => arg.startsWith(`${name}=`))?.slice(name.length + 1) ?? "").split(",").filter(Boolean).map(BigInt);
 
 /** Runs a script and returns it with the actual output filled in. */
-function runScript(source: string, mutations: Mutations = {}): string {
+function runScript(source: string, mutations: InjectedBugs = {}): string {
   const script = new Script(mutations);
   const blocks = source.trimEnd().split(/\n\n+/);
   const blocksWithOutput = blocks.map((block) => {
@@ -301,7 +301,7 @@ describe("The script", () => {
       else expect(actual).toBe(source);
     });
 
-  test("figure_8.txt detects a bug that commits an entry of an earlier term by counting its replicas", () => {
+  test("figure_8.txt fails if the leader wrongly commits an earlier term's entry by counting replicas", () => {
     const source = readFileSync(join(directory, "figure_8.txt"), "utf8");
     expect(() => runScript(source, { commitsEarlierTerms: true })).toThrow("was applied before");
   });

@@ -1,10 +1,10 @@
 import { SeededRandom } from "../sim/random.ts";
-import { Cluster, type DiskState, encodeChange, type Mutations } from "./cluster.test_support.ts";
+import { Cluster, type DiskState, encodeChange, type InjectedBugs } from "./cluster.test_support.ts";
 import { isJoint } from "./quorum.ts";
 import type { ConfChange, ConfStep } from "./raft.ts";
 import { type ConfState, type MemberId, type Message, noConf } from "./types.ts";
 
-export interface Trial {
+export interface RandomRunOptions {
   readonly seed: number;
   /** The number of members that store the log. This excludes the witness. */
   readonly members: number;
@@ -24,10 +24,10 @@ export interface Trial {
   /** If true, the leader sends one entry per message, and has one message in flight at a time. */
   readonly slow?: boolean;
   /** Overrides the relative probabilities of the random actions. */
-  readonly often?: Partial<Record<Action, number>>;
+  readonly actionWeights?: Partial<Record<Action, number>>;
   /** Which kind of network partition to inject. Random by default. */
-  readonly cuts?: CutKind;
-  readonly mutations?: Mutations;
+  readonly partitionKind?: PartitionKind;
+  readonly mutations?: InjectedBugs;
 }
 
 const bytes = (text: string) => new TextEncoder().encode(text);
@@ -62,12 +62,15 @@ export class DriftingClocks {
   advance(cluster: Cluster): void {
     for (const clock of this.#clocks) {
       clock.time += clock.speed;
-      for (; clock.time >= 1; clock.time--) cluster.act(clock.id, (raft) => raft.tick());
+      for (; clock.time >= 1; clock.time--) cluster.runOnMember(clock.id, (raft) => raft.tick());
     }
   }
 }
 
-function createCluster({ members, witness, changes, lease, slow, mutations }: Trial, random: RandomChoices): Cluster {
+function createCluster(
+  { members, witness, changes, lease, slow, mutations }: RandomRunOptions,
+  random: RandomChoices,
+): Cluster {
   const dataMemberIds = Array.from({ length: members }, (_, at) => BigInt(at + 1));
   const witnesses = witness === undefined ? [] : [BigInt(members + 1)];
   const initialVoters = changes === undefined ? dataMemberIds : dataMemberIds.slice(0, 3);
@@ -83,21 +86,21 @@ function createCluster({ members, witness, changes, lease, slow, mutations }: Tr
     witnesses,
     ...(lease ? { reads: "lease" as const } : {}),
     ...(slow ? { slow } : {}),
-    ...(witness === undefined ? {} : { witnessOn: witness }),
+    ...(witness === undefined ? {} : { witnessKind: witness }),
     ...(mutations === undefined ? {} : { mutations }),
   });
 }
 
 /** The weight of each action. Fault rates vary by seed, because unusual mixes find rare bugs. */
-function actionWeights(trial: Trial, random: RandomChoices) {
+function actionWeights(runOptions: RandomRunOptions, random: RandomChoices) {
   const randomized = (weight: number) => weight * (random.pick([0, 0.3, 1, 2]) ?? 1);
   return {
     // Lease runs need many events per tick, or the leases would expire before they are used.
-    deliver: trial.lease ? 200 : 60,
-    tick: trial.lease ? 25 : 18,
-    write: trial.lease ? 60 : 20,
+    deliver: runOptions.lease ? 200 : 60,
+    tick: runOptions.lease ? 25 : 18,
+    write: runOptions.lease ? 60 : 20,
     propose: 6,
-    read: trial.lease ? 15 : 3,
+    read: runOptions.lease ? 15 : 3,
     crash: randomized(0.5),
     restart: 1.5,
     cut: randomized(1),
@@ -108,7 +111,7 @@ function actionWeights(trial: Trial, random: RandomChoices) {
     transfer: randomized(0.2),
     campaign: randomized(0.1),
     unreachable: randomized(0.1),
-    change: trial.changes === undefined ? 0 : 0.5,
+    change: runOptions.changes === undefined ? 0 : 0.5,
   };
 }
 
@@ -117,12 +120,12 @@ type Action = keyof ReturnType<typeof actionWeights>;
 /**
  * Injects random faults while checking the invariants. Once the faults stop, all members must agree and make progress.
  */
-export function runTrial(trial: Trial): Cluster {
-  const random = new RandomChoices(trial.seed);
-  const cluster = createCluster(trial, random);
+export function runWithRandomFaults(runOptions: RandomRunOptions): Cluster {
+  const random = new RandomChoices(runOptions.seed);
+  const cluster = createCluster(runOptions, random);
   const ids = [...cluster.members.keys(), ...cluster.witnesses.keys()];
   const clocks = new DriftingClocks([...cluster.members.keys()], random);
-  const weights = Object.entries({ ...actionWeights(trial, random), ...trial.often });
+  const weights = Object.entries({ ...actionWeights(runOptions, random), ...runOptions.actionWeights });
   const total = weights.reduce((sum, [, weight]) => sum + weight, 0);
   const choose = (): string => {
     let left = random.fraction() * total;
@@ -135,7 +138,7 @@ export function runTrial(trial: Trial): Cluster {
   const lossRate = random.pick([0, 0.05, 0.15]) ?? 0;
   const duplicationRate = random.pick([0, 0.05]) ?? 0;
   /** The directed links that drop all messages. */
-  let cuts = new Set<string>();
+  let blockedLinks = new Set<string>();
   let proposal = 0;
 
   const actions: Record<Action, (id: MemberId) => void> = {
@@ -143,48 +146,49 @@ export function runTrial(trial: Trial): Cluster {
       // Deliver a random message, to reorder them. Some are dropped or duplicated.
       const { network } = cluster;
       const [message] = network.splice(Math.floor(random.fraction() * Math.min(network.length, 8)), 1);
-      if (message === undefined || cuts.has(`${message.from}-${message.to}`) || random.chance(lossRate)) return;
+      if (message === undefined || blockedLinks.has(`${message.from}-${message.to}`) || random.chance(lossRate)) return;
       if (random.chance(duplicationRate)) network.push(message);
       cluster.deliver(message);
     },
     tick: (id) => {
-      if (trial.lease) clocks.advance(cluster);
-      else cluster.act(id, (raft) => raft.tick());
+      if (runOptions.lease) clocks.advance(cluster);
+      else cluster.runOnMember(id, (raft) => raft.tick());
     },
     write: (id) => cluster.completeWrite(id),
-    propose: (id) => cluster.act(id, (raft) => raft.propose(bytes(`p${++proposal}`))),
+    propose: (id) => cluster.runOnMember(id, (raft) => raft.propose(bytes(`p${++proposal}`))),
     // Prefer members in the leader role, because a deposed leader is where a stale read would happen.
-    read: (id) => cluster.read(random.pick(cluster.alive.filter(({ raft }) => raft?.role === "leader"))?.id ?? id),
+    read: (id) =>
+      cluster.read(random.pick(cluster.runningMembers.filter(({ raft }) => raft?.role === "leader"))?.id ?? id),
     crash: (id) => cluster.crash(id),
     restart: (id) => {
       if (!cluster.isUp(id)) cluster.restart(id);
     },
     cut: () => {
-      cuts = randomCuts(ids, random, trial.cuts);
+      blockedLinks = randomBlockedLinks(ids, random, runOptions.partitionKind);
     },
     heal: () => {
-      cuts = new Set();
+      blockedLinks = new Set();
     },
-    hang: (id) => cluster.hang(id, true),
-    unhang: (id) => cluster.hang(id, false),
+    hang: (id) => cluster.setDiskHung(id, true),
+    unhang: (id) => cluster.setDiskHung(id, false),
     compact: (id) => cluster.compact(id),
     transfer: (id) => {
       const to = random.pick(ids) ?? id;
-      cluster.act(id, (raft) => raft.transferLeadership(to));
+      cluster.runOnMember(id, (raft) => raft.transferLeadership(to));
     },
-    campaign: (id) => cluster.act(id, (raft) => raft.campaign()),
+    campaign: (id) => cluster.runOnMember(id, (raft) => raft.campaign()),
     unreachable: (id) => {
       const other = random.pick(ids) ?? id;
-      cluster.act(id, (raft) => raft.reportUnreachable(other));
+      cluster.runOnMember(id, (raft) => raft.reportUnreachable(other));
     },
     change: (id) =>
-      cluster.act(id, (raft) => {
-        const change = randomChange(raft.conf, cluster, random, trial.changes === "joint");
+      cluster.runOnMember(id, (raft) => {
+        const change = randomChange(raft.conf, cluster, random, runOptions.changes === "joint");
         raft.propose(encodeChange(change), "confChange");
       }),
   };
   const isAction = (name: string): name is Action => name in actions;
-  for (let step = 0; step < trial.steps; step++) {
+  for (let step = 0; step < runOptions.steps; step++) {
     const action = choose();
     const id = random.pick(ids);
     if (id !== undefined && isAction(action)) actions[action](id);
@@ -194,65 +198,71 @@ export function runTrial(trial: Trial): Cluster {
   return cluster;
 }
 
-type CutKind = "any" | "member" | "pair";
+type PartitionKind = "any" | "member" | "pair";
 
 /**
  * Returns the links to block: random directed links ("any"), all links of one member ("member"), or both directions
  * between two members ("pair").
  */
-function randomCuts(ids: readonly MemberId[], random: RandomChoices, requestedKind?: CutKind): Set<string> {
+function randomBlockedLinks(
+  ids: readonly MemberId[],
+  random: RandomChoices,
+  requestedKind?: PartitionKind,
+): Set<string> {
   const firstId = random.pick(ids);
   const other = random.pick(ids);
-  const kind = requestedKind ?? random.pick<CutKind>(["any", "member", "pair"]);
-  const cut = (from: MemberId, to: MemberId): boolean => {
+  const kind = requestedKind ?? random.pick<PartitionKind>(["any", "member", "pair"]);
+  const isBlocked = (from: MemberId, to: MemberId): boolean => {
     if (kind === "any") return random.chance(0.25);
     if (kind === "member") return from === firstId || to === firstId;
     return (from === firstId && to === other) || (from === other && to === firstId);
   };
-  return new Set(ids.flatMap((from) => ids.filter((to) => cut(from, to)).map((to) => `${from}-${to}`)));
+  return new Set(ids.flatMap((from) => ids.filter((to) => isBlocked(from, to)).map((to) => `${from}-${to}`)));
 }
 
 /** Ends the faults, and checks that the remaining members agree and commit a new entry. */
 function checkProgress(cluster: Cluster, ids: readonly MemberId[]): void {
   for (const id of ids) if (!cluster.isUp(id)) cluster.restart(id);
-  for (const id of ids) cluster.hang(id, false);
+  for (const id of ids) cluster.setDiskHung(id, false);
   let goalIndex = 0;
   for (let round = 0; round < 400; round++) {
     cluster.settle();
-    for (const { id, raft } of cluster.alive) {
+    for (const { id, raft } of cluster.runningMembers) {
       // Report each snapshot transfer as finished, as a real transport would. After `settle`, every snapshot has either
       // arrived or been lost.
       if (raft?.role === "leader") {
         for (const other of ids) if (raft.progressOf(other)?.state === "snapshot") raft.reportSnapshot(other, true);
         if (raft.snapshotWanted) cluster.compact(id);
         if (isJoint(raft.conf) && !raft.conf.autoLeave)
-          cluster.act(id, (member) => member.propose(encodeChange({ type: "leave" }), "confChange"));
+          cluster.runOnMember(id, (member) => member.propose(encodeChange({ type: "leave" }), "confChange"));
       }
-      cluster.act(id, (member) => member.tick());
+      cluster.runOnMember(id, (member) => member.tick());
     }
-    const leader = cluster.alive.find(({ raft }) => raft?.role === "leader" && raft.conf.voters.includes(raft.id));
+    const leader = cluster.runningMembers.find(
+      ({ raft }) => raft?.role === "leader" && raft.conf.voters.includes(raft.id),
+    );
     if (goalIndex === 0 && round > 60 && leader?.raft !== undefined) {
       const last = leader.raft.log.lastIndex;
-      cluster.act(leader.id, (raft) => raft.propose(bytes("after")));
+      cluster.runOnMember(leader.id, (raft) => raft.propose(bytes("after")));
       if (leader.raft?.log.lastIndex === last + 1) goalIndex = last + 1;
     }
     if (goalIndex > 0 && cluster.committed[goalIndex] !== undefined && round > 120) {
       const conf = leader?.raft?.conf;
-      const laggingMembers = cluster.alive.filter(
+      const laggingMembers = cluster.runningMembers.filter(
         ({ id, appliedIndex }) =>
           appliedIndex < goalIndex && (conf?.voters.includes(id) || conf?.learners.includes(id)),
       );
       if (laggingMembers.length === 0) return;
     }
   }
-  throw new Error(`After the faults the members do not go on (goal ${goalIndex}): ${describe(cluster)}`);
+  throw new Error(`After the faults the members do not go on (goal ${goalIndex}): ${describeCluster(cluster)}`);
 }
 
-function describe(cluster: Cluster): string {
-  const members = [...cluster.members.values()].map(({ id, raft, appliedIndex, hangs }) =>
+function describeCluster(cluster: Cluster): string {
+  const members = [...cluster.members.values()].map(({ id, raft, appliedIndex, isDiskHung }) =>
     raft === undefined
       ? `${id}: down`
-      : `${id}: ${raft.role} term ${raft.term} last ${raft.log.lastIndex}/${raft.log.lastTerm} stable ${raft.log.stable} commit ${raft.log.commit} applied ${appliedIndex} voters ${raft.conf.voters}${raft.conf.votersOutgoing.length > 0 ? ` and ${raft.conf.votersOutgoing}` : ""}${raft.witnessNeeded ? " needs the witness" : ""}${hangs ? " (its disk hangs)" : ""}`,
+      : `${id}: ${raft.role} term ${raft.term} last ${raft.log.lastIndex}/${raft.log.lastTerm} stable ${raft.log.stable} commit ${raft.log.commit} applied ${appliedIndex} voters ${raft.conf.voters}${raft.conf.votersOutgoing.length > 0 ? ` and ${raft.conf.votersOutgoing}` : ""}${raft.witnessNeeded ? " needs the witness" : ""}${isDiskHung ? " (its disk hangs)" : ""}`,
   );
   const witnesses = [...cluster.witnesses].map(
     ([id, { record, up }]) =>
@@ -274,7 +284,7 @@ function randomChange(conf: ConfState, cluster: Cluster, random: RandomChoices, 
   return { type: "joint", steps: [step(), step(), step()], autoLeave: random.chance(0.7) };
 }
 
-export interface Loss {
+export interface MemberLossScenario {
   readonly seed: number;
   readonly members: number;
   readonly witness?: "process" | "register";
@@ -283,23 +293,26 @@ export interface Loss {
   /**
    * How they are lost: a crash, a hung disk, a full partition ("cut"), or a partition from the leader only ("part").
    */
-  readonly how: "crash" | "hang" | "cut" | "part";
+  readonly failureMode: "crash" | "hang" | "cut" | "part";
 }
 
 /**
  * Permanently fails some members of a healthy cluster under load, and checks that the remaining members commit new
  * entries. Returns how many ticks that took.
  */
-export function runLoss({ seed, members, witness, lost, how }: Loss): number {
+export function ticksToRecoverFromLoss({ seed, members, witness, lost, failureMode }: MemberLossScenario): number {
   const random = new RandomChoices(seed);
   const cluster = createCluster({ seed, members, steps: 0, ...(witness === undefined ? {} : { witness }) }, random);
   const ids = [...cluster.members.keys(), ...cluster.witnesses.keys()];
   const clocks = new DriftingClocks([...cluster.members.keys()], random);
   const lostIds = new Set<MemberId>();
   let isolatedFrom: MemberId = 0n;
-  const isLost = ({ from, to }: Message) => {
-    if (how === "cut") return lostIds.has(from) || lostIds.has(to);
-    return how === "part" && ((lostIds.has(from) && to === isolatedFrom) || (lostIds.has(to) && from === isolatedFrom));
+  const isDropped = ({ from, to }: Message) => {
+    if (failureMode === "cut") return lostIds.has(from) || lostIds.has(to);
+    return (
+      failureMode === "part" &&
+      ((lostIds.has(from) && to === isolatedFrom) || (lostIds.has(to) && from === isolatedFrom))
+    );
   };
   let proposal = 0;
   /** Runs pending work in random order. Many such steps fit in one tick. */
@@ -308,9 +321,9 @@ export function runLoss({ seed, members, witness, lost, how }: Loss): number {
       const { network } = cluster;
       if (random.chance(0.6) && network.length > 0) {
         const [message] = network.splice(Math.floor(random.fraction() * Math.min(network.length, 4)), 1);
-        if (message !== undefined && !isLost(message)) cluster.deliver(message);
+        if (message !== undefined && !isDropped(message)) cluster.deliver(message);
       } else if (random.chance(0.9)) cluster.completeWrite(random.pick(ids) ?? 1n);
-      else cluster.act(cluster.leader?.id ?? 1n, (raft) => raft.propose(bytes(`p${++proposal}`)));
+      else cluster.runOnMember(cluster.leader?.id ?? 1n, (raft) => raft.propose(bytes(`p${++proposal}`)));
     }
   };
   const runTicks = (ticks: number) => {
@@ -325,13 +338,13 @@ export function runLoss({ seed, members, witness, lost, how }: Loss): number {
   runSteps(Math.floor(60 * random.fraction()));
   // In a healthy cluster, the witness must not be written to.
   if ([...cluster.witnesses.values()].some((it, at) => it.writes !== witnessWrites[at]))
-    throw new Error(`The witness was written to without need: ${describe(cluster)}`);
-  if (how === "part") isolatedFrom = cluster.leader?.id ?? 1n;
-  const candidates = how === "hang" ? [...cluster.members.keys()] : ids.filter((id) => id !== isolatedFrom);
+    throw new Error(`The witness was written to without need: ${describeCluster(cluster)}`);
+  if (failureMode === "part") isolatedFrom = cluster.leader?.id ?? 1n;
+  const candidates = failureMode === "hang" ? [...cluster.members.keys()] : ids.filter((id) => id !== isolatedFrom);
   while (lostIds.size < lost) lostIds.add(random.pick(candidates.filter((id) => !lostIds.has(id))) ?? 1n);
   for (const id of lostIds) {
-    if (how === "crash") cluster.crash(id);
-    else if (how === "hang") cluster.hang(id, true);
+    if (failureMode === "crash") cluster.crash(id);
+    else if (failureMode === "hang") cluster.setDiskHung(id, true);
   }
   const before = cluster.committed.length;
   for (let ticks = 1; ticks <= 150; ticks++) {
@@ -339,16 +352,16 @@ export function runLoss({ seed, members, witness, lost, how }: Loss): number {
     // Require several new entries, so that those already in flight are not enough.
     if (cluster.committed.length > before + 5) return ticks;
   }
-  throw new Error(`Without ${[...lostIds]} (${how}) the others do not go on: ${describe(cluster)}`);
+  throw new Error(`Without ${[...lostIds]} (${failureMode}) the others do not go on: ${describeCluster(cluster)}`);
 }
 
-export interface Rollback {
+export interface DiskRollbackScenario {
   readonly seed: number;
   readonly members: number;
   readonly witness?: "process" | "register";
   /** If true, all members crash at the moment of the disk rollback. Otherwise, only the rolled-back member crashes. */
   readonly powerCut: boolean;
-  readonly mutations?: Mutations;
+  readonly mutations?: InjectedBugs;
 }
 
 /**
@@ -356,10 +369,16 @@ export interface Rollback {
  * committed entries may then be missing from both. Checks that no committed entry is lost and that the cluster makes
  * progress. Returns how many ticks that took.
  */
-export function runRollback({ seed, members, witness, powerCut, mutations }: Rollback): number {
+export function ticksToRecoverFromRollback({
+  seed,
+  members,
+  witness,
+  powerCut,
+  mutations,
+}: DiskRollbackScenario): number {
   const random = new RandomChoices(seed);
-  const trial = { seed, members, steps: 0, ...(witness === undefined ? {} : { witness }) };
-  const cluster = createCluster({ ...trial, ...(mutations === undefined ? {} : { mutations }) }, random);
+  const runOptions = { seed, members, steps: 0, ...(witness === undefined ? {} : { witness }) };
+  const cluster = createCluster({ ...runOptions, ...(mutations === undefined ? {} : { mutations }) }, random);
   const ids = [...cluster.members.keys()];
   const idsWithWitness = [...ids, ...cluster.witnesses.keys()];
   const clocks = new DriftingClocks(ids, random);
@@ -374,7 +393,7 @@ export function runRollback({ seed, members, witness, powerCut, mutations }: Rol
         if (message !== undefined && message.from !== partitionedId && message.to !== partitionedId)
           cluster.deliver(message);
       } else if (random.chance(0.9)) cluster.completeWrite(random.pick(idsWithWitness) ?? 1n);
-      else cluster.act(cluster.leader?.id ?? 1n, (raft) => raft.propose(bytes(`p${++proposal}`)));
+      else cluster.runOnMember(cluster.leader?.id ?? 1n, (raft) => raft.propose(bytes(`p${++proposal}`)));
     }
   };
   const runTicks = (ticks: number) => {
@@ -384,7 +403,7 @@ export function runRollback({ seed, members, witness, powerCut, mutations }: Rol
       // Do not save disk images from term 0, because a member restored from such an image looks like a new member
       // (§3.4).
       for (const id of ids)
-        if (random.chance(0.02) && cluster.image(id).hardState.term > 0) savedImages.set(id, cluster.image(id));
+        if (random.chance(0.02) && cluster.copyDisk(id).hardState.term > 0) savedImages.set(id, cluster.copyDisk(id));
     }
   };
   const partitionCandidates = witness === undefined ? ids : [];
@@ -398,7 +417,7 @@ export function runRollback({ seed, members, witness, powerCut, mutations }: Rol
   runSteps(Math.floor(20 * random.fraction()));
   for (const id of powerCut ? idsWithWitness : [rolledBackId]) cluster.crash(id);
   if (powerCut) cluster.network = [];
-  cluster.rollBack(rolledBackId, savedImages.get(rolledBackId) ?? cluster.image(rolledBackId));
+  cluster.rollBack(rolledBackId, savedImages.get(rolledBackId) ?? cluster.copyDisk(rolledBackId));
   for (const id of powerCut ? idsWithWitness : [rolledBackId]) cluster.restart(id);
   const before = cluster.committed.length;
   for (let ticks = 1; ticks <= 300; ticks++) {
@@ -407,5 +426,5 @@ export function runRollback({ seed, members, witness, powerCut, mutations }: Rol
     if (cluster.raft(rolledBackId)?.hasLostData === true) cluster.crash(rolledBackId);
     if (cluster.committed.length > before + 5) return ticks;
   }
-  throw new Error(`After the disk of ${rolledBackId} went back the members do not go on: ${describe(cluster)}`);
+  throw new Error(`After the disk of ${rolledBackId} went back the members do not go on: ${describeCluster(cluster)}`);
 }

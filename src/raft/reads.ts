@@ -14,13 +14,13 @@ export interface PendingRead {
 const roundsPerTick = 2 ** 20;
 
 /** The tick in which a round was sent. */
-export function roundSentAt(round: number): number {
+export function tickOfRound(round: number): number {
   return Math.floor(round / roundsPerTick);
 }
 
 /** Returns the next heartbeat round number. The numbers increase, and encode the tick in which the round was sent. */
-export function roundAfter(last: number, now: number): number {
-  return Math.max(last + 1, now * roundsPerTick);
+export function roundAfter(last: number, nowTick: number): number {
+  return Math.max(last + 1, nowTick * roundsPerTick);
 }
 
 /**
@@ -28,7 +28,7 @@ export function roundAfter(last: number, now: number): number {
  * Request numbers start at a random value, so a response from before a restart cannot match a current read.
  */
 export class ForwardedReads {
-  #reads: { readonly context: number; readonly number: number; sentAt: number | undefined }[] = [];
+  #reads: { readonly context: number; readonly requestNumber: number; sentAt: number | undefined }[] = [];
   #nextNumber: number;
 
   constructor(random: () => number) {
@@ -39,14 +39,14 @@ export class ForwardedReads {
   add(context: number): void {
     const existing = this.#reads.find((read) => read.context === context);
     if (existing !== undefined) existing.sentAt = undefined;
-    else this.#reads.push({ context, number: this.#nextNumber++, sentAt: undefined });
+    else this.#reads.push({ context, requestNumber: this.#nextNumber++, sentAt: undefined });
   }
 
   /** Returns the request numbers to send to the leader now, and marks them as sent (§6.4). */
-  takeUnsent(now: number): number[] {
+  takeUnsent(nowTick: number): number[] {
     const due = this.#reads.filter(({ sentAt }) => sentAt === undefined);
-    for (const read of due) read.sentAt = now;
-    return due.map(({ number }) => number);
+    for (const read of due) read.sentAt = nowTick;
+    return due.map(({ requestNumber }) => requestNumber);
   }
 
   get hasUnsent(): boolean {
@@ -54,14 +54,14 @@ export class ForwardedReads {
   }
 
   /** Requeues the reads sent at least `retryTicks` ticks ago, because messages may be lost (§6.4). */
-  requeueStale(now: number, retryTicks: number): void {
+  requeueStale(nowTick: number, retryTicks: number): void {
     for (const read of this.#reads)
-      if (read.sentAt !== undefined && now - read.sentAt >= retryTicks) read.sentAt = undefined;
+      if (read.sentAt !== undefined && nowTick - read.sentAt >= retryTicks) read.sentAt = undefined;
   }
 
   /** Removes the read with this request number and returns its context (§6.4), or undefined for a stale response. */
   complete(number: number): number | undefined {
-    const at = this.#reads.findIndex((read) => read.number === number);
+    const at = this.#reads.findIndex((read) => read.requestNumber === number);
     return at < 0 ? undefined : this.#reads.splice(at, 1)[0]?.context;
   }
 

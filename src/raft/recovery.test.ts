@@ -77,32 +77,32 @@ test("recovery waits one election timeout for a silent member, counted from the 
   expect(raft.isRecovering).toBe(false);
 });
 
-test("detects data loss if a peer reports an acknowledgement or candidacy that is not on disk", () => {
-  const proofs: readonly Response[] = [
+test("a member detects data loss if a peer saw it acknowledge or campaign, but its disk has no record of that", () => {
+  const responsesProvingLoss: readonly Response[] = [
     { match: 4, matchTerm: 1 },
     { match: 3, matchTerm: 2 },
     { term: 4, match: 1, matchTerm: 1 },
     { term: 4, vote: 2n },
   ];
-  for (const proof of proofs) {
+  for (const proof of responsesProvingLoss) {
     const raft = startMember();
     respond(raft, 1n, proof);
     expect(raft.hasLostData).toBe(true);
   }
-  const harmlessResponses: readonly Response[] = [
+  const consistentResponses: readonly Response[] = [
     { match: 3, matchTerm: 1 },
     { term: 2, match: 9, matchTerm: 2 },
     { vote: 2n },
   ];
   // `pair` means that the peer is the only other voter, and will resend any lost data.
-  for (const response of [...harmlessResponses, { term: 4, vote: 2n, pair: true }]) {
+  for (const response of [...consistentResponses, { term: 4, vote: 2n, pair: true }]) {
     const raft = startMember();
     respond(raft, 1n, response);
     expect(raft.hasLostData).toBe(false);
   }
 });
 
-test("a restarted member requires candidates to have all reported commits, and for a while also the longest reported log", () => {
+test("after recovery, a candidate needs every commit that peers reported, and at first also their longest log", () => {
   const raft = startMember();
   respond(raft, 1n, { lastIndex: 6, lastTerm: 3, commit: 5, commitTerm: 3 });
   respond(raft, 3n);

@@ -2,17 +2,17 @@ import type { RaftLog } from "./log.ts";
 import type { MemberId, Message } from "./types.ts";
 
 /** A position in a log (§3.6.1). */
-interface LogPoint {
+interface LogPosition {
   readonly term: number;
   readonly index: number;
 }
 
-const logStart: LogPoint = { term: 0, index: 0 };
+const logStart: LogPosition = { term: 0, index: 0 };
 /** The maximum number of messages held during recovery. Senders resend the ones that are dropped. */
 const maxHeldMessages = 64;
 
 /** Whether a log that ends at `end` is at least as up to date as one that ends at `point` (§3.6.1). */
-function isAtLeast(end: LogPoint, point: LogPoint): boolean {
+function isAtLeastAsUpToDate(end: LogPosition, point: LogPosition): boolean {
   return end.term > point.term || (end.term === point.term && end.index >= point.index);
 }
 
@@ -71,7 +71,7 @@ export class Recovery {
    * Whether the peer `id` resends any entries that this member has lost. A peer does so if it is the only other voter.
    * That peer's heartbeats may still be based on acknowledgements from before this member's restart (§3.8).
    */
-  isResending(id: MemberId): boolean {
+  resendsLostEntries(id: MemberId): boolean {
     return this.#resendingPeers.has(id);
   }
 
@@ -98,8 +98,8 @@ export class Recovery {
     this.term = Math.max(this.term, response.term);
     const committed = { term: response.commitTerm, index: response.commit };
     const end = { term: response.lastTerm, index: response.lastIndex };
-    if (isAtLeast(committed, this.#highestCommit)) this.#highestCommit = committed;
-    if (isAtLeast(end, this.#longestLogEnd)) this.#longestLogEnd = end;
+    if (isAtLeastAsUpToDate(committed, this.#highestCommit)) this.#highestCommit = committed;
+    if (isAtLeastAsUpToDate(end, this.#longestLogEnd)) this.#longestLogEnd = end;
   }
 
   /**
@@ -123,7 +123,7 @@ export class Recovery {
    */
   allowsVoteFor(lastTerm: number, lastIndex: number, now: number): boolean {
     const end = { term: lastTerm, index: lastIndex };
-    if (!isAtLeast(end, this.#highestCommit)) return false;
-    return isAtLeast(end, this.#longestLogEnd) || now - (this.#completedAt ?? now) >= 4 * this.#electionTicks;
+    if (!isAtLeastAsUpToDate(end, this.#highestCommit)) return false;
+    return isAtLeastAsUpToDate(end, this.#longestLogEnd) || now - (this.#completedAt ?? now) >= 4 * this.#electionTicks;
   }
 }

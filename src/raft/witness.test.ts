@@ -13,23 +13,23 @@ import {
  * A witness is a Raft voter that stores no log. Its whole state is one record: the term, the vote and the last
  * acknowledged entry.
  */
-const witness = 9n;
+const witnessId = 9n;
 
-function vote(from: MemberId, term: number, lastTerm: number, lastIndex: number, pre = false): Message {
-  const type = pre ? "requestPreVote" : "requestVote";
-  return { type, from, to: witness, term, lastTerm, lastIndex, transfer: false, commit: 0, commitTerm: 0 };
+function voteRequest(from: MemberId, term: number, lastTerm: number, lastIndex: number, isPreVote = false): Message {
+  const type = isPreVote ? "requestPreVote" : "requestVote";
+  return { type, from, to: witnessId, term, lastTerm, lastIndex, transfer: false, commit: 0, commitTerm: 0 };
 }
 const append = (from: MemberId, term: number, index: number): Message => ({
   type: "witnessAppend",
   from,
-  to: witness,
+  to: witnessId,
   term,
   index,
 });
 const heartbeat = (from: MemberId, term: number): Message => ({
   type: "heartbeat",
   from,
-  to: witness,
+  to: witnessId,
   term,
   commit: 0,
   context: 77,
@@ -40,39 +40,39 @@ const heartbeat = (from: MemberId, term: number): Message => ({
 function replay(...messages: readonly Message[]) {
   let record: WitnessRecord = emptyWitnessRecord;
   let reply: Message | undefined;
-  for (const message of messages) ({ record, reply } = stepWitness(witness, record, message));
+  for (const message of messages) ({ record, reply } = stepWitness(witnessId, record, message));
   return { record, reply };
 }
 
 describe("A witness", () => {
   test("votes once per term, and repeats its vote to the same candidate", () => {
-    expect(replay(vote(1n, 3, 0, 0))).toMatchObject({
+    expect(replay(voteRequest(1n, 3, 0, 0))).toMatchObject({
       record: { term: 3, vote: 1n },
       reply: { reject: false, term: 3 },
     });
-    expect(replay(vote(1n, 3, 0, 0), vote(2n, 3, 5, 50)).reply).toMatchObject({ reject: true, term: 3 });
-    expect(replay(vote(1n, 3, 0, 0), vote(1n, 3, 0, 0)).reply).toMatchObject({ reject: false });
-    expect(replay(vote(1n, 3, 0, 0), vote(2n, 2, 5, 50)).reply).toMatchObject({ reject: true, term: 3 });
+    expect(replay(voteRequest(1n, 3, 0, 0), voteRequest(2n, 3, 5, 50)).reply).toMatchObject({ reject: true, term: 3 });
+    expect(replay(voteRequest(1n, 3, 0, 0), voteRequest(1n, 3, 0, 0)).reply).toMatchObject({ reject: false });
+    expect(replay(voteRequest(1n, 3, 0, 0), voteRequest(2n, 2, 5, 50)).reply).toMatchObject({ reject: true, term: 3 });
   });
 
-  test("votes only for a candidate that has its last acknowledged entry (the mark)", () => {
-    const setupMessages = [vote(1n, 3, 0, 0), append(1n, 3, 8)];
+  test("votes only if the candidate's log contains the last entry that the witness acknowledged", () => {
+    const setupMessages = [voteRequest(1n, 3, 0, 0), append(1n, 3, 8)];
     expect(replay(...setupMessages)).toMatchObject({
       record: { term: 3, lastTerm: 3, lastIndex: 8 },
       reply: { type: "appendEntriesResponse", reject: false, index: 8 },
     });
-    expect(replay(...setupMessages, vote(2n, 4, 3, 7)).reply).toMatchObject({ reject: true, term: 4 });
-    expect(replay(...setupMessages, vote(2n, 4, 2, 90)).reply).toMatchObject({ reject: true });
-    expect(replay(...setupMessages, vote(2n, 4, 3, 8)).reply).toMatchObject({ reject: false });
-    expect(replay(...setupMessages, vote(2n, 5, 4, 1)).reply).toMatchObject({ reject: false });
+    expect(replay(...setupMessages, voteRequest(2n, 4, 3, 7)).reply).toMatchObject({ reject: true, term: 4 });
+    expect(replay(...setupMessages, voteRequest(2n, 4, 2, 90)).reply).toMatchObject({ reject: true });
+    expect(replay(...setupMessages, voteRequest(2n, 4, 3, 8)).reply).toMatchObject({ reject: false });
+    expect(replay(...setupMessages, voteRequest(2n, 5, 4, 1)).reply).toMatchObject({ reject: false });
   });
 
-  test("rejects stale leaders, and rival candidates in the current leader's term", () => {
-    expect(replay(vote(1n, 4, 0, 0), append(2n, 3, 8))).toMatchObject({
+  test("rejects a stale leader, and rejects a candidate if its term already has a leader", () => {
+    expect(replay(voteRequest(1n, 4, 0, 0), append(2n, 3, 8))).toMatchObject({
       record: { lastIndex: 0 },
       reply: { reject: true, term: 4 },
     });
-    expect(replay(append(1n, 4, 8), vote(2n, 4, 4, 9)).reply).toMatchObject({ reject: true });
+    expect(replay(append(1n, 4, 8), voteRequest(2n, 4, 4, 9)).reply).toMatchObject({ reject: true });
   });
 
   test("never lowers its last acknowledged index when messages are reordered", () => {
@@ -82,23 +82,26 @@ describe("A witness", () => {
   });
 
   test("does not change its record for a heartbeat, a pre-vote, a rejection or a duplicate", () => {
-    const { record } = replay(vote(1n, 3, 0, 0), append(1n, 3, 8));
+    const { record } = replay(voteRequest(1n, 3, 0, 0), append(1n, 3, 8));
     for (const message of [
       heartbeat(1n, 3),
       heartbeat(2n, 7),
       heartbeat(2n, 1),
-      vote(2n, 9, 3, 8, true),
-      vote(2n, 9, 3, 7),
-      vote(1n, 3, 3, 8),
+      voteRequest(2n, 9, 3, 8, /* isPreVote */ true),
+      voteRequest(2n, 9, 3, 7),
+      voteRequest(1n, 3, 3, 8),
       append(1n, 3, 8),
     ])
-      expect(stepWitness(witness, record, message).record).toBe(record);
-    expect(stepWitness(witness, record, heartbeat(1n, 3)).reply).toMatchObject({
+      expect(stepWitness(witnessId, record, message).record).toBe(record);
+    expect(stepWitness(witnessId, record, heartbeat(1n, 3)).reply).toMatchObject({
       type: "heartbeatResponse",
       context: 77,
     });
-    expect(stepWitness(witness, record, vote(2n, 9, 3, 8, true)).reply).toMatchObject({ reject: false, term: 9 });
-    expect(stepWitness(witness, record, heartbeat(2n, 1)).reply).toMatchObject({ reject: true, term: 3 });
+    expect(stepWitness(witnessId, record, voteRequest(2n, 9, 3, 8, /* isPreVote */ true)).reply).toMatchObject({
+      reject: false,
+      term: 9,
+    });
+    expect(stepWitness(witnessId, record, heartbeat(2n, 1)).reply).toMatchObject({ reject: true, term: 3 });
   });
 });
 
@@ -160,7 +163,7 @@ describe("A witness's register", () => {
       let inFlight = 0;
       const send = (message: Message) => {
         inFlight++;
-        stepWitnessOnRegister(register, witness, message)
+        stepWitnessOnRegister(register, witnessId, message)
           .then((reply) => reply !== undefined && replies.push({ message, reply }))
           // A failure counts as a lost message.
           .catch(() => undefined)
@@ -171,7 +174,7 @@ describe("A witness's register", () => {
         const term = 1 + Math.floor(random.fraction() * 6);
         const from = random.chance(0.5) ? 1n : 2n;
         const index = Math.floor(random.fraction() * 10);
-        if (random.chance(0.5)) send(vote(from, term, Math.floor(random.fraction() * term), index));
+        if (random.chance(0.5)) send(voteRequest(from, term, Math.floor(random.fraction() * term), index));
         else send(append(term % 2 === 0 ? 1n : 2n, term, index));
       }
       while (inFlight > 0) {

@@ -68,16 +68,16 @@ export function stepWitness(id: MemberId, record: WitnessRecord, message: Messag
       if (message.term < record.term) return { record, reply: staleTermRejection(id, record, message) };
       // Store only the entry's position, because a witness has no log (§3.5). The mark never moves back, even if
       // messages are reordered.
-      const advances = message.term > record.lastTerm || message.index > record.lastIndex;
+      const advancesMark = message.term > record.lastTerm || message.index > record.lastIndex;
       const next: WitnessRecord = {
         term: message.term,
         // Record a vote for this leader, so that no other candidate gets one in this term.
         vote: message.term > record.term ? message.from : record.vote,
         lastTerm: message.term,
-        lastIndex: advances ? message.index : record.lastIndex,
+        lastIndex: advancesMark ? message.index : record.lastIndex,
       };
       return {
-        record: advances || message.term > record.term ? next : record,
+        record: advancesMark || message.term > record.term ? next : record,
         reply: {
           ...envelope,
           type: "appendEntriesResponse",

@@ -4,7 +4,7 @@
  * have that entry (see "The witness" in DESIGN.md).
  */
 import type { RaftLog } from "./log.ts";
-import { majority, quorumValue, votersOf } from "./quorum.ts";
+import { majoritySize, quorumValue, votersOf } from "./quorum.ts";
 import type { ConfState, Entry, MemberId } from "./types.ts";
 
 /**
@@ -16,7 +16,7 @@ export function needsWitness(conf: ConfState, isInSync: (id: MemberId) => boolea
   const lacksQuorum = (voters: readonly MemberId[]): boolean => {
     if (!voters.some((id) => conf.witnesses.includes(id))) return false;
     const inSyncVoters = voters.filter((id) => !conf.witnesses.includes(id) && isInSync(id));
-    return inSyncVoters.length < majority(voters);
+    return inSyncVoters.length < majoritySize(voters);
   };
   return conf.witnesses.length > 0 && (lacksQuorum(conf.voters) || lacksQuorum(conf.votersOutgoing));
 }
@@ -27,7 +27,7 @@ export interface MarkInputs {
   /** The index of the newest membership change. */
   readonly pendingConfIndex: number;
   /** A member's acknowledged index. */
-  readonly match: (id: MemberId) => number;
+  readonly matchIndexOf: (id: MemberId) => number;
   readonly confAfter: (changes: readonly Entry[]) => ConfState;
 }
 
@@ -38,8 +38,16 @@ export interface MarkInputs {
  * A membership change must also be durable on a data-storing voter of the new configuration. Otherwise the old and the
  * new majority might overlap only in the witness (§4.1), and a removed member might have the only copy of the data.
  */
-export function highestMarkableIndex({ conf: current, log, pendingConfIndex, match, confAfter }: MarkInputs): number {
-  let index = quorumValue(current, (id) => (current.witnesses.includes(id) ? Number.POSITIVE_INFINITY : match(id)));
+export function highestMarkableIndex({
+  conf: current,
+  log,
+  pendingConfIndex,
+  matchIndexOf,
+  confAfter,
+}: MarkInputs): number {
+  let index = quorumValue(current, (id) =>
+    current.witnesses.includes(id) ? Number.POSITIVE_INFINITY : matchIndexOf(id),
+  );
   if (pendingConfIndex <= log.applied) return index;
   const changes: Entry[] = [];
   for (let at = log.applied + 1; at <= index; at++) {
@@ -47,7 +55,9 @@ export function highestMarkableIndex({ conf: current, log, pendingConfIndex, mat
     if (entry?.type !== "confChange") continue;
     changes.push(entry);
     const conf = confAfter(changes);
-    const highestDataMatch = Math.max(...votersOf(conf).map((id) => (conf.witnesses.includes(id) ? 0 : match(id))));
+    const highestDataMatch = Math.max(
+      ...votersOf(conf).map((id) => (conf.witnesses.includes(id) ? 0 : matchIndexOf(id))),
+    );
     index = highestDataMatch < at ? at - 1 : Math.min(index, highestDataMatch);
   }
   return index;

@@ -41,7 +41,7 @@ const workloads = "Deployment, StatefulSet, DaemonSet";
 const commands = ['["sim","print","rows","exit","0"]', '["sim","exit","1"]', '["sim","sleep","80000000"]'];
 
 // biome-ignore format: one line for each key
-export const keys: readonly Key[] = [
+export const registeredKeys: readonly Key[] = [
   ...group("annotation", "Ingress", "editor", [
     ["wherry.io/tls", "shared", "Requests a certificate for the Ingress's hosts. On a Secret, marks it as managed", "auto", "internal"],
     ["wherry.io/tls-retry", "object", "Retries a failed certificate order", "1"],
@@ -204,5 +204,5 @@ export const keys: readonly Key[] = [
 ];
 
 export function isListedKey(name: string): boolean {
-  return keys.some(({ key }) => (key.endsWith("*") ? name.startsWith(key.slice(0, -1)) : name === key));
+  return registeredKeys.some(({ key }) => (key.endsWith("*") ? name.startsWith(key.slice(0, -1)) : name === key));
 }

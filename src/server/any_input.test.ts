@@ -7,7 +7,7 @@ import { test } from "bun:test";
 import fc from "fast-check";
 import { parse } from "yaml";
 import { parseJoinToken } from "../additions/wherry_api/cluster/bootstrap_token.ts";
-import { readTokenFile, TokenFileError } from "../api/authentication/token_file.ts";
+import { parseTokenFile, TokenFileError } from "../api/authentication/token_file.ts";
 import { parseYaml, YamlError } from "../api/http/codec/yaml_body.ts";
 import { parseProxyName } from "../api/http/proxy/target.ts";
 import { parseResourcePath } from "../api/http/request_info.ts";
@@ -29,7 +29,11 @@ import { decodeFrame, encodeFrame } from "../store/replication/peer_message.ts";
 import { readConfig } from "./config/read_config.ts";
 import { ConfigError } from "./config/settings.ts";
 
-const object = { metadata: { name: "a", labels: { "b.c/d": "e" } }, items: [{ n: 1, s: "x" }, { n: 2 }], empty: null };
+const sampleObject = {
+  metadata: { name: "a", labels: { "b.c/d": "e" } },
+  items: [{ n: 1, s: "x" }, { n: 2 }],
+  empty: null,
+};
 
 async function collect<T>(source: AsyncIterable<T>): Promise<T[]> {
   const items: T[] = [];
@@ -96,7 +100,7 @@ const textParsers: Readonly<Record<string, Parser<string>>> = {
   },
   "a token file": {
     valid: ['0123456789abcdef,ann,1,"a,b"\n# no\n'],
-    read: readTokenFile,
+    read: parseTokenFile,
     errors: [TokenFileError],
   },
   "a join token": { valid: [`w1.${"a".repeat(64)}.abcdef.0123456789abcdef`], read: parseJoinToken, errors: [] },
@@ -119,7 +123,7 @@ const textParsers: Readonly<Record<string, Parser<string>>> = {
   "the target of a proxy subresource": { valid: ["https:web:8443"], read: parseProxyName, errors: [] },
   JSONPath: {
     valid: ['{range .items[?(@.n>1)]}{.s}{"\\t"}{end}', "{..n}{.metadata.labels.b\\.c/d}", "{.items[-1:]['n','s']}"],
-    read: (text) => jsonPath(text)(object),
+    read: (text) => jsonPath(text)(sampleObject),
     errors: [JsonPathError],
   },
   "a Go template": {
@@ -127,7 +131,7 @@ const textParsers: Readonly<Record<string, Parser<string>>> = {
       '{{range $i, $x := .items}}{{if gt $x.n 1}}{{$i | printf "%03d"}}{{else}}-{{end}}{{end}}',
       "{{ len .items -}} a",
     ],
-    read: (text) => goTemplate(text)(object),
+    read: (text) => goTemplate(text)(sampleObject),
     errors: [UsageError, Error],
   },
   "a Status": {
@@ -177,12 +181,12 @@ const txn = {
 const binaryParsers: Readonly<Record<string, Parser<Uint8Array>>> = {
   "another server's frame": {
     valid: [
-      encodeFrame({ kind: "version", version: 1, asks: true }),
+      encodeFrame({ kind: "version", version: 1, wantsReply: true }),
       encodeFrame({
         kind: "proposals",
         term: 1,
         session: 2n,
-        proposals: [{ number: 1, change: false, data: put.value }],
+        proposals: [{ number: 1, isMembershipChange: false, data: put.value }],
       }),
       encodeFrame({ kind: "members", index: 4, members: [member] }),
     ],

@@ -10,7 +10,7 @@ const scenario = join(import.meta.dirname, "testdata", "firewall_scenario.ts");
 for (const backend of ["nft", "nft-dnat", "iptables", "iptables-legacy"]) {
   const hasTool = spawnSync(backend.replace("-dnat", ""), ["--version"]).status === 0;
   test.skipIf(!hasNamespaces || !hasTool)(
-    `${backend}: a neighbour reaches only published ports, while pods and nodes reach the cluster (needs root and this backend's tool)`,
+    `${backend}: a host outside the cluster can reach only published ports, while pod and node traffic is allowed (needs root and this backend's tool)`,
     () => {
       const result = spawnSync("unshare", ["-n", process.execPath, scenario, backend], { encoding: "utf8" });
       expect(result.stderr).toBe("");

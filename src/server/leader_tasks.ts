@@ -2,7 +2,7 @@
 
 import { publishKeptImages, recordInformer } from "../additions/deploy/releases/publish_images.ts";
 import { monitorTrials } from "../additions/deploy/releases/trial_monitor.ts";
-import type { NodeCaller } from "../additions/rpc/operation.ts";
+import type { NodeRpcClient } from "../additions/rpc/operation.ts";
 import { DeletionRecorder } from "../additions/volumes/trash/deletion_recorder.ts";
 import { Client } from "../client/client.ts";
 import type { ControllerMetrics } from "../client/controller_meters.ts";
@@ -12,18 +12,18 @@ import { startControllers } from "../control/controllers.ts";
 import type { CertificateOptions } from "../control/ingress/certificates.ts";
 import { startScheduler } from "../control/scheduler/scheduler.ts";
 import { describeError } from "../env/log.ts";
-import { idText } from "../store/membership/members_file.ts";
+import { formatHexId } from "../store/membership/members_file.ts";
 import type { AgentHub } from "./agent_hub/agent_hub.ts";
-import { alertFindings, type FindingSources } from "./alerts/alert_findings.ts";
+import { collectAlertFindings, type FindingSources } from "./alerts/alert_findings.ts";
 import { runAlerts } from "./alerts/alert_loop.ts";
 import type { ApiServer } from "./api/api_server.ts";
-import type { ClientAs } from "./api/identity_client.ts";
+import type { IdentityClientFactory } from "./api/identity_client.ts";
 import { componentIdentity, inProcessTransport } from "./api/in_process_transport.ts";
 import type { RequestFilters } from "./api/request_filters.ts";
 import type { Config } from "./config/config.ts";
-import { backupArchive } from "./datastore/backup_archive.ts";
+import { streamBackupArchive } from "./datastore/backup_archive.ts";
 import { runBackupSchedule } from "./datastore/backup_schedule.ts";
-import type { BackupSources } from "./datastore/scheduled_backup.ts";
+import type { BackupDependencies } from "./datastore/scheduled_backup.ts";
 import { reportUnsupportedSchedule } from "./datastore/unsupported_schedule.ts";
 import { runWhileLeader } from "./leadership.ts";
 import type { Lifecycle } from "./lifecycle.ts";
@@ -57,7 +57,7 @@ export function startReencryption(
 export function startScheduledBackups(
   api: ApiServer,
   { store, cluster }: Datastore,
-  caller: NodeCaller,
+  nodeRpc: NodeRpcClient,
   config: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,
@@ -73,13 +73,13 @@ export function startScheduledBackups(
     return;
   }
   const streamArchive = (hasVolumeData: boolean) =>
-    backupArchive({ ...api, ...env, config, client, store: cluster }, hasVolumeData);
-  const storeClusterId = () => idText(cluster.status().clusterId);
-  const volumes: NonNullable<BackupSources["volumes"]> = async (backup) => {
+    streamBackupArchive({ ...api, ...env, config, client, store: cluster }, hasVolumeData);
+  const storeClusterId = () => formatHexId(cluster.status().clusterId);
+  const volumes: NonNullable<BackupDependencies["volumes"]> = async (backup) => {
     const { prepareScheduledVolumes } = await import("./datastore/scheduled_volumes.ts");
-    return prepareScheduledVolumes({ ...backup, client, caller, clock: env.clock, random: env.random });
+    return prepareScheduledVolumes({ ...backup, client, nodeRpc, clock: env.clock, random: env.random });
   };
-  const options = { ...env, client, caller, streamArchive, storeClusterId, volumes, nodeName: config.nodeName, log };
+  const options = { ...env, client, nodeRpc, streamArchive, storeClusterId, volumes, nodeName: config.nodeName, log };
   lifecycle.run(
     "scheduled backups",
     restoreFinished.then(() =>
@@ -92,7 +92,7 @@ export function startScheduledBackups(
 export function startAlerts(
   api: ApiServer,
   { store, cluster }: Datastore,
-  { kubelets, caller }: Pick<FindingSources, "kubelets" | "caller">,
+  { kubelets, nodeRpc }: Pick<FindingSources, "kubelets" | "nodeRpc">,
   { nodeName }: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,
@@ -102,12 +102,12 @@ export function startAlerts(
     ...env,
     client,
     kubelets,
-    caller,
+    nodeRpc,
     servers: () => cluster && listMembers(cluster, env.clock),
     caPem: ca.certificatePem,
   };
   const log = env.log.with({ area: "alerts" });
-  const options = { ...env, client, log, nodeName, findings: () => alertFindings(sources) };
+  const options = { ...env, client, log, nodeName, findings: () => collectAlertFindings(sources) };
   lifecycle.run(
     "alerts",
     runWhileLeader(store, lifecycle.stopSignal, (_term, signal) => runAlerts(options, signal)),
@@ -122,7 +122,7 @@ export function startAlerts(
 export function startReleaseTasks(
   { core }: ApiServer,
   { store }: Datastore,
-  clientAs: ClientAs,
+  clientAs: IdentityClientFactory,
   { clock, random, log }: ServerEnv,
   lifecycle: Lifecycle,
 ): void {
@@ -145,7 +145,7 @@ export function startReleaseTasks(
  */
 export function startControlLoops(
   api: ApiServer,
-  { checkExtension, readExtension }: RequestFilters,
+  { checkExtension, getFromExtensionServer }: RequestFilters,
   { store, cluster, servers }: Datastore,
   { tunnels, podCidrs }: Pick<AgentHub, "tunnels" | "podCidrs">,
   controllerMetrics: ControllerMetrics,
@@ -156,7 +156,7 @@ export function startControlLoops(
   const { clock, random, log, pki } = env;
   const certificateAuthority: CertificateAuthority = {
     readRequest: (pem) => pki.readRequest(pem),
-    certify: (pem, certification) => pki.signRequest(api.ca, pem, certification),
+    signRequest: (pem, certification) => pki.signRequest(api.ca, pem, certification),
   };
   const { caFile, ...acme } = config.acme;
   const certificates: CertificateOptions = {
@@ -169,7 +169,7 @@ export function startControlLoops(
   };
   const issueSecretToken: IssueSecretToken = (...args) =>
     api.core.authentication.serviceAccountTokens.issueLegacy(...args);
-  const startAllControllers = async (term: number, signal: AbortSignal) => {
+  const runControllersAndRecorder = async (term: number, signal: AbortSignal) => {
     const deletions = new DeletionRecorder({
       client: api.leaderClient("system:kube-controller-manager", term),
       clock,
@@ -178,15 +178,15 @@ export function startControlLoops(
     });
     await Promise.all([runControllers(term, deletions, signal), deletions.run(signal)]);
   };
-  const runControllers = (term: number, deletions: DeletionRecorder, signal: AbortSignal) =>
+  const runControllers = (term: number, deletionHooks: DeletionRecorder, signal: AbortSignal) =>
     startControllers(
       {
-        deletions,
+        deletionHooks,
         client: api.leaderClient("system:kube-controller-manager", term),
         clock,
         random,
         log,
-        meters: controllerMetrics,
+        controllerMetrics,
         kinds: api.kinds,
         clusterCidr: config.clusterCidr,
         allocatePodCidr: (nodeName) => podCidrs.allocate(nodeName),
@@ -199,7 +199,7 @@ export function startControlLoops(
         leaderName: config.nodeName,
         isHostUnresponsive: (address) => isHostUnreachable(env, address, config.httpsListenPort),
         checkExtension,
-        readExtension,
+        readExtension: getFromExtensionServer,
         onlyApi: config.disable.includes("controllers"),
         issueSecretToken,
         certificateAuthority,
@@ -216,7 +216,7 @@ export function startControlLoops(
     );
   const runScheduler = (term: number, signal: AbortSignal) =>
     startScheduler({ client: api.leaderClient("system:kube-scheduler", term), clock, random, log }, signal);
-  lifecycle.run("controllers", runWhileLeader(store, lifecycle.stopSignal, startAllControllers));
+  lifecycle.run("controllers", runWhileLeader(store, lifecycle.stopSignal, runControllersAndRecorder));
   if (!config.disable.includes("scheduler"))
     lifecycle.run("scheduler", runWhileLeader(store, lifecycle.stopSignal, runScheduler));
 }

@@ -120,7 +120,7 @@ const scrapeSimulation = simulate(21, async (sim) => {
   await clock.advance(5000);
 
   const [id = ""] = node.runningContainerIds();
-  const texts = {
+  const kernelFileContents = {
     [`/sys/fs/cgroup/docker/${id}/cpu.stat`]: "usage_usec 5\nnr_periods 4\nnr_throttled 3\nthrottled_usec 2\n",
     [`/sys/fs/cgroup/docker/${id}/io.stat`]: "254:0 rbytes=1 wbytes=2 rios=3 wios=4 dbytes=0 dios=0\n",
     "/proc/partitions": "major minor  #blocks  name\n\n 254        0  264208768 vda\n",
@@ -130,7 +130,7 @@ const scrapeSimulation = simulate(21, async (sim) => {
     "/proc/self/status": "VmRSS:\t   16 kB\n",
     "/proc/self/net/dev": `  ${vethOf(uid)}: 1 2 3 4 0 0 0 0 5 6 7 8 0 0 0 0\n`,
   };
-  for (const [path, text] of Object.entries(texts)) kernelFiles.texts.set(path, text);
+  for (const [path, text] of Object.entries(kernelFileContents)) kernelFiles.texts.set(path, text);
   const token = new TextDecoder().decode(await node.disk.readFile("/var/lib/wherry/pki/admin.token")).trim();
   const scrape = async (endpoint: string) => {
     const request = new Request(`https://boat:${endpoint}`, { headers: { authorization: `Bearer ${token}` } });

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { configMapKind } from "../kinds/core/config_map.ts";
 import { nodeKind } from "../kinds/core/node.ts";
-import { fleet, membersAt } from "../sim/fleet.ts";
+import { fetchMembers, startThreeServers } from "../sim/fleet.ts";
 import { type Simulation, simulate } from "../sim/simulation.ts";
 import { RejoinRequiredError } from "../store/membership/members_file.ts";
 import { startWithAutoRejoin } from "./rejoining.ts";
@@ -14,9 +14,9 @@ test("a follower whose disk was rolled back rejoins without losing an acknowledg
   for (const seed of [1, 2])
     await simulate(seed, async (sim) => {
       const { clock } = sim;
-      const [first, second, third] = await fleet(sim);
+      const [first, second, third] = await startThreeServers(sim);
       if (!first || !second || !third) throw new Error("expected three servers");
-      const idOfSecond = async () => (await membersAt(first, sim)).members.find(({ name }) => name === "n2")?.id;
+      const idOfSecond = async () => (await fetchMembers(first, sim)).members.find(({ name }) => name === "n2")?.id;
       const oldId = await idOfSecond();
       const diskSnapshot = second.disk.copy(sim.random.fork());
       // With the third server down, the write reaches only the leader's disk and the disk that is about to be rolled
@@ -26,12 +26,12 @@ test("a follower whose disk was rolled back rejoins without losing an acknowledg
       second.kill();
       second.disk.restoreFrom(diskSnapshot);
 
-      await clock.complete(Promise.all([second.start(), third.start()]), 60_000, "one start of each");
+      await clock.complete(Promise.all([second.start(), third.start()]), 60_000, "the restart of both servers");
       await clock.complete(second.server.ready, 60_000, "the node's readiness");
       await clock.advance(5000);
       expect(second.failure).toBeUndefined();
       expect(await idOfSecond()).not.toBe(oldId);
-      expect((await membersAt(first, sim)).tolerates).toBe(1);
+      expect((await fetchMembers(first, sim)).tolerates).toBe(1);
       first.kill();
       expect((await clock.complete(second.client.get(configMapKind, metadata), 15_000)).data).toEqual({ paid: "yes" });
       expect((await clock.complete(second.server.client.list(nodeKind), 5000)).items).toHaveLength(3);

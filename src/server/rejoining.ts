@@ -38,17 +38,19 @@ export async function startWithAutoRejoin(
     try {
       server = await startComponents({ ...env, onFatalError: onFailure }, attemptLifecycle);
     } catch (error) {
-      const next = hasLostMembership ? await restart() : await attemptLifecycle.stop().catch(() => undefined);
-      if (next === undefined) throw error;
-      return next;
+      const restartedServer = hasLostMembership
+        ? await restart()
+        : await attemptLifecycle.stop().catch(() => undefined);
+      if (restartedServer === undefined) throw error;
+      return restartedServer;
     }
     // `stop` may have been called while the components were starting. In that case, stop again to cover the components
     // that started after that call.
     if (isStopped) await attemptLifecycle.stop();
     server.ready.then(ready.resolve, (error: unknown) => hasLostMembership || ready.reject(error));
     membershipLost.promise.then(restart).then(
-      (next) => {
-        current = next ?? current;
+      (restartedServer) => {
+        current = restartedServer ?? current;
       },
       (error: unknown) => isStopped || env.onFatalError(error instanceof Error ? error : new Error(String(error))),
     );

@@ -22,18 +22,18 @@ test("a node stops in time although the container runtime hangs, and works after
   simulate(11, async (sim) => {
     const { node, clock, start } = await boot(sim);
     const { client } = node;
-    const name = { namespace: "default", name: "web" };
+    const podRef = { namespace: "default", name: "web" };
     // Make every create call hang for an hour.
-    node.engine.fail("create", 1, "Unavailable", 3_600_000);
+    node.docker.setFailureRate("create", 1, "Unavailable", 3_600_000);
     await clock.complete(
-      client.create(podKind, { metadata: name, spec: { containers: [{ name: "nginx", image: "nginx:1" }] } }),
+      client.create(podKind, { metadata: podRef, spec: { containers: [{ name: "nginx", image: "nginx:1" }] } }),
       1000,
     );
     await clock.advance(5000);
     await clock.complete(node.stop(), 12_000, "the shutdown of a node whose container runtime hangs");
-    node.engine.fail("create", 0);
+    node.docker.setFailureRate("create", 0);
     await start();
-    const isRunning = async () => (await client.get(podKind, name)).status.phase === "Running";
+    const isRunning = async () => (await client.get(podKind, podRef)).status.phase === "Running";
     for (let tries = 0; tries < 100 && !(await clock.complete(isRunning(), 1000)); tries++) await clock.advance(200);
     expect(await clock.complete(isRunning(), 1000)).toBe(true);
     await clock.complete(node.stop(), 12_000);
@@ -73,7 +73,7 @@ test("a node restarts on a full disk, and serves reads", () =>
     ).toBe(404);
   }));
 
-test("edits to the node's kubeconfig survive a restart, unless they change the server", () =>
+test("edits to the node's kubeconfig survive a restart, unless they change the server URL", () =>
   simulate(15, async (sim) => {
     const { node, clock, start } = await boot(sim);
     const path = "/var/lib/wherry/kubeconfig.yaml";
@@ -104,11 +104,11 @@ test("an APIService replaces the built-in metrics.k8s.io until it is deleted", (
       );
       return clock.complete(list, 10_000);
     };
-    const until = async (wanted: string) => {
+    const waitForListResult = async (wanted: string) => {
       for (let tries = 0; tries < 50 && !(await listMetrics()).includes(wanted); tries++) await clock.advance(100);
       expect(await listMetrics()).toContain(wanted);
     };
-    await until("served");
+    await waitForListResult("served");
     const metadata = { name: "v1beta1.metrics.k8s.io" };
     const service = { namespace: "kube-system", name: "metrics-server" };
     const spec = {
@@ -119,9 +119,9 @@ test("an APIService replaces the built-in metrics.k8s.io until it is deleted", (
       service,
     };
     await clock.complete(client.create(apiServiceKind, { metadata, spec }), 5000);
-    await until('services "metrics-server" not found');
+    await waitForListResult('services "metrics-server" not found');
     await clock.complete(client.delete(apiServiceKind, metadata), 5000);
-    await until("served");
+    await waitForListResult("served");
     await clock.complete(node.stop(), 12_000);
   }));
 

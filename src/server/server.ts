@@ -6,14 +6,14 @@
 import { loadCa } from "../api/credentials.ts";
 import { ControllerMetrics } from "../client/controller_meters.ts";
 import { namespaceKind } from "../kinds/core/namespace.ts";
-import { rejectAgentDirectory } from "./agent/agent_files.ts";
+import { assertNotAgentDirectory } from "./agent/agent_files.ts";
 import { openAgentHub } from "./agent_hub/agent_hub.ts";
 import { serveApi } from "./api/api_port.ts";
 import { openApiServer } from "./api/api_server.ts";
 import { serveKubelet } from "./api/kubelet_port.ts";
 import { createRequestFilters } from "./api/request_filters.ts";
 import { openApiAddress, startApiAddress } from "./api_address/api_address.ts";
-import { buildRoutes } from "./builds/open_builds.ts";
+import { imageBuildRoutes } from "./builds/open_builds.ts";
 import type { Config } from "./config/config.ts";
 import { dataRoute } from "./console/data/data_route.ts";
 import { saveClusterUid } from "./datastore/cluster_uid.ts";
@@ -57,22 +57,22 @@ export function startServer(config: Config, env: ServerEnv): Promise<Server> {
 async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecycle): Promise<Server> {
   const { disk, random } = env;
   await disk.makeDirectory(config.dataDir);
-  await rejectAgentDirectory(disk, config.dataDir, "server");
-  const credentials = { disk, random, dataDir: config.dataDir };
+  await assertNotAgentDirectory(disk, config.dataDir, "server");
+  const credentialFiles = { disk, random, dataDir: config.dataDir };
   const apiAddress = await openApiAddress(config, env, lifecycle);
 
   // The store comes first, because every other component depends on it.
   const datastore =
     config.datastore === undefined
-      ? await openEmbeddedDatastore(config, env, credentials, lifecycle.stopSignal)
-      : await openExternalEtcd(config.datastore, config, env, credentials);
+      ? await openEmbeddedDatastore(config, env, credentialFiles, lifecycle.stopSignal)
+      : await openExternalEtcd(config.datastore, config, env, credentialFiles);
   lifecycle.closeLast("store", () => datastore.store.close());
   lifecycle.run("membership", datastore.maintainMembership(lifecycle.stopSignal));
 
   const agents = await openAgentHub(datastore, config, env, lifecycle);
   const controllerMetrics = new ControllerMetrics(env.clock);
   let node: RunningNode | undefined;
-  const ca = await loadCa(env.pki, credentials);
+  const ca = await loadCa(env.pki, credentialFiles);
   const rpc = openRpc(
     {
       ...datastore,
@@ -87,13 +87,13 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
   const { kubelets } = rpc;
   if (config.disable.includes("kubelet")) rpc.handlers.disable("it runs with --disable kubelet");
   serveImages(rpc.handlers, () => node?.images);
-  const api = await openApiServer(datastore, config, env, credentials, rpc, agents, lifecycle);
+  const api = await openApiServer(datastore, config, env, credentialFiles, rpc, agents, lifecycle);
   const clusterUid = (await api.admin.get(namespaceKind, { name: "kube-system" })).metadata.uid;
   await saveClusterUid(disk, config.dataDir, clusterUid);
 
   // Set up the HTTP API for external clients.
   const requestFilters = await createRequestFilters(
-    { api, store: datastore.store, credentials },
+    { api, store: datastore.store, credentials: credentialFiles },
     config,
     env,
     lifecycle.stopSignal,
@@ -103,26 +103,26 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
   const history = runHistory(api, datastore, rpc, config, env, lifecycle);
   // Resume an unfinished restore from a backup before the API starts listening. Otherwise, a running agent (worker
   // node) could act on the restored objects before the restore has prepared them.
-  const { restoreFinished } = await resumeClusterRestore(api, rpc.caller, config, env, lifecycle);
-  const sources = openSources(api, datastore, rpc, env, lifecycle);
+  const { restoreFinished } = await resumeClusterRestore(api, rpc.nodeRpc, config, env, lifecycle);
+  const gitSources = openSources(api, datastore, rpc, env, lifecycle);
   const { port: apiPort, clientAs } = await serveApi(
     {
       api,
       requestFilters,
       agents: agents.connect(api, clusterUid, rpc.route),
       datastore,
-      credentials,
+      credentials: credentialFiles,
       rpc,
       controllerMetrics,
       history,
       images: () => node?.images,
       routes: [
-        ...sources.routes,
-        ...buildRoutes(api, datastore, rpc, config, env, lifecycle),
-        dataRoute(api, datastore, rpc.caller, config, env, lifecycle),
+        ...gitSources.routes,
+        ...imageBuildRoutes(api, datastore, rpc, config, env, lifecycle),
+        dataRoute(api, datastore, rpc.nodeRpc, config, env, lifecycle),
       ],
-      receiveWebhook: sources.receiveWebhook,
-      upgrades: startUpgrades(api, datastore, rpc.caller, config, env, lifecycle),
+      receiveWebhook: gitSources.receiveWebhook,
+      upgrades: startUpgrades(api, datastore, rpc.nodeRpc, config, env, lifecycle),
     },
     config,
     env,
@@ -137,7 +137,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
   }
 
   startReencryption(api, datastore, env, lifecycle);
-  startScheduledBackups(api, datastore, rpc.caller, config, env, lifecycle, restoreFinished);
+  startScheduledBackups(api, datastore, rpc.nodeRpc, config, env, lifecycle, restoreFinished);
   if (history !== undefined) {
     const options = { ...env, registry: agents.registry, client: api.admin, kubelets, store: datastore.store };
     const recordLogs = (_term: number, signal: AbortSignal) => recordAgentCrashLogs(options, signal);
@@ -146,14 +146,14 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
       runWhileLeader(datastore.store, lifecycle.stopSignal, recordLogs),
     );
   }
-  startAlerts(api, datastore, { kubelets, caller: rpc.caller }, config, env, lifecycle);
+  startAlerts(api, datastore, { kubelets, nodeRpc: rpc.nodeRpc }, config, env, lifecycle);
   // On a new cluster, wait for the default RBAC roles: the components started below get their permissions from them.
   await api.defaultRolesReady;
   startControlLoops(api, requestFilters, datastore, agents, controllerMetrics, config, env, lifecycle);
   startReleaseTasks(api, datastore, clientAs, env, lifecycle);
-  sources.start(clientAs);
+  gitSources.start(clientAs);
   if (!config.disable.includes("controllers"))
-    startReplicaController(api, datastore, rpc.caller, config, env, lifecycle);
+    startReplicaController(api, datastore, rpc.nodeRpc, config, env, lifecycle);
 
   // The node components come last, because they run the pods that the controllers and the scheduler assign.
   const access = serverAccess({ api, datastore, rpc, podCidrs: agents.podCidrs, apiPort, clusterUid }, config);
@@ -167,7 +167,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
     }
     lifecycle.run(
       "kubelet metrics",
-      serveKubelet({ api, credentials }, () => kubelet, config, env, lifecycle),
+      serveKubelet({ api, credentials: credentialFiles }, () => kubelet, config, env, lifecycle),
     );
   }
   const ready = node?.ready ?? Promise.resolve();

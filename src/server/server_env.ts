@@ -1,23 +1,23 @@
 import type { BuilderHost } from "../additions/builds/node/builder.ts";
 import type { Git } from "../additions/sources/git/git.ts";
-import type { Installation } from "../additions/upgrade/node_protocol.ts";
+import type { NodeUpgradeHandler } from "../additions/upgrade/node_protocol.ts";
 import type { Freezer } from "../additions/volumes/backup/freezer.ts";
 import type { Restic } from "../additions/volumes/backup/restic.ts";
 import type { Guard } from "../additions/volumes/fencing/guard.ts";
-import type { DirectoryCopies } from "../additions/volumes/move/directory_copies.ts";
+import type { DirectoryCopier } from "../additions/volumes/move/directory_copies.ts";
 import type { Pool } from "../additions/volumes/pool/pool.ts";
 import type { RestoreFiles } from "../additions/volumes/restore/files.ts";
 import type { WebSocketClient } from "../env/http.ts";
 import type { ContainerRuntime } from "../node/container/runtime.ts";
-import type { PluginLink } from "../node/csi/plugin_link.ts";
+import type { PluginSockets } from "../node/csi/plugin_link.ts";
 import type { Dialer, HostInfo, PodFiles, ShutdownInhibitor } from "../node/host.ts";
 import type { DockerVolumes } from "../node/image_volumes/docker_volumes.ts";
-import type { AddressLink } from "../node/load_balancer/address_link.ts";
+import type { HostAddressManager } from "../node/load_balancer/address_link.ts";
 import type { StorageDirectories } from "../node/local_path/storage_directories.ts";
 import type { DiskStats } from "../node/metrics/disk_stats.ts";
 import type { KernelFiles } from "../node/metrics/kernel_files.ts";
 import type { PodNetwork } from "../node/network/pod_network_link.ts";
-import type { PolicyLink } from "../policy/policy_view.ts";
+import type { PolicyFirewall } from "../policy/policy_view.ts";
 import type { HostListeningPort, ProxyLink } from "../proxy/state.ts";
 import type { ReadFlows } from "../proxy/traffic/kernel_flow.ts";
 import type { ApiPortEnv } from "./api/api_port.ts";
@@ -48,25 +48,25 @@ export interface ServerEnv extends ApiAddressEnv, ApiPortEnv, EmbeddedDatastoreE
   /** The file operations for restoring volumes. Absent if `restic` is absent. */
   readonly restoreFiles?: RestoreFiles;
   /** Upgrades this node's executable. Absent in the simulator. */
-  readonly installation?: Installation;
+  readonly installation?: NodeUpgradeHandler;
   readonly dialer: Dialer;
   readonly webSocketClient: WebSocketClient;
   readonly podNetwork: PodNetwork;
   /** The fencing process, which freezes a volume's pods when this node's lease on the volume expires. */
   readonly guard: Guard;
   /** Manages the load balancer addresses that this host announces. */
-  readonly addressLink: AddressLink;
+  readonly addressLink: HostAddressManager;
   /** Applies NetworkPolicies in the kernel. */
-  readonly policyLink: PolicyLink;
+  readonly policyLink: PolicyFirewall;
   readonly shutdownInhibitor: ShutdownInhibitor;
   readonly podFiles: PodFiles;
   /** Connects to CSI drivers and device plugins. */
-  readonly plugins: PluginLink;
+  readonly plugins: PluginSockets;
   /** The btrfs file system that stores replicated volumes. */
   readonly pool: Pool;
   readonly storageDirectories: StorageDirectories;
   /** Loads the code that copies volumes between nodes. Absent in the simulator. */
-  readonly loadDirectoryCopier?: () => Promise<DirectoryCopies>;
+  readonly loadDirectoryCopier?: () => Promise<DirectoryCopier>;
   readonly readHostInfo: () => Promise<HostInfo>;
   readonly kernelFiles: KernelFiles;
   readonly diskStats: DiskStats;

@@ -61,10 +61,10 @@ export async function send(
   const peer = { address, ...(certificate === undefined ? {} : { certificate }) };
   try {
     if (upgrade !== undefined) {
-      const { status, switched, body } = await server.http.upgrade(port, request, peer, () =>
+      const { status, upgradedConnection, body } = await server.http.upgrade(port, request, peer, () =>
         connectionPair(clock, () => true),
       );
-      switched?.close();
+      upgradedConnection?.close();
       return { status, text: await new Response(body).text() };
     }
     const response = await server.http.fetch(port, request, peer);
@@ -109,7 +109,7 @@ export class AdminApi {
   }
 
   /** Creates a ServiceAccount that is bound to the given ClusterRole in its namespace, and returns its credential. */
-  async userWithRole(namespace: string, role: string): Promise<Credential> {
+  async createUserWithRole(namespace: string, role: string): Promise<Credential> {
     const metadata = { name: role };
     const accounts = `/api/v1/namespaces/${namespace}/serviceaccounts`;
     await this.json("POST", accounts, { metadata });

@@ -1,7 +1,7 @@
 import type { Clock, Timer } from "../env/clock.ts";
 
 interface TimerEntry {
-  readonly at: number;
+  readonly dueAtMs: number;
   readonly sequence: number;
   readonly callback: () => void;
   cancelled: boolean;
@@ -47,7 +47,12 @@ export class VirtualClock implements Clock {
 
   schedule(delayMs: number, callback: () => void): Timer {
     const delay = Number.isFinite(delayMs) && delayMs > 0 ? delayMs : 0;
-    const entry: TimerEntry = { at: this.#elapsedMs + delay, sequence: this.#sequence++, callback, cancelled: false };
+    const entry: TimerEntry = {
+      dueAtMs: this.#elapsedMs + delay,
+      sequence: this.#sequence++,
+      callback,
+      cancelled: false,
+    };
     push(this.#heap, entry);
     return {
       cancel: () => {
@@ -93,10 +98,10 @@ export class VirtualClock implements Clock {
    */
   async complete<T>(promise: Promise<T>, limitMs: number, description = "a promise"): Promise<T> {
     let settled = false;
-    const mark = () => {
+    const markSettled = () => {
       settled = true;
     };
-    promise.then(mark, mark);
+    promise.then(markSettled, markSettled);
     await this.runUntil(() => settled, limitMs, description);
     return promise;
   }
@@ -109,13 +114,13 @@ export class VirtualClock implements Clock {
         await drainMicrotasks();
         if (condition()) return "met";
         const next = this.#peek();
-        if (next === undefined || next.at > untilMs) {
+        if (next === undefined || next.dueAtMs > untilMs) {
           if (next === undefined && stopWhenIdle) return "idle";
           this.#elapsedMs = untilMs;
           return "time";
         }
         pop(this.#heap);
-        this.#elapsedMs = next.at;
+        this.#elapsedMs = next.dueAtMs;
         next.callback();
       }
     } finally {
@@ -130,7 +135,7 @@ export class VirtualClock implements Clock {
 }
 
 function firesBefore(a: TimerEntry, b: TimerEntry): boolean {
-  return a.at < b.at || (a.at === b.at && a.sequence < b.sequence);
+  return a.dueAtMs < b.dueAtMs || (a.dueAtMs === b.dueAtMs && a.sequence < b.sequence);
 }
 
 function push(heap: TimerEntry[], entry: TimerEntry): void {

@@ -68,7 +68,7 @@ function withKubeconfig({ hostDisk, config, token }: SimulatedNode): Disk {
 }
 
 /** The I/O interfaces that the CLI gets from its host. A command fails if it uses an interface that is omitted. */
-export type HostEffects = Pick<CliEnv, "clock" | "disk" | "random" | "pki" | "httpClient" | "environment"> &
+export type HostIo = Pick<CliEnv, "clock" | "disk" | "random" | "pki" | "httpClient" | "environment"> &
   Partial<Omit<CliEnv, "terminal">>;
 
 /** Runs a command on the node. The caller must advance the clock. */
@@ -79,7 +79,7 @@ export async function runWherry(
   { environment = {}, directory, clockOffsetMs = 0, httpRelay, ...options }: CommandOptions & HostOptions = {},
 ): Promise<CommandResult> {
   const disk = withKubeconfig(node);
-  const effects: HostEffects = {
+  const io: HostIo = {
     clock: {
       now: () => sim.clock.now() + clockOffsetMs,
       monotonicMs: () => sim.clock.monotonicMs(),
@@ -102,11 +102,11 @@ export async function runWherry(
       workingDirectory: directory.path,
       disk: withUserFiles(disk, directory.files),
       files: simLocalFiles(directory.files),
-      runningNode: async () => (directory.files === node.files ? node.config.dataDir : undefined),
+      runningNodeDataDir: async () => (directory.files === node.files ? node.config.dataDir : undefined),
     }),
   };
   sim.trace.note(`${node.name}$ wherry ${argv.join(" ")}`);
-  const result = await runInProcess(argv, effects, options);
+  const result = await runInProcess(argv, io, options);
   sim.trace.note(`exit code ${result.code}: ${result.stderr}${result.stdout.slice(0, 2000)}`.trimEnd());
   return result;
 }
@@ -114,7 +114,7 @@ export async function runWherry(
 /** Runs a command in this process, but lets it be killed like a separate process. `io` may be simulated or real. */
 export async function runInProcess(
   argv: readonly string[],
-  effects: HostEffects,
+  io: HostIo,
   { input = "", killAfterMs }: Omit<CommandOptions, "environment">,
 ): Promise<CommandResult> {
   const lifetime = new ProcessLifetime();
@@ -135,7 +135,7 @@ export async function runInProcess(
     onResize: () => () => undefined,
     setRaw: () => undefined,
   };
-  const { httpClient: http, clock } = effects;
+  const { httpClient: http, clock } = io;
   const httpClient = lifetime.bind<HttpClient>({
     fetch: (url, init = {}) =>
       http.fetch(url, { ...init, signal: AbortSignal.any([exited.signal, ...(init.signal ? [init.signal] : [])]) }),
@@ -143,7 +143,7 @@ export async function runInProcess(
   const env: CliEnv = {
     workingDirectory: "/root",
     version,
-    runningNode: async () => undefined,
+    runningNodeDataDir: async () => undefined,
     webSocketClient: { connect: throwUnavailable },
     httpRelay: { send: throwUnavailable },
     httpServer: { listen: throwUnavailable },
@@ -159,11 +159,11 @@ export async function runInProcess(
       makeDirectory: throwUnavailable,
     },
     hostInspector: { inspect: async () => throwUnavailable(), run: throwUnavailable },
-    programs: { start: throwUnavailable },
+    commandRunner: { start: throwUnavailable },
     uninstall: { list: throwUnavailable, remove: throwUnavailable },
-    ...effects,
-    clock: lifetime.clock(clock),
-    disk: lifetime.bind(effects.disk),
+    ...io,
+    clock: lifetime.bindClock(clock),
+    disk: lifetime.bind(io.disk),
     terminal,
     httpClient,
   };

@@ -58,7 +58,7 @@ export class FakeApi implements Transport {
   #history: Change[] = [];
   #compactedVersion = 0;
   #version = 1;
-  readonly #wakers = new Set<() => void>();
+  readonly #waitingWatches = new Set<() => void>();
   /** Incremented by `dropWatches`. Each watch ends when this value changes. */
   #watchEpoch = 0;
   /** A log of every call, formatted as "VERB RESOURCE[/SUBRESOURCE] NAMESPACE/NAME". */
@@ -76,7 +76,7 @@ export class FakeApi implements Transport {
   /** Injects a fault: closes all watches. */
   dropWatches(): void {
     this.#watchEpoch++;
-    this.#wake();
+    this.#wakeWatches();
   }
 
   /** Injects a fault: discards the history, so that a watch from an old version fails with 410. */
@@ -100,7 +100,7 @@ export class FakeApi implements Transport {
       case "list":
         return this.#list(call);
       case "create":
-        if (call.subresource === "token") return this.#token(call);
+        if (call.subresource === "token") return this.#createToken(call);
         return call.subresource === "binding" ? this.#bind(call) : this.#create(call);
       case "update":
         return this.#update(call, this.#find(call), bodyOf(call));
@@ -126,7 +126,7 @@ export class FakeApi implements Transport {
   }
 
   /** Serves a TokenRequest. The token is valid for an hour, regardless of the requested expiration. */
-  #token({ name, body }: ApiCall): unknown {
+  #createToken({ name, body }: ApiCall): unknown {
     const expirationTimestamp = rfc3339(this.#clock.now() + 3_600_000);
     return { ...(body as JsonObject), status: { token: `token-of-${name}`, expirationTimestamp } };
   }
@@ -150,11 +150,11 @@ export class FakeApi implements Transport {
       if (newChanges.length > 0) continue;
       await new Promise<void>((resolve) => {
         const wake = () => {
-          this.#wakers.delete(wake);
+          this.#waitingWatches.delete(wake);
           signal.removeEventListener("abort", wake);
           resolve();
         };
-        this.#wakers.add(wake);
+        this.#waitingWatches.add(wake);
         signal.addEventListener("abort", wake, { once: true });
       });
     }
@@ -166,8 +166,8 @@ export class FakeApi implements Transport {
     return [...this.#table(kind).values()] as unknown as Observed<T>[];
   }
 
-  #wake(): void {
-    for (const wake of [...this.#wakers]) wake();
+  #wakeWatches(): void {
+    for (const wake of [...this.#waitingWatches]) wake();
   }
 
   #table(resource: ResourceRef): Map<string, StoredObject> {
@@ -317,7 +317,7 @@ export class FakeApi implements Transport {
     if (type === "DELETED") this.#table(resource).delete(key);
     else this.#table(resource).set(key, stored);
     this.#history.push({ version, resource: resourceKey(resource), type, object: stored });
-    this.#wake();
+    this.#wakeWatches();
     this.afterCommit?.();
     return stored;
   }

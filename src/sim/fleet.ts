@@ -15,7 +15,7 @@ export const joinToken = { id: "abc123", secret: "0123456789abcdef" };
  * Starts the first server, and waits until it is ready. Returns the server, and the flags with which other nodes join
  * it.
  */
-export async function firstServer(
+export async function startFirstServer(
   sim: Simulation,
   sharedNetwork: SharedNetwork,
   options: SimulatedNodeOptions = {},
@@ -27,11 +27,11 @@ export async function firstServer(
   const secret = bootstrapTokenSecret(joinToken.id, joinToken.secret, "2026-01-02T00:00:00Z", "the test");
   await clock.complete(first.server.client.create(secretKind, secret), 1000);
   const caPem = new TextDecoder().decode(await first.disk.readFile("/var/lib/wherry/pki/ca.crt"));
-  const text = formatJoinToken({ ...joinToken, caSha256: caHash(caPem) });
-  return { first, flags: ["--server", "https://192.0.2.1:6443", "--token", text] };
+  const token = formatJoinToken({ ...joinToken, caSha256: caHash(caPem) });
+  return { first, flags: ["--server", "https://192.0.2.1:6443", "--token", token] };
 }
 
-export async function membersAt(node: SimulatedNode, { clock }: Simulation): Promise<ClusterMembers> {
+export async function fetchMembers(node: SimulatedNode, { clock }: Simulation): Promise<ClusterMembers> {
   const token = new TextDecoder().decode(await node.disk.readFile("/var/lib/wherry/pki/admin.token")).trim();
   const request = new Request("https://n1:6443/wherry/v1/members", { headers: { authorization: `Bearer ${token}` } });
   return ClusterMembers.parse(await (await clock.complete(node.http.fetch(6443, request), 5000)).json());
@@ -41,7 +41,7 @@ export async function membersAt(node: SimulatedNode, { clock }: Simulation): Pro
  * Creates an agent that will join the cluster of the server `first`, but does not start it. The agent's name is "a"
  * followed by `number`.
  */
-export async function agentOf(
+export async function createAgent(
   sim: Simulation,
   first: SimulatedNode,
   number: number,
@@ -59,10 +59,10 @@ export async function agentOf(
 }
 
 /** Starts three voting servers, and waits until the cluster tolerates the loss of one server. */
-export async function fleet(sim: Simulation, options: SimulatedNodeOptions = {}): Promise<SimulatedNode[]> {
+export async function startThreeServers(sim: Simulation, options: SimulatedNodeOptions = {}): Promise<SimulatedNode[]> {
   const sharedNetwork = new SharedNetwork(sim);
   const { clock } = sim;
-  const { first, flags } = await firstServer(sim, sharedNetwork, options);
+  const { first, flags } = await startFirstServer(sim, sharedNetwork, options);
   const nodes = [first];
   for (const number of [2, 3]) {
     const node = new SimulatedNode(sim, {
@@ -77,6 +77,6 @@ export async function fleet(sim: Simulation, options: SimulatedNodeOptions = {})
     nodes.push(node);
   }
   // `tolerates` is the number of server failures that the cluster can survive.
-  while ((await membersAt(first, sim)).tolerates === 0) await clock.advance(100);
+  while ((await fetchMembers(first, sim)).tolerates === 0) await clock.advance(100);
   return nodes;
 }

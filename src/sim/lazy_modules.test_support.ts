@@ -7,11 +7,11 @@ import { dirname, join } from "node:path";
  * loaded the module.
  */
 export async function loadLazyModules(): Promise<void> {
-  const source = join(import.meta.dirname, "..");
-  const isSimulated = (path: string) => !/\/(real|process)\/|\.test(_support)?\.ts$/.test(path);
+  const sourceDir = join(import.meta.dirname, "..");
+  const runsInSimulation = (path: string) => !/\/(real|process)\/|\.test(_support)?\.ts$/.test(path);
   await import("yaml");
   const patterns = ["{api,cli,server}/**/*.ts", "additions/{backup,builds,compose,deploy,sources,volumes}/**/*.ts"];
-  for (const file of patterns.flatMap((pattern) => [...new Bun.Glob(pattern).scanSync({ cwd: source })]))
-    for (const [, target = ""] of readFileSync(join(source, file), "utf8").matchAll(/\bimport\("(\.[^"]+\.ts)"\)/g))
-      if (isSimulated(file) && isSimulated(target)) await import(join(source, dirname(file), target));
+  for (const file of patterns.flatMap((pattern) => [...new Bun.Glob(pattern).scanSync({ cwd: sourceDir })]))
+    for (const [, target = ""] of readFileSync(join(sourceDir, file), "utf8").matchAll(/\bimport\("(\.[^"]+\.ts)"\)/g))
+      if (runsInSimulation(file) && runsInSimulation(target)) await import(join(sourceDir, dirname(file), target));
 }

@@ -4,7 +4,7 @@ import { configMapKind } from "../kinds/core/config_map.ts";
 import { nodeKind } from "../kinds/core/node.ts";
 import { podKind } from "../kinds/core/pod.ts";
 import { serviceKind } from "../kinds/core/service.ts";
-import { editable, type Observed } from "../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../kinds/kind.ts";
 import { simulationTimeoutMs } from "./limits.test_support.ts";
 import { SimulatedNode, type SimulatedNodeOptions } from "./node.ts";
 import { type Simulation, simulate } from "./simulation.ts";
@@ -37,28 +37,28 @@ async function boot(sim: Simulation, options?: SimulatedNodeOptions) {
   const { clock } = sim;
   const node = new SimulatedNode(sim, options);
   const { client } = node;
-  const complete = <T>(work: Promise<T>) => clock.complete(work, 60_000, "an answer");
+  const complete = <T>(work: Promise<T>) => clock.complete(work, 60_000, "a response");
   const start = async () => {
     await clock.complete(node.start(), 10_000, "the API");
     await clock.complete(node.server.ready, 60_000, "the node's readiness");
   };
-  const get = () => complete(client.get(deploymentKind, web));
+  const getDeployment = () => complete(client.get(deploymentKind, web));
   /** Polls every 50 virtual milliseconds. */
   const until = async (description: string, condition: (web: Observed<Deployment>) => boolean, limitMs = 60_000) => {
     const endMs = clock.monotonicMs() + limitMs;
-    while (!condition(await get())) {
+    while (!condition(await getDeployment())) {
       if (clock.monotonicMs() > endMs)
-        throw new Error(`Waited in vain for ${description}: ${JSON.stringify(await get())}`);
+        throw new Error(`Timed out waiting for ${description}: ${JSON.stringify(await getDeployment())}`);
       await clock.advance(50);
     }
   };
   const setImage = async (to: string) => {
-    const copy = editable(await get());
+    const copy = mutableCopy(await getDeployment());
     for (const container of copy.spec.template.spec?.containers ?? []) container.image = to;
     return complete(client.update(deploymentKind, copy));
   };
   await start();
-  return { node, client, clock, complete, start, get, until, image: setImage };
+  return { node, client, clock, complete, start, getDeployment, until, setImage };
 }
 
 const hasReadyReplicas = (replicas: number) => (observed: Observed<Deployment>) =>
@@ -68,8 +68,8 @@ const hasReadyReplicas = (replicas: number) => (observed: Observed<Deployment>) 
   observed.status.availableReplicas === replicas;
 
 /** Creates a Deployment with three replicas, and waits until its Service has three endpoints. */
-async function deployToReady(sim: Simulation) {
-  const { node, client, clock, complete, get } = await boot(sim);
+async function deployAndWaitUntilReady(sim: Simulation) {
+  const { node, client, clock, complete, getDeployment } = await boot(sim);
   expect((await complete(client.get(nodeKind, { name: "boat" }))).status?.conditions).toContainEqual(
     expect.objectContaining({ type: "Ready", status: "True" }),
   );
@@ -77,28 +77,28 @@ async function deployToReady(sim: Simulation) {
   const address = (await complete(client.create(serviceKind, service))).spec.clusterIP ?? "";
   const listener = () => node.proxy.listener(address, 8080);
   await clock.runUntil(() => listener()?.endpoints.length === 3, 60_000, "three endpoints behind the Service");
-  const reached = [1, 2, 3].map(() => node.proxy.endpointOf(address, 8080));
-  for (const endpoint of reached) expect(node.acceptsConnections(endpoint?.address ?? "")).toBe(true);
-  expect(new Set(reached.map((endpoint) => endpoint?.address)).size).toBe(3);
-  expect((await get()).status.readyReplicas).toBe(3);
-  return { elapsedMs: clock.monotonicMs(), reached };
+  const selectedEndpoints = [1, 2, 3].map(() => node.proxy.endpointOf(address, 8080));
+  for (const endpoint of selectedEndpoints) expect(node.acceptsConnections(endpoint?.address ?? "")).toBe(true);
+  expect(new Set(selectedEndpoints.map((endpoint) => endpoint?.address)).size).toBe(3);
+  expect((await getDeployment()).status.readyReplicas).toBe(3);
+  return { elapsedMs: clock.monotonicMs(), selectedEndpoints };
 }
 
 test("RBAC allows every request of a node's own components", () =>
   simulate(8, async (sim) => {
-    await deployToReady(sim);
+    await deployAndWaitUntilReady(sim);
     await sim.clock.advance(10_000);
     expect(sim.trace.lines.filter((line) => /forbidden|code=403/i.test(line))).toEqual([]);
   }));
 
 test("the same seed gives the same trace for a Deployment's rollout", async () => {
-  const first = await simulate(7, deployToReady);
-  const second = await simulate(7, deployToReady);
+  const first = await simulate(7, deployAndWaitUntilReady);
+  const second = await simulate(7, deployAndWaitUntilReady);
   expect(second.lines).toEqual(first.lines);
   expect(second.hash).toBe(first.hash);
   expect(second.value).toEqual(first.value);
   expect(first.lines.length).toBeGreaterThan(15);
-  const other = await simulate(8, deployToReady);
+  const other = await simulate(8, deployAndWaitUntilReady);
   expect(other.hash).not.toBe(first.hash);
 });
 
@@ -118,7 +118,7 @@ test("containers survive a node restart, but are re-created after a Docker resta
     expect(node.runningContainerIds()).toEqual(before);
     await until("the same three pods", hasReadyReplicas(3), 1000);
 
-    node.engine.restart();
+    node.docker.restart();
     await clock.advance(100);
     await until("three new containers", hasReadyReplicas(3));
     expect(node.runningContainerIds().length).toBe(3);
@@ -127,14 +127,14 @@ test("containers survive a node restart, but are re-created after a Docker resta
     await complete(client.delete(deploymentKind, web));
     await clock.advance(10_000);
     expect((await complete(client.list(podKind, { namespace: "default" }))).items).toEqual([]);
-    expect(node.engine.containers.size).toBe(0);
-    expect(node.engine.sandboxes.size).toBe(0);
+    expect(node.docker.containers.size).toBe(0);
+    expect(node.docker.sandboxes.size).toBe(0);
     expect(node.network.attached.size).toBe(0);
   }));
 
 test("a power cut during a rollout loses no acknowledged write and restarts no container", () =>
   simulate(3, async (sim) => {
-    const { node, client, clock, complete, start, until, image: setImage } = await boot(sim);
+    const { node, client, clock, complete, start, until, setImage } = await boot(sim);
     await complete(client.create(deploymentKind, deployment(4)));
     await complete(client.create(serviceKind, service));
     await until("four pods", hasReadyReplicas(4));
@@ -164,12 +164,12 @@ test("a power cut during a rollout loses no acknowledged write and restarts no c
 
     const survivors = node.runningContainerIds();
     expect(survivors.length).toBeGreaterThan(0);
-    const startTimes = new Map([...node.engine.containers.values()].map(({ id, startedAtMs }) => [id, startedAtMs]));
+    const startTimes = new Map([...node.docker.containers.values()].map(({ id, startedAtMs }) => [id, startedAtMs]));
     await start();
     for (const name of acknowledged)
       expect((await complete(client.get(configMapKind, { namespace: "default", name }))).metadata.name).toBe(name);
     await until("the end of the rollout", hasReadyReplicas(4));
-    const runningContainers = () => [...node.engine.containers.values()].filter(({ state }) => state === "running");
+    const runningContainers = () => [...node.docker.containers.values()].filter(({ state }) => state === "running");
     // An old pod may still be terminating.
     await until("the end of the old pods", () => runningContainers().every(({ config }) => config.image === "nginx:2"));
     const running = runningContainers();
@@ -181,7 +181,7 @@ test("a power cut during a rollout loses no acknowledged write and restarts no c
       if (startTimes.get(id) !== undefined) expect(startedAtMs).toBe(startTimes.get(id) ?? 0);
       expect(config.attempt).toBe(0);
     }
-    for (const { config } of node.engine.containers.values()) expect(config.attempt).toBe(0);
+    for (const { config } of node.docker.containers.values()) expect(config.attempt).toBe(0);
   }));
 
 test("a node catches up after a Docker outage without restarting containers", () =>
@@ -190,15 +190,15 @@ test("a node catches up after a Docker outage without restarting containers", ()
     await complete(client.create(deploymentKind, deployment(2)));
     await until("two pods", hasReadyReplicas(2));
     const before = node.runningContainerIds();
-    node.engine.becomeUnavailable();
+    node.docker.becomeUnavailable();
     await clock.advance(20_000);
-    const copy = editable(await complete(client.get(deploymentKind, web)));
+    const copy = mutableCopy(await complete(client.get(deploymentKind, web)));
     copy.spec.replicas = 3;
     await complete(client.update(deploymentKind, copy));
     await clock.advance(100_000);
     const conditions = (await complete(client.get(nodeKind, { name: "boat" }))).status?.conditions;
     expect(conditions?.find(({ type }) => type === "Ready")?.status).toBe("False");
-    node.engine.becomeAvailable();
+    node.docker.becomeAvailable();
     await until("three pods", hasReadyReplicas(3), 120_000);
     expect(node.runningContainerIds().filter((id) => before.includes(id))).toEqual(before);
     expect(node.runningContainerIds().length).toBe(3);
@@ -228,7 +228,7 @@ test("a node with a full disk rejects writes until space is freed", () =>
     expect(node.runningContainerIds()).toEqual(before);
     node.disk.capacityBytes = Number.POSITIVE_INFINITY;
     await clock.advance(60_000);
-    const copy = editable(await complete(client.get(deploymentKind, web)));
+    const copy = mutableCopy(await complete(client.get(deploymentKind, web)));
     copy.spec.replicas = 3;
     await complete(client.update(deploymentKind, copy));
     await until("three pods", hasReadyReplicas(3), 120_000);

@@ -3,7 +3,7 @@
 import type { BuilderHost } from "../additions/builds/node/builder.ts";
 import type { AppFiles } from "../additions/console/app_files.ts";
 import type { Git } from "../additions/sources/git/git.ts";
-import type { Installation } from "../additions/upgrade/node_protocol.ts";
+import type { NodeUpgradeHandler } from "../additions/upgrade/node_protocol.ts";
 import type { Restic } from "../additions/volumes/backup/restic.ts";
 import type { RestoreFiles } from "../additions/volumes/restore/files.ts";
 import { Client } from "../client/client.ts";
@@ -98,7 +98,7 @@ export class SimulatedNode {
   readonly name: string;
   readonly config: Config;
   readonly disk: SimulatedDisk;
-  readonly engine: SimDocker;
+  readonly docker: SimDocker;
   readonly builder: SimBuilderHost;
   /**
    * The fencing guard, a helper process that freezes or kills pods when the lease on their replicated volume expires.
@@ -117,7 +117,7 @@ export class SimulatedNode {
   /** The console's files. A test that needs the console sets this before `start`. */
   consoleApp: AppFiles | undefined;
   /** Handles upgrades of the node's Wherry binary. A test that needs the upgrade routes sets this before `start`. */
-  installation: Installation | undefined;
+  installation: NodeUpgradeHandler | undefined;
   /** The store that acts as an external etcd. A test of `--datastore-endpoint` sets this before `start`. */
   externalEtcd: Store | undefined;
   readonly backups: BackupShare;
@@ -195,7 +195,7 @@ export class SimulatedNode {
     this.restic = new SimRestic({ clock, random: snapshotIdRandom, disk: this.hostDisk, files: this.files });
     this.restoreFiles = new SimRestoreFiles(this.files, clock);
     this.freezer = new SimFreezer(clock);
-    this.engine = new SimDocker({
+    this.docker = new SimDocker({
       clock,
       random: this.#random.fork(),
       images: options.images ?? ["nginx:1", "nginx:2"],
@@ -203,19 +203,19 @@ export class SimulatedNode {
       note: (text) => trace.note(text),
     });
     this.builder = new SimBuilderHost(clock);
-    this.guard = new SimGuard(clock, this.engine, () => {
+    this.guard = new SimGuard(clock, this.docker, () => {
       trace.note(`the watchdog resets node ${this.name}`);
       this.cutPower();
-      this.engine.restart();
+      this.docker.restart();
     });
-    this.kernelFiles = new SimKernelFiles(clock, this.engine);
+    this.kernelFiles = new SimKernelFiles(clock, this.docker);
     this.network = new SimPodNetwork(clock, (podUid) =>
-      [...this.engine.sandboxes.values()].some(({ config, state }) => config.pod.uid === podUid && state === "running"),
+      [...this.docker.sandboxes.values()].some(({ config, state }) => config.pod.uid === podUid && state === "running"),
     );
     this.proxy = new SimulatedProxy(clock, this.#random.fork());
     this.#dialer = new SimDialer((address) => this.acceptsConnections(address));
     this.#pki = new SimulatedPki(clock, this.name);
-    this.transport = this.#transport();
+    this.transport = this.#createTransport();
     this.client = new Client(this.transport);
     sim.signal.addEventListener("abort", () => this.#lifetime?.end());
   }
@@ -261,10 +261,10 @@ export class SimulatedNode {
     try {
       const starting = (this.config.agent ? startAgent : startServer)(this.config, {
         version,
-        clock: lifetime.clock(clock),
+        clock: lifetime.bindClock(clock),
         random: this.#random.fork(),
         disk: lifetime.bind(this.hostDisk),
-        log: lifetime.log(log),
+        log: lifetime.bindLog(log),
         http: lifetime.bind(this.http),
         httpClient: lifetime.bind<HttpClient>({ fetch: (url, init) => this.#fetch(url, init) }),
         httpRelay: lifetime.bind<HttpRelay>({
@@ -275,7 +275,7 @@ export class SimulatedNode {
         }),
         peers: lifetime.bind(this.host.link),
         pki: lifetime.bind(this.#pki),
-        containerRuntime: (clusterUid) => lifetime.bind(this.engine.forCluster(clusterUid)),
+        containerRuntime: (clusterUid) => lifetime.bind(this.docker.forCluster(clusterUid)),
         ...(dockerVolumes === undefined ? {} : { dockerVolumes: () => lifetime.bind(dockerVolumes) }),
         ...(git === undefined ? {} : { git: async () => lifetime.bind(git) }),
         ...(consoleApp === undefined ? {} : { consoleApp: async () => consoleApp }),
@@ -388,8 +388,8 @@ export class SimulatedNode {
   /** Whether something at a pod's address would accept a connection. */
   acceptsConnections(address: string): boolean {
     for (const [uid, podAddress] of this.network.liveAttachments()) {
-      if (podAddress.split("/")[0] !== address || this.engine.frozenPods.has(uid)) continue;
-      for (const { config, state } of this.engine.containers.values())
+      if (podAddress.split("/")[0] !== address || this.docker.frozenPods.has(uid)) continue;
+      for (const { config, state } of this.docker.containers.values())
         if (config.pod.uid === uid && state === "running") return true;
     }
     return false;
@@ -397,7 +397,7 @@ export class SimulatedNode {
 
   /** The IDs of the running containers, sorted. */
   runningContainerIds(): string[] {
-    return [...this.engine.containers.values()]
+    return [...this.docker.containers.values()]
       .filter(({ state }) => state === "running")
       .map(({ id }) => id)
       .sort();
@@ -406,7 +406,7 @@ export class SimulatedNode {
   /** Sends a request to another host's API, or a probe to a pod. */
   async #fetch(url: string, { tls: _tls, ...init }: Parameters<HttpClient["fetch"]>[1] = {}): Promise<Response> {
     await sleep(this.#sim.clock, 1);
-    if (init.isOutside && this.internet !== undefined) return this.internet.fetch(url, init);
+    if (init.isExternal && this.internet !== undefined) return this.internet.fetch(url, init);
     const { hostname, port } = new URL(url);
     const neighbour = this.sharedNetwork.nodeAt(hostname);
     if (neighbour !== undefined) {
@@ -433,11 +433,11 @@ export class SimulatedNode {
     const peer = { address: this.address, ...certificate };
     const connect = () => connectionPair(clock, isReachable);
     const response = await neighbour.http.upgrade(Number(port), new Request(url, { headers, signal }), peer, connect);
-    if (response.switched !== undefined) this.#upgradedConnections.push(response.switched);
+    if (response.upgradedConnection !== undefined) this.#upgradedConnections.push(response.upgradedConnection);
     return response;
   }
 
-  #transport(): Transport {
+  #createTransport(): Transport {
     const http = this.http.client();
     const connect = () => {
       // On the first start, the token is not known until startup has finished.

@@ -24,7 +24,7 @@ export class ProcessLifetime {
     this.#markEnded();
   }
 
-  clock(clock: Clock): Clock {
+  bindClock(clock: Clock): Clock {
     const noOpTimer: Timer = { cancel: () => undefined };
     return {
       now: () => clock.now(),
@@ -38,13 +38,13 @@ export class ProcessLifetime {
     };
   }
 
-  log(log: Log): Log {
+  bindLog(log: Log): Log {
     return {
       debug: (message, fields) => this.#hasEnded || log.debug(message, fields),
       info: (message, fields) => this.#hasEnded || log.info(message, fields),
       warn: (message, fields) => this.#hasEnded || log.warn(message, fields),
       error: (message, fields) => this.#hasEnded || log.error(message, fields),
-      with: (fields) => this.log(log.with(fields)),
+      with: (fields) => this.bindLog(log.with(fields)),
     };
   }
 
@@ -52,8 +52,8 @@ export class ProcessLifetime {
    * Wraps an I/O interface so that its methods stop working when the process ends. Objects returned by those methods
    * are wrapped too.
    */
-  bind<T extends object>(effect: T): T {
-    return new Proxy(effect, {
+  bind<T extends object>(io: T): T {
+    return new Proxy(io, {
       get: (target, key) => {
         const value: unknown = Reflect.get(target, key, target);
         if (typeof value !== "function") return this.#bindResult(value);

@@ -24,7 +24,7 @@ test("timers fire by due time and then in scheduling order, and microtasks run b
   expect(fired).toEqual(["a", "a's promise", "b", "c"]);
 });
 
-test("a thousand timers in random order fire sorted", async () => {
+test("a thousand timers with random delays fire in order of due time", async () => {
   const clock = new VirtualClock();
   const random = new SeededRandom(1);
   const fired: number[] = [];
@@ -63,7 +63,7 @@ test("a wall clock jump does not affect the monotonic clock", async () => {
   expect(clock.skewed(7).now()).toBe(clock.now() + 7);
 });
 
-test("the same seed gives the same trace, and another seed a different one", async () => {
+test("the same seed gives the same trace, and a different seed gives a different trace", async () => {
   const scenario = (seed: number) =>
     simulate(seed, async (sim) => {
       for (let n = 0; n < 5; n++) {
@@ -77,7 +77,7 @@ test("the same seed gives the same trace, and another seed a different one", asy
   expect(first.lines).toHaveLength(5);
 });
 
-test("effects that were not injected throw while a simulation runs, and work again afterwards", async () => {
+test("the global time, random and network APIs throw during a simulation, and work again afterwards", async () => {
   const attempts: Record<string, () => unknown> = {
     now: () => Date.now(),
     date: () => new Date(),
@@ -98,7 +98,7 @@ test("effects that were not injected throw while a simulation runs, and work aga
   expect(await crypto.subtle.digest("SHA-256", new Uint8Array())).toBeDefined();
 });
 
-test("a scenario that fails names its seed and restores the globals", async () => {
+test("if a scenario fails, the error includes the seed and the globals are restored", async () => {
   const failing = simulate(42, async (sim) => {
     sim.log.info("last words");
     throw new Error("broken");

@@ -1,7 +1,7 @@
 import nodeCrypto from "node:crypto";
 import type { Log } from "../env/log.ts";
 import { VirtualClock } from "./clock.ts";
-import { simulateAge } from "./devices/age.ts";
+import { stubAgeEncryption } from "./devices/age.ts";
 import { SeededRandom } from "./random.ts";
 import { Trace, TraceLog } from "./trace.ts";
 
@@ -64,7 +64,7 @@ export async function simulate<T>(
     log: new TraceLog(trace),
     signal: end.signal,
   };
-  const restore = forbidEffects();
+  const restore = stubNondeterministicGlobals();
   try {
     const value = await scenario(sim);
     const hash = trace.hash();
@@ -84,7 +84,7 @@ export async function simulate<T>(
  * Replaces the globals for time, randomness and network access with stubs that throw. Returns a function that restores
  * them.
  */
-function forbidEffects(): () => void {
+function stubNondeterministicGlobals(): () => void {
   const undo: (() => void)[] = [];
   const replace = (owner: object, key: string, value: unknown) => {
     const before = Object.getOwnPropertyDescriptor(owner, key);
@@ -128,7 +128,7 @@ function forbidEffects(): () => void {
     },
   );
   replace(crypto, "subtle", subtle);
-  simulateAge(replace);
+  stubAgeEncryption(replace);
   // Replace scrypt with a fast synchronous hash. The real scrypt runs on another thread, and virtual time would advance
   // unpredictably in the meantime.
   replace(nodeCrypto, "scrypt", (input: string, salt: string, bytes: number, _: object, done: ScryptCallback) =>

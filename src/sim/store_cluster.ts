@@ -9,11 +9,11 @@ import type { Disk } from "../env/disk.ts";
 import type { Log } from "../env/log.ts";
 import type { PeerLink } from "../env/peer_link.ts";
 import type { PeerIdentity } from "../env/pki.ts";
-import type { ClusterStore, MemberSlot } from "../store/cluster.ts";
+import type { AssignedMembership, ClusterStore } from "../store/cluster.ts";
 import { type EmbeddedStoreOptions, startEmbeddedStore } from "../store/embedded_store.ts";
 import type { ClusterOptions } from "../store/membership/peer_discovery.ts";
 import { containsStore } from "../store/recovery/recovery.ts";
-import { registerMember, type WitnessRegisters } from "../store/witness/register.ts";
+import { registerBackedMember, type WitnessMessageHandler } from "../store/witness/register.ts";
 import { startWitness, type Witness } from "../store/witness/witness.ts";
 import type { VirtualClock } from "./clock.ts";
 import { SimulatedDisk } from "./devices/disk.ts";
@@ -109,7 +109,7 @@ export class ProcessClock implements Clock {
 }
 
 /** The disk, clock, log and network access of a member's process. They stop working when that process ends. */
-interface Effects {
+interface ProcessEnvironment {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly log: Log;
@@ -161,18 +161,18 @@ export abstract class MemberMachine<Process extends { close(): Promise<void> }> 
     return `${this.host.addresses[0]}:2380`;
   }
 
-  protected abstract run(effects: Effects, slot: MemberSlot | undefined): Promise<Process>;
+  protected abstract run(environment: ProcessEnvironment, slot: AssignedMembership | undefined): Promise<Process>;
 
   /** Starts the process, and resolves when its peer link is open. Never settles if the process is killed first. */
-  async start(slot?: MemberSlot): Promise<Process> {
+  async start(slot?: AssignedMembership): Promise<Process> {
     if (this.disk.isDown) this.disk.restorePower();
     const lifetime = new ProcessLifetime();
     this.#lifetime = lifetime;
     this.failure = undefined;
-    const effects: Effects = {
+    const environment: ProcessEnvironment = {
       disk: lifetime.bind(this.disk),
-      clock: lifetime.clock(this.clock),
-      log: lifetime.log(this.cluster.log.with({ member: this.name })),
+      clock: lifetime.bindClock(this.clock),
+      log: lifetime.bindLog(this.cluster.log.with({ member: this.name })),
       cluster: {
         link: lifetime.bind(this.wrapLink(this.host.link)),
         listen: { address: "0.0.0.0", port: 2380 },
@@ -187,7 +187,7 @@ export abstract class MemberMachine<Process extends { close(): Promise<void> }> 
       },
     };
     try {
-      const process = await this.run(effects, slot);
+      const process = await this.run(environment, slot);
       if (this.#lifetime === lifetime) this.#process = process;
       return process;
     } catch (error) {
@@ -201,18 +201,18 @@ export abstract class MemberMachine<Process extends { close(): Promise<void> }> 
 
   /** Simulates SIGKILL. */
   kill(): void {
-    this.#end();
+    this.#endProcess();
     this.disk.killProcess();
     this.host.kill();
   }
 
   cutPower(): void {
     this.disk.cutPower();
-    this.#end();
+    this.#endProcess();
     this.host.cutPower();
   }
 
-  #end(): void {
+  #endProcess(): void {
     this.#lifetime?.end();
     this.#lifetime = undefined;
     this.#process = undefined;
@@ -259,10 +259,10 @@ export class StoreMachine extends MemberMachine<RunningStore> {
     return this.process;
   }
 
-  protected override run(effects: Effects, slot: MemberSlot | undefined): Promise<RunningStore> {
+  protected override run(environment: ProcessEnvironment, slot: AssignedMembership | undefined): Promise<RunningStore> {
     const { random, options } = this.cluster;
     return startEmbeddedStore({
-      ...effects,
+      ...environment,
       random: random.fork(),
       directory: "/store",
       segmentBytes: 64 * 1024,
@@ -278,8 +278,8 @@ export class WitnessMachine extends MemberMachine<Witness> {
     return this.process;
   }
 
-  protected override run(effects: Effects, slot: MemberSlot | undefined): Promise<Witness> {
-    return startWitness({ ...effects, directory: "/witness", ...(slot === undefined ? {} : { slot }) });
+  protected override run(environment: ProcessEnvironment, slot: AssignedMembership | undefined): Promise<Witness> {
+    return startWitness({ ...environment, directory: "/witness", ...(slot === undefined ? {} : { slot }) });
   }
 }
 
@@ -290,7 +290,7 @@ export interface StoreClusterOptions {
   readonly note?: (text: string) => void;
   readonly store?: Partial<EmbeddedStoreOptions>;
   /** The external storage for a witness that has no process. Defaults to simulated storage. */
-  readonly witness?: WitnessRegisters | undefined;
+  readonly witness?: WitnessMessageHandler | undefined;
 }
 
 export class StoreCluster {
@@ -302,9 +302,9 @@ export class StoreCluster {
   readonly machines: StoreMachine[] = [];
   witness: WitnessMachine | undefined;
   /** Simulated storage for a witness that has no process. */
-  readonly registers: SimulatedWitnessRegisters;
+  readonly simulatedRegisters: SimulatedWitnessRegisters;
   /** The witness storage that the members actually use: `simulatedRegisters`, unless the options supply another. */
-  readonly witnessRegisters: WitnessRegisters;
+  readonly witnessRegisters: WitnessMessageHandler;
   #hasRegisterWitness = false;
   readonly options: Partial<EmbeddedStoreOptions>;
   readonly #pki: SimulatedPki;
@@ -316,8 +316,8 @@ export class StoreCluster {
     this.log = log;
     this.network = new SimulatedNetwork({ clock, random: random.fork(), ...(note === undefined ? {} : { note }) });
     this.options = options.store ?? {};
-    this.registers = new SimulatedWitnessRegisters(clock, random.fork());
-    this.witnessRegisters = options.witness ?? this.registers.registers;
+    this.simulatedRegisters = new SimulatedWitnessRegisters(clock, random.fork());
+    this.witnessRegisters = options.witness ?? this.simulatedRegisters.registers;
     this.#pki = new SimulatedPki(clock);
   }
 
@@ -344,7 +344,7 @@ export class StoreCluster {
     return machine;
   }
 
-  get all(): readonly (StoreMachine | WitnessMachine)[] {
+  get allMachines(): readonly (StoreMachine | WitnessMachine)[] {
     return this.witness === undefined ? this.machines : [...this.machines, this.witness];
   }
 
@@ -356,7 +356,7 @@ export class StoreCluster {
     const machine = new WitnessMachine(this, "w", "192.0.2.100", await this.#pki.createPeerIdentity("w"));
     prepare(machine);
     this.witness = machine;
-    await this.wait(machine.start(await this.#createSlot(machine, "witness")));
+    await this.wait(machine.start(await this.#requestSlotAndWait(machine, "witness")));
     return machine;
   }
 
@@ -364,7 +364,7 @@ export class StoreCluster {
   async addRegisterWitness(): Promise<void> {
     const [first] = this.machines;
     if (first === undefined) throw new Error("There are no members");
-    await this.wait(first.store.memberAdd(registerMember));
+    await this.wait(first.store.memberAdd(registerBackedMember));
     this.#hasRegisterWitness = true;
   }
 
@@ -377,17 +377,20 @@ export class StoreCluster {
 
   /** Adds the machine to the cluster as a learner, and then promotes it to a voter. */
   async join(machine: StoreMachine): Promise<void> {
-    const slot = await this.#createSlot(machine, "learner");
+    const slot = await this.#requestSlotAndWait(machine, "learner");
     await this.wait(machine.start(slot));
     await this.wait(machine.store.ready);
     await this.wait(machine.store.memberPromote(slot.memberId));
   }
 
-  #createSlot(machine: StoreMachine | WitnessMachine, role: "learner" | "witness"): Promise<MemberSlot> {
+  #requestSlotAndWait(
+    machine: StoreMachine | WitnessMachine,
+    role: "learner" | "witness",
+  ): Promise<AssignedMembership> {
     return this.wait(this.#requestSlot(machine, role));
   }
 
-  async #requestSlot(machine: StoreMachine | WitnessMachine, role: "learner" | "witness"): Promise<MemberSlot> {
+  async #requestSlot(machine: StoreMachine | WitnessMachine, role: "learner" | "witness"): Promise<AssignedMembership> {
     const existingMember = this.machines.find((other) => other !== machine && other.isUp);
     if (existingMember === undefined) throw new Error("There is no member to join");
     const { clusterId } = existingMember.store.status();

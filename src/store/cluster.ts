@@ -53,11 +53,11 @@ export interface MemberConnection {
    * Set while the peer is disconnected. `forMs` is the duration so far. `wasEverConnected` is false if the peer has not
    * connected since this member started.
    */
-  readonly missing?: { readonly forMs: number; readonly wasThere: boolean } | undefined;
+  readonly missing?: { readonly forMs: number; readonly wasEverConnected: boolean } | undefined;
 }
 
 /** The ID that the cluster has assigned to a joining member, and the member list at that time. */
-export interface MemberSlot {
+export interface AssignedMembership {
   readonly clusterId: bigint;
   readonly memberId: bigint;
   readonly members: readonly Member[];

@@ -12,14 +12,14 @@ import { silentLog } from "./log.test_support.ts";
 import type { Operation, TxnRequest } from "./store.ts";
 import { type StoreUnderTest, storeContract } from "./store_contract.ts";
 
-async function storeOn(disk: Disk, directory: string, dispose: () => void): Promise<StoreUnderTest> {
+async function openTestStore(disk: Disk, directory: string, dispose: () => void): Promise<StoreUnderTest> {
   const clock = new VirtualClock();
   const random = new SeededRandom(1);
   const open = () => openEmbeddedStore({ disk, clock, random, log: silentLog, directory, compaction: "off" });
   let store = await open();
   return {
     store,
-    elapse: (ms) => clock.advance(ms),
+    advanceClock: (ms) => clock.advance(ms),
     reopen: async () => {
       await store.close();
       store = await open();
@@ -33,17 +33,17 @@ async function storeOn(disk: Disk, directory: string, dispose: () => void): Prom
 }
 
 storeContract("The embedded store on a simulated disk", () =>
-  storeOn(new SimulatedDisk({ random: new SeededRandom(7) }), "/data", () => {}),
+  openTestStore(new SimulatedDisk({ random: new SeededRandom(7) }), "/data", () => {}),
 );
 
 storeContract("The embedded store on a real disk", () => {
   const directory = mkdtempSync(join(tmpdir(), "wherry-store-"));
-  return storeOn(realDisk, join(directory, "data"), () => rmSync(directory, { recursive: true }));
+  return openTestStore(realDisk, join(directory, "data"), () => rmSync(directory, { recursive: true }));
 });
 
 test("a watch at the compaction revision gets both a put and a delete from that revision", async () => {
-  const subject = await storeOn(new SimulatedDisk({ random: new SeededRandom(7) }), "/data", () => {});
-  let { store } = subject;
+  const fixture = await openTestStore(new SimulatedDisk({ random: new SeededRandom(7) }), "/data", () => {});
+  let { store } = fixture;
   const key = new TextEncoder().encode("a");
   const txnOf = (...success: Operation[]): TxnRequest => ({ compare: [], success, failure: [] });
   const put: Operation = { type: "put", key, value: key };
@@ -60,8 +60,8 @@ test("a watch at the compaction revision gets both a put and a delete from that 
     });
   expect(await firstEvents()).toEqual(["3 put", "3 delete"]);
   const before = store.status();
-  if (subject.reopen === undefined) throw new Error("It cannot be opened again");
-  store = await subject.reopen();
+  if (fixture.reopen === undefined) throw new Error("It cannot be opened again");
+  store = await fixture.reopen();
   expect(await firstEvents()).toEqual(["3 put", "3 delete"]);
   await store.txn(txnOf(put));
   await store.txn(txnOf({ type: "deleteRange", key }));
@@ -70,5 +70,5 @@ test("a watch at the compaction revision gets both a put and a delete from that 
   await store.compact(6);
   // The deleted key's versions have been freed.
   expect(store.status().bytesInUse).toBeLessThan(before.bytesInUse);
-  await subject.dispose();
+  await fixture.dispose();
 });

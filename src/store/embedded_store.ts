@@ -5,19 +5,19 @@ import type { Random } from "../env/random.ts";
 import { noConf } from "../raft/types.ts";
 import { keyBytes } from "./bytes.ts";
 import type {
+  AssignedMembership,
   ClusterStore,
   Member,
   MemberConnection,
   MemberDetails,
-  MemberSlot,
   NewMember,
   StateHash,
 } from "./cluster.ts";
 import { MemberChanges } from "./membership/member_changes.ts";
 import { isRejoinRequired, readMembersFile, writeMembersFile } from "./membership/members_file.ts";
 import type { ClusterOptions } from "./membership/peer_discovery.ts";
-import { requestMemberSlot } from "./membership/rejoin.ts";
-import { type Alarm, quotaChanges } from "./mvcc/alarms.ts";
+import { requestNewMemberId } from "./membership/rejoin.ts";
+import { type Alarm, planQuotaAlarmChanges } from "./mvcc/alarms.ts";
 import { AutoCompaction, type CompactionPolicy, defaultCompaction } from "./mvcc/auto_compaction.ts";
 import { checkTxn, hasPut, isReadOnly } from "./mvcc/txn.ts";
 import { completeRecovery, findDamage, recoverFromSnapshot, replaceStore } from "./recovery/recovery.ts";
@@ -92,7 +92,7 @@ export interface EmbeddedStoreOptions {
    * The IDs and member list for joining an existing cluster. Used when the directory is empty. Without this option, an
    * empty directory bootstraps a new cluster.
    */
-  readonly slot?: MemberSlot;
+  readonly slot?: AssignedMembership;
   /**
    * With "snapshot", a corrupt single-member store is rebuilt from its newest intact snapshot and the intact part of
    * its log (recovery.ts). If absent, a corrupt store fails to open.
@@ -135,7 +135,7 @@ export async function startEmbeddedStore(
     options.log.error("the store is damaged; fetching its data from the other members", {
       error: describeError(error),
     });
-    const slot = await requestMemberSlot(membersFile, options.cluster, options);
+    const slot = await requestNewMemberId(membersFile, options.cluster, options);
     const preservedDirectory = await replaceStore(disk, directory, async (target) => {
       await createInitialSnapshot({ ...options, directory: target, slot });
       await writeMembersFile(disk, target, slot);
@@ -279,16 +279,16 @@ class EmbeddedStore implements ClusterStore {
         reads: options.reads ?? "quorum",
         onCall: (publicKey, call) => this.#handleLeaderRequest(publicKey, call),
         checkChange: (command) => this.#memberChanges.check(command),
-        onApplied: (isActiveLeader) => this.#maintain(isActiveLeader),
+        onApplied: (isActiveLeader) => this.#runMaintenance(isActiveLeader),
         onFailure: options.onFailure,
       },
       snapshot,
       walContents,
     );
     // A register is external storage that acts as the witness (a voter without data).
-    const hasRegister = cluster?.witness !== undefined;
+    const hasWitnessRegister = cluster?.witness !== undefined;
     const guardRename = cluster?.guardRename;
-    this.#memberChanges = new MemberChanges({ replica: this.#replica, clock, random, hasRegister, guardRename });
+    this.#memberChanges = new MemberChanges({ replica: this.#replica, clock, random, hasWitnessRegister, guardRename });
     this.#corruptionCheck = new CorruptionCheck({
       clock,
       log,
@@ -306,7 +306,7 @@ class EmbeddedStore implements ClusterStore {
     const { log } = this.#options;
     while (true) {
       try {
-        await this.#replica.awaitLeader();
+        await this.#replica.waitForReadIndex();
         break;
       } catch (error) {
         this.#replica.checkAlive();
@@ -572,7 +572,8 @@ class EmbeddedStore implements ClusterStore {
     const { state, memberId, isLeader } = this.#replica;
     const quotaBytes = this.#options.quotaBytes ?? 1024 * 1024 * 1024;
     const usage = { bytesInUse: state.mvcc.bytesInUse, quotaBytes };
-    const [change] = isLeader && !this.#alarmInFlight ? quotaChanges(state.alarms, { ...usage, member: memberId }) : [];
+    const [change] =
+      isLeader && !this.#alarmInFlight ? planQuotaAlarmChanges(state.alarms, { ...usage, member: memberId }) : [];
     if (change === undefined) return;
     this.#alarmInFlight = true;
     this.#replica.propose(change).then(
@@ -598,7 +599,7 @@ class EmbeddedStore implements ClusterStore {
    * Runs the quota check, the corruption check and compaction. A leader is active once it has applied an entry of its
    * own term.
    */
-  #maintain(isActiveLeader: boolean): void {
+  #runMaintenance(isActiveLeader: boolean): void {
     if (isActiveLeader) {
       this.#checkQuota();
       this.#corruptionCheck.startIfDue(() => this.#corruptionCheckView());

@@ -28,12 +28,12 @@ class Model {
     return this.states.length - 1;
   }
 
-  now(): State {
+  currentState(): State {
     return this.states[this.revision] ?? new Map();
   }
 
   change(steps: readonly Step[]): void {
-    const state = new Map(this.now());
+    const state = new Map(this.currentState());
     const nextRevision = this.revision + 1;
     const events: string[] = [];
     for (const step of steps) {
@@ -157,7 +157,7 @@ describe("Keys, transactions, compaction and watches", () => {
                 (s) => s.type === "delete" && putKeys.some((name) => name >= s.from && name < s.to),
               );
             const guard = nextAction.guard;
-            const operand = guard === null ? 0 : (model.now().get(guard.key)?.mod ?? 0) - guard.back;
+            const operand = guard === null ? 0 : (model.currentState().get(guard.key)?.mod ?? 0) - guard.back;
             const guardPasses = guard === null || guard.back === 0;
             if (operand < 0) continue;
             const result = await store

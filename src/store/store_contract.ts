@@ -16,7 +16,7 @@ import {
 export interface StoreUnderTest {
   readonly store: Store;
   /** Advances the store's clock by `ms` milliseconds. */
-  elapse(ms: number): Promise<void>;
+  advanceClock(ms: number): Promise<void>;
   /** Closes the store and reopens its data. Absent if that is not supported. */
   reopen?(): Promise<Store>;
   dispose(): Promise<void>;
@@ -27,19 +27,19 @@ const text = (value: Uint8Array) => new TextDecoder().decode(value);
 const allKeys = { key: Uint8Array.of(0), end: Uint8Array.of(0) };
 const prefix = (start: string) => ({ key: bytes(start), end: bytes(`${start}\u{7f}`) });
 
-const put = (key: string, value: string, more: Partial<Extract<Operation, { type: "put" }>> = {}): Operation => ({
+const put = (key: string, value: string, overrides: Partial<Extract<Operation, { type: "put" }>> = {}): Operation => ({
   type: "put",
   key: bytes(key),
   value: bytes(value),
-  ...more,
+  ...overrides,
 });
 const remove = (key: string): Operation => ({ type: "deleteRange", key: bytes(key) });
 const read = (key: string): Operation => ({ type: "range", request: { key: bytes(key) } });
-const txn = (success: Operation[], more: Partial<TxnRequest> = {}): TxnRequest => ({
+const txn = (success: Operation[], overrides: Partial<TxnRequest> = {}): TxnRequest => ({
   compare: [],
   success,
   failure: [],
-  ...more,
+  ...overrides,
 });
 const formatKv = (kv: KeyValue) => `${text(kv.key)}=${text(kv.value)}`;
 
@@ -63,15 +63,15 @@ async function expectRejected(promise: Promise<unknown>, code: StoreErrorCode): 
  */
 export function storeContract(name: string, makeStore: () => Promise<StoreUnderTest>): void {
   describe(`${name} satisfies the store contract`, () => {
-    let subject: StoreUnderTest;
+    let fixture: StoreUnderTest;
     let store: Store;
 
     beforeEach(async () => {
-      subject = await makeStore();
-      store = subject.store;
+      fixture = await makeStore();
+      store = fixture.store;
     });
     afterEach(async () => {
-      await subject.dispose();
+      await fixture.dispose();
     });
 
     const write = async (key: string, value: string) => (await store.txn(txn([put(key, value)]))).revision;
@@ -113,7 +113,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
           });
       };
       const { cancel, requestProgress } = watch;
-      return { seen: received, batches, ends: endReasons, progress, cancel, requestProgress, until };
+      return { received, batches, endReasons, progress, cancel, requestProgress, until };
     };
 
     test("a fresh store is at revision 1 and empty", async () => {
@@ -220,7 +220,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       await expectRejected(store.compact(2), "FutureRevision");
     });
 
-    test("compacting to the current compaction revision is rejected", async () => {
+    test("compacting to the same revision twice is rejected", async () => {
       await write("a", "1");
       await write("a", "2");
       await store.compact(2);
@@ -321,7 +321,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect((await store.txn(txn([putInEitherBranch]))).revision).toBe(2);
     });
 
-    test("a nested transaction may delete a key put by an earlier nested transaction", async () => {
+    test("a key written by one nested transaction may be deleted by a later one", async () => {
       const nested = (success: Operation[], failure: Operation[] = []): Operation => ({
         type: "txn",
         request: txn(success, { failure }),
@@ -335,20 +335,20 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       await expectDuplicateKey(nested([put("a", "1")]), remove("a"));
       await expectDuplicateKey(nested([], [put("a", "1")]), put("a", "2"));
       await write("a", "before");
-      const w = startWatcher({ previous: true });
+      const watcher = startWatcher({ previous: true });
       await store.txn(txn([nested([put("a", "1"), put("b", "1")]), nested([remove("a"), remove("b")])]));
       expect(await list()).toEqual([]);
       expect(await list({ revision: 2 })).toEqual(["a=before"]);
-      await w.until(() => w.seen.length >= 4);
-      expect(w.seen).toEqual(["3 put a=1", "3 put b=1", "3 delete a", "3 delete b"]);
+      await watcher.until(() => watcher.received.length >= 4);
+      expect(watcher.received).toEqual(["3 put a=1", "3 put b=1", "3 delete a", "3 delete b"]);
       // Previous values are those from before the transaction.
-      expect(w.batches[0]?.events.map(({ previous }) => previous && formatKv(previous))).toEqual([
+      expect(watcher.batches[0]?.events.map(({ previous }) => previous && formatKv(previous))).toEqual([
         "a=before",
         undefined,
         "a=before",
         undefined,
       ]);
-      w.cancel();
+      watcher.cancel();
       await write("a", "2");
       expect((await get("a"))?.version).toBe(1);
     });
@@ -431,7 +431,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect(await page({ revision: 5, limit: 1 })).toEqual(["a=3", 3, true]);
     });
 
-    test("the current revision stays readable after compacting to it", async () => {
+    test("compacting to the current revision leaves that revision readable", async () => {
       for (let at = 0; at < 3; at++) await write("a", `${at}`);
       await expectRejected(store.compact(5), "FutureRevision");
       await store.compact(4);
@@ -492,39 +492,39 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
 
     test("a watch delivers new changes in order, batched by revision", async () => {
       await write("a", "before");
-      const w = startWatcher();
+      const watcher = startWatcher();
       await store.txn(txn([put("a", "1"), put("b", "1")]));
       await store.txn(txn([remove("a")]));
-      await w.until(() => w.seen.length >= 3);
-      expect(w.seen).toEqual(["3 put a=1", "3 put b=1", "4 delete a"]);
-      expect(w.batches.map(({ revision, events }) => [revision, events.length])).toEqual([
+      await watcher.until(() => watcher.received.length >= 3);
+      expect(watcher.received).toEqual(["3 put a=1", "3 put b=1", "4 delete a"]);
+      expect(watcher.batches.map(({ revision, events }) => [revision, events.length])).toEqual([
         [3, 2],
         [4, 1],
       ]);
-      const deleted = w.batches[1]?.events[0]?.kv;
+      const deleted = watcher.batches[1]?.events[0]?.kv;
       expect([deleted?.modRevision, deleted?.createRevision, deleted?.version, deleted?.value.length]).toEqual([
         4, 0, 0, 0,
       ]);
-      w.cancel();
+      watcher.cancel();
     });
 
     test("a watch can start in the past, and continues without gaps or duplicates", async () => {
       for (let at = 0; at < 5; at++) await write("a", `${at}`);
-      const w = startWatcher({ startRevision: 3 });
+      const watcher = startWatcher({ startRevision: 3 });
       await Promise.all(["b", "c", "d"].map((key) => write(key, "5")));
-      await w.until(() => w.seen.length >= 7);
-      expect(w.seen.slice(0, 4)).toEqual(["3 put a=1", "4 put a=2", "5 put a=3", "6 put a=4"]);
-      expect(w.batches.map(({ revision }) => revision)).toEqual([3, 4, 5, 6, 7, 8, 9]);
-      w.cancel();
+      await watcher.until(() => watcher.received.length >= 7);
+      expect(watcher.received.slice(0, 4)).toEqual(["3 put a=1", "4 put a=2", "5 put a=3", "6 put a=4"]);
+      expect(watcher.batches.map(({ revision }) => revision)).toEqual([3, 4, 5, 6, 7, 8, 9]);
+      watcher.cancel();
     });
 
     test("a watch can start in the future", async () => {
-      const w = startWatcher({ startRevision: 3 });
+      const watcher = startWatcher({ startRevision: 3 });
       await write("a", "1");
       await write("a", "2");
-      await w.until(() => w.seen.length >= 1);
-      expect(w.seen).toEqual(["3 put a=2"]);
-      w.cancel();
+      await watcher.until(() => watcher.received.length >= 1);
+      expect(watcher.received).toEqual(["3 put a=2"]);
+      watcher.cancel();
     });
 
     test("a watch delivers only events that match its range and filters", async () => {
@@ -537,39 +537,39 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       await store.txn(txn([remove("a")]));
       await write("b", "3");
       await Promise.all([
-        puts.until(() => puts.seen.length >= 3),
-        byPrefix.until(() => byPrefix.seen.length >= 2),
-        exactKey.until(() => exactKey.seen.length >= 2),
-        deletes.until(() => deletes.seen.length >= 1),
+        puts.until(() => puts.received.length >= 3),
+        byPrefix.until(() => byPrefix.received.length >= 2),
+        exactKey.until(() => exactKey.received.length >= 2),
+        deletes.until(() => deletes.received.length >= 1),
       ]);
-      expect(byPrefix.seen).toEqual(["3 put b=2", "5 put b=3"]);
-      expect(exactKey.seen).toEqual(byPrefix.seen);
-      expect(puts.seen).toEqual(["2 put a=1", "3 put b=2", "5 put b=3"]);
-      expect(deletes.seen).toEqual(["4 delete a"]);
-      for (const w of [exactKey, byPrefix, puts, deletes]) w.cancel();
+      expect(byPrefix.received).toEqual(["3 put b=2", "5 put b=3"]);
+      expect(exactKey.received).toEqual(byPrefix.received);
+      expect(puts.received).toEqual(["2 put a=1", "3 put b=2", "5 put b=3"]);
+      expect(deletes.received).toEqual(["4 delete a"]);
+      for (const watcher of [exactKey, byPrefix, puts, deletes]) watcher.cancel();
     });
 
     test("a watch includes previous values on request", async () => {
       await write("a", "1");
-      const w = startWatcher({ previous: true });
+      const watcher = startWatcher({ previous: true });
       await write("a", "2");
       await store.txn(txn([remove("a")]));
       await write("a", "3");
-      await w.until(() => w.seen.length >= 3);
-      const previous = w.batches.map(({ events }) => events[0]?.previous && formatKv(events[0].previous));
+      await watcher.until(() => watcher.received.length >= 3);
+      const previous = watcher.batches.map(({ events }) => events[0]?.previous && formatKv(events[0].previous));
       expect(previous).toEqual(["a=1", "a=2", undefined]);
-      w.cancel();
+      watcher.cancel();
     });
 
     test("a watch from a compacted revision ends with Compacted and the revision to resume from", async () => {
       for (let at = 0; at < 4; at++) await write("a", `${at}`);
       await store.compact(4);
-      const w = startWatcher({ startRevision: 2 });
-      await w.until(() => w.ends.length > 0);
-      expect([w.ends[0]?.code, w.ends[0]?.compactRevision]).toEqual(["Compacted", 4]);
+      const watcher = startWatcher({ startRevision: 2 });
+      await watcher.until(() => watcher.endReasons.length > 0);
+      expect([watcher.endReasons[0]?.code, watcher.endReasons[0]?.compactRevision]).toEqual(["Compacted", 4]);
       const resumed = startWatcher({ startRevision: 4 });
-      await resumed.until(() => resumed.seen.length >= 2);
-      expect(resumed.seen).toEqual(["4 put a=2", "5 put a=3"]);
+      await resumed.until(() => resumed.received.length >= 2);
+      expect(resumed.received).toEqual(["4 put a=2", "5 put a=3"]);
       resumed.cancel();
     });
 
@@ -578,12 +578,12 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       const empty = startWatcher({}, { key: bytes("b"), end: bytes("b") });
       const all = startWatcher();
       await write("b", "1");
-      await all.until(() => all.seen.length >= 1);
-      expect([reversed, empty].map((w) => [w.seen, w.ends])).toEqual([
+      await all.until(() => all.received.length >= 1);
+      expect([reversed, empty].map((watcher) => [watcher.received, watcher.endReasons])).toEqual([
         [[], []],
         [[], []],
       ]);
-      for (const w of [reversed, empty, all]) w.cancel();
+      for (const watcher of [reversed, empty, all]) watcher.cancel();
     });
 
     test("a watch reports progress on request, after all earlier events", async () => {
@@ -594,47 +594,47 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       const filtered = startWatcher({ startRevision: 2, filter: { noPut: true } }, { key: bytes("a") });
       const future = startWatcher({ startRevision: revision + 1000 }, prefix("a"));
       const all = [fromPast, quiet, filtered, future];
-      for (const w of all) w.requestProgress();
-      for (const w of all) await w.until(() => w.progress.length >= 1);
-      for (const w of all) expect(w.progress[0]).toBeGreaterThanOrEqual(revision);
-      expect(fromPast.seen.length).toBe(25);
-      expect([quiet.seen, filtered.seen, future.seen]).toEqual([[], [], []]);
+      for (const watcher of all) watcher.requestProgress();
+      for (const watcher of all) await watcher.until(() => watcher.progress.length >= 1);
+      for (const watcher of all) expect(watcher.progress[0]).toBeGreaterThanOrEqual(revision);
+      expect(fromPast.received.length).toBe(25);
+      expect([quiet.received, filtered.received, future.received]).toEqual([[], [], []]);
       // The watch continues, and progress can be requested again.
       const next = await write("q", "1");
-      await quiet.until(() => quiet.seen.length >= 1);
+      await quiet.until(() => quiet.received.length >= 1);
       quiet.requestProgress();
       await quiet.until(() => quiet.progress.length >= 2);
       expect(quiet.progress[1]).toBeGreaterThanOrEqual(next);
       await write("a", "last");
-      await fromPast.until(() => fromPast.seen.length >= 26);
+      await fromPast.until(() => fromPast.received.length >= 26);
       expect(fromPast.batches.map((batch) => batch.revision)).toEqual(
         [...fromPast.batches.map((batch) => batch.revision)].sort((x, y) => x - y),
       );
-      expect([quiet.seen.length, filtered.seen, future.seen]).toEqual([1, [], []]);
-      for (const w of all) w.cancel();
+      expect([quiet.received.length, filtered.received, future.received]).toEqual([1, [], []]);
+      for (const watcher of all) watcher.cancel();
     });
 
     test("a hundred concurrent watches each get their own events", async () => {
       const watches = Array.from({ length: 100 }, (_, at) => startWatcher({}, { key: bytes(`k${at}`) }));
       await Promise.all(watches.map((_, at) => write(`k${at}`, `${at}`)));
-      await Promise.all(watches.map((w) => w.until(() => w.seen.length >= 1)));
-      expect(watches.map((w) => w.seen.map((line) => line.split(" ")[2]))).toEqual(
+      await Promise.all(watches.map((watcher) => watcher.until(() => watcher.received.length >= 1)));
+      expect(watches.map((watcher) => watcher.received.map((line) => line.split(" ")[2]))).toEqual(
         watches.map((_, at) => [`k${at}=${at}`]),
       );
-      for (const w of watches) w.cancel();
+      for (const watcher of watches) watcher.cancel();
     });
 
     test("a cancelled watch gets no more events", async () => {
-      const w = startWatcher();
-      w.cancel();
+      const watcher = startWatcher();
+      watcher.cancel();
       const other = startWatcher();
       await write("a", "1");
-      await other.until(() => other.seen.length >= 1);
-      expect(w.seen).toEqual([]);
+      await other.until(() => other.received.length >= 1);
+      expect(watcher.received).toEqual([]);
       other.cancel();
     });
 
-    test("a lease deletes its keys in one revision when it is revoked", async () => {
+    test("revoking a lease deletes all of its keys in one revision", async () => {
       const { id, ttlSeconds } = await store.leaseGrant(60);
       expect(ttlSeconds).toBeGreaterThanOrEqual(60);
       await store.txn(txn([put("a", "1", { lease: id }), put("b", "1", { lease: id }), put("c", "1")]));
@@ -642,15 +642,15 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect(keys.map(text).sort()).toEqual(["a", "b"]);
       expect(grantedSeconds).toBe(ttlSeconds);
       expect(remainingSeconds).toBeLessThanOrEqual(ttlSeconds);
-      const w = startWatcher();
+      const watcher = startWatcher();
       await store.leaseRevoke(id);
-      await w.until(() => w.seen.length >= 2);
-      expect(w.seen).toEqual(["3 delete a", "3 delete b"]);
+      await watcher.until(() => watcher.received.length >= 2);
+      expect(watcher.received).toEqual(["3 delete a", "3 delete b"]);
       expect(await list()).toEqual(["c=1"]);
       await expectRejected(store.leaseTimeToLive(id), "LeaseNotFound");
       await expectRejected(store.leaseRevoke(id), "LeaseNotFound");
       await expectRejected(store.leaseKeepAlive(id), "LeaseNotFound");
-      w.cancel();
+      watcher.cancel();
     });
 
     test("a put without a lease detaches the key from its lease", async () => {
@@ -684,17 +684,17 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
     test("a lease expires if it is not renewed", async () => {
       const { id, ttlSeconds } = await store.leaseGrant(4);
       await store.txn(txn([put("a", "1", { lease: id })]));
-      const w = startWatcher();
-      await subject.elapse(ttlSeconds * 500);
+      const watcher = startWatcher();
+      await fixture.advanceClock(ttlSeconds * 500);
       expect(await list()).toEqual(["a=1"]);
       expect((await store.leaseKeepAlive(id)).ttlSeconds).toBe(ttlSeconds);
-      await subject.elapse(ttlSeconds * 550);
+      await fixture.advanceClock(ttlSeconds * 550);
       expect(await list()).toEqual(["a=1"]);
-      await subject.elapse(ttlSeconds * 450);
-      await w.until(() => w.seen.length >= 1);
-      expect(w.seen).toEqual(["3 delete a"]);
+      await fixture.advanceClock(ttlSeconds * 450);
+      await watcher.until(() => watcher.received.length >= 1);
+      expect(watcher.received).toEqual(["3 delete a"]);
       await expectRejected(store.leaseKeepAlive(id), "LeaseNotFound");
-      w.cancel();
+      watcher.cancel();
     });
 
     test("a transaction is rejected if its term is not the leader's current term", async () => {
@@ -746,27 +746,27 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
     });
 
     test("all data survives reopening the store", async () => {
-      if (subject.reopen === undefined) return;
+      if (fixture.reopen === undefined) return;
       const { id } = await store.leaseGrant(600);
       await store.txn(txn([put("a", "1", { lease: id }), put("b", "1")]));
       await write("a", "2");
       await store.txn(txn([remove("b")]));
       const before = await store.range(allKeys);
-      store = await subject.reopen();
+      store = await fixture.reopen();
       expect(await store.range(allKeys)).toEqual(before);
       expect(await list({ revision: 2 })).toEqual(["a=1", "b=1"]);
       expect((await store.leaseTimeToLive(id)).keys).toEqual([]);
-      const w = startWatcher({ startRevision: 2 });
-      await w.until(() => w.seen.length >= 4);
-      expect(w.seen).toEqual(["2 put a=1", "2 put b=1", "3 put a=2", "4 delete b"]);
+      const watcher = startWatcher({ startRevision: 2 });
+      await watcher.until(() => watcher.received.length >= 4);
+      expect(watcher.received).toEqual(["2 put a=1", "2 put b=1", "3 put a=2", "4 delete b"]);
       expect(await write("c", "1")).toBe(5);
-      w.cancel();
+      watcher.cancel();
     });
 
     test("a closed store ends its watches and rejects requests", async () => {
-      const w = startWatcher();
+      const watcher = startWatcher();
       await store.close();
-      expect(w.ends.map(({ code }) => code)).toEqual(["Unavailable"]);
+      expect(watcher.endReasons.map(({ code }) => code)).toEqual(["Unavailable"]);
       await expectRejected(store.range(allKeys), "Unavailable");
       await expectRejected(store.txn(txn([put("a", "1")])), "Unavailable");
     });

@@ -10,7 +10,7 @@ import { join } from "node:path";
 import fc from "fast-check";
 import { z } from "zod";
 import { ComposeError } from "../../src/additions/compose/compose_error.ts";
-import { composedObjects } from "../../src/additions/compose/objects.ts";
+import { projectToObjects } from "../../src/additions/compose/objects.ts";
 import { readProject } from "../../src/additions/compose/project.ts";
 import { installedCompose } from "./support/docker_compose.ts";
 
@@ -58,10 +58,10 @@ async function byCompose(files: Files): Promise<Outcome> {
 async function byWherry(given: Files): Promise<Outcome> {
   const files = { readText: async (path: string) => given[path.slice(directory.length + 1)] };
   const source = { path: join(directory, "compose.yaml"), text: given["compose.yaml"] ?? "" };
-  const directories = { read: async () => undefined, node: async () => undefined };
+  const directories = { read: async () => undefined, nodeName: async () => undefined };
   try {
     const project = await readProject([source], { environment: shell, profiles: [], files });
-    const { objects, project: name } = await composedObjects(project, { files, directories });
+    const { objects, project: name } = await projectToObjects(project, { files, directories });
     const [{ env }] = Pod.parse(objects.find(({ kind }) => kind === "Deployment")?.spec).template.spec.containers;
     const data = z.record(z.string(), z.string()).parse(objects.find(({ kind }) => kind === "Secret")?.data ?? {});
     const textOf = ({ value = "", valueFrom }: z.infer<typeof Variable>) =>

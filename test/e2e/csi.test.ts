@@ -42,8 +42,8 @@ beforeAll(async () => {
   node = await NodeUnderTest.start();
   kubeletRoot = new KubeletRoot(node.dataDir);
   storage = join(node.directory, "storage");
-  await serve(kubeletRoot.toHostPath(driver.socket), driver.driver);
-  await serve(join(kubeletRoot.pluginRegistryDir, "boats.example.com-reg.sock"), driver.registrar);
+  await serve(kubeletRoot.toHostPath(driver.socket), driver.nodeServiceMethods);
+  await serve(join(kubeletRoot.pluginRegistryDir, "boats.example.com-reg.sock"), driver.registrarMethods);
 }, 400_000);
 
 afterAll(async () => {

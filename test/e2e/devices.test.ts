@@ -4,7 +4,7 @@ import { rm } from "node:fs/promises";
 import { realClock } from "../../src/env/real/clock.ts";
 import { createPluginSockets } from "../../src/env/real/net/plugin_sockets.ts";
 import { callPlugin } from "../../src/node/csi/plugin_call.ts";
-import { TestPlugin, widget } from "../../src/node/devices/device_plugin.test_support.ts";
+import { TestPlugin, widgetResource } from "../../src/node/devices/device_plugin.test_support.ts";
 import { podResources } from "../../src/node/devices/messages.ts";
 import { KubeletRoot } from "../../src/node/kubelet_root.ts";
 import { silentLog } from "../../src/store/log.test_support.ts";
@@ -49,12 +49,14 @@ test("a pod gets a plugin's device, and keeps it when the plugin dies", async ()
   server = await sockets.listen(`${root.devicePluginsDir}/widget.sock`, plugin.methods);
   await plugin.register(sockets.connect(`${root.devicePluginsDir}/kubelet.sock`));
   const script = 'echo "$WIDGETS $(head -c 3 /dev/widget-a | wc -c) $(head -c 4 /widget.conf)"; sleep 1000';
-  await create("widget", { containers: [{ ...shell("main", script), resources: { limits: { [widget]: "1" } } }] });
+  await create("widget", {
+    containers: [{ ...shell("main", script), resources: { limits: { [widgetResource]: "1" } } }],
+  });
   await prints(["logs", "widget"], "a 3 root");
 
   const lister = sockets.connect(`${root.podResourcesDir}/kubelet.sock`);
   const { pods } = await callPlugin(lister, podResources.list, {}, 30_000).finally(() => lister.close());
-  expect(pods).toMatchObject([{ containers: [{ devices: [{ resourceName: widget, deviceIds: ["a"] }] }] }]);
+  expect(pods).toMatchObject([{ containers: [{ devices: [{ resourceName: widgetResource, deviceIds: ["a"] }] }] }]);
 
   await server.close();
   await prints(["get", "events"], "DevicePluginDisconnected");

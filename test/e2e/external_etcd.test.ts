@@ -133,7 +133,7 @@ test("both servers show a running pod, and watches through both survive an etcd 
     env: second.environment(),
   });
   expect(during.code).not.toBe(0);
-  await etcd.launch();
+  await etcd.startProcess();
   await eventually("a write after etcd's restart", async () => {
     const { code, stderr } = await first.kubectl(["create", "configmap", "after"]);
     return code === 0 || stderr.includes("already exists");

@@ -15,7 +15,7 @@ import { kubeconfigYaml } from "../../src/api/credentials.ts";
 import { pod, testServer, token } from "../../src/api/http/http.test_support.ts";
 import { EchoProcess } from "../../src/api/http/streams/echo_process.test_support.ts";
 import { silentLog } from "../../src/api/registry/cluster.test_support.ts";
-import type { Listening } from "../../src/env/http.ts";
+import type { HttpListener } from "../../src/env/http.ts";
 import { realClock } from "../../src/env/real/clock.ts";
 import { realHttpServer } from "../../src/env/real/http/server.ts";
 import { realDialer } from "../../src/env/real/net/pod_dialer.ts";
@@ -32,7 +32,7 @@ const pagePort = () => {
   return typeof address === "object" && address !== null ? address.port : 0;
 };
 const page = createServer((_request, response) => response.end("from the pod"));
-let listening: Listening;
+let listening: HttpListener;
 
 beforeAll(async () => {
   await new Promise<void>((resolve) => page.listen(0, "127.0.0.1", resolve));

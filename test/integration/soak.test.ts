@@ -11,13 +11,13 @@ import { pki } from "../../src/env/real/real.test_support.ts";
 import { Balancer } from "../../src/proxy/balancer.ts";
 import {
   address,
-  HttpBench,
+  HttpFixture,
   requestHttp2,
   silentLog,
 } from "../../src/proxy/dataplane/http/ingress_proxy.test_support.ts";
-import { dial, type Peer, rawBackend } from "../../src/proxy/dataplane/http/peers.test_support.ts";
-import { bunWires } from "../../src/proxy/dataplane/http/transport/wire_bun.ts";
-import { nodeWires } from "../../src/proxy/dataplane/http/transport/wire_node.ts";
+import { dial, type Peer, startRawBackend } from "../../src/proxy/dataplane/http/peers.test_support.ts";
+import { bunSocketProvider } from "../../src/proxy/dataplane/http/transport/wire_bun.ts";
+import { nodeSocketProvider } from "../../src/proxy/dataplane/http/transport/wire_node.ts";
 import { listenTcp } from "../../src/proxy/dataplane/relay/tcp.ts";
 import { bunTcp } from "../../src/proxy/dataplane/relay/tcp_bun.ts";
 import { nodeTcp } from "../../src/proxy/dataplane/relay/tcp_node.ts";
@@ -25,7 +25,7 @@ import { nodeTcp } from "../../src/proxy/dataplane/relay/tcp_node.ts";
 const seconds = Number(process.env.SOAK_SECONDS ?? 130);
 const stepMs = 5000;
 const steps = Math.ceil((seconds * 1000) / stepMs);
-const shared = new HttpBench();
+const shared = new HttpFixture();
 afterAll(() => shared.close());
 
 type Dial = () => Peer;
@@ -91,7 +91,7 @@ async function awaitResponse(peer: Peer): Promise<void> {
 
 function http2Session(url: string): http2.ClientHttp2Session {
   const session = http2.connect(url, { rejectUnauthorized: false }).on("error", () => {});
-  shared.cleanUp(() => session.destroy());
+  shared.addCleanup(() => session.destroy());
   return session;
 }
 
@@ -111,18 +111,18 @@ const http2Scenarios: Record<string, (session: http2.ClientHttp2Session) => Prom
 const scenarios = new Map<string, () => Promise<unknown>>();
 
 async function addIngressListeners(): Promise<void> {
-  const app = await rawBackend(shared, application);
+  const app = await startRawBackend(shared, application);
   const grpc = http2.createServer().on("stream", (stream: http2.ServerHttp2Stream) => {
     stream.on("error", () => {}).respond();
     stream.pipe(stream);
   });
   await new Promise<void>((resolve) => grpc.listen(0, address, resolve));
-  shared.cleanUp(() => void grpc.close());
+  shared.addCleanup(() => void grpc.close());
   const grpcEndpoint = { address, port: (grpc.address() as net.AddressInfo).port };
-  for (const [runtime, wires] of Object.entries({ Bun: bunWires, node: nodeWires }))
+  for (const [runtime, wires] of Object.entries({ Bun: bunSocketProvider, node: nodeSocketProvider }))
     for (const via of ["IPv4", "IPv6", "PROXY protocol"]) {
-      const bench = new HttpBench(wires);
-      shared.cleanUp(() => bench.close());
+      const bench = new HttpFixture(wires);
+      shared.addCleanup(() => bench.close());
       bench.isLoopbackOnly = via !== "IPv6";
       bench.settings = { proxyProtocolFrom: via === "PROXY protocol" ? [address] : [] };
       await bench.apply({ a: [{ to: [app] }], grpc: [{ to: [grpcEndpoint], protocol: "h2c" }] });
@@ -141,7 +141,7 @@ async function addIngressListeners(): Promise<void> {
 }
 
 async function loadBalancer(port: number): Promise<number> {
-  const relay = await rawBackend(shared, ({ socket }) => {
+  const relay = await startRawBackend(shared, ({ socket }) => {
     const onward = dial(shared, false, { port }).send(`PROXY TCP4 192.0.2.7 ${address} 5 ${port}\r\n`);
     socket.pipe(onward.socket).pipe(socket);
   });
@@ -164,10 +164,17 @@ function addEchoScenarios(name: string, connect: Dial, start: (peer: Peer) => Pr
 
 async function addServiceListeners(): Promise<void> {
   const balancer = new Balancer({ nowMs: () => realClock.monotonicMs() });
-  balancer.setEndpoints([await rawBackend(shared, ({ socket }) => socket.pipe(socket))]);
+  balancer.setEndpoints([await startRawBackend(shared, ({ socket }) => socket.pipe(socket))]);
   for (const [runtime, sockets] of Object.entries({ Bun: bunTcp, node: nodeTcp })) {
-    const listener = await listenTcp({ sockets, clock: realClock, address, port: 0, balancer, budget: shared.budget });
-    shared.cleanUp(() => listener.stop());
+    const listener = await listenTcp({
+      sockets,
+      clock: realClock,
+      address,
+      port: 0,
+      balancer,
+      budget: shared.connectionBudget,
+    });
+    shared.addCleanup(() => listener.stop());
     addEchoScenarios(`Service in user space, ${runtime}`, () => dial(shared, false, { port: listener.port }));
   }
 }
@@ -191,7 +198,7 @@ async function addApiListener(): Promise<void> {
       upgrade: async () => new Response(null, { status: 403 }),
     },
   );
-  shared.cleanUp(() => listening.close(0));
+  shared.addCleanup(() => listening.close(0));
   const { port } = listening;
   for (const [host, inUrl] of [
     [address, address],

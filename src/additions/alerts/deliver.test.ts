@@ -14,8 +14,9 @@ const server = createServer(async (request, response) => {
   let body = "";
   for await (const chunk of request) body += chunk;
   received.push({ request: `${method} ${url}`, body });
-  const [, redirect] = /^\/(30\d)$/.exec(url) ?? [];
-  if (redirect !== undefined) response.writeHead(Number(redirect), { location: `/after-${redirect}` }).end();
+  const [, redirectStatus] = /^\/(30\d)$/.exec(url) ?? [];
+  if (redirectStatus !== undefined)
+    response.writeHead(Number(redirectStatus), { location: `/after-${redirectStatus}` }).end();
   else if (url === "/no-body") response.writeHead(200, { "content-length": 10 }).flushHeaders();
   else if (url === "/busy") response.writeHead(requestsTo(url).length === 1 ? 429 : 204).end();
   else response.writeHead(url === "/broken" ? 500 : 200).end();

@@ -95,7 +95,7 @@ async function sendRequest(
   // avoid duplicate alerts, a POST is retried only if the target did not process it.
   const retry = init.method === "GET" ? "always" : "unprocessed";
   const limits = { totalMs: deliveryTimeoutMs, attempts: 3, maxBytes: 1 << 20, stream: true, retry } as const;
-  const response = await httpClient.fetch(url, { ...init, isOutside: true, limits }).catch((error: unknown) => {
+  const response = await httpClient.fetch(url, { ...init, isExternal: true, limits }).catch((error: unknown) => {
     // Only these two errors are safe to pass on. The message of any other error may contain the whole URL.
     if (error instanceof OutboundError || error instanceof ResponseTooLarge) throw error;
     throw new Error(`${host} does not respond`);
@@ -114,22 +114,22 @@ async function sendRequest(
   );
 }
 
-type Request = readonly [url: string, headers: Readonly<Record<string, string>>, body: unknown];
+type PostRequest = readonly [url: string, headers: Readonly<Record<string, string>>, body: unknown];
 
 function ntfyRequest(
   { ntfy, token, user, password = "" }: NtfyTarget,
   { title, body, status, isHighSeverity }: AlertPayload,
-): Request {
+): PostRequest {
   const { origin, pathname } = new URL(ntfy);
-  const basic = user === undefined ? undefined : `Basic ${Buffer.from(`${user}:${password}`).toString("base64")}`;
-  const authorization = token === undefined ? basic : `Bearer ${token}`;
+  const basicAuth = user === undefined ? undefined : `Basic ${Buffer.from(`${user}:${password}`).toString("base64")}`;
+  const authorization = token === undefined ? basicAuth : `Bearer ${token}`;
   const [priority, tag] =
     status === "firing" ? (isHighSeverity ? [5, "rotating_light"] : [3, "warning"]) : [2, "white_check_mark"];
   const payload = { topic: pathname.slice(1), title, message: truncate(body, ntfyMaxLength), priority, tags: [tag] };
   return [origin, authorization === undefined ? {} : { authorization }, payload];
 }
 
-function webhookRequest({ webhook, format, headers }: WebhookTarget, message: AlertPayload): Request {
+function webhookRequest({ webhook, format, headers }: WebhookTarget, message: AlertPayload): PostRequest {
   const text = `${message.title}\n\n${message.body}`;
   if (format === "slack") return [webhook, headers, { text }];
   if (format === "discord") return [webhook, headers, { content: truncate(text, discordMaxLength) }];

@@ -31,14 +31,14 @@ test("a message has the problem, its start time, its impact and a command to run
   );
 });
 
-test("a resolved message gives the duration, and a long list of alerts is truncated", () => {
+test("a resolution message says how long the problem lasted, and a long list of alerts is truncated", () => {
   // `goneMs` is the time when the problem was resolved.
   const cleared = { ...web, sinceMs: nowMs - 2 * 3_600_000, goneMs: nowMs - 3_600_000 };
   const resolved = messageText({ firing: [], reminders: [], resolved: [cleared] }, context);
   expect(resolved.title).toBe("harbour: resolved: shop/web is down");
   expect(resolved.body).toEndWith("It lasted 60m, until 02:20 today (Europe/Berlin).");
-  const many = Array.from({ length: 30 }, (_, at) => alert(`AppDown shop/${at}`, `shop/${at} is down`));
-  const { title, body } = messageText({ firing: many, reminders: [], resolved: [] }, context);
+  const manyAlerts = Array.from({ length: 30 }, (_, index) => alert(`AppDown shop/${index}`, `shop/${index} is down`));
+  const { title, body } = messageText({ firing: manyAlerts, reminders: [], resolved: [] }, context);
   expect(title).toBe("harbour: shop/0 is down, and 29 more");
   expect(body).toEndWith("\n\nAnd 22 more: run wherry doctor");
 });

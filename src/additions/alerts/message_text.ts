@@ -61,8 +61,8 @@ function activeText({ finding, risk, command, sinceMs }: Alert, isReminder: bool
 }
 
 function resolvedText({ finding, sinceMs, goneMs: resolvedAtMs = sinceMs }: Alert, context: MessageContext): string {
-  const lasted = humanDuration(Math.max(0, resolvedAtMs - sinceMs));
-  return `Resolved: ${finding}.\nIt lasted ${lasted}, until ${formatTime(resolvedAtMs, context)}.`;
+  const duration = humanDuration(Math.max(0, resolvedAtMs - sinceMs));
+  return `Resolved: ${finding}.\nIt lasted ${duration}, until ${formatTime(resolvedAtMs, context)}.`;
 }
 
 /** Formats a time, such as "03:12 on Sunday, 20 December (Europe/Berlin)". */

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { Finding, Severity } from "../diagnosis/finding.ts";
-import { isWithinQuietHours, mergeFindings, messageFor, recordDelivery, withTargets } from "./plan.ts";
+import { isWithinQuietHours, mergeFindings, messageFor, recordDelivery, withOnlyTargets } from "./plan.ts";
 import { AlertSettings } from "./settings.ts";
 import { type AlertState, noAlerts } from "./state.ts";
 
@@ -13,9 +13,9 @@ function finding(id: Finding["id"], about?: string, severity: Severity = "high")
     id,
     ...(about ? { about } : {}),
     severity,
-    finding: `${id} is so`,
+    finding: `${id} was detected`,
     risk: "loss",
-    command: "mend",
+    command: "fix",
     autoFixable: false,
   };
 }
@@ -32,21 +32,21 @@ function simulateAlerting(
     settings = {},
     isQuiet = () => false,
     state = noAlerts,
-    fails: deliveryFails = () => false,
-    from = 0,
+    deliveryFails = () => false,
+    startMinute = 0,
   }: {
     readonly settings?: object;
     readonly isQuiet?: (minute: number) => boolean;
     readonly state?: AlertState;
-    readonly fails?: (minute: number) => boolean;
+    readonly deliveryFails?: (minute: number) => boolean;
     /** The minute at which the simulation starts. */
-    readonly from?: number;
+    readonly startMinute?: number;
   } = {},
 ) {
   const parsedSettings = AlertSettings.parse(settings);
   const sentMessages: string[] = [];
   let currentState = state;
-  for (let minute = from; minute < from + minutes; minute++) {
+  for (let minute = startMinute; minute < startMinute + minutes; minute++) {
     const ms = startMs + minute * minuteMs;
     currentState = mergeFindings(currentState, findingsAt(minute), parsedSettings, ms);
     const message = messageFor("ops", currentState, parsedSettings, { ms, isQuiet: isQuiet(minute) });
@@ -62,26 +62,26 @@ function simulateAlerting(
     );
     currentState = recordDelivery(currentState, "ops", message, ms);
   }
-  return { said: sentMessages, state: currentState };
+  return { messages: sentMessages, state: currentState };
 }
 
 test("a lasting problem sends one alert and one resolution", () => {
   const nodeFindings = [finding("NodeNotReady", "n2")];
-  expect(simulateAlerting(600, (minute) => (minute >= 10 && minute < 300 ? nodeFindings : [])).said).toEqual([
+  expect(simulateAlerting(600, (minute) => (minute >= 10 && minute < 300 ? nodeFindings : [])).messages).toEqual([
     "13 +NodeNotReady n2",
     "303 -NodeNotReady n2",
   ]);
 });
 
-test("a short problem sends nothing, and a flapping one sends a single alert", () => {
+test("a brief problem sends no alert, and a flapping problem sends a single alert", () => {
   const down = [finding("AppDown", "shop/web")];
-  expect(simulateAlerting(600, (minute) => (minute % 10 < 2 ? down : [])).said).toEqual([]);
-  expect(simulateAlerting(600, (minute) => (minute % 10 < 8 ? down : [])).said).toEqual(["3 +AppDown shop/web"]);
+  expect(simulateAlerting(600, (minute) => (minute % 10 < 2 ? down : [])).messages).toEqual([]);
+  expect(simulateAlerting(600, (minute) => (minute % 10 < 8 ? down : [])).messages).toEqual(["3 +AppDown shop/web"]);
 });
 
 test("alerts from one fault are grouped into a message, and the next message waits for minInterval", () => {
-  const apps = Array.from({ length: 40 }, (_, at) => finding("AppDown", `shop/${at}`));
-  const { said: messages } = simulateAlerting(60, (minute) => [
+  const apps = Array.from({ length: 40 }, (_, index) => finding("AppDown", `shop/${index}`));
+  const { messages } = simulateAlerting(60, (minute) => [
     finding("NodeNotReady", "n2"),
     ...(minute >= 2 ? apps : []),
     ...(minute >= 4 ? [finding("SwapFull")] : []),
@@ -92,7 +92,7 @@ test("alerts from one fault are grouped into a message, and the next message wai
 });
 
 test("a high-severity alert is repeated daily, and other alerts are sent once", () => {
-  const { said: messages } = simulateAlerting(2 * 24 * 60, () => [
+  const { messages } = simulateAlerting(2 * 24 * 60, () => [
     finding("DiskFull", "n1"),
     finding("EvenMembers", undefined, "medium"),
   ]);
@@ -100,26 +100,20 @@ test("a high-severity alert is repeated daily, and other alerts are sent once", 
 });
 
 test("an alert is sent again if its severity rises", () => {
-  const { said: messages } = simulateAlerting(60, (minute) => [
-    finding("DiskFull", "n1", minute < 30 ? "medium" : "high"),
-  ]);
+  const { messages } = simulateAlerting(60, (minute) => [finding("DiskFull", "n1", minute < 30 ? "medium" : "high")]);
   expect(messages).toEqual(["3 +DiskFull n1", "30 +DiskFull n1"]);
 });
 
 test("quiet hours delay all alerts except high-severity alerts", () => {
   const findings = [finding("AppDown", "shop/web"), finding("AppDegraded", "shop/db", "medium")];
   const temporaryFinding = finding("AppDegraded", "shop/x", "medium");
-  const { said: messages } = simulateAlerting(
-    120,
-    (minute) => [...findings, ...(minute < 30 ? [temporaryFinding] : [])],
-    {
-      isQuiet: (minute) => minute < 60,
-    },
-  );
+  const { messages } = simulateAlerting(120, (minute) => [...findings, ...(minute < 30 ? [temporaryFinding] : [])], {
+    isQuiet: (minute) => minute < 60,
+  });
   expect(messages).toEqual(["3 +AppDown shop/web", "60 +AppDegraded shop/db"]);
 });
 
-test("a target that becomes reachable again is notified only of current problems, except ignored ones", () => {
+test("after failed deliveries, a target is notified only of problems that still exist and are not ignored", () => {
   const findings = (minute: number) => [
     finding(minute < 30 ? "ClockFree" : "SwapFull"),
     finding("NoBackup"),
@@ -127,20 +121,22 @@ test("a target that becomes reachable again is notified only of current problems
   ];
   // `least` is the earlier name of `minSeverity`.
   const settings = { ignore: ["NoBackup", "AppDown test/*"], least: "high" };
-  expect(simulateAlerting(60, findings, { settings, fails: (minute) => minute < 40 }).said).toEqual(["40 +SwapFull"]);
+  expect(simulateAlerting(60, findings, { settings, deliveryFails: (minute) => minute < 40 }).messages).toEqual([
+    "40 +SwapFull",
+  ]);
 });
 
 test("a new leader continues from the stored state", () => {
   const down = [finding("AppDown", "shop/web")];
   const { state } = simulateAlerting(10, () => down);
-  expect(simulateAlerting(10, () => down, { state, from: 10 }).said).toEqual([]);
-  expect(simulateAlerting(10, () => [], { state, from: 10 }).said).toEqual(["13 -AppDown shop/web"]);
+  expect(simulateAlerting(10, () => down, { state, startMinute: 10 }).messages).toEqual([]);
+  expect(simulateAlerting(10, () => [], { state, startMinute: 10 }).messages).toEqual(["13 -AppDown shop/web"]);
   // The resolution is still sent if the previous leader's clock was a year ahead of the new leader's clock.
-  expect(simulateAlerting(10, () => [], { state, from: -365 * 24 * 60 }).said).toEqual([
+  expect(simulateAlerting(10, () => [], { state, startMinute: -365 * 24 * 60 }).messages).toEqual([
     `${-365 * 24 * 60 + 3} -AppDown shop/web`,
   ]);
   // If the notified target has been removed from the settings, the resolved alert is dropped immediately.
-  const stateWithoutTarget = withTargets(state, ["others"]);
+  const stateWithoutTarget = withOnlyTargets(state, ["others"]);
   expect(mergeFindings(stateWithoutTarget, [], AlertSettings.parse({}), startMs).alerts).toEqual([]);
 });
 

@@ -130,7 +130,7 @@ export function recordDelivery(state: AlertState, target: string, message: Messa
 }
 
 /** Drops the state of targets that are no longer configured. */
-export function withTargets(state: AlertState, targets: readonly string[]): AlertState {
+export function withOnlyTargets(state: AlertState, targets: readonly string[]): AlertState {
   const configuredOnly = <T>(byTarget: Readonly<Record<string, T>>) =>
     Object.fromEntries(Object.entries(byTarget).filter(([target]) => targets.includes(target)));
   return {

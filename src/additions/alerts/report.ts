@@ -12,18 +12,18 @@ export const testAlertAnnotation = "wherry.io/alerts-trial";
  * The result of a test message. `asked` identifies the request: it is a copy of the annotation's value. `results` has
  * one entry for each target (`to`).
  */
-export const TestAlert = z.object({
+export const TestAlertResult = z.object({
   asked: z.string(),
   results: z.array(z.object({ to: z.string(), problem: z.string().optional() })),
 });
-export type TestAlert = z.infer<typeof TestAlert>;
+export type TestAlertResult = z.infer<typeof TestAlertResult>;
 
 export interface AlertReport {
   readonly state: AlertState | undefined;
   /** Why messages cannot be sent. */
   readonly problem: string | undefined;
   /** The result of the last test message. */
-  readonly testResult: TestAlert | undefined;
+  readonly testResult: TestAlertResult | undefined;
 }
 
 export function readReport(data: Readonly<Record<string, string>> | undefined): AlertReport {
@@ -37,7 +37,7 @@ export function readReport(data: Readonly<Record<string, string>> | undefined): 
   return {
     state: tryParse(AlertState, data?.["state.json"]),
     problem: data?.problem,
-    testResult: tryParse(TestAlert, data?.["trial.json"]),
+    testResult: tryParse(TestAlertResult, data?.["trial.json"]),
   };
 }
 

@@ -29,7 +29,7 @@ quiet: 22:00-07:00
   expect(read("").to).toEqual([]);
 });
 
-const invalidFiles: readonly (readonly [text: string, says: string])[] = [
+const invalidFiles: readonly (readonly [text: string, expectedError: string])[] = [
   ["to:\n  - ntfy: https://secret.example\n", "to[0].ntfy: must end with the topic, as in https://ntfy.sh/TOPIC"],
   ["to:\n  - {mail: secret, from: a@example.com, server: smtp://mail}", "to[0].mail[0]: must be an email address"],
   ["to:\n  - {mail: a@example.com, from: a@example.com, server: secret}", "to[0].server: must be smtp://HOST:587"],
@@ -50,8 +50,8 @@ test("an error names the invalid key, but not its value", () => {
 });
 
 test("CRLF and CR line endings are accepted", () => {
-  for (const end of ["\r\n", "\r"]) {
-    const text = ["name: harbour # ours", "to:", "  - ntfy: https://ntfy.example/topic"].join(end);
+  for (const lineEnding of ["\r\n", "\r"]) {
+    const text = ["name: harbour # ours", "to:", "  - ntfy: https://ntfy.example/topic"].join(lineEnding);
     expect(readSettings({ "alerts.yaml": btoa(text) }).to).toHaveLength(1);
   }
 });
@@ -64,7 +64,7 @@ const renamedKeys = [
 ] as const;
 
 for (const [key, oldKey, value, otherValue] of renamedKeys)
-  test(`${key} is also accepted as ${oldKey}, but not with a different value`, () => {
+  test(`${oldKey} is an alias of ${key}, and setting them to different values is an error`, () => {
     const expected = read(`${key}: ${value}`);
     expect(expected[key]).not.toEqual(read("")[key]);
     expect(read(`${oldKey}: ${value}`)).toEqual(expected);
@@ -82,6 +82,6 @@ test("`form` is accepted as an alias of a webhook's `format`, unless their value
   expect(() => targetWith("format: teams, form: slack")).toThrow('to[0].format: conflicts with "form"');
 });
 
-test("a key and its old name do not conflict if their durations are equal", () => {
+test("setting both a key and its alias is allowed if the durations are equal, as with 1m and 60s", () => {
   expect(read("for: 1m\nwait: 60s").for).toBe(60_000);
 });

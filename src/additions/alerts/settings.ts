@@ -2,7 +2,7 @@
 import { parse } from "yaml";
 import { z } from "zod";
 
-export const alertsObject = { namespace: "kube-system", name: "wherry-alerts" };
+export const alertsObjectRef = { namespace: "kube-system", name: "wherry-alerts" };
 /** The key in the Secret's data. */
 export const settingsKey = "alerts.yaml";
 

@@ -60,7 +60,7 @@ export interface Backup {
 export const archivePath = (hasVolumeData: boolean): string => `/wherry/v1/backup?hasVolumeData=${hasVolumeData}`;
 
 const encoder = new TextEncoder();
-const sumsPath = "SHA256SUMS";
+const checksumsPath = "SHA256SUMS";
 const isCredential = (name: string): name is CredentialFile => credentialFiles.some((known) => known === name);
 
 /**
@@ -73,11 +73,11 @@ export async function* writeArchive(
   snapshot: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array> {
   const modifiedAt = Math.floor(Date.parse(info.created) / 1000);
-  let sums = "";
+  let checksums = "";
   const entry = function* (path: string, pieces: readonly Uint8Array[]): Generator<Uint8Array> {
     const hash = createHash("sha256");
     for (const piece of pieces) hash.update(piece);
-    if (path !== sumsPath) sums += `${hash.digest("hex")}  ${path}\n`;
+    if (path !== checksumsPath) checksums += `${hash.digest("hex")}  ${path}\n`;
     const size = pieces.reduce((total, { length }) => total + length, 0);
     const header: TarHeader = { path, type: "file", mode: 0o600, size, modifiedAt };
     yield tarHeader(header);
@@ -86,10 +86,10 @@ export async function* writeArchive(
   };
   const decoder = new SnapshotDecoder("the cluster's state", { versions: "check" });
   let state: SnapshotState | undefined;
-  let part = 0;
+  let partNumber = 0;
   let pieces: Uint8Array[] = [];
   const flush = function* (): Generator<Uint8Array> {
-    if (pieces.length > 0) yield* entry(`store/${String(++part).padStart(6, "0")}`, pieces);
+    if (pieces.length > 0) yield* entry(`store/${String(++partNumber).padStart(6, "0")}`, pieces);
     pieces = [];
   };
   for await (const piece of snapshot) {
@@ -111,7 +111,7 @@ export async function* writeArchive(
   }
   decoder.finish();
   yield* flush();
-  yield* entry(sumsPath, [encoder.encode(sums)]);
+  yield* entry(checksumsPath, [encoder.encode(checksums)]);
   yield tarEnd;
 }
 
@@ -126,23 +126,23 @@ export async function readArchive(
   options?: { readonly versions: "keep" | "check" },
 ): Promise<Backup> {
   let manifest: Manifest | undefined;
-  let sums: string | undefined;
+  let checksums: string | undefined;
   const credentialContents: Partial<Record<CredentialFile, Uint8Array>> = {};
   const decoder = new SnapshotDecoder(`the state in ${name}`, options);
-  const actualSums: string[] = [];
+  const actualChecksums: string[] = [];
   try {
     for await (const { path, content } of readTar(archive)) {
-      const isState = path.startsWith("store/");
+      const isSnapshotPart = path.startsWith("store/");
       const hash = createHash("sha256");
       const pieces: Uint8Array[] = [];
       for await (const piece of content) {
         hash.update(piece);
-        if (isState) decoder.push(piece);
+        if (isSnapshotPart) decoder.push(piece);
         else pieces.push(piece.slice());
       }
       const bytes = new Uint8Array(Buffer.concat(pieces));
-      if (path === sumsPath) sums = new TextDecoder().decode(bytes);
-      else actualSums.push(`${hash.digest("hex")}  ${path}\n`);
+      if (path === checksumsPath) checksums = new TextDecoder().decode(bytes);
+      else actualChecksums.push(`${hash.digest("hex")}  ${path}\n`);
       if (path === "manifest.json") manifest = readManifest(name, bytes);
       const file = path.replace(/^pki\//, "");
       if (file !== path && isCredential(file)) credentialContents[file] = bytes;
@@ -153,16 +153,21 @@ export async function readArchive(
     throw cause;
   }
   if (manifest === undefined) throw new BackupError(`${name} is not a Wherry backup: it has no manifest.json`);
-  if (sums !== actualSums.join(""))
+  if (checksums !== actualChecksums.join(""))
     throw new BackupError(
-      `${name} is ${sums === undefined ? "truncated" : "damaged"}: ${sumsPath} ${sums === undefined ? "is missing" : "does not match the contents"}. Use another copy of the backup`,
+      `${name} is ${checksums === undefined ? "truncated" : "damaged"}: ${checksumsPath} ${checksums === undefined ? "is missing" : "does not match the contents"}. Use another copy of the backup`,
     );
-  const [key, certificate, token, keys] = credentialFiles.map((file) => credentialContents[file]);
-  if (!key || !certificate || !token || !keys)
+  const [caKey, certificate, token, encryptionKeys] = credentialFiles.map((file) => credentialContents[file]);
+  if (!caKey || !certificate || !token || !encryptionKeys)
     throw new BackupError(
       `${name} cannot be restored because at least one of these files is missing: ${credentialFiles.join(", ")}`,
     );
-  const credentials = { "ca.key": key, "ca.crt": certificate, "admin.token": token, "encryption.keys": keys };
+  const credentials = {
+    "ca.key": caKey,
+    "ca.crt": certificate,
+    "admin.token": token,
+    "encryption.keys": encryptionKeys,
+  };
   return { manifest, credentials, snapshot: decoder.finish() };
 }
 
@@ -173,10 +178,10 @@ function readManifest(name: string, bytes: Uint8Array): Manifest {
   } catch (cause) {
     throw new BackupError(`${name} is not a Wherry backup: its manifest.json is not JSON`, { cause });
   }
-  const { data: head } = z.object({ version: z.int(), wherry: z.string() }).safeParse(content);
-  if (head !== undefined && head.version > formatVersion)
+  const { data: versionInfo } = z.object({ version: z.int(), wherry: z.string() }).safeParse(content);
+  if (versionInfo !== undefined && versionInfo.version > formatVersion)
     throw new BackupError(
-      `${name} was written by a newer Wherry, ${head.wherry}: its format is version ${head.version}, and this release reads up to version ${formatVersion}. Restore it with that release`,
+      `${name} was written by a newer Wherry, ${versionInfo.wherry}: its format is version ${versionInfo.version}, and this release reads up to version ${formatVersion}. Restore it with that release`,
     );
   const parsed = Manifest.safeParse(content);
   if (parsed.success) return parsed.data;

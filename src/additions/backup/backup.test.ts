@@ -43,14 +43,14 @@ const openStore = (disk: SimulatedDisk, directory: string) =>
 async function createArchive(): Promise<Uint8Array[]> {
   const store = await openStore(new SimulatedDisk({ random: new SeededRandom(2) }), "/a/store");
   const put = (key: string, value: string) => ({ type: "put" as const, key: bytes(key), value: bytes(value) });
-  const boat = bytes("/registry/core/configmaps/default/boat");
-  for (const step of [
-    put(text(boat), "1"),
-    put(text(boat), "2"),
+  const configMapKey = bytes("/registry/core/configmaps/default/boat");
+  for (const operation of [
+    put(text(configMapKey), "1"),
+    put(text(configMapKey), "2"),
     put("/registry/core/nodes/n1", "node"),
-    { type: "deleteRange" as const, key: boat },
+    { type: "deleteRange" as const, key: configMapKey },
   ])
-    await store.txn({ compare: [], success: [step], failure: [] });
+    await store.txn({ compare: [], success: [operation], failure: [] });
   const pieces = await Array.fromAsync(writeArchive(info, credentials, store.backup()));
   await store.close();
   return pieces;
@@ -121,7 +121,7 @@ describe("an archive", () => {
     expect(await errorMessageOf(read([corrupted]))).toContain("SHA256SUMS does not match");
   });
 
-  test("is rejected if its format is newer, and the error names the release that wrote it", async () => {
+  test("is rejected if its format is newer, with an error that names the release that wrote the archive", async () => {
     const archiveBytes = Buffer.concat([...archivePieces]);
     archiveBytes.write('"version": 2', archiveBytes.indexOf('"version": 1'));
     expect(await errorMessageOf(read([archiveBytes]))).toContain(
@@ -134,7 +134,7 @@ describe("a backup directory", () => {
   const destinationOn = (disk: SimulatedDisk) => directoryDestination(disk, "/backups");
   const save = (disk: SimulatedDisk) =>
     saveBackup({ archive: streamOf(archivePieces), encryption, destination: destinationOn(disk), nowMs: atMs });
-  const open = async (disk: SimulatedDisk, name: string, decryption: Decryption) =>
+  const openBackup = async (disk: SimulatedDisk, name: string, decryption: Decryption) =>
     readArchive(name, await decryptBackup(name, destinationOn(disk).read(name), decryption));
   const diskWithEmptyDirectory = async () => {
     const disk = new SimulatedDisk({ random: new SeededRandom(4) });
@@ -146,15 +146,15 @@ describe("a backup directory", () => {
     const disk = await diskWithEmptyDirectory();
     const { name } = await save(disk);
     expect(name).toBe("wherry-20261123T120000Z.tar.gz.age");
-    expect((await open(disk, name, { passphrase })).manifest).toMatchObject({ ...info, revision: 5 });
-    expect(await errorMessageOf(open(disk, name, { passphrase: "wrong" }))).toContain(
+    expect((await openBackup(disk, name, { passphrase })).manifest).toMatchObject({ ...info, revision: 5 });
+    expect(await errorMessageOf(openBackup(disk, name, { passphrase: "wrong" }))).toContain(
       "encrypted with another passphrase",
     );
     const encryptedBytes = await disk.readFile(`/backups/${name}`);
     await disk.writeFileAtomic("/backups/cut", encryptedBytes.subarray(0, encryptedBytes.length - 100));
-    expect(await errorMessageOf(open(disk, "cut", { passphrase }))).toContain("cut is damaged or truncated");
+    expect(await errorMessageOf(openBackup(disk, "cut", { passphrase }))).toContain("cut is damaged or truncated");
     await disk.writeFileAtomic("/backups/text", bytes("a letter to my aunt"));
-    expect(await errorMessageOf(open(disk, "text", { passphrase }))).toContain("it is not an encrypted backup");
+    expect(await errorMessageOf(openBackup(disk, "text", { passphrase }))).toContain("it is not an encrypted backup");
   });
 
   test("stores backups that are encrypted for age recipients", async () => {
@@ -168,7 +168,7 @@ describe("a backup directory", () => {
       destination: destinationOn(disk),
       nowMs: atMs,
     });
-    expect((await open(disk, name, { identities: [identity] })).manifest.revision).toBe(5);
+    expect((await openBackup(disk, name, { identities: [identity] })).manifest.revision).toBe(5);
     const saveWithBadRecipient = saveBackup({
       archive: streamOf(archivePieces),
       encryption: { recipients: ["age1x"] },
@@ -196,9 +196,9 @@ describe("a backup directory", () => {
       ).name;
     }
     await disk.writeFileAtomic("/backups/letter", bytes("mine"));
-    const retention = { schedule: { keep: 2 }, owner, storeClusterId: "1", latestBackup: latest };
+    const pruneOptions = { schedule: { keep: 2 }, owner, storeClusterId: "1", latestBackup: latest };
     // `unadoptedCount` counts this cluster's backups from other schedules, which must not be pruned.
-    expect(await prune(destinationOn(disk), retention, new AbortController().signal)).toEqual({ unadoptedCount: 0 });
+    expect(await prune(destinationOn(disk), pruneOptions, new AbortController().signal)).toEqual({ unadoptedCount: 0 });
     expect((await listBackups(destinationOn(disk))).map(({ created }) => created)).toEqual([
       "2026-11-23T12:02:00Z",
       "2026-11-23T12:01:00Z",
@@ -214,7 +214,7 @@ describe("a backup directory", () => {
     expect(await disk.list("/backups")).toHaveLength(3);
   });
 
-  test("must exist, because a missing directory may be an unmounted disk", async () => {
+  test("must already exist, because a missing directory may mean that the backup disk is not mounted", async () => {
     expect(await errorMessageOf(save(new SimulatedDisk({ random: new SeededRandom(4) })))).toContain(
       "Directory /backups does not exist: mount the backup disk there",
     );

@@ -1,5 +1,5 @@
 /** The outcome of recent scheduled backups, as recorded in the backup schedule's ConfigMap. */
-export interface BackupView {
+export interface BackupStatusSummary {
   /** When the next backup is due, in RFC 3339 format. */
   readonly due: string;
   /** The last time that a running backup reported progress, in RFC 3339 format. */
@@ -19,7 +19,10 @@ export interface BackupView {
 const graceMs = 30 * 60_000;
 
 /** Describes a failed or missed backup. Returns undefined if there is no problem. */
-export function backupProblem({ due, active = due, last, problem, to }: BackupView, nowMs: number): string | undefined {
+export function backupProblem(
+  { due, active = due, last, problem, to }: BackupStatusSummary,
+  nowMs: number,
+): string | undefined {
   const lastBackupText = last === undefined ? "no backup has succeeded yet" : `the last backup was at ${last}`;
   if (problem !== undefined) return `FAILED, ${lastBackupText}: ${problem}`;
   if (nowMs > Math.max(Date.parse(due), Date.parse(active)) + graceMs)
@@ -31,4 +34,4 @@ export function backupProblem({ due, active = due, last, problem, to }: BackupVi
  * The start of the error message for a destination that has lost its backups. The web console looks for this phrase to
  * offer a recovery action.
  */
-export const vanishedPhrase = "earlier backups have vanished from";
+export const lostBackupsPhrase = "earlier backups have vanished from";

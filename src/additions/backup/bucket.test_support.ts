@@ -36,7 +36,7 @@ export class TestBucket {
    * request.
    */
   intercept: (request: RecordedRequest) => Response | undefined = () => undefined;
-  readonly #parts: Uint8Array[] = [];
+  readonly #uploadedParts: Uint8Array[] = [];
 
   readonly #clock: Clock = {
     now: () => 0,
@@ -64,7 +64,9 @@ export class TestBucket {
 
   /** The keys that a listing shows. */
   keys(): string[] {
-    return [...new Set(this.versions.map(({ key }) => key))].filter((key) => this.#current(key) !== undefined).sort();
+    return [...new Set(this.versions.map(({ key }) => key))]
+      .filter((key) => this.#currentBody(key) !== undefined)
+      .sort();
   }
 
   put(key: string, body = new Uint8Array(1)): void {
@@ -76,7 +78,7 @@ export class TestBucket {
     });
   }
 
-  #current(key: string) {
+  #currentBody(key: string) {
     return this.versions.findLast((version) => version.key === key)?.body;
   }
 
@@ -93,11 +95,11 @@ export class TestBucket {
       return s3Failure(400, "InvalidRequest", "Content-MD5 is required with Object Lock");
     if (query.has("uploads")) return new Response("<Result><UploadId>u&amp;1</UploadId></Result>");
     if (query.has("uploadId") && query.get("uploadId") !== "u&1") return s3Failure(400, "InvalidArgument");
-    if (query.has("partNumber")) this.#parts[Number(query.get("partNumber")) - 1] = body;
-    else if (method === "POST") this.put(key, new Uint8Array(Buffer.concat(this.#parts)));
+    if (query.has("partNumber")) this.#uploadedParts[Number(query.get("partNumber")) - 1] = body;
+    else if (method === "POST") this.put(key, new Uint8Array(Buffer.concat(this.#uploadedParts)));
     else if (method === "PUT") this.put(key, body);
     else if (method === "GET")
-      return this.#current(key) ? new Response(this.#current(key)) : s3Failure(404, "NoSuchKey");
+      return this.#currentBody(key) ? new Response(this.#currentBody(key)) : s3Failure(404, "NoSuchKey");
     else if (this.isVersioned && !query.has("versionId")) {
       this.versions.push({ key, id: `marker${this.requests.length}` });
       return new Response("", { headers: { "x-amz-delete-marker": "true" } });

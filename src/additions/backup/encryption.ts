@@ -23,7 +23,7 @@ export type Encryption =
  * A lower scrypt cost, which needs 0.1 s and 32 MiB of memory. It is used on small hosts, and for backups that a
  * running server encrypts, so that the server is not slowed down.
  */
-export const lightWorkFactor = 15;
+export const lowScryptWorkFactor = 15;
 
 /** The passphrase or the secret keys to decrypt a backup with. */
 export type Decryption = { readonly passphrase: string } | { readonly identities: readonly string[] };
@@ -39,7 +39,7 @@ export function identitiesIn(text: string): string[] {
 
 /** Compresses and encrypts a stream. Throws BackupError if a recipient is invalid. */
 export async function encryptBackup(
-  plain: AsyncIterable<Uint8Array>,
+  plaintext: AsyncIterable<Uint8Array>,
   encryption: Encryption,
 ): Promise<AsyncIterable<Uint8Array>> {
   const { Encrypter } = await import("age-encryption");
@@ -57,7 +57,7 @@ export async function encryptBackup(
           { cause },
         );
       }
-  return bodyChunks(await encrypter.encrypt(streamOf(plain).pipeThrough(new CompressionStream("gzip"))));
+  return bodyChunks(await encrypter.encrypt(streamOf(plaintext).pipeThrough(new CompressionStream("gzip"))));
 }
 
 /**
@@ -85,13 +85,13 @@ export async function decryptBackup(
           },
         );
       }
-  let plain: ReadableStream<Uint8Array>;
+  let plaintext: ReadableStream<Uint8Array>;
   try {
-    plain = await decrypter.decrypt(streamOf(content));
+    plaintext = await decrypter.decrypt(streamOf(content));
   } catch (cause) {
     throw decryptionError(name, decryption, describeError(cause));
   }
-  return readVerified(name, streamOf(bodyChunks(plain)).pipeThrough(new DecompressionStream("gzip")));
+  return readReportingDamage(name, streamOf(bodyChunks(plaintext)).pipeThrough(new DecompressionStream("gzip")));
 }
 
 function decryptionError(name: string, decryption: Decryption, reason: string): BackupError {
@@ -106,9 +106,9 @@ function decryptionError(name: string, decryption: Decryption, reason: string): 
   );
 }
 
-async function* readVerified(name: string, plain: ReadableStream<Uint8Array>): AsyncGenerator<Uint8Array> {
+async function* readReportingDamage(name: string, plaintext: ReadableStream<Uint8Array>): AsyncGenerator<Uint8Array> {
   try {
-    yield* bodyChunks(plain);
+    yield* bodyChunks(plaintext);
   } catch (cause) {
     throw new BackupError(`${name} is damaged or truncated: use another copy of the backup (${describeError(cause)})`);
   }

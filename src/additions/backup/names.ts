@@ -46,8 +46,8 @@ export function parseBackupName(name: string): BackupName | undefined {
 }
 
 export function isWrittenBy(name: string, owner: Owner): boolean {
-  const found = parseBackupName(name)?.owner;
-  return found?.cluster === owner.cluster && found.writer === owner.writer;
+  const actualOwner = parseBackupName(name)?.owner;
+  return actualOwner?.cluster === owner.cluster && actualOwner.writer === owner.writer;
 }
 
 /**

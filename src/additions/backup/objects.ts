@@ -1,10 +1,10 @@
 /** The Kubernetes objects in a backup, decrypted. */
 
 import { encryptedValueVersion, ValueCipher } from "../../api/registry/storage/encryption.ts";
-import { keyOfName } from "../../api/registry/storage/keys.ts";
+import { keyFromStoreName } from "../../api/registry/storage/keys.ts";
 import { decodeStored } from "../../api/registry/storage/stored_value.ts";
 import type { Random } from "../../env/random.ts";
-import { headsAt } from "../../store/recovery/new_cluster.ts";
+import { keyVersionsAt } from "../../store/recovery/new_cluster.ts";
 import type { Backup } from "./archive.ts";
 import { BackupError } from "./backup_error.ts";
 
@@ -32,25 +32,25 @@ export function objectsOf(
   revision: number | undefined,
   random: Random,
 ): BackedUpNamespace {
-  const targetRevision = checkRevision(manifest, revision);
-  const keys = new TextDecoder().decode(credentials["encryption.keys"]).trim().split("\n");
+  const targetRevision = resolveRevision(manifest, revision);
+  const encryptionKeys = new TextDecoder().decode(credentials["encryption.keys"]).trim().split("\n");
   const cipher = new ValueCipher(
     random,
-    keys.map((key) => new Uint8Array(Buffer.from(key, "base64"))),
+    encryptionKeys.map((key) => new Uint8Array(Buffer.from(key, "base64"))),
     [],
   );
   const namespaceObjects: BackedUpObject[] = [];
   const volumes: BackedUpObject[] = [];
   const namespaceNames = new Set<string>();
-  for (const keyValue of headsAt(snapshot, targetRevision)) {
-    const key = keyOfName(keyValue.name);
+  for (const keyValue of keyVersionsAt(snapshot, targetRevision)) {
+    const key = keyFromStoreName(keyValue.name);
     // A key is /registry/GROUP/PLURAL/NAMESPACE/NAME, or /registry/GROUP/PLURAL/NAME for a cluster-scoped object.
-    const [, root, group, plural = "", first, second] = key.split("/");
+    const [, root, group, plural = "", namespaceOrName, nameInNamespace] = key.split("/");
     if (root !== "registry") continue;
-    const isNamespace = group === "core" && plural === "namespaces" && second === undefined;
-    if (isNamespace && first !== undefined) namespaceNames.add(first);
+    const isNamespace = group === "core" && plural === "namespaces" && nameInNamespace === undefined;
+    if (isNamespace && namespaceOrName !== undefined) namespaceNames.add(namespaceOrName);
     const isVolume = group === "core" && plural === "persistentvolumes";
-    if (!isVolume && (first !== namespace || (second === undefined && !isNamespace))) continue;
+    if (!isVolume && (namespaceOrName !== namespace || (nameInNamespace === undefined && !isNamespace))) continue;
     const plaintext =
       keyValue.value[0] === encryptedValueVersion ? cipher.decrypt(key, keyValue.value) : keyValue.value;
     const entry = { plural, object: { ...decodeStored(key, plaintext, keyValue.modRevision) } };
@@ -79,11 +79,11 @@ export function agentsIn(backup: Backup, revision?: number): string[] {
 }
 
 function namesUnder({ manifest, snapshot }: Backup, prefix: string, revision: number | undefined): string[] {
-  const keyValues = headsAt(snapshot, checkRevision(manifest, revision));
+  const keyValues = keyVersionsAt(snapshot, resolveRevision(manifest, revision));
   return keyValues.flatMap(({ name }) => (name.startsWith(prefix) ? [name.slice(prefix.length)] : []));
 }
 
-function checkRevision(manifest: Backup["manifest"], revision: number | undefined): number {
+function resolveRevision(manifest: Backup["manifest"], revision: number | undefined): number {
   const targetRevision = revision ?? manifest.revision;
   if (targetRevision < manifest.oldestRevision || targetRevision > manifest.revision)
     throw new BackupError(

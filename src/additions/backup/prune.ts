@@ -30,7 +30,7 @@ export interface PrunePlan {
 }
 
 /** Whether the schedule may prune this backup: the schedule either wrote it or adopted it (`wherry backup adopt`). */
-export function isManaged(name: string, { schedule, owner, storeClusterId }: PruneOptions): boolean {
+export function isManagedBySchedule(name: string, { schedule, owner, storeClusterId }: PruneOptions): boolean {
   // Ignore adoptions that were made before a restore. A restored cluster inherits the list of adopted backups, but must
   // not prune them. `incarnation` is the store's cluster ID at the time of the adoption.
   const adopted = schedule.adopted?.incarnation === storeClusterId ? schedule.adopted : undefined;
@@ -40,10 +40,10 @@ export function isManaged(name: string, { schedule, owner, storeClusterId }: Pru
   return backup.owner?.cluster === owner.cluster && adopted?.until !== undefined && backup.created <= adopted.until;
 }
 
-export function planPrune(names: readonly string[], retention: PruneOptions): PrunePlan {
-  const { schedule, owner, latestBackup, neededBackups = [] } = retention;
+export function planPrune(names: readonly string[], options: PruneOptions): PrunePlan {
+  const { schedule, owner, latestBackup, neededBackups = [] } = options;
   const others = names.filter((name) => name !== latestBackup);
-  const managed = others.filter((name) => isManaged(name, retention)).sort();
+  const managed = others.filter((name) => isManagedBySchedule(name, options)).sort();
   const retained = retainedBackups([latestBackup, ...managed.toReversed()], policyOf(schedule));
   const clusterBackups = others.filter((name) => parseBackupName(name)?.owner?.cluster === owner.cluster);
   return {
@@ -64,13 +64,13 @@ export interface PruneResult {
  */
 export async function prune(
   destination: Destination,
-  retention: PruneOptions,
+  options: PruneOptions,
   signal: AbortSignal,
 ): Promise<PruneResult> {
   const problems: string[] = [];
   const recordProblem = (error: unknown) => void problems.push(describeError(error));
   const names = (await destination.list().catch(recordProblem))?.map(({ name }) => name) ?? [];
-  const { backupsToRemove, unadoptedCount } = planPrune(names, retention);
+  const { backupsToRemove, unadoptedCount } = planPrune(names, options);
   // Continue after a failure, so that one locked backup does not prevent the deletion of the other backups.
   const remaining = new Set(names);
   for (const name of backupsToRemove)
@@ -78,11 +78,11 @@ export async function prune(
   // Delete a key file or manifest only if its archive is gone. An archive that could not be deleted still needs them.
   for (const name of names) {
     const backup = archiveOfCompanionFile(name);
-    if (backup !== undefined && !remaining.has(backup) && isManaged(backup, retention) && !signal.aborted)
+    if (backup !== undefined && !remaining.has(backup) && isManagedBySchedule(backup, options) && !signal.aborted)
       await destination.remove(name).catch(recordProblem);
   }
-  const isOwn = (name: string) => isWrittenBy(archiveOfCompanionFile(name) ?? name, retention.owner);
-  if (!signal.aborted) await destination.removeIncomplete?.(isOwn).catch(recordProblem);
+  const isFromThisSchedule = (name: string) => isWrittenBy(archiveOfCompanionFile(name) ?? name, options.owner);
+  if (!signal.aborted) await destination.removeIncomplete?.(isFromThisSchedule).catch(recordProblem);
   const [first] = problems;
   if (first === undefined) return { unadoptedCount };
   return { unadoptedCount, problem: problems.length === 1 ? first : `${first} (and ${problems.length - 1} more)` };

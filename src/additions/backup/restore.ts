@@ -6,7 +6,7 @@ import type { Log } from "../../env/log.ts";
 import type { Pki } from "../../env/pki.ts";
 import type { Random } from "../../env/random.ts";
 import { formatFileSize } from "../../lib/byte_size.ts";
-import { createClusterFromState, headsAt } from "../../store/recovery/new_cluster.ts";
+import { createClusterFromState, keyVersionsAt } from "../../store/recovery/new_cluster.ts";
 import { type Backup, credentialFiles } from "./archive.ts";
 import { BackupError } from "./backup_error.ts";
 
@@ -40,7 +40,7 @@ const restoreMarkerPath = (dataDir: string) => `${dataDir}/restore-under-way`;
 const nodePrefix = "/registry/core/nodes/";
 
 /** Throws BackupError if the directory already contains a cluster. Writes nothing. */
-export async function checkEmpty(disk: Disk, dataDir: string): Promise<void> {
+export async function checkHasNoCluster(disk: Disk, dataDir: string): Promise<void> {
   const wasInterrupted = await disk.exists(restoreMarkerPath(dataDir));
   // An interrupted restore leaves the credentials and cluster-uid behind, so check only for the store.
   for (const marker of wasInterrupted ? clusterMarkers.slice(0, 1) : clusterMarkers)
@@ -64,8 +64,8 @@ export async function restoreBackup(backup: Backup, options: RestoreOptions, env
     throw new BackupError(
       `--revision ${revision} is not in this backup, which has revisions ${manifest.oldestRevision} to ${manifest.revision}`,
     );
-  await checkEmpty(disk, dataDir);
-  const keyValues = headsAt(snapshot, revision);
+  await checkHasNoCluster(disk, dataDir);
+  const keyValues = keyVersionsAt(snapshot, revision);
   try {
     await disk.makeDirectory(dataDir);
     await disk.writeFileAtomic(restoreMarkerPath(dataDir), new Uint8Array(0));
@@ -77,14 +77,20 @@ export async function restoreBackup(backup: Backup, options: RestoreOptions, env
       await disk.writeFileAtomic(`${dataDir}/${name}`, content, { mode: 0o600 });
     // Generate a new key pair for Raft peer connections, because the original server may still be running.
     const identity = await loadPeerIdentity(env.pki, "restored", { ...env, dataDir });
-    const [staging, directory] = [`${dataDir}/store.restoring`, `${dataDir}/store`];
-    for (const path of [staging, `${staging}/wal`])
+    const [stagingDirectory, directory] = [`${dataDir}/store.restoring`, `${dataDir}/store`];
+    for (const path of [stagingDirectory, `${stagingDirectory}/wal`])
       if (await disk.exists(path))
         for (const name of await disk.list(path)) if (name !== "wal") await disk.remove(`${path}/${name}`);
-    const founder = { name: "", peerAddresses: [], clientUrls: [], publicKey: identity.publicKeySha256 };
-    await createClusterFromState({ ...env, log: silentLog, directory }, staging, founder, snapshot.state, keyValues);
-    await disk.syncDirectory(staging);
-    await disk.rename(staging, directory);
+    const firstMember = { name: "", peerAddresses: [], clientUrls: [], publicKey: identity.publicKeySha256 };
+    await createClusterFromState(
+      { ...env, log: silentLog, directory },
+      stagingDirectory,
+      firstMember,
+      snapshot.state,
+      keyValues,
+    );
+    await disk.syncDirectory(stagingDirectory);
+    await disk.rename(stagingDirectory, directory);
     await disk.syncDirectory(dataDir);
     await disk.remove(restoreMarkerPath(dataDir));
     await disk.syncDirectory(dataDir);
@@ -99,8 +105,10 @@ export async function restoreBackup(backup: Backup, options: RestoreOptions, env
       },
     );
   }
-  const nodes = keyValues.flatMap(({ name }) => (name.startsWith(nodePrefix) ? [name.slice(nodePrefix.length)] : []));
-  return { revision, keyCount: keyValues.length, nodeNames: nodes };
+  const nodeNames = keyValues.flatMap(({ name }) =>
+    name.startsWith(nodePrefix) ? [name.slice(nodePrefix.length)] : [],
+  );
+  return { revision, keyCount: keyValues.length, nodeNames };
 }
 
 /** Discards the new store's log messages, because the caller reports the result. */

@@ -10,36 +10,39 @@ const names = (restoredObjects: ReturnType<typeof restorableObjects>) =>
   restoredObjects.map(({ plural, object: { metadata } }) => `${plural}/${(metadata as { name: string }).name}`);
 
 describe("restoring a namespace", () => {
-  test("re-creates the objects that no controller generates, in dependency order", () => {
+  test("re-creates objects in dependency order, and skips those that a controller generates", () => {
     const restoredObjects = restorableObjects([
       { plural: "resourcequotas", object: object("limit") },
       { plural: "pods", object: object("web-1", {}, ownedBy("web-abc")) },
-      { plural: "pods", object: object("lonely", { status: { phase: "Running" } }) },
+      { plural: "pods", object: object("standalone", { status: { phase: "Running" } }) },
       { plural: "pods", object: object("done", { status: { phase: "Succeeded" } }) },
       { plural: "replicasets", object: object("web-abc", {}, ownedBy("web")) },
       { plural: "deployments", object: object("web") },
-      { plural: "widgets", object: object("of-another-namespace", {}, ownedBy("elsewhere")) },
+      { plural: "widgets", object: object("external-owner", {}, ownedBy("elsewhere")) },
       { plural: "endpoints", object: object("front") },
       { plural: "endpoints", object: object("by-hand") },
       { plural: "services", object: object("front") },
       { plural: "events", object: object("web.1") },
       { plural: "configmaps", object: object("kube-root-ca.crt") },
-      { plural: "secrets", object: object("till") },
-      { plural: "secrets", object: object("going", {}, { deletionTimestamp: "2026-01-01T00:00:00Z" }) },
-      { plural: "jobs", object: object("over", { status: { conditions: [{ type: "Complete", status: "True" }] } }) },
+      { plural: "secrets", object: object("password") },
+      { plural: "secrets", object: object("terminating", {}, { deletionTimestamp: "2026-01-01T00:00:00Z" }) },
+      {
+        plural: "jobs",
+        object: object("finished", { status: { conditions: [{ type: "Complete", status: "True" }] } }),
+      },
       { plural: "namespaces", object: object("shop") },
     ]);
     expect(names(restoredObjects)).toEqual([
       "namespaces/shop",
-      "secrets/till",
+      "secrets/password",
       "services/front",
       "deployments/web",
-      "widgets/of-another-namespace",
+      "widgets/external-owner",
       "endpoints/by-hand",
-      "pods/lonely",
+      "pods/standalone",
       "resourcequotas/limit",
     ]);
-    expect(restoredObjects[1]?.object).toEqual({ metadata: { name: "till", namespace: "shop" } });
+    expect(restoredObjects[1]?.object).toEqual({ metadata: { name: "password", namespace: "shop" } });
   });
 
   test("removes node assignments, volume bindings and generated Job labels", () => {
@@ -63,16 +66,19 @@ describe("restoring a namespace", () => {
 test.each([
   ["True", 1],
   ["False", 0],
-])("with ScaledToZero=%s, a Deployment at zero replicas is restored with %d replicas", (status, replicas) => {
-  const deployment = { apiVersion: "apps/v1", kind: "Deployment" };
-  const autoscaler = {
-    spec: { scaleTargetRef: { ...deployment, name: "worker" } },
-    status: { conditions: [{ type: "ScaledToZero", status }] },
-  };
-  const [worker, stopped] = restorableObjects([
-    { plural: "deployments", object: object("worker", { ...deployment, spec: { replicas: 0 } }) },
-    { plural: "deployments", object: object("stopped", { ...deployment, spec: { replicas: 0 } }) },
-    { plural: "horizontalpodautoscalers", object: object("worker", autoscaler) },
-  ]);
-  expect([worker?.object.spec, stopped?.object.spec]).toEqual([{ replicas }, { replicas: 0 }]);
-});
+])(
+  "if its autoscaler has ScaledToZero=%s, a Deployment at zero replicas is restored with %d replicas",
+  (status, replicas) => {
+    const deployment = { apiVersion: "apps/v1", kind: "Deployment" };
+    const autoscaler = {
+      spec: { scaleTargetRef: { ...deployment, name: "worker" } },
+      status: { conditions: [{ type: "ScaledToZero", status }] },
+    };
+    const [worker, stopped] = restorableObjects([
+      { plural: "deployments", object: object("worker", { ...deployment, spec: { replicas: 0 } }) },
+      { plural: "deployments", object: object("stopped", { ...deployment, spec: { replicas: 0 } }) },
+      { plural: "horizontalpodautoscalers", object: object("worker", autoscaler) },
+    ]);
+    expect([worker?.object.spec, stopped?.object.spec]).toEqual([{ replicas }, { replicas: 0 }]);
+  },
+);

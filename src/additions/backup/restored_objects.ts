@@ -17,7 +17,10 @@ const transientResources = new Set([
   "podmetrics",
   "podcertificaterequests",
 ]);
-const defaultObjects: Readonly<Record<string, string>> = { serviceaccounts: "default", configmaps: "kube-root-ca.crt" };
+const autoCreatedObjects: Readonly<Record<string, string>> = {
+  serviceaccounts: "default",
+  configmaps: "kube-root-ca.crt",
+};
 /**
  * The creation order. Dependencies such as Secrets come first. LimitRanges and ResourceQuotas come last, because they
  * could block the creation of other objects.
@@ -40,12 +43,13 @@ export function restorableObjects(objects: readonly BackedUpObject[]): Restorabl
   const services = new Set(
     objects.filter(({ plural }) => plural === "services").map(({ object }) => asRecord(object.metadata).name),
   );
-  const idleTargets = new Set(objects.flatMap(scaledToZeroTarget));
-  const isIdle = ({ apiVersion, kind, metadata, spec }: AnyRecord) =>
-    asRecord(spec).replicas === 0 && idleTargets.has(targetKey({ apiVersion, kind, name: asRecord(metadata).name }));
+  const scaledToZeroTargets = new Set(objects.flatMap(scaledToZeroTarget));
+  const isAutoscaledToZero = ({ apiVersion, kind, metadata, spec }: AnyRecord) =>
+    asRecord(spec).replicas === 0 &&
+    scaledToZeroTargets.has(targetKey({ apiVersion, kind, name: asRecord(metadata).name }));
   const rank = (plural: string) => {
-    const firstIndex = createdFirst.indexOf(plural);
-    return firstIndex >= 0 ? firstIndex - createdFirst.length : createdLast.indexOf(plural) + 1;
+    const createdFirstIndex = createdFirst.indexOf(plural);
+    return createdFirstIndex >= 0 ? createdFirstIndex - createdFirst.length : createdLast.indexOf(plural) + 1;
   };
   return objects
     .filter(({ plural, object }) => {
@@ -53,7 +57,7 @@ export function restorableObjects(objects: readonly BackedUpObject[]): Restorabl
       const owners = Array.isArray(metadata.ownerReferences) ? metadata.ownerReferences.map(asRecord) : [];
       // Skip an object if its controller will re-create it. PersistentVolumeClaims are an exception, because a
       // re-created claim would be empty. Only the claims of ephemeral volumes, which a pod owns, are skipped.
-      const isControlled =
+      const willBeRecreated =
         !hasGeneratedData(plural) &&
         owners.some(
           ({ controller, uid, kind }) =>
@@ -62,17 +66,17 @@ export function restorableObjects(objects: readonly BackedUpObject[]): Restorabl
       const belongsToService = plural === "endpoints" && services.has(metadata.name);
       const isTerminating = metadata.deletionTimestamp !== undefined && plural !== "namespaces";
       return !(
-        isControlled ||
+        willBeRecreated ||
         belongsToService ||
         isTerminating ||
         transientResources.has(plural) ||
-        defaultObjects[plural] === metadata.name ||
+        autoCreatedObjects[plural] === metadata.name ||
         hasFinished(plural, asRecord(object.status))
       );
     })
     .map(({ plural, object }) => ({
       plural,
-      object: withoutClusterState(plural, isIdle(object) ? withOneReplica(object) : object),
+      object: withoutClusterState(plural, isAutoscaledToZero(object) ? withOneReplica(object) : object),
     }))
     .sort((a, b) => rank(a.plural) - rank(b.plural));
 }

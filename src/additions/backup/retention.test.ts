@@ -10,18 +10,18 @@ const schedule = retentionFields({ last: 2, daily: 3, weekly: 2, monthly: 3 });
  * Takes a backup every twelve hours from 1 August to Wednesday, 16 December, and prunes after each backup. Returns the
  * times of the remaining backups, such as "10-31T15" for 31 October at 15:00.
  */
-function runSchedule(needed: readonly string[] = []): (string | undefined)[] {
+function runSchedule(neededBackups: readonly string[] = []): (string | undefined)[] {
   let names: string[] = [];
   for (let atMs = Date.parse("2026-08-01T03:00Z"); atMs < Date.parse("2026-12-17"); atMs += 12 * 3_600_000) {
     const latest = backupName(atMs, owner);
-    const { backupsToRemove: remove } = planPrune([...names, latest], {
+    const { backupsToRemove } = planPrune([...names, latest], {
       schedule,
       owner,
       storeClusterId: "1",
       latestBackup: latest,
-      neededBackups: needed,
+      neededBackups,
     });
-    names = [...names, latest].filter((name) => !remove.includes(name));
+    names = [...names, latest].filter((name) => !backupsToRemove.includes(name));
   }
   return names.map((name) => parseBackupName(name)?.created.slice(5, 13));
 }
@@ -36,7 +36,7 @@ test("a backup that is marked as needed is kept even if the policy would delete 
   expect(runSchedule([backupName(Date.parse("2026-08-02T03:00Z"), owner)])[0]).toBe("08-02T03");
 });
 
-test("the keep field is set high enough that an earlier release does not delete monthly backups", () => {
+test("a policy with monthly backups sets `keep` very high, because older releases prune by `keep` alone", () => {
   expect(schedule.keep).toBeGreaterThan(100_000);
   expect(retentionFields({ last: 7, daily: 0, weekly: 0, monthly: 0 })).toEqual({ keep: 7 });
 });

@@ -20,7 +20,7 @@ async function write(destination: Destination, file: string, bytes = 10): Promis
 }
 
 describe("uploads", () => {
-  test.each([10, 17 << 20])("of %d bytes succeed even if every request fails once", async (bytes) => {
+  test.each([10, 17 << 20])("an upload of %d bytes succeeds even if every request fails once", async (bytes) => {
     const { bucket, destination } = setUp();
     bucket.intercept = () =>
       bucket.requests.length % 2 === 1 ? s3Failure(503, "SlowDown", "Slow down", { "retry-after": "7" }) : undefined;
@@ -33,17 +33,18 @@ describe("uploads", () => {
     [200, "InternalError"],
     [400, "RequestTimeout"],
     [500, "InternalError"],
-  ])("are retried a limited number of times after status %d with %s", async (status, code) => {
+  ])("an upload is retried a limited number of times after status %d with the error code %s", async (status, code) => {
     const { bucket, destination } = setUp();
-    let failures = 1;
-    bucket.intercept = ({ method }) => (method === "PUT" && failures-- > 0 ? s3Failure(status, code) : undefined);
+    let remainingFailures = 1;
+    bucket.intercept = ({ method }) =>
+      method === "PUT" && remainingFailures-- > 0 ? s3Failure(status, code) : undefined;
     await write(destination, "a");
-    failures = 100;
+    remainingFailures = 100;
     await expect(write(destination, "b")).rejects.toThrow(`rejected PUT s3://harbour/p/b: ${status}, ${code}`);
     expect(bucket.keys()).toEqual(["p/a"]);
   });
 
-  test("never replace an object", async () => {
+  test("an upload never replaces an existing object", async () => {
     const { destination } = setUp();
     await write(destination, "a");
     await expect(write(destination, "a")).rejects.toThrow("s3://harbour/p/a already exists");
@@ -61,7 +62,7 @@ test.each(["it's", 'a&b <"c">', "a+b c%20", "größe (1)*"])(
   },
 );
 
-test("entities and character references are decoded once", () => {
+test("XML entities and character references are decoded, but not twice", () => {
   expect(textIn("<Key>&#39;&#x27;&apos;&amp;lt;&#x1F600;&other;</Key>", "Key")).toBe("'''&lt;😀&other;");
 });
 
@@ -88,7 +89,7 @@ describe("in a versioned bucket", () => {
   });
 
   test.each(["versions", "versionId"])(
-    "if ?%s is denied, the object is only hidden and an error is reported",
+    "if requests with the query parameter %s are denied, a deletion only hides the object and reports an error",
     async (name) => {
       const { bucket, destination } = await setUpVersioned();
       bucket.intercept = ({ url }) => (url.searchParams.has(name) ? s3Failure(403, "AccessDenied") : undefined);
@@ -97,7 +98,7 @@ describe("in a versioned bucket", () => {
     },
   );
 
-  test("a locked object stays visible, so that it is deleted later", async () => {
+  test("a locked object stays visible, so that its deletion can be retried later", async () => {
     const { bucket, destination } = await setUpVersioned();
     const message = "Access Denied because object protected by object lock.";
     bucket.intercept = ({ url }) =>
@@ -120,7 +121,7 @@ test.each([
   },
 );
 
-test("requests use the virtual host, and sign the session token", async () => {
+test("requests use virtual-hosted style, and their signature covers the session token", async () => {
   const { bucket, destination } = setUp("s3://harbour", { addressingStyle: "virtual", sessionToken: "token" });
   await write(destination, "a");
   expect(bucket.requests.at(-1)?.url.href).toBe("https://harbour.store.test/a");
@@ -138,7 +139,7 @@ test("errors name the invalid setting", async () => {
   await expect(destination.list()).rejects.toThrow("the bucket is in eu-west-1: check AWS_REGION");
 });
 
-test("finds the restic repository if the prefix has repeated slashes", async () => {
+test("finds restic's files even though restic collapses repeated slashes in the prefix", async () => {
   const { bucket, destination } = setUp("s3://harbour/a//b");
   bucket.put("a/b/repository/config");
   await write(destination, "archive");

@@ -98,13 +98,13 @@ type Part = Uint8Array<ArrayBuffer>;
 async function uploadParts(
   client: S3Client,
   key: string,
-  batches: readonly (Iterable<Part> | AsyncIterable<Part>)[],
+  partSources: readonly (Iterable<Part> | AsyncIterable<Part>)[],
 ): Promise<void> {
   const uploadId = textIn((await client.send({ method: "POST", key, query: { uploads: "" } })).text, "UploadId");
   try {
     const partElements: string[] = [];
-    for (const batch of batches)
-      for await (const body of batch) {
+    for (const partSource of partSources)
+      for await (const body of partSource) {
         const partNumber = String(partElements.length + 1);
         const { headers } = await client.send({ method: "PUT", key, query: { partNumber, uploadId }, body });
         const etag = escapeXml(headers.get("etag") ?? "");
@@ -161,17 +161,17 @@ async function versionsOf(client: S3Client, key: string): Promise<string[]> {
 /** Splits a stream into parts of equal size, except for the last one. */
 async function* splitIntoParts(content: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array<ArrayBuffer>, undefined> {
   let part = new Uint8Array(partBytes);
-  let filled = 0;
+  let filledBytes = 0;
   for await (let piece of content)
     while (piece.length > 0) {
-      const taken = piece.subarray(0, partBytes - filled);
-      part.set(taken, filled);
-      filled += taken.length;
-      piece = piece.subarray(taken.length);
-      if (filled < partBytes) continue;
+      const bytesToCopy = piece.subarray(0, partBytes - filledBytes);
+      part.set(bytesToCopy, filledBytes);
+      filledBytes += bytesToCopy.length;
+      piece = piece.subarray(bytesToCopy.length);
+      if (filledBytes < partBytes) continue;
       yield part;
       part = new Uint8Array(partBytes);
-      filled = 0;
+      filledBytes = 0;
     }
-  if (filled > 0) yield part.slice(0, filled);
+  if (filledBytes > 0) yield part.slice(0, filledBytes);
 }

@@ -56,7 +56,7 @@ const uploadTimeoutMs = 12 * 60_000;
  * retries them.
  */
 const transientCodes = new Set(["RequestTimeout", "InternalError", "SlowDown", "BadDigest", "IncompleteBody"]);
-const transientAttempts = 3;
+const maxAttempts = 3;
 /** Providers that require virtual-hosted style, or have deprecated path style. */
 const virtualHostedProviders = /^s3[.-].*amazonaws\.com(\.cn)?$|^oss-.*\.aliyuncs\.com$|^cos\..*\.myqcloud\.com$/;
 
@@ -107,7 +107,7 @@ export class S3Client {
       if (response.ok && !text.includes("<Error>")) return { headers: response.headers, text };
       const error = this.#errorOf(request, response, text);
       const isTransient = transientCodes.has(error.code) && (response.ok || response.status === 400);
-      if (!isTransient || attempt === transientAttempts) throw error;
+      if (!isTransient || attempt === maxAttempts) throw error;
     }
   }
 
@@ -144,7 +144,7 @@ export class S3Client {
       return await this.#httpClient.fetch(signed.url.href, {
         method,
         headers: signed.headers,
-        isOutside: true,
+        isExternal: true,
         redirect: "manual",
         // Retry POST requests too. Starting or completing a multipart upload twice is safe: at worst, an empty
         // multipart upload is left behind.

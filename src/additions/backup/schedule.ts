@@ -10,7 +10,7 @@ import type { Destination } from "./destination.ts";
 import { directoryDestination } from "./directory.ts";
 import { s3Destination } from "./s3.ts";
 
-export const scheduleObject = { namespace: "kube-system", name: "wherry-backup" };
+export const scheduleObjectRef = { namespace: "kube-system", name: "wherry-backup" };
 /** The key in the Secret's data that holds the schedule. */
 export const scheduleKey = "schedule.json";
 
@@ -172,7 +172,7 @@ export function readSchedule(data: Readonly<Record<string, string>> | undefined)
   } catch {
     // The error omits the content, because it is secret.
     throw new BackupError(
-      `the Secret ${scheduleObject.namespace}/${scheduleObject.name} does not contain a schedule that this release can read: set it again with wherry backup schedule`,
+      `the Secret ${scheduleObjectRef.namespace}/${scheduleObjectRef.name} does not contain a schedule that this release can read: set it again with wherry backup schedule`,
     );
   }
 }

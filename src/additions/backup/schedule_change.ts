@@ -99,12 +99,19 @@ function bucketAccess(to: string, requested: ScheduleChange["s3"], stored: Backu
     return stored;
   }
   const { endpoint, accessKeyId, secretAccessKey } = requested;
-  const reusable = stored?.endpoint === endpoint ? stored : undefined;
+  const storedForEndpoint = stored?.endpoint === endpoint ? stored : undefined;
   // A session token is valid only with the key it was issued for, so a new key discards the stored token.
   if (secretAccessKey !== undefined) {
-    const base = { region: "us-east-1", ...reusable, endpoint, accessKeyId, secretAccessKey, sessionToken: undefined };
+    const base = {
+      region: "us-east-1",
+      ...storedForEndpoint,
+      endpoint,
+      accessKeyId,
+      secretAccessKey,
+      sessionToken: undefined,
+    };
     return overlay<BucketAccess>(base, requested);
   }
-  if (reusable?.accessKeyId === accessKeyId) return overlay(reusable, requested);
+  if (storedForEndpoint?.accessKeyId === accessKeyId) return overlay(storedForEndpoint, requested);
   throw new BackupError("the secret access key is required for a new endpoint or access key ID");
 }

@@ -6,14 +6,14 @@ import { readLines } from "../../client/rest/watch.ts";
 import type { Clock } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
-import { abortedWith } from "../../lib/abort.ts";
+import { childAbortController } from "../../lib/abort.ts";
 import { concatBytes } from "../../lib/bytes.ts";
 import {
   BuildEvent,
   BuildFailed,
   type BuildSpec,
   type BuiltImage,
-  buildFailed,
+  buildFailedError,
   buildsPath,
   type ContextPiece,
   pieceBytes,
@@ -34,9 +34,9 @@ const idleTimeoutMs = 60_000;
 
 /** Throws BuildFailed if the build fails or is superseded, and StatusError if the server rejects the request. */
 export async function buildImage(api: RestClient, clock: Clock, request: BuildRequest): Promise<BuiltImage> {
-  const stop = request.signal === undefined ? new AbortController() : abortedWith(request.signal);
+  const stop = request.signal === undefined ? new AbortController() : childAbortController(request.signal);
   const connectionLostError = (cause: string) =>
-    buildFailed("NodeLost", `the build was cancelled, because the connection to the server was lost: ${cause}`);
+    buildFailedError("NodeLost", `the build was cancelled, because the connection to the server was lost: ${cause}`);
   const startIdleTimer = () =>
     clock.schedule(idleTimeoutMs, () => stop.abort(connectionLostError("it does not respond")));
   const path = `${buildsPath}/${encodeURIComponent(request.namespace)}`;

@@ -1,10 +1,10 @@
 /** The calls that a server makes to nodes for builds. */
 import { z } from "zod";
-import { BuildSpec, ContextPiece, Outcome } from "./protocol.ts";
+import { BuildOutcome, BuildSpec, ContextPiece } from "./protocol.ts";
 
 const Empty = z.object({});
 
-export const BuildStatus = z.object({
+export const NodeBuildStatus = z.object({
   /** Why the node cannot build, and how to fix that. */
   problem: z.string().optional(),
   /** The number of running and queued builds. */
@@ -15,14 +15,14 @@ export const BuildStatus = z.object({
    */
   freeMemoryBytes: z.number(),
 });
-export type BuildStatus = z.infer<typeof BuildStatus>;
+export type NodeBuildStatus = z.infer<typeof NodeBuildStatus>;
 
 /** Cancels the namespace's earlier builds with the same `key`, and reports whether the node can accept a new build. */
 export const prepareBuild = {
   name: "build-prepare",
   allowed: "servers",
   request: z.object({ namespace: z.string(), key: z.string().optional() }),
-  result: BuildStatus,
+  result: NodeBuildStatus,
 } as const;
 
 /** The traffic that the namespace's NetworkPolicies allow. */
@@ -75,7 +75,7 @@ export const runBuild = {
   name: "build-run",
   allowed: "servers",
   request: BuildJob,
-  result: Outcome,
+  result: BuildOutcome,
   progress: Progress,
 } as const;
 

@@ -112,8 +112,8 @@ export type FailureReason =
 export const Failure = z.object({ reason: z.string(), message: z.string(), line: z.int().optional() });
 export type Failure = z.infer<typeof Failure>;
 
-export const Outcome = z.union([z.object({ built: BuiltImage }), z.object({ failure: Failure })]);
-export type Outcome = z.infer<typeof Outcome>;
+export const BuildOutcome = z.union([z.object({ built: BuiltImage }), z.object({ failure: Failure })]);
+export type BuildOutcome = z.infer<typeof BuildOutcome>;
 
 /** One line of the response. Clients ignore empty lines and unknown types. */
 export const BuildEvent = z.discriminatedUnion("type", [
@@ -127,7 +127,7 @@ export const BuildEvent = z.discriminatedUnion("type", [
    */
   z.object({ type: z.literal("log"), text: z.string() }),
   z.object({ type: z.literal("warning"), message: z.string() }),
-  z.object({ type: z.literal("done"), outcome: Outcome }),
+  z.object({ type: z.literal("done"), outcome: BuildOutcome }),
 ]);
 export type BuildEvent = z.infer<typeof BuildEvent>;
 
@@ -141,5 +141,5 @@ export class BuildFailed extends Error {
   }
 }
 
-export const buildFailed = (reason: FailureReason, message: string): BuildFailed =>
+export const buildFailedError = (reason: FailureReason, message: string): BuildFailed =>
   new BuildFailed({ reason, message });

@@ -1,13 +1,13 @@
 import { type ContainerSettings, healthProbes } from "../wherry_api/deploy/compose_settings.ts";
 import { imagePortName } from "../wherry_api/deploy/image_ports.ts";
 import { ComposeError } from "./compose_error.ts";
-import type { Context } from "./context.ts";
+import type { ConversionContext } from "./context.ts";
 import { type Environment, escapeVariableReferences, hasCredential } from "./environment.ts";
 import { hostSettingsOf } from "./host_access.ts";
 import { hasHostIp } from "./ports.ts";
 import { namedDomainPort } from "./routes.ts";
 import type { HealthCheck, PortSpec, ServiceSpec } from "./service_spec.ts";
-import { cpuQuantity, seconds, sizeQuantity } from "./units.ts";
+import { cpuQuantity, durationSeconds, sizeQuantity } from "./units.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -22,18 +22,18 @@ export interface ContainerInputs {
   readonly mounts: readonly Fields[];
   readonly hostPorts: readonly PortSpec[];
   /** True if the pod's other containers must not start until this container is healthy. */
-  readonly gatesStart: boolean;
+  readonly blocksOtherContainers: boolean;
 }
 
 /** Converts a Compose service to a Kubernetes container spec. */
 export async function containerOf(
-  context: Context,
+  context: ConversionContext,
   service: string,
   spec: ServiceSpec,
-  { environment, mounts, hostPorts, gatesStart }: ContainerInputs,
+  { environment, mounts, hostPorts, blocksOtherContainers }: ContainerInputs,
 ): Promise<Fields> {
   const toArguments = (list: readonly string[] | null | undefined) =>
-    list?.map((argument) => environment.argument(argument));
+    list?.map((argument) => environment.toContainerArgument(argument));
   // An empty entrypoint clears the image's entrypoint, so only the service's command runs.
   const command =
     spec.entrypoint?.join("") === ""
@@ -42,24 +42,24 @@ export async function containerOf(
   const probeCommand = healthCommand(context, service, spec.healthcheck, environment);
   const builtImage = context.builtImages.get(service);
   return {
-    name: context.names.get(service),
+    name: context.objectNames.get(service),
     image: builtImage?.image ?? imageOf(context, service, spec),
     // Built images always use IfNotPresent. They never change, but a node may have to fetch them from a server.
     imagePullPolicy: builtImage === undefined ? pullPolicy(context, service, spec) : "IfNotPresent",
     ...command,
     ...fieldIfSet("workingDir", spec.working_dir),
-    ...fieldIfSet("env", await environment.finish()),
+    ...fieldIfSet("env", await environment.buildEnvAndSecret()),
     ...fieldIfSet("ports", withNamedPort(containerPorts(spec, hostPorts), namedDomainPort(context, service, spec))),
     ...fieldIfSet("resources", resourcesOf(context, service, spec)),
     ...(probeCommand === undefined
       ? {}
-      : healthProbes(probeCommand, healthCheckTiming(service, spec.healthcheck), gatesStart)),
+      : healthProbes(probeCommand, healthCheckTiming(service, spec.healthcheck), blocksOtherContainers)),
     ...fieldIfSet(
       "lifecycle",
       spec.stop_signal === undefined ? undefined : { stopSignal: normalizedSignal(spec.stop_signal) },
     ),
     ...fieldIfSet("volumeMounts", mounts),
-    ...fieldIfSet("securityContext", securityOf(context, service, spec)),
+    ...fieldIfSet("securityContext", securityContextOf(context, service, spec)),
     ...(spec.stdin_open === true ? { stdin: true } : {}),
     ...(spec.tty === true ? { tty: true } : {}),
   };
@@ -73,15 +73,15 @@ const isNumber = (text: string | undefined): text is string => text !== undefine
  * Returns the Compose settings that a container spec cannot express. The node applies these settings directly. Volumes
  * and the restart policy are handled elsewhere. `isOnlyService` is true if the pod has no other service.
  */
-export function settingsOf(service: string, spec: ServiceSpec, isOnlyService: boolean): ContainerSettings {
+export function extraContainerSettings(service: string, spec: ServiceSpec, isOnlyService: boolean): ContainerSettings {
   const { user = "", group_add: addedGroups = [], healthcheck } = spec;
   const groups = addedGroups.filter((group) => !isOnlyService || !isNumber(group));
   const pidsLimit = spec.deploy?.resources?.limits?.pids ?? spec.pids_limit ?? 0;
-  const usesImageCheck = healthcheck?.disable !== true && (healthcheck?.test ?? []).length === 0;
+  const usesImageHealthCheck = healthcheck?.disable !== true && (healthcheck?.test ?? []).length === 0;
   return {
     ...(user === "" || numericUser(user) !== undefined ? {} : { user }),
     ...(groups.length === 0 ? {} : { groups }),
-    ...(usesImageCheck ? { imageHealthCheck: healthCheckTiming(service, healthcheck) } : {}),
+    ...(usesImageHealthCheck ? { imageHealthCheck: healthCheckTiming(service, healthcheck) } : {}),
     ...(pidsLimit > 0 ? { pidsLimit } : {}),
     ...(spec.init === true ? { init: true } : {}),
     ...(spec.entrypoint?.join("") === "" && !spec.command?.length ? { noEntrypoint: true } : {}),
@@ -131,21 +131,29 @@ function withNamedPort(ports: Fields[], containerPort: number | undefined): Fiel
 }
 
 /** Returns the service's image name. A service with only `build` gets Compose's default name, PROJECT-SERVICE. */
-export function imageOf({ project }: Pick<Context, "project">, service: string, { image, build }: ServiceSpec): string {
+export function imageOf(
+  { project }: Pick<ConversionContext, "project">,
+  service: string,
+  { image, build }: ServiceSpec,
+): string {
   if (image !== undefined) return image;
   if (build === undefined) throw new ComposeError(`services.${service} has neither image nor build`);
   return `${project.name}-${service}`.toLowerCase();
 }
 
 /** The image pull policy. It is always set, because by default Kubernetes would pull `:latest` at every start. */
-function pullPolicy({ note }: Context, service: string, { pull_policy: policy = "missing" }: ServiceSpec): string {
+function pullPolicy(
+  { note }: ConversionContext,
+  service: string,
+  { pull_policy: policy = "missing" }: ServiceSpec,
+): string {
   if (policy === "never") return "Never";
   if (!/^(always|daily|weekly|every_.*)$/.test(policy)) return "IfNotPresent";
   note(`services.${service}.pull_policy: the image is pulled whenever a container starts, also after a crash`);
   return "Always";
 }
 
-function resourcesOf({ note }: Context, service: string, spec: ServiceSpec): Fields | undefined {
+function resourcesOf({ note }: ConversionContext, service: string, spec: ServiceSpec): Fields | undefined {
   const where = `services.${service}`;
   const { limits, reservations } = spec.deploy?.resources ?? {};
   const toResourceList = (cpus: string | undefined, memory: string | undefined) => ({
@@ -166,7 +174,7 @@ function resourcesOf({ note }: Context, service: string, spec: ServiceSpec): Fie
 }
 
 function healthCommand(
-  context: Context,
+  context: ConversionContext,
   service: string,
   check: HealthCheck | undefined,
   environment: Environment,
@@ -180,7 +188,7 @@ function healthCommand(
   const line = args.join(" ");
   const isSecret = hasCredential(context, line);
   if (kind === "CMD-SHELL")
-    return ["/bin/sh", "-c", isSecret ? `eval "$${environment.hide(line)}"` : escapeVariableReferences(line)];
+    return ["/bin/sh", "-c", isSecret ? `eval "$${environment.storeInSecret(line)}"` : escapeVariableReferences(line)];
   if (isSecret)
     context.note(
       `${where} contains a password that users who can read the workload will see. Use CMD-SHELL to hide it`,
@@ -191,14 +199,18 @@ function healthCommand(
 function healthCheckTiming(service: string, check: HealthCheck = {}) {
   const where = `services.${service}.healthcheck`;
   return {
-    ...fieldIfSet("periodSeconds", seconds(check.interval, where)),
-    ...fieldIfSet("startIntervalSeconds", seconds(check.start_interval, where)),
-    ...fieldIfSet("timeoutSeconds", seconds(check.timeout, where)),
+    ...fieldIfSet("periodSeconds", durationSeconds(check.interval, where)),
+    ...fieldIfSet("startIntervalSeconds", durationSeconds(check.start_interval, where)),
+    ...fieldIfSet("timeoutSeconds", durationSeconds(check.timeout, where)),
     ...fieldIfSet("retries", check.retries || undefined),
   };
 }
 
-function securityOf({ note, reject }: Context, service: string, spec: ServiceSpec): Fields | undefined {
+function securityContextOf(
+  { note, reject }: ConversionContext,
+  service: string,
+  spec: ServiceSpec,
+): Fields | undefined {
   const { user = "", privileged, read_only: readOnly, cap_add: add, cap_drop: drop, security_opt: options = [] } = spec;
   const capabilities = {
     ...fieldIfSet("add", add?.map(normalizeCapability)),

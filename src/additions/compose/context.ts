@@ -32,7 +32,7 @@ export interface LocalDirectories {
     path: string,
   ): Promise<{ readonly kind: "file" | "directory"; readonly files: readonly LocalFile[] | "large" } | undefined>;
   /** This host's node name, or undefined if it is not a node. Called only if the project mounts local paths. */
-  node(): Promise<string | undefined>;
+  nodeName(): Promise<string | undefined>;
 }
 
 /** An image that the cluster has built. Its EXPOSE ports and VOLUME paths are undefined if they are not known. */
@@ -54,7 +54,7 @@ export interface Domain {
 }
 
 /** The state shared by all steps that convert a Compose project to Kubernetes objects. */
-export interface Context {
+export interface ConversionContext {
   readonly project: Project;
   readonly directories: LocalDirectories;
   readonly specs: ReadonlyMap<string, ServiceSpec>;
@@ -62,16 +62,16 @@ export interface Context {
   readonly builtImages: ReadonlyMap<string, ServiceImage>;
   readonly domain: Domain | undefined;
   /** The Kubernetes object name of each service. */
-  readonly names: ReadonlyMap<string, string>;
+  readonly objectNames: ReadonlyMap<string, string>;
   /** The labels on every generated object, which identify the project. */
   readonly labels: Readonly<Record<string, string>>;
   /** Adds a supporting object, such as a Secret. It replaces an earlier object of the same kind and name. */
-  readonly add: (object: ComposedObject) => void;
+  readonly addObject: (object: ComposedObject) => void;
   /**
    * Maps the "KIND/NAME" of each generated PVC, Secret and ConfigMap to its name in the Compose file. Used to detect
    * name collisions.
    */
-  readonly origins: Map<string, string>;
+  readonly composeNamesByObject: Map<string, string>;
   /** Adds a note for the user about a difference from Docker Compose. */
   readonly note: (text: string) => void;
   /**
@@ -90,13 +90,13 @@ export const projectLabel = composeProjectLabel;
 export const dependsOnAnnotation = "compose.wherry.io/depends-on";
 /** A pod annotation with a digest of the pod's files, so that the pod is re-created when they change. */
 export const filesAnnotation = "compose.wherry.io/files";
-export { environmentLabel } from "../wherry_api/deploy/compose_label.ts";
+export { composeEnvironmentLabel as environmentLabel } from "../wherry_api/deploy/compose_label.ts";
 
 /** The labels that select a service's pods. */
-export function selectorOf(context: Context, service: string): Readonly<Record<string, string>> {
-  return { ...context.labels, "app.kubernetes.io/name": context.names.get(service) ?? service };
+export function selectorOf(context: ConversionContext, service: string): Readonly<Record<string, string>> {
+  return { ...context.labels, "app.kubernetes.io/name": context.objectNames.get(service) ?? service };
 }
 
 /** A command argument that contains a credential is moved to a Secret-backed environment variable with this prefix. */
 export const hiddenArgumentPrefix = "WHERRY_SECRET_";
-export const isHiddenArgument = (variable: string): boolean => variable.startsWith(hiddenArgumentPrefix);
+export const holdsSecretArgument = (variable: string): boolean => variable.startsWith(hiddenArgumentPrefix);

@@ -3,7 +3,7 @@
  * variables that declare domains, and undeclared volumes.
  */
 import { isRecord } from "../../lib/record.ts";
-import type { Tree } from "./short_syntax.ts";
+import type { YamlMapping } from "./short_syntax.ts";
 
 type Values = Readonly<Record<string, string | undefined>>;
 
@@ -27,7 +27,7 @@ const encodings: Readonly<Record<string, ValueGenerator["encoding"]>> = {
   HEX: "hex",
 };
 
-export function generatorOf(variable: string): ValueGenerator | undefined {
+export function coolifyGeneratorOf(variable: string): ValueGenerator | undefined {
   const [, generatorName = "", length = 32] = /^SERVICE_([A-Z0-9]+)(?:_(32|64|128))?_\w+$/.exec(variable) ?? [];
   if (generatorName === "USER") return { type: "user", encoding: "alphanumeric", length: 16 };
   if (generatorName === "LOWERCASEUSER") return { type: "user", encoding: "lowercase", length: 16 };
@@ -35,11 +35,11 @@ export function generatorOf(variable: string): ValueGenerator | undefined {
   return encoding === undefined ? undefined : { type: "secret", encoding, length: Number(length) };
 }
 
-const domainVariable = /^SERVICE_(FQDN|URL)_([\w-]+?)(?:_([1-9]\d{1,4}))?$/;
+const domainVariablePattern = /^SERVICE_(FQDN|URL)_([\w-]+?)(?:_([1-9]\d{1,4}))?$/;
 const serviceVariablesIn = (text: string) => text.match(/\bSERVICE_\w+/g) ?? [];
 
 /** Maps SERVICE_FQDN_APP, SERVICE_URL_APP and SERVICE_URL_APP_3000 to one ID. Other names are returned unchanged. */
-export const domainId = (variable: string) => variable.replace(domainVariable, "domain $2");
+export const canonicalVariableName = (variable: string) => variable.replace(domainVariablePattern, "domain $2");
 
 /**
  * Whether a Compose file was written for Coolify: it uses a generated secret, or lists a domain variable without a
@@ -47,7 +47,7 @@ export const domainId = (variable: string) => variable.replace(domainVariable, "
  */
 export function isCoolifyTemplate(text: string): boolean {
   return (
-    serviceVariablesIn(text).some((name) => generatorOf(name)?.type === "secret") ||
+    serviceVariablesIn(text).some((name) => coolifyGeneratorOf(name)?.type === "secret") ||
     /[-[,]\s*["']?SERVICE_(FQDN_\w+|URL_\w+_[1-9]\d{1,4})["']?\s*([,\]#]|$)/m.test(text)
   );
 }
@@ -56,8 +56,8 @@ export function isCoolifyTemplate(text: string): boolean {
  * Returns the port and path if an `environment` entry declares a route, as SERVICE_URL_APP_3000=/api does. `value` is
  * null if the entry is only a name.
  */
-export function declaredDomain(service: string, variable: string, value: string | null, isCoolify: boolean) {
-  const [, variableKind, id = "", port] = domainVariable.exec(variable) ?? [];
+export function declaredRoute(service: string, variable: string, value: string | null, isCoolify: boolean) {
+  const [, variableKind, id = "", port] = domainVariablePattern.exec(variable) ?? [];
   if (variableKind === undefined || (value !== null && !value.startsWith("/"))) return undefined;
   const normalizeName = (text: string) => text.toUpperCase().replaceAll(/[^A-Z0-9]/g, "");
   // Outside Coolify, a variable such as SERVICE_URL_PAYMENTS may be an ordinary setting, which must not expose the
@@ -72,7 +72,7 @@ export interface Domain {
   /** The URL path, without a trailing slash. May be empty. */
   readonly path: string;
   /** True if the domain is served over plain HTTP. */
-  readonly isPlain: boolean;
+  readonly isPlainHttp: boolean;
 }
 
 /**
@@ -80,13 +80,15 @@ export interface Domain {
  * SERVICE_URL_APP. A value is a comma-separated list of hostnames or URLs.
  */
 export function domainOf(variable: string, values: Values): Domain | undefined {
-  const [, , id, port] = domainVariable.exec(variable) ?? [];
+  const [, , id, port] = domainVariablePattern.exec(variable) ?? [];
   if (id === undefined) return undefined;
   const relatedNames = [port === undefined ? id : `${id}_${port}`, id].flatMap((rest) => [
     `SERVICE_URL_${rest}`,
     `SERVICE_FQDN_${rest}`,
   ]);
-  const sameDomainVariables = Object.keys(values).filter((name) => domainId(name) === domainId(variable));
+  const sameDomainVariables = Object.keys(values).filter(
+    (name) => canonicalVariableName(name) === canonicalVariableName(variable),
+  );
   const value = [variable, ...relatedNames, ...sameDomainVariables.sort()]
     .map((name) => values[name]?.trim())
     .find(Boolean);
@@ -100,27 +102,28 @@ export function domainOf(variable: string, values: Values): Domain | undefined {
     path: path.replace(/\/+$/, ""),
     // For a value without a scheme, use plain HTTP on sslip.io, nip.io and localhost. Those usually resolve to a
     // private address and cannot get a certificate.
-    isPlain: scheme === undefined ? /(^|\.)(sslip\.io|nip\.io|localhost)$/.test(host) : scheme.toLowerCase() === "http",
+    isPlainHttp:
+      scheme === undefined ? /(^|\.)(sslip\.io|nip\.io|localhost)$/.test(host) : scheme.toLowerCase() === "http",
   };
 }
 
 /** Fills in unset domain variables from related ones, such as SERVICE_URL_APP from SERVICE_FQDN_APP. */
-export function derivedDomains(text: string, values: Values): Record<string, string> {
+export function derivedDomainVariables(text: string, values: Values): Record<string, string> {
   const missing = [...new Set(serviceVariablesIn(text))].filter((name) => !values[name]);
   return Object.fromEntries(
     missing.flatMap((name) => {
       const domain = domainOf(name, values);
       if (domain === undefined) return [];
-      const { hosts, path, isPlain } = domain;
-      const scheme = name.startsWith("SERVICE_URL_") ? (isPlain ? "http://" : "https://") : "";
+      const { hosts, path, isPlainHttp } = domain;
+      const scheme = name.startsWith("SERVICE_URL_") ? (isPlainHttp ? "http://" : "https://") : "";
       return [[name, `${scheme}${hosts[0]}${path}`]];
     }),
   );
 }
 
 interface Template {
-  readonly services: Readonly<Record<string, Tree>>;
-  readonly volumes: Readonly<Record<string, Tree>>;
+  readonly services: Readonly<Record<string, YamlMapping>>;
+  readonly volumes: Readonly<Record<string, YamlMapping>>;
   readonly isCoolify?: boolean;
 }
 
@@ -132,11 +135,11 @@ export function withCoolifyExtensions<T extends Template>(project: T): T {
   const entries = Object.entries(project.services);
   const declaresDomain = entries.some(([service, { environment }]) =>
     Object.entries(isRecord(environment) ? environment : {}).some(
-      ([name, value]) => value === null && declaredDomain(service, name, null, false) !== undefined,
+      ([name, value]) => value === null && declaredRoute(service, name, null, /* isCoolify */ false) !== undefined,
     ),
   );
   if (project.isCoolify !== true && !declaresDomain) return project;
-  const volumesOf = ({ volumes }: Tree) => (Array.isArray(volumes) ? volumes : []).filter(isRecord);
+  const volumesOf = ({ volumes }: YamlMapping) => (Array.isArray(volumes) ? volumes : []).filter(isRecord);
   const implicitVolumes = entries
     .flatMap(([, service]) => volumesOf(service))
     .flatMap(({ type, source }) => (type === "volume" && typeof source === "string" ? [[source, {}] as const] : []));

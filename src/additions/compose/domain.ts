@@ -4,10 +4,10 @@
  */
 import type { TlsMode } from "../wherry_api/networking/tls_annotation.ts";
 import { ComposeError } from "./compose_error.ts";
-import type { Context, Domain } from "./context.ts";
+import type { ConversionContext, Domain } from "./context.ts";
 import { isLoopback } from "./ports.ts";
-import { isHost } from "./routes.ts";
-import { isAwaitedStep, type ServiceSpec } from "./service_spec.ts";
+import { isHostname } from "./routes.ts";
+import { isRunToCompletionDependency, type ServiceSpec } from "./service_spec.ts";
 
 export interface DomainOptions {
   /** "HOSTNAME", or "SERVICE=HOSTNAME" to choose the service. */
@@ -18,7 +18,7 @@ export interface DomainOptions {
   readonly tls?: TlsMode | undefined;
 }
 
-type DomainContext = Pick<Context, "specs" | "builtImages" | "note">;
+type DomainContext = Pick<ConversionContext, "specs" | "builtImages" | "note">;
 
 const commonHttpPorts = [80, 8080, 3000, 8000, 5000];
 
@@ -35,7 +35,7 @@ export function resolveDomain(context: DomainContext, { host: setting, port, tls
   }
   const separator = setting.indexOf("=");
   const host = setting.slice(separator + 1).toLowerCase();
-  if (!isHost(host))
+  if (!isHostname(host))
     throw new ComposeError(`the domain ${JSON.stringify(host)} is not a hostname: use a name such as shop.example.com`);
   const service = separator < 0 ? webService(context.specs, host) : setting.slice(0, separator);
   const spec = context.specs.get(service);
@@ -63,7 +63,7 @@ function webService(specs: DomainContext["specs"], host: string): string {
     // A built service may declare its port only in its Dockerfile.
     return ports.length === 0 ? spec.build !== undefined : ports.some((port) => !databasePorts.includes(port));
   };
-  const longRunningServices = [...specs].filter(([service]) => !isAwaitedStep(specs, service));
+  const longRunningServices = [...specs].filter(([service]) => !isRunToCompletionDependency(specs, service));
   const httpServices = longRunningServices.flatMap(([service, spec]) => (mayServeHttp(spec) ? service : []));
   const candidates = httpServices.length > 0 ? httpServices : longRunningServices.map(([service]) => service);
   const [first] = candidates;

@@ -3,15 +3,15 @@
  * Docker Compose.
  */
 import { ComposeError } from "./compose_error.ts";
-import { interpolate, lookUp, type Variables } from "./interpolation.ts";
+import { type InterpolationContext, interpolate, lookUp } from "./interpolation.ts";
 
 type Values = Readonly<Record<string, string | undefined>>;
 
 export interface EnvFileOptions {
   /** Variables of the files that were read before this one. */
-  readonly earlier?: Values;
-  readonly unset?: Variables["unset"];
-  readonly used?: Variables["used"];
+  readonly earlierValues?: Values;
+  readonly onUnset?: InterpolationContext["onUnset"];
+  readonly onReference?: InterpolationContext["onReference"];
 }
 
 const optionalSpaces = "[^\\S\\n]*";
@@ -31,8 +31,8 @@ const restOfLine = /[^\n]*/y;
 export function parseEnvFile(
   rawText: string,
   path: string,
-  outer: Values,
-  { earlier = {}, unset = () => undefined, used }: EnvFileOptions = {},
+  externalValues: Values,
+  { earlierValues = {}, onUnset = () => undefined, onReference }: EnvFileOptions = {},
 ): Record<string, string> {
   const text = normalizeText(rawText, path);
   const values = new Map<string, string>();
@@ -45,7 +45,11 @@ export function parseEnvFile(
   };
   const lineNumber = () => text.slice(0, offset).split("\n").length;
   const substitute = (value: string) =>
-    interpolate(value, { values: { ...earlier, ...Object.fromEntries(values), ...outer }, unset, used }, path);
+    interpolate(
+      value,
+      { values: { ...earlierValues, ...Object.fromEntries(values), ...externalValues }, onUnset, onReference },
+      path,
+    );
   const takeValue = (name: string): string => {
     if (text[offset] !== "'" && text[offset] !== '"') {
       const [value = ""] = consume(restOfLine)?.[0].split(" #") ?? [];
@@ -63,14 +67,14 @@ export function parseEnvFile(
       throw new ComposeError(
         `${path}: "${consume(restOfLine)?.[0].trim()}" is not of the form NAME=VALUE (line ${lineNumber()})`,
       );
-    const value = separator === undefined ? lookUp(outer, name) : takeValue(name);
+    const value = separator === undefined ? lookUp(externalValues, name) : takeValue(name);
     if (value !== undefined) values.set(name, requireUtf8(value, name, path));
   }
   return Object.fromEntries(values);
 }
 
 /** Parses an env file with `format: raw`. A value is everything after the equals sign, unchanged. */
-export function parseRawEnvFile(rawText: string, path: string, outer: Values): Record<string, string> {
+export function parseRawEnvFile(rawText: string, path: string, externalValues: Values): Record<string, string> {
   const values = new Map<string, string>();
   for (const [index, raw] of normalizeText(rawText, path).split("\n").entries()) {
     const line = raw.trimStart();
@@ -78,7 +82,7 @@ export function parseRawEnvFile(rawText: string, path: string, outer: Values): R
     const [, name, rawValue] = /^([^=\s]+)(?:=(.*))?$/s.exec(line) ?? [];
     if (name === undefined)
       throw new ComposeError(`${path}: "${line}" is not of the form NAME=VALUE (line ${index + 1})`);
-    const value = rawValue ?? lookUp(outer, name);
+    const value = rawValue ?? lookUp(externalValues, name);
     if (value !== undefined) values.set(name, requireUtf8(value, name, path));
   }
   return Object.fromEntries(values);

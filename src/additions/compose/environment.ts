@@ -2,10 +2,10 @@
 // This module uses the default import of node:crypto, so that the test simulator can stub `crypto.scrypt`.
 import crypto from "node:crypto";
 import { ComposeError } from "./compose_error.ts";
-import { type Context, environmentLabel, hiddenArgumentPrefix } from "./context.ts";
-import { generatorOf } from "./coolify.ts";
+import { type ConversionContext, environmentLabel, hiddenArgumentPrefix } from "./context.ts";
+import { coolifyGeneratorOf } from "./coolify.ts";
 import { parseEnvFile, parseRawEnvFile } from "./env_file.ts";
-import { lookUp, VariableUses } from "./interpolation.ts";
+import { lookUp, VariableResolutions } from "./interpolation.ts";
 import { credentialNamePattern, type ProjectFiles } from "./project.ts";
 import type { ServiceSpec } from "./service_spec.ts";
 
@@ -17,7 +17,7 @@ type Fields = Readonly<Record<string, unknown>>;
  */
 export const escapeVariableReferences = (text: string) => text.replaceAll(/\$(?=[$(])/g, () => "$$");
 
-export const hasCredential = ({ project }: Context, text: string) =>
+export const hasCredential = ({ project }: ConversionContext, text: string) =>
   project.credentials?.some((value) => text.includes(value)) === true;
 
 /**
@@ -35,18 +35,23 @@ export function slowDigest(input: string | Uint8Array, salt: string): Promise<st
 export class Environment {
   /** The variables that get their value from an `env_file`. See `ServiceInfo.fromEnvFiles`. */
   fromEnvFiles: readonly string[] | undefined;
-  readonly #context: Context;
+  readonly #context: ConversionContext;
   readonly #service: string;
   readonly #values = new Map<string, { readonly value: string; readonly isSecret: boolean }>();
-  readonly #uses = new VariableUses();
+  readonly #resolutions = new VariableResolutions();
   #hiddenCount = 0;
 
-  private constructor(context: Context, service: string) {
+  private constructor(context: ConversionContext, service: string) {
     this.#context = context;
     this.#service = service;
   }
 
-  static async read(context: Context, files: ProjectFiles, service: string, spec: ServiceSpec): Promise<Environment> {
+  static async read(
+    context: ConversionContext,
+    files: ProjectFiles,
+    service: string,
+    spec: ServiceSpec,
+  ): Promise<Environment> {
     const { project, note } = context;
     const inlineEntries = Object.entries(spec.environment ?? {}).map(
       ([name, value]) => [name, value ?? lookUp(project.environment, name)] as const,
@@ -58,16 +63,16 @@ export class Environment {
     const noteUnsetVariable = (variable: string) =>
       note(`the variable ${variable} is not set, so an empty string is used`);
     const environment = new Environment(context, service);
-    const uses = environment.#uses;
-    uses.addAll(project.uses?.get(`services.${service}`));
-    for (const { source } of spec.configs ?? []) uses.addAll(project.uses?.get(`configs.${source}`));
+    const resolutions = environment.#resolutions;
+    resolutions.addAll(project.uses?.get(`services.${service}`));
+    for (const { source } of spec.configs ?? []) resolutions.addAll(project.uses?.get(`configs.${source}`));
     const passedThroughNames = [
       ...inlineEntries.flatMap(([name]) => (typeof spec.environment?.[name] === "string" ? [] : name)),
       ...(spec.configs ?? []).map(({ source }) => project.configs[source]?.environment),
       ...(spec.secrets ?? []).map(({ source }) => project.secrets[source]?.environment),
     ];
     for (const name of passedThroughNames)
-      if (typeof name === "string") uses.add(name, lookUp(project.environment, name) ? "value" : "blank");
+      if (typeof name === "string") resolutions.add(name, lookUp(project.environment, name) ? "value" : "blank");
     let envFileValues: Record<string, string> = {};
     for (const { path, required, format } of spec.env_file ?? []) {
       const text = await files.readText(path);
@@ -76,9 +81,9 @@ export class Environment {
       envFileValues = {
         ...envFileValues,
         ...parse(text ?? "", path, outerVariables, {
-          earlier: envFileValues,
-          unset: noteUnsetVariable,
-          used: uses.add,
+          earlierValues: envFileValues,
+          onUnset: noteUnsetVariable,
+          onReference: resolutions.add,
         }),
       };
     }
@@ -95,8 +100,8 @@ export class Environment {
       environment.#values.set(name, { value, isSecret: !isInComposeFile || isSubstituted === true });
     }
     // Templates for the Coolify platform expect generated values for variables such as SERVICE_PASSWORD_DB.
-    for (const [name, use] of uses)
-      if (use === "blank" && generatorOf(name)?.type === "secret")
+    for (const [name, resolution] of resolutions)
+      if (resolution === "blank" && coolifyGeneratorOf(name)?.type === "secret")
         context.reject(
           `the variable ${name} has no value, so a password or key would be empty. Set it. It is generated only if the project has never had a value for it`,
         );
@@ -107,21 +112,24 @@ export class Environment {
    * Maps each variable that the service uses to whether it has a value. A default counts as a value, except for
    * credentials.
    */
-  get variables(): Record<string, boolean> {
+  get hasValueByVariable(): Record<string, boolean> {
     return Object.fromEntries(
-      [...this.#uses]
+      [...this.#resolutions]
         .filter(([name]) => name !== "COMPOSE_PROJECT_NAME" && name !== "PWD")
-        .map(([name, use]) => [name, use === "value" || (use === "default" && !credentialNamePattern.test(name))]),
+        .map(([name, resolution]) => [
+          name,
+          resolution === "value" || (resolution === "default" && !credentialNamePattern.test(name)),
+        ]),
     );
   }
 
   /** All values, joined with newlines. The caller searches this text for references to the ports of other services. */
-  get text(): string {
+  get joinedValues(): string {
     return [...this.#values.values()].map(({ value }) => value).join("\n");
   }
 
   /** Stores `value` in the service's Secret, and returns the name of the environment variable that holds it. */
-  hide(value: string): string {
+  storeInSecret(value: string): string {
     const name = `${hiddenArgumentPrefix}${++this.#hiddenCount}`;
     this.#values.set(name, { value, isSecret: true });
     return name;
@@ -131,17 +139,17 @@ export class Environment {
    * Converts an argument for the container's spec. If it contains a credential, it is replaced by a reference to a
    * variable from the Secret.
    */
-  argument(word: string): string {
-    return hasCredential(this.#context, word) ? `$(${this.hide(word)})` : escapeVariableReferences(word);
+  toContainerArgument(word: string): string {
+    return hasCredential(this.#context, word) ? `$(${this.storeInSecret(word)})` : escapeVariableReferences(word);
   }
 
   /**
    * Adds the Secret to the project, and returns the container's `env`. The Secret is named after its contents, so a
    * changed value replaces the pods, and a rollback brings the old values back.
    */
-  async finish(): Promise<Fields[]> {
-    const { add, labels, names, project } = this.#context;
-    const workloadName = names.get(this.#service) ?? this.#service;
+  async buildEnvAndSecret(): Promise<Fields[]> {
+    const { addObject, labels, objectNames, project } = this.#context;
+    const workloadName = objectNames.get(this.#service) ?? this.#service;
     const entries = [...this.#values].map(([name, entry], at) => ({
       ...entry,
       name,
@@ -154,7 +162,7 @@ export class Environment {
     const secretName = `${workloadName}-env-${digest}`;
     if (secrets.length > 0) {
       const metadata = { name: secretName, labels: { ...labels, [environmentLabel]: workloadName } };
-      add({ apiVersion: "v1", kind: "Secret", metadata, type: "Opaque", data });
+      addObject({ apiVersion: "v1", kind: "Secret", metadata, type: "Opaque", data });
     }
     return entries.map(({ name, key, value, isSecret }) =>
       isSecret

@@ -1,6 +1,6 @@
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";
-import type { Context, LocalFile } from "./context.ts";
+import type { ConversionContext, LocalFile } from "./context.ts";
 
 export interface FileVolume {
   /** The entry for the pod's `volumes`. */
@@ -12,8 +12,8 @@ export interface FileVolume {
 }
 
 /** Copies local files into a ConfigMap. Uses a Secret instead if any file is readable only by its Unix owner. */
-export function filesToObject(
-  context: Context,
+export function filesToVolume(
+  context: ConversionContext,
   name: string,
   volumeName: string,
   files: readonly LocalFile[],
@@ -37,7 +37,7 @@ interface FileTarget {
  * Copies local files into a Secret or a ConfigMap, depending on `isSecret`, and returns the volume that mounts them.
  */
 export function filesToSecretOrConfigMap(
-  { add, labels }: Context,
+  { addObject, labels }: ConversionContext,
   { name, volumeName, isSecret, keepsMode = false }: FileTarget,
   files: readonly LocalFile[],
 ): FileVolume {
@@ -52,9 +52,9 @@ export function filesToSecretOrConfigMap(
     return { key, path: path === "" ? key : path, mode: keepsMode ? mode & 0o777 : worldReadableMode };
   });
   const metadata = { name, labels };
-  if (isSecret) add({ apiVersion: "v1", kind: "Secret", metadata, type: "Opaque", data: binaryData });
+  if (isSecret) addObject({ apiVersion: "v1", kind: "Secret", metadata, type: "Opaque", data: binaryData });
   else
-    add({
+    addObject({
       apiVersion: "v1",
       kind: "ConfigMap",
       metadata,

@@ -11,42 +11,42 @@ const worstFirst: readonly Resolution[] = ["blank", "default", "value"];
  * Records how each variable was resolved. If a variable is referenced several times, the worst result is kept: "blank"
  * is worse than "default", which is worse than "value".
  */
-export class VariableUses extends Map<string, Resolution> {
-  readonly add = (name: string, use: Resolution): void => {
-    if (worstFirst.indexOf(use) <= worstFirst.indexOf(this.get(name) ?? "value")) this.set(name, use);
+export class VariableResolutions extends Map<string, Resolution> {
+  readonly add = (name: string, resolution: Resolution): void => {
+    if (worstFirst.indexOf(resolution) <= worstFirst.indexOf(this.get(name) ?? "value")) this.set(name, resolution);
   };
 
   addAll(other: ReadonlyMap<string, Resolution> | undefined): void {
-    for (const [name, use] of other ?? []) this.add(name, use);
+    for (const [name, resolution] of other ?? []) this.add(name, resolution);
   }
 }
 
-export interface Variables {
+export interface InterpolationContext {
   readonly values: Readonly<Record<string, string | undefined>>;
   /** Called for each variable that is not set and has no default. Its value is then the empty string. */
-  readonly unset: (name: string) => void;
+  readonly onUnset: (name: string) => void;
   /** Called for each reference that is evaluated. */
-  readonly used?: ((name: string, use: Resolution) => void) | undefined;
+  readonly onReference?: ((name: string, resolution: Resolution) => void) | undefined;
   /** Called after variables have been substituted into a string, with the resulting text and the variables' names. */
-  readonly substituted?: (text: string, names: readonly string[]) => void;
+  readonly onSubstituted?: (text: string, names: readonly string[]) => void;
   /**
    * Called if YAML changes how an unquoted number is written, such as 1.10 to 1.1. Applies only to settings that the
    * container receives as text.
    */
-  readonly rewritten?: (where: string, number: YamlNumber) => void;
+  readonly onNumberRewritten?: (where: string, number: YamlNumber) => void;
 }
 
 /**
  * Returns a variable's value. Reads only own properties, so that `$constructor` does not resolve to Object's
  * constructor.
  */
-export const lookUp = (values: Variables["values"], name: string) =>
+export const lookUp = (values: InterpolationContext["values"], name: string) =>
   Object.hasOwn(values, name) ? values[name] : undefined;
 
 const namePattern = /^[A-Za-z_][A-Za-z0-9_]*/;
 
 /** Expands $NAME, ${NAME}, ${NAME:-default}, ${NAME:?message} and ${NAME:+other} (":" is optional). "$$" is "$". */
-export function interpolate(text: string, variables: Variables, where: string): string {
+export function interpolate(text: string, context: InterpolationContext, where: string): string {
   let out = "";
   for (let offset = 0; offset < text.length; ) {
     const dollarIndex = text.indexOf("$", offset);
@@ -58,12 +58,12 @@ export function interpolate(text: string, variables: Variables, where: string): 
       out += "$";
       offset = dollarIndex + 2;
     } else if (bareName !== undefined) {
-      out += variableValue(bareName, variables);
+      out += variableValue(bareName, context);
       offset = dollarIndex + 1 + bareName.length;
     } else if (rest.startsWith("{")) {
       const end = closingBraceIndex(text, dollarIndex + 2);
       if (end < 0) throw new ComposeError(`${where}: "${text}" has an unclosed "\${"`);
-      out += expandBraced(text.slice(dollarIndex + 2, end), variables, where);
+      out += expandBraced(text.slice(dollarIndex + 2, end), context, where);
       offset = end + 1;
     } else {
       // A "$" that does not start a variable is literal, as in a password or at the end of a regular expression.
@@ -88,14 +88,14 @@ function closingBraceIndex(text: string, from: number): number {
   return last < from ? -1 : last;
 }
 
-function variableValue(variable: string, { values, unset, used }: Variables): string {
+function variableValue(variable: string, { values, onUnset, onReference }: InterpolationContext): string {
   const value = lookUp(values, variable);
-  used?.(variable, value ? "value" : "blank");
-  if (value === undefined) unset(variable);
+  onReference?.(variable, value ? "value" : "blank");
+  if (value === undefined) onUnset(variable);
   return value ?? "";
 }
 
-function expandBraced(expression: string, variables: Variables, where: string): string {
+function expandBraced(expression: string, context: InterpolationContext, where: string): string {
   const variable = namePattern.exec(expression)?.[0];
   const [, colon, operator, operand = ""] =
     /^(:?)([-?+])([\s\S]*)$/.exec(expression.slice(variable?.length)) ?? ([undefined, "", "", ""] as const);
@@ -103,53 +103,57 @@ function expandBraced(expression: string, variables: Variables, where: string): 
     throw new ComposeError(
       `${where}: "\${${expression}}" is not a valid variable: expected \${NAME}, \${NAME:-default} or \${NAME:?message}`,
     );
-  const value = lookUp(variables.values, variable);
+  const value = lookUp(context.values, variable);
   const isSet = value !== undefined && !(colon === ":" && value === "");
   switch (operator) {
     case "-": {
-      if (isSet) return variableValue(variable, variables);
-      const fallback = interpolate(operand, variables, where);
-      variables.used?.(variable, fallback === "" ? "blank" : "default");
+      if (isSet) return variableValue(variable, context);
+      const fallback = interpolate(operand, context, where);
+      context.onReference?.(variable, fallback === "" ? "blank" : "default");
       return fallback;
     }
     case "+":
-      variables.used?.(variable, value ? "value" : "default");
-      return isSet ? interpolate(operand, variables, where) : "";
+      context.onReference?.(variable, value ? "value" : "default");
+      return isSet ? interpolate(operand, context, where) : "";
     case "?":
-      if (isSet) return variableValue(variable, variables);
+      if (isSet) return variableValue(variable, context);
       throw new ComposeError(`${where}: the variable ${variable} is not set${operand === "" ? "" : `: ${operand}`}`);
     default:
-      return variableValue(variable, variables);
+      return variableValue(variable, context);
   }
 }
 
 /** Settings whose values reach the container as text. */
 const textSettingPattern = /^services\..*\.(?:environment|labels|annotations|sysctls|args|command|entrypoint|test)[.[]/;
 
-function resolveNumber(where: string, number: YamlNumber, { rewritten }: Variables): number | string {
+function resolveNumber(
+  where: string,
+  number: YamlNumber,
+  { onNumberRewritten }: InterpolationContext,
+): number | string {
   if (!textSettingPattern.test(where)) return /^-?\d{16,}$/.test(number.text) ? number.text : Number(number.text);
-  if (number.text !== number.source) rewritten?.(where, number);
+  if (number.text !== number.source) onNumberRewritten?.(where, number);
   return number.text;
 }
 
 /** Substitutes variables in every string of a YAML tree, and resolves its numbers. Keys stay as they are. */
-export function interpolateAll(value: unknown, variables: Variables, where: string): unknown {
+export function interpolateAll(value: unknown, context: InterpolationContext, where: string): unknown {
   if (typeof value === "string") {
-    const text = interpolate(value, variables, where);
+    const text = interpolate(value, context, where);
     const referencedNames = [...value.matchAll(/\$\$|\$\{?([A-Za-z_]\w*)/g)].flatMap(([, variable]) => variable ?? []);
     const substitutedNames = referencedNames.filter(
-      (variable) => variable !== "COMPOSE_PROJECT_NAME" && lookUp(variables.values, variable),
+      (variable) => variable !== "COMPOSE_PROJECT_NAME" && lookUp(context.values, variable),
     );
-    if (substitutedNames.length > 0) variables.substituted?.(text, substitutedNames);
+    if (substitutedNames.length > 0) context.onSubstituted?.(text, substitutedNames);
     return text;
   }
-  if (value instanceof YamlNumber) return resolveNumber(where, value, variables);
-  if (Array.isArray(value)) return value.map((item, at) => interpolateAll(item, variables, `${where}[${at}]`));
+  if (value instanceof YamlNumber) return resolveNumber(where, value, context);
+  if (Array.isArray(value)) return value.map((item, at) => interpolateAll(item, context, `${where}[${at}]`));
   if (typeof value !== "object" || value === null) return value;
   return Object.fromEntries(
     Object.entries(value).map(([key, inner]) => [
       key,
-      interpolateAll(inner, variables, where === "" ? key : `${where}.${key}`),
+      interpolateAll(inner, context, where === "" ? key : `${where}.${key}`),
     ]),
   );
 }

@@ -1,5 +1,5 @@
 import { isRecord } from "../../lib/record.ts";
-import type { Tree } from "./short_syntax.ts";
+import type { YamlMapping } from "./short_syntax.ts";
 
 /** Lists that a later file replaces instead of extending. */
 const replacedLists = new Set(["command", "entrypoint", "test"]);
@@ -8,7 +8,7 @@ const replacedLists = new Set(["command", "entrypoint", "test"]);
  * For each list setting, a function that returns an entry's merge key. Entries with the same key are merged, and other
  * entries are appended.
  */
-const mergeKeys: Readonly<Record<string, (entry: Tree) => string>> = {
+const mergeKeys: Readonly<Record<string, (entry: YamlMapping) => string>> = {
   ports: ({ host_ip, target, published, protocol }) => [host_ip, target, published, protocol ?? "tcp"].join(" "),
   volumes: ({ target }) => String(target),
   devices: ({ source, target }) => String(target ?? source),
@@ -24,7 +24,11 @@ export interface Directive {
 }
 
 /** Merges two Compose files. If they conflict, the later file wins. */
-export function mergeTrees(earlier: Tree, later: Tree, directives: readonly Directive[] = []): Tree {
+export function mergeTrees(
+  earlier: YamlMapping,
+  later: YamlMapping,
+  directives: readonly Directive[] = [],
+): YamlMapping {
   const out: Record<string, unknown> = { ...earlier };
   const directivesUnder = (key: string) =>
     directives.filter(({ path }) => path[0] === key).map((one) => ({ ...one, path: one.path.slice(1) }));

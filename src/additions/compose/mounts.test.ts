@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
-import { composedObjects } from "./objects.ts";
+import { projectToObjects } from "./objects.ts";
 import { type Project, readProject } from "./project.ts";
-import { withRunningTemplate } from "./running_template.ts";
+import { alignWithRunningTemplate } from "./running_template.ts";
 import { withServices } from "./selection.ts";
 
 /** Describes the host on which the Compose file is converted. */
@@ -9,37 +9,48 @@ interface Host {
   readonly directory?: string;
   readonly node?: string;
   /** The contents of the host's files, by path. */
-  readonly texts?: Readonly<Record<string, string>>;
+  readonly fileContents?: Readonly<Record<string, string>>;
   /** The paths that are too large to copy into a ConfigMap. */
-  readonly large?: Readonly<Record<string, "file" | "directory">>;
+  readonly oversizedPaths?: Readonly<Record<string, "file" | "directory">>;
   readonly environment?: Readonly<Record<string, string>>;
   readonly profiles?: readonly string[];
   /** Modifies the project before it is converted. */
-  readonly change?: (project: Project) => Project;
+  readonly editProject?: (project: Project) => Project;
 }
 
 async function convert(text: string, host: Host = {}) {
-  const { directory = "/srv/shop", node, texts = {}, large = {}, environment = {}, profiles = [], change } = host;
-  const files = { readText: async (path: string) => texts[path] };
+  const {
+    directory = "/srv/shop",
+    node,
+    fileContents = {},
+    oversizedPaths = {},
+    environment = {},
+    profiles = [],
+    editProject,
+  } = host;
+  const files = { readText: async (path: string) => fileContents[path] };
   const read = async (path: string) => {
-    const [content, kind] = [texts[path], large[path]];
+    const [content, kind] = [fileContents[path], oversizedPaths[path]];
     if (kind !== undefined) return { kind, files: "large" as const };
     if (content === undefined) return undefined;
     return { kind: "file" as const, files: [{ path: "", mode: 0o644, bytes: Buffer.from(content) }] };
   };
   const project = await readProject([{ path: `${directory}/compose.yaml`, text }], { environment, profiles, files });
-  const directories = { node: async () => node, read };
-  const composed = await composedObjects(change?.(project) ?? project, { files, directories });
+  const directories = { nodeName: async () => node, read };
+  const composed = await projectToObjects(editProject?.(project) ?? project, { files, directories });
   const workload = composed.objects.find(({ kind }) => kind === "Deployment") ?? {};
   return { ...composed, workload, mounts: composed.services.flatMap(({ mounts }) => mounts) };
 }
 
-const dbFile = (volumes: string, rest = "") => `{services: {db: {image: a, volumes: [${volumes}]}}, ${rest}}`;
+const composeWithDbMounts = (volumes: string, rest = "") =>
+  `{services: {db: {image: a, volumes: [${volumes}]}}, ${rest}}`;
 const withPod = (spec: object) => ({ spec: { template: { spec } } });
 
 test("a volume is identified by its Docker name, not by its key or its PVC name", async () => {
   const volumes = "volumes: {a: {}, b: {name: shop_c}, c_d: {external: true}, e: {external: {name: old}}}";
-  const { mounts } = await convert(dbFile("'a:/a/', 'b:/b:ro', 'c_d:/c', 'e:/e', /f/, /dev/x:/x", volumes));
+  const { mounts } = await convert(
+    composeWithDbMounts("'a:/a/', 'b:/b:ro', 'c_d:/c', 'e:/e', /f/, /dev/x:/x", volumes),
+  );
   expect(mounts).toMatchObject([
     { path: "/a", isWritable: true, identity: { name: "shop_a" }, backing: { type: "claim", name: "a" } },
     { isWritable: false, identity: { name: "shop_c" }, backing: { name: "shop-c" } },
@@ -50,7 +61,7 @@ test("a volume is identified by its Docker name, not by its key or its PVC name"
 });
 
 test("a bind mount has the same identity wherever the project is checked out", async () => {
-  const file = dbFile("./data/:/a, ../shared:/b, .:/c, /mnt/disk:/d");
+  const file = composeWithDbMounts("./data/:/a, ../shared:/b, .:/c, /mnt/disk:/d");
   const [onNode, onLaptop] = [await convert(file, { node: "n1" }), await convert(file, { directory: "/home/me/x" })];
   for (const { mounts } of [onNode, onLaptop])
     expect(mounts.map(({ identity }) => identity)).toEqual(
@@ -61,10 +72,10 @@ test("a bind mount has the same identity wherever the project is checked out", a
 });
 
 test("reports which mounts are copied, and which leave out files that are too large", async () => {
-  const large = { "/srv/shop/html": "directory", "/srv/shop/big": "file" } as const;
-  const { mounts } = await convert(dbFile("./conf:/a, ./html:/b, ./big:/c"), {
-    texts: { "/srv/shop/conf": "x" },
-    large,
+  const oversizedPaths = { "/srv/shop/html": "directory", "/srv/shop/big": "file" } as const;
+  const { mounts } = await convert(composeWithDbMounts("./conf:/a, ./html:/b, ./big:/c"), {
+    fileContents: { "/srv/shop/conf": "x" },
+    oversizedPaths,
   });
   expect(mounts.map(({ backing, omitsFiles, isWritable }) => [backing.type, omitsFiles, isWritable])).toEqual([
     ["copy", undefined, false],
@@ -76,46 +87,46 @@ test("reports which mounts are copied, and which leave out files that are too la
 test("services that mount the same directory share a PVC", async () => {
   const shared = await convert("services: {a: {image: a, volumes: [./d:/x]}, b: {image: b, volumes: ['./d:/y:ro']}}");
   expect(shared.mounts.map(({ backing }) => backing)).toEqual(Array(2).fill({ type: "claim", name: "a-x" }));
-  const mountedTwice = await convert(dbFile("./d:/x, ./d:/y"));
+  const mountedTwice = await convert(composeWithDbMounts("./d:/x, ./d:/y"));
   expect(mountedTwice.mounts).toMatchObject([
     { identity: { type: "path" }, backing: { name: "db-x" } },
     { identity: { type: "anonymous" }, backing: { name: "db-y" } },
   ]);
 });
 
-const bindOptionsFile = (device: string, service = "") =>
+const composeWithBindVolume = (device: string, service = "") =>
   `{services: {db: {image: a, scale: 2, volumes: ['d:/d'], ${service}}}, volumes: {d: {driver_opts: {o: bind, device: ${device}}}}}`;
-const server = { node: "n1", large: { "/srv/shop/disk": "directory" } } as const;
+const nodeHost = { node: "n1", oversizedPaths: { "/srv/shop/disk": "directory" } } as const;
 const pinnedToN1 = { nodeSelector: { "kubernetes.io/hostname": "n1" } };
 
 test("a volume with bind options requires an existing directory and pins the pod to its node", async () => {
-  const { workload } = await convert(bindOptionsFile("./disk"), server);
+  const { workload } = await convert(composeWithBindVolume("./disk"), nodeHost);
   const volumes = [{ hostPath: { path: "/srv/shop/disk", type: "Directory" } }];
   expect(workload).toMatchObject({
     spec: { strategy: { type: "Recreate" }, template: { spec: { ...pinnedToN1, volumes } } },
   });
-  await expect(convert(bindOptionsFile("/mnt/gone"), server)).rejects.toThrow("/mnt/gone does not exist on n1");
-  await expect(convert(bindOptionsFile("./disk"))).rejects.toThrow("is relative");
+  await expect(convert(composeWithBindVolume("/mnt/gone"), nodeHost)).rejects.toThrow("/mnt/gone does not exist on n1");
+  await expect(convert(composeWithBindVolume("./disk"))).rejects.toThrow("is relative");
 });
 
-test("an unchanged service with a bind-option volume keeps its running pod template and node", async () => {
+test("redeploying an unchanged service keeps its pod template and node if its volume has bind options", async () => {
   const workloadAfterRedeploy = async (text: string, host: Host, applied: string) => {
     const { workload, mounts } = await convert(text, host);
-    return withRunningTemplate(workload, JSON.parse(applied), mounts);
+    return alignWithRunningTemplate(workload, JSON.parse(applied), mounts);
   };
-  const file = bindOptionsFile("/srv/shop/disk");
+  const file = composeWithBindVolume("/srv/shop/disk");
   // Simulate a workload from an older Wherry version, which used DirectoryOrCreate and no node selector.
   const earlierWorkload = JSON.stringify((await convert(file)).workload).replace('"Directory"', '"DirectoryOrCreate"');
-  expect(await workloadAfterRedeploy(file, server, earlierWorkload)).toEqual(JSON.parse(earlierWorkload));
+  expect(await workloadAfterRedeploy(file, nodeHost, earlierWorkload)).toEqual(JSON.parse(earlierWorkload));
   expect(
-    await workloadAfterRedeploy(bindOptionsFile("/srv/shop/disk", "tty: true"), server, earlierWorkload),
+    await workloadAfterRedeploy(composeWithBindVolume("/srv/shop/disk", "tty: true"), nodeHost, earlierWorkload),
   ).toMatchObject(withPod({ ...pinnedToN1, volumes: [{ hostPath: { type: "Directory" } }] }));
-  const fileWithPlacement = bindOptionsFile(
+  const fileWithPlacement = composeWithBindVolume(
     "/srv/shop/disk",
     "deploy: {placement: {constraints: [node.hostname==n1]}}",
   );
-  expect(await workloadAfterRedeploy(fileWithPlacement, server, earlierWorkload)).toMatchObject(withPod(pinnedToN1));
-  const current = (await convert(file, server)).workload;
+  expect(await workloadAfterRedeploy(fileWithPlacement, nodeHost, earlierWorkload)).toMatchObject(withPod(pinnedToN1));
+  const current = (await convert(file, nodeHost)).workload;
   expect(await workloadAfterRedeploy(file, {}, JSON.stringify(current))).toEqual(current);
 });
 
@@ -134,17 +145,17 @@ services:
 secrets: {s: {environment: S}}
 configs: {c: {content: $C}}`;
   const environment = { A: "1", EMPTY: "", S: "1", E: "1" };
-  const { services } = await convert(text, { environment, texts: { "/srv/shop/web.env": "X=$E" } });
+  const { services } = await convert(text, { environment, fileContents: { "/srv/shop/web.env": "X=$E" } });
   expect(services.map(({ variables }) => variables)).toEqual([
     { TAG: true },
     { TAG: true, A: true, PASSED: false, DB_PASSWORD: false, EMPTY: false, S: true, C: false, E: true },
   ]);
 });
 
-test("enabling a pod-sharing service by name produces the same objects as enabling its profile", async () => {
+test("a sidecar service converts to the same objects whether it is enabled by name or by profile", async () => {
   const sidecar = (name: string, more = "") => `${name}: {image: b, network_mode: 'service:app', ${more}}`;
   const text = `services: {${sidecar("my_debug", "profiles: [x]")}, app: {image: a}, ${sidecar("log")}}`;
   expect((await convert(text)).declared).toEqual(["app", "log", "my-debug"]);
-  const withSidecarEnabled = await convert(text, { change: (project) => withServices(project, ["my_debug"]) });
+  const withSidecarEnabled = await convert(text, { editProject: (project) => withServices(project, ["my_debug"]) });
   expect(withSidecarEnabled.objects).toEqual((await convert(text, { profiles: ["x"] })).objects);
 });

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { objectName } from "./names.ts";
-import { namespaceProject, normalisedProjectName, projectNamespace, projectNamespaceObject } from "./namespace.ts";
+import { normalisedProjectName, projectNamespace, projectNamespaceObject, projectOfNamespace } from "./namespace.ts";
 
 test.each([
   ["shop", "shop"],
@@ -16,9 +16,9 @@ test.each([
 });
 
 test("a namespace records the exact project name", () => {
-  expect(namespaceProject(projectNamespaceObject("my_app").metadata)).toBe("my_app");
-  expect(namespaceProject(projectNamespaceObject("my-app").metadata)).toBe("my-app");
-  expect(namespaceProject({ labels: { team: "shop" } })).toBeUndefined();
+  expect(projectOfNamespace(projectNamespaceObject("my_app").metadata)).toBe("my_app");
+  expect(projectOfNamespace(projectNamespaceObject("my-app").metadata)).toBe("my-app");
+  expect(projectOfNamespace({ labels: { team: "shop" } })).toBeUndefined();
 });
 
 test("a directory's name is normalised as Compose does it", () => {

@@ -53,7 +53,7 @@ interface Metadata {
 }
 
 /** Returns the project for which the namespace was created, or undefined if it was not created for a project. */
-export function namespaceProject({ labels, annotations }: Metadata): string | undefined {
+export function projectOfNamespace({ labels, annotations }: Metadata): string | undefined {
   return labels?.[projectLabel] === undefined
     ? undefined
     : (annotations?.[projectNameAnnotation] ?? labels[projectLabel]);

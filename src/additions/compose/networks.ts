@@ -3,7 +3,7 @@ import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";
 import { isRecord } from "../../lib/record.ts";
 import { ComposeError } from "./compose_error.ts";
-import type { ComposedObject, Context } from "./context.ts";
+import type { ComposedObject, ConversionContext } from "./context.ts";
 import type { ServiceSpec } from "./service_spec.ts";
 
 /**
@@ -42,7 +42,7 @@ const restrictiveOptions: Readonly<Record<string, (value: string) => boolean>> =
   "com.docker.network.bridge.host_binding_ipv4": (value) => value !== "0.0.0.0",
 };
 
-function networksOf({ project, reject }: Context, service: string, spec: ServiceSpec): Network[] {
+function networksOf({ project, reject }: ConversionContext, service: string, spec: ServiceSpec): Network[] {
   if (spec.network_mode === "none" || spec.network_mode === "host") return [];
   const keys = Object.keys(spec.networks ?? {});
   return (keys.length === 0 ? ["default"] : keys).map((key) => {
@@ -67,7 +67,7 @@ function networksOf({ project, reject }: Context, service: string, spec: Service
 }
 
 /** Whether the service is cut off from both the host and the internet. Docker publishes no ports for such a service. */
-export function isIsolated(context: Context, service: string, spec: ServiceSpec): boolean {
+export function isIsolated(context: ConversionContext, service: string, spec: ServiceSpec): boolean {
   return spec.network_mode !== "host" && networksOf(context, service, spec).every(({ isInternal }) => isInternal);
 }
 
@@ -75,11 +75,11 @@ export function isIsolated(context: Context, service: string, spec: ServiceSpec)
  * Returns the names of the service's networks. The cluster's DNS server uses them to resolve short hostnames within
  * those networks.
  */
-export function networkNames(context: Context, service: string, spec: ServiceSpec): string[] {
+export function networkNames(context: ConversionContext, service: string, spec: ServiceSpec): string[] {
   return networksOf(context, service, spec).map(({ name, isShared }) => (isShared ? `shared:${name}` : name));
 }
 
-export function networkLabels(context: Context, service: string, spec: ServiceSpec): Record<string, string> {
+export function networkLabels(context: ConversionContext, service: string, spec: ServiceSpec): Record<string, string> {
   const keys = networksOf(context, service, spec).map(
     ({ name, isShared }) => (isShared ? sharedNetworkPrefix : projectNetworkPrefix) + name,
   );
@@ -100,15 +100,15 @@ function peersIn({ name, isShared }: Network) {
  * that any client may reach.
  */
 export function policyOf(
-  context: Context,
+  context: ConversionContext,
   service: string,
   spec: ServiceSpec,
   selector: Readonly<Record<string, string>>,
-  published: readonly { readonly port: number; readonly protocol: string }[],
+  publishedPorts: readonly { readonly port: number; readonly protocol: string }[],
 ): ComposedObject[] {
   if (spec.network_mode === "host") return [];
   const peers = networksOf(context, service, spec).flatMap(peersIn);
-  const podsWithoutNetworks = {
+  const nonComposePods = {
     namespaceSelector: {},
     podSelector: { matchExpressions: [{ key: composePodLabel, operator: "DoesNotExist" }] },
   };
@@ -127,14 +127,14 @@ export function policyOf(
       `services.${service}.networks: an internal network blocks other hosts, but not DNS queries or connections to the service's own node`,
     );
   const ingress = [
-    { from: [...peers, podsWithoutNetworks] },
-    ...(published.length === 0 ? [] : [{ ports: published }]),
+    { from: [...peers, nonComposePods] },
+    ...(publishedPorts.length === 0 ? [] : [{ ports: publishedPorts }]),
   ];
   return [
     {
       apiVersion: "networking.k8s.io/v1",
       kind: "NetworkPolicy",
-      metadata: { name: `${context.names.get(service)}-networks`, labels: context.labels },
+      metadata: { name: `${context.objectNames.get(service)}-networks`, labels: context.labels },
       spec: {
         podSelector: { matchLabels: selector },
         policyTypes: isServiceIsolated ? ["Ingress", "Egress"] : ["Ingress"],

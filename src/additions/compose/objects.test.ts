@@ -2,9 +2,9 @@ import { describe, expect, test } from "bun:test";
 import { isRecord } from "../../lib/record.ts";
 import { composeSettingsOf } from "../wherry_api/deploy/compose_settings.ts";
 import type { ComposedObject, LocalFile } from "./context.ts";
-import { composedObjects } from "./objects.ts";
+import { projectToObjects } from "./objects.ts";
 import { readProject } from "./project.ts";
-import type { Tree } from "./short_syntax.ts";
+import type { YamlMapping } from "./short_syntax.ts";
 
 interface ConvertOptions {
   readonly files?: Readonly<Record<string, string>>;
@@ -35,9 +35,9 @@ async function convertFile(text: string, { files = {}, node, mode = 0o644 }: Con
     const found = entriesInDirectory.map(([name, content]) => localFile(name.slice(path.length + 1), content));
     return found.length === 0 ? undefined : { kind: "directory" as const, files: found };
   };
-  const { objects, notes, generalNotes } = await composedObjects(project, {
+  const { objects, notes, generalNotes } = await projectToObjects(project, {
     files: reader,
-    directories: { node: async () => node, read },
+    directories: { nodeName: async () => node, read },
   });
   const find = (kind: string, name: string): ComposedObject => {
     const object = objects.find((one) => one.kind === kind && one.metadata.name === name);
@@ -47,11 +47,12 @@ async function convertFile(text: string, { files = {}, node, mode = 0o644 }: Con
       );
     return object;
   };
-  const pod = (name: string, kind = "Deployment"): Tree => {
-    const spec = find(kind, name).spec as { readonly template: { readonly spec: Tree } };
+  const pod = (name: string, kind = "Deployment"): YamlMapping => {
+    const spec = find(kind, name).spec as { readonly template: { readonly spec: YamlMapping } };
     return spec.template.spec;
   };
-  const container = (name: string, kind?: string): Tree => ((pod(name, kind).containers as Tree[])[0] ?? {}) as Tree;
+  const container = (name: string, kind?: string): YamlMapping =>
+    ((pod(name, kind).containers as YamlMapping[])[0] ?? {}) as YamlMapping;
   const settings = (name: string) => {
     const { template } = find("Deployment", name).spec as { readonly template: object };
     return composeSettingsOf(template)?.containers[name];
@@ -171,7 +172,7 @@ volumes: {data: }
 secrets: {password: {file: ./password.txt}}
 `;
   const files = { "/app/conf/a/b.conf": "x", "/app/init.sql": "select 1", "/app/password.txt": "swordfish" };
-  const sources = (pod: Tree) => (pod.volumes as Tree[]).map(({ name: _, ...source }) => source);
+  const sources = (pod: YamlMapping) => (pod.volumes as YamlMapping[]).map(({ name: _, ...source }) => source);
 
   test("mounts become PVCs and copied files if the host is not a node", async () => {
     const { pod, find, container } = await convertFile(text, { files });
@@ -195,7 +196,7 @@ secrets: {password: {file: ./password.txt}}
       { secret: { secretName: "password", items: [{ key: "content", path: "content", mode: 0o644 }] } },
     ]);
     expect(find("Deployment", "db").spec).toMatchObject({ strategy: { type: "Recreate" } });
-    const mounts = container("db").volumeMounts as Tree[];
+    const mounts = container("db").volumeMounts as YamlMapping[];
     expect(mounts.at(-1)).toEqual({
       name: "v6",
       mountPath: "/run/secrets/password",
@@ -254,7 +255,7 @@ services:
   );
 });
 
-test("names that Kubernetes does not allow become DNS aliases, so no setting has to change", async () => {
+test("service names that are invalid in Kubernetes become DNS aliases, so references to them still work", async () => {
   const { container, find } = await convertFile(`
 services:
   web: {image: a, command: [wait, "my_db:5432"]}
@@ -266,7 +267,7 @@ services:
   );
 });
 
-test("values from .env and env_file are only in a Secret, whose name changes with them", async () => {
+test("values from .env and env_file are stored only in a Secret, and changing a value changes the Secret's name", async () => {
   const text = `
 services:
   db:
@@ -287,7 +288,7 @@ services:
   expect(one.objects[0]?.metadata.name).not.toBe(other.objects[0]?.metadata.name);
 });
 
-test("rejects a setting if ignoring it would lose data or remove a protection", async () => {
+test("rejects an unsupported setting if ignoring it would lose data or weaken security", async () => {
   for (const [service, rest, key] of [
     ["network_mode: 'container:vpn'", "", "network_mode"],
     ["security_opt: ['seccomp=strict.json']", "", "security_opt"],
@@ -393,7 +394,7 @@ services:
     { files: { "/app/raw.env": '# as it is\r\nRAW="$A" # b\r\n' } },
   );
   // Unescape "$$", as the kubelet does.
-  const { env, command, args } = container("web") as { env: { name: string; value: string }[] } & Tree;
+  const { env, command, args } = container("web") as { env: { name: string; value: string }[] } & YamlMapping;
   expect(Object.fromEntries(env.slice(1).map(({ name, value }) => [name, value.replaceAll("$$", () => "$")]))).toEqual({
     HASH: "$2a$14$1x",
     PATTERN: "^a$",
@@ -411,7 +412,7 @@ test("a port that is listed for several addresses is published once", async () =
   expect(find("Service", "web-published").spec).toMatchObject({ ports: [{ port: 80 }] });
 });
 
-test("an infrequent or self-addressed health check does not block traffic", async () => {
+test("a health check does not block traffic if it has a long interval or calls the service by its own name", async () => {
   const { container, find } = await convertFile(`
 services:
   my_web: {image: a, healthcheck: {test: "curl http://my_web/", interval: 5m}}
@@ -473,11 +474,11 @@ volumes: {one: {external: {name: old_data}}, two: {external: "true"}}
   );
 });
 
-test("a private secret file is mounted in place on a node, and copied with a warning elsewhere", async () => {
+test("an owner-only secret file is mounted by hostPath if the host is a node, and is otherwise copied with a warning", async () => {
   const text = "services: {db: {image: a, secrets: [key]}}\nsecrets: {key: {file: key}}";
   const privateFileOptions = { files: { "/app/key": "oar" }, mode: 0o600 };
-  const onServer = await convertFile(text, { ...privateFileOptions, node: "n1" });
-  expect(onServer.pod("db").volumes).toMatchObject([{ hostPath: { path: "/app/key" } }]);
+  const onNode = await convertFile(text, { ...privateFileOptions, node: "n1" });
+  expect(onNode.pod("db").volumes).toMatchObject([{ hostPath: { path: "/app/key" } }]);
   expect((await convertFile(text, privateFileOptions)).notes.join()).toContain(
     "key is owned by root and readable by all users",
   );

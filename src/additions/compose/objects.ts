@@ -3,7 +3,7 @@ import { ComposeError } from "./compose_error.ts";
 import {
   type BuiltImages,
   type ComposedObject,
-  type Context,
+  type ConversionContext,
   type Domain,
   type LocalDirectories,
   projectLabel,
@@ -14,7 +14,7 @@ import { parseEnvFile } from "./env_file.ts";
 import type { ServiceInfo } from "./mounts.ts";
 import { objectName, objectNames } from "./names.ts";
 import { projectNamespace } from "./namespace.ts";
-import { ownerOf } from "./pod_groups.ts";
+import { mainServiceOf } from "./pod_groups.ts";
 import type { Project, ProjectFiles } from "./project.ts";
 import { assignBuiltImages, type ServiceBuild, serviceBuilds } from "./service_builds.ts";
 import { readService, type ServiceSpec } from "./service_spec.ts";
@@ -23,7 +23,7 @@ import { ignoredProjectKeyNotes } from "./unsupported.ts";
 import { type Workload, workloadOf } from "./workload.ts";
 
 /** The result of converting a Compose project to Kubernetes objects. */
-export interface Composed {
+export interface ConvertedProject {
   readonly project: string;
   /**
    * The namespace to use if the project is deployed to a dedicated namespace. The objects themselves do not specify a
@@ -61,11 +61,11 @@ export interface ConversionOptions extends DomainOptions {
  * Converts a project to Kubernetes objects. Throws ComposeError if the project is invalid. Unless `isLenient` is set,
  * also throws if an unsupported setting would lose data or weaken security.
  */
-export async function composedObjects(
+export async function projectToObjects(
   originalProject: Project,
   effects: { readonly files: ProjectFiles; readonly directories: LocalDirectories },
   { isLenient = false, images = {}, ...domainOptions }: ConversionOptions = {},
-): Promise<Composed> {
+): Promise<ConvertedProject> {
   const project = withCoolifyExtensions(originalProject);
   const generalNotes = new Set<string>();
   const notes = new Set([...project.notes, ...ignoredProjectKeyNotes(project)]);
@@ -82,16 +82,16 @@ export async function composedObjects(
   const rejections = new Set<string>();
   const supportingObjects = new Map<string, ComposedObject>();
   const builtImages = assignBuiltImages({ project, specs }, images);
-  const context: Context = {
+  const context: ConversionContext = {
     project,
     directories: effects.directories,
     specs,
     builtImages,
     domain: resolveDomain({ specs, builtImages, note }, domainOptions),
-    names,
+    objectNames: names,
     labels: { [projectLabel]: objectName(project.name) },
-    add: (object) => void supportingObjects.set(`${object.kind}/${object.metadata.name}`, object),
-    origins: new Map(),
+    addObject: (object) => void supportingObjects.set(`${object.kind}/${object.metadata.name}`, object),
+    composeNamesByObject: new Map(),
     note,
     generalNote: (text) => void generalNotes.add(text),
     reject: (text) => void rejections.add(text),
@@ -166,7 +166,7 @@ function inDependencyOrder(specs: ReadonlyMap<string, ServiceSpec>): [string, Se
   for (const name of specs.keys()) visit(name, []);
   // If several services share a pod, the pod takes the position of the last of those services, so that it follows all
   // of their dependencies.
-  const podServices = [...ordered.keys()].map((service) => ownerOf(specs, service));
+  const podServices = [...ordered.keys()].map((service) => mainServiceOf(specs, service));
   return [...ordered]
     .filter(([service]) => podServices.includes(service))
     .sort(([a], [b]) => podServices.lastIndexOf(a) - podServices.lastIndexOf(b));

@@ -11,18 +11,21 @@ type Specs = ReadonlyMap<string, ServiceSpec>;
  * Returns the main service of the pod that `service` runs in. That is `service` itself unless it uses another service's
  * network.
  */
-export function ownerOf(specs: Specs, service: string, visitedServices: readonly string[] = []): string {
+export function mainServiceOf(specs: Specs, service: string, visitedServices: readonly string[] = []): string {
   const networkService = /^service:(.*)$/.exec(specs.get(service)?.network_mode ?? "")?.[1];
   if (networkService === undefined) return service;
   const fieldPath = `services.${service}.network_mode`;
   if (!specs.has(networkService)) throw new ComposeError(`${fieldPath}: there is no service ${networkService}`);
   if (visitedServices.includes(service))
     throw new ComposeError(`${fieldPath} forms a cycle: ${[...visitedServices, service].join(", ")}`);
-  return ownerOf(specs, networkService, [...visitedServices, service]);
+  return mainServiceOf(specs, networkService, [...visitedServices, service]);
 }
 
 /** Returns all services in the pod of `mainService`, with the main service first. */
-export function membersOf(specs: Specs, owner: string): [string, ServiceSpec][] {
-  const members = [...specs].filter(([service]) => ownerOf(specs, service) === owner);
-  return [...members.filter(([service]) => service === owner), ...members.filter(([service]) => service !== owner)];
+export function servicesInPod(specs: Specs, mainService: string): [string, ServiceSpec][] {
+  const members = [...specs].filter(([service]) => mainServiceOf(specs, service) === mainService);
+  return [
+    ...members.filter(([service]) => service === mainService),
+    ...members.filter(([service]) => service !== mainService),
+  ];
 }

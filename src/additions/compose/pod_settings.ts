@@ -4,10 +4,10 @@ import { isDnsAlias } from "../../kinds/core/service/annotations.ts";
 import type { ComposeSettings } from "../wherry_api/deploy/compose_settings.ts";
 import { ComposeError } from "./compose_error.ts";
 import { fieldIfSet } from "./container.ts";
-import type { Context } from "./context.ts";
+import type { ConversionContext } from "./context.ts";
 import type { ServiceSpec } from "./service_spec.ts";
 import { dockerDnsNames, serviceNamesOf } from "./services.ts";
-import { seconds } from "./units.ts";
+import { durationSeconds } from "./units.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
 type Members = readonly (readonly [string, ServiceSpec])[];
@@ -18,13 +18,13 @@ const supportedNetworkModes = ["", "host", "none", "bridge", "default"];
 
 /** The pod-level fields and the /etc/hosts settings. `members` are the services in the pod, starting with `service`. */
 export function podSettings(
-  context: Context,
+  context: ConversionContext,
   service: string,
   members: Members,
 ): { readonly fields: Fields; readonly hosts: Omit<ComposeSettings, "containers"> } {
   const specs = members.map(([, spec]) => spec);
   const [spec = {}] = specs;
-  for (const [member, memberSpec] of members) checkNamespaces(context, member, memberSpec, spec);
+  for (const [member, memberSpec] of members) checkLinuxNamespaces(context, member, memberSpec, spec);
   const sysctls = Object.entries(Object.assign({}, ...specs.map((serviceSpec) => serviceSpec.sysctls)));
   // supplementalGroups applies to every container of a pod. It is therefore not used if several services share the pod:
   // their groups are stored in the Compose settings annotation instead.
@@ -38,7 +38,7 @@ export function podSettings(
     ...fieldIfSet("supplementalGroups", [...new Set(groups)]),
   };
   const gracePeriods = members.map(([member, serviceSpec]) =>
-    seconds(serviceSpec.stop_grace_period, `services.${member}.stop_grace_period`),
+    durationSeconds(serviceSpec.stop_grace_period, `services.${member}.stop_grace_period`),
   );
   const extraHosts = Object.entries(spec.extra_hosts ?? {});
   // The names that /etc/hosts resolves to the node.
@@ -53,9 +53,9 @@ export function podSettings(
   const aliases = fixedHosts
     .filter((one) => !invalidAliasEntries.includes(one))
     .map(([name, ip]) => ({ ip, hostnames: [name] }));
-  const hasOwnDns = (spec.dns ?? []).length > 0;
+  const hasCustomDns = (spec.dns ?? []).length > 0;
   // A custom DNS server cannot resolve the project's services, so list them in /etc/hosts.
-  const serviceHosts = hasOwnDns
+  const serviceHosts = hasCustomDns
     ? [...context.specs].flatMap(([other, serviceSpec]) => serviceNamesOf(context, other, serviceSpec))
     : [];
   const usesHostNetwork = spec.network_mode === "host";
@@ -63,7 +63,7 @@ export function podSettings(
   const fields = {
     ...(usesHostNetwork ? { hostNetwork: true } : hostnameOf(context, service, spec)),
     ...fieldIfSet("hostAliases", aliases),
-    ...fieldIfSet("dnsPolicy", hasOwnDns ? "None" : usesHostNetwork ? "ClusterFirstWithHostNet" : undefined),
+    ...fieldIfSet("dnsPolicy", hasCustomDns ? "None" : usesHostNetwork ? "ClusterFirstWithHostNet" : undefined),
     ...dnsConfigOf(spec),
     ...(spec.pid === "host" ? { hostPID: true } : {}),
     ...(spec.ipc === "host" ? { hostIPC: true } : {}),
@@ -90,7 +90,7 @@ export function podSettings(
  * Returns the names that /etc/hosts resolves to the pod's own IP. In Docker, the names of a service with one replica
  * resolve to its container's address. Servers such as Kafka rely on this, because they bind to their own name.
  */
-function ownHostsOf(context: Context, service: string, spec: ServiceSpec): string[] {
+function ownHostsOf(context: ConversionContext, service: string, spec: ServiceSpec): string[] {
   const { deploy, scale, network_mode: mode } = spec;
   if (mode === "host" || mode === "none" || deploy?.mode === "global" || (deploy?.replicas ?? scale ?? 1) > 1)
     return [];
@@ -99,44 +99,49 @@ function ownHostsOf(context: Context, service: string, spec: ServiceSpec): strin
 }
 
 /** Reports Linux namespace settings that cannot be applied. `mainSpec` is the spec of the pod's main service. */
-function checkNamespaces({ note, reject }: Context, service: string, spec: ServiceSpec, owner: ServiceSpec): void {
+function checkLinuxNamespaces(
+  { note, reject }: ConversionContext,
+  service: string,
+  spec: ServiceSpec,
+  mainSpec: ServiceSpec,
+): void {
   const where = `services.${service}`;
   const { network_mode: mode = "", userns_mode: userNamespaceMode = "" } = spec;
-  const usesOtherPod = spec !== owner;
-  if (!usesOtherPod && !supportedNetworkModes.includes(mode))
+  const isSidecar = spec !== mainSpec;
+  if (!isSidecar && !supportedNetworkModes.includes(mode))
     reject(
       `${where}.network_mode: ${mode} is not supported, and the service would get its own network. Use service:NAME`,
     );
-  if (usesOtherPod && (spec.ports ?? []).length > 0)
+  if (isSidecar && (spec.ports ?? []).length > 0)
     throw new ComposeError(`${where}.ports cannot be used with network_mode: ${mode}. Publish them in that service`);
-  if (usesOtherPod)
+  if (isSidecar)
     note(
       `${where} runs as a container in the pod of the service whose network it uses, and is replaced and scaled with it`,
     );
-  if (usesOtherPod && owner.network_mode === "none")
+  if (isSidecar && mainSpec.network_mode === "none")
     note(`${where}.network_mode: the services have no network, except that they can connect to their own node`);
-  if (usesOtherPod && owner.cap_add?.some((name) => /NET_ADMIN$/i.test(name)))
+  if (isSidecar && mainSpec.cap_add?.some((name) => /NET_ADMIN$/i.test(name)))
     note(
       `${where}.network_mode: other services and the DNS server are outside the pod's subnet, in the Service CIDR (default: 10.43.0.0/16). If a VPN routes or filters all traffic, exempt that range`,
     );
   if (userNamespaceMode !== "" && userNamespaceMode !== "host")
     reject(`${where}.userns_mode: user namespaces are not supported. Remove the key`);
-  if (usesOtherPod && spec.runtime !== undefined && spec.runtime !== owner.runtime)
+  if (isSidecar && spec.runtime !== undefined && spec.runtime !== mainSpec.runtime)
     reject(`${where}.runtime: services that share a network need the same runtime`);
   for (const key of ["pid", "ipc"] as const) {
     const value = spec[key] ?? "";
     const isSupported =
       ["", "private", "shareable"].includes(value) ||
-      (usesOtherPod ? value === mode || value === owner[key] : value === "host");
+      (isSidecar ? value === mode || value === mainSpec[key] : value === "host");
     if (!isSupported) note(`${where}.${key}: ${value} is not supported and is ignored: it needs the same network_mode`);
-    if (usesOtherPod && owner[key] === "host" && value !== "host")
+    if (isSidecar && mainSpec[key] === "host" && value !== "host")
       reject(
         `${where} would share the host's ${key} namespace with the service whose network it uses. Set ${key}: host in both or in neither`,
       );
   }
 }
 
-function hostnameOf({ note }: Context, service: string, { hostname, domainname }: ServiceSpec): Fields {
+function hostnameOf({ note }: ConversionContext, service: string, { hostname, domainname }: ServiceSpec): Fields {
   if (domainname) note(`services.${service}.domainname is used only for DNS; the container's domain name is not set`);
   if (!hostname) return {};
   const validHostname = hostname.toLowerCase().replaceAll("_", "-");
@@ -158,7 +163,7 @@ function dnsConfigOf({ dns, dns_search: searches, dns_opt: dnsOptions }: Service
   return Object.keys(config).length === 0 ? {} : { dnsConfig: config };
 }
 
-function runtimeClassOf({ note }: Context, service: string, { runtime }: ServiceSpec): string | undefined {
+function runtimeClassOf({ note }: ConversionContext, service: string, { runtime }: ServiceSpec): string | undefined {
   if (!runtime || runtime === "runc") return undefined;
   note(`services.${service}.runtime: the pod starts only if there is a RuntimeClass named ${runtime}`);
   return runtime;

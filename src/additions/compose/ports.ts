@@ -1,22 +1,22 @@
 /** Decides how each entry of `ports` is published. */
-import type { Context } from "./context.ts";
+import type { ConversionContext } from "./context.ts";
 import { isIsolated } from "./networks.ts";
 import type { PortSpec, ServiceSpec } from "./service_spec.ts";
 
 export interface Ports {
   /** The ports that are published through a LoadBalancer Service. */
-  readonly balanced: readonly PortSpec[];
+  readonly loadBalancerPorts: readonly PortSpec[];
   /** The ports that are published as host ports, on the pod's node only. */
-  readonly onHost: readonly PortSpec[];
+  readonly hostPorts: readonly PortSpec[];
 }
 
 export const isLoopback = ({ host_ip: ip = "" }: PortSpec) => ip.startsWith("127.");
 export const hasHostIp = ({ host_ip: ip = "" }: PortSpec) => !["", "0.0.0.0", "::"].includes(ip);
 
-export function portsOf(context: Context, service: string, spec: ServiceSpec): Ports {
+export function portsOf(context: ConversionContext, service: string, spec: ServiceSpec): Ports {
   const { ports = [] } = spec;
   const note = (text: string) => context.note(`services.${service}.ports: ${text}`);
-  const noPorts = { balanced: [], onHost: [] };
+  const noPorts = { loadBalancerPorts: [], hostPorts: [] };
   if (ports.length === 0) return noPorts;
   if (spec.network_mode === "host") {
     note("they are ignored with network_mode: host, as in Docker");
@@ -37,11 +37,11 @@ export function portsOf(context: Context, service: string, spec: ServiceSpec): P
   // A port that is listed for both IPv4 and IPv6 is published once.
   const keyOf = (port: PortSpec) => `${port.protocol} ${port.published} ${hasHostIp(port) ? port.host_ip : ""}`;
   const uniquePorts = [...new Map(publishable.map((port) => [keyOf(port), port])).values()];
-  const onHost = uniquePorts.filter((port) => port.mode === "host" || hasHostIp(port));
-  const balanced = uniquePorts.filter((port) => !onHost.includes(port));
-  if (balanced.length > 0)
+  const hostPorts = uniquePorts.filter((port) => port.mode === "host" || hasHostIp(port));
+  const loadBalancerPorts = uniquePorts.filter((port) => !hostPorts.includes(port));
+  if (loadBalancerPorts.length > 0)
     note(
       "they are published on IPv4 only. A server that does not run the service forwards them, and hides the client's address",
     );
-  return { balanced, onHost };
+  return { loadBalancerPorts, hostPorts };
 }

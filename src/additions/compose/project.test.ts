@@ -6,7 +6,7 @@ import { readProject } from "./project.ts";
 import { shellSplit } from "./shell_split.ts";
 
 /** Reads a project from files in /app. Files whose names start with "compose" are merged in order. */
-async function project(
+async function readTestProject(
   files: Readonly<Record<string, string>>,
   environment: Readonly<Record<string, string>> = {},
   profiles: readonly string[] = [],
@@ -18,7 +18,7 @@ async function project(
   );
 }
 const errorOf = (files: Readonly<Record<string, string>>) =>
-  project(files).then(
+  readTestProject(files).then(
     () => "no error",
     (error: unknown) => String(error),
   );
@@ -26,13 +26,13 @@ const errorOf = (files: Readonly<Record<string, string>>) =>
 describe("several files are merged by the specification's rules", () => {
   const mergedService = async (one: string, other: string) => {
     const text = (service: string) => `services:\n  foo:\n${service.replace(/^/gm, "    ")}`;
-    return (await project({ "compose.yaml": text(one), "compose.override.yaml": text(other) })).services.foo;
+    return (await readTestProject({ "compose.yaml": text(one), "compose.override.yaml": text(other) })).services.foo;
   };
   test("maps are merged by key, and lists are concatenated", async () => {
     const service = await mergedService("labels: {a: '1', b: '2'}\ndns: [1.1.1.1]", "labels: [b=3]\ndns: 8.8.8.8");
     expect(service).toMatchObject({ labels: { a: "1", b: "3" }, dns: ["1.1.1.1", "8.8.8.8"] });
   });
-  test("a later command replaces the earlier one, also in string form", async () => {
+  test("a later command replaces the earlier one, even if it is written as a string", async () => {
     expect(await mergedService("command: [echo, foo]", "command: echo 'b a r'")).toMatchObject({
       command: ["echo", "b a r"],
     });
@@ -65,16 +65,16 @@ test("variables come from the shell, then from .env; defaults may be nested", as
     "compose.yaml":
       'services: {web: {image: "shop:${TAG}", command: ["${NAME}", "${A:-${B-none}}", "$$HOME", "${C:+x}"]}}',
   };
-  const { services, notes } = await project(files, { TAG: "2" });
+  const { services, notes } = await readTestProject(files, { TAG: "2" });
   expect(services.web).toEqual({ image: "shop:2", command: ["a b", "none", "$HOME", ""] });
   expect(notes).toEqual([]);
-  expect((await project({ "compose.yaml": "services: {web: {image: $GONE}}" })).notes).toEqual([
+  expect((await readTestProject({ "compose.yaml": "services: {web: {image: $GONE}}" })).notes).toEqual([
     "the variable GONE is not set, so an empty string is used",
   ]);
   expect(await errorOf({ "compose.yaml": "services: {web: {image: '${TAG:?set a tag}'}}" })).toContain(
     "services.web.image: the variable TAG is not set: set a tag",
   );
-  const variables = { values: {}, unset: () => undefined };
+  const variables = { values: {}, onUnset: () => undefined };
   expect(() => interpolate("${A", variables, "here")).toThrow("has an unclosed");
 });
 
@@ -85,15 +85,18 @@ test("extends and include resolve paths relative to the referenced file", async 
     "db/compose.yaml": "services: {db: {image: db, volumes: ['./data:/data']}}",
     "common/base.yaml": "services: {base: {image: base, env_file: base.env, labels: {a: b}}}",
   };
-  const { services } = await project({ ...files });
+  const { services } = await readTestProject({ ...files });
   expect(services.db?.volumes).toEqual([{ type: "bind", source: "/app/db/data", target: "/data" }]);
   expect(services.web).toEqual({ image: "web", env_file: [{ path: "/app/common/base.env" }], labels: { a: "b" } });
 });
 
 test("a profile enables its services, and depending on a disabled service is an error", async () => {
   const text = "services: {web: {image: a}, debug: {image: b, profiles: [tools]}}";
-  expect(Object.keys((await project({ "compose.yaml": text })).services)).toEqual(["web"]);
-  expect(Object.keys((await project({ "compose.yaml": text }, {}, ["tools"])).services)).toEqual(["web", "debug"]);
+  expect(Object.keys((await readTestProject({ "compose.yaml": text })).services)).toEqual(["web"]);
+  expect(Object.keys((await readTestProject({ "compose.yaml": text }, {}, ["tools"])).services)).toEqual([
+    "web",
+    "debug",
+  ]);
   const withDependency = "services: {web: {image: a, depends_on: [debug]}, debug: {image: b, profiles: [tools]}}";
   expect(await errorOf({ "compose.yaml": withDependency })).toContain("enabled only with --profile tools");
 });
@@ -122,12 +125,12 @@ test("CRLF and CR line endings are accepted", async () => {
       ".env": ["# of the shop", "", "TAG=1", 'TWO="a', 'b"', ""].join(end),
       "compose.yaml": ["# the shop", "services:", "  web:", "    image: shop:$TAG", "    command: [$TWO]"].join(end),
     };
-    expect((await project(files)).services.web).toEqual({ image: "shop:1", command: ["a\nb"] });
+    expect((await readTestProject(files)).services.web).toEqual({ image: "shop:1", command: ["a\nb"] });
   }
 });
 
 test("an included file has its own .env, but the including project's variables take precedence", async () => {
-  const { services } = await project({
+  const { services } = await readTestProject({
     "compose.yaml": "include: [a/one.yaml, {path: a/two.yaml, env_file: other.env}]",
     ".env": "TAG=outer",
     "a/.env": "TAG=inner\nNAME=beside",
@@ -150,7 +153,7 @@ test.each([
   expect(parseEnvFile(line, ".env", { SET: "set" })).toEqual({ A: value });
 });
 
-test("an env file in another encoding is rejected, unless only its comments are affected", () => {
+test("a non-UTF-8 env file is rejected, unless the invalid bytes are only in comments", () => {
   const read = (text: string, encoding: BufferEncoding) =>
     parseEnvFile(Buffer.from(text, encoding).toString(), ".env", {});
   expect(() => read("\uFEFFA=1", "utf16le")).toThrow(".env is UTF-16");
@@ -159,7 +162,7 @@ test("an env file in another encoding is rejected, unless only its comments are 
 });
 
 test("unquoted numbers keep all their digits, and a note reports a number that YAML rewrites", async () => {
-  const { services, notes } = await project({
+  const { services, notes } = await readTestProject({
     ".env": "PASSWORD=pa$word",
     "compose.yaml": `
 x-shared: &shared {ID: 1234567890123456789, LONG: 123456789012345678901234, DAY: 2024-01-02, VERSION: 1.10}

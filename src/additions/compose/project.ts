@@ -1,10 +1,10 @@
 import { isRecord } from "../../lib/record.ts";
 import { ComposeError } from "./compose_error.ts";
-import { derivedDomains, isCoolifyTemplate } from "./coolify.ts";
+import { derivedDomainVariables, isCoolifyTemplate } from "./coolify.ts";
 import { parseEnvFile } from "./env_file.ts";
-import { interpolate, interpolateAll, type Variables, VariableUses } from "./interpolation.ts";
+import { type InterpolationContext, interpolate, interpolateAll, VariableResolutions } from "./interpolation.ts";
 import { type Directive, mergeTrees } from "./merge.ts";
-import { type Tree, toLongSyntax, withDefaultContexts } from "./short_syntax.ts";
+import { toLongSyntax, withDefaultContexts, type YamlMapping } from "./short_syntax.ts";
 import { type YamlNumber, yamlNumber } from "./yaml_scalars.ts";
 
 /** The interface for reading the files that a Compose file refers to. */
@@ -41,15 +41,15 @@ export interface Project {
   readonly formerName?: string | undefined;
   /** The project directory (default: the directory of the first file). */
   readonly directory: string;
-  readonly services: Readonly<Record<string, Tree>>;
+  readonly services: Readonly<Record<string, YamlMapping>>;
   /** The names of all services, in the order in which the files declare them. */
   readonly order?: readonly string[];
   /** The services of inactive profiles. */
-  readonly inactive?: Readonly<Record<string, Tree>>;
-  readonly volumes: Readonly<Record<string, Tree>>;
-  readonly configs: Readonly<Record<string, Tree>>;
-  readonly secrets: Readonly<Record<string, Tree>>;
-  readonly networks: Readonly<Record<string, Tree>>;
+  readonly inactive?: Readonly<Record<string, YamlMapping>>;
+  readonly volumes: Readonly<Record<string, YamlMapping>>;
+  readonly configs: Readonly<Record<string, YamlMapping>>;
+  readonly secrets: Readonly<Record<string, YamlMapping>>;
+  readonly networks: Readonly<Record<string, YamlMapping>>;
   /** The other top-level keys of the files, except for `x-` extensions. */
   readonly otherKeys: readonly string[];
   /** The variables from the shell and from .env. */
@@ -59,7 +59,7 @@ export interface Project {
   /** The values of the substituted variables whose names suggest a password or a key. */
   readonly credentials?: readonly string[];
   /** The variables that each service and config references, by a key such as "services.web". */
-  readonly uses?: ReadonlyMap<string, VariableUses>;
+  readonly uses?: ReadonlyMap<string, VariableResolutions>;
   /** The absolute form of each path that is relative in the Compose files. */
   readonly relativePaths?: ReadonlySet<string>;
   /**
@@ -89,14 +89,18 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
     const text = await options.files.readText(path);
     if (text === undefined && options.envFiles !== undefined)
       throw new ComposeError(`the environment file ${path} does not exist`);
-    Object.assign(dotEnv, parseEnvFile(text ?? "", path, shell, { earlier: dotEnv, unset: onUnset }));
+    Object.assign(dotEnv, parseEnvFile(text ?? "", path, shell, { earlierValues: dotEnv, onUnset }));
   }
   const inputVariables = { ...dotEnv, ...shell };
-  const nameInFile = await nameIn(sources, { values: inputVariables, unset: onUnset });
+  const nameInFile = await readProjectName(sources, { values: inputVariables, onUnset });
   const name = inputVariables.COMPOSE_PROJECT_NAME || nameInFile || directory.slice(directory.lastIndexOf("/") + 1);
   const allText = sources.map(({ text }) => text).join("\n");
-  const domains = derivedDomains(allText, inputVariables);
-  const environment: Readonly<Record<string, string>> = { ...inputVariables, ...domains, COMPOSE_PROJECT_NAME: name };
+  const domainVariables = derivedDomainVariables(allText, inputVariables);
+  const environment: Readonly<Record<string, string>> = {
+    ...inputVariables,
+    ...domainVariables,
+    COMPOSE_PROJECT_NAME: name,
+  };
   const substitutedTexts = new Set<string>();
   const credentials = new Set<string>();
   const onSubstituted = (text: string, variables: readonly string[]) => {
@@ -109,10 +113,10 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
   const references: References = { uses: new Map(), relativePaths: new Set() };
   const reader = new Reader(
     options.files,
-    { values: environment, unset: onUnset, rewritten: onNumberRewritten, substituted: onSubstituted },
+    { values: environment, onUnset, onNumberRewritten, onSubstituted },
     references,
   );
-  let combined: Tree = {};
+  let combined: YamlMapping = {};
   for (const source of sources) {
     const { tree, directives } = await reader.read(source, directory);
     combined = mergeTrees(combined, tree, directives);
@@ -124,13 +128,13 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
   ) as Pick<Project, (typeof sectionNames)[number]>;
   // Decide whether `formerName` can apply. Older Wherry versions read COMPOSE_PROJECT_NAME only from the shell, and had
   // no --env-file flag.
-  const isNamedByDotEnv = !shell.COMPOSE_PROJECT_NAME && !options.envFiles?.length;
+  const mayHaveFormerName = !shell.COMPOSE_PROJECT_NAME && !options.envFiles?.length;
   const services = activeServices(sections.services, profiles);
   return {
     ...sections,
     ...references,
     name,
-    formerName: isNamedByDotEnv && nameInFile !== name ? nameInFile || undefined : undefined,
+    formerName: mayHaveFormerName && nameInFile !== name ? nameInFile || undefined : undefined,
     otherKeys: Object.keys(combined).filter(
       (key) => !key.startsWith("x-") && ![...sectionNames, "name", "version"].includes(key),
     ),
@@ -150,7 +154,10 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
  * Returns the top-level `name` from the last file that has one. The name is read before everything else, because the
  * files can refer to it as $COMPOSE_PROJECT_NAME.
  */
-async function nameIn(sources: readonly Source[], variables: Variables): Promise<string | undefined> {
+async function readProjectName(
+  sources: readonly Source[],
+  variables: InterpolationContext,
+): Promise<string | undefined> {
   for (const { path, text } of sources.toReversed()) {
     const { value } = await parse(path, text);
     if (isRecord(value) && value.name) return interpolate(String(value.name), variables, "name");
@@ -164,7 +171,7 @@ function withoutUndefined(values: Readonly<Record<string, string | undefined>>):
   );
 }
 
-function section(combined: Tree, sectionName: string): Readonly<Record<string, Tree>> {
+function section(combined: YamlMapping, sectionName: string): Readonly<Record<string, YamlMapping>> {
   const entries = combined[sectionName] ?? {};
   if (!isRecord(entries)) throw new ComposeError(`${sectionName} must be a map of names`);
   return Object.fromEntries(
@@ -177,10 +184,10 @@ function section(combined: Tree, sectionName: string): Readonly<Record<string, T
 
 /** The services that have no profile, or an enabled profile. */
 function activeServices(
-  services: Readonly<Record<string, Tree>>,
+  services: Readonly<Record<string, YamlMapping>>,
   profiles: readonly string[],
-): Readonly<Record<string, Tree>> {
-  const isActive = ({ profiles: serviceProfiles }: Tree) =>
+): Readonly<Record<string, YamlMapping>> {
+  const isActive = ({ profiles: serviceProfiles }: YamlMapping) =>
     !Array.isArray(serviceProfiles) ||
     serviceProfiles.length === 0 ||
     serviceProfiles.some((one) => profiles.includes(String(one)) || profiles.includes("*"));
@@ -218,7 +225,7 @@ export function resolvePath(directory: string, path: string, home: string | unde
 }
 
 /** Resolves the `device` of each volume with bind options, because it may be a relative path. */
-function withResolvedDevices(volumes: Tree, resolve: (path: string) => string): Tree {
+function withResolvedDevices(volumes: YamlMapping, resolve: (path: string) => string): YamlMapping {
   return Object.fromEntries(
     Object.entries(volumes).map(([name, entry]) => {
       if (!isRecord(entry) || !isRecord(entry.driver_opts)) return [name, entry];
@@ -231,26 +238,31 @@ function withResolvedDevices(volumes: Tree, resolve: (path: string) => string): 
 }
 
 interface ReadResult {
-  readonly tree: Tree;
+  readonly tree: YamlMapping;
   readonly directives: readonly Directive[];
 }
 
 interface References {
-  readonly uses: Map<string, VariableUses>;
+  readonly uses: Map<string, VariableResolutions>;
   readonly relativePaths: Set<string>;
 }
 
 /** Reads Compose files, and resolves `include` and `extends`. */
 class Reader {
   readonly #files: ProjectFiles;
-  readonly #variables: Variables;
+  readonly #variables: InterpolationContext;
   readonly #home: string | undefined;
   readonly #includeStack: string[];
   readonly #references: References;
   /** Maps the interpolated definition of each service and config to the variables that it references. */
-  readonly #usesOf = new Map<unknown, VariableUses>();
+  readonly #variablesByDefinition = new Map<unknown, VariableResolutions>();
 
-  constructor(files: ProjectFiles, variables: Variables, references: References, includeStack: string[] = []) {
+  constructor(
+    files: ProjectFiles,
+    variables: InterpolationContext,
+    references: References,
+    includeStack: string[] = [],
+  ) {
     this.#references = references;
     this.#includeStack = includeStack;
     this.#files = files;
@@ -270,7 +282,7 @@ class Reader {
     const services: Record<string, unknown> = {};
     for (const [name, service] of Object.entries(isRecord(interpolated.services) ? interpolated.services : {})) {
       if (service !== null && !isRecord(service)) throw new ComposeError(`${path}: services.${name} must be a map`);
-      const uses = this.#recordUses(`services.${name}`, service);
+      const uses = this.#recordVariableUses(`services.${name}`, service);
       services[name] = await this.#resolveExtends(
         toLongSyntax(service ?? {}, `services.${name}`, resolve),
         name,
@@ -280,7 +292,7 @@ class Reader {
       );
     }
     for (const [name, config] of Object.entries(isRecord(interpolated.configs) ? interpolated.configs : {}))
-      this.#recordUses(`configs.${name}`, config);
+      this.#recordVariableUses(`configs.${name}`, config);
     const withResolvedFiles = (sectionName: string) =>
       Object.fromEntries(
         Object.entries(isRecord(interpolated[sectionName]) ? interpolated[sectionName] : {}).map(([name, entry]) => [
@@ -292,8 +304,8 @@ class Reader {
     const volumes = isRecord(interpolated.volumes)
       ? { volumes: withResolvedDevices(interpolated.volumes, resolve) }
       : {};
-    const { include, ...ownFields } = { ...interpolated, ...resolved, ...volumes } as Tree;
-    let tree: Tree = {};
+    const { include, ...ownFields } = { ...interpolated, ...resolved, ...volumes } as YamlMapping;
+    let tree: YamlMapping = {};
     for (const one of include === undefined ? [] : [include].flat())
       tree = mergeTrees(tree, await this.#readIncluded(one, directory));
     this.#includeStack.pop();
@@ -313,19 +325,19 @@ class Reader {
       const [before, after] = [file[sectionName], interpolated[sectionName]];
       if (!isRecord(before) || !isRecord(after)) continue;
       for (const [name, entry] of Object.entries(before)) {
-        const uses = new VariableUses();
-        interpolateAll(entry, { values: this.#variables.values, unset: () => undefined, used: uses.add }, "");
-        this.#usesOf.set(after[name], uses);
+        const uses = new VariableResolutions();
+        interpolateAll(entry, { values: this.#variables.values, onUnset: () => undefined, onReference: uses.add }, "");
+        this.#variablesByDefinition.set(after[name], uses);
       }
     }
     return interpolated;
   }
 
   /** Adds the variables that `entry` references to the set stored under `key`, and returns that set. */
-  #recordUses(key: string, entry: unknown): VariableUses {
-    const uses = this.#references.uses.get(key) ?? new VariableUses();
+  #recordVariableUses(key: string, entry: unknown): VariableResolutions {
+    const uses = this.#references.uses.get(key) ?? new VariableResolutions();
     this.#references.uses.set(key, uses);
-    uses.addAll(this.#usesOf.get(entry));
+    uses.addAll(this.#variablesByDefinition.get(entry));
     return uses;
   }
 
@@ -339,12 +351,12 @@ class Reader {
    * Reads an included project. Its paths are relative to the directory of its first file, and its .env supplies the
    * variables that the including project does not set.
    */
-  async #readIncluded(entry: unknown, directory: string): Promise<Tree> {
+  async #readIncluded(entry: unknown, directory: string): Promise<YamlMapping> {
     const {
       path,
       project_directory: projectDirectory,
       env_file: envFiles,
-    }: Tree = isRecord(entry) ? entry : { path: entry };
+    }: YamlMapping = isRecord(entry) ? entry : { path: entry };
     const resolve = (one: unknown) => resolvePath(directory, String(one), this.#home);
     const paths = [path].flat().map(resolve);
     const base = projectDirectory === undefined ? directoryOf(paths[0] ?? directory) : resolve(projectDirectory);
@@ -357,21 +369,27 @@ class Reader {
           : (await this.#readSource(file, "referenced by include")).text;
       Object.assign(
         envFileValues,
-        parseEnvFile(text ?? "", file, outerValues, { earlier: envFileValues, unset: this.#variables.unset }),
+        parseEnvFile(text ?? "", file, outerValues, { earlierValues: envFileValues, onUnset: this.#variables.onUnset }),
       );
     }
     const variables = { ...this.#variables, values: { ...envFileValues, ...outerValues } };
     const reader = new Reader(this.#files, variables, this.#references, this.#includeStack);
-    let tree: Tree = {};
+    let tree: YamlMapping = {};
     for (const one of paths) {
-      const read = await reader.read(await this.#readSource(one, "referenced by include"), base);
-      tree = mergeTrees(tree, read.tree, read.directives);
+      const result = await reader.read(await this.#readSource(one, "referenced by include"), base);
+      tree = mergeTrees(tree, result.tree, result.directives);
     }
     return withDefaultContexts(tree, base);
   }
 
   /** Resolves `extends`. The service's own settings override the inherited ones. */
-  async #resolveExtends(service: Tree, name: string, file: Tree, directory: string, uses: VariableUses): Promise<Tree> {
+  async #resolveExtends(
+    service: YamlMapping,
+    name: string,
+    file: YamlMapping,
+    directory: string,
+    uses: VariableResolutions,
+  ): Promise<YamlMapping> {
     const { extends: extendsValue, ...ownFields } = service;
     if (extendsValue === undefined) return service;
     const { file: baseFile, service: base = name } = isRecord(extendsValue)
@@ -383,11 +401,11 @@ class Reader {
     if (typeof baseFile === "string") {
       const source = await this.#readSource(resolvePath(directory, baseFile, this.#home), `referenced by ${where}`);
       baseDirectory = directoryOf(source.path);
-      tree = this.#interpolateFile((await parse(source.path, source.text)).value) as Tree;
+      tree = this.#interpolateFile((await parse(source.path, source.text)).value) as YamlMapping;
     } else if (base === name) throw new ComposeError(`${where}: it extends itself`);
     const baseService = isRecord(tree.services) ? tree.services[String(base)] : undefined;
     if (!isRecord(baseService)) throw new ComposeError(`${where}: there is no service ${String(base)}`);
-    uses.addAll(this.#usesOf.get(baseService));
+    uses.addAll(this.#variablesByDefinition.get(baseService));
     const resolve = (path: string) => this.#resolve(baseDirectory, path);
     const baseLongForm = toLongSyntax(baseService, `services.${String(base)}`, resolve);
     return mergeTrees(await this.#resolveExtends(baseLongForm, String(base), tree, baseDirectory, uses), ownFields);

@@ -1,10 +1,10 @@
 /** Turns the routing labels of Traefik and caddy-docker-proxy, and Coolify's domain variables, into Ingresses. */
 import { type TlsMode, tlsAnnotation } from "../wherry_api/networking/tls_annotation.ts";
 import { ComposeError } from "./compose_error.ts";
-import type { ComposedObject, Context } from "./context.ts";
-import { declaredDomain, domainOf } from "./coolify.ts";
+import type { ComposedObject, ConversionContext } from "./context.ts";
+import { declaredRoute, domainOf } from "./coolify.ts";
 import { objectName } from "./names.ts";
-import { ownerOf } from "./pod_groups.ts";
+import { mainServiceOf } from "./pod_groups.ts";
 import type { ServiceSpec } from "./service_spec.ts";
 
 type Labels = ReadonlyMap<string, string>;
@@ -16,12 +16,12 @@ export interface Route {
   readonly port: number | undefined;
   readonly tls: TlsMode | undefined;
   /** Why the route cannot become an Ingress. */
-  readonly obstacle: string | undefined;
+  readonly unsupportedReason: string | undefined;
   /** True if the Service targets `port` by name instead of by number. See `namedDomainPort`. */
   readonly isPortNamed?: boolean;
 }
 
-export const isHost = (host: string): boolean =>
+export const isHostname = (host: string): boolean =>
   /^(\*\.)?[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$/.test(host) && !/^[\d.]+$/.test(host);
 const listOf = (text = "") => text.split(/[\s,]+/).filter((word) => word !== "");
 
@@ -41,7 +41,7 @@ function traefikRoutes(labels: Labels, labelsOfAllServices: readonly Labels[]): 
    * Only two kinds of middleware can be ignored: HTTPS redirects, which Wherry's ingress proxy performs anyway, and
    * compression, which is optional.
    */
-  const isHarmless = (middleware: string) => {
+  const canIgnoreMiddleware = (middleware: string) => {
     const prefix = `traefik.http.middlewares.${middleware.replace(/@docker$/, "")}.`;
     const middlewareKeys = labelsOfAllServices.flatMap((each) =>
       [...each.keys()].filter((key) => key.startsWith(prefix)),
@@ -64,10 +64,12 @@ function traefikRoutes(labels: Labels, labelsOfAllServices: readonly Labels[]): 
       labels.get(`traefik.http.services.${serviceName ?? [...services][0]}.loadbalancer.${name}`);
     const entryPoints = listOf(option("entrypoints"));
     const isSecure = option("tls") === "true" || entryPoints.some((name) => /^(websecure|https)$/.test(name));
-    const unsupportedMiddleware = listOf(option("middlewares")?.toLowerCase()).find((name) => !isHarmless(name));
+    const unsupportedMiddleware = listOf(option("middlewares")?.toLowerCase()).find(
+      (name) => !canIgnoreMiddleware(name),
+    );
     const customEntryPoint = entryPoints.find((name) => !/^(web|websecure|https?)$/.test(name));
-    const obstacles = [
-      (hosts.length === 0 || !hosts.every(isHost)) && `the rule of the router ${router} is not supported`,
+    const unsupportedReasons = [
+      (hosts.length === 0 || !hosts.every(isHostname)) && `the rule of the router ${router} is not supported`,
       unsupportedMiddleware !== undefined &&
         `the middleware ${unsupportedMiddleware} is not supported, and it may restrict access`,
       customEntryPoint !== undefined && `the entry point ${customEntryPoint} may not be public`,
@@ -79,13 +81,14 @@ function traefikRoutes(labels: Labels, labelsOfAllServices: readonly Labels[]): 
     ];
     const tls = option("tls.certresolver") ? "auto" : isSecure ? "internal" : undefined;
     const port = Number(backendOption("server.port")) || undefined;
-    return { hosts, path, port, tls, obstacle: obstacles.find((text) => text !== false) };
+    return { hosts, path, port, tls, unsupportedReason: unsupportedReasons.find((text) => text !== false) };
   });
   const unsupportedKey = keys.find((key) => /^traefik\.(tcp|udp)\.routers\.|^traefik\.(.+\.)?frontend\./.test(key));
   const usesDefaultRouter = routes.length === 0 && labels.get("traefik.enable") === "true";
   if (unsupportedKey === undefined && !usesDefaultRouter) return routes;
-  const obstacle = unsupportedKey === undefined ? "no router has a rule" : `${unsupportedKey} is not supported`;
-  return [...routes, { hosts: [], path: "/", port: undefined, tls: undefined, obstacle }];
+  const unsupportedReason =
+    unsupportedKey === undefined ? "no router has a rule" : `${unsupportedKey} is not supported`;
+  return [...routes, { hosts: [], path: "/", port: undefined, tls: undefined, unsupportedReason }];
 }
 
 function caddyRoutes(labels: Labels): Route[] {
@@ -99,21 +102,31 @@ function caddyRoutes(labels: Labels): Route[] {
     const unsupportedKey = [...labels.keys()].find(
       (key) => key.startsWith(`${site}.`) && !/^(reverse_proxy|encode|tls)$/.test(key.slice(site.length + 1)),
     );
-    const obstacles = [
+    const unsupportedReasons = [
       unsupportedKey !== undefined && `${unsupportedKey} is not supported, and it may restrict access`,
-      (hosts.length === 0 || !hosts.every(isHost)) && `the address of ${site} is not a hostname`,
+      (hosts.length === 0 || !hosts.every(isHostname)) && `the address of ${site} is not a hostname`,
       upstream === null && `${site}.reverse_proxy is not {{upstreams PORT}}`,
     ];
     const tls = addresses.startsWith("http://") ? undefined : issuer === "internal" ? "internal" : "auto";
     return [
-      { hosts, path: "/", port: Number(upstream?.[1] ?? 80), tls, obstacle: obstacles.find((text) => text !== false) },
+      {
+        hosts,
+        path: "/",
+        port: Number(upstream?.[1] ?? 80),
+        tls,
+        unsupportedReason: unsupportedReasons.find((text) => text !== false),
+      },
     ];
   });
 }
 
-function coolifyRoutes({ project, note }: Context, service: string, { environment = {} }: ServiceSpec): Route[] {
+function coolifyRoutes(
+  { project, note }: ConversionContext,
+  service: string,
+  { environment = {} }: ServiceSpec,
+): Route[] {
   return Object.entries(environment).flatMap(([name, value]): Route[] => {
-    const declared = declaredDomain(service, name, value, project.isCoolify === true);
+    const declared = declaredRoute(service, name, value, project.isCoolify === true);
     if (declared === undefined) return [];
     const domain = domainOf(name, project.environment);
     if (domain === undefined) {
@@ -122,14 +135,15 @@ function coolifyRoutes({ project, note }: Context, service: string, { environmen
       );
       return [];
     }
-    const { hosts, isPlain } = domain;
+    const { hosts, isPlainHttp } = domain;
     const path = `${domain.path}${declared.path}`.replace(/\/+$/, "") || "/";
-    const obstacle = hosts.every(isHost) && /^[\w./~-]+$/.test(path) ? undefined : `${name} is not a hostname or a URL`;
-    return [{ hosts, path, port: declared.port, tls: isPlain ? undefined : "auto", obstacle }];
+    const unsupportedReason =
+      hosts.every(isHostname) && /^[\w./~-]+$/.test(path) ? undefined : `${name} is not a hostname or a URL`;
+    return [{ hosts, path, port: declared.port, tls: isPlainHttp ? undefined : "auto", unsupportedReason }];
   });
 }
 
-function routesInFile(context: Context, service: string, spec: ServiceSpec): Route[] {
+function routesInFile(context: ConversionContext, service: string, spec: ServiceSpec): Route[] {
   const labels = labelsOf(spec);
   return [
     ...traefikRoutes(labels, [...context.specs.values()].map(labelsOf)),
@@ -143,7 +157,7 @@ function routesInFile(context: Context, service: string, spec: ServiceSpec): Rou
  * port gets the name `imagePortName`. A name is preferred to a number, because Kubernetes resolves it separately for
  * each pod. The old pods therefore keep serving during a rollout that changes the port number.
  */
-export function namedDomainPort(context: Context, service: string, spec: ServiceSpec): number | undefined {
+export function namedDomainPort(context: ConversionContext, service: string, spec: ServiceSpec): number | undefined {
   if (context.domain?.service !== service || spec.network_mode !== undefined) return undefined;
   // If a route in the file has no port, `imagePortName` is already in use for the image's lowest port.
   return routesInFile(context, service, spec).some(targetsPortByName) ? undefined : context.domain.port;
@@ -160,14 +174,14 @@ export const targetsPortByName = ({ port, isPortNamed }: Pick<Route, "port" | "i
  * Returns the service's routes that become Ingresses. If any route is unsupported, adds a note about it and returns no
  * routes.
  */
-export function routesOf(context: Context, service: string, spec: ServiceSpec): Route[] {
-  const { specs, names, note } = context;
+export function routesOf(context: ConversionContext, service: string, spec: ServiceSpec): Route[] {
+  const { specs, objectNames, note } = context;
   const domain = context.domain?.service === service ? context.domain : undefined;
   const parsedRoutes = routesInFile(context, service, spec);
   if (domain !== undefined) {
     const { host, port, tls } = domain;
     const isPortNamed = namedDomainPort(context, service, spec) !== undefined;
-    parsedRoutes.push({ hosts: [host], path: "/", port, isPortNamed, tls, obstacle: undefined });
+    parsedRoutes.push({ hosts: [host], path: "/", port, isPortNamed, tls, unsupportedReason: undefined });
   }
   const [proxyService] =
     [...specs].find(([, { ports }]) => ports?.some(({ published }) => published === 80 || published === 443)) ?? [];
@@ -180,7 +194,7 @@ export function routesOf(context: Context, service: string, spec: ServiceSpec): 
     ...(spec.expose ?? []).map((text) => Number.parseInt(text, 10)),
   ]);
   // Nodes report an image's exposed ports only for a pod's main service, not for services that share its network.
-  const canUseImagePort = ownerOf(specs, service) === service;
+  const canUseImagePort = mainServiceOf(specs, service) === service;
   const routes = parsedRoutes.map((route) => {
     const port = route.port ?? (declaredPorts.size > 0 ? Math.min(...declaredPorts) : undefined);
     const proxyConflict =
@@ -189,23 +203,24 @@ export function routesOf(context: Context, service: string, spec: ServiceSpec): 
     return {
       ...route,
       port,
-      obstacle: route.obstacle ?? proxyConflict ?? (port || canUseImagePort ? undefined : "no port is given"),
+      unsupportedReason:
+        route.unsupportedReason ?? proxyConflict ?? (port || canUseImagePort ? undefined : "no port is given"),
     };
   });
   // If any route is unsupported, create none. That route may restrict access, and another route to the same host would
   // bypass the restriction.
-  const unsupportedRoutes = routes.filter(({ obstacle }) => obstacle !== undefined);
+  const unsupportedRoutes = routes.filter(({ unsupportedReason }) => unsupportedReason !== undefined);
   if (unsupportedRoutes.length === 0) return routes;
   if (domain !== undefined)
     throw new ComposeError(
-      `services.${service}: the domain ${domain.host} cannot be added, because ${unsupportedRoutes[0]?.obstacle}`,
+      `services.${service}: the domain ${domain.host} cannot be added, because ${unsupportedRoutes[0]?.unsupportedReason}`,
     );
-  const name = names.get(ownerOf(specs, service));
+  const name = objectNames.get(mainServiceOf(specs, service));
   const portFlag = (port: number | undefined) =>
     port === undefined && canUseImagePort ? "" : ` --port ${port ?? "PORT"}`;
-  for (const { hosts, port, tls, obstacle } of unsupportedRoutes)
+  for (const { hosts, port, tls, unsupportedReason } of unsupportedRoutes)
     note(
-      `services.${service}.labels: no Ingress is created, because ${obstacle}. To publish the service without these labels' options, run: wherry expose deployment ${name} --name ${name}-http${portFlag(port)} --host ${hosts[0] ?? "HOSTNAME"}${tls ? ` --tls ${tls}` : ""}`,
+      `services.${service}.labels: no Ingress is created, because ${unsupportedReason}. To publish the service without these labels' options, run: wherry expose deployment ${name} --name ${name}-http${portFlag(port)} --host ${hosts[0] ?? "HOSTNAME"}${tls ? ` --tls ${tls}` : ""}`,
     );
   return [];
 }
@@ -214,11 +229,11 @@ export function routesOf(context: Context, service: string, spec: ServiceSpec): 
  * Returns the name of the extra Service for routes that target a named port. That Service forwards port 80 to the
  * `namedDomainPort` if there is one, and otherwise to the image's lowest exposed port.
  */
-export const imagePortService = (backend: string) => `${backend.slice(0, 52).replace(/-+$/, "")}-image-port`;
+export const namedPortServiceName = (backend: string) => `${backend.slice(0, 52).replace(/-+$/, "")}-image-port`;
 
 /** Builds one Ingress for each TLS mode. If any route of a host uses TLS, all routes of that host do. */
 export function ingressesOf(
-  { labels }: Context,
+  { labels }: ConversionContext,
   service: string,
   backend: string,
   routes: readonly Route[],
@@ -244,7 +259,7 @@ export function ingressesOf(
             pathType: "Prefix",
             backend: {
               service: targetsPortByName(route)
-                ? { name: imagePortService(backend), port: { number: 80 } }
+                ? { name: namedPortServiceName(backend), port: { number: 80 } }
                 : { name: backend, port: { number: route.port } },
             },
           })),

@@ -33,22 +33,23 @@ function withTemplate<T extends object>(workload: T, template: Template): T {
  *   changed, the legacy template is kept, so that the pods do not restart.
  * `applied` is the last applied version of the workload. `mounts` are the mounts of its Compose services.
  */
-export function withRunningTemplate<T extends object>(workload: T, applied: unknown, mounts: readonly Mount[]): T {
-  const next = templateOf(workload);
+export function alignWithRunningTemplate<T extends object>(workload: T, applied: unknown, mounts: readonly Mount[]): T {
+  const newTemplate = templateOf(workload);
   const requiredDirectories = (template: Template) =>
     template.spec.volumes?.flatMap(({ hostPath }) =>
       hostPath?.type === "Directory" && !hostPath.path.startsWith("/dev/") ? [hostPath] : [],
     ) ?? [];
   const running = templateOf(applied);
-  if (next === undefined || running === undefined || requiredDirectories(next).length === 0) return workload;
+  if (newTemplate === undefined || running === undefined || requiredDirectories(newTemplate).length === 0)
+    return workload;
   const node = running.spec.nodeSelector?.[hostnameLabel];
   const isMounted = ({ path }: { readonly path: string }) =>
     running.spec.volumes?.some(({ hostPath }) => hostPath?.path === path);
-  if (node !== undefined && requiredDirectories(next).some(isMounted))
-    next.spec.nodeSelector ??= { [hostnameLabel]: node };
-  const legacyTemplate = structuredClone(next);
+  if (node !== undefined && requiredDirectories(newTemplate).some(isMounted))
+    newTemplate.spec.nodeSelector ??= { [hostnameLabel]: node };
+  const legacyTemplate = structuredClone(newTemplate);
   for (const hostPath of requiredDirectories(legacyTemplate)) hostPath.type = "DirectoryOrCreate";
   const isPinnedByMount = mounts.some(({ backing }) => backing.type === "hostPath" && backing.node !== undefined);
   if (isPinnedByMount && running.spec.nodeSelector === undefined) delete legacyTemplate.spec.nodeSelector;
-  return withTemplate(workload, goJson(legacyTemplate) === goJson(running) ? legacyTemplate : next);
+  return withTemplate(workload, goJson(legacyTemplate) === goJson(running) ? legacyTemplate : newTemplate);
 }

@@ -29,8 +29,8 @@ export function inactiveGuests({ inactive = {} }: Project): string[] {
  * Enables the inactive guests that are already running. Docker Compose would leave their containers running, but here
  * they would be dropped from the pod unless they are enabled.
  */
-export function withRunningGuests(project: Project, running: readonly string[]): Project {
-  const guests = inactiveGuests(project).filter((name) => running.includes(objectName(name)));
+export function withRunningGuests(project: Project, runningServiceNames: readonly string[]): Project {
+  const guests = inactiveGuests(project).filter((name) => runningServiceNames.includes(objectName(name)));
   if (guests.length === 0) return project;
   return withServices(project, withDependencies({ services: { ...project.services, ...project.inactive } }, guests));
 }

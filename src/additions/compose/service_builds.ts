@@ -1,6 +1,6 @@
 /** Lists the images that a project builds, and assigns the built images to its services. */
 import { imageOf } from "./container.ts";
-import type { BuiltImages, Context } from "./context.ts";
+import type { BuiltImages, ConversionContext } from "./context.ts";
 import { lookUp } from "./interpolation.ts";
 import type { Project } from "./project.ts";
 import type { ServiceSpec } from "./service_spec.ts";
@@ -20,7 +20,7 @@ export interface ServiceBuild {
   readonly secrets: readonly BuildSecret[];
 }
 
-export function serviceBuilds({ project, specs }: Pick<Context, "project" | "specs">): ServiceBuild[] {
+export function serviceBuilds({ project, specs }: Pick<ConversionContext, "project" | "specs">): ServiceBuild[] {
   return [...specs].flatMap(([service, spec]) => {
     const { build } = spec;
     if (build === undefined) return [];
@@ -31,7 +31,7 @@ export function serviceBuilds({ project, specs }: Pick<Context, "project" | "spe
       service,
       image: imageOf({ project }, service, spec),
       build: { ...build, args: Object.fromEntries(args) },
-      secrets: (build.secrets ?? []).map(({ source, target }) => buildSecret(project, source, target ?? source)),
+      secrets: (build.secrets ?? []).map(({ source, target }) => resolveBuildSecret(project, source, target ?? source)),
     };
   });
 }
@@ -40,7 +40,7 @@ export function serviceBuilds({ project, specs }: Pick<Context, "project" | "spe
  * Resolves a build secret. If the secret is unusable, returns the problem instead of throwing, because a deploy that
  * builds nothing does not need the secret.
  */
-function buildSecret(project: Project, name: string, id: string): BuildSecret {
+function resolveBuildSecret(project: Project, name: string, id: string): BuildSecret {
   const { file, environment: variable } = project.secrets[name] ?? {};
   if (typeof file === "string") return { id, file };
   if (typeof variable !== "string") return { id, problem: `declare secrets.${name} with file or environment` };
@@ -57,9 +57,9 @@ export const shortImageName = (image: string): string =>
  * that another service builds.
  */
 export function assignBuiltImages(
-  { project, specs }: Pick<Context, "project" | "specs">,
+  { project, specs }: Pick<ConversionContext, "project" | "specs">,
   images: BuiltImages,
-): Context["builtImages"] {
+): ConversionContext["builtImages"] {
   const byService = new Map(Object.entries(images));
   const byTag = new Map(
     serviceBuilds({ project, specs }).map(({ service, image }) => [shortImageName(image), byService.get(service)]),

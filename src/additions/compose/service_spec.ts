@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { ComposeError } from "./compose_error.ts";
-import type { Tree } from "./short_syntax.ts";
+import type { YamlMapping } from "./short_syntax.ts";
 import { ignoredKeyNotes, unsupportedKeys } from "./unsupported.ts";
 
 /**
@@ -9,9 +9,9 @@ import { ignoredKeyNotes, unsupportedKeys } from "./unsupported.ts";
 const text = z.union([z.string(), z.number(), z.boolean()]).transform(String);
 const number = z.union([z.number(), z.string().regex(/^-?\d+(\.\d+)?$/)]).transform(Number);
 const boolean = z.union([z.boolean(), z.enum(["true", "false"]).transform((word) => word === "true")]);
-const texts = z.array(text);
+const textList = z.array(text);
 const integer = number.pipe(z.number().int());
-const map = z.record(z.string(), text.nullable());
+const textMap = z.record(z.string(), text.nullable());
 
 export const PortSpec = z.object({
   target: number,
@@ -47,8 +47,8 @@ export type FileSpec = z.infer<typeof FileSpec>;
 const DeviceRequestSpec = z.object({
   driver: z.string().optional(),
   count: z.union([z.literal("all"), integer]).optional(),
-  device_ids: texts.optional(),
-  capabilities: texts.optional(),
+  device_ids: textList.optional(),
+  capabilities: textList.optional(),
   options: z.record(z.string(), text).optional(),
 });
 export type DeviceRequestSpec = z.infer<typeof DeviceRequestSpec>;
@@ -65,10 +65,10 @@ const ResourceAmounts = z.object({ cpus: text.optional(), memory: text.optional(
 const Deploy = z.object({
   mode: z.enum(["global", "replicated", "replicated-job", "global-job"]).optional(),
   replicas: number.optional(),
-  labels: map.optional(),
+  labels: textMap.optional(),
   update_config: z.object({ order: z.enum(["start-first", "stop-first"]).optional() }).optional(),
   endpoint_mode: z.string().optional(),
-  placement: z.object({ constraints: texts.optional() }).optional(),
+  placement: z.object({ constraints: textList.optional() }).optional(),
   resources: z
     .object({
       limits: ResourceAmounts.extend({ pids: number.optional() }).optional(),
@@ -79,7 +79,7 @@ const Deploy = z.object({
 });
 
 const HealthCheck = z.object({
-  test: z.union([z.string(), texts]).optional(),
+  test: z.union([z.string(), textList]).optional(),
   interval: text.optional(),
   timeout: text.optional(),
   retries: number.optional(),
@@ -92,13 +92,13 @@ export type HealthCheck = z.infer<typeof HealthCheck>;
 
 /** The supported keys of a service, in the long syntax. */
 const fields = {
-  annotations: map.optional(),
+  annotations: textMap.optional(),
   build: z
     .object({
       context: z.string(),
       dockerfile: z.string().optional(),
       target: z.string().optional(),
-      args: map.optional(),
+      args: textMap.optional(),
       dockerfile_inline: z.string().optional(),
       secrets: z.array(z.object({ source: text, target: text.optional() })).optional(),
       additional_contexts: z.record(z.string(), z.string()).optional(),
@@ -112,9 +112,9 @@ const fields = {
       pull: boolean.optional(),
     })
     .optional(),
-  cap_add: texts.optional(),
-  cap_drop: texts.optional(),
-  command: texts.nullish(),
+  cap_add: textList.optional(),
+  cap_drop: textList.optional(),
+  command: textList.nullish(),
   configs: z.array(FileSpec).optional(),
   container_name: text.optional(),
   cpu_period: number.optional(),
@@ -132,7 +132,7 @@ const fields = {
     )
     .optional(),
   deploy: Deploy.optional(),
-  device_cgroup_rules: texts.optional(),
+  device_cgroup_rules: textList.optional(),
   devices: z
     .array(
       z.object({
@@ -145,36 +145,36 @@ const fields = {
       }),
     )
     .optional(),
-  dns: texts.optional(),
-  dns_opt: texts.optional(),
+  dns: textList.optional(),
+  dns_opt: textList.optional(),
   domainname: text.optional(),
-  dns_search: texts.optional(),
-  entrypoint: texts.nullish(),
+  dns_search: textList.optional(),
+  entrypoint: textList.nullish(),
   env_file: z
     .array(z.object({ path: z.string(), required: boolean.default(true), format: z.literal("raw").optional() }))
     .optional(),
-  environment: map.optional(),
-  expose: texts.optional(),
-  extra_hosts: map.optional(),
+  environment: textMap.optional(),
+  expose: textList.optional(),
+  extra_hosts: textMap.optional(),
   gpus: z.union([z.literal("all"), z.array(DeviceRequestSpec)]).optional(),
-  group_add: texts.optional(),
+  group_add: textList.optional(),
   healthcheck: HealthCheck.optional(),
   hostname: text.optional(),
   image: text.optional(),
   init: boolean.optional(),
   ipc: text.optional(),
-  label_file: texts.optional(),
-  labels: map.optional(),
-  links: texts.optional(),
+  label_file: textList.optional(),
+  labels: textMap.optional(),
+  links: textList.optional(),
   mem_limit: text.optional(),
   mem_reservation: text.optional(),
   network_mode: text.optional(),
-  networks: z.record(z.string(), z.object({ aliases: texts.optional() })).optional(),
+  networks: z.record(z.string(), z.object({ aliases: textList.optional() })).optional(),
   pid: text.optional(),
   pids_limit: number.optional(),
   ports: z.array(PortSpec).optional(),
   privileged: boolean.optional(),
-  profiles: texts.optional(),
+  profiles: textList.optional(),
   pull_policy: text.optional(),
   read_only: boolean.optional(),
   restart: text
@@ -190,19 +190,19 @@ const fields = {
   runtime: text.optional(),
   scale: number.optional(),
   secrets: z.array(FileSpec).optional(),
-  security_opt: texts.optional(),
+  security_opt: textList.optional(),
   shm_size: text.optional(),
   stdin_open: boolean.optional(),
   stop_grace_period: text.optional(),
   stop_signal: text.optional(),
-  sysctls: map.optional(),
-  tmpfs: texts.optional(),
+  sysctls: textMap.optional(),
+  tmpfs: textList.optional(),
   tty: boolean.optional(),
   ulimits: Ulimits.optional(),
   user: text.optional(),
   userns_mode: text.optional(),
   volumes: z.array(VolumeSpec).optional(),
-  volumes_from: texts.optional(),
+  volumes_from: textList.optional(),
   working_dir: text.optional(),
 };
 const ServiceSpec = z.object(fields);
@@ -212,7 +212,7 @@ export type ServiceSpec = z.infer<typeof ServiceSpec>;
  * Validates a service's definition and returns its spec. Calls `warn` with the reason for each unsupported key. Throws
  * ComposeError for an invalid value, or for a key that is not in the Compose specification.
  */
-export function readService(name: string, service: Tree, warn: (text: string) => void): ServiceSpec {
+export function readService(name: string, service: YamlMapping, warn: (text: string) => void): ServiceSpec {
   for (const key of Object.keys(service)) {
     if (key in fields || key.startsWith("x-") || service[key] === null) continue;
     const reason = unsupportedKeys[key];
@@ -234,7 +234,7 @@ export function readService(name: string, service: Tree, warn: (text: string) =>
 }
 
 /** Whether another service waits for `service` to complete, as an app waits for its database migration. */
-export const isAwaitedStep = (specs: ReadonlyMap<string, ServiceSpec>, service: string): boolean =>
+export const isRunToCompletionDependency = (specs: ReadonlyMap<string, ServiceSpec>, service: string): boolean =>
   [...specs.values()].some(
     ({ depends_on: dependsOn }) => dependsOn?.[service]?.condition === "service_completed_successfully",
   );

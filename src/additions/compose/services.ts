@@ -7,12 +7,12 @@ import {
   serveUnreadyAnnotation,
 } from "../../kinds/core/service/annotations.ts";
 import { imagePortName } from "../wherry_api/deploy/image_ports.ts";
-import { type ComposedObject, type Context, selectorOf } from "./context.ts";
+import { type ComposedObject, type ConversionContext, selectorOf } from "./context.ts";
 import { objectName } from "./names.ts";
 import { networkNames, policyOf } from "./networks.ts";
-import { membersOf, ownerOf } from "./pod_groups.ts";
+import { mainServiceOf, servicesInPod } from "./pod_groups.ts";
 import { isLoopback, portsOf } from "./ports.ts";
-import { imagePortService, ingressesOf, routesOf, targetsPortByName } from "./routes.ts";
+import { ingressesOf, namedPortServiceName, routesOf, targetsPortByName } from "./routes.ts";
 import type { ServiceSpec } from "./service_spec.ts";
 import { parsePortRange } from "./short_syntax.ts";
 import { portsGuessedFrom } from "./well_known_ports.ts";
@@ -29,16 +29,16 @@ interface ExposedPort {
  * text of the project's settings and configuration files.
  */
 export function networkObjectsOf(
-  context: Context,
+  context: ConversionContext,
   service: string,
   spec: ServiceSpec,
   configText: string,
 ): ComposedObject[] {
-  const { names, labels, specs, note } = context;
-  const name = names.get(service) ?? service;
+  const { objectNames, labels, specs, note } = context;
+  const name = objectNames.get(service) ?? service;
   const selector = selectorOf(context, service);
   // The pod's "members" are this service and the services that share its network.
-  const members = membersOf(specs, service);
+  const members = servicesInPod(specs, service);
   const routes = members.map(([member, memberSpec]) => [member, routesOf(context, member, memberSpec)] as const);
   const routedPorts = routes.flatMap(([, memberRoutes]) => memberRoutes.flatMap(({ port }) => port ?? []));
   const dockerNames = dockerDnsNames(context, service, spec);
@@ -50,7 +50,7 @@ export function networkObjectsOf(
   for (const alias of aliases.filter((one) => !isDnsAlias(one)))
     note(`services.${service}: ${alias} is not a valid DNS name, so other services must use ${name}`);
   const networks = networkNames(context, service, spec);
-  noteNameDifferences(context, service, spec);
+  noteDnsDifferences(context, service, spec);
   const clusterIpService = (serviceName: string): ComposedObject => ({
     apiVersion: "v1",
     kind: "Service",
@@ -70,7 +70,7 @@ export function networkObjectsOf(
       ...(exposedPorts.length === 0 ? {} : { ports: exposedPorts.map((exposed) => portOf(exposed, exposed.port)) }),
     },
   });
-  const { balanced: loadBalancerPorts, onHost: hostPorts } = portsOf(context, service, spec);
+  const { loadBalancerPorts, hostPorts } = portsOf(context, service, spec);
   const publishedService: ComposedObject = {
     apiVersion: "v1",
     kind: "Service",
@@ -93,7 +93,7 @@ export function networkObjectsOf(
   const imagePortServiceObject: ComposedObject = {
     apiVersion: "v1",
     kind: "Service",
-    metadata: { name: imagePortService(name), labels, annotations: { [serveUnreadyAnnotation]: "true" } },
+    metadata: { name: namedPortServiceName(name), labels, annotations: { [serveUnreadyAnnotation]: "true" } },
     spec: { selector, ports: [{ name: "http", port: 80, targetPort: imagePortName, protocol: "TCP" }] },
   };
   const usesImagePort = routes.some(([, memberRoutes]) => memberRoutes.some(targetsPortByName));
@@ -114,7 +114,7 @@ export function networkObjectsOf(
   ];
 }
 
-function noteNameDifferences(context: Context, service: string, spec: ServiceSpec): void {
+function noteDnsDifferences(context: ConversionContext, service: string, spec: ServiceSpec): void {
   const { specs, note } = context;
   if ((spec.deploy?.replicas ?? spec.scale ?? 1) > 1 && spec.deploy?.endpoint_mode !== "dnsrr")
     note(
@@ -135,9 +135,9 @@ function noteNameDifferences(context: Context, service: string, spec: ServiceSpe
  * Returns the names of the ClusterIP Services to create for a Compose service: its own name, and each valid alias that
  * no other Compose service uses.
  */
-export function serviceNamesOf(context: Context, service: string, spec: ServiceSpec): string[] {
-  const { specs, names } = context;
-  if (spec.network_mode === "none" || ownerOf(specs, service) !== service) return [];
+export function serviceNamesOf(context: ConversionContext, service: string, spec: ServiceSpec): string[] {
+  const { specs, objectNames } = context;
+  if (spec.network_mode === "none" || mainServiceOf(specs, service) !== service) return [];
   const aliasObjectNames = (owner: string, ownerSpec: ServiceSpec) =>
     aliasesOf(context, owner, ownerSpec).flatMap((alias) =>
       /^[A-Za-z][\w-]*$/.test(alias) ? [objectName(alias)] : [],
@@ -147,12 +147,12 @@ export function serviceNamesOf(context: Context, service: string, spec: ServiceS
     ownAliases.length === 0
       ? []
       : [...specs].flatMap(([other, otherSpec]) => (other === service ? [] : aliasObjectNames(other, otherSpec)));
-  const taken = new Set([...names.values(), ...otherAliases]);
-  return [...new Set([names.get(service) ?? service, ...ownAliases.filter((alias) => !taken.has(alias))])];
+  const taken = new Set([...objectNames.values(), ...otherAliases]);
+  return [...new Set([objectNames.get(service) ?? service, ...ownAliases.filter((alias) => !taken.has(alias))])];
 }
 
 /** All names that Docker's DNS server would resolve to the service. */
-export function dockerDnsNames(context: Context, service: string, spec: ServiceSpec): string[] {
+export function dockerDnsNames(context: ConversionContext, service: string, spec: ServiceSpec): string[] {
   const { hostname, domainname, container_name: containerName } = spec;
   return [
     service,
@@ -168,7 +168,7 @@ function portOf({ port, protocol }: ExposedPort, targetPort: number) {
 }
 
 /** The service's network aliases, link aliases and container name. */
-function aliasesOf({ specs }: Context, service: string, spec: ServiceSpec): string[] {
+function aliasesOf({ specs }: ConversionContext, service: string, spec: ServiceSpec): string[] {
   const networkAliases = Object.values(spec.networks ?? {}).flatMap(({ aliases = [] }) => aliases);
   const linkAliases = [...specs.values()].flatMap(({ links = [] }) =>
     links.flatMap((link) => {

@@ -4,13 +4,13 @@ import { isRecord } from "../../lib/record.ts";
 import { ComposeError } from "./compose_error.ts";
 import { shellSplit } from "./shell_split.ts";
 
-export type Tree = Readonly<Record<string, unknown>>;
+export type YamlMapping = Readonly<Record<string, unknown>>;
 
 /**
  * Converts a service's definition to the long syntax. `where` is its location for error messages, such as
  * "services.web". `resolve` makes a relative path absolute.
  */
-export function toLongSyntax(service: Tree, where: string, resolve: (path: string) => string): Tree {
+export function toLongSyntax(service: YamlMapping, where: string, resolve: (path: string) => string): YamlMapping {
   const out: Record<string, unknown> = { ...service };
   const convertKey = (key: string, convert: (value: unknown, fieldPath: string) => unknown) => {
     if (service[key] !== undefined && service[key] !== null) out[key] = convert(service[key], `${where}.${key}`);
@@ -57,7 +57,7 @@ export const isLocalContext = (source: string): boolean => !/^([\w+-]+:\/\/|git@
  * Converts a `build` section. A missing `context` gets no default here, because the default would override the context
  * from an earlier file when the files are merged.
  */
-function parseBuild(section: Tree, where: string, resolve: (path: string) => string): Tree {
+function parseBuild(section: YamlMapping, where: string, resolve: (path: string) => string): YamlMapping {
   const build = Object.fromEntries(Object.entries(section).filter(([, value]) => value !== null));
   const resolveContext = (source: unknown) => (isLocalContext(String(source)) ? resolve(String(source)) : source);
   for (const key of ["args", "labels", "additional_contexts"])
@@ -75,7 +75,7 @@ function parseBuild(section: Tree, where: string, resolve: (path: string) => str
 }
 
 /** Sets `build.context` to `directory` wherever it is missing. Call this after the Compose files are merged. */
-export function withDefaultContexts(project: Tree, directory: string): Tree {
+export function withDefaultContexts(project: YamlMapping, directory: string): YamlMapping {
   if (!isRecord(project.services)) return project;
   const services = Object.entries(project.services).map(([name, service]) =>
     isRecord(service) && isRecord(service.build)
@@ -93,7 +93,7 @@ function requireList(value: unknown, where: string): readonly unknown[] {
 /** Converts ["A=b", "C"] to { A: "b", C: null }. */
 const keyValueParser =
   (separator: string) =>
-  (value: unknown, where: string): Tree => {
+  (value: unknown, where: string): YamlMapping => {
     if (isRecord(value)) return value;
     return Object.fromEntries(
       requireList(value, where).map((one) => {
@@ -105,7 +105,7 @@ const keyValueParser =
   };
 
 /** Parses "name:1.2.3.4" and "name=1.2.3.4". An IPv6 address may be in brackets. */
-function parseExtraHosts(value: unknown, where: string): Tree {
+function parseExtraHosts(value: unknown, where: string): YamlMapping {
   if (isRecord(value)) return value;
   return Object.fromEntries(
     requireList(value, where).map((one) => {
@@ -125,13 +125,13 @@ function parseDevice(value: unknown): unknown {
 }
 
 /** Converts ["a"] to { a: {} }. */
-function namesToMap(value: unknown, where: string): Tree {
+function namesToMap(value: unknown, where: string): YamlMapping {
   if (isRecord(value)) return Object.fromEntries(Object.entries(value).map(([name, entry]) => [name, entry ?? {}]));
   return Object.fromEntries(requireList(value, where).map((name) => [String(name), {}]));
 }
 
 /** Expands a mapping such as "127.0.0.1:8080-8081:80-81/udp" to one entry per port. */
-function parsePortMapping(value: unknown, where: string): Tree[] {
+function parsePortMapping(value: unknown, where: string): YamlMapping[] {
   if (isRecord(value)) {
     if (value.published === undefined) return [value];
     // Docker would pick any free port from a published range. Wherry uses the first port of the range.
@@ -165,7 +165,7 @@ export function parsePortRange(text: string, where: string): number[] {
 }
 
 /** Parses a volume such as "./site:/usr/share/nginx/html:ro", "data:/var/lib/data" or "/var/cache". */
-function parseVolume(value: unknown, where: string, resolve: (path: string) => string): Tree {
+function parseVolume(value: unknown, where: string, resolve: (path: string) => string): YamlMapping {
   if (isRecord(value)) {
     const isPath = value.type === "bind" && typeof value.source === "string";
     return isPath ? { ...value, source: resolve(String(value.source)) } : value;

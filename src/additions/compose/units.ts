@@ -6,7 +6,7 @@ const unitSeconds: Readonly<Record<string, number>> = { us: 1e-6, ms: 1e-3, s: 1
  * Converts a duration such as "1m30s" to whole seconds, with a minimum of 1. Returns undefined if `text` is unset or
  * "0".
  */
-export function seconds(text: string | number | undefined, where: string): number | undefined {
+export function durationSeconds(text: string | number | undefined, where: string): number | undefined {
   if (text === undefined) return undefined;
   const parts = [...String(text).matchAll(/(\d+(?:\.\d+)?)(us|ms|s|m|h)/g)];
   if (parts.map(([part]) => part).join("") !== String(text) || parts.length === 0) {

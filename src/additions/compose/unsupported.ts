@@ -2,7 +2,7 @@
 
 import { isRecord } from "../../lib/record.ts";
 import type { Project } from "./project.ts";
-import type { Tree } from "./short_syntax.ts";
+import type { YamlMapping } from "./short_syntax.ts";
 
 /** The unsupported keys of a service, with the advice for each. */
 export const unsupportedKeys: Readonly<Record<string, string>> = {
@@ -67,7 +67,7 @@ const nestedKeyAdvice: readonly (readonly [RegExp, string])[] = [
 ];
 
 const unknownKeyAdvice = "the key is unknown";
-const isSet = (key: string, value: unknown) => value !== null && value !== undefined && !key.startsWith("x-");
+const isReportableKey = (key: string, value: unknown) => value !== null && value !== undefined && !key.startsWith("x-");
 
 /**
  * Returns a note for each nested key that schema validation dropped, that is, each key in `original` but not in
@@ -79,7 +79,7 @@ export function ignoredKeyNotes(original: unknown, parsed: unknown, path: readon
   if (!isRecord(original) || !isRecord(parsed)) return [];
   return Object.entries(original).flatMap(([key, value]) => {
     if (key in parsed) return ignoredKeyNotes(value, parsed[key], [...path, key]);
-    if (path.length === 0 || !isSet(key, value)) return [];
+    if (path.length === 0 || !isReportableKey(key, value)) return [];
     const [first = ""] = path;
     const pathWithoutNames = ["depends_on", "networks"].includes(first) ? `${first}.${key}` : [...path, key].join(".");
     const advice = nestedKeyAdvice.find(([pattern]) => pattern.test(pathWithoutNames))?.[1] ?? unknownKeyAdvice;
@@ -87,15 +87,15 @@ export function ignoredKeyNotes(original: unknown, parsed: unknown, path: readon
   });
 }
 
-const fileKeys = ["file", "environment", "content", "external", "name"];
+const configAndSecretKeys = ["file", "environment", "content", "external", "name"];
 /** For each top-level section: its supported keys, and the advice to give for any other key. */
 const sections = {
   volumes: [
     ["name", "external", "driver_opts"],
     "the volume becomes a PersistentVolumeClaim of the default storage class",
   ],
-  configs: [fileKeys, "it becomes a plain ConfigMap"],
-  secrets: [fileKeys, "it becomes a plain Secret"],
+  configs: [configAndSecretKeys, "it becomes a plain ConfigMap"],
+  secrets: [configAndSecretKeys, "it becomes a plain Secret"],
   networks: [["name", "internal", "external"], singleNetworkAdvice],
 } as const;
 
@@ -103,10 +103,12 @@ const sections = {
 export function ignoredProjectKeyNotes(project: Project): string[] {
   const isDefaultDriver = (key: string, value: unknown) =>
     key === "driver" && ["local", "default", "bridge", "overlay"].includes(String(value));
-  const notesFor = (sectionName: keyof typeof sections, name: string, entry: Tree) => {
+  const notesFor = (sectionName: keyof typeof sections, name: string, entry: YamlMapping) => {
     const [supportedKeys, advice]: readonly [readonly string[], string] = sections[sectionName];
     return Object.entries(entry)
-      .filter(([key, value]) => isSet(key, value) && !supportedKeys.includes(key) && !isDefaultDriver(key, value))
+      .filter(
+        ([key, value]) => isReportableKey(key, value) && !supportedKeys.includes(key) && !isDefaultDriver(key, value),
+      )
       .map(([key]) => `${sectionName}.${name}.${key} is not supported and is ignored: ${advice}`);
   };
   return [

@@ -4,18 +4,24 @@ import {
   composeSettingsAnnotation,
   needsHostAccess,
 } from "../wherry_api/deploy/compose_settings.ts";
-import { containerOf, fieldIfSet, settingsOf } from "./container.ts";
-import { type ComposedObject, type Context, dependsOnAnnotation, filesAnnotation, selectorOf } from "./context.ts";
-import { noteDockerDns } from "./docker_dns.ts";
+import { containerOf, extraContainerSettings, fieldIfSet } from "./container.ts";
+import {
+  type ComposedObject,
+  type ConversionContext,
+  dependsOnAnnotation,
+  filesAnnotation,
+  selectorOf,
+} from "./context.ts";
+import { warnIfUsesDockerDns } from "./docker_dns.ts";
 import { Environment, hasCredential } from "./environment.ts";
 import { hostAccessVolume } from "./host_access.ts";
 import type { ServiceInfo } from "./mounts.ts";
 import { networkLabels } from "./networks.ts";
-import { membersOf, ownerOf } from "./pod_groups.ts";
+import { mainServiceOf, servicesInPod } from "./pod_groups.ts";
 import { podSettings } from "./pod_settings.ts";
 import { hasHostIp, portsOf } from "./ports.ts";
 import type { ProjectFiles } from "./project.ts";
-import { isAwaitedStep, type ServiceSpec } from "./service_spec.ts";
+import { isRunToCompletionDependency, type ServiceSpec } from "./service_spec.ts";
 import { PodVolumes } from "./volumes/collected.ts";
 import { mountsOf } from "./volumes/container_mounts.ts";
 import { cleanPath } from "./volumes/identity.ts";
@@ -34,16 +40,16 @@ export interface Workload {
  * Deployment. The pod includes the services that share the network of `service`.
  */
 export async function workloadOf(
-  context: Context,
+  context: ConversionContext,
   files: ProjectFiles,
   service: string,
   spec: ServiceSpec,
 ): Promise<Workload> {
-  const name = context.names.get(service) ?? service;
-  const members = membersOf(context.specs, service);
+  const name = context.objectNames.get(service) ?? service;
+  const members = servicesInPod(context.specs, service);
   const isJob = members.length === 1 && runsToCompletion(context, service, spec);
-  const volumes = new PodVolumes();
-  const { onHost: hostPorts } = portsOf(context, service, spec);
+  const podVolumes = new PodVolumes();
+  const { hostPorts } = portsOf(context, service, spec);
   // If another service in the pod waits for this service to be healthy, run this service as a sidecar (a restartable
   // init container). The node waits for a sidecar to become healthy before it starts the next container.
   const isSidecar = members.some(([, memberSpec]) => memberSpec.depends_on?.[service]?.condition === "service_healthy");
@@ -55,15 +61,15 @@ export async function workloadOf(
   for (const [member, memberSpec] of members) {
     const isMainService = member === service;
     const environment = await Environment.read(context, files, member, memberSpec);
-    const { mounts, settings: mountSettings, data } = await mountsOf(context, volumes, member, memberSpec);
-    const { variables, fromEnvFiles } = environment;
+    const { mounts, settings: mountSettings, mountRecords } = await mountsOf(context, podVolumes, member, memberSpec);
+    const { hasValueByVariable, fromEnvFiles } = environment;
     const updateOrder = memberSpec.deploy?.update_config?.order;
     const imageVolumes = context.builtImages.get(member)?.volumes?.map(cleanPath);
     services.push({
-      name: context.names.get(member) ?? member,
+      name: context.objectNames.get(member) ?? member,
       workload: name,
-      mounts: data,
-      variables,
+      mounts: mountRecords,
+      variables: hasValueByVariable,
       ...(fromEnvFiles && { fromEnvFiles }),
       ...(imageVolumes && { imageVolumes }),
       ...(updateOrder && { updateOrder }),
@@ -72,22 +78,22 @@ export async function workloadOf(
       environment,
       mounts,
       hostPorts: isMainService ? hostPorts : [],
-      gatesStart: isMainService && isSidecar,
+      blocksOtherContainers: isMainService && isSidecar,
     };
     containers.push(await containerOf(context, member, memberSpec, containerInputs));
-    settings[context.names.get(member) ?? member] = {
-      ...settingsOf(member, memberSpec, members.length === 1),
+    settings[context.objectNames.get(member) ?? member] = {
+      ...extraContainerSettings(member, memberSpec, members.length === 1),
       ...mountSettings,
       ...(isJob ? {} : exitPolicy(context, member, memberSpec)),
     };
-    const text = [environment.text, ...(memberSpec.entrypoint ?? []), ...(memberSpec.command ?? [])].join("\n");
-    noteDockerDns(context, `services.${member}.environment or command`, text);
-    noteRestarts(context, member, memberSpec, isJob);
+    const text = [environment.joinedValues, ...(memberSpec.entrypoint ?? []), ...(memberSpec.command ?? [])].join("\n");
+    warnIfUsesDockerDns(context, `services.${member}.environment or command`, text);
+    noteRestartDifferences(context, member, memberSpec, isJob);
     configText.push(text);
   }
   // Add a placeholder hostPath volume, so that Pod Security admission sees that the pod needs host access.
-  if (Object.values(settings).some(needsHostAccess) && !volumes.volumes.some(({ hostPath }) => hostPath))
-    volumes.volumes.push(hostAccessVolume);
+  if (Object.values(settings).some(needsHostAccess) && !podVolumes.volumes.some(({ hostPath }) => hostPath))
+    podVolumes.volumes.push(hostAccessVolume);
   const labels = selectorOf(context, service);
   const dependencies = dependenciesOf(context, service, members);
   const metadata = {
@@ -102,14 +108,14 @@ export async function workloadOf(
   const annotations = {
     ...Object.fromEntries(labelEntries.filter(([, value]) => !hasCredential(context, value))),
     ...(members.length > 1 ? { "kubectl.kubernetes.io/default-container": name } : {}),
-    ...(volumes.digests.length > 0 ? { [filesAnnotation]: volumes.digests.join("-") } : {}),
+    ...(podVolumes.digests.length > 0 ? { [filesAnnotation]: podVolumes.digests.join("-") } : {}),
     [composeSettingsAnnotation]: JSON.stringify({ containers: settings, ...hosts } satisfies ComposeSettings),
   };
   const hasPlacement = spec.deploy?.mode === "global" || spec.deploy?.placement !== undefined;
   // A host IP in `ports` or a GPU pins the pod to the host on which the file is applied.
   const needsLocalNode =
     hostPorts.some(hasHostIp) || Object.values(settings).some(({ deviceRequests }) => deviceRequests);
-  const node = volumes.node ?? (needsLocalNode && !hasPlacement ? await context.directories.node() : undefined);
+  const node = podVolumes.node ?? (needsLocalNode && !hasPlacement ? await context.directories.nodeName() : undefined);
   if (node === undefined && hostPorts.some(hasHostIp))
     context.note(`services.${service}.ports: a port with a host IP is published on the node that runs the pod`);
   const nodeSelector = { ...fieldIfSet("kubernetes.io/hostname", node), ...placementSelector(context, service, spec) };
@@ -126,7 +132,7 @@ export async function workloadOf(
       ...(Object.keys(nodeSelector).length > 0 ? { nodeSelector } : {}),
       ...(isSidecar ? { initContainers: [{ ...containers[0], restartPolicy: "Always" }] } : {}),
       containers: containers.slice(isSidecar ? 1 : 0),
-      ...fieldIfSet("volumes", volumes.volumes),
+      ...fieldIfSet("volumes", podVolumes.volumes),
     },
   };
   const workload = (apiVersion: string, kind: string, specFields: Fields): Workload => ({
@@ -145,7 +151,7 @@ export async function workloadOf(
   const selector = { matchLabels: labels };
   if (spec.deploy?.mode === "global") return workload("apps/v1", "DaemonSet", { selector });
   // The old and new pods must not run at the same time if they write to the same volume or need the same host port.
-  const isExclusive = volumes.isExclusive || hostPorts.length > 0 || spec.network_mode === "host";
+  const isExclusive = podVolumes.needsExclusiveAccess || hostPorts.length > 0 || spec.network_mode === "host";
   // A single-replica service defaults to stop-first, because Compose also stops a container before it starts the
   // replacement.
   const order = spec.deploy?.update_config?.order ?? (replicas > 1 ? "start-first" : "stop-first");
@@ -158,26 +164,32 @@ export async function workloadOf(
 }
 
 /** Returns the workloads that the pod's services depend on, each with its `depends_on` condition. */
-function dependenciesOf(context: Context, owner: string, members: readonly [string, ServiceSpec][]) {
-  const { specs, names, reject, note } = context;
+function dependenciesOf(context: ConversionContext, mainService: string, members: readonly [string, ServiceSpec][]) {
+  const { specs, objectNames, reject, note } = context;
   const conditions = new Map<string | undefined, string>();
   for (const [member, { depends_on: dependsOn = {} }] of members)
     for (const [dependency, { condition }] of Object.entries(dependsOn).filter(([name]) => specs.has(name))) {
-      const dependencyMainService = ownerOf(specs, dependency);
+      const dependencyMainService = mainServiceOf(specs, dependency);
       const where = `services.${member}.depends_on.${dependency}`;
-      if (condition === "service_completed_successfully" && membersOf(specs, dependencyMainService).length > 1)
+      if (condition === "service_completed_successfully" && servicesInPod(specs, dependencyMainService).length > 1)
         reject(
           `${where}: a service that shares a network cannot be waited for until it completes. Give it its own network`,
         );
-      else if (dependencyMainService === owner && dependency !== owner && condition === "service_healthy")
-        note(`${where}: both run in the pod of ${owner}, so they start together`);
-      const isStricter = condition !== "service_started" || !conditions.has(names.get(dependencyMainService));
-      if (dependencyMainService !== owner && isStricter) conditions.set(names.get(dependencyMainService), condition);
+      else if (dependencyMainService === mainService && dependency !== mainService && condition === "service_healthy")
+        note(`${where}: both run in the pod of ${mainService}, so they start together`);
+      const isStricter = condition !== "service_started" || !conditions.has(objectNames.get(dependencyMainService));
+      if (dependencyMainService !== mainService && isStricter)
+        conditions.set(objectNames.get(dependencyMainService), condition);
     }
   return conditions;
 }
 
-function noteRestarts({ note, generalNote }: Context, service: string, spec: ServiceSpec, isJob: boolean): void {
+function noteRestartDifferences(
+  { note, generalNote }: ConversionContext,
+  service: string,
+  spec: ServiceSpec,
+  isJob: boolean,
+): void {
   const where = `services.${service}`;
   if (isJob)
     generalNote(
@@ -191,7 +203,11 @@ function noteRestarts({ note, generalNote }: Context, service: string, spec: Ser
 }
 
 /** Decides whether a container of a Deployment or a DaemonSet is restarted after it exits. */
-function exitPolicy(context: Context, service: string, spec: ServiceSpec): Pick<ContainerSettings, "staysExited"> {
+function exitPolicy(
+  context: ConversionContext,
+  service: string,
+  spec: ServiceSpec,
+): Pick<ContainerSettings, "staysExited"> {
   const policy =
     spec.deploy?.restart_policy === undefined ? spec.restart : (spec.deploy.restart_policy.condition ?? "any");
   const where = `services.${service}.restart`;
@@ -222,13 +238,17 @@ function annotationsOf(labels: Readonly<Record<string, string | null>> | undefin
  * Whether the service should run as a Job: another service waits for it to complete, or it is configured never to
  * restart.
  */
-function runsToCompletion({ specs }: Context, service: string, { restart, deploy }: ServiceSpec): boolean {
+function runsToCompletion({ specs }: ConversionContext, service: string, { restart, deploy }: ServiceSpec): boolean {
   if (deploy?.mode?.endsWith("-job") === true || deploy?.restart_policy?.condition === "none") return true;
   if (restart === "no" || restart === "false") return true;
-  return isAwaitedStep(specs, service);
+  return isRunToCompletionDependency(specs, service);
 }
 
-function placementSelector({ note }: Context, service: string, { deploy }: ServiceSpec): Record<string, string> {
+function placementSelector(
+  { note }: ConversionContext,
+  service: string,
+  { deploy }: ServiceSpec,
+): Record<string, string> {
   const selector: Record<string, string> = {};
   for (const constraint of deploy?.placement?.constraints ?? []) {
     const [, key = "", value = ""] = /^node\.(hostname|labels\.[^\s=]+)\s*==\s*(.+)$/.exec(constraint) ?? [];

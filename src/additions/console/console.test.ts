@@ -9,15 +9,15 @@ const host = "192.0.2.11:6443";
 function createServer(caKeyPem = "key") {
   const clock = new VirtualClock();
   const authorizations: (string | null)[] = [];
-  const received: Headers[] = [];
+  const receivedHeaders: Headers[] = [];
   const record = (request: Request) => {
-    received.push(request.headers);
+    receivedHeaders.push(request.headers);
     authorizations.push(request.headers.get("authorization"));
     return Promise.resolve(new Response("from the API"));
   };
   const handler = withConsole({
     api: { fetch: record, upgrade: record },
-    app: async () => ({ "app.js": "script", "app.css": "style", "part-1.js": "part" }),
+    loadAppFiles: async () => ({ "app.js": "script", "app.css": "style", "part-1.js": "part" }),
     address: host,
     isValidToken: async (token) => token.startsWith("good"),
     caKeyPem,
@@ -34,7 +34,7 @@ function createServer(caKeyPem = "key") {
   return {
     clock,
     authorizations,
-    received,
+    receivedHeaders,
     send: (...args: Parameters<typeof request>) => handler.fetch(request(...args), peer),
     upgrade: (headers: Record<string, string>) => handler.upgrade(request("GET", "/api/v1/x", headers), peer),
   };
@@ -43,20 +43,20 @@ function createServer(caKeyPem = "key") {
 const origin = { origin: `https://${host}` };
 
 /** Signs in. A session consists of a cookie and a session key, and each API request must carry both. */
-async function sessionOf(instance: ReturnType<typeof createServer>) {
+async function signIn(instance: ReturnType<typeof createServer>) {
   const response = await instance.send("POST", "/console/session", origin, { token: "good" });
   expect(response.status).toBe(200);
   const { key }: { key: string } = await response.json();
   const cookie = (response.headers.get("set-cookie") ?? "").split(";")[0] ?? "";
   const socketHeaders = { "sec-websocket-protocol": `v5.channel.k8s.io, wherry-session-key.${key}` };
-  return { cookie, key, own: { "x-wherry-console": key }, socket: socketHeaders };
+  return { cookie, key, keyHeader: { "x-wherry-console": key }, socketHeaders };
 }
 
-const cookieOf = async (instance: ReturnType<typeof createServer>) => (await sessionOf(instance)).cookie;
+const cookieOf = async (instance: ReturnType<typeof createServer>) => (await signIn(instance)).cookie;
 
-test("the session cookie works only with its session key, which the page never reveals", async () => {
+test("the session cookie works only with its session key, and the page's HTML does not contain that key", async () => {
   const instance = createServer();
-  const [{ cookie, key, own: keyHeader }, other] = [await sessionOf(instance), await sessionOf(instance)];
+  const [{ cookie, key, keyHeader }, other] = [await signIn(instance), await signIn(instance)];
   for (const guess of ["1", "", "null", other.key, key.slice(1), `${key}0`]) {
     await instance.send("GET", "/api/v1/pods", { cookie, ...origin, "x-wherry-console": guess });
     await instance.upgrade({ cookie, ...origin, "sec-websocket-protocol": `wherry-session-key.${guess}` });
@@ -69,12 +69,14 @@ test("the session cookie works only with its session key, which the page never r
 
 test("the API handler receives neither the session cookie nor the session key", async () => {
   const instance = createServer();
-  const { cookie, key, own: keyHeader, socket: socketHeaders } = await sessionOf(instance);
+  const { cookie, key, keyHeader, socketHeaders } = await signIn(instance);
   await instance.send("GET", "/api/v1/namespaces/a/pods/b/proxy/", { cookie, ...keyHeader });
   await instance.upgrade({ cookie, ...origin, ...socketHeaders });
   expect(instance.authorizations).toEqual(["Bearer good", "Bearer good"]);
-  expect(JSON.stringify(instance.received.map((headers) => [...headers]))).not.toMatch(new RegExp(`${key}|__Host`));
-  expect(instance.received[1]?.get("sec-websocket-protocol")).toBe("v5.channel.k8s.io");
+  expect(JSON.stringify(instance.receivedHeaders.map((headers) => [...headers]))).not.toMatch(
+    new RegExp(`${key}|__Host`),
+  );
+  expect(instance.receivedHeaders[1]?.get("sec-websocket-protocol")).toBe("v5.channel.k8s.io");
 });
 
 test("a sign-in link works once and expires after two minutes", async () => {
@@ -90,8 +92,11 @@ test("a sign-in link works once and expires after two minutes", async () => {
   expect(await signInStatus({ code: first })).toBe(200);
   expect(await signInStatus({ code: first })).toBe(401);
   // The same page may reuse its code, because the first response may have been lost.
-  const [second, page] = [await createCode(), "a page"];
-  expect([await signInStatus({ code: second, page }), await signInStatus({ code: second, page })]).toEqual([200, 200]);
+  const [second, pageId] = [await createCode(), "a page"];
+  expect([
+    await signInStatus({ code: second, page: pageId }),
+    await signInStatus({ code: second, page: pageId }),
+  ]).toEqual([200, 200]);
   expect([await signInStatus({ code: second, page: "another" }), await signInStatus({ code: second })]).toEqual([
     401, 401,
   ]);
@@ -104,7 +109,7 @@ test("a sign-in link works once and expires after two minutes", async () => {
 
 test("a session authenticates the page's requests on every server for twelve hours", async () => {
   const instance = createServer();
-  const { cookie, own: keyHeader, socket: socketHeaders } = await sessionOf(instance);
+  const { cookie, keyHeader, socketHeaders } = await signIn(instance);
   await instance.send("GET", "/api/v1/pods", { cookie, ...keyHeader });
   // The cookie alone must not authenticate, because a link, an image or a form on another site could cause this
   // request.
@@ -114,9 +119,10 @@ test("a session authenticates the page's requests on every server for twelve hou
   await instance.upgrade({ cookie, ...socketHeaders });
   expect(instance.authorizations).toEqual(["Bearer good", null, "Bearer good", null, null]);
 
-  const [sibling, otherCluster] = [createServer(), createServer("another key")];
-  for (const other of [sibling, otherCluster]) await other.send("GET", "/api/v1/pods", { cookie, ...keyHeader });
-  expect([...sibling.authorizations, ...otherCluster.authorizations]).toEqual(["Bearer good", null]);
+  const [sameClusterServer, otherCluster] = [createServer(), createServer("another key")];
+  for (const other of [sameClusterServer, otherCluster])
+    await other.send("GET", "/api/v1/pods", { cookie, ...keyHeader });
+  expect([...sameClusterServer.authorizations, ...otherCluster.authorizations]).toEqual(["Bearer good", null]);
 
   await instance.clock.advance(12 * 3_600_000);
   await instance.send("GET", "/api/v1/pods", { cookie, ...keyHeader });
@@ -128,7 +134,7 @@ test("scripts cannot read the cookie, and a modified cookie is ignored", async (
   const response = await instance.send("POST", "/console/session", origin, { token: "good" });
   expect(response.headers.get("set-cookie")).toMatch(/^__Host-wherry=.*; Path=\/; Secure; HttpOnly; SameSite=Strict$/);
   expect(response.headers.get("set-cookie")).not.toContain("good");
-  const { cookie, own: keyHeader } = await sessionOf(instance);
+  const { cookie, keyHeader } = await signIn(instance);
   for (const invalidCookie of [`${cookie.slice(0, -4)}AAAA`, "__Host-wherry=", "__Host-wherry=%%%", "other=1"])
     await instance.send("GET", "/api/v1/pods", { cookie: invalidCookie, ...keyHeader });
   expect(instance.authorizations).toEqual([null, null, null, null]);
@@ -171,7 +177,7 @@ test("static files are served compressed, or with 304 if they are unchanged", as
   expect(revalidation.status).toBe(304);
 });
 
-test("a token that is too long for a cookie is rejected with that reason", async () => {
+test("sign-in rejects a token that is too long for a cookie, and reports the token's length", async () => {
   const instance = createServer();
   const response = await instance.send("POST", "/console/session", origin, { token: "good".padEnd(3500, "!") });
   expect([response.status, (await response.json()).message]).toEqual([400, expect.stringContaining("3500 characters")]);

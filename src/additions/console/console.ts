@@ -4,18 +4,18 @@ import type { HttpHandler, Peer } from "../../env/http.ts";
 import type { AppFiles } from "./app_files.ts";
 import type { CookieKeyOptions } from "./encrypted_cookie.ts";
 import { callbackPath, type Issuer, OidcSignIn } from "./oidc_sign_in.ts";
-import { page, pageHeaders } from "./page.ts";
+import { pageHeaders, renderPage } from "./page.ts";
 import {
   isConsolePath,
   isSameOrigin,
   messageResponse,
   pathOf,
-  removeSession,
   sessionKeyOfRequest,
   sessionKeyOfWebSocket,
+  stripSessionCredentials,
 } from "./requests.ts";
 import { ServedFiles, textResponse } from "./served_files.ts";
-import { fitsBrowsers, type SessionCookie, sessionCookie } from "./session_cookie.ts";
+import { fitsCookieSizeLimit, type SessionCookie, sessionCookie } from "./session_cookie.ts";
 import { SignInCodes } from "./sign_in_codes.ts";
 
 export interface ConsoleOptions extends CookieKeyOptions {
@@ -29,12 +29,12 @@ export interface ConsoleOptions extends CookieKeyOptions {
   /** The OpenID Connect issuer, if users can also sign in through one. */
   readonly issuer?: Issuer | undefined;
   /** Loads the console's static files. Throws if they cannot be bundled. */
-  readonly app: () => Promise<AppFiles>;
+  readonly loadAppFiles: () => Promise<AppFiles>;
 }
 
 const maxBodyLength = 64 * 1024;
 
-const SignIn = z.union([
+const SignInRequest = z.union([
   // `page` is a random ID of the browser's page load. It lets that page retry with the same one-time code.
   z.object({ code: z.string(), page: z.string().optional() }),
   z.object({ token: z.string().trim().min(1) }),
@@ -49,7 +49,7 @@ export function withConsole(options: ConsoleOptions): HttpHandler {
   const applySession = (request: Request, key: string | undefined) => {
     const token = cookie.tokenOf(request, key);
     if (token === undefined) return;
-    removeSession(request);
+    stripSessionCredentials(request);
     if (!request.headers.has("authorization")) request.headers.set("authorization", `Bearer ${token}`);
   };
   return {
@@ -77,7 +77,7 @@ class ConsoleRoutes {
     this.#options = options;
     this.#cookie = cookie;
     this.#codes = codes;
-    this.#files = new ServedFiles(options.app);
+    this.#files = new ServedFiles(options.loadAppFiles);
     const { issuer } = options;
     this.#oidc = issuer && new OidcSignIn({ ...options, issuer, session: cookie });
   }
@@ -97,7 +97,7 @@ class ConsoleRoutes {
       case `GET ${callbackPath}`:
         return this.#oidc?.finish(request) ?? notFound(path);
       case "DELETE /console/session":
-        return messageResponse(200, "Signed out.", { "set-cookie": this.#cookie.cleared });
+        return messageResponse(200, "Signed out.", { "set-cookie": this.#cookie.deletionHeader });
       default:
         return request.method === "GET" && /\.(js|css)$/.test(path)
           ? this.#file(path, request.headers)
@@ -108,11 +108,11 @@ class ConsoleRoutes {
   async #page(request: Request): Promise<Response> {
     const { issuer, random } = this.#options;
     const nonce = random.bytes(16).toBase64();
-    const text = page({
+    const text = renderPage({
       nonce,
       issuerHost: issuer === undefined ? "" : new URL(issuer.issuerUrl).host,
       hasSession: this.#cookie.isPresent(request),
-      ...(await this.#files.forPage()),
+      ...(await this.#files.pageAssets()),
     });
     return textResponse(text, pageHeaders("text/html; charset=utf-8", nonce), request.headers);
   }
@@ -150,7 +150,7 @@ class ConsoleRoutes {
     if (!isSameOrigin(request))
       return messageResponse(403, "Cross-origin sign-in is not allowed. Sign in on the console's page.");
     const text = await request.text();
-    const parsed = SignIn.safeParse(text.length > maxBodyLength ? undefined : jsonOf(text));
+    const parsed = SignInRequest.safeParse(text.length > maxBodyLength ? undefined : jsonOf(text));
     if (!parsed.success) return messageResponse(400, "Signing in requires a token or a code from `wherry console`.");
     const token = "code" in parsed.data ? this.#codes.redeem(parsed.data.code, parsed.data.page) : parsed.data.token;
     if (token === undefined)
@@ -161,7 +161,7 @@ class ConsoleRoutes {
         "The cluster rejected this token. It is mistyped, has expired, or belongs to another cluster.",
       );
     const { cookie, key } = this.#cookie.create(token);
-    if (!fitsBrowsers(cookie))
+    if (!fitsCookieSizeLimit(cookie))
       return messageResponse(
         400,
         `This token has ${token.length} characters, which is too long for a browser cookie. Use a token of fewer than 2900 characters.`,

@@ -18,10 +18,14 @@ const cookiesOf = (response: Response) =>
  * Sets up a sign-in against a fake issuer. `discovery` overrides fields of its discovery document. The issuer accepts
  * only `client.requiredAuth`, which has the form "post SECRET" or "basic ID:SECRET".
  */
-function setUp(discovery: object = {}, client?: { readonly secret: string; readonly accepts: string }) {
+function setUp(discovery: object = {}, client?: { readonly secret: string; readonly requiredAuth: string }) {
   const keyOptions = { caKeyPem: "key", clock: new VirtualClock(), random: new SeededRandom(1) };
   const session = sessionCookie(keyOptions);
-  const issuer = { claims: {} as object | undefined, redeemed: [] as URLSearchParams[], warnings: [] as unknown[] };
+  const issuer = {
+    claims: {} as object | undefined,
+    tokenRequests: [] as URLSearchParams[],
+    warnings: [] as unknown[],
+  };
   let nonce: string | null;
   const endpoints = { authorization_endpoint: `${issuerUrl}/auth?tenant=1`, token_endpoint: `${issuerUrl}/token` };
   const oidc = new OidcSignIn({
@@ -38,11 +42,13 @@ function setUp(discovery: object = {}, client?: { readonly secret: string; reado
       httpClient: {
         fetch: async (url, init) => {
           if (url !== endpoints.token_endpoint) return Response.json({ issuer: issuerUrl, ...endpoints, ...discovery });
-          issuer.redeemed.push(new URLSearchParams(String(init?.body)));
+          issuer.tokenRequests.push(new URLSearchParams(String(init?.body)));
           const header = new Headers(init?.headers).get("authorization");
-          const sent =
-            header === null ? `post ${issuer.redeemed.at(-1)?.get("client_secret")}` : `basic ${atob(header.slice(6))}`;
-          if (client !== undefined && sent !== client.accepts)
+          const sentAuth =
+            header === null
+              ? `post ${issuer.tokenRequests.at(-1)?.get("client_secret")}`
+              : `basic ${atob(header.slice(6))}`;
+          if (client !== undefined && sentAuth !== client.requiredAuth)
             return Response.json({ error: "invalid_client", request: [header, init?.body] }, { status: 401 });
           if (issuer.claims === undefined) return Response.json({ error: "invalid_grant" }, { status: 400 });
           return Response.json({ id_token: tokenOf({ nonce, ...issuer.claims }) });
@@ -59,16 +65,16 @@ function setUp(discovery: object = {}, client?: { readonly secret: string; reado
       oidc.finish(new Request(`${query.get("redirect_uri")}?${callbackQuery}`, { headers: { cookie } }));
     return { location, query, finish };
   };
-  const tokenIn = (response: Response) =>
+  const sessionTokenOf = (response: Response) =>
     session.tokenOf(
       new Request(issuerUrl, { headers: { cookie: cookiesOf(response) } }),
       response.headers.get("location")?.split("#key=")[1],
     );
-  return { ...keyOptions, issuer, begin, tokenIn };
+  return { ...keyOptions, issuer, begin, tokenIn: sessionTokenOf };
 }
 
 test("the code is redeemed with its PKCE verifier, and the token is stored only in the cookie", async () => {
-  const { begin, issuer, tokenIn } = setUp();
+  const { begin, issuer, tokenIn: sessionTokenOf } = setUp();
   const { query, finish } = await begin();
   expect(Object.fromEntries(query)).toMatchObject({
     tenant: "1",
@@ -78,9 +84,9 @@ test("the code is redeemed with its PKCE verifier, and the token is stored only 
     code_challenge_method: "S256",
   });
   const response = await finish();
-  const verifier = issuer.redeemed[0]?.get("code_verifier") ?? "";
+  const verifier = issuer.tokenRequests[0]?.get("code_verifier") ?? "";
   expect(query.get("code_challenge")).toBe(createHash("sha256").update(verifier).digest("base64url"));
-  expect([response.headers.get("location"), tokenIn(response)]).toEqual([
+  expect([response.headers.get("location"), sessionTokenOf(response)]).toEqual([
     expect.stringMatching(/^\/console\/#key=[0-9a-f]{32}$/),
     tokenOf({ nonce: query.get("nonce") }),
   ]);
@@ -97,7 +103,7 @@ test("rejects an expired callback or a callback for another browser's sign-in", 
   await clock.advance(600_000);
   for (const response of [...responses, await ownSignIn.finish()])
     expect([response.headers.get("location"), cookiesOf(response)]).toEqual(["/console/#failed=stale", ""]);
-  expect(issuer.redeemed).toEqual([]);
+  expect(issuer.tokenRequests).toEqual([]);
 });
 
 // Each row has the expected failure reason and the ID token's claims. If the claims are undefined, the issuer rejects
@@ -130,20 +136,26 @@ test.each([
   [bothMethods, "basic wherry:s%3A%2B+%C3%A9", 1],
   [["client_secret_post"], "post s:+ é", 1],
   [bothMethods, "post s:+ é", 2],
-])("authenticates to an issuer that lists the methods %j and requires %j", async (methods, accepts, requests) => {
-  const { begin, issuer } = setUp({ token_endpoint_auth_methods_supported: methods }, { secret: "s:+ é", accepts });
-  const { location, finish } = await begin();
-  expect(location).not.toContain("secret");
-  expect((await finish()).headers.get("location")).toStartWith("/console/#key=");
-  expect(issuer.redeemed.map((form) => form.has("code_verifier"))).toEqual(Array(requests).fill(true));
-});
+])(
+  "authenticates to an issuer that lists the methods %j and requires %j",
+  async (methods, requiredAuth, requestCount) => {
+    const { begin, issuer } = setUp(
+      { token_endpoint_auth_methods_supported: methods },
+      { secret: "s:+ é", requiredAuth },
+    );
+    const { location, finish } = await begin();
+    expect(location).not.toContain("secret");
+    expect((await finish()).headers.get("location")).toStartWith("/console/#key=");
+    expect(issuer.tokenRequests.map((form) => form.has("code_verifier"))).toEqual(Array(requestCount).fill(true));
+  },
+);
 
 test.each([[bothMethods], [["private_key_jwt"]]])(
   "reports failed client authentication with the methods %j without logging the secret",
   async (methods) => {
     const { begin, issuer } = setUp(
       { token_endpoint_auth_methods_supported: methods },
-      { secret: "hunter2", accepts: "" },
+      { secret: "hunter2", requiredAuth: "" },
     );
     expect((await (await begin()).finish()).headers.get("location")).toBe("/console/#failed=client");
     expect(issuer.warnings.length).toBeGreaterThan(0);

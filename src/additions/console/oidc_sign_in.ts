@@ -8,7 +8,7 @@ import type { ClientInit, HttpClient } from "../../env/http.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { clientCredentials, withoutSecret } from "./client_credentials.ts";
 import { type CookieKeyOptions, EncryptedCookie } from "./encrypted_cookie.ts";
-import { fitsBrowsers, type SessionCookie } from "./session_cookie.ts";
+import { fitsCookieSizeLimit, type SessionCookie } from "./session_cookie.ts";
 
 export interface Issuer {
   readonly issuerUrl: string;
@@ -69,7 +69,7 @@ const discoveryCacheMs = 10_000;
 export class OidcSignIn {
   readonly #options: OidcOptions;
   readonly #attemptCookie: EncryptedCookie<z.infer<typeof Attempt>>;
-  #discovery: { readonly atMs: number; readonly found: Promise<z.infer<typeof Discovery> | undefined> } | undefined;
+  #discovery: { readonly atMs: number; readonly document: Promise<z.infer<typeof Discovery> | undefined> } | undefined;
 
   constructor(options: OidcOptions) {
     this.#options = options;
@@ -123,7 +123,7 @@ export class OidcSignIn {
     if (nonceOf(token) !== attempt.nonce || !(await isValidToken(token)))
       return failureRedirect("unknown", deletionHeader);
     const { cookie, key } = session.create(token);
-    return fitsBrowsers(cookie)
+    return fitsCookieSizeLimit(cookie)
       ? redirectTo(`/console/#key=${key}`, cookie, deletionHeader)
       : failureRedirect("long", deletionHeader);
   }
@@ -164,10 +164,12 @@ export class OidcSignIn {
       const url = `${issuer.issuerUrl.replace(/\/$/, "")}/.well-known/openid-configuration`;
       this.#discovery = {
         atMs,
-        found: this.#request(url, MatchingDiscovery).then((found) => (typeof found === "string" ? undefined : found)),
+        document: this.#request(url, MatchingDiscovery).then((found) =>
+          typeof found === "string" ? undefined : found,
+        ),
       };
     }
-    return this.#discovery.found;
+    return this.#discovery.document;
   }
 
   /**
@@ -184,7 +186,7 @@ export class OidcSignIn {
     let isClientRejected = false;
     try {
       const tls = caPem === undefined ? {} : { caPem };
-      const response = await httpClient.fetch(url, { ...init, tls, isOutside: true, limits });
+      const response = await httpClient.fetch(url, { ...init, tls, isExternal: true, limits });
       const text = await response.text();
       if (response.ok) return schema.parse(JSON.parse(text));
       isClientRejected = response.status === 401 || /"(invalid|unauthorized)_client"/.test(text);

@@ -1,5 +1,5 @@
 import { firstRequests } from "./app/model/first_requests.ts";
-import { keyHeader, keyItem } from "./app/model/session_key.ts";
+import { sessionKeyHeader, sessionKeyStorageName } from "./app/model/session_key.ts";
 import { strings } from "./app/strings.ts";
 
 /**
@@ -14,7 +14,7 @@ const reloadScript = `addEventListener("error", ({ target }) => target === windo
  */
 const prefetchScript = () => `globalThis.earlyRequests = new Map(${JSON.stringify(firstRequests())}.map((path) => {
   const controller = new AbortController();
-  const headers = { accept: "application/json", "${keyHeader}": localStorage.getItem("${keyItem}") ?? "" };
+  const headers = { accept: "application/json", "${sessionKeyHeader}": localStorage.getItem("${sessionKeyStorageName}") ?? "" };
   const response = fetch(path, { headers, signal: controller.signal });
   response.catch(() => {});
   return [path, { response, controller }];
@@ -28,7 +28,7 @@ export interface PageOptions {
   /** Whether the request had a session cookie. If so, the page requests the cluster's data immediately. */
   readonly hasSession: boolean;
   /** The chunks that app.js imports. The browser preloads them while it downloads app.js. */
-  readonly parts: readonly string[];
+  readonly chunkNames: readonly string[];
   /** The stylesheet. It is inlined, so that the browser can paint before it has loaded anything else. */
   readonly style: string;
 }
@@ -36,9 +36,9 @@ export interface PageOptions {
 const favicon = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 24 24"><rect width="24" height="24" rx="5" fill="#1a62d6"/><path d="M4 16h16l-3 4H7zM11 14V3l8 11zM9 14H5l4-7z" fill="#fff"/></svg>`;
 
 /** The placeholder layout that is displayed until the app has loaded. */
-const placeholderLayout = `<header class="sidebar"><b class="brand">${strings.product}</b></header><main><p class="loading">${strings.home.wait}</p></main>`;
+const placeholderLayout = `<header class="sidebar"><b class="brand">${strings.product}</b></header><main><p class="loading">${strings.home.checkingTitle}</p></main>`;
 
-export const page = ({ nonce, issuerHost, hasSession, parts, style }: PageOptions) => `<!doctype html>
+export const renderPage = ({ nonce, issuerHost, hasSession, chunkNames, style }: PageOptions) => `<!doctype html>
 <html lang="en">
 <head>
 <meta charset="utf-8">
@@ -50,7 +50,7 @@ export const page = ({ nonce, issuerHost, hasSession, parts, style }: PageOption
 <link rel="icon" href="data:image/svg+xml,${encodeURIComponent(favicon)}">
 <script nonce="${nonce}">${reloadScript}</script>
 <script type="module" src="/console/app.js" nonce="${nonce}"></script>
-${parts.map((part) => `<link rel="modulepreload" href="/console/${part}">`).join("\n")}
+${chunkNames.map((part) => `<link rel="modulepreload" href="/console/${part}">`).join("\n")}
 ${hasSession ? `<script nonce="${nonce}">${prefetchScript()}</script>` : ""}
 <style nonce="${nonce}">${style}</style>
 </head>

@@ -10,42 +10,42 @@ const host = "console.example.com";
 const peer: Peer = { address: "192.0.2.12", certificate: { commonName: "proxy", organizations: ["system:masters"] } };
 
 function createServer() {
-  const key = { caKeyPem: "key", clock: new VirtualClock(), random: new SeededRandom(1) };
+  const keyOptions = { caKeyPem: "key", clock: new VirtualClock(), random: new SeededRandom(1) };
   const apiRequests: { authorization: string | null; peer: Peer }[] = [];
   const api = async (request: Request, from: Peer) => {
     apiRequests.push({ authorization: request.headers.get("authorization"), peer: from });
     return new Response("from the API");
   };
   const inner = withConsole({
-    ...key,
+    ...keyOptions,
     api: { fetch: api, upgrade: api },
-    app: async () => ({ "app.js": "script" }),
+    loadAppFiles: async () => ({ "app.js": "script" }),
     address: "192.0.2.11:6443",
     isValidToken: async () => true,
     publicHost: async () => host,
   });
-  const handler = withPublicHost(inner, sessionCookie(key));
+  const handler = withPublicHost(inner, sessionCookie(keyOptions));
   // Builds a request as the ingress proxy would forward it from the console's public hostname.
   const request = (path: string, headers: Record<string, string> = {}) =>
     new Request(`https://${host}${path}`, {
       headers: { "x-wherry-console-host": "1", "x-real-ip": "198.51.100.7", ...headers },
     });
   const status = async (...args: Parameters<typeof request>) => (await handler.fetch(request(...args), peer)).status;
-  const session = sessionCookie(key).create("ada");
+  const session = sessionCookie(keyOptions).create("ada");
   const cookie = session.cookie.split(";")[0] ?? "";
   return {
     handler,
     request,
     status,
-    seen: apiRequests,
+    apiRequests,
     cookie,
     key: session.key,
-    page: { cookie, "x-wherry-console": session.key },
+    sessionHeaders: { cookie, "x-wherry-console": session.key },
   };
 }
 
 test("without a session, the public hostname serves only the console's page", async () => {
-  const { status, seen: apiRequests, cookie } = createServer();
+  const { status, apiRequests, cookie } = createServer();
   expect([await status("/"), await status("/console/"), await status("/console/app.js")]).toEqual([302, 200, 200]);
   for (const path of ["/version", "/healthz", "/cacerts", "/api/v1/pods", "/console/../version"])
     for (const headers of [
@@ -59,7 +59,7 @@ test("without a session, the public hostname serves only the console's page", as
 });
 
 test("a proxied request carries the session's token and the client's address, but not the proxy's certificate", async () => {
-  const { status, seen: apiRequests, page: sessionHeaders } = createServer();
+  const { status, apiRequests, sessionHeaders } = createServer();
   expect(await status("/wherry/v1/agents", { ...sessionHeaders, authorization: "Bearer other" })).toBe(200);
   expect(apiRequests).toEqual([
     { authorization: "Bearer ada", peer: { address: peer.address, forwardedFor: "198.51.100.7" } },
@@ -67,14 +67,14 @@ test("a proxied request carries the session's token and the client's address, bu
 });
 
 test("node join routes are blocked even with a session", async () => {
-  const { status, page: sessionHeaders } = createServer();
+  const { status, sessionHeaders } = createServer();
   for (const path of ["/wherry/v1/join", "/wherry/v1/%6Aoin/", "/wherry/v1/agent/join"])
     expect(await status(path, sessionHeaders)).toBe(404);
 });
 
 test("only the console's own origin can open a WebSocket", async () => {
-  const { handler, request, seen: apiRequests, cookie, key } = createServer();
-  const socket = { cookie, "sec-websocket-protocol": `wherry-session-key.${key}` };
+  const { handler, request, apiRequests, cookie, key } = createServer();
+  const socketHeaders = { cookie, "sec-websocket-protocol": `wherry-session-key.${key}` };
   for (const origin of [
     "https://shop.example.com",
     `http://${host}`,
@@ -82,7 +82,7 @@ test("only the console's own origin can open a WebSocket", async () => {
     "null",
     `https://${host}`,
   ])
-    await handler.upgrade(request("/api/v1/namespaces/a/pods/b/exec", { ...socket, origin }), peer);
+    await handler.upgrade(request("/api/v1/namespaces/a/pods/b/exec", { ...socketHeaders, origin }), peer);
   expect(apiRequests.map(({ authorization }) => authorization)).toEqual(["Bearer ada"]);
 });
 

@@ -20,13 +20,13 @@ const nodeRoutes = /\/wherry\/+v1\/+(join|agent)\b/;
  */
 export function withPublicHost(inner: HttpHandler, cookie: SessionCookie): HttpHandler {
   /** Removes the Authorization header, and returns a response if the request must not reach the API. */
-  const screenRequest = (request: Request, key: string | undefined): Response | undefined => {
+  const screenRequest = (request: Request, sessionKey: string | undefined): Response | undefined => {
     request.headers.delete("authorization");
     const path = pathOf(request.url);
     if (path === "/") return new Response(null, { status: 302, headers: { location: "/console/" } });
     if (nodeRoutes.test(decodeAsciiEscapes(path)))
       return messageResponse(404, "Nodes cannot connect through the console's hostname. Use a server's address.");
-    if (cookie.tokenOf(request, key) !== undefined) return undefined;
+    if (cookie.tokenOf(request, sessionKey) !== undefined) return undefined;
     return messageResponse(401, "This hostname serves only the web console. Sign in at /console/.");
   };
   return {

@@ -2,26 +2,27 @@
  * HTTP helpers for the console's server side. The session key is a secret that the page must send together with the
  * session cookie, in a header or as a WebSocket subprotocol.
  */
-import { keyHeader, keyProtocol } from "./app/model/session_key.ts";
+import { sessionKeyHeader, sessionKeyProtocolPrefix } from "./app/model/session_key.ts";
 
 const protocolsHeader = "sec-websocket-protocol";
 const protocolsOf = ({ headers }: Request) => headers.get(protocolsHeader)?.split(/\s*,\s*/) ?? [];
 
-export const sessionKeyOfRequest = ({ headers }: Request): string | undefined => headers.get(keyHeader) ?? undefined;
+export const sessionKeyOfRequest = ({ headers }: Request): string | undefined =>
+  headers.get(sessionKeyHeader) ?? undefined;
 
 export function sessionKeyOfWebSocket(request: Request): string | undefined {
-  const offered = protocolsOf(request).find((protocol) => protocol.startsWith(keyProtocol));
-  return isSameOrigin(request) ? offered?.slice(keyProtocol.length) : undefined;
+  const offered = protocolsOf(request).find((protocol) => protocol.startsWith(sessionKeyProtocolPrefix));
+  return isSameOrigin(request) ? offered?.slice(sessionKeyProtocolPrefix.length) : undefined;
 }
 
 /** Strips the cookie and the session key, because the API forwards some requests to pods and extension servers. */
-export function removeSession(request: Request): void {
+export function stripSessionCredentials(request: Request): void {
   const { headers } = request;
   headers.delete("cookie");
   // Keep the header, but with a dummy value. The API server recognises console requests by this header, and compresses
   // more kinds of responses for them.
-  if (headers.has(keyHeader)) headers.set(keyHeader, "1");
-  const protocols = protocolsOf(request).filter((protocol) => !protocol.startsWith(keyProtocol));
+  if (headers.has(sessionKeyHeader)) headers.set(sessionKeyHeader, "1");
+  const protocols = protocolsOf(request).filter((protocol) => !protocol.startsWith(sessionKeyProtocolPrefix));
   if (protocols.length === 0) headers.delete(protocolsHeader);
   else headers.set(protocolsHeader, protocols.join(", "));
 }

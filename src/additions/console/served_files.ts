@@ -25,10 +25,10 @@ export class ServedFiles {
    * Returns the stylesheet and the names of the chunks that app.js imports. If bundling fails, both are empty, and the
    * error is reported later, when the browser requests app.js.
    */
-  async forPage(): Promise<Pick<PageOptions, "parts" | "style">> {
+  async pageAssets(): Promise<Pick<PageOptions, "chunkNames" | "style">> {
     const files = await this.#loadAppFiles().catch(() => undefined);
     const imports = (files?.["app.js"] ?? "").matchAll(/(?:from|import)"\.\/(part-\w+\.js)"/g);
-    return { parts: [...imports].map(([, name = ""]) => name), style: files?.["app.css"] ?? "" };
+    return { chunkNames: [...imports].map(([, name = ""]) => name), style: files?.["app.css"] ?? "" };
   }
 
   /** Returns the response for a file, or undefined if there is no such file. Throws if the app cannot be bundled. */

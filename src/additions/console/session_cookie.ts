@@ -29,7 +29,7 @@ export class SessionCookie {
   }
 
   /** The value of Set-Cookie that signs out. */
-  get cleared(): string {
+  get deletionHeader(): string {
     return this.#cookie.deletionHeader;
   }
 
@@ -54,4 +54,4 @@ export class SessionCookie {
 export const sessionCookie = (options: CookieKeyOptions): SessionCookie => new SessionCookie(options);
 
 /** Whether browsers accept the cookie. They silently drop one that is longer than 4096 bytes (RFC 6265, 6.1). */
-export const fitsBrowsers = (setCookie: string) => setCookie.length <= 4096;
+export const fitsCookieSizeLimit = (setCookie: string) => setCookie.length <= 4096;

@@ -9,7 +9,7 @@ interface IssuedCode {
   readonly token: string;
   readonly expiresAtMs: number;
   /** The random ID of the browser page that redeemed the code. Undefined while the code is unused. */
-  readonly page?: string;
+  readonly pageId?: string;
 }
 
 /**
@@ -27,7 +27,7 @@ export class SignInCodes {
   }
 
   create(token: string): string {
-    this.#dropExpired();
+    this.#dropExpiredAndExcess();
     const code = this.#random.bytes(16).toHex();
     this.#codes.set(code, { token, expiresAtMs: this.#clock.monotonicMs() + lifetimeMs });
     return code;
@@ -37,16 +37,16 @@ export class SignInCodes {
    * Returns the token, or undefined if the code is unknown, used or expired. A retry with the same `pageId` succeeds,
    * because the first response may have been lost.
    */
-  redeem(code: string, page?: string): string | undefined {
-    this.#dropExpired();
+  redeem(code: string, pageId?: string): string | undefined {
+    this.#dropExpiredAndExcess();
     const issued = this.#codes.get(code);
-    if (issued === undefined || (issued.page !== undefined && issued.page !== page)) return undefined;
-    if (page === undefined) this.#codes.delete(code);
-    else this.#codes.set(code, { ...issued, page });
+    if (issued === undefined || (issued.pageId !== undefined && issued.pageId !== pageId)) return undefined;
+    if (pageId === undefined) this.#codes.delete(code);
+    else this.#codes.set(code, { ...issued, pageId });
     return issued.token;
   }
 
-  #dropExpired(): void {
+  #dropExpiredAndExcess(): void {
     const nowMs = this.#clock.monotonicMs();
     for (const [code, { expiresAtMs }] of this.#codes) {
       if (expiresAtMs > nowMs && this.#codes.size < maxCodes) break;

@@ -10,15 +10,15 @@ import { type DeployContext, DeployError, HazardError } from "./context.ts";
 import type { CheckedPlan } from "./dry_run.ts";
 import { type ExecuteOptions, execute } from "./execute/execute.ts";
 import { withLock } from "./execute/lock.ts";
-import { isCompleted, isPublished, reportHostAndPortConflicts, reportOutcomes } from "./execute/outcome.ts";
+import { isCompleted, isLoadBalancerService, reportHostAndPortConflicts, reportOutcomes } from "./execute/outcome.ts";
 import { awaitReplacement } from "./execute/rollout.ts";
 import { storeValues } from "./generated_values.ts";
 import { keyOf, type Manifest, refOf } from "./manifest.ts";
 import { createObject, deleteObject } from "./objects.ts";
-import { startsFirst } from "./plan/rolling_updates.ts";
+import { usesRollingUpdate } from "./plan/rolling_updates.ts";
 import { checkBundle, type Preview, type PreviewOptions } from "./preview.ts";
 import { type DeploymentRecord, recordLabel } from "./record/record.ts";
-import { isWorkload } from "./record/workloads.ts";
+import { isComposeWorkloadKind } from "./record/workloads.ts";
 import { type ReleaseOrigin, ReleaseRecorder, type StartedTrial } from "./releases/recorder.ts";
 
 export interface ApplyBundleOptions extends PreviewOptions, Omit<ExecuteOptions, "onRecorded"> {
@@ -95,54 +95,62 @@ async function checkAndExecute(
   const { context, errors } = withErrorCollection(baseContext);
   const firstCheck = requireApproved(await checkBundle(context, bundle, options), options.digest);
   await options.onPreviewed?.(firstCheck.preview);
-  const run = async (locked: DeployContext, checked: CheckedPlan, created: readonly Manifest[]) => {
-    const preview = withCreatedNamespaces(checked.preview, firstCheck.preview, created);
+  const executePlan = async (
+    lockedContext: DeployContext,
+    checked: CheckedPlan,
+    createdNamespaces: readonly Manifest[],
+  ) => {
+    const preview = withCreatedNamespaces(checked.preview, firstCheck.preview, createdNamespaces);
     for (const text of preview.notes) await context.report({ type: "note", text });
     const { namespace, project, projectName: name = project, generated = {} } = bundle;
-    if (name !== undefined) await storeValues(locked.api, { namespace, name }, generated);
+    if (name !== undefined) await storeValues(lockedContext.api, { namespace, name }, generated);
     await options.onChecked?.(preview);
-    const isCreated = (key: string) => created.some((one) => keyOf(refOf(one)) === key);
-    for (const one of created) await context.report({ type: "object", object: refOf(one), action: "created" });
+    const isCreated = (key: string) => createdNamespaces.some((one) => keyOf(refOf(one)) === key);
+    for (const one of createdNamespaces)
+      await context.report({ type: "object", object: refOf(one), action: "created" });
     const report: DeployContext["report"] = (event) =>
       event.type === "object" && isCreated(keyOf(event.object)) ? undefined : context.report(event);
     const onRecorded = async () => recorder?.start(checked);
-    const record = await execute({ ...locked, report }, checked, { ...options, onRecorded });
+    const record = await execute({ ...lockedContext, report }, checked, { ...options, onRecorded });
     // Start recording the release if `execute` has not done so. It skips `onRecorded` if an image pull fails or nothing
     // changes.
     await onRecorded();
     return { checked, preview, record };
   };
   const { checked, preview, record } =
-    firstCheck.isIdle && !(await needsRecreation(firstCheck, options))
-      ? await run(context, firstCheck, [])
-      : await withNamespaces(context, bundle, firstCheck.preview, (created, keep) =>
-          withLock(context, firstCheck.plan.record?.id, async (locked) => {
+    firstCheck.isNoOp && !(await needsRecreation(firstCheck, options))
+      ? await executePlan(context, firstCheck, [])
+      : await withNamespaces(context, bundle, firstCheck.preview, (createdNamespaces, keepNamespaces) =>
+          withLock(context, firstCheck.plan.record?.id, async (lockedContext) => {
             // Check again, because another deploy may have held the lock meanwhile, and because admission policies
             // cannot evaluate an object until its namespace exists.
-            const canSkipRecheck = firstCheck.plan.record === undefined && created.length === 0 && !options.onPreviewed;
+            const canSkipRecheck =
+              firstCheck.plan.record === undefined && createdNamespaces.length === 0 && !options.onPreviewed;
             const finalCheck = canSkipRecheck
               ? firstCheck
-              : requireApproved(await checkBundle(locked, bundle, options), options.digest);
-            keep();
-            return run(locked, finalCheck, created);
+              : requireApproved(await checkBundle(lockedContext, bundle, options), options.digest);
+            keepNamespaces();
+            return executePlan(lockedContext, finalCheck, createdNamespaces);
           }),
         );
   if (errors.length === 0) {
-    const isProject = bundle.project !== undefined;
+    const isComposeProject = bundle.project !== undefined;
     const changed = [...checked.decisions].flatMap(([step, { action }]) =>
       step.type === "apply" && action !== "unchanged" ? keyOf(refOf(step.manifest)) : [],
     );
     // A plan can apply an object twice, so use each object's last manifest. Skip a Compose project's LoadBalancer
     // Services, because `reportServices` checks them.
     const lastManifestByKey = new Map(manifestsOf(checked).map((one) => [keyOf(refOf(one)), one]));
-    const exposedObjects = [...lastManifestByKey.values()].filter((one) => !(isProject && isPublished(one)));
+    const exposedObjects = [...lastManifestByKey.values()].filter(
+      (one) => !(isComposeProject && isLoadBalancerService(one)),
+    );
     await Promise.all([
-      isProject && reportServices(context, checked),
+      isComposeProject && reportServices(context, checked),
       reportHostAndPortConflicts(context, exposedObjects, (one) => changed.includes(keyOf(refOf(one)))),
     ]);
-    if (isProject && options.awaitsReplacement && errors.length === 0)
+    if (isComposeProject && options.awaitsReplacement && errors.length === 0)
       await Promise.all(
-        [...lastManifestByKey.values()].filter(startsFirst).map((one) => awaitReplacement(context, one)),
+        [...lastManifestByKey.values()].filter(usesRollingUpdate).map((one) => awaitReplacement(context, one)),
       );
   }
   return { isOk: errors.length === 0, errors, preview, record };
@@ -178,7 +186,7 @@ const manifestsOf = ({ plan }: CheckedPlan) =>
   plan.steps.flatMap((step) => (step.type === "apply" ? step.manifest : []));
 
 async function needsRecreation(checked: CheckedPlan, { mustRecreate }: PreviewOptions): Promise<boolean> {
-  for (const manifest of manifestsOf(checked).filter(({ kind }) => isWorkload(kind)))
+  for (const manifest of manifestsOf(checked).filter(({ kind }) => isComposeWorkloadKind(kind)))
     if (await mustRecreate?.(manifest)) return true;
   return false;
 }
@@ -187,8 +195,8 @@ async function needsRecreation(checked: CheckedPlan, { mustRecreate }: PreviewOp
  * Corrects the `last` preview so that it shows `createdNamespaces` as new. That preview was computed after these
  * namespaces were created, so it shows them as existing.
  */
-function withCreatedNamespaces(last: Preview, first: Preview, created: readonly Manifest[]): Preview {
-  const keys = created.map((one) => keyOf(refOf(one)));
+function withCreatedNamespaces(last: Preview, first: Preview, createdNamespaces: readonly Manifest[]): Preview {
+  const keys = createdNamespaces.map((one) => keyOf(refOf(one)));
   const changes = [
     ...first.changes.filter(({ object }) => keys.includes(keyOf(object))),
     ...last.changes.filter(({ object }) => !keys.includes(keyOf(object))),
@@ -204,7 +212,7 @@ async function withNamespaces<T>(
   context: DeployContext,
   bundle: Bundle,
   { changes }: Preview,
-  work: (created: readonly Manifest[], keep: () => void) => Promise<T>,
+  work: (createdNamespaces: readonly Manifest[], keepNamespaces: () => void) => Promise<T>,
 ): Promise<T> {
   const isNew = (manifest: Manifest) =>
     changes.some(({ object, action }) => action === "create" && keyOf(object) === keyOf(refOf(manifest)));
@@ -233,12 +241,13 @@ async function withNamespaces<T>(
 
 /** Deletes the namespace, unless a concurrent deploy has already put its Lease or its deployment record there. */
 async function deleteIfEmpty({ api }: DeployContext, namespace: Manifest, uid: string | undefined): Promise<void> {
-  const has = (kind: AnyKind, labelSelector?: string) =>
+  const containsAny = (kind: AnyKind, labelSelector?: string) =>
     readAnyList(api, kind, namespace.name, { labelSelector }).then(
       ({ items }) => items.length > 0,
       (error: unknown) => (isForbidden(error) ? false : Promise.reject(error)),
     );
-  if (!(await has(leaseKind)) && !(await has(configMapKind, recordLabel))) await deleteObject(api, namespace, { uid });
+  if (!(await containsAny(leaseKind)) && !(await containsAny(configMapKind, recordLabel)))
+    await deleteObject(api, namespace, { uid });
 }
 
 /** Reports the services that did not start, and those that have completed and are not run again. */

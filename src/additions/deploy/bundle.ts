@@ -9,14 +9,14 @@ import { KindRegistry } from "../../kinds/registry.ts";
 import type { ServiceInfo } from "../compose/mounts.ts";
 import { objectName } from "../compose/names.ts";
 import { projectNamespace, projectNamespaceObject } from "../compose/namespace.ts";
-import type { Composed } from "../compose/objects.ts";
+import type { ConvertedProject } from "../compose/objects.ts";
 import { findProjectNamespace } from "./compose/project_namespace.ts";
 import { DeployError } from "./context.ts";
 import { definedResources } from "./definitions.ts";
 import { locationOf } from "./location.ts";
 import { keyOf, type Manifest, refOf } from "./manifest.ts";
 import type { Reader, ReadObject, ReadResult } from "./read/input.ts";
-import { withoutMembership } from "./record/membership.ts";
+import { withoutAppliedByAnnotation } from "./record/membership.ts";
 import type { Owner } from "./record/record.ts";
 
 export interface Bundle {
@@ -88,17 +88,18 @@ export const readInThisProcess: Reader = async (input) => (await import("./read/
  */
 export async function resolveBundle(
   api: RestClient,
-  read: ReadResult,
+  readResult: ReadResult,
   requestedNamespace: string | undefined,
-  fallback = "default",
+  defaultNamespace = "default",
 ): Promise<Bundle> {
-  const { problem, objects, project } = read;
+  const { problem, objects, project } = readResult;
   if (problem !== undefined) throw new DeployError(problem);
   if (requestedNamespace && !/^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/.test(requestedNamespace))
     throw new DeployError(
       `"${requestedNamespace}" is not a valid namespace: use at most 63 lower-case letters, digits and hyphens`,
     );
-  const namespace = requestedNamespace || (project === undefined ? fallback : await findProjectNamespace(api, project));
+  const namespace =
+    requestedNamespace || (project === undefined ? defaultNamespace : await findProjectNamespace(api, project));
   const kinds = new KindRegistry(allKinds);
   if (objects.some(({ object }) => kinds.byKind(object.apiVersion ?? "", object.kind ?? "") === undefined)) {
     const groups: DiscoveredGroup[] = [...(await discover(api, "/apis")), ...objects.flatMap(definedResources)];
@@ -117,9 +118,9 @@ export async function resolveBundle(
       throw new DeployError(`${locationOf(manifest)}: ${displayName} is already defined in ${locationOf(first)}`);
     manifestsByKey.set(keyOf(refOf(manifest)), manifest);
   }
-  const { services = [], declared = [], generalNotes } = read;
+  const { services = [], declared = [], generalNotes } = readResult;
   if (project === undefined)
-    return { namespace, manifests: manifests.toSorted(byPrerequisites), services, declared, notes: read.notes };
+    return { namespace, manifests: manifests.toSorted(byPrerequisites), services, declared, notes: readResult.notes };
   const isInOtherNamespace = !requestedNamespace && namespace !== projectNamespace(project);
   const notes = isInOtherNamespace
     ? [`the project ${project} already runs in the namespace ${namespace}, and stays there`]
@@ -132,12 +133,12 @@ export async function resolveBundle(
     services,
     declared,
     generalNotes,
-    notes: [...notes, ...read.notes],
+    notes: [...notes, ...readResult.notes],
   };
 }
 
 /** Builds a bundle from a Compose project that the caller has already converted to Kubernetes objects. */
-export function composeBundle(composed: Composed, namespace: string, source: string): Bundle {
+export function composeBundle(composed: ConvertedProject, namespace: string, source: string): Bundle {
   const { project, objects, notes, services, declared, generalNotes } = composed;
   const kinds = new KindRegistry(allKinds);
   return {
@@ -167,7 +168,7 @@ export function implicitNamespace({
     projectName !== undefined && projectNamespace(projectName) === namespace
       ? projectNamespaceObject(projectName)
       : { apiVersion: "v1", kind: "Namespace", metadata: { name: namespace } };
-  return { source: "", kind: namespaceKind, namespace: undefined, name: namespace, object, given: object };
+  return { source: "", kind: namespaceKind, namespace: undefined, name: namespace, object, originalObject: object };
 }
 
 function byPrerequisites(a: Manifest, b: Manifest): number {
@@ -175,8 +176,8 @@ function byPrerequisites(a: Manifest, b: Manifest): number {
   return rank(a) - rank(b);
 }
 
-function resolveManifest(kinds: KindRegistry, read: ReadObject, fallback: string): Manifest {
-  const { apiVersion = "", kind: kindName = "", metadata } = read.object;
+function resolveManifest(kinds: KindRegistry, parsed: ReadObject, defaultNamespace: string): Manifest {
+  const { apiVersion = "", kind: kindName = "", metadata } = parsed.object;
   const kind = kinds.byKind(apiVersion, kindName);
   if (kind === undefined) {
     const similarKind = kinds.byName(kindName);
@@ -184,11 +185,13 @@ function resolveManifest(kinds: KindRegistry, read: ReadObject, fallback: string
       similarKind === undefined
         ? "Check the spelling, or install its CustomResourceDefinition"
         : `Use apiVersion: ${similarKind.apiVersion} and kind: ${similarKind.kind}`;
-    throw new DeployError(`${locationOf(read, "kind")}: the cluster has no kind ${kindName} in ${apiVersion}. ${hint}`);
+    throw new DeployError(
+      `${locationOf(parsed, "kind")}: the cluster has no kind ${kindName} in ${apiVersion}. ${hint}`,
+    );
   }
-  const namespace = kind.namespaced ? metadata?.namespace || fallback : undefined;
-  const object = withoutMembership(
-    namespace === undefined ? read.object : { ...read.object, metadata: { ...metadata, namespace } },
+  const namespace = kind.namespaced ? metadata?.namespace || defaultNamespace : undefined;
+  const object = withoutAppliedByAnnotation(
+    namespace === undefined ? parsed.object : { ...parsed.object, metadata: { ...metadata, namespace } },
   );
-  return { ...read, kind, namespace, name: metadata?.name ?? "", object, given: read.object };
+  return { ...parsed, kind, namespace, name: metadata?.name ?? "", object, originalObject: parsed.object };
 }

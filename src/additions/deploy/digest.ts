@@ -2,7 +2,7 @@ import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";
 import { canonicalJson } from "../../lib/json/fields.ts";
 import { keyOf, refOf } from "./manifest.ts";
-import type { Observed, Plan } from "./plan/plan.ts";
+import type { ClusterSnapshot, Plan } from "./plan/plan.ts";
 import type { Change } from "./preview_types.ts";
 
 /**
@@ -10,7 +10,7 @@ import type { Change } from "./preview_types.ts";
  * covers the manifests, the hazards (risky changes), and the current values of the fields that would be overwritten. It
  * omits status, and values that the server allocates differently in each dry run.
  */
-export function digestOf({ objects }: Observed, { steps, hazards }: Plan, changes: readonly Change[]): string {
+export function digestOf({ objects }: ClusterSnapshot, { steps, hazards }: Plan, changes: readonly Change[]): string {
   const live = new Map(objects.map((one) => [keyOf(refOf(one)), one.object.metadata]));
   const plannedWrites = changes
     // Leave out objects that are not written ("orphan" means no longer in the files, but kept). Also leave out
@@ -23,9 +23,9 @@ export function digestOf({ objects }: Observed, { steps, hazards }: Plan, change
       const version = /^(Secret|ConfigMap)$/.test(object.kind) ? resourceVersion : undefined;
       return [keyOf(object), action, uid, version, fields.map(({ path, before }) => [path, before])];
     });
-  const files = steps.flatMap((step) => (step.type === "apply" ? [canonicalJson(step.manifest.object)] : []));
+  const manifestTexts = steps.flatMap((step) => (step.type === "apply" ? [canonicalJson(step.manifest.object)] : []));
   const text = canonicalJson([
-    files.sort(),
+    manifestTexts.sort(),
     plannedWrites.map(canonicalJson).sort(),
     hazards.map(({ id }) => id).sort(),
   ]);

@@ -8,25 +8,25 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { isAlreadyExists, isForbidden, isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import { equalJson } from "../../lib/json/fields.ts";
 import { fieldOf } from "../../lib/record.ts";
-import { environmentLabel } from "../wherry_api/deploy/compose_label.ts";
+import { composeEnvironmentLabel } from "../wherry_api/deploy/compose_label.ts";
 import { type Bundle, implicitNamespace, prerequisiteKinds } from "./bundle.ts";
-import { withChangedVariables } from "./compose/environment_diff.ts";
-import { missingRights, observationRights, type Right } from "./compose/rights.ts";
+import { omitUnchangedVariables } from "./compose/environment_diff.ts";
+import { describeMissingPermissions, type Permission, permissionsToMonitorStartup } from "./compose/rights.ts";
 import { type DeployContext, DeployError } from "./context.ts";
 import { digestOf } from "./digest.ts";
 import { ownersWithUids } from "./execute/deletion.ts";
-import { resumptionOf } from "./execute/stopped.ts";
-import { causeOf, failureTexts, missingRight } from "./failure_text.ts";
+import { resumeChangeFor } from "./execute/stopped.ts";
+import { causeOf, describeRbacDenial, failureTexts } from "./failure_text.ts";
 import { type FieldChange, fieldChanges } from "./field_diff.ts";
 import { keyOf, type Manifest, refOf, type Target } from "./manifest.ts";
 import { applyObject, createObject, deleteObject } from "./objects.ts";
 import { lastApplied } from "./patch/last_applied.ts";
 import { type Hazard, hazardText } from "./plan/hazard.ts";
-import type { LiveObject, Observed, Plan, Step } from "./plan/plan.ts";
+import type { ClusterSnapshot, LiveObject, Plan, Step } from "./plan/plan.ts";
 import { podTemplateOf } from "./plan/usage.ts";
 import type { Change, Preview, PreviewOptions } from "./preview_types.ts";
-import { missingMembership } from "./record/membership.ts";
-import { isWorkload } from "./record/workloads.ts";
+import { missingAppliedByAnnotation } from "./record/membership.ts";
+import { isComposeWorkloadKind } from "./record/workloads.ts";
 import { hasJobFailed } from "./workload_status.ts";
 
 /** How the executor performs an `apply` step. */
@@ -37,20 +37,20 @@ export interface Decision {
 }
 
 export interface CheckedPlan {
-  readonly observed: Observed;
+  readonly observed: ClusterSnapshot;
   readonly plan: Plan;
   readonly preview: Preview;
   readonly decisions: ReadonlyMap<Step, Decision>;
   /** The hazards (risky changes) that the user has not confirmed. */
   readonly unconfirmed: readonly Hazard[];
-  readonly isProject: boolean;
+  readonly isComposeProject: boolean;
   /** True if no step writes anything. */
-  readonly isIdle: boolean;
+  readonly isNoOp: boolean;
 }
 
 /** A plan to check, with the cluster state that it was computed from. */
 export interface PlanToCheck {
-  readonly observed: Observed;
+  readonly observed: ClusterSnapshot;
   readonly plan: Plan;
   readonly namespace: string;
   readonly project: string | undefined;
@@ -61,7 +61,7 @@ export interface PlanToCheck {
 export const targetOf = (step: Step): Manifest | LiveObject => ("manifest" in step ? step.manifest : step.target);
 export const keyOfStep = (step: Step): string => keyOf(refOf(targetOf(step)));
 
-export function liveObject({ objects }: Observed, target: Target): AnyObject | undefined {
+export function liveObject({ objects }: ClusterSnapshot, target: Target): AnyObject | undefined {
   const key = keyOf(refOf(target));
   return objects.find((one) => one.name === target.name && keyOf(refOf(one)) === key)?.object;
 }
@@ -70,8 +70,8 @@ export function liveObject({ objects }: Observed, target: Target): AnyObject | u
  * Whether changes to the object are left out of previews and progress messages. This is true for the generated Secrets
  * that hold a Compose service's environment variables.
  */
-export const isHidden = (object: AnyObject | undefined): boolean =>
-  object?.metadata?.labels?.[environmentLabel] !== undefined;
+export const isOmittedFromOutput = (object: AnyObject | undefined): boolean =>
+  object?.metadata?.labels?.[composeEnvironmentLabel] !== undefined;
 
 /**
  * Checks the plan and returns its preview. Failed checks are listed in the preview; this throws only if the cluster
@@ -100,7 +100,7 @@ class DryRun {
   readonly #options: PreviewOptions;
   readonly #warnings = new Set<string>();
   /** The RBAC permissions that the plan needs but that dry runs do not verify. */
-  readonly #rights: Right[] = [];
+  readonly #requiredPermissions: Permission[] = [];
   /** Prerequisites, such as namespaces and CRDs, that do not exist yet because the plan would create them. */
   readonly #pendingPrerequisites: Manifest[] = [];
 
@@ -113,20 +113,23 @@ class DryRun {
   async run(): Promise<CheckedPlan> {
     const { observed, plan, namespace, project, bundle } = this.#planToCheck;
     const namespaceManifest = bundle && implicitNamespace(bundle);
-    const isMissing = namespaceManifest !== undefined && (await this.#isMissing(namespaceManifest));
-    const steps: readonly Step[] = isMissing
+    const isNamespaceMissing = namespaceManifest !== undefined && (await this.#isNamespaceMissing(namespaceManifest));
+    const steps: readonly Step[] = isNamespaceMissing
       ? [{ type: "apply", manifest: namespaceManifest }, ...plan.steps]
       : plan.steps;
     const resultsByStep = await this.#checkAll(steps);
     const results = steps.map((step) => resultsByStep.get(step) ?? {});
     const applied = plan.steps.flatMap((step) => (step.type === "apply" ? [step.manifest] : []));
-    const rights = [...this.#rights, ...(project === undefined ? [] : observationRights(applied))];
+    const permissions = [
+      ...this.#requiredPermissions,
+      ...(project === undefined ? [] : permissionsToMonitorStartup(applied)),
+    ];
     const unconfirmed = plan.hazards.filter(({ id }) => !this.#options.allow?.includes(id));
     const problems = [
       ...plan.problems,
       ...unconfirmed.map(hazardText),
       ...results.flatMap((one) => one.problems ?? []),
-      ...(await missingRights(this.#context.api, rights)),
+      ...(await describeMissingPermissions(this.#context.api, permissions)),
     ];
     const changes = this.#changesOf(results);
     const decisions = new Map<Step, Decision>();
@@ -145,8 +148,8 @@ class DryRun {
       kept: plan.kept,
       digest: digestOf(observed, plan, changes),
     };
-    const isIdle = steps.every((step) => decisions.get(step)?.action === "unchanged");
-    return { observed, plan, preview, decisions, unconfirmed, isProject: project !== undefined, isIdle };
+    const isNoOp = steps.every((step) => decisions.get(step)?.action === "unchanged");
+    return { observed, plan, preview, decisions, unconfirmed, isComposeProject: project !== undefined, isNoOp };
   }
 
   async #checkAll(steps: readonly Step[]): Promise<Map<Step, StepResult>> {
@@ -167,7 +170,7 @@ class DryRun {
   #changesOf(results: readonly StepResult[]): Change[] {
     const { observed, plan, bundle } = this.#planToCheck;
     const changes = new Map(results.flatMap(({ change }) => (change ? [[keyOf(change.object), change] as const] : [])));
-    const hidden = observed.objects.filter(({ object }) => isHidden(object)).map((one) => keyOf(refOf(one)));
+    const hidden = observed.objects.filter(({ object }) => isOmittedFromOutput(object)).map((one) => keyOf(refOf(one)));
     // An "orphan" is an object that is no longer in the files, but stays in the cluster.
     for (const { object } of bundle === undefined ? [] : plan.kept)
       if (!changes.has(keyOf(object)) && !hidden.includes(keyOf(object)))
@@ -188,7 +191,7 @@ class DryRun {
       }
       if (step.type === "release")
         for (const owner of [step.target, ...ownersWithUids(this.#planToCheck.observed, step.ownerUids)])
-          if (owner === step.target || owner.kind.kind === "StatefulSet") this.#requireRight("patch", owner);
+          if (owner === step.target || owner.kind.kind === "StatefulSet") this.#requirePermission("patch", owner);
       return {};
     } catch (failure) {
       const error = causeOf(failure);
@@ -198,15 +201,15 @@ class DryRun {
     }
   }
 
-  #requireRight(verb: string, { kind, namespace }: Omit<Target, "name">): void {
-    this.#rights.push([verb, kind, namespace]);
+  #requirePermission(verb: string, { kind, namespace }: Omit<Target, "name">): void {
+    this.#requiredPermissions.push([verb, kind, namespace]);
   }
 
   /**
    * Whether the namespace is missing. A 403 response is treated as "exists", because a user may have permissions in a
    * namespace without being allowed to read the Namespace object.
    */
-  #isMissing({ kind, name }: Target): Promise<boolean> {
+  #isNamespaceMissing({ kind, name }: Target): Promise<boolean> {
     return findObject(this.#context.api, resourcePath(kind, undefined, name)).then(
       (found) => found === undefined,
       (error: unknown) => (isForbidden(error) ? false : Promise.reject(error)),
@@ -219,10 +222,10 @@ class DryRun {
       if (!isNotFound(error)) throw error;
     });
     if (podTemplateOf(object) !== undefined) {
-      this.#requireRight("watch", target);
-      if (this.#options.graceSeconds !== undefined) this.#requireRight("delete", { kind: podKind, namespace });
+      this.#requirePermission("watch", target);
+      if (this.#options.graceSeconds !== undefined) this.#requirePermission("delete", { kind: podKind, namespace });
     }
-    return isHidden(object) ? {} : { change: { object: refOf(target), action: "delete", fields: [] } };
+    return isOmittedFromOutput(object) ? {} : { change: { object: refOf(target), action: "delete", fields: [] } };
   }
 
   async #checkApply(step: Extract<Step, { type: "apply" }>): Promise<StepResult> {
@@ -234,7 +237,8 @@ class DryRun {
       .filter(
         (one) => one.type !== "pull" && targetOf(one).name === manifest.name && keyOfStep(one) === keyOfStep(step),
       );
-    const mustRecreate = isWorkload(manifest.kind) && (await this.#options.mustRecreate?.(manifest)) === true;
+    const mustRecreate =
+      isComposeWorkloadKind(manifest.kind) && (await this.#options.mustRecreate?.(manifest)) === true;
     const isDeleted = earlierSteps.some(({ type }) => type === "delete");
     if (live !== undefined && (isDeleted || this.#mustReplace(manifest, live, mustRecreate)))
       return this.#checkReplacement(manifest, live);
@@ -284,15 +288,18 @@ class DryRun {
       throw new DeployError("it is being deleted. Deploy again after it is gone");
     let fields: readonly FieldChange[] = fieldChanges(before, after);
     // A deploy also resumes Compose services that were stopped.
-    const resumption = project === undefined ? undefined : resumptionOf(after);
+    const resumeChange = project === undefined ? undefined : resumeChangeFor(after);
     if (project !== undefined)
-      fields = await withChangedVariables(this.#context.api, manifest, bundle?.manifests ?? [], fields);
-    if (resumption !== undefined) fields = [...fields, resumption.field];
+      fields = await omitUnchangedVariables(this.#context.api, manifest, bundle?.manifests ?? [], fields);
+    if (resumeChange !== undefined) fields = [...fields, resumeChange.field];
     const mustRestart = flags.mustRestart && manifest.kind.kind !== "Job";
-    if (mustRestart || resumption !== undefined) this.#requireRight("patch", manifest);
-    const needsMembership = missingMembership(plan.record?.id, manifest, before) !== undefined;
+    if (mustRestart || resumeChange !== undefined) this.#requirePermission("patch", manifest);
+    const needsAppliedByAnnotation = missingAppliedByAnnotation(plan.record?.id, manifest, before) !== undefined;
     const mustWrite =
-      flags.mustWrite || needsMembership || fields.length > 0 || !equalJson(lastApplied(before), lastApplied(after));
+      flags.mustWrite ||
+      needsAppliedByAnnotation ||
+      fields.length > 0 ||
+      !equalJson(lastApplied(before), lastApplied(after));
     return {
       ...resultOf(manifest, fields.length === 0 ? "unchanged" : "change", fields),
       decision: { action: mustWrite || mustRestart ? "change" : "unchanged", mustRestart },
@@ -321,9 +328,9 @@ class DryRun {
    * ignore a "namespace not found" error, because the server has already authorized and validated the request by then.
    */
   #isCausedByPendingPrerequisite({ kind }: Manifest, error: unknown): boolean {
-    if (!(error instanceof StatusError) || missingRight(error) !== undefined) return false;
+    if (!(error instanceof StatusError) || describeRbacDenial(error) !== undefined) return false;
     return this.#pendingPrerequisites.some(({ kind: { kind: pendingKind }, name }) => {
-      if (pendingKind === "CustomResourceDefinition") return isNotFound(error) && name === kind.custom?.definition;
+      if (pendingKind === "CustomResourceDefinition") return isNotFound(error) && name === kind.custom?.crdName;
       if (pendingKind === "PriorityClass") return error.message.includes(`no PriorityClass with name ${name} `);
       return new RegExp(`\\b${pendingKind}\\S* "${RegExp.escape(name)}" not found`, "i").test(error.message);
     });

@@ -10,21 +10,21 @@ export const causeOf = (error: unknown): unknown => (error instanceof ApplyFaile
  * If the error is an RBAC denial, returns a message that names the missing permission. The message omits the object's
  * name, so that duplicates can be merged.
  */
-export function missingRight(error: unknown): string | undefined {
+export function describeRbacDenial(error: unknown): string | undefined {
   const denial = /User "(.*?)" cannot (\w+) resource "(.*?)" in API group ".*?"(?: in the namespace "(.*?)")?/;
   const [, user, verb = "", resource = "", namespace] =
     (error instanceof StatusError && denial.exec(error.message)) || [];
-  return user === undefined ? undefined : rightText(verb, resource, namespace);
+  return user === undefined ? undefined : missingPermissionMessage(verb, resource, namespace);
 }
 
 /** Returns the message that tells the user which RBAC permission they lack. */
-export const rightText = (verb: string, resource: string, namespace: string | undefined) =>
+export const missingPermissionMessage = (verb: string, resource: string, namespace: string | undefined) =>
   `you do not have the right to ${verb} ${resource}${namespace === undefined ? "" : ` in the namespace ${namespace}`}. Ask an administrator for it`;
 
 /** Converts an API error into one message per cause, each with the manifest's file and line if they are known. */
 export function failureTexts(target: Target | Manifest, failure: unknown): string[] {
   const error = causeOf(failure);
-  const permissionProblem = missingRight(error);
+  const permissionProblem = describeRbacDenial(error);
   if (permissionProblem !== undefined) return [permissionProblem];
   const withLocation = (field: string | undefined, text: string) =>
     `${"lines" in target && target.lines !== undefined ? `${locationOf(target, field)}: ` : ""}${target.kind.kind} ${target.name}: ${text}`;

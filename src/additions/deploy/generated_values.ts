@@ -12,34 +12,36 @@ import { isRecord } from "../../lib/record.ts";
 import { objectName } from "../compose/names.ts";
 import { findProjectNamespace } from "./compose/project_namespace.ts";
 import { DeployError } from "./context.ts";
-import { missingRight } from "./failure_text.ts";
+import { describeRbacDenial } from "./failure_text.ts";
 import { deleteObject } from "./objects.ts";
 import { generatedValues, withGenerated } from "./read/generated.ts";
 import type { ReadResult, Variable } from "./read/input.ts";
-import { readRecord, undefinedIfHidden } from "./record/store.ts";
+import { ignoreForbiddenOrNotFound, readRecord } from "./record/store.ts";
 import { generatedValuesLabel, generatedValuesSecret } from "./route/protocol.ts";
 
 type Values = Readonly<Record<string, string>>;
 
-export interface ProjectName {
+export interface ProjectRef {
   /** The project name as the user wrote it, not the normalized label value. */
   readonly name: string;
   readonly namespace: string;
 }
 
-const secretOf = ({ name, namespace }: ProjectName) => ({
+const secretTargetOf = ({ name, namespace }: ProjectRef) => ({
   kind: secretKind,
   namespace,
   name: generatedValuesSecret(objectName(name)),
 });
 
 function rethrowAsDeployError(error: unknown): never {
-  const right = missingRight(error);
-  throw right === undefined ? error : new DeployError(`the generated variables cannot be kept, because ${right}`);
+  const denialMessage = describeRbacDenial(error);
+  throw denialMessage === undefined
+    ? error
+    : new DeployError(`the generated variables cannot be kept, because ${denialMessage}`);
 }
 
-async function findSecret(api: RestClient, project: ProjectName): Promise<AnyObject | undefined> {
-  const { namespace, name } = secretOf(project);
+async function findSecret(api: RestClient, project: ProjectRef): Promise<AnyObject | undefined> {
+  const { namespace, name } = secretTargetOf(project);
   const secret = await findObject(api, resourcePath(secretKind, namespace, name));
   if (secret !== undefined && secret.metadata?.labels?.[generatedValuesLabel] !== objectName(project.name))
     throw new DeployError(`the Secret ${name} is used for something else: rename it, or rename the project`);
@@ -52,18 +54,18 @@ function valuesOf(secret: AnyObject | undefined): Values {
 }
 
 /** Returns the project's stored values. The result is empty if the Secret is missing or the user may not read it. */
-export async function storedValues(api: RestClient, project: ProjectName): Promise<Values> {
-  const { namespace, name } = secretOf(project);
-  return valuesOf(await findObject(api, resourcePath(secretKind, namespace, name)).catch(undefinedIfHidden));
+export async function readStoredValues(api: RestClient, project: ProjectRef): Promise<Values> {
+  const { namespace, name } = secretTargetOf(project);
+  return valuesOf(await findObject(api, resourcePath(secretKind, namespace, name)).catch(ignoreForbiddenOrNotFound));
 }
 
 /**
  * Returns the stored values, plus newly generated values for variables that have none. The new values are not stored
  * until the project is applied (see `storeValues`).
  */
-export async function projectValues(
+export async function loadOrGenerateValues(
   api: RestClient,
-  project: ProjectName,
+  project: ProjectRef,
   variables: readonly Variable[],
   random: Random,
   userValues: Readonly<Record<string, string | undefined>>,
@@ -74,8 +76,16 @@ export async function projectValues(
     readRecord(api, { type: "compose", ...project }),
     variables.some(({ generate }) => generate === "domain") ? nodeAddress(api) : undefined,
   ]);
-  const inUse = record?.services.flatMap((service) => [...service.variables, ...(service.interpolated ?? [])]);
-  return generatedValues(variables, random, { given: userValues, stored: valuesOf(secret), address, inUse });
+  const deployedVariableNames = record?.services.flatMap((service) => [
+    ...service.variables,
+    ...(service.interpolated ?? []),
+  ]);
+  return generatedValues(variables, random, {
+    userValues,
+    stored: valuesOf(secret),
+    address,
+    previouslySetNames: deployedVariableNames,
+  });
 }
 
 /** Returns a node's external IPv4 address, or a private address if no node has an external one. */
@@ -105,7 +115,7 @@ export async function readWithGenerated(
   if (name === undefined || !variables.some(({ generate }) => generate !== undefined))
     return { read: firstRead, generated: {} };
   const project = { name, namespace: namespace || (await findProjectNamespace(api, name)) };
-  const generated = await projectValues(api, project, variables, random, userValues);
+  const generated = await loadOrGenerateValues(api, project, variables, random, userValues);
   return { read: await read(withGenerated(userValues, generated)), generated };
 }
 
@@ -120,7 +130,7 @@ export async function readWithPlaceholders(
   userValues: Values,
 ): Promise<ReadResult> {
   const first = await read(userValues);
-  const values = generatedValues(first.variables, placeholderRandom, { given: userValues, address: "192.0.2.1" });
+  const values = generatedValues(first.variables, placeholderRandom, { userValues, address: "192.0.2.1" });
   return first.problem === undefined || Object.keys(values).length === 0
     ? first
     : read(withGenerated(userValues, values));
@@ -130,7 +140,7 @@ export async function readWithPlaceholders(
  * Stores the values that the Secret does not have yet. Throws DeployError if a concurrent deploy has already stored
  * different values.
  */
-export async function storeValues(api: RestClient, project: ProjectName, values: Values): Promise<void> {
+export async function storeValues(api: RestClient, project: ProjectRef, values: Values): Promise<void> {
   if (Object.keys(values).length === 0) return;
   const existingSecret = await findSecret(api, project).catch(rethrowAsDeployError);
   const stored = valuesOf(existingSecret);
@@ -138,17 +148,17 @@ export async function storeValues(api: RestClient, project: ProjectName, values:
   if (changed.length === 0) return;
   if (changed.some((name) => stored[name]))
     throw new DeployError("nothing was changed, because another deploy has generated the variables first. Try again");
-  const { namespace, name } = secretOf(project);
+  const { namespace, name } = secretTargetOf(project);
   const metadata = existingSecret?.metadata ?? { name, labels: { [generatedValuesLabel]: objectName(project.name) } };
   const body = { apiVersion: "v1", kind: "Secret", metadata, stringData: { ...stored, ...values } };
   const path = existingSecret ? resourcePath(secretKind, namespace, name) : resourcePath(secretKind, namespace);
   await api.json({ method: existingSecret ? "PUT" : "POST", path, body }).catch(rethrowAsDeployError);
 }
 
-export async function deleteValues(api: RestClient, project: ProjectName): Promise<void> {
+export async function deleteGeneratedValues(api: RestClient, project: ProjectRef): Promise<void> {
   try {
     const uid = (await findSecret(api, project))?.metadata?.uid;
-    if (uid !== undefined) await deleteObject(api, secretOf(project), { uid });
+    if (uid !== undefined) await deleteObject(api, secretTargetOf(project), { uid });
   } catch (error) {
     if (!(error instanceof DeployError) && !isNotFound(error)) throw error;
   }

@@ -16,7 +16,7 @@ export interface Manifest extends Target {
   readonly source: string;
   readonly object: AnyObject;
   /** The object as it was read, before its namespace was set. */
-  readonly given: AnyObject;
+  readonly originalObject: AnyObject;
   /** The line in `source` of each field path, such as "spec.replicas". The path "" is the object itself. */
   readonly lines?: Readonly<Record<string, number>> | undefined;
 }

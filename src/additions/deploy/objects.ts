@@ -7,9 +7,9 @@ import type { DeployContext } from "./context.ts";
 import type { Manifest, Target } from "./manifest.ts";
 import { lastApplied, lastAppliedAnnotation, withLastApplied } from "./patch/last_applied.ts";
 import { withRemovedStringData } from "./patch/string_data.ts";
-import { withSwitchedVariables } from "./patch/switched_variables.ts";
+import { withLiveEnvSources } from "./patch/switched_variables.ts";
 import { patchType, threeWayPatch } from "./patch/three_way_patch.ts";
-import { isWorkload } from "./record/workloads.ts";
+import { isComposeWorkloadKind } from "./record/workloads.ts";
 import { waitForDeletion } from "./wait.ts";
 
 /** How many times to try the patch if another client changes the object between the read and the patch. */
@@ -35,7 +35,7 @@ export interface ApplyOptions {
   readonly warn?: (text: string) => void;
 }
 
-export interface Applied {
+export interface ApplyObjectResult {
   readonly object: AnyObject;
   /** The object before the apply. Undefined if the apply created it. */
   readonly before?: AnyObject;
@@ -45,11 +45,11 @@ export interface Applied {
 /** An error that wraps an API error with the step that failed, as kubectl does: `error when creating "file"`. */
 export class ApplyFailed extends Error {
   /** The description of the step that failed. */
-  readonly doing: string;
+  readonly failedStep: string;
 
-  constructor(doing: string, cause: unknown) {
-    super(doing, { cause });
-    this.doing = doing;
+  constructor(failedStep: string, cause: unknown) {
+    super(failedStep, { cause });
+    this.failedStep = failedStep;
   }
 }
 
@@ -57,7 +57,7 @@ export async function applyObject(
   context: DeployContext,
   manifest: Manifest,
   applyOptions: ApplyOptions = {},
-): Promise<Applied> {
+): Promise<ApplyObjectResult> {
   const options = { ...applyOptions, manager: applyOptions.manager ?? context.manager };
   const { kind, name, namespace, object, source } = manifest;
   const { dryRun = "none", warn } = options;
@@ -81,7 +81,7 @@ export async function applyObject(
         type: "progress",
         text: `Warning: resource ${kind.plural}/${name} is missing the ${lastAppliedAnnotation} annotation which is required by wherry apply. wherry apply should only be used on resources created declaratively by wherry apply or kubectl apply. The missing annotation will be patched automatically.`,
       });
-    const base = options.resetsVariables ? withSwitchedVariables(original, before) : original;
+    const base = options.resetsVariables ? withLiveEnvSources(original, before) : original;
     const patch = threeWayPatch(base, modified, before, kind.schema);
     const body = options.prunesStringData ? withRemovedStringData(patch, original, modified, before) : patch;
     if (body === undefined) return { object: before, before, operation: "unchanged" };
@@ -166,6 +166,6 @@ export async function deleteObject(
 
 /** Deletes the object, and waits until it is gone. For a workload, this includes its pods. */
 export async function removeAndWait(context: DeployContext, target: Target): Promise<void> {
-  const cascade = isWorkload(target.kind) ? "foreground" : "background";
+  const cascade = isComposeWorkloadKind(target.kind) ? "foreground" : "background";
   await waitForDeletion(context, target, await deleteObject(context.api, target, { cascade }), deletionTimeoutMs);
 }

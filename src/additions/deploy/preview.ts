@@ -25,11 +25,11 @@ export async function checkBundle(
   options: PreviewOptions,
 ): Promise<CheckedPlan> {
   const observed = await observe(context.api, bundle, options);
-  const plan = planDeploy(observed, bundle, { ...options, recreatedJobs: await recreatedJobs(bundle, options) });
+  const plan = planDeploy(observed, bundle, { ...options, recreatedJobs: await findJobsToRecreate(bundle, options) });
   return checkPlan(context, { observed, plan, bundle, namespace: bundle.namespace, project: bundle.project }, options);
 }
 
-async function recreatedJobs({ manifests }: Bundle, { only, mustRecreate }: PreviewOptions): Promise<string[]> {
+async function findJobsToRecreate({ manifests }: Bundle, { only, mustRecreate }: PreviewOptions): Promise<string[]> {
   const names: string[] = [];
   for (const one of manifests)
     if (one.kind.kind === "Job" && only?.(one) !== false && (await mustRecreate?.(one))) names.push(one.name);

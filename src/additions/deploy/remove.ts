@@ -5,7 +5,7 @@ import type { DeployContext } from "./context.ts";
 import { type CheckedPlan, checkPlan } from "./dry_run.ts";
 import { execute } from "./execute/execute.ts";
 import { withLock } from "./execute/lock.ts";
-import { deleteValues } from "./generated_values.ts";
+import { deleteGeneratedValues } from "./generated_values.ts";
 import type { RemovalRequest } from "./plan/plan.ts";
 import { planRemoval } from "./plan/removal.ts";
 import type { Preview, PreviewOptions } from "./preview.ts";
@@ -38,9 +38,9 @@ export async function applyRemoval(
     // `forgets` asks to also delete the project's saved files, variables and deployment record.
     const isFullyRemoved = request.forgets && !request.workloads && record === undefined && errors.length === 0;
     if (name !== undefined && isFullyRemoved && !mayHaveData(checkedPlan))
-      await deleteValues(lockedContext.api, { namespace, name });
+      await deleteGeneratedValues(lockedContext.api, { namespace, name });
     if (errors.length === 0)
-      for (const id of forgottenDeployments(checkedPlan, request)) await deleteReleases(lockedContext.api, id);
+      for (const id of fullyRemovedDeployments(checkedPlan, request)) await deleteReleases(lockedContext.api, id);
     return { isOk: errors.length === 0, errors, preview: checkedPlan.preview, record };
   });
 }
@@ -49,7 +49,7 @@ export async function applyRemoval(
  * Returns the deployments whose record or saved files are removed. Their releases (the deploy history) must be deleted
  * too, because the releases contain copies of the files and variables.
  */
-function forgottenDeployments({ plan }: CheckedPlan, request: RemovalRequest): DeploymentId[] {
+function fullyRemovedDeployments({ plan }: CheckedPlan, request: RemovalRequest): DeploymentId[] {
   const { namespace, project, forgets, workloads, keepsAttached } = request;
   if (project !== undefined) {
     const isFullyRemoved = (plan.record === undefined && !keepsAttached) || (forgets && workloads === undefined);

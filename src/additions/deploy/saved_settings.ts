@@ -10,8 +10,8 @@ import { fieldOf } from "../../lib/record.ts";
 import { type ComposedObject, projectLabel } from "../compose/context.ts";
 import { objectName } from "../compose/names.ts";
 import { tlsModes } from "../wherry_api/networking/tls_annotation.ts";
-import type { ProjectName } from "./generated_values.ts";
-import { readRecord, undefinedIfHidden } from "./record/store.ts";
+import type { ProjectRef } from "./generated_values.ts";
+import { ignoreForbiddenOrNotFound, readRecord } from "./record/store.ts";
 import { readContent } from "./releases/content.ts";
 import { readReleases } from "./releases/ledger.ts";
 
@@ -40,7 +40,7 @@ const settingsLabel = "wherry.io/settings";
 const settingsKey = "settings.json";
 const secretName = (project: string) => `wherry-settings-${objectName(project)}`;
 
-export const settingsPath = ({ name, namespace }: ProjectName) => resourcePath(secretKind, namespace, secretName(name));
+export const settingsPath = ({ name, namespace }: ProjectRef) => resourcePath(secretKind, namespace, secretName(name));
 
 export const settingsSecret = (project: string, settings: SavedSettings): ComposedObject => ({
   apiVersion: "v1",
@@ -61,11 +61,11 @@ export function settingsIn(secret: unknown): SavedSettings | undefined {
 }
 
 /** Returns undefined if the project has no saved settings, or if the user may not read Secrets. */
-export async function readSettings(api: RestClient, { name, namespace }: ProjectName) {
-  const secret = await findObject(api, settingsPath({ name, namespace })).catch(undefinedIfHidden);
-  if (secret === undefined) return settingsOfLastRelease(api, { name, namespace }).catch(undefinedIfHidden);
+export async function readSettings(api: RestClient, { name, namespace }: ProjectRef) {
+  const secret = await findObject(api, settingsPath({ name, namespace })).catch(ignoreForbiddenOrNotFound);
+  if (secret === undefined) return settingsOfLastRelease(api, { name, namespace }).catch(ignoreForbiddenOrNotFound);
   const settings = settingsIn(secret);
-  if (settings !== undefined) return withoutOutdated(api, { name, namespace }, settings);
+  if (settings !== undefined) return withoutRolledBackSettings(api, { name, namespace }, settings);
   throw new Error(
     `the saved domain and variables of ${name} are damaged. To use those of its last release, run: wherry delete secret ${secretName(name)} -n ${namespace}`,
   );
@@ -75,9 +75,9 @@ export async function readSettings(api: RestClient, { name, namespace }: Project
  * Drops the settings that a rollback has undone. If the restored release had no settings Secret, the newer Secret
  * remains as an orphan. Only its `directories` field is then still valid.
  */
-export async function withoutOutdated(
+export async function withoutRolledBackSettings(
   api: RestClient,
-  project: ProjectName,
+  project: ProjectRef,
   settings: SavedSettings,
 ): Promise<SavedSettings> {
   const record = await readRecord(api, { type: "compose", ...project });
@@ -89,7 +89,7 @@ export async function withoutOutdated(
  * Reads the settings from the last release, because `compose down` deletes the settings Secret. Releases are kept as
  * long as the project has data, so a database's saved password can still be recovered.
  */
-async function settingsOfLastRelease(api: RestClient, project: ProjectName): Promise<SavedSettings | undefined> {
+async function settingsOfLastRelease(api: RestClient, project: ProjectRef): Promise<SavedSettings | undefined> {
   const id = { type: "compose", ...project } as const;
   const release = (await readReleases(api, id)).find(({ isSaved }) => isSaved);
   const content = release && (await readContent(api, id, release.number));
@@ -97,8 +97,10 @@ async function settingsOfLastRelease(api: RestClient, project: ProjectName): Pro
 }
 
 /** Lists the apps that were deployed from the directory. If `namespace` is undefined, searches all namespaces. */
-export async function appsFrom(api: RestClient, directory: string, namespace?: string): Promise<ProjectName[]> {
-  const list = await readAnyList(api, secretKind, namespace, { labelSelector: settingsLabel }).catch(undefinedIfHidden);
+export async function appsDeployedFrom(api: RestClient, directory: string, namespace?: string): Promise<ProjectRef[]> {
+  const list = await readAnyList(api, secretKind, namespace, { labelSelector: settingsLabel }).catch(
+    ignoreForbiddenOrNotFound,
+  );
   return (list?.items ?? [])
     .filter((secret) => settingsIn(secret)?.directories.includes(directory))
     .map(({ metadata }) => ({ name: metadata?.labels?.[projectLabel] ?? "", namespace: metadata?.namespace ?? "" }));

@@ -6,7 +6,13 @@ import { isForbidden } from "../../kinds/meta/status_error.ts";
 import type { DomainOptions } from "../compose/domain.ts";
 import { type Bundle, resolveBundle } from "./bundle.ts";
 import type { ReadResult } from "./read/input.ts";
-import { type SavedSettings, settingsIn, settingsPath, settingsSecret, withoutOutdated } from "./saved_settings.ts";
+import {
+  type SavedSettings,
+  settingsIn,
+  settingsPath,
+  settingsSecret,
+  withoutRolledBackSettings,
+} from "./saved_settings.ts";
 
 interface DeployedSettings extends DomainOptions {
   readonly profiles?: readonly string[] | undefined;
@@ -22,7 +28,7 @@ interface DeployedSettings extends DomainOptions {
 export async function withSettings(
   api: RestClient,
   bundle: Bundle,
-  read: ReadResult,
+  readResult: ReadResult,
   request: DeployedSettings,
 ): Promise<Bundle> {
   const { namespace, projectName: name } = bundle;
@@ -31,26 +37,34 @@ export async function withSettings(
     if (!isForbidden(error)) throw error;
     return "forbidden" as const;
   });
-  if (secret === "forbidden" || !(secret || request.host || read.isDockerfileApp)) return bundle;
+  if (secret === "forbidden" || !(secret || request.host || readResult.isDockerfileApp)) return bundle;
   const stored = settingsIn(secret);
-  const earlier = stored && (await withoutOutdated(api, { name, namespace }, stored));
-  const object = settingsSecret(name, settingsOf(request, read, earlier));
-  const { manifests } = await resolveBundle(api, { ...read, objects: [{ source: "settings", object }] }, namespace);
+  const earlier = stored && (await withoutRolledBackSettings(api, { name, namespace }, stored));
+  const object = settingsSecret(name, settingsOf(request, readResult, earlier));
+  const { manifests } = await resolveBundle(
+    api,
+    { ...readResult, objects: [{ source: "settings", object }] },
+    namespace,
+  );
   return { ...bundle, manifests: [...manifests, ...bundle.manifests] };
 }
 
-function settingsOf(request: DeployedSettings, read: ReadResult, earlier: SavedSettings | undefined): SavedSettings {
+function settingsOf(
+  request: DeployedSettings,
+  readResult: ReadResult,
+  earlier: SavedSettings | undefined,
+): SavedSettings {
   const { host, port, tls, variables, profiles = [] } = request;
-  const isDockerfileApp = read.isDockerfileApp === true;
+  const isDockerfileApp = readResult.isDockerfileApp === true;
   // Keep saved variables that the Compose files no longer use, because they may include the password for a removed
   // service's data.
   const unused = Object.entries(earlier?.variables ?? {}).filter(
-    ([name]) => !isDockerfileApp && !read.variables.some((variable) => variable.name === name),
+    ([name]) => !isDockerfileApp && !readResult.variables.some((variable) => variable.name === name),
   );
   const allVariables = variables === null ? [] : Object.entries({ ...Object.fromEntries(unused), ...variables });
   return {
     host: host || undefined,
-    hostService: read.domain?.service,
+    hostService: readResult.domain?.service,
     port,
     tls,
     // Sort the variables, so that a repeated request leaves the Secret unchanged.

@@ -2,7 +2,7 @@
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import { type DeployContext, DeployError, HazardError } from "./context.ts";
 import { waitForDependencies } from "./execute/dependencies.ts";
-import { stopHolder, withLock } from "./execute/lock.ts";
+import { stopHolderIdentity, withLock } from "./execute/lock.ts";
 import { reportOutcomes } from "./execute/outcome.ts";
 import { inspectThroughApi, pinnedImages } from "./execute/pinned_images.ts";
 import { runGroups } from "./execute/run_groups.ts";
@@ -24,14 +24,16 @@ export interface RunOptions {
   /** Called before the first change. Returns image overrides, by container name. */
   readonly imagesFor?: ((starting: readonly LiveObject[]) => Promise<ReadonlyMap<string, string>>) | undefined;
   /** Wraps the execution of each step. It is called after the step's dependencies are met. */
-  readonly around?: ((step: RunStep, perform: () => Promise<void>, signal?: AbortSignal) => Promise<void>) | undefined;
+  readonly wrapStep?:
+    | ((step: RunStep, perform: () => Promise<void>, signal?: AbortSignal) => Promise<void>)
+    | undefined;
 }
 
 /**
  * Plans the request without changing anything. Throws DeployError if the plan has a problem or an unconfirmed hazard (a
  * risky change).
  */
-export async function checkRunState(api: RestClient, request: RunRequest): Promise<RunPlan> {
+export async function planRunStateOrThrow(api: RestClient, request: RunRequest): Promise<RunPlan> {
   const plan = planRunState(await observeRunState(api, request), request);
   const unconfirmed = plan.hazards.filter(({ id }) => !request.allow?.includes(id));
   const problems = [...plan.problems, ...unconfirmed.map(hazardText)];
@@ -47,12 +49,12 @@ export async function checkRunState(api: RestClient, request: RunRequest): Promi
 export function changeRunState(
   baseContext: DeployContext,
   request: RunRequest,
-  { isDeploy = false, imagesFor, around = (_, perform) => perform() }: RunOptions = {},
+  { isDeploy = false, imagesFor, wrapStep = (_, perform) => perform() }: RunOptions = {},
 ): Promise<LiveObject[]> {
   const { namespace, project: name, graceSeconds } = request;
   const isStop = request.action === "stop";
   const work = async (context: DeployContext) => {
-    const { groups, awaited, notes } = await checkRunState(context.api, request);
+    const { groups, awaited, notes } = await planRunStateOrThrow(context.api, request);
     for (const text of notes) await context.report({ type: "note", text });
     if (isStop) await recordPodStates(context, { type: "compose", name, namespace });
     const workloadsToStart = groups.flat().flatMap(({ type, target }) => (type === "start" ? [target] : []));
@@ -62,13 +64,13 @@ export function changeRunState(
       if (step.type === "start") await awaitDependencies(context, step.target, awaited);
       const perform = () =>
         step.type === "stop" ? stopWorkload(context, step, graceSeconds) : startWorkload(context, step, images);
-      await around(step, perform, context.signal);
+      await wrapStep(step, perform, context.signal);
       await context.report({ type: "object", object: refOf(step.target), action: "configured" });
     };
     await runGroups(context, groups, run);
     return workloadsToStart;
   };
-  const holder = isStop ? stopHolder : baseContext.holder;
+  const holder = isStop ? stopHolderIdentity : baseContext.holder;
   return withLock({ ...baseContext, holder }, { namespace, name }, work, { takesOver: isStop || isDeploy });
 }
 
@@ -76,7 +78,7 @@ async function awaitDependencies(context: DeployContext, workload: LiveObject, a
   const result = await waitForDependencies(context, workload, awaited, new Map());
   if (result !== "met")
     throw new Error(
-      `${workload.name} was not started because ${result.failed} ${result.problem ?? "failed"}. For details, run: wherry why ${result.failed} -n ${workload.namespace}`,
+      `${workload.name} was not started because ${result.failedService} ${result.problem ?? "failed"}. For details, run: wherry why ${result.failedService} -n ${workload.namespace}`,
     );
 }
 

@@ -61,10 +61,10 @@ async function* statesOf(
         if (event.type !== "BOOKMARK") yield event.type === "DELETED" ? undefined : anyObject(event.object);
       // The server closed the watch, so read the object again and start a new watch.
     } catch (error) {
-      const isRejected = error instanceof StatusError;
-      if (signal.aborted && !isRejected) return;
-      if (isRejected ? error.code < 500 && error.code !== 410 : !hasReachedServer) throw error;
-      if (!isRejected || error.code !== 410) await sleep(context.clock, 1000, signal);
+      const isApiError = error instanceof StatusError;
+      if (signal.aborted && !isApiError) return;
+      if (isApiError ? error.code < 500 && error.code !== 410 : !hasReachedServer) throw error;
+      if (!isApiError || error.code !== 410) await sleep(context.clock, 1000, signal);
     }
   } while (!signal.aborted);
 }

@@ -3,7 +3,7 @@ import { type ClusterObjects, clusterApps } from "./apps.ts";
 import { diagnose } from "./causes/diagnose.ts";
 import type { HealthState } from "./diagnosis.ts";
 import { healthFindings, readyAppFindings } from "./findings/health_findings.ts";
-import type { RouteChecks } from "./reachability.ts";
+import type { ReachabilityEvidence } from "./reachability.ts";
 
 const nowMs = Date.parse("2026-11-23T03:00:00Z");
 const timeAgo = (minutesAgo: number) => new Date(nowMs - minutesAgo * 60_000).toISOString().replace(".000", "");
@@ -47,8 +47,8 @@ const service = (spec: object = {}, status: object = {}, metadata: object = {}) 
   spec: { selector: labels, ports: [{ port: 80 }], ...spec },
   status,
 });
-function ingress(annotations: object = {}, number = 80) {
-  const paths = [{ backend: { service: { name: "web", port: { number } } } }];
+function ingress(annotations: object = {}, portNumber = 80) {
+  const paths = [{ backend: { service: { name: "web", port: { number: portNumber } } } }];
   return { metadata: meta("web", { uid: "i", annotations }), spec: { rules: [{ host: "a.test", http: { paths } }] } };
 }
 const closedPort = (port: number) => [{ namespace: "shop", pod: "web-1-a", port }];
@@ -62,7 +62,7 @@ const event = (reason: string, minutesAgo: number) => ({
   message: "a.test has no DNS record",
 });
 const portTaken = { type: "AddressAssigned", status: "False", reason: "PortTaken", message: "port 80/TCP is taken" };
-const cronJob = {
+const cronJobWithFailedPod = {
   deployments: [],
   replicaSets: [],
   services: [],
@@ -87,7 +87,7 @@ function cluster(overrides: object) {
     pods: [pod()],
     services: [service()],
     ...overrides,
-  } as unknown as ClusterObjects & RouteChecks;
+  } as unknown as ClusterObjects & ReachabilityEvidence;
   const apps = clusterApps(objects, nowMs, objects);
   return { objects, apps, findings: healthFindings(apps, objects, nowMs) };
 }
@@ -128,11 +128,16 @@ const cases: readonly (readonly [name: string, given: object, state: HealthState
   ["a rollout whose pods were rejected a moment ago", midRollout(replicaFailure(0)), "healthy"],
   ["a rollout past its deadline", midRollout(deadlineExceeded), "degraded", "RolloutStalled"],
   ["a paused rollout", midRollout(deadlineExceeded, { paused: true }), "healthy"],
-  ["a DaemonSet that keeps its old pod", rollingDaemonSet("RollingUpdate", 5), "degraded", "RolloutStalled"],
+  [
+    "a DaemonSet that still runs its old pod five minutes after a change",
+    rollingDaemonSet("RollingUpdate", 5),
+    "degraded",
+    "RolloutStalled",
+  ],
   ["a DaemonSet that was just changed", rollingDaemonSet("RollingUpdate", 1), "healthy"],
-  ["a DaemonSet that is updated by hand", rollingDaemonSet("OnDelete", 5), "healthy"],
+  ["a DaemonSet with the OnDelete update strategy", rollingDaemonSet("OnDelete", 5), "healthy"],
   ["no replicas", { deployments: deployment(0), pods: [] }, "stopped"],
-  ["a one-shot service that has finished", { pods: [terminatedPod({ phase: "Succeeded" })] }, "completed"],
+  ["a one-shot Compose service that has finished", { pods: [terminatedPod({ phase: "Succeeded" })] }, "completed"],
   [
     "a pod that was shut down",
     { pods: [terminatedPod({ phase: "Succeeded", reason: "Terminated" })] },
@@ -154,7 +159,7 @@ const cases: readonly (readonly [name: string, given: object, state: HealthState
     "Unknown",
   ],
   ["an old workload without pods", { pods: [] }, "down", "Unknown"],
-  ["a crash loop, however new", { pods: [crashingPod] }, "down", "Crash"],
+  ["a new pod in a crash loop", { pods: [crashingPod] }, "down", "Crash"],
   ["one of two pods crashing", { deployments: deployment(2), pods: [pod(), crashingPod] }, "degraded", "Crash"],
   [
     "an evicted pod that was replaced",
@@ -197,12 +202,12 @@ const cases: readonly (readonly [name: string, given: object, state: HealthState
     "WrongPort",
   ],
   [
-    "an unused port of a Compose image",
+    "a closed port of a Service that forwards all ports",
     { services: [service({}, {}, { annotations: { "wherry.io/all-ports": "true" } })], closedPorts: closedPort(80) },
     "healthy",
   ],
   [
-    "a failing health check that does not cut traffic",
+    "an unready pod behind a Service that also routes to unready pods",
     {
       services: [service({}, {}, { annotations: { "wherry.io/serve-unready": "true" } })],
       pods: [unreadyPod({ running: { startedAt: timeAgo(60) } })],
@@ -213,7 +218,7 @@ const cases: readonly (readonly [name: string, given: object, state: HealthState
   ["a Service without ports", { services: [service({ ports: undefined })] }, "healthy"],
   ["an Ingress to a port that the Service lacks", { ingresses: [ingress({}, 81)] }, "down", "WrongPort"],
   [
-    "a taken port",
+    "a LoadBalancer port that is already in use",
     { services: [service({ type: "LoadBalancer" }, { conditions: [portTaken] })] },
     "down",
     "PortPending",
@@ -225,7 +230,7 @@ const cases: readonly (readonly [name: string, given: object, state: HealthState
     "CertificateNotIssued",
   ],
   [
-    "no certificate, and expired events",
+    "no certificate and no events about it",
     { ingresses: ingressesWithTls, tlsSecrets: [] },
     "down",
     "CertificateNotIssued",
@@ -246,25 +251,29 @@ const cases: readonly (readonly [name: string, given: object, state: HealthState
     "healthy",
   ],
   [
-    "a host of another namespace",
+    "an Ingress host that another namespace already uses",
     { ingresses: [ingress({})], events: [event("HostTaken", 1)] },
     "down",
     "RouteRefused",
   ],
   [
-    "a host that was refused earlier",
+    "an Ingress host that was rejected and later accepted",
     { ingresses: [ingress({})], events: [event("HostTaken", 9), event("RulesAccepted", 1)] },
     "healthy",
   ],
   [
-    "a taken node port",
+    "a node port that is already in use",
     { services: [service({}, { conditions: [{ ...portTaken, type: "PortsAvailable" }] })] },
     "degraded",
     "PortPending",
   ],
   ["Secrets that the user may not list", { ingresses: ingressesWithTls }, "healthy"],
-  ["a last run that failed", { ...cronJob, jobs: [job("Failed", 50)] }, "failed", "JobFailed"],
-  ["a good run after a failed one", { ...cronJob, jobs: [job("Failed", 50), job("Complete", 5)] }, "completed"],
+  ["a CronJob whose last Job failed", { ...cronJobWithFailedPod, jobs: [job("Failed", 50)] }, "failed", "JobFailed"],
+  [
+    "a CronJob that succeeded after a failed Job",
+    { ...cronJobWithFailedPod, jobs: [job("Failed", 50), job("Complete", 5)] },
+    "completed",
+  ],
 ];
 
 // Findings are what `wherry doctor` reports. The diagnosis is what `wherry why` reports.
@@ -333,7 +342,7 @@ test("an app stays healthy if a Service of the same name selects another app", (
   expect(findings).toEqual([]);
 });
 
-test("a Service that selects no app is reported only if it is published", () => {
+test("a Service that selects no app is reported only if it is exposed outside the cluster", () => {
   const withStrayService = (type: string) =>
     cluster({ services: [service({ type, selector: { a: "b" } }, {}, { name: "old" })] });
   expect(withStrayService("ClusterIP").findings).toEqual([]);
@@ -348,6 +357,6 @@ test.each([
   const jobs = [
     { metadata: meta("web", { creationTimestamp: timeAgo(minutes) }), spec: { template, ...spec }, status: {} },
   ];
-  const { apps } = cluster({ ...cronJob, cronJobs: [], pods: [], jobs });
+  const { apps } = cluster({ ...cronJobWithFailedPod, cronJobs: [], pods: [], jobs });
   expect(apps.map(({ status }): string => status.state)).toEqual([state]);
 });

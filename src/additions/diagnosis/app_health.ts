@@ -14,20 +14,20 @@ import { closedRouteCauses } from "./closed_routes.ts";
 import type { Cause, HealthState } from "./diagnosis.ts";
 import type { RolloutStatus } from "./observation.ts";
 import {
+  containerStatusesOf,
   hasCrashed,
-  hasFinished,
-  isDone,
   isPodFailing,
   isRateLimit,
   isReady,
   isRejected,
+  isSucceededOrDeleting,
   isWithinGrace,
+  ranToCompletion,
   recentRestartMs,
-  statusesOf,
 } from "./pod_view.ts";
-import type { Problem, Reachability } from "./reachability.ts";
+import type { ReachabilityInput, ReachabilityProblem } from "./reachability.ts";
 
-export interface HealthInput extends Reachability {
+export interface HealthInput extends ReachabilityInput {
   /** The app's kind, such as "Deployment" or "Pod". */
   readonly kind: string;
   readonly createdAt?: string | undefined;
@@ -62,13 +62,13 @@ export function appHealth(input: HealthInput): Health {
   const { kind, nowMs, replicas, rollout } = input;
   const isBatch = kind === "Job" || kind === "CronJob" || (kind === "Pod" && input.pods.some(runsOnce));
   const lastJob = lastEndedJob(input.jobs ?? []);
-  const active = input.pods.filter((pod) => !isDone(pod) && !hasFailed(pod));
+  const active = input.pods.filter((pod) => !isSucceededOrDeleting(pod) && !hasFailed(pod));
   const ready = active.filter(isReady).length;
-  const finished = input.pods.filter(hasFinished).length;
+  const completedCount = input.pods.filter(ranToCompletion).length;
   const wanted =
     isBatch || replicas === undefined
       ? Math.max(active.length, kind === "Pod" && input.pods.some(hasFailed) ? 1 : 0)
-      : Math.max(0, replicas - finished);
+      : Math.max(0, replicas - completedCount);
   // Whether a failed pod can be ignored. For a batch app, a later Job must have succeeded. For other apps, enough pods
   // must be ready and the failure must not be recent, unless no pods are wanted.
   const isSuperseded = (pod: Observed<Pod>) =>
@@ -76,8 +76,8 @@ export function appHealth(input: HealthInput): Health {
       ? lastJob !== undefined && lastJob.failure === undefined && createdAtMs(pod) <= lastJob.endedMs
       : ready >= wanted && (wanted === 0 || nowMs - failedAtMs(pod) > recentRestartMs);
   const pods = input.pods.filter((pod) => !(hasFailed(pod) && isSuperseded(pod)));
-  const unhealthy = pods.filter((pod) => !isDone(pod) && isPodFailing(pod, nowMs));
-  const failingPods = unhealthy.filter((pod) => !isStarting(pod, nowMs));
+  const failingOrStartingPods = pods.filter((pod) => !isSucceededOrDeleting(pod) && isPodFailing(pod, nowMs));
+  const failingPods = failingOrStartingPods.filter((pod) => !isStarting(pod, nowMs));
   const problems = reachabilityProblems({ ...input, pods });
   const unreachable = problems.map(({ cause }) => cause);
   const healthOf = (state: HealthState, reason?: string): Health => ({
@@ -93,8 +93,8 @@ export function appHealth(input: HealthInput): Health {
 
   const worstPod = failingPods.find((pod) => !hasFailed(pod)) ?? failingPods[0];
   const stallReason = rollout?.state === "stalled" ? rollout.reason : undefined;
-  const cause = worstPod === undefined ? stallReason : podProblem(worstPod);
-  const podsReason = `${readinessText({ ready, wanted, rollout, failingPods })}${cause === undefined ? "" : `: ${cause}`}`;
+  const failureDetail = worstPod === undefined ? stallReason : podProblem(worstPod);
+  const podsReason = `${readinessText({ ready, wanted, rollout, failingPods })}${failureDetail === undefined ? "" : `: ${failureDetail}`}`;
   if (lastJob?.failure !== undefined) return healthOf("failed", lastJob.failure);
   if (isBatch && worstPod !== undefined)
     return healthOf(kind === "Pod" && hasFailed(worstPod) ? "failed" : "degraded", podProblem(worstPod));
@@ -107,14 +107,15 @@ export function appHealth(input: HealthInput): Health {
     );
     return { ...(isNew ? healthOf("starting") : healthOf("degraded", "its pods are not created")), wanted: 1 };
   }
-  if (wanted === 0) return healthOf(finished > 0 || lastJob !== undefined ? "completed" : "stopped");
+  if (wanted === 0) return healthOf(completedCount > 0 || lastJob !== undefined ? "completed" : "stopped");
 
   // Missing pods are expected for a short time: a new workload has none yet, and the Recreate strategy creates new pods
   // only after the old pods are gone.
   const awaitsPods =
     isWithinGrace(input.createdAt, nowMs) ||
     input.pods.some(({ metadata }) => isWithinGrace(metadata.deletionTimestamp, nowMs));
-  const hasPodProblem = cause !== undefined || (active.length < wanted && !awaitsPods && unhealthy.length === 0);
+  const hasPodProblem =
+    failureDetail !== undefined || (active.length < wanted && !awaitsPods && failingOrStartingPods.length === 0);
   // A failing pod of an operator counts as degraded, not down, because the operator's other pods may still be serving.
   const isOperatorPod =
     kind === "Pod" && input.pods.some(({ metadata }) => metadata.ownerReferences?.some(isController));
@@ -126,7 +127,7 @@ export function appHealth(input: HealthInput): Health {
   if (hasPodProblem) return healthOf("degraded", podsReason);
   const partialOutage = problems.find(({ impact }) => impact === "degraded");
   if (partialOutage !== undefined) return healthOf("degraded", partialOutage.cause.summary);
-  return healthOf(ready < wanted || unhealthy.length > 0 || problems.length > 0 ? "starting" : "healthy");
+  return healthOf(ready < wanted || failingOrStartingPods.length > 0 || problems.length > 0 ? "starting" : "healthy");
 }
 
 /**
@@ -139,10 +140,10 @@ export function readinessText(health: Pick<Health, "ready" | "wanted" | "rollout
   return countsOldPods ? "a pod is failing during the rollout" : `${ready} of ${wanted} pods ready`;
 }
 
-function reachabilityProblems(input: Reachability): Problem[] {
+function reachabilityProblems(input: ReachabilityInput): ReachabilityProblem[] {
   return [
     ...serviceProblems(input),
-    ...closedRouteCauses(input.closedRoutes ?? []).map((cause): Problem => ({ cause, impact: "down" })),
+    ...closedRouteCauses(input.closedRoutes ?? []).map((cause): ReachabilityProblem => ({ cause, impact: "down" })),
     ...ingressProblems(input),
   ];
 }
@@ -164,7 +165,7 @@ function failedAtMs(pod: Observed<Pod>): number {
 const startupGraceMs = 10 * 60_000;
 
 function isStarting(pod: Observed<Pod>, nowMs: number): boolean {
-  const statuses = statusesOf(pod);
+  const statuses = containerStatusesOf(pod);
   const hasError = statuses.some(
     (one) => hasCrashed(one) || /BackOff|Err|Invalid/.test(one.state?.waiting?.reason ?? ""),
   );
@@ -178,7 +179,7 @@ function isStarting(pod: Observed<Pod>, nowMs: number): boolean {
 
 function podProblem(pod: Observed<Pod>): string {
   if (isRejected(pod)) return `the node rejected the pod (${pod.status.reason})`;
-  if (statusesOf(pod).some(({ state }) => isRateLimit(state?.waiting?.message ?? "")))
+  if (containerStatusesOf(pod).some(({ state }) => isRateLimit(state?.waiting?.message ?? "")))
     return "the registry is rate-limiting image pulls";
   const { status } = podSummary(pod);
   return status !== "Running" ? status : isReady(pod) ? "a container restarted recently" : "running, but not ready";

@@ -17,7 +17,7 @@ import type { Ingress } from "../../kinds/networking/ingress.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { imagePullLabel } from "../wherry_api/deploy/compose_label.ts";
 import { appHealth, type Health } from "./app_health.ts";
-import type { RouteChecks } from "./reachability.ts";
+import type { ReachabilityEvidence } from "./reachability.ts";
 import { rolloutOf } from "./rollout.ts";
 import { ingressesRoutingTo, servicesOfApp } from "./routing.ts";
 
@@ -51,7 +51,7 @@ export interface ClusterApp {
   readonly replicas: number | undefined;
   readonly pods: readonly Observed<Pod>[];
   /** The names of the app's ReplicaSets and Jobs. */
-  readonly parts: readonly string[];
+  readonly dependentNames: readonly string[];
   readonly jobs: readonly Observed<Job>[];
   readonly services: readonly Observed<Service>[];
   readonly ingresses: readonly Observed<Ingress>[];
@@ -78,7 +78,7 @@ const byNamespace = <T extends { readonly metadata: Metadata }>(all: readonly T[
  * Returns all apps, sorted by namespace and name. A dependent object, such as a Deployment's ReplicaSet, belongs to its
  * owner's app.
  */
-export function clusterApps(objects: ClusterObjects, nowMs: number, checks: RouteChecks = {}): ClusterApp[] {
+export function clusterApps(objects: ClusterObjects, nowMs: number, checks: ReachabilityEvidence = {}): ClusterApp[] {
   const dependents = [...objects.replicaSets, ...objects.jobs];
   const owners = new Map(dependents.map(({ metadata }) => [metadata.uid, controllerOf(metadata)?.uid]));
   const workloads = workloadsOf(objects);
@@ -133,8 +133,8 @@ export function clusterApps(objects: ClusterObjects, nowMs: number, checks: Rout
         labels,
         template: template.spec ?? { containers: [] },
         replicas,
-        parts: (dependentsByApp.get(metadata.uid ?? "") ?? []).flatMap((part) =>
-          part.metadata === metadata ? [] : part.metadata.name,
+        dependentNames: (dependentsByApp.get(metadata.uid ?? "") ?? []).flatMap((dependent) =>
+          dependent.metadata === metadata ? [] : dependent.metadata.name,
         ),
         status,
       };

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { type Prober, probeTargetPorts, type Routes } from "./closed_ports.ts";
+import { type Prober, probeTargetPorts, type RoutingObjects } from "./closed_ports.ts";
 
 const pod = (namespace: string) => ({
   metadata: { namespace, name: "web-1", labels: { app: "web" } },
@@ -11,7 +11,7 @@ const service = {
   spec: { selector: { app: "web" }, ports: [{ port: 80, targetPort: 8080 }] },
 };
 // Safe cast: no other fields are read.
-const routes = { pods: [pod("other"), pod("shop")], services: [service], ingresses: [] } as unknown as Routes;
+const objects = { pods: [pod("other"), pod("shop")], services: [service], ingresses: [] } as unknown as RoutingObjects;
 
 test("finds a closed target port and caches the result for a minute", async () => {
   const probed: string[] = [];
@@ -25,11 +25,11 @@ test("finds a closed target port and caches the result for a minute", async () =
     cache: new Map(),
   };
   for (nowMs of [0, 30_000, 61_000])
-    expect(await probeTargetPorts(routes, prober)).toEqual([{ namespace: "shop", pod: "web-1", port: 8080 }]);
+    expect(await probeTargetPorts(objects, prober)).toEqual([{ namespace: "shop", pod: "web-1", port: 8080 }]);
   expect(probed).toEqual(["shop:8080", "shop:80", "shop:8080", "shop:80"]);
 });
 
 test("a port that cannot be probed is not reported as closed", async () => {
   const isPortClosed = () => Promise.reject(new Error("forbidden"));
-  expect(await probeTargetPorts(routes, { isPortClosed, monotonicMs: () => 0, cache: new Map() })).toEqual([]);
+  expect(await probeTargetPorts(objects, { isPortClosed, monotonicMs: () => 0, cache: new Map() })).toEqual([]);
 });

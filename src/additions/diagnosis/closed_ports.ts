@@ -8,8 +8,8 @@ import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
 import { imagePortsOf } from "../wherry_api/deploy/image_ports.ts";
-import type { Named, PodPort } from "./observation.ts";
-import { isDone, isReady } from "./pod_view.ts";
+import type { NamedObject, PodPort } from "./observation.ts";
+import { isReady, isSucceededOrDeleting } from "./pod_view.ts";
 import { expectedPorts, selects } from "./routing.ts";
 
 /** Results of port probes, so that a live view does not connect to every app at each redraw. */
@@ -23,14 +23,14 @@ const concurrentServices = 16;
  */
 const budgetMs = 10_000;
 
-export interface Routes {
+export interface RoutingObjects {
   readonly pods: readonly Observed<Pod>[];
   readonly services: readonly Observed<Service>[];
   readonly ingresses: readonly Observed<Ingress>[];
 }
 
 export interface Prober {
-  isPortClosed(pod: Named["metadata"], port: number): Promise<boolean>;
+  isPortClosed(pod: NamedObject["metadata"], port: number): Promise<boolean>;
   monotonicMs(): number;
   readonly cache: ProbeCache;
 }
@@ -41,7 +41,7 @@ export interface Prober {
  * probed counts as open.
  */
 export async function probeTargetPorts(
-  { pods, services, ingresses }: Routes,
+  { pods, services, ingresses }: RoutingObjects,
   { isPortClosed, monotonicMs, cache }: Prober,
 ): Promise<PodPort[]> {
   const startMs = monotonicMs();
@@ -60,9 +60,10 @@ export async function probeTargetPorts(
     return (await Promise.all(ports.map(probe))).flat();
   };
   const check = async (service: Observed<Service>): Promise<PodPort[]> => {
-    const isInNamespace = ({ metadata }: Named) => metadata.namespace === service.metadata.namespace;
+    const isInNamespace = ({ metadata }: NamedObject) => metadata.namespace === service.metadata.namespace;
     const pod = pods.find(
-      (one) => isInNamespace(one) && isReady(one) && !isDone(one) && selects(service, one.metadata.labels),
+      (one) =>
+        isInNamespace(one) && isReady(one) && !isSucceededOrDeleting(one) && selects(service, one.metadata.labels),
     );
     if (pod === undefined) return [];
     const declaredPorts = [...pod.spec.containers.flatMap(({ ports = [] }) => ports), ...imagePortsOf(pod)];
@@ -81,9 +82,9 @@ export async function probeTargetPorts(
   };
   const closedPorts: PodPort[] = [];
   const queue = services.values();
-  const work = async () => {
+  const runWorker = async () => {
     for (const service of queue) if (monotonicMs() - startMs < budgetMs) closedPorts.push(...(await check(service)));
   };
-  await Promise.all(Array.from({ length: concurrentServices }, work));
+  await Promise.all(Array.from({ length: concurrentServices }, runWorker));
   return closedPorts;
 }

@@ -1,7 +1,7 @@
 import type { Subject } from "./observation.ts";
 
 /** Builds a wherry command line, quoted so that it can be pasted into a shell. */
-export function command(args: readonly string[], namespace?: string | undefined): string {
+export function wherryCommand(args: readonly string[], namespace?: string | undefined): string {
   const all = namespace === undefined ? args : [...args, "-n", namespace];
   return ["wherry", ...all].map(quoted).join(" ");
 }
@@ -12,6 +12,6 @@ export function quoted(arg: string): string {
 }
 
 /** Formats an object as a command argument, such as "deployment/web". */
-export function target({ typeName, name }: Pick<Subject, "typeName" | "name">): string {
+export function resourceArgument({ typeName, name }: Pick<Subject, "typeName" | "name">): string {
   return `${typeName}/${name}`;
 }

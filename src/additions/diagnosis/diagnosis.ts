@@ -17,7 +17,7 @@ export interface Diagnosis {
   /** The root cause is first. Later causes may be its consequences. */
   readonly causes: readonly Cause[];
   /** The events and changes that affected the object, oldest first. */
-  readonly timeline: readonly Step[];
+  readonly timeline: readonly TimelineStep[];
   /** One line for each container of the least healthy pod, with its limits and usage. */
   readonly containers: readonly string[];
   readonly lastLogLines: readonly LastLogLines[];
@@ -94,7 +94,7 @@ export interface Remedy {
   readonly command: string;
 }
 
-export interface Step {
+export interface TimelineStep {
   readonly atMs: number;
   readonly text: string;
   /** How often the step occurred. `atMs` is the last occurrence. */

@@ -17,7 +17,7 @@ const pod = (name: string, spec: object, metadata: object = {}, status: object =
 });
 const stuckPod = (kind: string, spec: object = {}) =>
   pod("db-0", { nodeName: "n2", ...spec }, { deletionTimestamp: atMinute(1), ownerReferences: [{ kind }] });
-const mounts = { volumes: [{ name: "data", persistentVolumeClaim: { claimName: "ledger" } }] };
+const specWithPvc = { volumes: [{ name: "data", persistentVolumeClaim: { claimName: "ledger" } }] };
 const volume = (phase = "Bound") => ({
   metadata: { name: "pv1" },
   spec: {
@@ -37,7 +37,7 @@ function diagnoseCluster(overrides: object) {
   const state = {
     nowMs: Date.parse(atMinute(9)),
     subject,
-    workload: { ...subject, replicas: 1, parts: [], revisions: [], labels: {}, template: { containers: [] } },
+    workload: { ...subject, replicas: 1, dependentNames: [], revisions: [], labels: {}, template: { containers: [] } },
     claims: [{ metadata: { namespace: "shop", name: "ledger" }, spec: {}, status: { phase: "Bound" } }],
     nodes: [n1, lostN2],
     volumes: [volume("Released")],
@@ -56,7 +56,7 @@ function diagnoseCluster(overrides: object) {
   // Safe casts: no other fields are read.
   const { causes } = diagnose(state as unknown as Observation);
   const findings = clusterFindings(state as unknown as ClusterSnapshot).filter(({ id }) => /Stuck|Volume/.test(id));
-  return { cause: causes[0], ids: causes.map(({ id }) => id), findings };
+  return { cause: causes[0], causeIds: causes.map(({ id }) => id), findings };
 }
 
 test("reports a StatefulSet pod stuck on a lost node, and warns that the node must be powered off first", () => {
@@ -69,36 +69,36 @@ test("reports a StatefulSet pod stuck on a lost node, and warns that the node mu
   expect(diagnoseCluster({ pods: [stuckPod("StatefulSet")], nodes: [n1, n2] }).findings).toEqual([]);
 });
 
-test("the diagnosis says so if a stuck pod cannot move to another node", () => {
+test("the diagnosis mentions that a stuck pod's nodeSelector matches no other node", () => {
   const pinned = stuckPod("StatefulSet", { nodeSelector: { "kubernetes.io/hostname": "n2" } });
   expect(diagnoseCluster({ pods: [pinned] }).cause?.evidence).toContain("No other node matches");
 });
 
 test("a stuck pod is not listed as a cause once its Deployment has replaced it", () => {
   const ready = pod("db-1", { nodeName: "n1" }, {}, { conditions: [{ type: "Ready", status: "True" }] });
-  const { ids, findings } = diagnoseCluster({ pods: [stuckPod("ReplicaSet"), ready] });
-  expect(ids).toEqual([]);
+  const { causeIds, findings } = diagnoseCluster({ pods: [stuckPod("ReplicaSet"), ready] });
+  expect(causeIds).toEqual([]);
   expect(findings).toMatchObject([{ id: "PodStuckOnLostNode", severity: "medium" }]);
-  expect(diagnoseCluster({ pods: [stuckPod("ReplicaSet"), pod("db-1", {})] }).ids).toEqual([
+  expect(diagnoseCluster({ pods: [stuckPod("ReplicaSet"), pod("db-1", {})] }).causeIds).toEqual([
     "Unschedulable",
     "PodStuckOnLostNode",
   ]);
 });
 
-test("a volume on a lost node explains both the stuck pod and its replacement", () => {
-  const [old, replacement] = [stuckPod("ReplicaSet", mounts), pod("db-1", mounts)];
+test("a volume on a lost node is reported as the only cause, for both the Terminating pod and its Pending replacement", () => {
+  const [old, replacement] = [stuckPod("ReplicaSet", specWithPvc), pod("db-1", specWithPvc)];
   for (const pods of [[old], [replacement], [old, replacement]]) {
-    const { ids, cause, findings } = diagnoseCluster({ pods, volumes: [volume()] });
-    expect(ids).toEqual(["VolumeOnLostNode"]);
+    const { causeIds, cause, findings } = diagnoseCluster({ pods, volumes: [volume()] });
+    expect(causeIds).toEqual(["VolumeOnLostNode"]);
     for (const { metadata } of pods) expect(cause?.evidence).toContain(metadata.name);
     expect(findings).toMatchObject([{ id: "VolumeOnLostNode", about: "shop/ledger", severity: "high" }]);
   }
 });
 
 test("reports a volume on a removed node, and warns that a new volume would be empty", () => {
-  const overrides = { pods: [pod("db-0", mounts)], nodes: [n1], volumes: [volume()] };
-  const { ids, cause, findings } = diagnoseCluster(overrides);
-  expect(ids).toEqual(["VolumeOnRemovedNode"]);
+  const overrides = { pods: [pod("db-0", specWithPvc)], nodes: [n1], volumes: [volume()] };
+  const { causeIds, cause, findings } = diagnoseCluster(overrides);
+  expect(causeIds).toEqual(["VolumeOnRemovedNode"]);
   expect(cause?.summary).toMatch(/shop\/ledger is on the node n2/);
   expect(cause?.remedy).toMatchObject({
     text: expect.stringContaining("empty"),
@@ -110,27 +110,27 @@ test("reports a volume on a removed node, and warns that a new volume would be e
     expect(diagnoseCluster({ ...overrides, ...other }).findings).toEqual([]);
 });
 
-test("reports a missing volume directory only from a current event of the same pod", () => {
+test("reports a missing volume directory, unless the container has since started or the event is from an earlier pod", () => {
   const event = (uid: string) => ({
     metadata: { name: "db-0.1", creationTimestamp: atMinute(2) },
     involvedObject: { kind: "Pod", namespace: "shop", name: "db-0", uid },
     reason: "FailedMount",
     message: 'MountVolume.NewMounter initialization failed for volume "pv1" : path "/srv/db" does not exist',
   });
-  const withState = (state: object, uid = "db-0") =>
+  const diagnoseWithContainerState = (state: object, uid = "db-0") =>
     diagnoseCluster({
       nodes: [n1, n2],
       volumes: [volume()],
       events: [event(uid)],
-      pods: [pod("db-0", { nodeName: "n2", ...mounts }, {}, { containerStatuses: [{ name: "app", state }] })],
+      pods: [pod("db-0", { nodeName: "n2", ...specWithPvc }, {}, { containerStatuses: [{ name: "app", state }] })],
     });
   const creating = { waiting: { reason: "ContainerCreating" } };
-  const { cause, findings } = withState(creating);
+  const { cause, findings } = diagnoseWithContainerState(creating);
   expect(cause?.summary).toBe("the directory /srv/db of the PVC shop/ledger is missing on the node n2");
   expect(cause?.remedy.text).toContain("empty volume");
   expect(findings).toMatchObject([{ id: "VolumeDirectoryMissing", about: "shop/ledger" }]);
-  expect(withState({ running: { startedAt: atMinute(3) } }).findings).toEqual([]);
-  expect(withState(creating, "earlier").findings).toEqual([]);
+  expect(diagnoseWithContainerState({ running: { startedAt: atMinute(3) } }).findings).toEqual([]);
+  expect(diagnoseWithContainerState(creating, "earlier").findings).toEqual([]);
 });
 
 const annotatedVolume = (name: string, value: object, spec: object = volume().spec) => ({
@@ -145,7 +145,7 @@ test("the remedy for a lost volume restores from its last good backup", () => {
     annotatedVolume("wherry.io/backup-status", { lastGood, lastAttempt: { time: atMinute(0), result: "good" } }),
   ];
   for (const nodes of [[n1], [n1, lostN2]])
-    expect(diagnoseCluster({ pods: [pod("db-0", mounts)], nodes, volumes }).cause?.remedy.text).toContain(
+    expect(diagnoseCluster({ pods: [pod("db-0", specWithPvc)], nodes, volumes }).cause?.remedy.text).toContain(
       '"wherry restore s3://backups/shop --volume ledger --in-place -n shop"',
     );
 });
@@ -155,27 +155,32 @@ test("the remedy for a replicated volume on a lost node depends on whether a cop
   // The holder is the node with the writable data, and the standby receives copies. `armed` means that automatic
   // failover is enabled.
   const record = { sequence: 1, epoch: 1, holder: "n2", standby: "n1", since: atMinute(0), armed: false };
-  const inState = (state: object) =>
+  const diagnoseWithReplicaState = (state: object) =>
     diagnoseCluster({
-      pods: [stuckPod("StatefulSet", mounts)],
+      pods: [stuckPod("StatefulSet", specWithPvc)],
       volumes: [annotatedVolume("wherry.io/replica", { ...record, ...state }, spec)],
     });
-  const { cause, findings } = inState({ state: "Protected", copiedAt: atMinute(4) });
+  const { cause, findings } = diagnoseWithReplicaState({ state: "Protected", copiedAt: atMinute(4) });
   expect(cause).toMatchObject({
     evidence: "n1 has a copy that is 5m old",
     remedy: { command: "wherry volume promote ledger -n shop" },
   });
   expect(findings).toMatchObject([{ id: "VolumeOnLostNode", severity: "high" }]);
-  expect(inState({ state: "Copying" }).cause?.remedy.command).toStartWith("wherry restore SOURCE");
-  expect(inState({ state: "Fencing" }).cause?.remedy.text).toContain("automatically");
+  expect(diagnoseWithReplicaState({ state: "Copying" }).cause?.remedy.command).toStartWith("wherry restore SOURCE");
+  expect(diagnoseWithReplicaState({ state: "Fencing" }).cause?.remedy.text).toContain("automatically");
   for (const state of ["Protected", "Fencing"]) {
-    const blocked = inState({ state, armed: true, copiedAt: atMinute(4), failoverBlocked: "the standby is cordoned" });
+    const blocked = diagnoseWithReplicaState({
+      state,
+      armed: true,
+      copiedAt: atMinute(4),
+      failoverBlocked: "the standby is cordoned",
+    });
     expect(blocked.findings[0]?.finding).toEndWith("failover is blocked: the standby is cordoned");
     expect(blocked.cause?.remedy.command).toBe("wherry volume promote ledger -n shop");
   }
 });
 
-test("a volume locked by a move is diagnosed immediately, and becomes a finding after ten minutes", () => {
+test("a volume locked by a move appears in `wherry why` at once, but in `wherry doctor` only after ten minutes", () => {
   // A hold is a lock on a volume. `finish` and `cancel` are the commands that complete or abort the move.
   const hold = {
     operation: "move",
@@ -186,11 +191,11 @@ test("a volume locked by a move is diagnosed immediately, and becomes a finding 
   };
   const overrides = {
     nodes: [n1, n2],
-    pods: [pod("db-0", mounts)],
+    pods: [pod("db-0", specWithPvc)],
     volumes: [annotatedVolume("wherry.io/hold", hold)],
   };
-  const { ids, cause, findings } = diagnoseCluster(overrides);
-  expect([ids, findings]).toEqual([["VolumeHeld"], []]);
+  const { causeIds, cause, findings } = diagnoseCluster(overrides);
+  expect([causeIds, findings]).toEqual([["VolumeHeld"], []]);
   expect(cause?.remedy).toEqual({ text: expect.stringContaining('"wherry cancel"'), command: "wherry finish" });
   expect(diagnoseCluster({ ...overrides, nowMs: Date.parse(atMinute(9)) + 60_000 }).findings).toMatchObject([
     { id: "VolumeHeld", severity: "high" },

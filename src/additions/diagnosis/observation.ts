@@ -34,7 +34,7 @@ export interface Observation {
   /** The Ingresses that return 503 because their access control cannot be enforced. */
   readonly closedRoutes?: readonly ClosedRoute[];
   /** The Secrets of the type kubernetes.io/tls. Undefined if they were not read. */
-  readonly tlsSecrets?: readonly Named[] | undefined;
+  readonly tlsSecrets?: readonly NamedObject[] | undefined;
   /** The diagnosed Job itself, or the Jobs of the diagnosed CronJob. */
   readonly jobs?: readonly Observed<Job>[];
   readonly claims: readonly Observed<PersistentVolumeClaim>[];
@@ -71,7 +71,7 @@ export interface WorkloadView extends Subject {
   readonly template: DeepReadonly<PodSpec>;
   readonly labels: Readonly<Record<string, string>>;
   /** The names of its ReplicaSets, Jobs and similar dependents, whose events count as the workload's. */
-  readonly parts: readonly string[];
+  readonly dependentNames: readonly string[];
   /** Its pod templates, from the oldest to the current one. Empty if the kind has no revision history. */
   readonly revisions: readonly Revision[];
   readonly rollout?: RolloutStatus | undefined;
@@ -105,7 +105,7 @@ export interface ConfigObject {
   readonly changedMs: number | undefined;
 }
 
-export interface Named {
+export interface NamedObject {
   readonly metadata: { readonly namespace?: string | undefined; readonly name: string };
 }
 

@@ -6,14 +6,14 @@ import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { Termination } from "./exit_code.ts";
 import type { Observation } from "./observation.ts";
 
-export type Status = DeepReadonly<ContainerStatus>;
+export type ReadonlyContainerStatus = DeepReadonly<ContainerStatus>;
 
 export function isReady({ status }: Observed<Pod>): boolean {
   return status.conditions?.some((condition) => condition.type === "Ready" && condition.status === "True") === true;
 }
 
 /** True if the pod has succeeded or is being deleted, so it is not expected to become ready. */
-export function isDone({ status, metadata }: Observed<Pod>): boolean {
+export function isSucceededOrDeleting({ status, metadata }: Observed<Pod>): boolean {
   return status.phase === "Succeeded" || metadata.deletionTimestamp !== undefined;
 }
 
@@ -21,7 +21,7 @@ export function isDone({ status, metadata }: Observed<Pod>): boolean {
  * True if the pod succeeded on its own, and was not deleted, evicted or shut down. Unlike in upstream Kubernetes, a
  * Deployment's pod can do this too, if it runs a one-shot Compose service.
  */
-export function hasFinished({ status, metadata }: Observed<Pod>): boolean {
+export function ranToCompletion({ status, metadata }: Observed<Pod>): boolean {
   const isDisrupted = status.conditions?.some((one) => one.type === "DisruptionTarget" && one.status === "True");
   return status.phase === "Succeeded" && !status.reason && !isDisrupted && metadata.deletionTimestamp === undefined;
 }
@@ -39,17 +39,17 @@ export function isWithinGrace(since: string | undefined, nowMs: number, graceMs 
   return sinceMs !== undefined && nowMs - sinceMs < graceMs;
 }
 
-export function statusesOf({ status }: Observed<Pod>): readonly Status[] {
+export function containerStatusesOf({ status }: Observed<Pod>): readonly ReadonlyContainerStatus[] {
   return [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])];
 }
 
 /** The container's last termination, if any. */
-export function lastTermination({ state, lastState }: Status): Termination | undefined {
+export function lastTermination({ state, lastState }: ReadonlyContainerStatus): Termination | undefined {
   return state?.terminated ?? lastState?.terminated;
 }
 
 /** True if the container exited with an error or is in a crash loop. */
-export function hasCrashed(status: Status): boolean {
+export function hasCrashed(status: ReadonlyContainerStatus): boolean {
   const termination = lastTermination(status);
   return (
     termination !== undefined && (termination.exitCode !== 0 || status.state?.waiting?.reason === "CrashLoopBackOff")
@@ -59,14 +59,14 @@ export function hasCrashed(status: Status): boolean {
 /** For this long after a restart, a container counts as failing even if it is ready. */
 export const recentRestartMs = 10 * 60_000;
 
-export function isContainerFailing(status: Status, nowMs: number): boolean {
+export function isContainerFailing(status: ReadonlyContainerStatus, nowMs: number): boolean {
   const endedMs = timeMs(status.lastState?.terminated?.finishedAt);
   const restartedRecently = status.restartCount > 0 && endedMs !== undefined && nowMs - endedMs < recentRestartMs;
   return restartedRecently || !(status.ready || status.state?.terminated?.exitCode === 0);
 }
 
 export function isPodFailing(pod: Observed<Pod>, nowMs: number): boolean {
-  return !isReady(pod) || statusesOf(pod).some((status) => isContainerFailing(status, nowMs));
+  return !isReady(pod) || containerStatusesOf(pod).some((status) => isContainerFailing(status, nowMs));
 }
 
 export function lastSeenMs(event: Observed<Event>): number {

@@ -5,23 +5,23 @@ import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
 import type { Cause } from "./diagnosis.ts";
-import type { ClosedRoute, Named, PodPort } from "./observation.ts";
+import type { ClosedRoute, NamedObject, PodPort } from "./observation.ts";
 
 type Labels = Readonly<Record<string, string>>;
 
 /** The additional data that reachability checks need, besides the Services and Ingresses. */
-export interface RouteChecks {
+export interface ReachabilityEvidence {
   /** Only the events of Ingresses are needed. */
   readonly events?: readonly Observed<Event>[] | undefined;
   /** The Secrets of the type kubernetes.io/tls. Undefined if the user may not list them. */
-  readonly tlsSecrets?: readonly Named[] | undefined;
+  readonly tlsSecrets?: readonly NamedObject[] | undefined;
   /** The target ports on which a pod is not listening. */
   readonly closedPorts?: readonly PodPort[] | undefined;
   /** The Ingresses that return 503 because their access control cannot be enforced. */
   readonly closedRoutes?: readonly ClosedRoute[] | undefined;
 }
 
-export interface Reachability extends RouteChecks {
+export interface ReachabilityInput extends ReachabilityEvidence {
   readonly nowMs: number;
   /** The workload's name, and the labels of its pod template. */
   readonly workload: { readonly name: string; readonly labels: Labels } | undefined;
@@ -32,7 +32,7 @@ export interface Reachability extends RouteChecks {
   readonly ingresses?: readonly Observed<Ingress>[] | undefined;
 }
 
-export interface Problem {
+export interface ReachabilityProblem {
   readonly cause: Cause;
   /** "starting" means that the problem is normal for an object that was just created. */
   readonly impact: "down" | "degraded" | "starting";

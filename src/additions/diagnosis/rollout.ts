@@ -7,7 +7,7 @@ import type { Deployment } from "../../kinds/apps/deployment.ts";
 import type { StatefulSet } from "../../kinds/apps/stateful_set.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { command, target } from "./command_text.ts";
+import { resourceArgument, wherryCommand } from "./command_text.ts";
 import type { Cause } from "./diagnosis.ts";
 import type { RolloutStatus, Subject } from "./observation.ts";
 import { isReady, isWithinGrace } from "./pod_view.ts";
@@ -47,7 +47,8 @@ function deploymentRollout({ spec, status }: Observed<Deployment>, nowMs: number
   if (spec.paused === true) return { state: "held", reason: "its rollout is paused" };
   // Trust the controller's condition even if there are fewer replicas than desired. This happens with a one-shot
   // Compose service, whose pod exits and is not replaced.
-  const isSettled = conditions.some(({ reason }) => reason === "NewReplicaSetAvailable") && replicas <= updatedReplicas;
+  const isComplete =
+    conditions.some(({ reason }) => reason === "NewReplicaSetAvailable") && replicas <= updatedReplicas;
   const failure = conditions.find(({ type, status }) => type === "ReplicaFailure" && status === "True");
   if (failure !== undefined && !isWithinGrace(failure.lastTransitionTime, nowMs, failureGraceMs)) {
     const knownCausePattern =
@@ -57,7 +58,7 @@ function deploymentRollout({ spec, status }: Observed<Deployment>, nowMs: number
     return { state: "stalled", reason, evidence: failure.message };
   }
   const stalledCondition = conditions.find(({ type, status }) => type === "Progressing" && status === "False");
-  if (stalledCondition === undefined) return isSettled ? undefined : progressing;
+  if (stalledCondition === undefined) return isComplete ? undefined : progressing;
   return {
     state: "stalled",
     reason: `its rollout has stopped (${stalledCondition.reason})`,
@@ -97,7 +98,7 @@ export function rolloutCauses(rollout: RolloutStatus | undefined, workload: Subj
   if (rollout?.state !== "stalled" || workload === undefined) return [];
   const remedy = {
     text: "Check its settings and events",
-    command: command(["describe", target(workload)], workload.namespace),
+    command: wherryCommand(["describe", resourceArgument(workload)], workload.namespace),
   };
   return [{ id: "RolloutStalled", summary: rollout.reason, evidence: rollout.evidence, remedy }];
 }

@@ -4,7 +4,7 @@
  */
 
 import type { Pod } from "../../kinds/core/pod.ts";
-import { hasAllPorts } from "../../kinds/core/service/annotations.ts";
+import { forwardsAllPorts } from "../../kinds/core/service/annotations.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
@@ -13,8 +13,8 @@ type Labels = Readonly<Record<string, string>>;
 
 /** Whether the Service's selector matches the labels. A Service without a selector matches nothing. */
 export function selects({ spec }: Observed<Service>, labels: Labels | undefined): boolean {
-  const wanted = Object.entries(spec.selector ?? {});
-  return wanted.length > 0 && wanted.every(([key, value]) => labels?.[key] === value);
+  const selectorEntries = Object.entries(spec.selector ?? {});
+  return selectorEntries.length > 0 && selectorEntries.every(([key, value]) => labels?.[key] === value);
 }
 
 /**
@@ -65,6 +65,6 @@ export function expectedPorts(service: Observed<Service>, ingresses: readonly Ob
   const { ports = [], type = "ClusterIP" } = service.spec;
   // A Service created from a Compose file forwards all ports, and may list ports that are unused. For such a Service,
   // expect only the ports that an Ingress routes to.
-  const arePortsHints = type === "ClusterIP" && hasAllPorts(service);
-  return ports.filter((port) => !arePortsHints || isRouted(service, port, ingresses));
+  const mayListUnusedPorts = type === "ClusterIP" && forwardsAllPorts(service);
+  return ports.filter((port) => !mayListUnusedPorts || isRouted(service, port, ingresses));
 }

@@ -3,18 +3,18 @@ import { matchesNodeSelection } from "../../kinds/core/pod/node_fit.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isUnreachable } from "./causes/node_causes.ts";
-import { command } from "./command_text.ts";
+import { wherryCommand } from "./command_text.ts";
 import type { Cause } from "./diagnosis.ts";
 import type { Finding } from "./finding.ts";
 import { localVolumes, usesVolume } from "./storage/local_volumes.ts";
-import { lostHolders } from "./storage/lost_holders.ts";
+import { lostHolderProblems } from "./storage/lost_holders.ts";
 import type { StorageState } from "./storage/storage_state.ts";
 
 const outOfServiceTaintKey = "node.kubernetes.io/out-of-service";
 const maxListedPods = 5;
 
 export function stuckPodCauses(state: StorageState): Cause[] {
-  return stuckPods(state).map(({ node, pods, summary, taintCommand }) => {
+  return stuckPodsByNode(state).map(({ node, pods, summary, taintCommand }) => {
     const otherNodes = state.nodes.filter(({ metadata }) => metadata.name !== node);
     const isPinned = pods.some(
       (pod) => !isOwnedBy(pod, "DaemonSet") && !otherNodes.some((other) => matchesNodeSelection(pod.spec, other)),
@@ -24,7 +24,7 @@ export function stuckPodCauses(state: StorageState): Cause[] {
       summary,
       evidence:
         `${node} cannot confirm that its containers have stopped` +
-        (pods.some(isStateful) ? ", and a StatefulSet does not replace a pod until then" : "") +
+        (pods.some(isStatefulSetPod) ? ", and a StatefulSet does not replace a pod until then" : "") +
         (isPinned
           ? ". No other node matches the pod's nodeSelector and node affinity, so a replacement cannot move"
           : ""),
@@ -39,10 +39,10 @@ export function stuckPodCauses(state: StorageState): Cause[] {
 }
 
 export function stuckPodFindings(state: StorageState): Finding[] {
-  return stuckPods(state).map(({ node, pods, summary, taintCommand }) => ({
+  return stuckPodsByNode(state).map(({ node, pods, summary, taintCommand }) => ({
     id: "PodStuckOnLostNode",
     about: node,
-    severity: pods.some(isStateful) ? "high" : "medium",
+    severity: pods.some(isStatefulSetPod) ? "high" : "medium",
     finding: summary,
     risk: "a StatefulSet, or a Deployment with the Recreate strategy, does not replace a pod until it is gone",
     command: `${taintCommand}   # only if ${node} is powered off: otherwise two copies of a pod could write to the same data`,
@@ -54,16 +54,16 @@ export function stuckPodFindings(state: StorageState): Finding[] {
  * Returns the stuck pods of each unreachable node. Pods whose volume data is on that node are omitted, because
  * force-deleting them would not help. volume_problems.ts reports those pods.
  */
-function stuckPods(state: StorageState) {
+function stuckPodsByNode(state: StorageState) {
   const { nodes, pods: allPods, volumes = [] } = state;
   // The pods whose replicated volume has its writable data on a lost node.
-  const podsOfLostVolumes = lostHolders(state).flatMap(({ pods }) => pods);
+  const podsOfLostVolumes = lostHolderProblems(state).flatMap(({ pods }) => pods);
   const nodeLocalVolumes = localVolumes(volumes);
   return nodes.filter(isUnreachable).flatMap(({ metadata: { name: node } }) => {
     const pods = allPods
       .filter(({ metadata, spec }) => spec.nodeName === node && metadata.deletionTimestamp !== undefined)
       .filter((pod) => !podsOfLostVolumes.includes(pod) && !nodeLocalVolumes.some((volume) => usesVolume(pod, volume)))
-      .sort((a, b) => Number(isStateful(b)) - Number(isStateful(a)));
+      .sort((a, b) => Number(isStatefulSetPod(b)) - Number(isStatefulSetPod(a)));
     if (pods.length === 0) return [];
     const names = pods.slice(0, maxListedPods).map(({ metadata }) => `${metadata.namespace}/${metadata.name}`);
     const more = pods.length > maxListedPods ? ` and ${pods.length - maxListedPods} more` : "";
@@ -74,7 +74,7 @@ function stuckPods(state: StorageState) {
         node,
         pods,
         summary,
-        taintCommand: command(["taint", "node", node, `${outOfServiceTaintKey}=nodeshutdown:NoExecute`]),
+        taintCommand: wherryCommand(["taint", "node", node, `${outOfServiceTaintKey}=nodeshutdown:NoExecute`]),
       },
     ];
   });
@@ -82,4 +82,4 @@ function stuckPods(state: StorageState) {
 
 const isOwnedBy = ({ metadata }: Observed<Pod>, owner: string) =>
   metadata.ownerReferences?.some(({ kind }) => kind === owner) === true;
-const isStateful = (pod: Observed<Pod>) => isOwnedBy(pod, "StatefulSet");
+const isStatefulSetPod = (pod: Observed<Pod>) => isOwnedBy(pod, "StatefulSet");

@@ -92,48 +92,48 @@ class HistoryFixture {
 }
 
 test("an event is still readable two days after it expired from the store", async () => {
-  const world = new HistoryFixture();
-  world.start();
-  world.record("the disk is full");
-  await world.clock.advance(50 * hourMs);
-  expect(world.events.size).toBe(0);
-  expect(await world.read()).toEqual(["the disk is full 1"]);
-  expect(await world.read(world.clock.now() - hourMs)).toEqual([]);
+  const fixture = new HistoryFixture();
+  fixture.start();
+  fixture.record("the disk is full");
+  await fixture.clock.advance(50 * hourMs);
+  expect(fixture.events.size).toBe(0);
+  expect(await fixture.read()).toEqual(["the disk is full 1"]);
+  expect(await fixture.read(fixture.clock.now() - hourMs)).toEqual([]);
 });
 
 test("stores an event that repeats ten thousand times as a single line", async () => {
-  const world = new HistoryFixture();
-  world.start();
+  const fixture = new HistoryFixture();
+  fixture.start();
   for (let at = 0; at < 10_000; at++) {
-    world.record(`port ${at} refused`, { uid: "one" });
-    if (at % 100 === 0) await world.clock.advance(60_000);
+    fixture.record(`port ${at} refused`, { uid: "one" });
+    if (at % 100 === 0) await fixture.clock.advance(60_000);
   }
-  for (let at = 0; at < 10_000; at++) world.record(`no answer from 10.42.0.${at % 250}`);
-  await world.clock.advance(30 * hourMs);
-  expect(await world.read()).toEqual(["port 9999 refused 10000", "no answer from 10.42.0.249 10000"]);
+  for (let at = 0; at < 10_000; at++) fixture.record(`no answer from 10.42.0.${at % 250}`);
+  await fixture.clock.advance(30 * hourMs);
+  expect(await fixture.read()).toEqual(["port 9999 refused 10000", "no answer from 10.42.0.249 10000"]);
   // Trigger another write, which compacts the previous day's files into one.
-  world.record("later");
-  await world.clock.advance(hourMs);
-  const [first = ""] = await world.disk.list(directory);
-  const lines = gunzipSync(await world.disk.readFile(`${directory}/${first}`)).toString();
+  fixture.record("later");
+  await fixture.clock.advance(hourMs);
+  const [first = ""] = await fixture.disk.list(directory);
+  const lines = gunzipSync(await fixture.disk.readFile(`${directory}/${first}`)).toString();
   expect(lines.trim().split("\n")).toHaveLength(2);
 });
 
-test("a power failure at any point of a write loses and duplicates no events", async () => {
+test("no events are lost or duplicated if power fails at any point during a write", async () => {
   for (let operation = 1; operation < 60; operation++) {
-    const world = new HistoryFixture();
-    world.start();
-    world.record("first");
-    await world.clock.advance(20 * hourMs);
+    const fixture = new HistoryFixture();
+    fixture.start();
+    fixture.record("first");
+    await fixture.clock.advance(20 * hourMs);
     for (let at = 0; at < 5; at++) {
-      world.record(`word ${"x".repeat(at + 1)}`);
-      await world.clock.advance(hourMs / 2);
+      fixture.record(`word ${"x".repeat(at + 1)}`);
+      await fixture.clock.advance(hourMs / 2);
     }
-    world.disk.cutPowerAt = world.disk.operationCount + operation;
-    world.record("last");
-    for (let minute = 0; minute < 40 && !world.disk.isDown; minute++) await world.clock.advance(60_000);
-    await world.cutPower();
-    expect(await world.read()).toEqual([
+    fixture.disk.cutPowerAt = fixture.disk.operationCount + operation;
+    fixture.record("last");
+    for (let minute = 0; minute < 40 && !fixture.disk.isDown; minute++) await fixture.clock.advance(60_000);
+    await fixture.cutPower();
+    expect(await fixture.read()).toEqual([
       "first 1",
       "word x 1",
       "word xx 1",
@@ -146,79 +146,80 @@ test("a power failure at any point of a write loses and duplicates no events", a
 });
 
 test("writes nothing for an idle cluster, and at most twice an hour for a busy cluster", async () => {
-  const world = new HistoryFixture();
-  world.start();
-  await world.clock.advance(24 * hourMs);
-  expect(await world.disk.exists(directory)).toBe(false);
-  const before = world.disk.operationCount;
-  let syncs = 0;
+  const fixture = new HistoryFixture();
+  fixture.start();
+  await fixture.clock.advance(24 * hourMs);
+  expect(await fixture.disk.exists(directory)).toBe(false);
+  const before = fixture.disk.operationCount;
+  let writeCount = 0;
   for (let minute = 0; minute < 600; minute++) {
-    const files = (await world.disk.exists(directory)) ? await world.disk.list(directory) : [];
-    world.record(`probe ${"abcdefghij"[minute % 10]}`);
-    await world.clock.advance(60_000);
-    if ((await world.disk.exists(directory)) && (await world.disk.list(directory)).join() !== files.join()) syncs++;
+    const files = (await fixture.disk.exists(directory)) ? await fixture.disk.list(directory) : [];
+    fixture.record(`probe ${"abcdefghij"[minute % 10]}`);
+    await fixture.clock.advance(60_000);
+    if ((await fixture.disk.exists(directory)) && (await fixture.disk.list(directory)).join() !== files.join())
+      writeCount++;
   }
-  expect(world.disk.operationCount).toBeGreaterThan(before);
-  expect(syncs).toBeLessThanOrEqual(20);
+  expect(fixture.disk.operationCount).toBeGreaterThan(before);
+  expect(writeCount).toBeLessThanOrEqual(20);
 });
 
-test("deletes expired entries, and deletes the oldest entries above the size limit", async () => {
-  const world = new HistoryFixture({ maxDays: 2 });
-  world.start();
+test("deletes expired entries, and deletes the oldest entries if the history exceeds its size limit", async () => {
+  const fixture = new HistoryFixture({ maxDays: 2 });
+  fixture.start();
   for (const day of ["Monday", "Tuesday", "Wednesday", "Thursday"]) {
-    world.record(day);
-    await world.clock.advance(24 * hourMs);
+    fixture.record(day);
+    await fixture.clock.advance(24 * hourMs);
   }
-  world.record("Friday");
-  await world.clock.advance(hourMs);
-  expect(await world.read()).toEqual(["Wednesday 1", "Thursday 1", "Friday 1"]);
-  const sizeLimitedWorld = new HistoryFixture({ maxBytes: 600 });
-  sizeLimitedWorld.start();
+  fixture.record("Friday");
+  await fixture.clock.advance(hourMs);
+  expect(await fixture.read()).toEqual(["Wednesday 1", "Thursday 1", "Friday 1"]);
+  const sizeLimitedFixture = new HistoryFixture({ maxBytes: 600 });
+  sizeLimitedFixture.start();
   for (const day of ["Monday", "Tuesday", "Wednesday", "Thursday"]) {
-    sizeLimitedWorld.record(day);
-    await sizeLimitedWorld.clock.advance(24 * hourMs);
+    sizeLimitedFixture.record(day);
+    await sizeLimitedFixture.clock.advance(24 * hourMs);
   }
-  const remaining = await sizeLimitedWorld.read();
+  const remaining = await sizeLimitedFixture.read();
   expect(remaining.at(-1)).toBe("Thursday 1");
   expect(remaining.length).toBeLessThan(4);
 });
 
 test("a corrupt file loses only its own entries", async () => {
-  const world = new HistoryFixture();
-  world.start();
-  world.record("Monday");
-  await world.clock.advance(24 * hourMs);
-  world.record("Tuesday");
-  await world.clock.advance(hourMs);
-  const [first = ""] = await world.disk.list(directory);
-  await world.disk.writeFileAtomic(`${directory}/${first}`, new Uint8Array([31, 139, 8, 0, 1]));
-  expect(await world.read()).toEqual(["Tuesday 1"]);
+  const fixture = new HistoryFixture();
+  fixture.start();
+  fixture.record("Monday");
+  await fixture.clock.advance(24 * hourMs);
+  fixture.record("Tuesday");
+  await fixture.clock.advance(hourMs);
+  const [first = ""] = await fixture.disk.list(directory);
+  await fixture.disk.writeFileAtomic(`${directory}/${first}`, new Uint8Array([31, 139, 8, 0, 1]));
+  expect(await fixture.read()).toEqual(["Tuesday 1"]);
 });
 
 test("re-reads the store from the beginning if its revision goes backwards", async () => {
-  const world = new HistoryFixture();
-  world.revision = 1_000_000;
-  world.start();
-  world.record("old");
-  await world.clock.advance(24 * hourMs);
-  world.shutdown.abort();
-  world.revision = 5;
-  world.record("new");
-  world.start();
-  expect(await world.read()).toEqual(["old 1", "new 1"]);
+  const fixture = new HistoryFixture();
+  fixture.revision = 1_000_000;
+  fixture.start();
+  fixture.record("old");
+  await fixture.clock.advance(24 * hourMs);
+  fixture.shutdown.abort();
+  fixture.revision = 5;
+  fixture.record("new");
+  fixture.start();
+  expect(await fixture.read()).toEqual(["old 1", "new 1"]);
 });
 
 test("a noisy namespace cannot evict the entries of another namespace", async () => {
-  const world = new HistoryFixture({ maxBytes: 100_000 });
+  const fixture = new HistoryFixture({ maxBytes: 100_000 });
   const random = new SeededRandom(1);
-  world.start();
-  world.record("Monday");
-  await world.clock.advance(24 * hourMs);
+  fixture.start();
+  fixture.record("Monday");
+  await fixture.clock.advance(24 * hourMs);
   for (let hour = 0; hour < 6; hour++) {
-    for (let count = 0; count < 100; count++) world.record(random.bytes(600).toBase64(), { namespace: "noisy" });
-    await world.clock.advance(hourMs);
+    for (let count = 0; count < 100; count++) fixture.record(random.bytes(600).toBase64(), { namespace: "noisy" });
+    await fixture.clock.advance(hourMs);
   }
-  const remaining = await world.read();
+  const remaining = await fixture.read();
   expect(remaining[0]).toBe("Monday 1");
   expect(remaining.length).toBeLessThan(200);
 });

@@ -53,7 +53,7 @@ export class History {
     let lastFailure = "";
     while (!signal.aborted) {
       try {
-        await this.#serialize(() => this.#poll());
+        await this.#runExclusive(() => this.#poll());
         lastFailure = "";
       } catch (error) {
         const reason = describeError(error);
@@ -66,7 +66,7 @@ export class History {
 
   /** Returns the matching events from `sinceMs` until now, deduplicated and oldest first. */
   async read(sinceMs: number, matches: (event: HistoryEvent) => boolean): Promise<readonly HistoryEvent[]> {
-    return this.#serialize(async () => {
+    return this.#runExclusive(async () => {
       // If the store is unavailable, return what has been recorded so far.
       await this.#poll().catch(() => undefined);
       const found = await this.#files.read(sinceMs, matches);
@@ -76,7 +76,7 @@ export class History {
     });
   }
 
-  #serialize<T>(work: () => Promise<T>): Promise<T> {
+  #runExclusive<T>(work: () => Promise<T>): Promise<T> {
     const next = this.#lastOperation.then(work);
     this.#lastOperation = next.catch(() => undefined);
     return next;

@@ -2,7 +2,7 @@ import { z } from "zod";
 import type { Event } from "../../kinds/core/event_versions.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
-import { changeReason, lastLinesAnnotation } from "../wherry_api/cluster/event_history.ts";
+import { changeEventReason, lastLinesAnnotation } from "../wherry_api/cluster/event_history.ts";
 
 /** One entry of the long-term event history: a Kubernetes Event, merged with its repeats. */
 export const HistoryEvent = z.object({
@@ -75,7 +75,7 @@ export function historyEvent(event: Observed<Event>): HistoryEvent {
 function deduplicationKey({ namespace, namespaceUid, kind, name, part, type, reason, message }: HistoryEvent): string {
   // Keep the digits in events that record who changed a workload. Otherwise changes by "user1" and "user2" would be
   // merged.
-  const normalized = reason === changeReason ? message : message.replace(/[0-9a-f]{12,}|\d+/g, "#");
+  const normalized = reason === changeEventReason ? message : message.replace(/[0-9a-f]{12,}|\d+/g, "#");
   return JSON.stringify([namespace, namespaceUid, kind, name, part, type, reason, normalized]);
 }
 
@@ -94,7 +94,7 @@ function mergeRepeats(a: HistoryEvent, b: HistoryEvent): HistoryEvent {
 }
 
 /** Merges two servers' copies of an entry. The total count is the larger of the two, not their sum. */
-export function mergeReplicas(a: HistoryEvent, b: HistoryEvent): HistoryEvent {
+export function mergeServerCopies(a: HistoryEvent, b: HistoryEvent): HistoryEvent {
   const merged = mergeRepeats(a, b);
   return { ...merged, before: Math.max(a.before + a.count, b.before + b.count) - merged.count };
 }

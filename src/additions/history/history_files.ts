@@ -45,11 +45,11 @@ function segmentOf(file: string): Segment | undefined {
 const fileOf = ({ from, to, revision }: Omit<Segment, "file">) => `v1-${from}-${to}-${revision}.jsonl.gz`;
 
 /** Whether `other` has already been merged into `compacted`. Only a compacted file spans a range of time. */
-const supersedes = (compacted: Segment, part: Segment) =>
-  compacted.file !== part.file &&
-  compacted.from <= part.from &&
-  compacted.to >= part.to &&
-  compacted.revision >= part.revision &&
+const supersedes = (compacted: Segment, other: Segment) =>
+  compacted.file !== other.file &&
+  compacted.from <= other.from &&
+  compacted.to >= other.to &&
+  compacted.revision >= other.revision &&
   compacted.from !== compacted.to;
 
 export class HistoryFiles {

@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
 import { trashIndexName } from "../volumes/trash/node_trash.ts";
-import { describeUnrecognizedEntries, ownEntriesIn, protectExistingEntries } from "./data_directory.ts";
+import { describeUnrecognizedEntries, protectExistingEntries, removablePathsIn } from "./data_directory.ts";
 import { diskWith } from "./disk.test_support.ts";
 
 /** Returns a disk that has the space-separated `paths` in its data directory. */
-const diskOf = (paths: string, dataDir = "/srv/d") =>
+const diskWithFiles = (paths: string, dataDir = "/srv/d") =>
   diskWith(Object.fromEntries(paths.split(" ").map((path) => [`${dataDir}/${path}`, "{}"])));
 
 test.each([
@@ -14,7 +14,7 @@ test.each([
   "pki/kubelet.key pods/1/volume",
   "installation.json agent.json history/log upgrade/run.sh",
 ])("a directory that contains only %s is not treated as a data directory", async (paths) => {
-  expect(await ownEntriesIn(await diskOf(paths), "/srv/d")).toEqual([]);
+  expect(await removablePathsIn(await diskWithFiles(paths), "/srv/d")).toEqual([]);
 });
 
 test.each([
@@ -30,53 +30,53 @@ test.each([
   ["kubelet/pods/1 pulled-images.json", "kubelet pulled-images.json"],
   ["kubelet/pods/1 proxy/ports.json proxy/state.json", "kubelet proxy"],
 ])("recognizes an earlier release's data directory that contains %s", async (paths, expectedEntries) => {
-  const disk = await diskOf(paths);
+  const disk = await diskWithFiles(paths);
   expect(await protectExistingEntries(disk, "/srv/d")).toBeUndefined();
-  expect((await ownEntriesIn(disk, "/srv/d")).join(" ")).toBe(expectedEntries);
+  expect((await removablePathsIn(disk, "/srv/d")).join(" ")).toBe(expectedEntries);
 });
 
 test("entries in the default data directory are always treated as Wherry's", async () => {
-  const disk = await diskOf(`upgrade/backups/passphrase ${trashIndexName}`, "/var/lib/wherry");
-  expect(await ownEntriesIn(disk, "/var/lib/wherry")).toEqual([trashIndexName, "upgrade"]);
+  const disk = await diskWithFiles(`upgrade/backups/passphrase ${trashIndexName}`, "/var/lib/wherry");
+  expect(await removablePathsIn(disk, "/var/lib/wherry")).toEqual([trashIndexName, "upgrade"]);
 });
 
-test("uninstall removes a user-provided CA and a previously empty store directory, but keeps other existing entries", async () => {
-  const disk = await diskOf("pki/ca.crt pki/ca.key store/lost+found/1 history/log");
+test("uninstall keeps pre-existing entries, except for a user-provided CA and a store directory that was empty", async () => {
+  const disk = await diskWithFiles("pki/ca.crt pki/ca.key store/lost+found/1 history/log");
   expect(await protectExistingEntries(disk, "/srv/d")).toContain("already contains history.");
   await disk.writeFileAtomic("/srv/d/cluster-uid", new Uint8Array());
-  expect(await ownEntriesIn(disk, "/srv/d")).toEqual(["store", "pki", "cluster-uid"]);
+  expect(await removablePathsIn(disk, "/srv/d")).toEqual(["store", "pki", "cluster-uid"]);
 });
 
 test("a node refuses to start if another program created the pods directory", async () => {
-  await expect(protectExistingEntries(await diskOf("pods/web.yaml"), "/srv/d")).rejects.toThrow('"pods"');
+  await expect(protectExistingEntries(await diskWithFiles("pods/web.yaml"), "/srv/d")).rejects.toThrow('"pods"');
 });
 
-async function write(disk: Awaited<ReturnType<typeof diskOf>>, paths: string): Promise<void> {
+async function write(disk: Awaited<ReturnType<typeof diskWithFiles>>, paths: string): Promise<void> {
   for (const path of paths.split(" ")) await disk.writeFileAtomic(`/srv/d/${path}`, new Uint8Array());
 }
 
 test("uninstall removes the node's keys and data from directories that existed before the node's first start", async () => {
-  const disk = await diskOf("pki/ca.crt pki/ca.key pki/ca.srl store/.keep");
+  const disk = await diskWithFiles("pki/ca.crt pki/ca.key pki/ca.srl store/.keep");
   await protectExistingEntries(disk, "/srv/d");
   await write(disk, "cluster-uid pki/admin.token pki/peer.key pki/later.key store/snapshot store/notes");
   await protectExistingEntries(disk, "/srv/d");
-  expect((await ownEntriesIn(disk, "/srv/d")).join(" ")).toBe(
+  expect((await removablePathsIn(disk, "/srv/d")).join(" ")).toBe(
     "store/snapshot pki/admin.token pki/peer.key cluster-uid",
   );
 });
 
-test("uninstall removes an existing entry if it was deleted and the node then re-created it", async () => {
-  const disk = await diskOf("wireguard.key history/log");
+test("a pre-existing file loses its protection once it is deleted, so uninstall removes a later file of the same name", async () => {
+  const disk = await diskWithFiles("wireguard.key history/log");
   await protectExistingEntries(disk, "/srv/d");
   await write(disk, "cluster-uid");
   await disk.remove("/srv/d/wireguard.key");
   await protectExistingEntries(disk, "/srv/d");
   await write(disk, "wireguard.key");
-  expect(await ownEntriesIn(disk, "/srv/d")).toEqual(["wireguard.key", "cluster-uid"]);
+  expect(await removablePathsIn(disk, "/srv/d")).toEqual(["wireguard.key", "cluster-uid"]);
 });
 
 test("warns about entries that an earlier node may have left", async () => {
-  const describe = async (paths: string) => describeUnrecognizedEntries(await diskOf(paths), "/srv/d");
-  expect(await describe("kubeconfig.yaml lock notes")).toContain("are kept: kubeconfig.yaml.");
-  expect(await describe("kubeconfig.yaml cluster-uid")).toBeUndefined();
+  const warningFor = async (paths: string) => describeUnrecognizedEntries(await diskWithFiles(paths), "/srv/d");
+  expect(await warningFor("kubeconfig.yaml lock notes")).toContain("are kept: kubeconfig.yaml.");
+  expect(await warningFor("kubeconfig.yaml cluster-uid")).toBeUndefined();
 });

@@ -6,7 +6,7 @@ import type { Disk } from "../../env/disk.ts";
 import { agentStateFile } from "../wherry_api/cluster/agent_state.ts";
 import { type DiskReader, readText } from "./files.ts";
 import { isSamePath } from "./local_node.ts";
-import { readRecord, recordFile } from "./record.ts";
+import { installationRecordFile, readInstallationRecord } from "./record.ts";
 import { nodeService, witnessService } from "./service.ts";
 
 /** The entries that a node creates in its data directory. */
@@ -16,7 +16,7 @@ const wherryEntryNames = [
   "build-cache",
   "cluster-uid",
   "history",
-  recordFile,
+  installationRecordFile,
   "kubeconfig.yaml",
   "kubelet",
   "lock",
@@ -84,7 +84,7 @@ const joinKeyPattern = /^(peer\.(key|crt)|node\.key|ca\.sha256)$/;
  * The entries that uninstall removes last, in this order, so that the directory is still recognized after an
  * interrupted uninstall.
  */
-const removedLast = ["pki", "cluster-uid", recordFile];
+const removedLast = ["pki", "cluster-uid", installationRecordFile];
 
 export class UnusableDirectory extends Error {
   override readonly name = "UnusableDirectory";
@@ -94,7 +94,7 @@ const isWherryEntryName = (name: string) => wherryEntryNames.includes(name) || s
 
 async function isDataDirectory(disk: DiskReader, dataDir: string, entries: readonly string[]): Promise<boolean> {
   if ([nodeService, witnessService].some(({ defaultDataDir }) => isSamePath(defaultDataDir, dataDir))) return true;
-  if ((await readRecord(disk, dataDir).catch(() => undefined))?.role !== undefined) return true;
+  if ((await readInstallationRecord(disk, dataDir).catch(() => undefined))?.role !== undefined) return true;
   const exists = (path: string) => disk.exists(`${dataDir}/${path}`).catch(() => false);
   for (const paths of identifyingPathGroups) if ((await Promise.all(paths.map(exists))).every(Boolean)) return true;
   // Recognize a leftover store by its files. Older releases did not remove store copies on uninstall, and an
@@ -149,7 +149,7 @@ export async function keptEntriesIn(disk: DiskReader, dataDir: string): Promise<
 }
 
 /** The relative paths that uninstall removes, in order. Empty if `dataDir` is not recognized as a data directory. */
-export async function ownEntriesIn(disk: DiskReader, dataDir: string): Promise<string[]> {
+export async function removablePathsIn(disk: DiskReader, dataDir: string): Promise<string[]> {
   const entries = await entriesWithWherryNames(disk, dataDir);
   if (entries.length === 0 || !(await isDataDirectory(disk, dataDir, entries))) return [];
   const kept = await keptPathsIn(disk, dataDir);
@@ -180,7 +180,7 @@ export async function protectExistingEntries(disk: Disk, dataDir: string): Promi
   if (entries.length === 0 || (await isDataDirectory(disk, dataDir, entries))) return undefined;
   const existing: string[] = [];
   // Skip the files that the node overwrites, because they belong to the node afterwards.
-  for (const name of entries.filter((entry) => !["lock", "kubeconfig.yaml", recordFile].includes(entry))) {
+  for (const name of entries.filter((entry) => !["lock", "kubeconfig.yaml", installationRecordFile].includes(entry))) {
     const files = await disk.list(`${dataDir}/${name}`).catch(() => undefined);
     const isEmpty = files?.every((file) => file === "lost+found");
     const isUserProvidedPki =

@@ -12,5 +12,5 @@ export async function diskWith(files: Readonly<Record<string, string>>): Promise
 
 export const unitPath = "/etc/systemd/system/wherry.service";
 
-export const unit = (args = "up", environmentFile = "/etc/default/wherry") =>
+export const unitFileText = (args = "up", environmentFile = "/etc/default/wherry") =>
   `[Unit]\nDescription=Wherry\n\n[Service]\nEnvironmentFile=-${environmentFile}\nExecStart=/usr/local/bin/wherry ${args}\n`;

@@ -1,78 +1,91 @@
 import { expect, test } from "bun:test";
-import { diskWith, unit, unitPath } from "./disk.test_support.ts";
+import { diskWith, unitFileText, unitPath } from "./disk.test_support.ts";
 import { defaultDockerHost, findLocalNode } from "./local_node.ts";
-import { readRecord, updateRecord } from "./record.ts";
+import { readInstallationRecord, updateInstallationRecord } from "./record.ts";
 import { formatAssignment, parseEnvironmentFile } from "./systemd_syntax.ts";
 
 const environmentFile = "/etc/default/wherry";
-const find = async (files: Record<string, string>, environment = {}) =>
+const findNodeWithFiles = async (files: Record<string, string>, environment = {}) =>
   findLocalNode({ disk: await diskWith(files), environment });
 
 test.each<[string, Record<string, string>]>([
   [
     "the environment file",
-    { [unitPath]: unit(), [environmentFile]: "#WHERRY_DATA_DIR=/old\nWHERRY_DATA_DIR=/srv/my data\n" },
+    { [unitPath]: unitFileText(), [environmentFile]: "#WHERRY_DATA_DIR=/old\nWHERRY_DATA_DIR=/srv/my data\n" },
   ],
   [
     "a file with a BOM and CRLF",
-    { [unitPath]: unit(), [environmentFile]: '\uFEFFWHERRY_DATA_DIR =\t"/srv/my data"\r\n' },
+    { [unitPath]: unitFileText(), [environmentFile]: '\uFEFFWHERRY_DATA_DIR =\t"/srv/my data"\r\n' },
   ],
   [
     "ExecStart",
-    { [unitPath]: unit('up --agent --data-dir "/srv/my data"'), [environmentFile]: "WHERRY_DATA_DIR=/old" },
+    { [unitPath]: unitFileText('up --agent --data-dir "/srv/my data"'), [environmentFile]: "WHERRY_DATA_DIR=/old" },
   ],
-  ["a continued line", { [unitPath]: unit("up \\\n# a comment\n  --data-dir='/srv/my data'") }],
+  ["a continued line", { [unitPath]: unitFileText("up \\\n# a comment\n  --data-dir='/srv/my data'") }],
   [
     "a variable in ExecStart",
-    { [unitPath]: unit("up $FLAGS"), [environmentFile]: `FLAGS='--data-dir "/srv/my data"'` },
+    { [unitPath]: unitFileText("up $FLAGS"), [environmentFile]: `FLAGS='--data-dir "/srv/my data"'` },
   ],
-  ["Environment", { [unitPath]: `${unit()}Environment=A=b "WHERRY_DATA_DIR=/srv/my data"\n` }],
-  ["the configuration file", { [unitPath]: unit("up --config /etc/w.yaml"), "/etc/w.yaml": "data-dir: /srv/my data" }],
-  ["the pointer", { [unitPath]: unit(), "/etc/wherry/node": "/srv/my data\n" }],
+  ["an Environment directive", { [unitPath]: `${unitFileText()}Environment=A=b "WHERRY_DATA_DIR=/srv/my data"\n` }],
+  [
+    "the configuration file",
+    { [unitPath]: unitFileText("up --config /etc/w.yaml"), "/etc/w.yaml": "data-dir: /srv/my data" },
+  ],
+  ["the file /etc/wherry/node", { [unitPath]: unitFileText(), "/etc/wherry/node": "/srv/my data\n" }],
   [
     "a drop-in for the package's unit",
     {
-      "/lib/systemd/system/wherry.service": unit("up --data-dir /old"),
+      "/lib/systemd/system/wherry.service": unitFileText("up --data-dir /old"),
       [`${unitPath}.d/override.conf`]: '[Service]\nExecStart=\nExecStart=nice wherry up --data-dir "/srv/my data"',
     },
   ],
 ])("the data directory is found in %s", async (_, files) => {
-  expect(await find(files)).toMatchObject({ dataDir: "/srv/my data", isService: true });
+  expect(await findNodeWithFiles(files)).toMatchObject({ dataDir: "/srv/my data", isService: true });
 });
 
 test("without a service, the default data directory and the shell's DOCKER_HOST are used", async () => {
-  expect(await find({})).toMatchObject({ dataDir: "/var/lib/wherry", dockerHost: defaultDockerHost, isService: false });
-  expect((await find({}, { DOCKER_HOST: "tcp://192.0.2.1:1" })).dockerHost).toBe("tcp://192.0.2.1:1");
+  expect(await findNodeWithFiles({})).toMatchObject({
+    dataDir: "/var/lib/wherry",
+    dockerHost: defaultDockerHost,
+    isService: false,
+  });
+  expect((await findNodeWithFiles({}, { DOCKER_HOST: "tcp://192.0.2.1:1" })).dockerHost).toBe("tcp://192.0.2.1:1");
 });
 
 test("the node's Docker host takes precedence over the shell's DOCKER_HOST", async () => {
   const shell = { DOCKER_HOST: "tcp://192.0.2.1:1" };
-  const record = (settings: object) => ({
+  const installationFiles = (settings: object) => ({
     "/var/lib/wherry/installation.json": JSON.stringify({ role: "server", settings }),
   });
-  expect((await find(record({ "docker-host": "unix:///a" }), shell)).dockerHost).toBe("unix:///a");
-  expect((await find(record({}), shell)).dockerHost).toBe(defaultDockerHost);
-  expect((await find({ [unitPath]: unit(), [environmentFile]: "DOCKER_HOST=unix:///b" }, shell)).dockerHost).toBe(
-    "unix:///b",
+  expect((await findNodeWithFiles(installationFiles({ "docker-host": "unix:///a" }), shell)).dockerHost).toBe(
+    "unix:///a",
   );
+  expect((await findNodeWithFiles(installationFiles({}), shell)).dockerHost).toBe(defaultDockerHost);
+  expect(
+    (await findNodeWithFiles({ [unitPath]: unitFileText(), [environmentFile]: "DOCKER_HOST=unix:///b" }, shell))
+      .dockerHost,
+  ).toBe("unix:///b");
 });
 
 test("a node with a different data directory does not inherit the systemd service's settings", async () => {
-  const node = await find({ [unitPath]: unit("up --docker-host unix:///a") }, { WHERRY_DATA_DIR: "/srv/other" });
+  const node = await findNodeWithFiles(
+    { [unitPath]: unitFileText("up --docker-host unix:///a") },
+    { WHERRY_DATA_DIR: "/srv/other" },
+  );
   expect(node).toMatchObject({ dataDir: "/srv/other", dockerHost: defaultDockerHost, isService: false });
 });
 
 test("concurrent updates of installation.json preserve both changes and unknown fields", async () => {
   const disk = await diskWith({ "/data/installation.json": '{"future":1}' });
   await Promise.all([
-    updateRecord(disk, "/data", (record) => ({ ...record, role: "agent" })),
-    updateRecord(disk, "/data", (record) => ({ ...record, version: "1.0.0" })),
+    updateInstallationRecord(disk, "/data", (record) => ({ ...record, role: "agent" })),
+    updateInstallationRecord(disk, "/data", (record) => ({ ...record, version: "1.0.0" })),
   ]);
-  expect(await readRecord(disk, "/data")).toMatchObject({ future: 1, role: "agent", version: "1.0.0" });
+  expect(await readInstallationRecord(disk, "/data")).toMatchObject({ future: 1, role: "agent", version: "1.0.0" });
 });
 
 test("a damaged installation.json is treated as absent", async () => {
-  expect(await readRecord(await diskWith({ "/data/installation.json": "{" }), "/data")).toBeUndefined();
+  expect(await readInstallationRecord(await diskWith({ "/data/installation.json": "{" }), "/data")).toBeUndefined();
 });
 
 test.each(["plain=a:b,c", "", " two words ", `"'\\$\`#`, "a\nb"])(

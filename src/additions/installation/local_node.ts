@@ -1,7 +1,7 @@
 /** Finds the node on this host, for commands that read or change its files. */
 import type { DiskReader } from "./files.ts";
-import { type InstallationRecord, readRecord } from "./record.ts";
-import { nodeService, readPointer, readService, type ServiceKind, type Settings } from "./service.ts";
+import { type InstallationRecord, readInstallationRecord } from "./record.ts";
+import { nodeService, readDataDirPointer, readService, type ServiceKind, type Settings } from "./service.ts";
 
 export const defaultDockerHost = "unix:///var/run/docker.sock";
 
@@ -10,7 +10,7 @@ export interface LocalHost {
   readonly disk: DiskReader;
   readonly environment: Readonly<Record<string, string | undefined>>;
   /** Returns the data directory of the node that is running on this host, if any. */
-  runningNode?(): Promise<string | undefined>;
+  runningNodeDataDir?(): Promise<string | undefined>;
 }
 
 export interface InstalledNode {
@@ -43,12 +43,12 @@ export async function findLocalNode(
 ): Promise<InstalledNode> {
   const { disk, environment } = host;
   const service = await readService(disk, kind);
-  const serviceDir = service?.settings["data-dir"] ?? (await readPointer(disk, kind)) ?? kind.defaultDataDir;
+  const serviceDataDir = service?.settings["data-dir"] ?? (await readDataDirPointer(disk, kind)) ?? kind.defaultDataDir;
   const dataDir =
     flags.dataDir ??
-    (environment.WHERRY_DATA_DIR || (kind === nodeService && (await host.runningNode?.())) || serviceDir);
-  const isService = service !== undefined && isSamePath(dataDir, serviceDir);
-  const record = await readRecord(disk, dataDir);
+    (environment.WHERRY_DATA_DIR || (kind === nodeService && (await host.runningNodeDataDir?.())) || serviceDataDir);
+  const isService = service !== undefined && isSamePath(dataDir, serviceDataDir);
+  const record = await readInstallationRecord(disk, dataDir);
   const settings = { ...(isService ? service.settings : {}), ...record?.settings };
   const dockerHost =
     flags.dockerHost ??

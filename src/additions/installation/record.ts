@@ -3,7 +3,7 @@ import { z } from "zod";
 import type { Disk } from "../../env/disk.ts";
 import { type DiskReader, readText } from "./files.ts";
 
-export const recordFile = "installation.json";
+export const installationRecordFile = "installation.json";
 
 const EarlierVersion = z.looseObject({
   version: z.string(),
@@ -41,8 +41,11 @@ const InstallationRecord = z.looseObject({
 export type InstallationRecord = z.infer<typeof InstallationRecord>;
 
 /** Reads the record. Returns undefined if there is no usable record, as in the data directory of an earlier release. */
-export async function readRecord(disk: DiskReader, dataDir: string): Promise<InstallationRecord | undefined> {
-  const text = await readText(disk, `${dataDir}/${recordFile}`);
+export async function readInstallationRecord(
+  disk: DiskReader,
+  dataDir: string,
+): Promise<InstallationRecord | undefined> {
+  const text = await readText(disk, `${dataDir}/${installationRecordFile}`);
   if (text === undefined) return undefined;
   try {
     return InstallationRecord.parse(JSON.parse(text));
@@ -56,17 +59,17 @@ export async function readRecord(disk: DiskReader, dataDir: string): Promise<Ins
 const lastUpdates = new WeakMap<Disk, Promise<unknown>>();
 
 /** Changes the record atomically and durably, and creates it if necessary. The data directory must exist. */
-export function updateRecord(
+export function updateInstallationRecord(
   disk: Disk,
   dataDir: string,
   change: (record: InstallationRecord) => InstallationRecord,
 ): Promise<InstallationRecord> {
   const update = async () => {
-    const before = await readRecord(disk, dataDir);
+    const before = await readInstallationRecord(disk, dataDir);
     const after = change(before ?? InstallationRecord.parse({}));
     if (JSON.stringify(after) !== JSON.stringify(before))
       await disk.writeFileAtomic(
-        `${dataDir}/${recordFile}`,
+        `${dataDir}/${installationRecordFile}`,
         new TextEncoder().encode(`${JSON.stringify(after, undefined, 2)}\n`),
       );
     return after;

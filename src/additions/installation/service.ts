@@ -31,7 +31,7 @@ export const witnessService: ServiceKind = {
 
 export type Settings = Readonly<Record<string, string>>;
 
-export interface Service {
+export interface SystemdService {
   readonly executable: string;
   /** The paths of the unit file, its drop-ins and its environment files. Missing files are omitted. */
   readonly files: readonly string[];
@@ -57,7 +57,7 @@ export function settingText(value: unknown): string {
 }
 
 /** Reads the service's definition. Returns undefined if the unit is not installed, or does not run `kind.command`. */
-export async function readService(disk: DiskReader, kind: ServiceKind): Promise<Service | undefined> {
+export async function readService(disk: DiskReader, kind: ServiceKind): Promise<SystemdService | undefined> {
   const files = await unitFiles(disk, kind.unit);
   const directives: [string, string][] = [];
   for (const path of files) directives.push(...serviceDirectives((await readText(disk, path)) ?? ""));
@@ -89,7 +89,7 @@ export async function readService(disk: DiskReader, kind: ServiceKind): Promise<
 }
 
 /** Reads the pointer file. Returns the data directory that the service last used or was set up to use. */
-export async function readPointer(disk: DiskReader, kind: ServiceKind): Promise<string | undefined> {
+export async function readDataDirPointer(disk: DiskReader, kind: ServiceKind): Promise<string | undefined> {
   const path = (await readText(disk, kind.pointerFile))?.trim();
   return path?.startsWith("/") ? path : undefined;
 }

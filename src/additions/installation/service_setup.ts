@@ -9,7 +9,7 @@ import { isSamePath } from "./local_node.ts";
 import {
   environmentVariableOf,
   nodeService,
-  readPointer,
+  readDataDirPointer,
   type ServiceKind,
   type Settings,
   witnessService,
@@ -36,11 +36,11 @@ export function isInService(cgroups: string, { unit }: ServiceKind): boolean {
  * error message if the service must not start. Returns undefined if `dataDir` already contains a node, or if creating a
  * cluster is safe.
  */
-export async function whyNoNewCluster(disk: DiskReader, dataDir: string): Promise<string | undefined> {
+export async function newClusterProblem(disk: DiskReader, dataDir: string): Promise<string | undefined> {
   if (await containsNode(disk, dataDir)) return undefined;
   const { pointerFile, defaultDataDir, environmentFile } = nodeService;
   const failure = `${dataDir} contains no node, and the service does not create a new cluster there`;
-  const recordedDataDir = await readPointer(disk, nodeService);
+  const recordedDataDir = await readDataDirPointer(disk, nodeService);
   if (recordedDataDir !== undefined && isSamePath(recordedDataDir, dataDir))
     return (
       `${failure}, because this host has had a node or has tried to join a cluster. If the data is on another disk, ` +
@@ -55,8 +55,8 @@ export async function whyNoNewCluster(disk: DiskReader, dataDir: string): Promis
   return undefined;
 }
 
-export async function writePointer(disk: Disk, kind: ServiceKind, dataDir: string): Promise<void> {
-  if ((await readPointer(disk, kind)) === dataDir) return;
+export async function writeDataDirPointer(disk: Disk, kind: ServiceKind, dataDir: string): Promise<void> {
+  if ((await readDataDirPointer(disk, kind)) === dataDir) return;
   await disk.makeDirectory(kind.pointerFile.slice(0, kind.pointerFile.lastIndexOf("/")));
   await disk.writeFileAtomic(kind.pointerFile, encode(`${dataDir}\n`));
 }
@@ -73,26 +73,26 @@ export async function saveSettings(disk: Disk, { environmentFile }: ServiceKind,
  * Lines with secrets are deleted, and other settings are commented out, except for `keptSettings`. The whole file is
  * deleted if Wherry created it and nothing would remain.
  */
-export async function retireSettings(
+export async function disableSettings(
   disk: Disk,
   { environmentFile }: ServiceKind,
   keptSettings: readonly string[],
 ): Promise<"unchanged" | "commented" | "deleted"> {
   const oldText = await readText(disk, environmentFile);
   if (oldText === undefined) return "unchanged";
-  const isRetired = (line: string) => {
+  const shouldDisable = (line: string) => {
     const name = /^\s*(WHERRY_\w+)\s*=/.exec(line)?.[1];
     return name !== undefined && !keptSettings.map(environmentVariableOf).includes(name);
   };
   const lines = oldText.split("\n");
-  if (!lines.some(isRetired)) return "unchanged";
-  if (lines[0] === savedHeading && lines.every((line) => isRetired(line) || line === savedHeading || line === "")) {
+  if (!lines.some(shouldDisable)) return "unchanged";
+  if (lines[0] === savedHeading && lines.every((line) => shouldDisable(line) || line === savedHeading || line === "")) {
     await disk.remove(environmentFile);
     return "deleted";
   }
   const newLines = lines
     .filter((line) => !/^\s*WHERRY_(TOKEN|\w+_SECRET|\w+_PASSPHRASE)\s*=/.test(line))
-    .map((line) => (isRetired(line) ? `#${line}` : line));
+    .map((line) => (shouldDisable(line) ? `#${line}` : line));
   await disk.writeFileAtomic(environmentFile, encode(newLines.join("\n")));
   return "commented";
 }

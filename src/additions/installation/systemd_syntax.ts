@@ -22,8 +22,10 @@ export function serviceDirectives(unit: string): [name: string, value: string][]
 export function splitArguments(value: string): string[] {
   const items = value.match(/(?:"(?:\\.|[^"\\])*"|'[^']*'|\\.|[^\s"'\\])+/g) ?? [];
   return items.map((item) =>
-    item.replace(/"((?:\\.|[^"\\])*)"|'([^']*)'|\\(.)/g, (_, double?: string, single?: string, escaped?: string) =>
-      double === undefined ? (single ?? escaped ?? "") : double.replace(/\\(.)/g, "$1"),
+    item.replace(
+      /"((?:\\.|[^"\\])*)"|'([^']*)'|\\(.)/g,
+      (_, doubleQuoted?: string, singleQuoted?: string, escaped?: string) =>
+        doubleQuoted === undefined ? (singleQuoted ?? escaped ?? "") : doubleQuoted.replace(/\\(.)/g, "$1"),
     ),
   );
 }
@@ -42,14 +44,15 @@ export function expandArguments(args: readonly string[], environment: Readonly<R
   );
 }
 
-const assignment = /^[ \t]*([A-Za-z_]\w*)[ \t]*=[ \t]*(?:"((?:\\[\s\S]|[^"\\])*)"|'([^']*)'|((?:\\[\s\S]|[^\n\\])*))/gm;
+const assignmentPattern =
+  /^[ \t]*([A-Za-z_]\w*)[ \t]*=[ \t]*(?:"((?:\\[\s\S]|[^"\\])*)"|'([^']*)'|((?:\\[\s\S]|[^\n\\])*))/gm;
 
 /** The variables of an EnvironmentFile. The last assignment wins. */
 export function parseEnvironmentFile(text: string): Record<string, string> {
   const variables: Record<string, string> = {};
-  for (const [, name = "", double, single, bare = ""] of normalizeText(text).matchAll(assignment))
+  for (const [, name = "", doubleQuoted, singleQuoted, bare = ""] of normalizeText(text).matchAll(assignmentPattern))
     variables[name] =
-      single ?? double?.replace(/\\\n|\\(["\\`$])/g, "$1") ?? bare.replace(/\\\n|\\(.)/g, "$1").trimEnd();
+      singleQuoted ?? doubleQuoted?.replace(/\\\n|\\(["\\`$])/g, "$1") ?? bare.replace(/\\\n|\\(.)/g, "$1").trimEnd();
   return variables;
 }
 

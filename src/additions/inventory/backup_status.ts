@@ -8,7 +8,7 @@ import { backupStatusOf, VolumeBackupStatus } from "../wherry_api/storage/volume
 import type { InventoryInput } from "./inventory.ts";
 import type { Item } from "./item.ts";
 
-export const itemStatusObject = { namespace: "kube-system", name: "wherry-backup-items" };
+export const itemStatusConfigMap = { namespace: "kube-system", name: "wherry-backup-items" };
 /** The key in the ConfigMap's data. Its value is `ItemStatuses` as JSON. */
 export const itemStatusKey = "items.json";
 

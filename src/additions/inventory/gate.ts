@@ -20,14 +20,19 @@ export interface PlannedDeletion {
   /**
    * True if a user explicitly requested the deletion of this data, by deleting its PersistentVolumeClaim or purging it.
    */
-  readonly isReleased?: boolean | undefined;
+  readonly isDeletionRequested?: boolean | undefined;
 }
 
 export type KeepReason = "last-good-copy" | "newer-than-replacement" | "not-an-ancestor";
 
 /** Why the target must be kept, or undefined if it may be destroyed. */
-export function whyKeep({ target, remainingCopies, replacement, isReleased }: PlannedDeletion): KeepReason | undefined {
-  if (isReleased === true) return undefined;
+export function whyKeep({
+  target,
+  remainingCopies,
+  replacement,
+  isDeletionRequested,
+}: PlannedDeletion): KeepReason | undefined {
+  if (isDeletionRequested === true) return undefined;
   if (replacement !== undefined && !replacement.isDerivedFromTarget)
     return target.timeMs > replacement.timeMs ? "newer-than-replacement" : "not-an-ancestor";
   // Here, any replacement is a later version of the target, so a good replacement makes the target redundant.

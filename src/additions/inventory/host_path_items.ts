@@ -4,8 +4,14 @@
  */
 import type { Namespace } from "../../kinds/core/namespace.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { exactPattern, isBelow, isSystemPath } from "../wherry_api/storage/host_paths.ts";
-import { type Coverage, excludeAnnotation, listOf, type UngroupedItem, whyInvalidExcludes } from "./item.ts";
+import { exactExcludePattern, isBelow, isSystemPath } from "../wherry_api/storage/host_paths.ts";
+import {
+  type BackupCoverage,
+  excludeAnnotation,
+  parseAnnotationList,
+  type UngroupedItem,
+  whyInvalidExcludes,
+} from "./item.ts";
 import { pinnedNodeOf, type Workload } from "./workloads.ts";
 
 /**
@@ -59,12 +65,12 @@ export function writableMounts(workload: Workload): Mount[] {
   });
 }
 
-function idOf({ workload: { namespace, service, spec, node }, path }: Mount): string {
-  if (service === undefined) return `host-path/${namespace}${path}${node === undefined ? "" : `@${node}`}`;
+function idOf({ workload: { namespace, composeService, spec, node }, path }: Mount): string {
+  if (composeService === undefined) return `host-path/${namespace}${path}${node === undefined ? "" : `@${node}`}`;
   // If a Compose service is pinned to one node, the item's ID omits the node name, so that the ID stays the same after
   // a restore on a different node.
   const suffix = pinnedNodeOf(spec) !== undefined || node === undefined ? "" : `@${node}`;
-  return `bind-mount/${namespace}/${service.project}${path}${suffix}`;
+  return `bind-mount/${namespace}/${composeService.project}${path}${suffix}`;
 }
 
 export function hostPathItems(
@@ -75,13 +81,13 @@ export function hostPathItems(
   const items = [...Map.groupBy(mounts, idOf)].flatMap(([id, samePathMounts]): UngroupedItem[] => {
     const [first] = samePathMounts;
     if (first === undefined) return [];
-    const { namespace, service } = first.workload;
+    const { namespace, composeService } = first.workload;
     const mountingWorkloads = [...new Set(samePathMounts.map(({ workload }) => workload))];
     const node = mountingWorkloads.find((workload) => workload.node !== undefined)?.node;
     const excludes = [
-      ...new Set(mountingWorkloads.flatMap(({ annotations }) => listOf(annotations[excludeAnnotation]))),
+      ...new Set(mountingWorkloads.flatMap(({ annotations }) => parseAnnotationList(annotations[excludeAnnotation]))),
     ];
-    const kind = service === undefined ? "host-path" : "bind-mount";
+    const kind = composeService === undefined ? "host-path" : "bind-mount";
     const title = `${kind.replace("-", " ")} ${first.path} of ${namespace}`;
     const coverage = coverageOf(first, samePathMounts, excludes, node);
     return [{ id, kind, title, namespace, node, coverage, excludes, workloads: mountingWorkloads, path: first.path }];
@@ -104,7 +110,7 @@ function nestedExcludePatterns(outer: UngroupedItem, items: readonly UngroupedIt
   return items
     .filter((inner) => inner.coverage.action === "excluded" && isNestedIn(inner, outer))
     .filter((inner) => outer.workloads.every((workload) => inner.workloads.includes(workload)))
-    .map(({ path = "" }) => exactPattern(path.slice((outer.path ?? "").length + 1)));
+    .map(({ path = "" }) => exactExcludePattern(path.slice((outer.path ?? "").length + 1)));
 }
 
 /**
@@ -125,7 +131,7 @@ export function mountAnnotationProblems(workload: Workload): string[] {
         ...mounts.filter((mount) => mount.name === volume.name).map(({ mountPath }) => normalizePath(mountPath)),
       ]);
   const describeUnmatched = (annotation: string, validNames: readonly string[], advice: string) =>
-    listOf(annotations[annotation])
+    parseAnnotationList(annotations[annotation])
       .filter((entry) => !validNames.includes(entry.startsWith("/") ? normalizePath(entry) : entry))
       .map(
         (entry) =>
@@ -146,10 +152,10 @@ function coverageOf(
   samePathMounts: readonly Mount[],
   excludes: readonly string[],
   node: string | undefined,
-): Coverage {
+): BackupCoverage {
   const isNamedIn = (annotation: string) =>
     samePathMounts.some(({ workload, names }) =>
-      listOf(workload.annotations[annotation]).some((entry) =>
+      parseAnnotationList(workload.annotations[annotation]).some((entry) =>
         names.includes(entry.startsWith("/") ? normalizePath(entry) : entry),
       ),
     );
@@ -158,7 +164,7 @@ function coverageOf(
     return { action: "system", reason: "it is a socket or a device" };
   if (isNamedIn(skipMountsAnnotation))
     return { action: "excluded", reason: `the annotation ${skipMountsAnnotation} names it` };
-  if (first.workload.service === undefined && !isNamedIn(includeMountsAnnotation))
+  if (first.workload.composeService === undefined && !isNamedIn(includeMountsAnnotation))
     return {
       action: "on-request",
       reason: `host paths are saved only if the pod's annotation ${includeMountsAnnotation} names them`,

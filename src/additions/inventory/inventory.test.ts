@@ -9,9 +9,9 @@ const boundVolumes = (...names: string[]) => ({
 });
 const composeLabels = { "compose.wherry.io/project": "shop", "app.kubernetes.io/name": "db" };
 const namespaces = (labels = {}) => [{ metadata: { name: "shop", labels } }] as never;
-const coverageActions = (input: Parameters<typeof takeInventory>[0]) =>
+const backupActionsById = (input: Parameters<typeof takeInventory>[0]) =>
   Object.fromEntries(takeInventory(input).map(({ id, coverage }) => [id, coverage.action]));
-const membersOf = (input: Parameters<typeof takeInventory>[0], name: string) =>
+const groupMembersOf = (input: Parameters<typeof takeInventory>[0], name: string) =>
   groupOfVolume(takeInventory(input), `pv-${name}`)?.items.map(({ id }) => id.split("/").at(-1));
 
 test("groups the volumes that a workload uses together, even if the workload has no pod", () => {
@@ -20,30 +20,30 @@ test("groups the volumes that a workload uses together, even if the workload has
     pods: [pod("one", podSpec(["b", "c"])), pod("done", podSpec(["c", "d"]), {}, "Succeeded")],
     deployments: [deployment("idle", podSpec(["a", "b"]))],
   };
-  expect(membersOf(input, "c")).toEqual(["a", "b", "c"]);
-  expect(membersOf(input, "d")).toEqual(["d"]);
+  expect(groupMembersOf(input, "c")).toEqual(["a", "b", "c"]);
+  expect(groupMembersOf(input, "d")).toEqual(["d"]);
 });
 
-test("each ordinal of a StatefulSet that is scaled to zero has its own group", () => {
+test("a StatefulSet's volumes are grouped by ordinal, even if it is scaled to zero", () => {
   const volumeClaimTemplates = [{ metadata: { name: "data" } }, { metadata: { name: "wal" } }];
   const spec = { replicas: 0, volumeClaimTemplates, template: { spec: podSpec([]) } };
   const statefulSets = [{ metadata: { name: "db", namespace: "shop" }, spec }] as never;
   const input = { ...boundVolumes("data-db-0", "wal-db-0", "data-db-1", "wal-db-1"), statefulSets };
-  expect(membersOf(input, "wal-db-1")).toEqual(["data-db-1", "wal-db-1"]);
+  expect(groupMembersOf(input, "wal-db-1")).toEqual(["data-db-1", "wal-db-1"]);
 });
 
 test("only the claim named in a volume's claimRef owns the volume", () => {
   const backupDisabled = { annotations: { "wherry.io/backup": "false" } };
   const foreignClaim = claim("data", { ...backupDisabled, namespace: "tenant", uid: "other" });
-  expect(coverageActions({ volumes: [volume("data")], claims: [claim("data"), foreignClaim] })).toEqual({
+  expect(backupActionsById({ volumes: [volume("data")], claims: [claim("data"), foreignClaim] })).toEqual({
     "claim/shop/data": "save",
   });
   const recreated = claim("data", { ...backupDisabled, uid: "second" });
   const retained = volume("data", { phase: "Released", spec: { persistentVolumeReclaimPolicy: "Retain" } });
-  expect(coverageActions({ volumes: [retained], claims: [recreated] })).toEqual({ "volume/pv-data": "save" });
+  expect(backupActionsById({ volumes: [retained], claims: [recreated] })).toEqual({ "volume/pv-data": "save" });
 });
 
-test("the ID of a volume for an image's VOLUME path does not depend on generated names", () => {
+test("a volume created for a Dockerfile VOLUME gets the same ID regardless of its generated name", () => {
   // `slot` is the generated ID of a Compose service's replica.
   const idOf = (slot: string) => {
     const record = {
@@ -66,7 +66,7 @@ test("saves Compose bind mounts by default, saves other host paths on request, a
   const pinnedSpec = podSpec(paths, { nodeSelector: { "kubernetes.io/hostname": "n1" } });
   const skipAnnotations = { "wherry.io/backup-skip-mounts": "/mnt/1" };
   expect(
-    coverageActions({ pods: [pod("db", pinnedSpec, { labels: composeLabels, annotations: skipAnnotations })] }),
+    backupActionsById({ pods: [pod("db", pinnedSpec, { labels: composeLabels, annotations: skipAnnotations })] }),
   ).toEqual({
     "bind-mount/shop/shop/srv/pg": "save",
     "bind-mount/shop/shop/srv/media": "excluded",
@@ -75,7 +75,7 @@ test("saves Compose bind mounts by default, saves other host paths on request, a
     "bind-mount/shop/shop/opt/x.sock": "system",
   });
   const annotations = { "wherry.io/backup-mounts": "/srv/pg, /etc" };
-  expect(coverageActions({ pods: [pod("db", podSpec(paths.slice(0, 4)), { annotations })] })).toMatchObject({
+  expect(backupActionsById({ pods: [pod("db", podSpec(paths.slice(0, 4)), { annotations })] })).toMatchObject({
     "host-path/shop/srv/pg@n1": "save",
     "host-path/shop/srv/media@n1": "on-request",
     "host-path/shop/etc@n1": "system",
@@ -104,13 +104,13 @@ test("a database dump keeps its ID across pod replacements and requires a runnin
     );
   };
   const id = "dump/shop/deployment/db";
-  expect(coverageActions({ pods: [replica("1a", "Running")] })).toEqual({ [id]: "save" });
-  expect(coverageActions({ pods: [replica("2b", "Pending")] })).toEqual({ [id]: "invalid" });
-  expect(coverageActions({ pods: [replica("1a", "Pending"), replica("2b", "Running")] })).toEqual({ [id]: "save" });
-  expect(coverageActions({ deployments: [deployment("db", podSpec([]), { annotations }, 1)] })).toEqual({
+  expect(backupActionsById({ pods: [replica("1a", "Running")] })).toEqual({ [id]: "save" });
+  expect(backupActionsById({ pods: [replica("2b", "Pending")] })).toEqual({ [id]: "invalid" });
+  expect(backupActionsById({ pods: [replica("1a", "Pending"), replica("2b", "Running")] })).toEqual({ [id]: "save" });
+  expect(backupActionsById({ deployments: [deployment("db", podSpec([]), { annotations }, 1)] })).toEqual({
     [id]: "invalid",
   });
-  expect(coverageActions({ deployments: [deployment("db", podSpec([]), { annotations }, 0)] })).toEqual({
+  expect(backupActionsById({ deployments: [deployment("db", podSpec([]), { annotations }, 0)] })).toEqual({
     [id]: "excluded",
   });
 });
@@ -120,12 +120,10 @@ test("a copy of data is kept unless a good copy supersedes it or the user reques
   expect(whyKeep({ target: good(2), remainingCopies: [good(1), bad(3)] })).toBe("last-good-copy");
   expect(whyKeep({ target: good(2), remainingCopies: [good(3)] })).toBeUndefined();
   expect(whyKeep({ target: bad(2), remainingCopies: [] })).toBe("last-good-copy");
-  const replacedBy = (timeMs: number, descends: boolean) =>
-    whyKeep({ target: good(2), remainingCopies: [], replacement: { ...good(timeMs), isDerivedFromTarget: descends } });
-  expect([replacedBy(1, false), replacedBy(3, false), replacedBy(1, true)]).toEqual([
-    "newer-than-replacement",
-    "not-an-ancestor",
-    undefined,
-  ]);
-  expect(whyKeep({ target: good(2), remainingCopies: [], isReleased: true })).toBeUndefined();
+  const keepReasonIfReplacedBy = (timeMs: number, isDerivedFromTarget: boolean) =>
+    whyKeep({ target: good(2), remainingCopies: [], replacement: { ...good(timeMs), isDerivedFromTarget } });
+  expect([keepReasonIfReplacedBy(1, false), keepReasonIfReplacedBy(3, false), keepReasonIfReplacedBy(1, true)]).toEqual(
+    ["newer-than-replacement", "not-an-ancestor", undefined],
+  );
+  expect(whyKeep({ target: good(2), remainingCopies: [], isDeletionRequested: true })).toBeUndefined();
 });

@@ -3,7 +3,7 @@ import type { Namespace } from "../../kinds/core/namespace.ts";
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { hostPathItems, isNestedIn } from "./host_path_items.ts";
-import { type Coverage, dumpAnnotation, type Item, type UngroupedItem } from "./item.ts";
+import { type BackupCoverage, dumpAnnotation, type Item, type UngroupedItem } from "./item.ts";
 import { volumeItems } from "./volume_items.ts";
 import { type Workload, type WorkloadObjects, workloadsOf } from "./workloads.ts";
 
@@ -82,11 +82,11 @@ function assignGroups(items: readonly UngroupedItem[]): Item[] {
   const groupableItems = items.filter(
     ({ coverage }) => !["system", "on-request", "unsupported"].includes(coverage.action),
   );
-  const lastItems = new Map<Workload, string>();
+  const previousItemIdByWorkload = new Map<Workload, string>();
   for (const { id, workloads } of groupableItems)
     for (const workload of workloads) {
-      mergeGroups(id, lastItems.get(workload) ?? id);
-      lastItems.set(workload, id);
+      mergeGroups(id, previousItemIdByWorkload.get(workload) ?? id);
+      previousItemIdByWorkload.set(workload, id);
     }
   // A directory's backup includes the mounts inside it. Put the directory and these mounts in one group, so that they
   // are captured at the same instant.
@@ -129,7 +129,7 @@ function withoutPendingPods(replicas: readonly Workload[]): readonly Workload[] 
   return hasRunningPod ? replicas.filter(({ pod }) => pod?.status.phase !== "Pending") : replicas;
 }
 
-function dumpCoverage({ pod, isIdle }: Workload): Coverage {
+function dumpCoverage({ pod, isIdle }: Workload): BackupCoverage {
   if (pod?.status.phase === "Running") return { action: "save" };
   if (isIdle) return { action: "excluded", reason: "its workload is stopped" };
   return { action: "invalid", reason: "its pod is not running" };

@@ -18,7 +18,7 @@ export const itemKinds = ["claim", "volume", "image-volume", "bind-mount", "host
 export type ItemKind = (typeof itemKinds)[number];
 
 /** Whether a backup should contain the item. `reason` completes the sentence "It is left out because ...". */
-export type Coverage =
+export type BackupCoverage =
   | { readonly action: "save" }
   /** The user excluded the item. */
   | { readonly action: "excluded"; readonly reason: string }
@@ -46,7 +46,7 @@ export interface Item {
   readonly group: string;
   /** The node that has the data, if it is known. */
   readonly node?: string | undefined;
-  readonly coverage: Coverage;
+  readonly coverage: BackupCoverage;
   /** Patterns of files that backups leave out. */
   readonly excludes: readonly string[];
   readonly workloads: readonly Workload[];
@@ -75,7 +75,7 @@ export const dumpAnnotation = "wherry.io/backup-dump-command";
 export const claimItemId = (namespace: string, name: string): string => `claim/${namespace}/${name}`;
 
 /** Splits an annotation's value at commas and line breaks. */
-export const listOf = (text: string | undefined): string[] =>
+export const parseAnnotationList = (text: string | undefined): string[] =>
   (text ?? "")
     .split(/[,\n]/)
     .map((entry) => entry.trim())

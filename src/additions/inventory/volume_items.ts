@@ -9,10 +9,10 @@ import { isReplicated, replicaRecordOf } from "../../kinds/storage/replicated.ts
 import { imageVolumeOf, isSameService } from "../wherry_api/storage/image_volumes.ts";
 import { backupAnnotation } from "../wherry_api/storage/volume_backup.ts";
 import {
-  type Coverage,
+  type BackupCoverage,
   claimItemId,
   excludeAnnotation,
-  listOf,
+  parseAnnotationList,
   type UngroupedItem,
   whyInvalidExcludes,
 } from "./item.ts";
@@ -61,7 +61,7 @@ export function nodeOfVolume(volume: Volume): string | undefined {
 }
 
 /** Whether the volume is being deleted, and so no longer needs a backup. */
-function isReclaimed({ metadata, spec, status }: Volume): boolean {
+function isBeingDeleted({ metadata, spec, status }: Volume): boolean {
   if (status.phase === "Released" && spec.persistentVolumeReclaimPolicy === "Delete") return true;
   return metadata.deletionTimestamp !== undefined && status.phase !== "Bound";
 }
@@ -77,7 +77,7 @@ export function volumeItems(
     return claim !== undefined && isBoundTo(claim, volume) ? claim : undefined;
   };
   const byNamespace = Map.groupBy(workloads, ({ namespace }) => namespace);
-  const liveVolumes = volumes.filter((volume) => !isReclaimed(volume));
+  const liveVolumes = volumes.filter((volume) => !isBeingDeleted(volume));
   const claimedImageVolumes = liveVolumes.flatMap((volume) => (boundClaimOf(volume) && imageVolumeOf(volume)) ?? []);
   return liveVolumes.flatMap((volume): UngroupedItem[] => {
     const { metadata, spec } = volume;
@@ -85,17 +85,17 @@ export function volumeItems(
     const namespace = spec.claimRef?.namespace;
     const imageVolume = claim && imageVolumeOf(volume);
     const mountingWorkloads = (byNamespace.get(claim?.metadata.namespace ?? "") ?? []).filter(
-      ({ claims: names, service, pod }) =>
+      ({ claims: names, composeService, pod }) =>
         names.includes(claim?.metadata.name ?? "") ||
         // An image volume is used only by the service's replica on the same node. Replicas on other nodes have separate
         // image volumes.
         (imageVolume &&
-          isSameService(service, imageVolume) &&
+          isSameService(composeService, imageVolume) &&
           (pod?.spec.nodeName || imageVolume.node) === imageVolume.node),
     );
     const node = nodeOfVolume(volume) ?? mountingWorkloads.find(({ pod }) => pod?.spec.nodeName)?.node;
     const annotations = { ...metadata.annotations, ...claim?.metadata.annotations };
-    const excludes = listOf(annotations[excludeAnnotation]);
+    const excludes = parseAnnotationList(annotations[excludeAnnotation]);
     const coverage = coverageOf(volume, annotations[backupAnnotation] ?? "true", excludes, node);
     // Skip a statically provisioned volume that has neither a claim nor a node, because it has no data to lose.
     if (!spec.claimRef?.name && node === undefined) return [];
@@ -129,7 +129,7 @@ function coverageOf(
   annotationValue: string,
   excludes: readonly string[],
   node: string | undefined,
-): Coverage {
+): BackupCoverage {
   if (annotationValue === "false")
     return { action: "excluded", reason: `its annotation ${backupAnnotation} is "false"` };
   if ((volume.spec.local === undefined && !isReplicated(volume)) || volume.spec.volumeMode === "Block")

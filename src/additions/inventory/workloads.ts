@@ -34,7 +34,7 @@ export interface Workload {
   readonly spec: DeepReadonly<PodSpec>;
   /** The names of the PersistentVolumeClaims that the workload uses. */
   readonly claims: readonly string[];
-  readonly service: ComposeService | undefined;
+  readonly composeService: ComposeService | undefined;
   /** The node that the pod runs on. If the pod is not scheduled, this is the hostname in its nodeSelector. */
   readonly node: string | undefined;
   /** The `nodeName` in the controller's pod template, if set. It bypasses the scheduler. */
@@ -90,7 +90,7 @@ export function workloadOfPod(pod: Observed<Pod>): Workload {
     annotations: metadata.annotations ?? {},
     spec,
     claims,
-    service: composeServiceOf(pod),
+    composeService: composeServiceOf(pod),
     node: spec.nodeName || pinnedNodeOf(spec),
     pod,
     isIdle: false,
@@ -118,7 +118,7 @@ function workloadsOfTemplate(
   if (spec === undefined) return [];
   const { labels = {}, annotations = {} } = template?.metadata ?? {};
   const claims = (spec.volumes ?? []).flatMap((volume) => volume.persistentVolumeClaim?.claimName ?? []);
-  const service = composeServiceOf({ metadata: { namespace, labels } });
+  const composeService = composeServiceOf({ metadata: { namespace, labels } });
   const node = spec.nodeName || pinnedNodeOf(spec);
   return [
     {
@@ -128,7 +128,7 @@ function workloadsOfTemplate(
       annotations,
       spec,
       claims,
-      service,
+      composeService,
       node,
       templateNodeName: spec.nodeName || undefined,
       isIdle,

@@ -1,8 +1,8 @@
 /** Calls several nodes at once. */
-import { abortedWith } from "../../lib/abort.ts";
-import type { NodeCaller, Operation } from "./operation.ts";
+import { childAbortController } from "../../lib/abort.ts";
+import type { NodeRpcClient, Operation } from "./operation.ts";
 
-export type Outcome<Result> =
+export type CallOutcome<Result> =
   | { readonly nodeName: string; readonly ok: true; readonly result: Result }
   | { readonly nodeName: string; readonly ok: false; readonly error: unknown };
 
@@ -11,22 +11,22 @@ export type GroupCall = <Request, Result>(
   operation: Operation<Request, Result>,
   request: Request,
   timeoutMs: number,
-) => AsyncIterable<Outcome<Result>>;
+) => AsyncIterable<CallOutcome<Result>>;
 
 /**
  * Runs an operation on all the nodes in parallel, and yields each node's result or error as it arrives. An unreachable
  * node does not affect the other calls. If you stop iterating, the remaining calls are aborted.
  */
 export async function* callAll<Request, Result, Progress>(
-  caller: Pick<NodeCaller, "call">,
+  nodeRpc: Pick<NodeRpcClient, "call">,
   nodeNames: readonly string[],
   operation: Operation<Request, Result, Progress>,
   request: Request,
   { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal?: AbortSignal },
-): AsyncGenerator<Outcome<Result>> {
-  const abortController = signal === undefined ? new AbortController() : abortedWith(signal);
-  const call = (nodeName: string): Promise<Outcome<Result>> =>
-    caller.call(nodeName, operation, request, { timeoutMs, signal: abortController.signal }).then(
+): AsyncGenerator<CallOutcome<Result>> {
+  const abortController = signal === undefined ? new AbortController() : childAbortController(signal);
+  const call = (nodeName: string): Promise<CallOutcome<Result>> =>
+    nodeRpc.call(nodeName, operation, request, { timeoutMs, signal: abortController.signal }).then(
       (result) => ({ nodeName, ok: true, result }),
       (error: unknown) => ({ nodeName, ok: false, error }),
     );

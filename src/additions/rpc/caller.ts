@@ -4,24 +4,24 @@
 import type { Clock } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
-import { abortedWith } from "../../lib/abort.ts";
+import { childAbortController } from "../../lib/abort.ts";
 import type { NodeOperationRequest } from "../wherry_api/storage/node_operations.ts";
-import type { CallOptions, NodeCaller, Operation } from "./operation.ts";
-import { decodeFrames, decodeMessages, errorOf, frameType, idleTimeoutMs } from "./wire.ts";
+import type { CallOptions, NodeRpcClient, Operation } from "./operation.ts";
+import { decodeFrames, decodeMessages, deserializeError, frameType, idleTimeoutMs } from "./wire.ts";
 
 type Call = Pick<NodeOperationRequest, "nodeName" | "operation" | "body">;
 
 /** Delivers a request to a node, and resolves to the response body. Throws StatusError for an error response. */
 export type NodeTransport = (request: Call & { readonly signal: AbortSignal }) => Promise<AsyncIterable<Uint8Array>>;
 
-export function nodeCaller(transport: NodeTransport, clock: Clock): NodeCaller {
+export function createNodeRpcClient(transport: NodeTransport, clock: Clock): NodeRpcClient {
   const run = async <Request, Result, Progress>(
     call: Call,
     operation: Operation<Request, Result, Progress>,
     { signal, onProgress }: CallOptions<Progress>,
   ): Promise<Result> => {
-    for await (const { type, value } of decodeMessages(await open(transport, clock, call, signal))) {
-      if (type === "error") throw errorOf(value);
+    for await (const { type, value } of decodeMessages(await sendRequest(transport, clock, call, signal))) {
+      if (type === "error") throw deserializeError(value);
       if (type === "result") {
         const result = operation.result.safeParse(value);
         if (result.success) return result.data;
@@ -40,7 +40,7 @@ export function nodeCaller(transport: NodeTransport, clock: Clock): NodeCaller {
       const call = { nodeName, operation: operation.name, body };
       const { signal, timeoutMs } = options;
       if (timeoutMs === undefined) return run(call, operation, options);
-      const timeoutController = signal === undefined ? new AbortController() : abortedWith(signal);
+      const timeoutController = signal === undefined ? new AbortController() : childAbortController(signal);
       const timer = clock.schedule(timeoutMs, () =>
         timeoutController.abort(unavailableError(call, `the request timed out after ${timeoutMs / 1000} s`)),
       );
@@ -52,7 +52,7 @@ export function nodeCaller(transport: NodeTransport, clock: Clock): NodeCaller {
 
     async stream(nodeName, download, body, signal) {
       const call = { nodeName, operation: download.name, body };
-      const chunks = await open(transport, clock, call, signal);
+      const chunks = await sendRequest(transport, clock, call, signal);
       return (async function* () {
         const decoder = new TextDecoder();
         let errorJson = "";
@@ -61,7 +61,7 @@ export function nodeCaller(transport: NodeTransport, clock: Clock): NodeCaller {
           if (type === frameType.data && bytes.length > 0) yield bytes;
           if (type !== frameType.error) continue;
           errorJson += decoder.decode(bytes, { stream: true });
-          if (isLast) throw errorOf(JSON.parse(errorJson));
+          if (isLast) throw deserializeError(JSON.parse(errorJson));
         }
         signal.throwIfAborted();
         throw unavailableError(call, "the stream was cut before its end");
@@ -79,35 +79,37 @@ function unavailableError({ nodeName, operation }: Call, reason: string, cause?:
  * Sends the request and returns the response body. The idle timeout runs only while the caller is waiting for the node,
  * so a slow reader does not trigger it.
  */
-async function open(
+async function sendRequest(
   transport: NodeTransport,
   clock: Clock,
   call: Call,
   signal: AbortSignal | undefined,
 ): Promise<AsyncIterable<Uint8Array>> {
   signal?.throwIfAborted();
-  const connection = signal === undefined ? new AbortController() : abortedWith(signal);
-  let interrupt = (_reason: unknown) => {};
-  connection.signal.addEventListener("abort", () => interrupt(connection.signal.reason), { once: true });
+  const requestController = signal === undefined ? new AbortController() : childAbortController(signal);
+  let rejectPendingWait = (_reason: unknown) => {};
+  requestController.signal.addEventListener("abort", () => rejectPendingWait(requestController.signal.reason), {
+    once: true,
+  });
   const withIdleTimeout = async <T>(start: () => Promise<T>): Promise<T> => {
-    connection.signal.throwIfAborted();
+    requestController.signal.throwIfAborted();
     const timer = clock.schedule(idleTimeoutMs, () =>
-      connection.abort(unavailableError(call, `the node has not responded for ${idleTimeoutMs / 1000} s`)),
+      requestController.abort(unavailableError(call, `the node has not responded for ${idleTimeoutMs / 1000} s`)),
     );
     try {
       return await new Promise<T>((resolve, reject) => {
-        interrupt = reject;
+        rejectPendingWait = reject;
         start().then(resolve, reject);
       });
     } catch (error) {
-      connection.abort();
+      requestController.abort();
       if (signal?.aborted || error instanceof StatusError) throw error;
       throw unavailableError(call, describeError(error));
     } finally {
       timer.cancel();
     }
   };
-  const body = await withIdleTimeout(() => transport({ ...call, signal: connection.signal })).catch(
+  const body = await withIdleTimeout(() => transport({ ...call, signal: requestController.signal })).catch(
     (error: unknown) => {
       // An HTTP 404 means that the node, or the server that forwards the call, is too old to have the RPC route. A
       // handler cannot cause this status, because handlers report errors in the response body.
@@ -125,7 +127,7 @@ async function open(
         yield next.value;
       }
     } finally {
-      connection.abort();
+      requestController.abort();
       source.return?.().catch(() => undefined);
     }
   })();

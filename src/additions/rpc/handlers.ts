@@ -1,17 +1,17 @@
 /** The server side of node RPC: runs the registered handlers and encodes their responses. */
 import type { Clock } from "../../env/clock.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
-import { abortedWith } from "../../lib/abort.ts";
+import { childAbortController } from "../../lib/abort.ts";
 import type { NodeOperationRequest } from "../wherry_api/storage/node_operations.ts";
 import type { Download, Operation, OperationContext, OperationHandlers } from "./operation.ts";
-import { encodeFrame, encodeMessage, failureOf, frameType, heartbeatMs } from "./wire.ts";
+import { encodeFrame, encodeMessage, frameType, heartbeatMs, serializeError } from "./wire.ts";
 
 /** The maximum number of queued progress reports. If the caller reads too slowly, the oldest reports are dropped. */
 const maxQueuedReports = 256;
 
 type Responder = (request: NodeOperationRequest) => AsyncIterable<Uint8Array>;
 
-export class NodeOperations implements OperationHandlers {
+export class NodeRpcServer implements OperationHandlers {
   readonly #nodeName: string;
   readonly #clock: Clock;
   readonly #stopSignal: AbortSignal;
@@ -92,7 +92,7 @@ export class NodeOperations implements OperationHandlers {
       if (allowed === "servers" && access !== "servers")
         throw new StatusError(403, "Forbidden", `only the cluster's servers can run the operation "${name}"`);
       const parsed = schema.safeParse(body);
-      if (parsed.success) return this.#runUntilAborted(signal, (handlerAbort) => respond(parsed.data, handlerAbort));
+      if (parsed.success) return this.#runUntilAborted(signal, (handlerSignal) => respond(parsed.data, handlerSignal));
       const problems = parsed.error.issues.map(({ path, message }) => `${path.join(".") || "body"}: ${message}`);
       throw badRequest(`the request for the operation "${name}" is invalid: ${problems.join("; ")}`);
     });
@@ -104,7 +104,7 @@ export class NodeOperations implements OperationHandlers {
     respond: (signal: AbortSignal) => AsyncIterable<Uint8Array>,
   ): AsyncGenerator<Uint8Array> {
     if (callerSignal.aborted) return;
-    const handlerAbort = abortedWith(this.#stopSignal);
+    const handlerAbort = childAbortController(this.#stopSignal);
     const abort = () => handlerAbort.abort(callerSignal.reason);
     callerSignal.addEventListener("abort", abort, { once: true });
     try {
@@ -134,9 +134,9 @@ async function* operationMessages(
     wake();
   };
   void (async () => encodeMessage("result", await run((progress) => send(encodeMessage("progress", progress)))))()
-    .catch((error: unknown) => encodeMessage("error", failureOf(error)))
-    .then((last) => {
-      send(last);
+    .catch((error: unknown) => encodeMessage("error", serializeError(error)))
+    .then((finalMessage) => {
+      send(finalMessage);
       isDone = true;
     });
   for (;;) {
@@ -176,7 +176,7 @@ async function* downloadFrames(
     }
     yield encodeFrame(frameType.end);
   } catch (error) {
-    yield encodeFrame(frameType.error, new TextEncoder().encode(JSON.stringify(failureOf(error))));
+    yield encodeFrame(frameType.error, new TextEncoder().encode(JSON.stringify(serializeError(error))));
   } finally {
     source.return().catch(() => undefined);
   }

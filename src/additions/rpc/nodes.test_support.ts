@@ -2,28 +2,25 @@
 import type { Clock } from "../../env/clock.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { OperationAccess } from "../wherry_api/storage/node_operations.ts";
-import { nodeCaller } from "./caller.ts";
-import { NodeOperations } from "./handlers.ts";
-import type { NodeCaller, OperationHandlers } from "./operation.ts";
+import { createNodeRpcClient } from "./caller.ts";
+import { NodeRpcServer } from "./handlers.ts";
+import type { NodeRpcClient, OperationHandlers } from "./operation.ts";
 
 export class FakeNodes {
   /** An RPC client with a server's permissions. */
-  readonly caller: NodeCaller;
+  readonly nodeRpc: NodeRpcClient;
   /** An RPC client with an administrator's permissions, like the CLI. */
-  readonly adminCaller: NodeCaller;
+  readonly adminRpc: NodeRpcClient;
   /** Every request so far, as "NODE OPERATION". */
   readonly calls: string[] = [];
   readonly #clock: Clock;
-  readonly #nodes = new Map<
-    string,
-    { readonly operations: NodeOperations; readonly stopController: AbortController }
-  >();
+  readonly #nodes = new Map<string, { readonly operations: NodeRpcServer; readonly stopController: AbortController }>();
   readonly #truncateAfterBytes = new Map<string, number>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
-    this.caller = this.#callerWith("servers");
-    this.adminCaller = this.#callerWith("admins");
+    this.nodeRpc = this.#createClient("servers");
+    this.adminRpc = this.#createClient("admins");
   }
 
   /** Returns the node's handlers, and starts the node if it is not running. */
@@ -31,7 +28,7 @@ export class FakeNodes {
     const running = this.#nodes.get(name);
     if (running !== undefined) return running.operations;
     const stopController = new AbortController();
-    const operations = new NodeOperations(name, this.#clock, stopController.signal);
+    const operations = new NodeRpcServer(name, this.#clock, stopController.signal);
     operations.start();
     this.#nodes.set(name, { operations, stopController });
     return operations;
@@ -51,8 +48,8 @@ export class FakeNodes {
     this.#truncateAfterBytes.set(operation, afterBytes);
   }
 
-  #callerWith(access: OperationAccess): NodeCaller {
-    return nodeCaller(async (request) => {
+  #createClient(access: OperationAccess): NodeRpcClient {
+    return createNodeRpcClient(async (request) => {
       const { nodeName, operation } = request;
       this.calls.push(`${nodeName} ${operation}`);
       const node = this.#nodes.get(nodeName);

@@ -75,7 +75,7 @@ export interface CallOptions<Progress> {
  * Calls operations on a node. A failed call throws StatusError: the handler's own error, 503 if the node is unreachable
  * or stops responding, or 501 if the node's release does not have the operation.
  */
-export interface NodeCaller {
+export interface NodeRpcClient {
   call<Request, Result, Progress>(
     nodeName: string,
     operation: Operation<Request, Result, Progress>,

@@ -3,7 +3,7 @@ import { z } from "zod";
 import { sleep } from "../../env/clock.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { VirtualClock } from "../../sim/clock.ts";
-import { nodeCaller } from "./caller.ts";
+import { createNodeRpcClient } from "./caller.ts";
 import { FakeNodes } from "./nodes.test_support.ts";
 import type { Download, Operation } from "./operation.ts";
 import { decodeFrames, encodeFrame, frameType } from "./wire.ts";
@@ -29,10 +29,10 @@ function setUp() {
   const run = <T>(work: Promise<T>) => clock.complete(work, 10 * hourMs);
   const errorOfCall = (work: Promise<unknown>) => run(work.then(undefined, (error: unknown) => error));
   const read = async () => {
-    const chunks = await Array.fromAsync(await nodes.caller.stream("n1", bytesDownload, {}, neverAborted));
+    const chunks = await Array.fromAsync(await nodes.nodeRpc.stream("n1", bytesDownload, {}, neverAborted));
     return chunks.flatMap((chunk) => [...chunk]);
   };
-  return { clock, nodes, n1: nodes.node("n1"), run, failure: errorOfCall, read };
+  return { clock, nodes, n1: nodes.node("n1"), run, errorOfCall, read };
 }
 
 test("an operation does not time out if it reports progress only once an hour", async () => {
@@ -44,30 +44,30 @@ test("an operation does not time out if it reports progress only once an hour", 
   const reportedProgress: number[] = [];
   expect(
     await run(
-      nodes.adminCaller.call("n1", countOperation, { to: 2 }, { onProgress: (step) => reportedProgress.push(step) }),
+      nodes.adminRpc.call("n1", countOperation, { to: 2 }, { onProgress: (step) => reportedProgress.push(step) }),
     ),
   ).toBe("done");
   expect(reportedProgress).toEqual([1, 2]);
 });
 
 test("each kind of failure has its own status code", async () => {
-  const { nodes, n1, failure: errorOfCall } = setUp();
-  expect(await errorOfCall(nodes.caller.call("n1", countOperation, { to: 1 }))).toMatchObject({ code: 501 });
+  const { nodes, n1, errorOfCall } = setUp();
+  expect(await errorOfCall(nodes.nodeRpc.call("n1", countOperation, { to: 1 }))).toMatchObject({ code: 501 });
   n1.handle(countOperation, () => Promise.reject(new StatusError(409, "Busy", "not now")));
   n1.serve(bytesDownload, () => Promise.reject(new Error("disk on fire")));
-  expect(await errorOfCall(nodes.caller.call("n1", countOperation, { to: 1 }))).toMatchObject({
+  expect(await errorOfCall(nodes.nodeRpc.call("n1", countOperation, { to: 1 }))).toMatchObject({
     code: 409,
     message: "not now",
   });
-  expect(await errorOfCall(nodes.caller.call("n1", countOperation, { to: Number.NaN }))).toMatchObject({ code: 400 });
-  expect(await errorOfCall(nodes.caller.call("n2", countOperation, { to: 1 }))).toMatchObject({ code: 503 });
-  expect(await errorOfCall(nodes.adminCaller.stream("n1", bytesDownload, {}, neverAborted))).toMatchObject({
+  expect(await errorOfCall(nodes.nodeRpc.call("n1", countOperation, { to: Number.NaN }))).toMatchObject({ code: 400 });
+  expect(await errorOfCall(nodes.nodeRpc.call("n2", countOperation, { to: 1 }))).toMatchObject({ code: 503 });
+  expect(await errorOfCall(nodes.adminRpc.stream("n1", bytesDownload, {}, neverAborted))).toMatchObject({
     code: 403,
   });
 });
 
 test("a handler is aborted when the caller aborts or the node stops", async () => {
-  const { clock, nodes, n1, failure: errorOfCall } = setUp();
+  const { clock, nodes, n1, errorOfCall } = setUp();
   const signals: AbortSignal[] = [];
   n1.handle(countOperation, async (_, { signal }) => {
     signals.push(signal);
@@ -76,22 +76,22 @@ test("a handler is aborted when the caller aborts or the node stops", async () =
   });
   const abortController = new AbortController();
   clock.schedule(1000, () => abortController.abort(new Error("gave up")));
-  const abortedCall = nodes.caller.call("n1", countOperation, { to: 1 }, { signal: abortController.signal });
+  const abortedCall = nodes.nodeRpc.call("n1", countOperation, { to: 1 }, { signal: abortController.signal });
   expect(await errorOfCall(abortedCall)).toMatchObject({ message: "gave up" });
   clock.schedule(1000, () => nodes.stop("n1"));
-  expect(await errorOfCall(nodes.caller.call("n1", countOperation, { to: 1 }))).toMatchObject({ code: 503 });
+  expect(await errorOfCall(nodes.nodeRpc.call("n1", countOperation, { to: 1 }))).toMatchObject({ code: 503 });
   expect(signals.map((signal) => signal.aborted)).toEqual([true, true]);
 });
 
 test("a call fails after 30 s if the node stops responding", async () => {
-  const { clock, failure: errorOfCall } = setUp();
-  const caller = nodeCaller(() => new Promise(() => {}), clock);
-  expect(await errorOfCall(caller.call("n1", countOperation, { to: 1 }))).toMatchObject({ code: 503 });
+  const { clock, errorOfCall } = setUp();
+  const nodeRpc = createNodeRpcClient(() => new Promise(() => {}), clock);
+  expect(await errorOfCall(nodeRpc.call("n1", countOperation, { to: 1 }))).toMatchObject({ code: 503 });
   expect(clock.monotonicMs()).toBe(30_000);
 });
 
 test("a download throws if it is truncated at any offset", async () => {
-  const { nodes, n1, run, failure: errorOfCall, read } = setUp();
+  const { nodes, n1, run, errorOfCall, read } = setUp();
   n1.serve(bytesDownload, async () => streamOf([Uint8Array.of(1, 2), new Uint8Array(), Uint8Array.of(3)]));
   expect(await run(read())).toEqual([1, 2, 3]);
   // The full response has 28 bytes: five frame headers of five bytes each, plus three data bytes.
@@ -101,8 +101,8 @@ test("a download throws if it is truncated at any offset", async () => {
   }
 });
 
-test("a download is not read ahead of a slow caller, and ends with the handler's error", async () => {
-  const { clock, nodes, n1, failure: errorOfCall } = setUp();
+test("a download produces chunks only as the client reads them, and passes the handler's error to the client", async () => {
+  const { clock, nodes, n1, errorOfCall } = setUp();
   let produced = 0;
   n1.serve(bytesDownload, async () =>
     (async function* () {
@@ -113,7 +113,7 @@ test("a download is not read ahead of a slow caller, and ends with the handler's
   );
   const chunksReadAhead: number[] = [];
   const readSlowly = async () => {
-    for await (const [value = 0] of await nodes.caller.stream("n1", bytesDownload, {}, neverAborted)) {
+    for await (const [value = 0] of await nodes.nodeRpc.stream("n1", bytesDownload, {}, neverAborted)) {
       await sleep(clock, hourMs);
       chunksReadAhead.push(produced - value);
     }

@@ -11,8 +11,8 @@ export const heartbeatMs = 5000;
 /** How long a caller waits for the next byte before it fails the call. */
 export const idleTimeoutMs = 30_000;
 
-const Failure = z.object({ code: z.number(), reason: z.string(), message: z.string() });
-type Failure = z.infer<typeof Failure>;
+const SerializedError = z.object({ code: z.number(), reason: z.string(), message: z.string() });
+type SerializedError = z.infer<typeof SerializedError>;
 
 /**
  * One line of an operation's response. A caller ignores unknown message types, so that later releases can add types.
@@ -20,13 +20,13 @@ type Failure = z.infer<typeof Failure>;
 const Message = z.object({ type: z.string(), value: z.unknown().optional() });
 export type Message = z.infer<typeof Message>;
 
-export function failureOf(error: unknown): Failure {
+export function serializeError(error: unknown): SerializedError {
   if (error instanceof StatusError) return { code: error.code, reason: error.reason, message: error.message };
   return { code: 500, reason: "InternalError", message: describeError(error) };
 }
 
-export function errorOf(value: unknown): StatusError {
-  const { code, reason, message } = Failure.parse(value);
+export function deserializeError(value: unknown): StatusError {
+  const { code, reason, message } = SerializedError.parse(value);
   return new StatusError(code, reason, message);
 }
 

@@ -2,19 +2,19 @@ import { rfc3339 } from "../../env/clock.ts";
 import { equalJson } from "../../lib/json/fields.ts";
 import type { Change, PreviewOptions } from "../deploy/preview.ts";
 import type { DeploymentId } from "../deploy/record/record.ts";
-import { undefinedIfHidden } from "../deploy/record/store.ts";
+import { ignoreForbiddenOrNotFound } from "../deploy/record/store.ts";
 import { updateReleases } from "../deploy/releases/ledger.ts";
 import { appliedReleases, type Release } from "../deploy/releases/release.ts";
-import { newImageOnVolume, watchedWorkloads } from "../deploy/releases/trial.ts";
+import { describeNewImageWithVolume, watchedWorkloads } from "../deploy/releases/trial.ts";
 import {
   findMigration,
-  listEvidence,
+  listMigrationEvidence,
   noFallback,
   type RollbackOutcome,
   rollBackTrial,
   visibleReleases,
 } from "../deploy/releases/trial_rollback.ts";
-import type { Attempt } from "./load_commit.ts";
+import type { AttemptContext } from "./load_commit.ts";
 import type { SourceStatus, Trial } from "./source.ts";
 import type { StoredSource } from "./stored_source.ts";
 
@@ -28,7 +28,7 @@ import type { StoredSource } from "./stored_source.ts";
  * Returns undefined if there is nothing to watch.
  */
 export async function nextTrial(
-  attempt: Attempt,
+  attempt: AttemptContext,
   { name, status }: Pick<StoredSource, "name" | "status">,
   id: DeploymentId | undefined,
   changes: readonly Change[],
@@ -37,13 +37,13 @@ export async function nextTrial(
   const { trial, rollouts, unfinished, applied, deployment } = status;
   const releases = await visibleReleases(attempt, id);
   const applyError = applied?.error?.reason === "RolledBack" ? undefined : applied?.error;
-  const isUnsettled = (rollouts ?? unfinished ?? applyError) !== undefined;
+  const isPreviousUnhealthy = (rollouts ?? unfinished ?? applyError) !== undefined;
   const workloads = watchedObjects([], changes);
-  const continuesTrial = isUnsettled || workloads.length === 0;
-  const isOpen = trial !== undefined && equalJson(deployment, id) && releases[0]?.source === name;
-  const candidates = isOpen ? [trial.interrupted, continuesTrial ? undefined : trial] : [];
-  const interrupted = await firstResumable(attempt, id, candidates, releases, trial?.workloads ?? []);
-  if (isOpen && continuesTrial) {
+  const continuesTrial = isPreviousUnhealthy || workloads.length === 0;
+  const hasOpenTrial = trial !== undefined && equalJson(deployment, id) && releases[0]?.source === name;
+  const candidates = hasOpenTrial ? [trial.interrupted, continuesTrial ? undefined : trial] : [];
+  const interrupted = await firstResumableTrial(attempt, id, candidates, releases, trial?.workloads ?? []);
+  if (hasOpenTrial && continuesTrial) {
     // Look for a data migration now, while the old pods still exist.
     const migration = await findMigration(attempt, id, trial, releases);
     const { startedAt, fallback } = trial;
@@ -56,7 +56,8 @@ export async function nextTrial(
   if (workloads.length === 0) return undefined;
   // If an image tag has moved, a pod may already run a newer image than the fallback release, and may have migrated its
   // data. Check this now, before the commit replaces the pods.
-  const migration = fallback && newImageOnVolume(workloads, fallback, (await listEvidence(attempt, id)).objects);
+  const migration =
+    fallback && describeNewImageWithVolume(workloads, fallback, (await listMigrationEvidence(attempt, id)).objects);
   return {
     startedAt: rfc3339(attempt.clock.now()),
     fallback: fallback?.number,
@@ -81,8 +82,8 @@ function watchedObjects(previous: Trial["workloads"], changes: readonly Change[]
  * Returns the first trial that can still be rolled back: its fallback release exists, and no data was migrated. The
  * returned trial watches `workloads`.
  */
-async function firstResumable(
-  attempt: Attempt,
+async function firstResumableTrial(
+  attempt: AttemptContext,
   id: DeploymentId,
   trials: readonly (Trial | undefined)[],
   releases: readonly Release[],
@@ -99,7 +100,7 @@ async function firstResumable(
 
 /** Sets the outcome of the releases that this Git source created during the current trial. */
 export async function markTrialReleases(
-  { api }: Attempt,
+  { api }: AttemptContext,
   { name, status }: Pick<StoredSource, "name" | "status">,
   outcome: "deployed" | "failed",
 ): Promise<void> {
@@ -117,7 +118,7 @@ export async function markTrialReleases(
         ? { ...one, outcome }
         : one,
     );
-  await updateReleases(api, deployment, mark).catch(undefinedIfHidden);
+  await updateReleases(api, deployment, mark).catch(ignoreForbiddenOrNotFound);
 }
 
 /**
@@ -125,13 +126,13 @@ export async function markTrialReleases(
  * should be retried.
  */
 export async function rollBack(
-  attempt: Attempt,
+  attempt: AttemptContext,
   { name, definition }: StoredSource,
   { deployment: id, trial }: SourceStatus,
   options: PreviewOptions,
 ): Promise<RollbackOutcome> {
   if (id === undefined || trial === undefined) return noFallback;
   const origin = { via: "git", user: definition.user.name, source: name } as const;
-  const isOwn = ({ source }: Release) => source === name;
-  return rollBackTrial(attempt, { id, owner: { type: "source", name }, trial, origin, isOwn, options });
+  const belongsToTrial = ({ source }: Release) => source === name;
+  return rollBackTrial(attempt, { id, owner: { type: "source", name }, trial, origin, belongsToTrial, options });
 }

@@ -31,12 +31,15 @@ export class NeedsApproval extends SourceError {
  * Throws if the preview has problems other than hazards. The message lists `switchHazards` (see `projectSwitchHazards`)
  * first, because renaming a project causes follow-on errors such as invalid selectors.
  */
-export function requireNoProblems({ problems, hazards }: Preview, switches: readonly Hazard[] = []): void {
+export function requireNoProblems({ problems, hazards }: Preview, switchHazards: readonly Hazard[] = []): void {
   const texts = hazards.map(hazardText);
   const otherProblems = problems.filter((problem) => !texts.some((text) => problem.includes(text)));
   if (otherProblems.length === 0) return;
   const isDenied = otherProblems.some((problem) => /is forbidden|do not have the right/.test(problem));
-  throw new SourceError(isDenied ? "Forbidden" : "Invalid", [...switches.map(hazardText), ...otherProblems].join("\n"));
+  throw new SourceError(
+    isDenied ? "Forbidden" : "Invalid",
+    [...switchHazards.map(hazardText), ...otherProblems].join("\n"),
+  );
 }
 
 /** Throws NeedsApproval if any hazard's ID is not in `allow`. `nextStep` tells the user how to confirm the hazards. */
@@ -51,7 +54,7 @@ export function requireConfirmed(hazards: readonly Hazard[], allow: readonly str
  * Returns a hazard if the commit would make the source deploy a different app, for example by renaming the Compose
  * project. The deploy planner cannot detect this, because it only compares versions of the same app.
  */
-export function switchHazards(before: DeploymentId | undefined, bundle: Bundle): Hazard[] {
+export function projectSwitchHazards(before: DeploymentId | undefined, bundle: Bundle): Hazard[] {
   const after = deploymentIdOf(bundle);
   if (!before || !after || (before.type === after.type && before.name === after.name)) return [];
   const text = ({ type, name }: DeploymentId) => (type === "compose" ? `the Compose project ${name}` : "manifests");

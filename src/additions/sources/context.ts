@@ -41,13 +41,13 @@ export interface SourceContext {
   readonly client: Client;
   readonly signingKey: Uint8Array;
   /** Parses a repository's files outside the server's process. */
-  readonly read: Reader | undefined;
+  readonly inputReader: Reader | undefined;
   /** Returns a client that acts as `user`. It sends no requests after `signal` is aborted. */
   clientAs(user: User, signal: AbortSignal): RestClient;
   /**
    * Marks the source's apps as manually managed. If the source deployed plain manifests, also deletes their release
    * history. Runs with the server's permissions, because the user that the source ran as may no longer exist.
    */
-  releaseRecords(sourceName: string): Promise<void>;
+  disownDeployments(sourceName: string): Promise<void>;
   isAllowed(user: User, permission: Permission): boolean;
 }

@@ -5,19 +5,19 @@ import { defaultSettings, type SourceChange } from "./source.ts";
 const spec = { ...defaultSettings, url: "https://git.test/shop.git" };
 const stored = { username: "ada", token: "old" };
 const before = { version: 1 as const, namespace: "shop", user: { name: "ada", groups: [] }, spec, variables: {} };
-const credentials = (change: SourceChange) => withChange({ ...before, credentials: stored }, change).credentials;
+const credentialsAfter = (change: SourceChange) => withChange({ ...before, credentials: stored }, change).credentials;
 
 test("keeps the credentials if the new repository URL is on the same server", () => {
-  expect(credentials({ url: "https://GIT.test:443/store.git" })).toEqual(stored);
+  expect(credentialsAfter({ url: "https://GIT.test:443/store.git" })).toEqual(stored);
 });
 
 test.each(["https://other.test/shop.git", "https://git.test:8443/shop.git", "http://git.test/shop.git"])(
   "does not send stored credentials to %s without confirmation",
   (url) => {
-    expect(() => credentials({ url })).toThrow("--keep-credentials");
-    expect(() => credentials({ url, credentials: { username: "bob" } })).toThrow("--keep-credentials");
-    expect(credentials({ url, keepCredentials: true })).toEqual(stored);
-    expect(credentials({ url, keepCredentials: false })).toEqual({});
-    expect(credentials({ url, credentials: { token: "new" } })).toEqual({ token: "new" });
+    expect(() => credentialsAfter({ url })).toThrow("--keep-credentials");
+    expect(() => credentialsAfter({ url, credentials: { username: "bob" } })).toThrow("--keep-credentials");
+    expect(credentialsAfter({ url, keepCredentials: true })).toEqual(stored);
+    expect(credentialsAfter({ url, keepCredentials: false })).toEqual({});
+    expect(credentialsAfter({ url, credentials: { token: "new" } })).toEqual({ token: "new" });
   },
 );

@@ -5,7 +5,7 @@
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { equalJson } from "../../lib/json/fields.ts";
 import { parseRepositoryUrl } from "./git/repository_url.ts";
-import type { Draft } from "./load_commit.ts";
+import type { DraftDefinition } from "./load_commit.ts";
 import type { Credentials, SourceChange } from "./source.ts";
 import { SourceError } from "./source_error.ts";
 
@@ -13,7 +13,7 @@ const maxVariableBytes = 128 * 1024;
 
 const invalid = (message: string) => new SourceError("Invalid", message);
 
-export function withChange(before: Draft, change: SourceChange): Draft {
+export function withChange(before: DraftDefinition, change: SourceChange): DraftDefinition {
   const { spec } = before;
   const { url = spec.url, ref = spec.ref, path = spec.path, profiles = spec.profiles, prune = spec.prune } = change;
   const { intervalSeconds = spec.intervalSeconds, autoRollback = spec.autoRollback } = change;
@@ -54,7 +54,7 @@ function serverOf(url: string): string {
  * Returns the stored credentials that still apply after the change. They are used for another host, port or protocol
  * only if `keepCredentials` is set.
  */
-function keptCredentials({ spec, credentials }: Draft, url: string, change: SourceChange): Credentials {
+function keptCredentials({ spec, credentials }: DraftDefinition, url: string, change: SourceChange): Credentials {
   if (change.keepCredentials !== undefined) return change.keepCredentials ? credentials : {};
   if (serverOf(url) === serverOf(spec.url)) return credentials;
   const hasSecret = ({ token, sshKey }: Credentials = {}) => (token ?? sshKey) !== undefined;
@@ -85,6 +85,6 @@ const ignoredSettings = { intervalSeconds: 0, autoRollback: false };
  * Whether both definitions would deploy the same objects from a given commit. The poll interval, automatic rollback
  * and the credentials are ignored.
  */
-export const deploysSameObjects = (a: Draft, b: Draft): boolean =>
+export const deploysSameObjects = (a: DraftDefinition, b: DraftDefinition): boolean =>
   equalJson({ ...a.spec, ...ignoredSettings }, { ...b.spec, ...ignoredSettings }) &&
   equalJson(a.variables, b.variables);

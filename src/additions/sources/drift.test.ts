@@ -8,7 +8,7 @@ import { driftOf } from "./drift.ts";
 
 function manifest(kind: AnyKind, fields: object): Manifest {
   const object = { kind: kind.kind, ...fields };
-  return { kind, namespace: "shop", name: "app", source: "app.yaml", object, given: object };
+  return { kind, namespace: "shop", name: "app", source: "app.yaml", object, originalObject: object };
 }
 const secret = manifest(secretKind, { stringData: { TOKEN: "x" } });
 function app(spec: object = {}, container: object = {}): Manifest {
@@ -25,7 +25,7 @@ function drift(inGit: Manifest, live: Manifest | undefined) {
 
 test.each([
   [
-    "a variable over envFrom",
+    "an env entry that overrides envFrom",
     app({}, { env: [{ name: "TOKEN", value: "y" }] }),
     "set env deployment/app -c main TOKEN-",
   ],

@@ -2,11 +2,11 @@
 import type { AnyObject } from "../../client/rest/object.ts";
 import { fieldOf, isRecord } from "../../lib/record.ts";
 import type { Bundle } from "../deploy/bundle.ts";
-import { stoppedBy } from "../deploy/execute/stopped.ts";
+import { stoppingField } from "../deploy/execute/stopped.ts";
 import { keyOf, type Manifest, objectReference, podSpecOf, refOf } from "../deploy/manifest.ts";
 import type { Change } from "../deploy/preview.ts";
 import type { LiveWorkload } from "../deploy/releases/workloads.ts";
-import { command } from "../diagnosis/command_text.ts";
+import { wherryCommand } from "../diagnosis/command_text.ts";
 import type { Drift, SourceStatus } from "./source.ts";
 
 type Override = NonNullable<Drift["override"]> & { readonly field: string };
@@ -25,9 +25,9 @@ export function driftOf(
     if (action === "create") {
       const expires = fieldOf(manifest?.object, "spec", "ttlSecondsAfterFinished") !== undefined;
       if (object.kind === "Job" && expires) return [];
-      const isApp = /^(Deployment|StatefulSet|DaemonSet|CronJob)$/.test(object.kind);
-      const override = isApp
-        ? { message: "it was deleted", command: command(["source", "sync", sourceName]) }
+      const isLongLivedWorkload = /^(Deployment|StatefulSet|DaemonSet|CronJob)$/.test(object.kind);
+      const override = isLongLivedWorkload
+        ? { message: "it was deleted", command: wherryCommand(["source", "sync", sourceName]) }
         : undefined;
       return [{ object: objectReference(object), isMissing: true, fields: [], override }];
     }
@@ -56,17 +56,17 @@ function overrideOf(
   { object, rollout }: LiveWorkload,
 ): Override | undefined {
   const target = `${manifest.kind.singular}/${manifest.name}`;
-  const commandFor = (...args: readonly string[]) => command(args, manifest.namespace);
-  const syncCommand = command(["source", "sync", sourceName]);
+  const commandFor = (...args: readonly string[]) => wherryCommand(args, manifest.namespace);
+  const syncCommand = wherryCommand(["source", "sync", sourceName]);
   const wanted = (...path: readonly string[]) => fieldOf(manifest.object, "spec", ...path);
   const actual = (...path: readonly string[]) => fieldOf(object, "spec", ...path);
   const removeFieldCommand = (path: string) =>
     commandFor("patch", target, "--type=json", "-p", JSON.stringify([{ op: "remove", path }]));
 
-  const stopField = stoppedBy(object) === stoppedBy(manifest.object) ? undefined : stoppedBy(object);
+  const stopField = stoppingField(object) === stoppingField(manifest.object) ? undefined : stoppingField(object);
   if (stopField === "replicas") {
-    const start = wanted("replicas") === undefined ? commandFor("scale", target, "--replicas=1") : syncCommand;
-    return { field: "spec.replicas", message: "it is stopped", command: start };
+    const startCommand = wanted("replicas") === undefined ? commandFor("scale", target, "--replicas=1") : syncCommand;
+    return { field: "spec.replicas", message: "it is stopped", command: startCommand };
   }
   if (stopField === "suspend")
     return { field: "spec.suspend", message: "it is suspended", command: removeFieldCommand("/spec/suspend") };
@@ -85,14 +85,14 @@ function overrideOf(
       if (inGit === undefined) continue;
       const path = `${prefix ?? "/spec/template/spec"}/${list}/${index}`;
       const field = (name: string) => `${list}[${container.name}].${name}`;
-      const envFromNames = importedNames(inGit, manifest, manifests);
+      const envFromNames = envFromVariableNames(inGit, manifest, manifests);
       const overridingVariable = container.env?.find(
         ({ name }) => envFromNames.has(name) && !inGit.env?.some((e) => e.name === name),
       );
       if (overridingVariable !== undefined) {
-        const unset = commandFor("set", "env", target, "-c", container.name, `${overridingVariable.name}-`);
+        const unsetCommand = commandFor("set", "env", target, "-c", container.name, `${overridingVariable.name}-`);
         const message = `its variable ${overridingVariable.name} was set in the cluster, and overrides the value in Git`;
-        return { field: field(`env[${overridingVariable.name}]`), message, command: unset };
+        return { field: field(`env[${overridingVariable.name}]`), message, command: unsetCommand };
       }
       // Skip these fields for a bare Pod. They are immutable there, so a difference comes from admission and not from a
       // manual edit.
@@ -117,7 +117,11 @@ type Container = NonNullable<ReturnType<typeof podSpecOf>>["containers"][number]
  * Returns the names of the variables that the container gets through `envFrom` from Secrets and ConfigMaps in the same
  * commit.
  */
-function importedNames({ envFrom }: Container, { namespace }: Manifest, manifests: readonly Manifest[]): Set<string> {
+function envFromVariableNames(
+  { envFrom }: Container,
+  { namespace }: Manifest,
+  manifests: readonly Manifest[],
+): Set<string> {
   const names = (envFrom ?? []).flatMap(({ secretRef, configMapRef, prefix = "" }) => {
     const [kind, name] = secretRef ? ["Secret", secretRef.name] : ["ConfigMap", configMapRef?.name];
     const envSource = manifests.find(

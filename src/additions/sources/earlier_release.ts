@@ -10,7 +10,7 @@ import { observeObjects } from "../deploy/record/observe.ts";
 import type { DeploymentId, RecordedObject } from "../deploy/record/record.ts";
 import { targetKey } from "../deploy/record/workloads.ts";
 import type { Inventory } from "./inventory.ts";
-import type { Attempt } from "./load_commit.ts";
+import type { AttemptContext } from "./load_commit.ts";
 import type { SourceObject } from "./source.ts";
 import type { StoredSource } from "./stored_source.ts";
 
@@ -19,7 +19,7 @@ import type { StoredSource } from "./stored_source.ts";
  * interrupted apply, or after the source was removed and added again. (In older releases, that was the only way to
  * change its URL.)
  */
-export async function withCreatedUids({ api, manager }: Attempt, objects: Inventory): Promise<Inventory> {
+export async function withCreatedUids({ api, manager }: AttemptContext, objects: Inventory): Promise<Inventory> {
   const found = await observeObjects(
     api,
     objects.filter(({ uid }) => uid === undefined),
@@ -34,24 +34,28 @@ export async function withCreatedUids({ api, manager }: Attempt, objects: Invent
  * paused or its newest commit is not applied. Returns the name of the running Compose project, if any.
  */
 export async function recordWithoutCommit(
-  attempt: Attempt,
+  attempt: AttemptContext,
   { name, definition: { namespace, project } }: StoredSource,
   applied: readonly SourceObject[],
   previous: readonly RecordedObject[],
 ): Promise<string | undefined> {
   // Older releases chose between Compose and manifests for each commit, so only the live objects show which type is
   // deployed.
-  const exactName = runningProject(await observeObjects(attempt.api, applied), project);
-  const id = { type: exactName === undefined ? "manifests" : "compose", name: exactName ?? name, namespace } as const;
+  const projectName = runningProject(await observeObjects(attempt.api, applied), project);
+  const id = {
+    type: projectName === undefined ? "manifests" : "compose",
+    name: projectName ?? name,
+    namespace,
+  } as const;
   await recordRunning(attempt, id, { type: "source", name }, previous);
-  return exactName;
+  return projectName;
 }
 
 /**
  * Returns the running Compose project if `bundle` would replace it with a differently named deployment. `project` may
  * be the original name or its normalized label value.
  */
-export function earlierDeployment(project: string | undefined, bundle: Bundle): DeploymentId | undefined {
+export function replacedLegacyProject(project: string | undefined, bundle: Bundle): DeploymentId | undefined {
   if (project === undefined || [bundle.project, bundle.projectName].includes(project)) return undefined;
   return { type: "compose", name: project, namespace: bundle.namespace };
 }

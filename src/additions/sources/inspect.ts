@@ -5,7 +5,13 @@ import { objectName } from "../compose/names.ts";
 import { DeployError } from "../deploy/context.ts";
 import { refOf } from "../deploy/manifest.ts";
 import type { SourceContext } from "./context.ts";
-import { type CommitRequest, createAttempt, newestCommit, type OpenCommit, withCommit } from "./load_commit.ts";
+import {
+  type CommitRequest,
+  createAttemptContext,
+  type OpenCommit,
+  resolveNewestCommit,
+  withCommit,
+} from "./load_commit.ts";
 import type { SourceInspection } from "./source.ts";
 
 /** Throws SourceError if the repository cannot be read. A problem with its files is part of the result. */
@@ -15,16 +21,21 @@ export async function inspectRepository(
   signal: AbortSignal,
 ): Promise<SourceInspection> {
   const { name, draft } = request;
-  const ref = await newestCommit(context, draft, signal);
-  const result = await withCommit(context, createAttempt(context, draft, signal), { ...request, ref }, describe);
+  const ref = await resolveNewestCommit(context, draft, signal);
+  const result = await withCommit(
+    context,
+    createAttemptContext(context, draft, signal),
+    { ...request, ref },
+    describeCommit,
+  );
   const empty = { name, services: [], objects: [], variables: [], notes: [] };
   return "error" in result
     ? { ...empty, commit: result.commit, problem: result.error.message }
     : { ...empty, ...result };
 }
 
-async function describe({ fetched: { commit }, read, convert }: OpenCommit) {
-  const { isDockerfileApp, type, variables, builds = [] } = read;
+async function describeCommit({ fetched: { commit }, readResult, convert }: OpenCommit) {
+  const { isDockerfileApp, type, variables, builds = [] } = readResult;
   const detection = { commit, detected: isDockerfileApp ? ("dockerfile" as const) : type, variables: [...variables] };
   try {
     const { bundle, notes } = await convert();

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { nextInventory, previousObjects } from "./inventory.ts";
+import { nextInventory, toRecordedObjects } from "./inventory.ts";
 import { SourceStatus } from "./source.ts";
 
 const job = (name: string) => ({ apiVersion: "batch/v1", kind: "Job", namespace: "shop", name });
@@ -22,5 +22,5 @@ test("keeps an object in the inventory until its deletion has succeeded", () => 
 test("protects pre-existing objects and objects of other sources from pruning", () => {
   const objects = [{ ...job("own"), uid: "1" }, job("found"), { ...job("shared"), uid: "2" }];
   const other = SourceStatus.parse({ objects: [job("shared"), job("own")], removed: [job("own")] });
-  expect(previousObjects(objects, [other]).map(({ isAdopted }) => isAdopted)).toEqual([undefined, true, true]);
+  expect(toRecordedObjects(objects, [other]).map(({ isAdopted }) => isAdopted)).toEqual([undefined, true, true]);
 });

@@ -40,7 +40,7 @@ export function appliedObjects({ objects, removed }: SourceStatus): Inventory {
  * Converts the inventory to the deploy planner's format. An object that this source did not create, or that another
  * source also applies, is marked as adopted so that it is never pruned.
  */
-export function previousObjects(objects: Inventory, others: readonly SourceStatus[]): RecordedObject[] {
+export function toRecordedObjects(objects: Inventory, others: readonly SourceStatus[]): RecordedObject[] {
   const shared = new Set(others.flatMap(appliedObjects).map(keyOf));
   return objects.map((object) =>
     object.uid === undefined || shared.has(keyOf(object)) ? { ...objectReference(object), isAdopted: true } : object,

@@ -7,7 +7,7 @@ import { describeError } from "../../env/log.ts";
 import { isForbidden } from "../../kinds/meta/status_error.ts";
 import { SecretMasker } from "../../lib/secret_masker.ts";
 import { type Bundle, readInThisProcess, resolveBundle } from "../deploy/bundle.ts";
-import { userManager } from "../deploy/change_author.ts";
+import { fieldManagerForUser } from "../deploy/change_author.ts";
 import { withRunningGuestsPreserved } from "../deploy/compose/running_services.ts";
 import { type DeployContext, DeployError } from "../deploy/context.ts";
 import { readWithGenerated } from "../deploy/generated_values.ts";
@@ -46,19 +46,23 @@ export interface RejectedCommit {
  * A source definition whose namespace may be unknown. While a source is being added, the namespace can depend on its
  * files.
  */
-export type Draft = Omit<Definition, "namespace"> & { readonly namespace: string | undefined };
+export type DraftDefinition = Omit<Definition, "namespace"> & { readonly namespace: string | undefined };
 
 const fileLimits = { bytes: limits.treeBytes, files: limits.files };
 
-export type Attempt = DeployContext & { readonly signal: AbortSignal };
+export type AttemptContext = DeployContext & { readonly signal: AbortSignal };
 
 /**
  * Creates the context for one sync attempt, acting as the source's user. No request is sent after `signal` is aborted,
  * so a paused source or a former leader stops writing.
  */
-export function createAttempt(context: SourceContext, { user }: Draft, signal: AbortSignal): Attempt {
+export function createAttemptContext(
+  context: SourceContext,
+  { user }: DraftDefinition,
+  signal: AbortSignal,
+): AttemptContext {
   return {
-    manager: userManager(user.name, "Git"),
+    manager: fieldManagerForUser(user.name, "Git"),
     api: withEventLoopYield(context.clientAs(user, signal), context.clock, signal),
     clock: context.clock,
     report: () => {},
@@ -66,9 +70,13 @@ export function createAttempt(context: SourceContext, { user }: Draft, signal: A
   };
 }
 
-const remoteOf = ({ spec, credentials }: Draft) => ({ url: spec.url, credentials });
+const remoteOf = ({ spec, credentials }: DraftDefinition) => ({ url: spec.url, credentials });
 
-export function newestCommit({ git }: SourceContext, draft: Draft, signal: AbortSignal): Promise<RemoteRef> {
+export function resolveNewestCommit(
+  { git }: SourceContext,
+  draft: DraftDefinition,
+  signal: AbortSignal,
+): Promise<RemoteRef> {
   return git.resolve(remoteOf(draft), draft.spec.ref || undefined, signal);
 }
 
@@ -79,7 +87,7 @@ export function newestCommit({ git }: SourceContext, draft: Draft, signal: Abort
 export interface OpenCommit {
   readonly fetched: FetchedCommit;
   readonly tree: CommitTree;
-  readonly read: ReadResult;
+  readonly readResult: ReadResult;
   /**
    * Converts the commit to Kubernetes objects. If `images` is omitted, services that need a build get placeholder
    * images. Throws DeployError for invalid files.
@@ -89,7 +97,7 @@ export interface OpenCommit {
 
 export interface CommitRequest {
   readonly name: string;
-  readonly draft: Draft;
+  readonly draft: DraftDefinition;
   readonly ref: RemoteRef;
   readonly defaultNamespace?: string | undefined;
 }
@@ -97,7 +105,7 @@ export interface CommitRequest {
 /** Fetches and reads a commit, and passes it to `use`. An error in the commit's content is returned, not thrown. */
 export function withCommit<T>(
   context: SourceContext,
-  attempt: Attempt,
+  attempt: AttemptContext,
   request: CommitRequest,
   use: (open: OpenCommit) => Promise<T>,
 ): Promise<T | RejectedCommit> {
@@ -119,17 +127,17 @@ export function withCommit<T>(
 
 async function readCommit(
   context: SourceContext,
-  { api }: Attempt,
+  { api }: AttemptContext,
   { name, draft, defaultNamespace = "default" }: CommitRequest,
   commit: Commit,
   files: CommitFiles,
-): Promise<Pick<OpenCommit, "read" | "convert">> {
+): Promise<Pick<OpenCommit, "readResult" | "convert">> {
   const { spec, variables, namespace, type, isDockerfileApp } = draft;
   const { profiles, host, tls, port, buildsNamedImages } = spec;
   const input = { type, isDockerfileApp, profiles, host, tls, port, buildsNamedImages, defaultProject: name };
   // A "guest" is a Compose service that runs in another service's pod.
-  const reader = withRunningGuestsPreserved(api, context.read ?? readInThisProcess, namespace);
-  const readWith = (values: Draft["variables"], images?: Images) =>
+  const reader = withRunningGuestsPreserved(api, context.inputReader ?? readInThisProcess, namespace);
+  const readWith = (values: DraftDefinition["variables"], images?: Images) =>
     files.read(reader, { ...input, variables: values, images });
   const { read: firstRead, generated } = await readWithGenerated(api, context.random, readWith, variables, namespace);
   files.unloadUnused(firstRead);
@@ -155,7 +163,7 @@ async function readCommit(
       domain: read.domain,
     };
   };
-  return { read: firstRead, convert };
+  return { readResult: firstRead, convert };
 }
 
 function otherNamespaceNotes({ namespace, manifests }: Bundle): string[] {
@@ -165,7 +173,7 @@ function otherNamespaceNotes({ namespace, manifests }: Bundle): string[] {
     : [`some objects are not deployed to ${namespace}, because they name their own namespace: ${others.join(", ")}`];
 }
 
-export function failureOf(error: unknown, draft: Pick<Draft, "variables">, commit?: Commit): Failure {
+export function failureOf(error: unknown, draft: Pick<DraftDefinition, "variables">, commit?: Commit): Failure {
   const fallbackReason = isForbidden(error) ? "Forbidden" : error instanceof DeployError ? "Invalid" : "ApplyFailed";
   const reason = error instanceof SourceError ? error.reason : fallbackReason;
   const failure = {

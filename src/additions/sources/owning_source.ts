@@ -1,8 +1,8 @@
 import { equalJson } from "../../lib/json/fields.ts";
 import { DeployError } from "../deploy/context.ts";
-import { undefinedIfHidden } from "../deploy/record/store.ts";
+import { ignoreForbiddenOrNotFound } from "../deploy/record/store.ts";
 import type { FindOwningSource } from "../deploy/releases/manual_rollback.ts";
-import { previousObjects } from "./inventory.ts";
+import { toRecordedObjects } from "./inventory.ts";
 import { Source, sourcesPath } from "./source.ts";
 
 /**
@@ -14,7 +14,7 @@ export const findOwningSource: FindOwningSource = async (api, { id, owner }) => 
   const name = owner.name.replace(/[^a-z0-9-]/g, "?");
   const path = `${sourcesPath}/${name}`;
   const isValidName = /^[a-z0-9][a-z0-9-]*$/.test(name);
-  const response = isValidName ? await api.json({ method: "GET", path }).catch(undefinedIfHidden) : undefined;
+  const response = isValidName ? await api.json({ method: "GET", path }).catch(ignoreForbiddenOrNotFound) : undefined;
   if (response === undefined)
     throw new DeployError(
       `nothing was changed, because the Git source ${name} deploys this app and must be paused first. That needs the rights to get and patch sources in the namespace ${id.namespace}`,
@@ -26,7 +26,7 @@ export const findOwningSource: FindOwningSource = async (api, { id, owner }) => 
     );
   return {
     name,
-    objects: previousObjects(status.objects, []),
+    objects: toRecordedObjects(status.objects, []),
     pause: async () => {
       if (pausedBy === undefined) await api.json({ method: "POST", path: `${path}/pause` });
     },

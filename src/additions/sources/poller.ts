@@ -3,7 +3,7 @@ import { sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import type { Secret } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { abortedWith } from "../../lib/abort.ts";
+import { childAbortController } from "../../lib/abort.ts";
 import { equalJson } from "../../lib/json/fields.ts";
 import { type LogPosition, logPage } from "./builds/build_log.ts";
 import type { SourceContext } from "./context.ts";
@@ -38,8 +38,9 @@ export class Poller {
     this.#signal = signal;
     this.#context = {
       ...context,
-      wake: ({ uid }) => this.#loops.get(uid)?.sync.trigger.fire(),
-      others: ({ uid }) => [...this.#loops.values()].flatMap(({ source }) => (source.uid === uid ? [] : source.status)),
+      triggerPoll: ({ uid }) => this.#loops.get(uid)?.sync.trigger.fire(),
+      otherSourceStatuses: ({ uid }) =>
+        [...this.#loops.values()].flatMap(({ source }) => (source.uid === uid ? [] : source.status)),
     };
   }
 
@@ -52,11 +53,11 @@ export class Poller {
       this.#loops.delete(uid);
       void loop.stopped
         .then(() => loop.sync.cancelBuild("the source was removed"))
-        .then(() => this.#releaseRecords(loop.source.name));
+        .then(() => this.#disownDeployments(loop.source.name));
     }
     for (const source of sources) {
       const existingLoop = this.#loops.get(source.uid);
-      if (existingLoop !== undefined && this.#isSame(existingLoop.source, source)) {
+      if (existingLoop !== undefined && this.#hasSameSettings(existingLoop.source, source)) {
         if ((source.webhook?.pushCount ?? 0) > (existingLoop.source.webhook?.pushCount ?? 0))
           existingLoop.sync.trigger.fire();
         existingLoop.source = source;
@@ -64,14 +65,14 @@ export class Poller {
       }
       existingLoop?.stop.abort();
       const sync = existingLoop?.sync ?? new SourceSync(this.#context, source);
-      const stop = abortedWith(this.#signal);
+      const stop = childAbortController(this.#signal);
       const stopped = Promise.resolve(existingLoop?.stopped).then(() => this.#run(sync, source, stop.signal));
       this.#loops.set(source.uid, { source, sync, stop, stopped });
     }
   }
 
   /** The time of each source's last poll, by UID. */
-  checks(): Record<string, string> {
+  lastPollTimes(): Record<string, string> {
     return Object.fromEntries(
       [...this.#loops].flatMap(([uid, { sync }]) => (sync.checkedAt ? [[uid, sync.checkedAt]] : [])),
     );
@@ -94,15 +95,15 @@ export class Poller {
    * Marks a removed source's apps as manually managed. The API request that removed the source has already done this,
    * but a concurrent apply may have undone it.
    */
-  async #releaseRecords(name: string): Promise<void> {
+  async #disownDeployments(name: string): Promise<void> {
     if (this.#signal.aborted || [...this.#loops.values()].some(({ source }) => source.name === name)) return;
-    const { log, releaseRecords } = this.#context;
-    await releaseRecords(name).catch((error: unknown) =>
+    const { log, disownDeployments } = this.#context;
+    await disownDeployments(name).catch((error: unknown) =>
       log.warn("cannot release the record of a removed Git source", { source: name, error: describeError(error) }),
     );
   }
 
-  #isSame(a: StoredSource, b: StoredSource): boolean {
+  #hasSameSettings(a: StoredSource, b: StoredSource): boolean {
     const { signingKey } = this.#context;
     return (
       a.revision === b.revision &&
@@ -115,8 +116,8 @@ export class Poller {
   async #runPaused(sync: SourceSync, source: StoredSource, signal: AbortSignal): Promise<void> {
     const { clock, log } = this.#context;
     for (let lastError = ""; !signal.aborted; await sleep(clock, workloadCheckIntervalMs, signal)) {
-      const attempt = abortedWith(signal);
-      const error = await sync.settlePaused(source, attempt.signal).then(() => "", describeError);
+      const attempt = childAbortController(signal);
+      const error = await sync.reconcilePaused(source, attempt.signal).then(() => "", describeError);
       attempt.abort();
       if (error === "" || signal.aborted) return;
       if (error !== lastError) log.warn("cannot record a paused Git source; retrying", { source: source.name, error });
@@ -133,10 +134,10 @@ export class Poller {
     while (!signal.aborted) {
       // Give each iteration its own signal. Aborting it afterwards frees the signals that the iteration's requests
       // derived from it.
-      const poll = abortedWith(signal);
+      const poll = childAbortController(signal);
       const seenCount = sync.trigger.count;
       const isDue = nextPollMs <= clock.monotonicMs();
-      const error = await sync[isDue ? "poll" : "follow"](source, poll.signal).then(() => "", describeError);
+      const error = await sync[isDue ? "poll" : "checkHealth"](source, poll.signal).then(() => "", describeError);
       poll.abort();
       if (error !== "" && error !== lastError && !signal.aborted)
         log.warn("cannot store the status of a Git source; retrying", { source: source.name, error });

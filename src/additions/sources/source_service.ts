@@ -14,31 +14,37 @@ import { readSettings } from "../deploy/saved_settings.ts";
 import {
   droppedSettingsHazards,
   NeedsApproval,
+  projectSwitchHazards,
   requireConfirmed,
   requireNoProblems,
-  switchHazards,
   unrecordedOwnerHazards,
 } from "./commit_check.ts";
 import { type SourceContext, sourcePermission, type User } from "./context.ts";
 import { deploysSameObjects, withChange } from "./definition_change.ts";
 import { parseRepositoryUrl } from "./git/repository_url.ts";
 import { inspectRepository } from "./inspect.ts";
-import { previousObjects } from "./inventory.ts";
-import { createAttempt, type Draft, failureOf, newestCommit, withCommit } from "./load_commit.ts";
+import { toRecordedObjects } from "./inventory.ts";
+import {
+  createAttemptContext,
+  type DraftDefinition,
+  failureOf,
+  resolveNewestCommit,
+  withCommit,
+} from "./load_commit.ts";
 import { type Approval, defaultSettings, type NewSource, type SourceChange, type SourceInspection } from "./source.ts";
 import { SourceError } from "./source_error.ts";
 import { secretOfSource, sourceSecretType } from "./source_secrets.ts";
 import { nameFromUrl, shortCommit } from "./source_text.ts";
-import { requireRightToBuild, requireSignature, userToRecord } from "./source_user.ts";
+import { requireBuildPermission, requireSignature, userToRecord } from "./source_user.ts";
 import {
-  type Control,
   type Definition,
   encodeValue,
   listStoredSources,
   readStoredSource,
   type StoredSource,
+  type SyncControl,
   signedData,
-  typeOf,
+  sourceTypeOf,
 } from "./stored_source.ts";
 import { updateSource } from "./update_source.ts";
 
@@ -49,7 +55,7 @@ const invalid = (message: string) => new SourceError("Invalid", message);
 
 interface CheckRequest {
   readonly name: string;
-  readonly draft: Draft;
+  readonly draft: DraftDefinition;
   /** Undefined for a new source. */
   readonly source?: StoredSource;
   readonly defaultNamespace?: string;
@@ -68,7 +74,7 @@ export class SourceService {
 
   async list(): Promise<StoredSource[]> {
     const all = await listStoredSources(this.#context.client);
-    return all.filter(({ definition }) => this.#may("list", definition.namespace));
+    return all.filter(({ definition }) => this.#isAllowed("list", definition.namespace));
   }
 
   async get(name: string, verb = "get"): Promise<StoredSource> {
@@ -77,7 +83,7 @@ export class SourceService {
     });
     const source = secret && readStoredSource(secret);
     // Respond with 404 if the caller has no permission on the source, so that its namespace is not revealed.
-    if (!source || ![verb, "get"].some((each) => this.#may(each, source.definition.namespace, name)))
+    if (!source || ![verb, "get"].some((each) => this.#isAllowed(each, source.definition.namespace, name)))
       throw new StatusError(404, "NotFound", `there is no source "${name}" that you may see. Run: wherry source list`);
     this.#authorize(verb, source.definition.namespace, name);
     return source;
@@ -96,7 +102,10 @@ export class SourceService {
     if (others.some((other) => other.name === name)) throw nameTakenError;
     if (others.length >= maxSources) throw conflict(`the cluster already has ${maxSources} sources. Remove one first`);
     const revision = this.#newRevision();
-    const definition = await this.#check({ name, draft, defaultNamespace, revision, allow: request.allow }, signal);
+    const definition = await this.#validateDraft(
+      { name, draft, defaultNamespace, revision, allow: request.allow },
+      signal,
+    );
     const data = { ...signedData(signingKey, name, definition), control: encodeValue({ revision }) };
     await client.create(secretKind, { metadata: secretOfSource(name), type: sourceSecretType, data }).catch((error) => {
       throw isAlreadyExists(error) ? nameTakenError : error;
@@ -114,7 +123,7 @@ export class SourceService {
     // Authorize before connecting to the repository. Without an explicit namespace, this check is preliminary:
     // `#validateDraft` repeats it for the namespace that the files specify.
     if (namespace !== undefined) this.#authorize("create", namespace);
-    else if (name === "" || !this.#may("create", name)) this.#authorize("create", defaultNamespace);
+    else if (name === "" || !this.#isAllowed("create", name)) this.#authorize("create", defaultNamespace);
     parseRepositoryUrl(url);
     if (name === "") throw invalid("the URL does not end in a usable name. Give the source a name");
     const user = await userToRecord(this.#context, this.#caller);
@@ -139,10 +148,10 @@ export class SourceService {
   /** Updates a source's settings. From then on, the source runs with the caller's permissions. */
   async change(name: string, change: SourceChange, signal: AbortSignal): Promise<StoredSource> {
     const source = await this.getForUpdate(name);
-    const user = await this.#nextUser(source, change.takeOver);
-    const draft = withChange({ ...source.definition, user, type: typeOf(source) }, change);
+    const user = await this.#userAfterUpdate(source, change.takeOver);
+    const draft = withChange({ ...source.definition, user, type: sourceTypeOf(source) }, change);
     const revision = this.#newRevision();
-    const definition = await this.#check({ name, draft, source, revision, allow: change.allow }, signal);
+    const definition = await this.#validateDraft({ name, draft, source, revision, allow: change.allow }, signal);
     return this.#replace(source, definition, revision);
   }
 
@@ -155,7 +164,7 @@ export class SourceService {
     // Keep the source's user if an administrator approves, so that the repository does not gain administrator
     // permissions.
     const keepsUser = this.#isAdmin() && request.takeOver !== true;
-    const user = keepsUser ? source.definition.user : await this.#nextUser(source, request.takeOver);
+    const user = keepsUser ? source.definition.user : await this.#userAfterUpdate(source, request.takeOver);
     const { status, pausedBy } = source;
     const { commit, hazards } = status.error ?? {};
     const showHint = `To see its state, run: wherry source show ${name}`;
@@ -184,12 +193,12 @@ export class SourceService {
   }
 
   /** Returns the caller as the source's new user. Throws if the caller may not take the source over. */
-  async #nextUser({ name, definition: before }: StoredSource, takeOver: boolean | undefined): Promise<User> {
+  async #userAfterUpdate({ name, definition: before }: StoredSource, takeOver: boolean | undefined): Promise<User> {
     const user = await userToRecord(this.#context, this.#caller);
     if (user.name === before.user.name && user.uid === before.user.uid) return user;
     const hasSecrets = Object.keys({ ...before.credentials, ...before.variables }).length > 0;
-    const readSecret = { verb: "get", group: "", resource: "secrets", ...secretOfSource(name) };
-    if (hasSecrets && !this.#context.isAllowed(user, readSecret))
+    const readSecretPermission = { verb: "get", group: "", resource: "secrets", ...secretOfSource(name) };
+    if (hasSecrets && !this.#context.isAllowed(user, readSecretPermission))
       throw new SourceError(
         "Forbidden",
         `the source has the credentials or variables of ${before.user.name}, which you may not read. Remove the source, and add it again with your own`,
@@ -227,8 +236,8 @@ export class SourceService {
   }
 
   /**
-   * Resumes a paused source. This is allowed only for the source's user, an administrator, or whoever paused it. The
-   * restriction matters because a pause may be keeping an untrusted repository from deploying.
+   * Resumes a paused source. This is allowed only for the source's user, an administrator, or the user who paused it.
+   * The restriction matters because a pause may be keeping an untrusted repository from deploying.
    */
   resume(name: string): Promise<StoredSource> {
     return this.#modify(name, "patch", ({ pausedBy, revision, definition: { user } }) => {
@@ -246,7 +255,7 @@ export class SourceService {
   async remove(name: string): Promise<StoredSource> {
     const source = await this.get(name, "delete");
     await this.#context.client.delete(secretKind, secretOfSource(name), { preconditions: { uid: source.uid } });
-    await this.#context.releaseRecords(name);
+    await this.#context.disownDeployments(name);
     return source;
   }
 
@@ -254,12 +263,12 @@ export class SourceService {
    * Validates a draft definition by fetching the newest commit and previewing it as the caller. Returns the complete
    * definition.
    */
-  async #check(check: CheckRequest, signal: AbortSignal): Promise<Definition> {
+  async #validateDraft(check: CheckRequest, signal: AbortSignal): Promise<Definition> {
     const { name, draft, source, defaultNamespace, revision, allow = [] } = check;
-    const attempt = createAttempt(this.#context, draft, signal);
+    const attempt = createAttemptContext(this.#context, draft, signal);
     try {
-      const ref = await newestCommit(this.#context, draft, signal);
-      const load = (one: Draft) =>
+      const ref = await resolveNewestCommit(this.#context, draft, signal);
+      const load = (one: DraftDefinition) =>
         withCommit(this.#context, attempt, { name, draft: one, ref, defaultNamespace }, (open) => open.convert());
       let loaded = await load(draft);
       // If the path changed, retry without the stored type, because the new path may hold manifests instead of a
@@ -270,7 +279,7 @@ export class SourceService {
       const { bundle, commit } = loaded;
       const { namespace, project } = bundle;
       this.#authorize("create", namespace);
-      if (loaded.lacksImages) requireRightToBuild(this.#context, draft.user, namespace);
+      if (loaded.lacksImages) requireBuildPermission(this.#context, draft.user, namespace);
       if (project === undefined && Object.keys(draft.variables).length + draft.spec.profiles.length > 0)
         throw invalid("variables and profiles apply only to Compose files, but the path has manifests. Remove them");
       const others = (await listStoredSources(this.#context.client)).filter((other) => other.name !== name);
@@ -283,31 +292,32 @@ export class SourceService {
           `the source ${duplicateSource.name} already deploys the project ${project} to ${namespace}. Use another namespace`,
         );
       const statuses = others.map(({ status }) => status);
-      const previous = previousObjects(source?.status.objects ?? [], statuses);
+      const previous = toRecordedObjects(source?.status.objects ?? [], statuses);
       const previewResult = await preview(attempt, bundle, { previous, prunes: draft.spec.prune, allow });
       const isNewProject = source === undefined && project !== undefined;
       const saved = isNewProject ? await readSettings(attempt.api, { name: project, namespace }) : undefined;
       const sourceHazards =
         source === undefined
           ? [...unrecordedOwnerHazards(bundle, others), ...droppedSettingsHazards(bundle, saved, draft)]
-          : switchHazards(source.status.deployment, bundle);
+          : projectSwitchHazards(source.status.deployment, bundle);
       requireNoProblems(previewResult, sourceHazards);
       // Skip the commit's hazards if the change does not affect the deployed objects, such as a new poll interval. The
       // hazards stay unconfirmed, but do not block the change.
-      const isUnrelated = source !== undefined && allow.length === 0 && deploysSameObjects(source.definition, draft);
+      const skipsHazardCheck =
+        source !== undefined && allow.length === 0 && deploysSameObjects(source.definition, draft);
       // Ignore unconfirmed data hazards for a Dockerfile app, because its volumes are not known until it is built. The
       // leader checks them after the build.
       const { isDockerfileApp, domain } = loaded;
       const knownHazards = previewResult.hazards.filter(
         ({ id, kind }) => !isDockerfileApp || kind !== "data" || allow.includes(id),
       );
-      const allHazards = isUnrelated ? [] : [...sourceHazards, ...knownHazards];
+      const allHazards = skipsHazardCheck ? [] : [...sourceHazards, ...knownHazards];
       const hazards = [...new Map(allHazards.map((hazard) => [hazard.id, hazard])).values()];
       const ids = hazards.map(({ id }) => id);
       const flags = ids.map((id) => `--allow ${id}`).join(" ");
       requireConfirmed(hazards, allow, `Nothing was changed. To accept that, add: ${flags}`);
       // The newest commit renames the project but is not approved yet, so keep the stored project name.
-      if (isUnrelated && sourceHazards.length > 0)
+      if (skipsHazardCheck && sourceHazards.length > 0)
         return { ...source.definition, ...draft, namespace, approval: undefined };
       const approval = ids.length === 0 ? undefined : { commit: commit.id, revision, hazards: ids };
       const type = project === undefined ? "manifests" : "compose";
@@ -330,7 +340,7 @@ export class SourceService {
     name: string,
     verb: string,
     plan: (current: StoredSource) => {
-      readonly control: Control;
+      readonly control: SyncControl;
       readonly definition?: Definition;
       readonly rebuilds?: boolean;
     },
@@ -351,12 +361,12 @@ export class SourceService {
     return nameSuffix(this.#context.random, 10);
   }
 
-  #may(verb: string, namespace: string, name?: string): boolean {
+  #isAllowed(verb: string, namespace: string, name?: string): boolean {
     return this.#context.isAllowed(this.#caller, sourcePermission(verb, namespace, name));
   }
 
   #authorize(verb: string, namespace: string, name?: string): void {
-    if (!this.#may(verb, namespace, name))
+    if (!this.#isAllowed(verb, namespace, name))
       throw new SourceError(
         "Forbidden",
         `User "${this.#caller.name}" cannot ${verb} resource "sources" in API group "wherry" in the namespace "${namespace}". Ask an administrator for a Role that allows it`,

@@ -4,13 +4,13 @@
  */
 
 import { rfc3339 } from "../../env/clock.ts";
-import { restoreMembership } from "../deploy/record/restore_membership.ts";
-import { vanishedFailures } from "../deploy/releases/workloads.ts";
+import { restoreMembershipAnnotations } from "../deploy/record/restore_membership.ts";
+import { failuresOfDeletedWorkloads } from "../deploy/releases/workloads.ts";
 import type { BuildLog } from "./builds/build_log.ts";
 import { recordWithoutCommit, withCreatedUids } from "./earlier_release.ts";
 import type { Commit } from "./git/git.ts";
 import { appliedObjects } from "./inventory.ts";
-import { type Attempt, createAttempt, failureOf } from "./load_commit.ts";
+import { type AttemptContext, createAttemptContext, failureOf } from "./load_commit.ts";
 import type { Failure } from "./source.ts";
 import { SourceError } from "./source_error.ts";
 import { authorizeSource } from "./source_user.ts";
@@ -31,7 +31,7 @@ export class SourceSync {
   #hasPollFailed = false;
   #pollStartedAtMs = 0;
   /** True once the objects applied by an older Wherry release have been adopted. */
-  #hasAdoptedEarlierObjects = false;
+  #hasAdoptedLegacyObjects = false;
 
   constructor(context: SyncContext, source: StoredSource) {
     this.#state = new SyncState(context, source);
@@ -73,16 +73,16 @@ export class SourceSync {
    * cannot be stored or `signal` is aborted.
    */
   async poll(source: StoredSource, signal: AbortSignal): Promise<void> {
-    const attempt = createAttempt(this.#state.context, source.definition, signal);
+    const attempt = createAttemptContext(this.#state.context, source.definition, signal);
     this.#state.failure = undefined;
     this.#hasPollFailed = true;
     this.#pollStartedAtMs = this.#state.context.clock.now();
-    await this.#run(source, signal, async () => {
-      await this.#adoptEarlierObjects(source, attempt);
+    await this.#runAndStoreStatus(source, signal, async () => {
+      await this.#adoptLegacyObjects(source, attempt);
       this.#state.failure = await this.#deploy(source, attempt);
       const workloads = await checkWorkloads(this.#state, attempt);
       await checkTrial(this.#state, source, attempt, workloads);
-      await restoreMembership(attempt, this.#state.status.deployment, appliedObjects(this.#state.status));
+      await restoreMembershipAnnotations(attempt, this.#state.status.deployment, appliedObjects(this.#state.status));
       await measureDrift(this.#state, source, attempt, workloads);
       this.#hasPollFailed = false;
     });
@@ -90,10 +90,10 @@ export class SourceSync {
   }
 
   /** Checks the workloads between two polls, without contacting the repository. Throws in the same cases as `poll`. */
-  async follow(source: StoredSource, signal: AbortSignal): Promise<void> {
+  async checkHealth(source: StoredSource, signal: AbortSignal): Promise<void> {
     if (this.#hasPollFailed) return;
-    const attempt = createAttempt(this.#state.context, source.definition, signal);
-    await this.#run(source, signal, async () => {
+    const attempt = createAttemptContext(this.#state.context, source.definition, signal);
+    await this.#runAndStoreStatus(source, signal, async () => {
       const [wasProgressing, wasSettled] = [this.isProgressing, this.#isSettled];
       const workloads = await checkWorkloads(this.#state, attempt);
       await checkTrial(this.#state, source, attempt, workloads);
@@ -109,12 +109,12 @@ export class SourceSync {
    * Cancels the build of a paused source, and adopts the objects applied by an older Wherry release. No workload is
    * changed. If this throws, the caller must retry.
    */
-  async settlePaused(source: StoredSource, signal: AbortSignal): Promise<void> {
+  async reconcilePaused(source: StoredSource, signal: AbortSignal): Promise<void> {
     await this.cancelBuild("the source was paused");
     await this.#state.store(source);
-    if (!this.#isFromEarlierRelease) return;
+    if (!this.#hasLegacyObjects) return;
     await authorizeSource(this.#state.context, source);
-    await this.#adoptEarlierObjects(source, createAttempt(this.#state.context, source.definition, signal));
+    await this.#adoptLegacyObjects(source, createAttemptContext(this.#state.context, source.definition, signal));
   }
 
   /** Whether the trial is over and no workload is failing or rolling out. */
@@ -122,28 +122,28 @@ export class SourceSync {
     return (this.#state.status.trial ?? this.#state.status.rollouts) === undefined;
   }
 
-  get #isFromEarlierRelease(): boolean {
+  get #hasLegacyObjects(): boolean {
     return (
-      !this.#hasAdoptedEarlierObjects &&
+      !this.#hasAdoptedLegacyObjects &&
       this.#state.status.deployment === undefined &&
       this.#state.status.objects.length > 0
     );
   }
 
-  async #adoptEarlierObjects(source: StoredSource, attempt: Attempt): Promise<void> {
-    if (!this.#isFromEarlierRelease) return;
+  async #adoptLegacyObjects(source: StoredSource, attempt: AttemptContext): Promise<void> {
+    if (!this.#hasLegacyObjects) return;
     this.#state.update({ objects: await withCreatedUids(attempt, this.#state.status.objects) });
     const { previous = [] } = this.#state.previewOptions(source);
-    this.#state.earlierProject = await recordWithoutCommit(
+    this.#state.legacyProject = await recordWithoutCommit(
       attempt,
       source,
       appliedObjects(this.#state.status),
       previous,
     );
-    this.#hasAdoptedEarlierObjects = true;
+    this.#hasAdoptedLegacyObjects = true;
   }
 
-  async #run(source: StoredSource, signal: AbortSignal, work: () => Promise<void>): Promise<void> {
+  async #runAndStoreStatus(source: StoredSource, signal: AbortSignal, work: () => Promise<void>): Promise<void> {
     const { revision } = source;
     let error: Failure | undefined;
     try {
@@ -153,18 +153,18 @@ export class SourceSync {
       });
       await work();
     } catch (cause) {
-      error = failureOf(cause, this.#state.secretsOf(source));
-      const failures = vanishedFailures(this.#state.status.rollouts, []);
+      error = failureOf(cause, this.#state.valuesToMask(source));
+      const failures = failuresOfDeletedWorkloads(this.#state.status.rollouts, []);
       this.#state.update({ rollouts: failures.length === 0 ? undefined : failures, isDriftUnknown: true });
     }
     signal.throwIfAborted();
     error = this.#state.failure ?? error ?? degradedFailure(this.#state, source);
     error = error && withTrialFailure(this.#state, error);
-    const remaining = error?.reason === "RolledBack" ? degradedFailure(this.#state, source) : undefined;
-    if (error !== undefined && remaining !== undefined)
+    const failureAfterRollback = error?.reason === "RolledBack" ? degradedFailure(this.#state, source) : undefined;
+    if (error !== undefined && failureAfterRollback !== undefined)
       error = {
         ...error,
-        message: `${error.message}\nStill failing after the rollback: ${remaining.message}`.slice(0, 4000),
+        message: `${error.message}\nStill failing after the rollback: ${failureAfterRollback.message}`.slice(0, 4000),
       };
     if (error !== undefined && error.message !== this.#state.status.error?.message)
       this.#state.context.log.warn("a Git source failed", { source: source.name, reason: error.reason });
@@ -172,10 +172,10 @@ export class SourceSync {
     await this.#state.store(source);
   }
 
-  async #deploy(source: StoredSource, attempt: Attempt): Promise<Failure | undefined> {
+  async #deploy(source: StoredSource, attempt: AttemptContext): Promise<Failure | undefined> {
     let commit: Commit | undefined;
     try {
-      const loaded = await this.#loader.newest(source, attempt);
+      const loaded = await this.#loader.loadNewest(source, attempt);
       if (loaded === undefined) return undefined;
       if ("reason" in loaded) return loaded;
       commit = loaded.commit;
@@ -187,7 +187,7 @@ export class SourceSync {
         );
       return this.#state.status.applied?.error;
     } catch (cause) {
-      return failureOf(cause, this.#state.secretsOf(source), commit);
+      return failureOf(cause, this.#state.valuesToMask(source), commit);
     }
   }
 }

@@ -59,7 +59,7 @@ export async function authorizeSource(context: SourceContext, source: StoredSour
     );
 }
 
-export function requireRightToBuild(context: SourceContext, user: User, namespace: string): void {
+export function requireBuildPermission(context: SourceContext, user: User, namespace: string): void {
   if (!context.isAllowed(user, { verb: "create", group: "wherry", resource: "builds", namespace }))
     throw new SourceError(
       "Forbidden",

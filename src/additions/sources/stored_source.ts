@@ -35,10 +35,10 @@ export type Definition = z.infer<typeof Definition>;
  * The state that is written by the pause, resume and sync operations. It is not signed. `revision` is a random token,
  * not a Git revision, and changing it triggers a sync.
  */
-const Control = z.object({ revision: z.string(), pausedBy: z.string().optional() });
-export type Control = z.infer<typeof Control>;
+const SyncControl = z.object({ revision: z.string(), pausedBy: z.string().optional() });
+export type SyncControl = z.infer<typeof SyncControl>;
 
-export interface StoredSource extends Control {
+export interface StoredSource extends SyncControl {
   readonly name: string;
   readonly uid: string;
   readonly resourceVersion: string;
@@ -58,7 +58,7 @@ export interface StoredSource extends Control {
  * Derives the signing key from the cluster CA's key, so it is the same on every server and after a restore. No API
  * object contains it.
  */
-export function signingKey(caKeyPem: string): Uint8Array {
+export function deriveSigningKey(caKeyPem: string): Uint8Array {
   return new Uint8Array(hkdfSync("sha256", caKeyPem.trim(), "", "wherry git sources", 32));
 }
 
@@ -66,7 +66,7 @@ const signatureOf = (key: Uint8Array, name: string, definition: string) =>
   createHmac("sha256", key).update(`${name}\n${definition}`).digest();
 
 export const encodeValue = (
-  value: Definition | Control | SourceStatus | StoredBuilds | StoredWebhook | StatusTarget | StatusReports,
+  value: Definition | SyncControl | SourceStatus | StoredBuilds | StoredWebhook | StatusTarget | StatusReports,
 ): string => Buffer.from(JSON.stringify(value)).toString("base64");
 
 function decodeValue<T>(schema: z.ZodType<T>, text = ""): T | undefined {
@@ -93,7 +93,7 @@ export function readStoredSource({ metadata, type, data = {} }: Observed<Secret>
     uid: metadata.uid,
     resourceVersion: metadata.resourceVersion,
     definition,
-    ...(decodeValue(Control, data.control) ?? { revision: "unknown" }),
+    ...(decodeValue(SyncControl, data.control) ?? { revision: "unknown" }),
     status: decodeValue(SourceStatus, data.status) ?? SourceStatus.parse({}),
     webhook: decodeValue(StoredWebhook, data.webhook),
     statusTarget: decodeValue(StatusTarget, data.statusTarget),
@@ -114,7 +114,7 @@ export async function listStoredSources(client: Client): Promise<StoredSource[]>
   return (await client.list(secretKind, sourceSecrets)).items.flatMap((secret) => readStoredSource(secret) ?? []);
 }
 
-export function typeOf({ definition, status }: Pick<StoredSource, "definition" | "status">): SourceType {
+export function sourceTypeOf({ definition, status }: Pick<StoredSource, "definition" | "status">): SourceType {
   return definition.type ?? status.deployment?.type ?? (definition.project === undefined ? "manifests" : "compose");
 }
 
@@ -138,7 +138,7 @@ export function publicSource(stored: StoredSource, checkedAt?: string): Source {
     name,
     namespace,
     project,
-    type: typeOf(stored),
+    type: sourceTypeOf(stored),
     isDockerfileApp: definition.isDockerfileApp,
     user: user.name,
     spec,

@@ -12,14 +12,14 @@ import { isRunning, type Upgrade, UpgradeRequest } from "./status.ts";
 
 const [oldVersion, newVersion] = ["0.2.0", "0.3.0"];
 const archive = { sha256: "a".repeat(64), size: 10, node: "s1" };
-const [armArchive, laterArchive] = [
+const [armArchive, laterReleaseArchive] = [
   { ...archive, sha256: "b".repeat(64) },
   { ...archive, sha256: "c".repeat(64) },
 ];
-const contents = {
+const archiveContents = {
   [archive.sha256]: { version: newVersion, architecture: "amd64" },
   [armArchive.sha256]: { version: newVersion, architecture: "arm64" },
-  [laterArchive.sha256]: { version: "0.4.0", architecture: "amd64" },
+  [laterReleaseArchive.sha256]: { version: "0.4.0", architecture: "amd64" },
 };
 
 interface FakeNode extends UpgradeNode {
@@ -36,17 +36,17 @@ interface FakeNode extends UpgradeNode {
  * soak time, after which "confirm" installs the version permanently. Each restart takes two seconds.
  */
 class FakeCluster {
-  readonly restarts: string[] = [];
+  readonly restartedNodes: string[] = [];
   /** When each node last received each type of request, keyed by "TYPE NODE". */
-  readonly timesMs: Record<string, number> = {};
+  readonly requestTimesMs: Record<string, number> = {};
   readonly nodes: FakeNode[];
   upgrade: Upgrade | undefined;
-  maxDown = 0;
-  backups = 0;
+  maxNodesDown = 0;
+  backupCount = 0;
   onBackup = (): unknown => undefined;
   #leader = "s1";
   #revision = 0;
-  #term = new AbortController();
+  #leaderTerm = new AbortController();
   readonly #sim: Simulation;
   readonly #client: Client;
 
@@ -65,12 +65,13 @@ class FakeCluster {
   versions = () => this.nodes.map(({ status }) => status.version);
 
   overview = async () => (await upgradeService(this.#asUpgradeCluster(), this.#sim.random).overview()).upgrade;
-  secondsBetween = (from: string, to: string) => ((this.timesMs[to] ?? 0) - (this.timesMs[from] ?? 0)) / 1000;
+  secondsBetween = (from: string, to: string) =>
+    ((this.requestTimesMs[to] ?? 0) - (this.requestTimesMs[from] ?? 0)) / 1000;
 
   /** Interrupts the coordinator, as an election does. */
   elect(leader = this.#leader): void {
     this.#leader = leader;
-    this.#term.abort();
+    this.#leaderTerm.abort();
   }
 
   async run(request: object): Promise<Upgrade> {
@@ -79,8 +80,8 @@ class FakeCluster {
       "admin",
     );
     while (isRunning(this.upgrade)) {
-      this.#term = new AbortController();
-      await runUpgrade(this.#asUpgradeCluster(), this.#sim.log, this.#term.signal);
+      this.#leaderTerm = new AbortController();
+      await runUpgrade(this.#asUpgradeCluster(), this.#sim.log, this.#leaderTerm.signal);
     }
     return this.upgrade;
   }
@@ -102,7 +103,7 @@ class FakeCluster {
       },
       backUp: async () => {
         this.onBackup();
-        return { node: this.#leader, path: `/backup-${++this.backups}`, passphraseFile: "/passphrase" };
+        return { node: this.#leader, path: `/backup-${++this.backupCount}`, passphraseFile: "/passphrase" };
       },
       moveLeader: async (name) => this.elect(name),
     };
@@ -112,10 +113,10 @@ class FakeCluster {
     if (node.isDown) throw new StatusError(503, "ServiceUnavailable", "connection refused");
     const { status } = node;
     if (request.type === "write" && node.fault === "full disk") throw new StatusError(422, "", "no space");
-    this.timesMs[`${request.type} ${node.name}`] = this.#sim.clock.monotonicMs();
-    if (request.type === "inspect") return { ...status, data: contents[request.sha256]?.architecture };
+    this.requestTimesMs[`${request.type} ${node.name}`] = this.#sim.clock.monotonicMs();
+    if (request.type === "inspect") return { ...status, data: archiveContents[request.sha256]?.architecture };
     if (request.type === "stage") {
-      const content = request.archive && contents[request.archive.sha256];
+      const content = request.archive && archiveContents[request.archive.sha256];
       if (content !== undefined && content.architecture !== (status.architecture ?? "amd64"))
         throw new StatusError(422, "", "wrong architecture");
       status.staged = content?.version ?? status.previous;
@@ -123,7 +124,7 @@ class FakeCluster {
     if (request.type === "confirm") this.#restart(node, { attempt: { id: request.id, phase: "installed" } });
     if (request.type === "try") {
       const { id, version } = request;
-      this.restarts.push(node.name);
+      this.restartedNodes.push(node.name);
       if (node.fault === "crashes") this.#restart(node, { attempt: { id, phase: "failed", error: "it exited" } });
       // Another node on the same host has already installed the executable, so there is no trial run (`isUntried`).
       else if (node.fault === "shares its executable")
@@ -140,7 +141,7 @@ class FakeCluster {
 
   #restart(node: FakeNode, change: Partial<NodeStatus>): void {
     node.isDown = true;
-    this.maxDown = Math.max(this.maxDown, this.nodes.filter(({ isDown }) => isDown).length);
+    this.maxNodesDown = Math.max(this.maxNodesDown, this.nodes.filter(({ isDown }) => isDown).length);
     if (node.fault === "vanishes") return;
     void sleep(this.#sim.clock, 2000).then(() => {
       node.status = { ...node.status, ...change };
@@ -155,11 +156,11 @@ const scenario = (name: string, names: string[], body: (cluster: FakeCluster, si
     async () =>
       void (await simulate(1, (sim) => sim.clock.complete(body(new FakeCluster(sim, names), sim), 3_600_000))),
   );
-const failureOf = (work: Promise<unknown>) => work.then(() => "no failure", String);
+const errorMessageOf = (work: Promise<unknown>) => work.then(() => "no failure", String);
 
 scenario("nodes restart one at a time, and the leader last", ["a1", "s1", "s2", "w1"], async (cluster) => {
   expect((await cluster.run({ archive })).phase).toBe("succeeded");
-  expect([cluster.restarts, cluster.maxDown, cluster.backups]).toEqual([["s2", "w1", "a1", "s1"], 1, 1]);
+  expect([cluster.restartedNodes, cluster.maxNodesDown, cluster.backupCount]).toEqual([["s2", "w1", "a1", "s1"], 1, 1]);
   expect(cluster.versions()).toEqual([newVersion, newVersion, newVersion, newVersion]);
 });
 
@@ -175,7 +176,7 @@ scenario(
     for (let election = 1; election <= 8; election++)
       sim.clock.schedule(election * 3100, () => cluster.elect(`s${(election % 3) + 1}`));
     expect((await cluster.run({ archive })).phase).toBe("succeeded");
-    expect([cluster.restarts.sort(), cluster.maxDown]).toEqual([["s1", "s2", "s3"], 1]);
+    expect([cluster.restartedNodes.sort(), cluster.maxNodesDown]).toEqual([["s1", "s2", "s3"], 1]);
   },
 );
 
@@ -185,32 +186,32 @@ scenario("a failed upgrade stops, and can be continued", ["s1", "s2", "s3"], asy
   expect(cluster.versions()).toEqual([oldVersion, newVersion, oldVersion]);
   cluster.node("s3").fault = undefined;
   expect((await cluster.run({ archive })).phase).toBe("succeeded");
-  expect(cluster.restarts).toEqual(["s2", "s3", "s3", "s1"]);
+  expect(cluster.restartedNodes).toEqual(["s2", "s3", "s3", "s1"]);
 });
 
 scenario("a rollback restarts only the nodes that were upgraded", ["s1", "s2", "s3"], async (cluster) => {
   cluster.node("s3").fault = "crashes";
   await cluster.run({ archive });
   expect((await cluster.run({ rollback: true })).phase).toBe("succeeded");
-  expect([cluster.restarts, cluster.versions()]).toEqual([["s2", "s3", "s2"], Array(3).fill(oldVersion)]);
+  expect([cluster.restartedNodes, cluster.versions()]).toEqual([["s2", "s3", "s2"], Array(3).fill(oldVersion)]);
 });
 
 scenario("no other node restarts if a restarted node never comes back", ["s1", "s2", "s3"], async (cluster) => {
   cluster.node("s2").fault = "vanishes";
   expect((await cluster.run({ archive })).error).toContain('node "s2": it did not come back');
-  expect(cluster.restarts).toEqual(["s2"]);
+  expect(cluster.restartedNodes).toEqual(["s2"]);
 });
 
 scenario("no node restarts while another member is not ready", ["s1", "s2", "s3"], async (cluster) => {
   cluster.node("s3").status.isReady = false;
   expect((await cluster.run({ archive })).error).toContain('member "s3" is not ready');
-  expect(cluster.restarts).toEqual([]);
+  expect(cluster.restartedNodes).toEqual([]);
 });
 
 scenario("no node restarts if any node has a full disk", ["s1", "s2", "s3"], async (cluster) => {
   cluster.node("s3").fault = "full disk";
   expect((await cluster.run({ archive })).error).toBe('node "s3": no space');
-  expect(cluster.restarts).toEqual([]);
+  expect(cluster.restartedNodes).toEqual([]);
 });
 
 scenario(
@@ -219,7 +220,7 @@ scenario(
   async (cluster) => {
     cluster.node("s2").isDown = true;
     cluster.node("s3").status.blocker = "upgrades are turned off";
-    expect(await failureOf(cluster.run({ archive }))).toMatch(
+    expect(await errorMessageOf(cluster.run({ archive }))).toMatch(
       /s2: connection refused.*\n.*s3: upgrades are turned off/,
     );
     expect(cluster.upgrade).toBeUndefined();
@@ -227,11 +228,15 @@ scenario(
 );
 
 for (const names of [["s1"], ["s1", "s2"], ["a1", "s1"]])
-  scenario(`a release that crashes after 15 s reaches only one of ${names.join(", ")}`, names, async (cluster) => {
-    for (const node of cluster.nodes) node.fault = "crashes after 15 s";
-    expect((await cluster.run({ archive })).error).toContain("rolled back to 0.2.0: it was killed");
-    expect([cluster.restarts.length, cluster.versions()]).toEqual([1, names.map(() => oldVersion)]);
-  });
+  scenario(
+    `if a release crashes after 15 s, it is tried on only one of the nodes ${names.join(", ")}`,
+    names,
+    async (cluster) => {
+      for (const node of cluster.nodes) node.fault = "crashes after 15 s";
+      expect((await cluster.run({ archive })).error).toContain("rolled back to 0.2.0: it was killed");
+      expect([cluster.restartedNodes.length, cluster.versions()]).toEqual([1, names.map(() => oldVersion)]);
+    },
+  );
 
 scenario("every node but the last must stay ready for the full soak time", ["s1", "s2", "s3"], async (cluster) => {
   await cluster.run({ archive, soakSeconds: 600, timeoutSeconds: 10 });
@@ -252,7 +257,7 @@ scenario(
 scenario("the upgrade stops if a node crashes after its soak time", ["s1", "s2", "s3"], async (cluster, sim) => {
   sim.clock.schedule(35_000, () => Object.assign(cluster.node("s2").status, { crashes: 1 }));
   expect((await cluster.run({ archive })).error).toContain('node "s2": version 0.3.0 crashed after it was installed');
-  expect(cluster.restarts).toEqual(["s2", "s3"]);
+  expect(cluster.restartedNodes).toEqual(["s2", "s3"]);
 });
 
 scenario("the overview reports a node that rolled itself back after the upgrade", ["s1", "s2"], async (cluster) => {
@@ -269,7 +274,7 @@ scenario("the overview reports a node that rolled itself back after the upgrade"
 
 for (const downNode of ["a1", "s3", "w1"])
   scenario(
-    `a rollback skips and reports ${downNode} while it is down, and can be completed later`,
+    `a rollback reports the unreachable node ${downNode} as skipped, and a second rollback reverts it`,
     ["a1", "s1", "s2", "s3", "w1"],
     async (cluster) => {
       await cluster.run({ archive });
@@ -282,11 +287,11 @@ for (const downNode of ["a1", "s3", "w1"])
       expect(cluster.versions()).toEqual(
         cluster.nodes.map(({ name }) => (name === downNode ? newVersion : oldVersion)),
       );
-      expect(await failureOf(cluster.run({ rollback: true }))).toContain(`${downNode}: it is unreachable`);
+      expect(await errorMessageOf(cluster.run({ rollback: true }))).toContain(`${downNode}: it is unreachable`);
       cluster.node(downNode).isDown = false;
       await cluster.run({ rollback: true });
       expect(cluster.versions()).toEqual(Array(5).fill(oldVersion));
-      expect(await failureOf(cluster.run({ rollback: true }))).toContain("there is nothing to roll back");
+      expect(await errorMessageOf(cluster.run({ rollback: true }))).toContain("there is nothing to roll back");
     },
   );
 
@@ -303,13 +308,13 @@ scenario("a rollback skips a node that goes down before its executable is staged
 scenario("a rollback does not change a node that was upgraded manually", ["s1", "s2"], async (cluster) => {
   await cluster.run({ archive });
   cluster.node("s2").status.version = "0.4.0";
-  await cluster.run({ archive: laterArchive });
+  await cluster.run({ archive: laterReleaseArchive });
   await cluster.run({ rollback: true });
   expect(cluster.versions()).toEqual([newVersion, "0.4.0"]);
 });
 
 scenario(
-  "a rollback also reverts nodes that an earlier run of the same upgrade changed",
+  "if an upgrade took several runs, a rollback reverts the nodes of every run",
   ["s1", "s2", "s3"],
   async (cluster) => {
     cluster.node("s3").fault = "crashes";
@@ -323,22 +328,24 @@ scenario(
 
 for (const armNode of ["s1", "s2", "a1"])
   scenario(
-    `each node gets the archive for its architecture, if ${armNode} is arm64`,
+    `each node gets the archive for its architecture (${armNode} is arm64)`,
     ["a1", "s1", "s2"],
     async (cluster) => {
       // A node that runs an older Wherry release reports no architecture, and is assumed to be amd64.
       for (const { name, status } of cluster.nodes)
         status.architecture = name === armNode ? "arm64" : name === "s1" ? "amd64" : undefined;
-      expect(await failureOf(cluster.run({ archive }))).toContain(
+      expect(await errorMessageOf(cluster.run({ archive }))).toContain(
         `${armNode}: it needs an archive for arm64, but got only amd64`,
       );
-      expect(await failureOf(cluster.run({ archive: armArchive }))).toContain("it needs an archive for amd64");
-      expect(await failureOf(cluster.run({ archive, otherArchives: [laterArchive] }))).toContain("two of the archives");
-      expect([cluster.upgrade, cluster.backups]).toEqual([undefined, 0]);
-      expect((await cluster.run({ archive: laterArchive, otherArchives: [armArchive] })).error).toContain(
+      expect(await errorMessageOf(cluster.run({ archive: armArchive }))).toContain("it needs an archive for amd64");
+      expect(await errorMessageOf(cluster.run({ archive, otherArchives: [laterReleaseArchive] }))).toContain(
+        "two of the archives",
+      );
+      expect([cluster.upgrade, cluster.backupCount]).toEqual([undefined, 0]);
+      expect((await cluster.run({ archive: laterReleaseArchive, otherArchives: [armArchive] })).error).toContain(
         "of one release",
       );
-      expect(cluster.restarts).toEqual([]);
+      expect(cluster.restartedNodes).toEqual([]);
       await cluster.run({ archive, otherArchives: [armArchive] });
       expect(cluster.versions()).toEqual([newVersion, newVersion, newVersion]);
     },

@@ -17,12 +17,12 @@ const pollMs = 500;
  * The soak time is how long a restarted node must stay ready before the upgrade continues. This short soak time applies
  * if the version is already known to work, as in a rollback.
  */
-const settleMs = 2000;
+const shortSoakMs = 2000;
 /**
  * The time allowed for a node's two shutdowns. An upgrade restarts a node twice: first to try the new version, and then
  * to install it.
  */
-const shutdownMs = 60_000;
+const shutdownAllowanceMs = 60_000;
 
 /** An error that fails the upgrade. Other errors are retried until the step's deadline. */
 class UpgradeFailed extends Error {}
@@ -40,7 +40,7 @@ export async function runUpgrade(cluster: UpgradeCluster, log: Log, signal: Abor
     // During an upgrade, storage formats are pinned to those that the oldest release can read. Remove the pin even if
     // no upgrade is stored, because a cluster that was restored from a backup may still have it.
     if (upgrade === undefined || !isRunning(upgrade)) return unpinFormats(cluster.client);
-    const next = await new Step(cluster, upgrade, signal).run();
+    const next = await new UpgradeStep(cluster, upgrade, signal).run();
     if (signal.aborted) return;
     if (isRunning(next)) {
       await cluster.save(next, revision);
@@ -69,13 +69,13 @@ function nextToRestart({ nodes }: Upgrade, leader: string): NodeProgress | undef
  */
 function soakMsOf(node: NodeProgress, { archive, nodes, soakSeconds, timeoutSeconds }: Upgrade): number {
   // An upgrade without an archive is a rollback.
-  if (archive === undefined) return settleMs;
+  if (archive === undefined) return shortSoakMs;
   const isLast = nodes.every(({ state }) => state !== "staged");
-  const isProven = nodes.some(
+  const isSimilarNodeUpgraded = nodes.some(
     ({ state, role, architecture }) => state === "done" && role === node.role && architecture === node.architecture,
   );
   const soakMs = soakSeconds === undefined ? legacySoakTimeMs(timeoutSeconds * 1000) : soakSeconds * 1000;
-  return isLast && isProven ? Math.min(soakMs, settleMs) : soakMs;
+  return isLast && isSimilarNodeUpgraded ? Math.min(soakMs, shortSoakMs) : soakMs;
 }
 
 function throwIfFailed(id: string, { attempt, version, crashes = 0 }: NodeStatus): void {
@@ -84,13 +84,13 @@ function throwIfFailed(id: string, { attempt, version, crashes = 0 }: NodeStatus
   if (crashes > 0) throw new UpgradeFailed(`version ${version} crashed after it was installed; see the node's log`);
 }
 
-class Step {
+class UpgradeStep {
   readonly #cluster: UpgradeCluster;
   readonly #upgrade: Upgrade;
   readonly #signal: AbortSignal;
   readonly #timeoutMs: number;
   /** The node that is marked as failed if the step fails. */
-  #node: NodeProgress | undefined;
+  #currentNode: NodeProgress | undefined;
 
   constructor(cluster: UpgradeCluster, upgrade: Upgrade, signal: AbortSignal) {
     this.#cluster = cluster;
@@ -104,7 +104,7 @@ class Step {
     try {
       return await this.#advance();
     } catch (error) {
-      const node = this.#node;
+      const node = this.#currentNode;
       if (node === undefined) return { ...this.#upgrade, phase: "failed", error: describeError(error) };
       return {
         ...this.#withNodeState(node, "failed"),
@@ -116,7 +116,8 @@ class Step {
 
   async #advance(): Promise<Upgrade> {
     const upgrade = this.#upgrade;
-    const find = (wantedState: NodeProgress["state"]) => upgrade.nodes.find(({ state }) => state === wantedState);
+    const findNodeInState = (wantedState: NodeProgress["state"]) =>
+      upgrade.nodes.find(({ state }) => state === wantedState);
     if (upgrade.nodes.every(({ state }) => state === "done" || state === "unchanged")) {
       await this.#checkUpgradedNodes();
       return { ...upgrade, phase: "succeeded" };
@@ -127,7 +128,7 @@ class Step {
       });
       return { ...upgrade, ...(backup === undefined ? {} : { backup }), phase: "staging" };
     }
-    const [pendingNode, restartingNode] = [find("pending"), find("restarting")];
+    const [pendingNode, restartingNode] = [findNodeInState("pending"), findNodeInState("restarting")];
     if (pendingNode !== undefined)
       return this.#stage(pendingNode).catch((error: unknown) => this.#skipOrRethrow(pendingNode, error));
     if (restartingNode !== undefined) return this.#restart(restartingNode);
@@ -141,18 +142,18 @@ class Step {
   }
 
   async #stage(node: NodeProgress): Promise<Upgrade> {
-    this.#node = node;
+    this.#currentNode = node;
     const cluster = this.#cluster;
-    const source = this.#upgrade.archive;
-    const archive = source && { ...source, ...node.archive };
+    const defaultArchive = this.#upgrade.archive;
+    const archive = defaultArchive && { ...defaultArchive, ...node.archive };
     const retry = <T>(action: () => Promise<T>) =>
       this.#retryUntil("cannot stage the executable", this.#timeoutMs, action);
     if (archive !== undefined && archive.node !== node.name) {
       const { sha256, size } = archive;
       for (let offset = 0; offset < size; offset += chunkBytes)
         await retry(async () => {
-          const archiveSource = { name: archive.node, role: "server" } as const;
-          const { data = "" } = await cluster.call(archiveSource, { type: "read", sha256, offset });
+          const archiveServer = { name: archive.node, role: "server" } as const;
+          const { data = "" } = await cluster.call(archiveServer, { type: "read", sha256, offset });
           await cluster.call(node, { type: "write", sha256, size, offset, data });
         });
     }
@@ -179,7 +180,7 @@ class Step {
     const { id, archive, nodes } = this.#upgrade;
     if (archive === undefined) return;
     for (const node of nodes.filter(({ state }) => state === "done")) {
-      this.#node = node;
+      this.#currentNode = node;
       await this.#retryUntil("it stopped responding after its upgrade", this.#timeoutMs, async () => {
         const status = await this.#cluster.call(node, { type: "status" });
         throwIfFailed(id, status);
@@ -187,7 +188,7 @@ class Step {
         if (!status.isReady) throw new Error("it is not ready");
       });
     }
-    this.#node = undefined;
+    this.#currentNode = undefined;
   }
 
   async #pinFormats(): Promise<Upgrade> {
@@ -232,11 +233,11 @@ class Step {
   }
 
   async #restart(node: NodeProgress): Promise<Upgrade> {
-    this.#node = node;
+    this.#currentNode = node;
     const cluster = this.#cluster;
     const { id, backup } = this.#upgrade;
     const soakMs = soakMsOf(node, this.#upgrade);
-    const timeoutMs = 2 * this.#timeoutMs + soakMs + shutdownMs;
+    const timeoutMs = 2 * this.#timeoutMs + soakMs + shutdownAllowanceMs;
     let readySinceMs: number | undefined;
     await this.#retryUntil("it did not come back; check that host", timeoutMs, async () => {
       const sinceMs = readySinceMs ?? cluster.clock.monotonicMs();
@@ -265,7 +266,7 @@ class Step {
    * Retries `action` until it succeeds. After `timeoutMs`, throws TimedOut with a message that starts with
    * `errorPrefix`.
    */
-  async #retryUntil<T>(failure: string, timeoutMs: number, action: () => Promise<T>): Promise<T> {
+  async #retryUntil<T>(errorPrefix: string, timeoutMs: number, action: () => Promise<T>): Promise<T> {
     const { clock } = this.#cluster;
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     for (;;) {
@@ -276,7 +277,7 @@ class Step {
         const isFinal = error instanceof StatusError && (error.code === 422 || error.reason === "VersionTooOld");
         if (isFinal || error instanceof UpgradeFailed) throw error;
         if (clock.monotonicMs() >= deadlineMs)
-          throw new TimedOut(`${failure} (after ${timeoutMs / 1000} s: ${describeError(error)})`);
+          throw new TimedOut(`${errorPrefix} (after ${timeoutMs / 1000} s: ${describeError(error)})`);
       }
       await sleep(clock, pollMs, this.#signal);
     }

@@ -11,7 +11,7 @@ const StoredRequirement = z.object({
 });
 const requirementPath = (dataDir: string) => `${dataDir}/minimum-version.json`;
 
-async function read(disk: Disk, dataDir: string): Promise<Requirement | "damaged" | undefined> {
+async function readRequirement(disk: Disk, dataDir: string): Promise<Requirement | "damaged" | undefined> {
   if (!(await disk.exists(requirementPath(dataDir)))) return undefined;
   const text = new TextDecoder().decode(await disk.readFile(requirementPath(dataDir)));
   try {
@@ -23,7 +23,7 @@ async function read(disk: Disk, dataDir: string): Promise<Requirement | "damaged
 
 /** Returns the reason why `version` must not open the data directory, or undefined if it may. */
 export async function whyTooOld(disk: Disk, dataDir: string, version: string): Promise<string | undefined> {
-  const requirement = await read(disk, dataDir);
+  const requirement = await readRequirement(disk, dataDir);
   if (requirement === "damaged")
     return `cannot tell which version the data directory requires, because ${requirementPath(dataDir)} is damaged. If this is the newest version that has run here, delete that file`;
   if (requirement === undefined || !isOlderRelease(version, requirement.release)) return undefined;
@@ -31,9 +31,9 @@ export async function whyTooOld(disk: Disk, dataDir: string, version: string): P
 }
 
 /** Records the minimum version for the data directory, unless the recorded minimum is already at least as high. */
-export async function requireVersion(disk: Disk, dataDir: string, requirement: Requirement): Promise<void> {
+export async function recordMinimumVersion(disk: Disk, dataDir: string, requirement: Requirement): Promise<void> {
   if (releaseOf(requirement.release) === undefined) return;
-  const current = await read(disk, dataDir);
+  const current = await readRequirement(disk, dataDir);
   if (typeof current === "object" && !isOlderRelease(current.release, requirement.release)) return;
   await disk.writeFileAtomic(requirementPath(dataDir), new TextEncoder().encode(`${JSON.stringify(requirement)}\n`));
 }

@@ -83,7 +83,7 @@ export type NodeStatus = z.infer<typeof NodeStatus>;
  * Handles upgrade requests for one node's executable. Throws a 422 StatusError if a request cannot succeed until a user
  * intervenes.
  */
-export interface Installation {
+export interface NodeUpgradeHandler {
   handle(request: NodeRequest): Promise<NodeStatus>;
 }
 

@@ -10,5 +10,5 @@ export const archivePath = `${upgradePath}/archive`;
 
 export const chunkBytes = 1024 * 1024;
 
-export const isRunning = ({ phase }: { readonly phase: string }): boolean =>
+export const isUpgradeRunning = ({ phase }: { readonly phase: string }): boolean =>
   phase !== "succeeded" && phase !== "failed";

@@ -15,19 +15,19 @@ export const conflictError = (message: string) => new StatusError(409, "Conflict
 type Plan = Pick<Upgrade, "version" | "nodes" | "archive">;
 
 /** A node's status, or the error if the status request failed. */
-interface Report {
+interface NodeStatusResult {
   readonly node: UpgradeNode;
   readonly status?: NodeStatus;
   readonly error?: unknown;
 }
 
-async function collectStatuses(cluster: UpgradeCluster): Promise<Report[]> {
-  const report = (node: UpgradeNode): Promise<Report> =>
+async function collectStatuses(cluster: UpgradeCluster): Promise<NodeStatusResult[]> {
+  const fetchStatus = (node: UpgradeNode): Promise<NodeStatusResult> =>
     cluster.call(node, { type: "status" }).then(
       (status) => ({ node, status }),
       (error: unknown) => ({ node, error }),
     );
-  return Promise.all((await cluster.nodes()).map(report));
+  return Promise.all((await cluster.nodes()).map(fetchStatus));
 }
 
 const architectureOf = (status: NodeStatus) => status.architecture ?? "amd64";
@@ -35,14 +35,14 @@ const architectureOf = (status: NodeStatus) => status.architecture ?? "amd64";
 /** Plans an upgrade. `archiveNodeName` is the node that stores the uploaded archives. */
 export async function planUpgrade(
   cluster: UpgradeCluster,
-  archiveServer: string,
-  uploaded: readonly ArchiveInfo[],
+  archiveNodeName: string,
+  uploadedArchives: readonly ArchiveInfo[],
   lastUpgrade: Upgrade | undefined,
 ): Promise<Plan> {
-  const archiveNode = { name: archiveServer, role: "server" } as const;
+  const archiveNode = { name: archiveNodeName, role: "server" } as const;
   const archiveNodeStatus = await cluster.call(archiveNode, { type: "status" });
   const archives = new Map<string, ArchiveInfo>();
-  for (const { sha256, size } of uploaded) {
+  for (const { sha256, size } of uploadedArchives) {
     const inspectedArchitecture =
       archiveNodeStatus.architecture && (await cluster.call(archiveNode, { type: "inspect", sha256 })).data;
     // If the archive's architecture is unknown, assume that it matches `archiveNode`. If that guess is wrong, the node
@@ -56,7 +56,7 @@ export async function planUpgrade(
   }
   const describeMissingArchive = (architecture: string) =>
     `it needs an archive for ${architecture}, but got only ${[...archives.keys()].join(" and ")}; specify wherry-VERSION-linux-${architecture}.tar.xz`;
-  const reports = await collectStatuses(cluster);
+  const statusResults = await collectStatuses(cluster);
   const archive = archives.get(architectureOf(archiveNodeStatus));
   // The only way to learn the new version is to run the executable. A "stage" request makes `archiveNode` unpack the
   // executable and report its version.
@@ -64,9 +64,9 @@ export async function planUpgrade(
 
   const problems: string[] = [];
   const nodes: NodeProgress[] = [];
-  for (const { node, status, error } of reports) {
+  for (const { node, status, error } of statusResults) {
     if (status === undefined) {
-      problems.push(`${node.name}: ${whyNoStatus(error)}`);
+      problems.push(`${node.name}: ${describeStatusError(error)}`);
       continue;
     }
     const [from, architecture] = [status.version, architectureOf(status)];
@@ -85,9 +85,9 @@ export async function planUpgrade(
     nodes.push(nodeArchive === archive ? progress : { ...progress, archive: nodeArchive });
   }
   if (problems.length > 0 || archive === undefined || version === undefined)
-    throw nodesNotReadyError("upgraded", problems);
+    throw blockedNodesError("upgraded", problems);
   if (nodes.some(({ state }) => state === "pending")) await checkVersion(cluster.client, version);
-  return { version, nodes, archive: { ...archive, node: archiveServer } };
+  return { version, nodes, archive: { ...archive, node: archiveNodeName } };
 }
 
 export async function planRollback(cluster: UpgradeCluster, lastUpgrade: Upgrade | undefined): Promise<Plan> {
@@ -117,11 +117,11 @@ export async function planRollback(cluster: UpgradeCluster, lastUpgrade: Upgrade
     if (blocker !== undefined) problems.push(`${node.name}: ${blocker}`);
     return [{ ...unchanged, to: originalVersion, state: "pending" }];
   });
-  if (problems.length > 0) throw nodesNotReadyError("rolled back", problems);
+  if (problems.length > 0) throw blockedNodesError("rolled back", problems);
   const targetVersions = new Set(nodes.filter(({ state }) => state === "pending").map(({ to }) => to));
   if (targetVersions.size === 0) {
     const skipped = nodes.flatMap(({ name, skipped }) => (skipped === undefined ? [] : `${name}: ${skipped}`));
-    if (skipped.length > 0) throw nodesNotReadyError("rolled back", skipped);
+    if (skipped.length > 0) throw blockedNodesError("rolled back", skipped);
     throw conflictError(`there is nothing to roll back: no node runs ${version} as a result of the last upgrade`);
   }
   for (const target of targetVersions) await checkVersion(cluster.client, target);
@@ -143,10 +143,10 @@ function versionBeforeUpgrade(lastUpgrade: Upgrade, name: string, status: NodeSt
 /** Returns why the node cannot switch to version `to`. Nothing blocks the switch if that version is already on disk. */
 const blockerOf = ({ blocker, replacement }: NodeStatus, to: string) => (replacement === to ? undefined : blocker);
 
-const nodesNotReadyError = (verb: string, problems: string[]) =>
+const blockedNodesError = (verb: string, problems: string[]) =>
   conflictError(`nothing was changed, because these nodes cannot be ${verb}:\n  ${problems.sort().join("\n  ")}`);
 
-function whyNoStatus(error: unknown): string {
+function describeStatusError(error: unknown): string {
   if (error instanceof StatusError && error.code === 501)
     return "its release does not support wherry upgrade; upgrade it manually once, as the upgrade guide describes";
   return `${describeError(error)}; start the node, or remove it from the cluster`;

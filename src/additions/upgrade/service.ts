@@ -70,18 +70,18 @@ export function upgradeService(cluster: UpgradeCluster, random: Random): Upgrade
  */
 async function withLaterRollbacks(cluster: UpgradeCluster, upgrade: Upgrade): Promise<Upgrade> {
   if (isRunning(upgrade) || upgrade.archive === undefined) return upgrade;
-  const finished = new AbortController();
-  const timeout = sleep(cluster.clock, statusTimeoutMs, finished.signal).then(() => undefined);
+  const timeoutController = new AbortController();
+  const timeout = sleep(cluster.clock, statusTimeoutMs, timeoutController.signal).then(() => undefined);
   const errors: string[] = [];
-  const check = async (node: NodeProgress): Promise<NodeProgress> => {
+  const markIfRolledBack = async (node: NodeProgress): Promise<NodeProgress> => {
     if (node.state !== "done") return node;
     const status = await Promise.race([cluster.call(node, { type: "status" }), timeout]).catch(() => undefined);
     if (status?.attempt?.id !== upgrade.id || status.attempt.phase !== "failed") return node;
     errors.push(`node "${node.name}": rolled back to ${node.from}: ${status.attempt.error}`);
     return { ...node, state: "failed" };
   };
-  const nodes = await Promise.all(upgrade.nodes.map(check));
-  finished.abort();
+  const nodes = await Promise.all(upgrade.nodes.map(markIfRolledBack));
+  timeoutController.abort();
   if (errors.length === 0) return upgrade;
   return { ...upgrade, nodes, phase: "failed", error: [upgrade.error ?? [], errors.sort()].flat().join("; ") };
 }

@@ -2,23 +2,23 @@ import { Client } from "../../client/client.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import { connectionTransport } from "../../client/rest/connection_transport.ts";
 import type { Clock } from "../../env/clock.ts";
-import { nodeCaller } from "../rpc/caller.ts";
-import type { NodeCaller } from "../rpc/operation.ts";
+import { createNodeRpcClient } from "../rpc/caller.ts";
+import type { NodeRpcClient } from "../rpc/operation.ts";
 import { nodeOperationPath } from "../wherry_api/storage/node_operations.ts";
 
 /** The dependencies for coordinating work on volumes. The CLI, a server and the console can each provide them. */
 export interface VolumeCluster {
   readonly client: Client;
-  readonly caller: NodeCaller;
+  readonly nodeRpc: NodeRpcClient;
   readonly clock: Clock;
 }
 
 /** Returns a `VolumeCluster` that sends all requests through `api`, with the permissions of that client. */
 export function connectedCluster(api: RestClient, clock: Clock): VolumeCluster {
-  const caller = nodeCaller(
+  const nodeRpc = createNodeRpcClient(
     ({ nodeName, operation, body, signal }) =>
       api.stream({ method: "POST", path: nodeOperationPath(nodeName, operation), body }, signal),
     clock,
   );
-  return { client: new Client(connectionTransport(api)), caller, clock };
+  return { client: new Client(connectionTransport(api)), nodeRpc, clock };
 }

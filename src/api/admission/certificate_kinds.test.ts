@@ -21,11 +21,11 @@ const signerName = "example.com/signer";
 const clusterScope = { namespace: undefined };
 const user = (name: string): Identity => ({ name, groups: ["system:authenticated"] });
 const nodeIdentity: Identity = { name: "system:node:boat", groups: ["system:nodes", "system:authenticated"] };
-const messageOf = async (work: Promise<unknown>) => (await rejectionOf(work)).message;
+const rejectionMessageOf = async (work: Promise<unknown>) => (await rejectionOf(work)).message;
 
 let cluster: TestCluster;
 
-async function grant(name: string, signerVerb?: string): Promise<void> {
+async function grantAccess(name: string, signerVerb?: string): Promise<void> {
   const apiGroups = ["certificates.k8s.io"];
   const rules = [
     { apiGroups, verbs: ["*"], resources: ["clustertrustbundles", "podcertificaterequests/status"] },
@@ -44,9 +44,9 @@ async function grant(name: string, signerVerb?: string): Promise<void> {
 
 beforeAll(async () => {
   cluster = await TestCluster.started();
-  await grant("writer");
-  await grant("attester", "attest");
-  await grant("signer", "sign");
+  await grantAccess("writer");
+  await grantAccess("attester", "attest");
+  await grantAccess("signer", "sign");
   await cluster.create("nodes", { metadata: { name: "boat" } }, clusterScope);
   for (const [name, nodeName] of [
     ["mine", "boat"],
@@ -72,22 +72,24 @@ describe("a ClusterTrustBundle", () => {
     ["entry 0 has PEM block headers", ca.replace("\n", "\nA: b\n\n")],
     ["entry 0 does not parse as X.509", "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----"],
   ])("is rejected with: %s", async (message, trustBundle) => {
-    expect(await messageOf(create("bad", { trustBundle }))).toContain(message);
+    expect(await rejectionMessageOf(create("bad", { trustBundle }))).toContain(message);
   });
 
-  test("accepts CRLF line endings, requires the signer's name prefix, and has an immutable signer", async () => {
-    const plain = await create("plain", { trustBundle: ca.replaceAll("\n", "\r\n") }, user("writer"));
-    expect(await messageOf(create("a:b", { trustBundle: ca }))).toContain('must not have ":"');
-    expect(await messageOf(create("other", { signerName, trustBundle: ca }))).toContain("prefix example.com:signer:");
-    const changed = { ...plain, spec: { signerName, trustBundle: ca } };
-    expect(await messageOf(cluster.update("clustertrustbundles", "plain", changed, clusterScope))).toContain(
+  test("accepts CRLF line endings, must have its signer as a name prefix, and cannot change its signer", async () => {
+    const bundleWithoutSigner = await create("plain", { trustBundle: ca.replaceAll("\n", "\r\n") }, user("writer"));
+    expect(await rejectionMessageOf(create("a:b", { trustBundle: ca }))).toContain('must not have ":"');
+    expect(await rejectionMessageOf(create("other", { signerName, trustBundle: ca }))).toContain(
+      "prefix example.com:signer:",
+    );
+    const changed = { ...bundleWithoutSigner, spec: { signerName, trustBundle: ca } };
+    expect(await rejectionMessageOf(cluster.update("clustertrustbundles", "plain", changed, clusterScope))).toContain(
       "immutable",
     );
   });
 
   test("requires the attest permission on its signer, even for a label change", async () => {
     const [name, spec] = ["example.com:signer:a", { signerName, trustBundle: ca }];
-    expect(await messageOf(create(name, spec, user("writer")))).toContain("not permitted to attest");
+    expect(await rejectionMessageOf(create(name, spec, user("writer")))).toContain("not permitted to attest");
     await create(name, spec);
     const patch = (metadata: Fields) =>
       cluster.patch(
@@ -97,7 +99,7 @@ describe("a ClusterTrustBundle", () => {
         { metadata },
         { ...clusterScope, identity: user("writer") },
       );
-    expect(await messageOf(patch({ labels: { live: "yes" } }))).toContain("not permitted to attest");
+    expect(await rejectionMessageOf(patch({ labels: { live: "yes" } }))).toContain("not permitted to attest");
     await patch({ finalizers: ["example.com/hold"] });
     const selector = { fieldSelector: `spec.signerName=${signerName}` };
     expect(
@@ -110,7 +112,7 @@ describe("a PodCertificateRequest", () => {
   const plural = "podcertificaterequests";
   const asNode = { identity: nodeIdentity };
 
-  async function request(specOverrides: Fields = {}, pod = "mine", keyType = "ECDSAP256"): Promise<Fields> {
+  async function createRequest(specOverrides: Fields = {}, pod = "mine", keyType = "ECDSAP256"): Promise<Fields> {
     const uid = async (resource: string, name: string, scope = {}) =>
       valueAt(await cluster.get(resource, name, scope), "metadata.uid");
     const spec = {
@@ -170,7 +172,7 @@ describe("a PodCertificateRequest", () => {
   test.each([...podKeyTypes])(
     "is accepted and issued for a %s key",
     async (keyType) => {
-      const created = await request({}, "mine", keyType);
+      const created = await createRequest({}, "mine", keyType);
       expect(valueAt(created, "spec.maxExpirationSeconds")).toBe(86_400);
       expect(valueAt(await updateStatus(created, await issuedStatus(created)), "status.conditions.0.type")).toBe(
         "Issued",
@@ -181,25 +183,31 @@ describe("a PodCertificateRequest", () => {
 
   test("is rejected if its stub request has a bad signature or is truncated, or if a field is invalid", async () => {
     const der = Buffer.from((await createStubRequest("ED25519")).requestBase64, "base64");
-    const send = (bytes: Buffer) => messageOf(request({ stubPKCS10Request: bytes.toString("base64") }));
+    const send = (bytes: Buffer) => rejectionMessageOf(createRequest({ stubPKCS10Request: bytes.toString("base64") }));
     expect(await send(Buffer.concat([der.subarray(0, -8), Buffer.alloc(8)]))).toContain("invalid signature");
     for (const length of [1, 2, 3, 40, der.length - 1])
       expect(await send(der.subarray(0, length))).toContain("valid PKCS#10");
-    expect(await messageOf(request({ maxExpirationSeconds: 60 }))).toContain("range [3600, 7862400]");
-    expect(await messageOf(request({ unverifiedUserAnnotations: { plain: "" } }))).toContain("domain-prefixed");
+    expect(await rejectionMessageOf(createRequest({ maxExpirationSeconds: 60 }))).toContain("range [3600, 7862400]");
+    expect(await rejectionMessageOf(createRequest({ unverifiedUserAnnotations: { plain: "" } }))).toContain(
+      "domain-prefixed",
+    );
   });
 
-  test("is rejected if any field does not match the requesting node's pod", async () => {
-    expect(await messageOf(request({}, "theirs"))).toContain('is not running on node "boat"');
-    expect(await messageOf(request({ nodeName: "ship" }, "theirs"))).toContain("not the requesting node");
-    expect(await messageOf(request({ serviceAccountName: "theirs" }))).toContain("differs from running pod");
-    expect(await messageOf(request({ signerName: "example.com/other" }))).toContain("does not mount");
+  test("is rejected unless its fields match a pod on the requesting node", async () => {
+    expect(await rejectionMessageOf(createRequest({}, "theirs"))).toContain('is not running on node "boat"');
+    expect(await rejectionMessageOf(createRequest({ nodeName: "ship" }, "theirs"))).toContain(
+      "not the requesting node",
+    );
+    expect(await rejectionMessageOf(createRequest({ serviceAccountName: "theirs" }))).toContain(
+      "differs from running pod",
+    );
+    expect(await rejectionMessageOf(createRequest({ signerName: "example.com/other" }))).toContain("does not mount");
     for (const field of ["podUID", "nodeUID", "serviceAccountUID"])
-      expect(await messageOf(request({ [field]: "stale" }))).toContain('UID "stale"');
+      expect(await rejectionMessageOf(createRequest({ [field]: "stale" }))).toContain('UID "stale"');
   });
 
   test("can be read only by its own node, which cannot issue or deny it", async () => {
-    const created = await request();
+    const created = await createRequest();
     const name = String(valueAt(created, "metadata.name"));
     const fieldSelector = `spec.nodeName=boat,metadata.name=${name}`;
     expect(await cluster.list(plural, { fieldSelector }, asNode)).toHaveLength(1);
@@ -215,9 +223,11 @@ describe("a PodCertificateRequest", () => {
   });
 
   test("can be issued or denied only once, and only with the sign permission and a matching certificate", async () => {
-    const [created, other] = [await request(), await request()];
+    const [created, other] = [await createRequest(), await createRequest()];
     const validStatus = await issuedStatus(created);
-    expect(await messageOf(updateStatus(created, validStatus, user("writer")))).toContain('is not permitted to "sign"');
+    expect(await rejectionMessageOf(updateStatus(created, validStatus, user("writer")))).toContain(
+      'is not permitted to "sign"',
+    );
     const cases: [string, Fields][] = [
       ["not issued to the requested public key", await issuedStatus(other)],
       ["within 5 minutes", await issuedStatus(created, { fromMinutes: -6 })],
@@ -229,9 +239,10 @@ describe("a PodCertificateRequest", () => {
       ["at most one condition", { conditions: [condition("Denied"), condition("Failed")] }],
       ["immutable unless transitioning", { ...validStatus, conditions: [] }],
     ];
-    for (const [message, status] of cases) expect(await messageOf(updateStatus(created, status))).toContain(message);
+    for (const [message, status] of cases)
+      expect(await rejectionMessageOf(updateStatus(created, status))).toContain(message);
     const denied = await updateStatus(created, { conditions: [condition("Denied")] });
-    expect(await messageOf(updateStatus(denied, validStatus))).toContain("immutable after");
+    expect(await rejectionMessageOf(updateStatus(denied, validStatus))).toContain("immutable after");
   });
 });
 
@@ -254,5 +265,5 @@ test.each([
     containers: [{ name: "a", image: "x" }],
     volumes: [{ name: "v", projected: { sources } }],
   };
-  expect(await messageOf(cluster.create("pods", { metadata: { name: "bad" }, spec }))).toContain(message);
+  expect(await rejectionMessageOf(cluster.create("pods", { metadata: { name: "bad" }, spec }))).toContain(message);
 });

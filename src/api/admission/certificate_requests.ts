@@ -1,7 +1,7 @@
 import { builtInSigners } from "../../kinds/certificates/certificate_signing_request.ts";
 import { forbiddenValue, invalid } from "../../kinds/meta/status_error.ts";
 import { isRecord } from "../../lib/record.ts";
-import { type Authorizer, forbiddenObject } from "../authorization.ts";
+import { type Authorizer, forbiddenObjectError } from "../authorization.ts";
 import type { Identity } from "../core.ts";
 import { type ApiObject, equalJson, type Fields, type StoredObject } from "../registry/object.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
@@ -9,7 +9,7 @@ import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 const certificatesGroup = "certificates.k8s.io";
 
 /** The DER encodings of O=system:masters: the OID 2.5.4.10, then a 14-character UTF8String or PrintableString. */
-const mastersInDer = ["\f", "\x13"].map((type) => `\x06\x03\x55\x04\x0a${type}\x0esystem:masters`);
+const mastersDerEncodings = ["\f", "\x13"].map((type) => `\x06\x03\x55\x04\x0a${type}\x0esystem:masters`);
 
 /**
  * Records the requesting user in a CertificateSigningRequest (CSR), and implements these Kubernetes plugins:
@@ -17,7 +17,7 @@ const mastersInDer = ["\f", "\x13"].map((type) => `\x06\x03\x55\x04\x0a${type}\x
  * - CertificateSigning: setting the issued certificate or a Failed condition requires the verb `sign`.
  * - CertificateSubjectRestriction: client certificates for system:masters, which bypasses RBAC, are rejected.
  */
-export class CertificateRequests implements AdmissionPlugin {
+export class CertificateAdmission implements AdmissionPlugin {
   readonly name = "CertificateRequests";
   readonly #authorizer: Authorizer;
 
@@ -42,7 +42,7 @@ export class CertificateRequests implements AdmissionPlugin {
     if (requestGroup !== certificatesGroup) return;
     if (plural === "certificatesigningrequests") this.#validateSigningRequest(request);
     else if (plural === "clustertrustbundles") this.#validateBundle(request);
-    else if (plural === "podcertificaterequests") this.#validatePodRequest(request);
+    else if (plural === "podcertificaterequests") this.#validatePodCertificateRequest(request);
   }
 
   /**
@@ -52,13 +52,13 @@ export class CertificateRequests implements AdmissionPlugin {
   #validateBundle({ kind, name, identity, object, old }: AdmissionRequest): void {
     const signer = signerOf(object);
     if (object === undefined || signer === "" || this.#isAllowed(identity, "attest", signer)) return;
-    const content = ({ spec, metadata }: ApiObject | StoredObject) => [
+    const attestedFields = ({ spec, metadata }: ApiObject | StoredObject) => [
       spec,
       metadata.labels ?? {},
       metadata.annotations ?? {},
     ];
-    if (old !== undefined && equalJson(content(object), content(old))) return;
-    throw forbiddenObject(
+    if (old !== undefined && equalJson(attestedFields(object), attestedFields(old))) return;
+    throw forbiddenObjectError(
       { group: certificatesGroup, resource: kind.plural },
       name,
       `user not permitted to attest for signerName ${JSON.stringify(signer)}`,
@@ -69,7 +69,7 @@ export class CertificateRequests implements AdmissionPlugin {
    * Checks that a user who changes a PodCertificateRequest's status has the verb `sign` on its signer. Kubernetes
    * reports a denial as a validation error, not as 403.
    */
-  #validatePodRequest({ kind, name, subresource, identity, object, old }: AdmissionRequest): void {
+  #validatePodCertificateRequest({ kind, name, subresource, identity, object, old }: AdmissionRequest): void {
     const signer = signerOf(old);
     if (subresource !== "status" || equalJson(object?.status, old?.status) || this.#isAllowed(identity, "sign", signer))
       return;
@@ -78,8 +78,8 @@ export class CertificateRequests implements AdmissionPlugin {
   }
 
   #validateSigningRequest({ kind, operation, subresource, name, identity, object, old }: AdmissionRequest): void {
-    if (operation === "CREATE" && signerOf(object) === builtInSigners.client && requestsMasters(object))
-      throw forbiddenObject(
+    if (operation === "CREATE" && signerOf(object) === builtInSigners.client && requestsMastersGroup(object))
+      throw forbiddenObjectError(
         { group: certificatesGroup, resource: kind.plural },
         name,
         `use of ${builtInSigners.client} signer with system:masters group is not allowed`,
@@ -91,7 +91,7 @@ export class CertificateRequests implements AdmissionPlugin {
     const signer = signerOf(old);
     const verb = subresource === "approval" ? "approve" : "sign";
     if (this.#isAllowed(identity, verb, signer)) return;
-    throw forbiddenObject(
+    throw forbiddenObjectError(
       { group: certificatesGroup, resource: kind.plural },
       name,
       `user not permitted to ${verb} requests with signerName ${JSON.stringify(signer)}`,
@@ -114,9 +114,9 @@ function signerOf(object: Readonly<Fields> | undefined): string {
 }
 
 /** Whether the CSR requests the group system:masters. Returns false for an unparsable CSR, which validation rejects. */
-function requestsMasters(csr: Readonly<Fields> | undefined): boolean {
+function requestsMastersGroup(csr: Readonly<Fields> | undefined): boolean {
   const der = derOf(csr);
-  return der !== undefined && mastersInDer.some((organisation) => der.includes(organisation));
+  return der !== undefined && mastersDerEncodings.some((organisation) => der.includes(organisation));
 }
 
 /** The CSR's DER as a binary string, or undefined if it cannot be decoded. */
@@ -137,15 +137,15 @@ const commonNameOid = "\x06\x03\x55\x04\x03";
  * Returns an error message if the node may not create this CSR. The common name of a kubelet certificate must be the
  * node's user name.
  */
-export function nodeRequestProblem(node: string, csr: Readonly<Fields> | undefined): string | undefined {
+export function nodeCsrProblem(node: string, csr: Readonly<Fields> | undefined): string | undefined {
   const signer = signerOf(csr);
   if (signer !== builtInSigners.kubeletClient && signer !== builtInSigners.kubeletServing) return undefined;
   const der = derOf(csr);
   if (der === undefined) return "unable to parse csr";
   const expectedName = `system:node:${node}`;
   // Each OID is followed by its value: a type byte, a length byte and the content.
-  const names = der.split(commonNameOid).slice(1);
+  const partsAfterOid = der.split(commonNameOid).slice(1);
   const hasOnlyNodeName =
-    names.length > 0 && names.every((rest) => rest.slice(2, 2 + rest.charCodeAt(1)) === expectedName);
+    partsAfterOid.length > 0 && partsAfterOid.every((rest) => rest.slice(2, 2 + rest.charCodeAt(1)) === expectedName);
   return hasOnlyNodeName ? undefined : `can only create a node CSR with CN=${expectedName}`;
 }

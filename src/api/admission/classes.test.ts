@@ -5,7 +5,7 @@ let cluster: TestCluster;
 beforeEach(async () => {
   cluster = await TestCluster.started();
 });
-const create = (plural: string, name: string, body: object) =>
+const createClusterScoped = (plural: string, name: string, body: object) =>
   cluster.create(plural, { metadata: { name }, ...body }, { namespace: undefined });
 const pod = (spec: object = {}) => ({
   metadata: { name: "web" },
@@ -15,8 +15,8 @@ const pod = (spec: object = {}) => ({
 describe("a pod's priority", () => {
   test("comes from its class or the default class, and is otherwise 0", async () => {
     expect((await cluster.create("pods", pod())).spec).toMatchObject({ priority: 0 });
-    await create("priorityclasses", "high", { value: 1000, preemptionPolicy: "Never" });
-    await create("priorityclasses", "usual", { value: 10, globalDefault: true });
+    await createClusterScoped("priorityclasses", "high", { value: 1000, preemptionPolicy: "Never" });
+    await createClusterScoped("priorityclasses", "usual", { value: 10, globalDefault: true });
     const withClass = { ...pod({ priorityClassName: "high" }), metadata: { name: "b" } };
     expect((await cluster.create("pods", withClass)).spec).toMatchObject({ priority: 1000, preemptionPolicy: "Never" });
     const withoutClass = { ...pod(), metadata: { name: "c" } };
@@ -26,7 +26,7 @@ describe("a pod's priority", () => {
     });
   });
 
-  test("cannot be set directly, and its class must exist", async () => {
+  test("cannot be set directly, or through a PriorityClass that does not exist", async () => {
     expect((await rejectionOf(cluster.create("pods", pod({ priority: 7 })))).message).toBe(
       'pods "web" is forbidden: the integer value of priority (7) must not be provided in pod spec; priority admission controller computed 0 from the given PriorityClass name',
     );
@@ -35,18 +35,18 @@ describe("a pod's priority", () => {
     );
   });
 
-  test("has at most one default class", async () => {
-    await create("priorityclasses", "a", { value: 1, globalDefault: true });
-    expect((await rejectionOf(create("priorityclasses", "b", { value: 1, globalDefault: true }))).message).toEndWith(
-      "PriorityClass a is already marked as default. Only one default can exist",
-    );
+  test("has an unambiguous default, because a second default PriorityClass is rejected", async () => {
+    await createClusterScoped("priorityclasses", "a", { value: 1, globalDefault: true });
+    expect(
+      (await rejectionOf(createClusterScoped("priorityclasses", "b", { value: 1, globalDefault: true }))).message,
+    ).toEndWith("PriorityClass a is already marked as default. Only one default can exist");
   });
 });
 
 test("a RuntimeClass must exist, and sets the pod's overhead and node selector", async () => {
   const overhead = { podFixed: { memory: "64Mi" } };
   const scheduling = { nodeSelector: { sandbox: "yes" } };
-  await create("runtimeclasses", "vm", { handler: "vm", overhead, scheduling });
+  await createClusterScoped("runtimeclasses", "vm", { handler: "vm", overhead, scheduling });
   const created = await cluster.create("pods", pod({ runtimeClassName: "vm" }));
   expect(created.spec).toMatchObject({ overhead: { memory: "64Mi" }, nodeSelector: { sandbox: "yes" } });
   expect((await rejectionOf(cluster.create("pods", pod({ runtimeClassName: "x" })))).message).toEndWith(
@@ -62,7 +62,7 @@ describe("a PersistentVolumeClaim", () => {
     metadata: { name: "data" },
     spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage } }, ...spec },
   });
-  const storageClass = (name: string, isDefault: boolean) =>
+  const createStorageClass = (name: string, isDefault: boolean) =>
     cluster.create(
       "storageclasses",
       {
@@ -75,10 +75,10 @@ describe("a PersistentVolumeClaim", () => {
     );
 
   test("gets the newest default StorageClass and the protection finalizer", async () => {
-    await storageClass("old", true);
+    await createStorageClass("old", true);
     cluster.clock.advance(1000);
-    await storageClass("new", true);
-    await storageClass("other", false);
+    await createStorageClass("new", true);
+    await createStorageClass("other", false);
     const created = await cluster.create("persistentvolumeclaims", claim());
     expect(valueAt(created, "spec.storageClassName")).toBe("new");
     expect(valueAt(created, "metadata.finalizers")).toEqual(["kubernetes.io/pvc-protection"]);
@@ -87,8 +87,8 @@ describe("a PersistentVolumeClaim", () => {
   });
 
   test("can be expanded only if its class allows expansion", async () => {
-    await storageClass("grows", false);
-    await storageClass("stays", false);
+    await createStorageClass("grows", false);
+    await createStorageClass("stays", false);
     for (const [storageClassName, phase, expectedError] of [
       ["stays", "Bound", "the storageclass that provisions the pvc must support resize"],
       ["grows", "Bound", ""],

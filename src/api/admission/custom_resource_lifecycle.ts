@@ -18,7 +18,7 @@ export class CustomResourceLifecycle implements AdmissionPlugin {
 
   async validate({ kind, operation, subresource, storeComparisons }: AdmissionRequest): Promise<void> {
     if (kind.custom === undefined || kind.custom.builtIn || operation !== "CREATE" || subresource !== undefined) return;
-    const key = objectKey(customResourceDefinitionKind, undefined, kind.custom.definition);
+    const key = objectKey(customResourceDefinitionKind, undefined, kind.custom.crdName);
     const entry = await this.#storage.get(key);
     if (entry === undefined) throw new StatusError(404, "NotFound", "the server could not find the requested resource");
     if (entry.object.metadata.deletionTimestamp !== undefined)

@@ -19,8 +19,8 @@ export class CustomResourceRules implements AdmissionPlugin {
     if (!needsCompiler(object.spec)) return;
     // Safe cast: both objects were already checked against the CRD kind's schema.
     const definition = object as unknown as CustomResourceDefinition;
-    const before = old as unknown as Observed<CustomResourceDefinition> | undefined;
-    const errors = validateDefinition(definition, before, await loadSchemaCompiler());
+    const oldDefinition = old as unknown as Observed<CustomResourceDefinition> | undefined;
+    const errors = validateDefinition(definition, oldDefinition, await loadSchemaCompiler());
     if (errors.length > 0) throw invalid(kind, name || (object.metadata.name ?? ""), errors);
   }
 }

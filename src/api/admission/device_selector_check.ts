@@ -1,5 +1,5 @@
 import { Environment } from "../../cel/environment.ts";
-import type { Sizes } from "../../cel/estimate.ts";
+import type { SizeLookup } from "../../cel/estimate.ts";
 import { dyn, mapOf, objectOf, parseType, string, typeText } from "../../cel/types.ts";
 import { type FieldError, forbiddenValue, invalidValue } from "../../kinds/meta/status_error.ts";
 import type { DeviceSelector } from "./device_selectors.ts";
@@ -27,7 +27,7 @@ const maxCost = 1_000_000;
  * Returns the size range of the value at a CEL path, for cost estimation. A driver name has up to 63 characters, an
  * attribute value has up to 64 characters, and a map has up to 32 entries.
  */
-const sizes: Sizes = ([, field, domain, name]) => {
+const sizeLimitsAt: SizeLookup = ([, field, domain, name]) => {
   if (field === "driver") return { min: 0, max: 63 };
   return { min: 0, max: domain !== undefined && name !== undefined ? 64 : 32 };
 };
@@ -41,6 +41,8 @@ export function selectorProblems(selectors: readonly DeviceSelector[]): FieldErr
       const actualType = typeText(program.type);
       return [invalidValue(path, expression, `must evaluate to bool or the unknown type, not ${actualType}`)];
     }
-    return program.estimate(sizes).max > maxCost ? [forbiddenValue(path, "too complex, exceeds cost limit")] : [];
+    return program.estimate(sizeLimitsAt).max > maxCost
+      ? [forbiddenValue(path, "too complex, exceeds cost limit")]
+      : [];
   });
 }

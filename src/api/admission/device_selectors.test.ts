@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
 import { selectorProblems } from "./device_selector_check.ts";
-import { deviceSelectors } from "./device_selectors.ts";
+import { findDeviceSelectors } from "./device_selectors.ts";
 
 const selectors = (...expressions: string[]) => expressions.map((expression) => ({ cel: { expression } }));
-const problems = (object: unknown) =>
-  selectorProblems(deviceSelectors(object)).map(({ field, message }) => `${field}: ${message.split("\n")[0]}`);
+const errorsOf = (object: unknown) =>
+  selectorProblems(findDeviceSelectors(object)).map(({ field, message }) => `${field}: ${message.split("\n")[0]}`);
 
 test("compiles the device selectors in all fields of a ResourceClaim", () => {
   const validExpressions = [
@@ -17,16 +17,16 @@ test("compiles the device selectors in all fields of a ResourceClaim", () => {
     { name: "b", firstAvailable: [{ selectors: selectors("device.driver") }] },
   ];
   const config = [{ opaque: { parameters: { cel: { expression: "not ours" } } } }];
-  expect(problems({ spec: { devices: { requests, config } } })).toEqual([
+  expect(errorsOf({ spec: { devices: { requests, config } } })).toEqual([
     `spec.devices.requests[0].exactly.selectors[3].cel.expression: Invalid value: "device.model == 1": compilation failed: ERROR: <input>:1:7: undefined field 'model'`,
     `spec.devices.requests[1].firstAvailable[0].selectors[0].cel.expression: Invalid value: "device.driver": must evaluate to bool or the unknown type, not string`,
   ]);
 });
 
 test("a selector that exceeds the cost limit is rejected", () => {
-  const all = "device.attributes.all(a, ";
-  const nested = `${all.repeat(5)}true${")".repeat(5)}`;
-  expect(problems({ spec: { selectors: selectors(nested) } })).toEqual([
+  const loopPrefix = "device.attributes.all(a, ";
+  const nestedLoops = `${loopPrefix.repeat(5)}true${")".repeat(5)}`;
+  expect(errorsOf({ spec: { selectors: selectors(nestedLoops) } })).toEqual([
     "spec.selectors[0].cel.expression: Forbidden: too complex, exceeds cost limit",
   ]);
 });

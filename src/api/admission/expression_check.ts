@@ -11,7 +11,7 @@ import { type FieldError, invalid } from "../../kinds/meta/status_error.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 import { equalJson } from "../registry/object.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
-import { deviceSelectors } from "./device_selectors.ts";
+import { findDeviceSelectors } from "./device_selectors.ts";
 
 /**
  * Rejects policies, webhooks and device selectors if their CEL expressions do not compile, and writes type warnings to
@@ -27,12 +27,12 @@ export class ExpressionCheck implements AdmissionPlugin {
   }
 
   mutate(request: AdmissionRequest): void | Promise<void> {
-    if (request.kind === validatingAdmissionPolicyKind && isMainResource(request))
+    if (request.kind === validatingAdmissionPolicyKind && writesMainResource(request))
       return this.#setTypeWarnings(request);
   }
 
   validate(request: AdmissionRequest): void | Promise<void> {
-    if (checkedGroups.includes(request.kind.group) && isMainResource(request)) return check(request);
+    if (checkedGroups.includes(request.kind.group) && writesMainResource(request)) return validateExpressions(request);
   }
 
   /** Writes the type warnings to the status. They are recomputed only if the spec changes. */
@@ -53,26 +53,27 @@ export class ExpressionCheck implements AdmissionPlugin {
 const checkedGroups = ["admissionregistration.k8s.io", "resource.k8s.io"];
 
 /** Whether the request writes the object itself, not a subresource. */
-const isMainResource = ({ object, subresource }: AdmissionRequest) => object !== undefined && subresource === undefined;
+const writesMainResource = ({ object, subresource }: AdmissionRequest) =>
+  object !== undefined && subresource === undefined;
 
-async function check({ kind, name, object }: AdmissionRequest): Promise<void> {
+async function validateExpressions({ kind, name, object }: AdmissionRequest): Promise<void> {
   const problems = await problemsOf(kind, object);
   if (problems.length > 0) throw invalid(kind, name, problems);
 }
 
 async function problemsOf(kind: AnyKind, object: unknown): Promise<FieldError[]> {
-  const load = () => import("./policies/problems.ts");
+  const loadPolicyChecks = () => import("./policies/problems.ts");
   if (kind === validatingAdmissionPolicyKind) {
     const { spec = {} } = checkObject(validatingAdmissionPolicyKind, object).object;
-    return (await load()).validatingPolicyProblems(spec);
+    return (await loadPolicyChecks()).validatingPolicyProblems(spec);
   }
   const mutatingPolicyKind = [mutatingAdmissionPolicyKind, mutatingAdmissionPolicyV1Kind].find((each) => each === kind);
   if (mutatingPolicyKind !== undefined) {
     const { spec = {} } = checkObject(mutatingPolicyKind, object).object;
-    return (await load()).mutatingPolicyProblems(spec);
+    return (await loadPolicyChecks()).mutatingPolicyProblems(spec);
   }
   if (kind.group === "resource.k8s.io") {
-    const selectors = deviceSelectors(object);
+    const selectors = findDeviceSelectors(object);
     if (selectors.length === 0) return [];
     return (await import("./device_selector_check.ts")).selectorProblems(selectors);
   }
@@ -81,7 +82,7 @@ async function problemsOf(kind: AnyKind, object: unknown): Promise<FieldError[]>
   );
   const webhooks = webhookKind ? (checkObject(webhookKind, object).object.webhooks ?? []) : [];
   if (webhooks.every(({ matchConditions = [] }) => matchConditions.length === 0)) return [];
-  const { conditionProblems } = await load();
+  const { conditionProblems } = await loadPolicyChecks();
   return webhooks.flatMap(({ matchConditions = [] }, index) =>
     conditionProblems(matchConditions, `webhooks[${index}].matchConditions`),
   );

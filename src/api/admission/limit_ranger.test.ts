@@ -51,11 +51,11 @@ describe("a pod is rejected", () => {
       "[minimum cpu usage per Pod is 1.  No request is specified, maximum cpu usage per Pod is 1.  No limit is specified]",
     ],
   ];
-  for (const [item, resources, text] of cases)
-    test(text, async () => {
-      const cluster = await clusterWithLimits(item);
+  for (const [limit, resources, expectedMessage] of cases)
+    test(expectedMessage, async () => {
+      const cluster = await clusterWithLimits(limit);
       const error = await rejectionOf(cluster.create("pods", pod(resources)));
-      expect(error.message).toBe(`pods "web" is forbidden: ${text}`);
+      expect(error.message).toBe(`pods "web" is forbidden: ${expectedMessage}`);
     });
 });
 
@@ -63,8 +63,8 @@ test("a pod cannot be resized beyond the limits", async () => {
   const cluster = await clusterWithLimits({ type: "Container", max: { memory: "1Gi" } });
   await cluster.create("pods", pod({ limits: { memory: "1Gi" } }));
   const resized = pod({ limits: { memory: "2Gi" }, requests: { memory: "2Gi" } });
-  const type = "application/strategic-merge-patch+json";
-  const error = await rejectionOf(cluster.patch("pods", "web", type, resized, { subresource: "resize" }));
+  const patchType = "application/strategic-merge-patch+json";
+  const error = await rejectionOf(cluster.patch("pods", "web", patchType, resized, { subresource: "resize" }));
   expect(error.message).toContain("maximum memory usage per Container is 1Gi, but limit is 2Gi");
 });
 

@@ -46,15 +46,18 @@ export class LimitRanger implements AdmissionPlugin {
     });
   }
 
-  #forEachLimitRange({ namespace }: AdmissionRequest, check: (limitRange: LimitRange) => void): void | Promise<void> {
+  #forEachLimitRange(
+    { namespace }: AdmissionRequest,
+    callback: (limitRange: LimitRange) => void,
+  ): void | Promise<void> {
     const loading = this.#limitRanges.ensureLoaded();
-    const checkAll = () => {
+    const visitAll = () => {
       const limitRanges = this.#limitRanges.byName(namespace);
       if (limitRanges.size === 0) return;
       for (const [, object] of [...limitRanges].sort(([a], [b]) => (a < b ? -1 : 1)))
-        check(checkObject(limitRangeKind, object).object);
+        callback(checkObject(limitRangeKind, object).object);
     };
-    return loading ? loading.then(checkAll) : checkAll();
+    return loading ? loading.then(visitAll) : visitAll();
   }
 }
 
@@ -70,22 +73,22 @@ function isPvcWrite({ kind, operation, subresource, old }: AdmissionRequest): bo
 }
 
 /** Sets default resources, and describes them for the annotation: "cpu, memory request for container web". */
-function setDefaults(spec: PodSpec | undefined, { spec: limits }: LimitRange): string[] {
-  const item = limits?.limits.find(({ type }) => type === "Container");
+function setDefaults(spec: PodSpec | undefined, { spec: limitRangeSpec }: LimitRange): string[] {
+  const item = limitRangeSpec?.limits.find(({ type }) => type === "Container");
   if (spec === undefined || item === undefined) return [];
   const descriptions: string[] = [];
   const applyDefaults = (containers: PodSpec["containers"], containerType: string) => {
     for (const container of containers) {
       const { resources = {} } = container;
-      for (const [part, label, defaults] of [
+      for (const [field, label, defaults] of [
         ["requests", "request", item.defaultRequest],
         ["limits", "limit", item.default],
       ] as const) {
         const missingDefaults = Object.entries(defaults ?? {}).filter(
-          ([name]) => resources[part]?.[name] === undefined,
+          ([name]) => resources[field]?.[name] === undefined,
         );
         if (missingDefaults.length === 0) continue;
-        resources[part] = { ...resources[part], ...Object.fromEntries(missingDefaults) };
+        resources[field] = { ...resources[field], ...Object.fromEntries(missingDefaults) };
         const names = missingDefaults.map(([name]) => name).sort();
         descriptions.push(`${names.join(", ")} ${label} for ${containerType} ${container.name}`);
       }
@@ -97,7 +100,7 @@ function setDefaults(spec: PodSpec | undefined, { spec: limits }: LimitRange): s
   return descriptions;
 }
 
-interface Amounts {
+interface RequestsAndLimits {
   readonly requests: Quantities;
   readonly limits: Quantities;
 }
@@ -122,7 +125,7 @@ function claimProblems(item: LimitRangeItem, { object }: AdmissionRequest): stri
   return [...minProblems(item, amounts), ...maxProblems(item, amounts, "requests", ["requests"])];
 }
 
-function amountProblems(item: LimitRangeItem, amounts: Amounts): string[] {
+function amountProblems(item: LimitRangeItem, amounts: RequestsAndLimits): string[] {
   return [
     ...minProblems(item, amounts),
     ...maxProblems(item, amounts, "limits", ["limits", "requests"]),
@@ -134,27 +137,27 @@ function amountProblems(item: LimitRangeItem, amounts: Amounts): string[] {
  * Returns a message for each resource that is below the LimitRange's minimum. The messages are the same as in
  * Kubernetes.
  */
-function minProblems({ type, min }: LimitRangeItem, amounts: Amounts): string[] {
+function minProblems({ type, min }: LimitRangeItem, amounts: RequestsAndLimits): string[] {
   return [...quantitiesOf(min)].flatMap(([name, bound]) => {
     const text = `minimum ${name} usage per ${type} is ${formatQuantity(bound)}`;
     if (!amounts.requests.has(name)) return [`${text}.  No request is specified`];
     return describeViolations(name, bound, amounts, ["requests", "limits"], -1)
-      .map((found) => `${text}, but ${found}`)
+      .map((violation) => `${text}, but ${violation}`)
       .slice(0, 1);
   });
 }
 
 function maxProblems(
   { type, max }: LimitRangeItem,
-  amounts: Amounts,
-  requiredPart: keyof Amounts,
-  checkedParts: readonly (keyof Amounts)[],
+  amounts: RequestsAndLimits,
+  requiredField: keyof RequestsAndLimits,
+  checkedFields: readonly (keyof RequestsAndLimits)[],
 ): string[] {
   return [...quantitiesOf(max)].flatMap(([name, bound]) => {
     const text = `maximum ${name} usage per ${type} is ${formatQuantity(bound)}`;
-    if (!amounts[requiredPart].has(name)) return [`${text}.  No ${requiredPart.slice(0, -1)} is specified`];
-    return describeViolations(name, bound, amounts, checkedParts, 1)
-      .map((found) => `${text}, but ${found}`)
+    if (!amounts[requiredField].has(name)) return [`${text}.  No ${requiredField.slice(0, -1)} is specified`];
+    return describeViolations(name, bound, amounts, checkedFields, 1)
+      .map((violation) => `${text}, but ${violation}`)
       .slice(0, 1);
   });
 }
@@ -166,18 +169,21 @@ function maxProblems(
 function describeViolations(
   name: string,
   bound: Quantity,
-  amounts: Amounts,
-  parts: readonly (keyof Amounts)[],
+  amounts: RequestsAndLimits,
+  fields: readonly (keyof RequestsAndLimits)[],
   violatingSign: -1 | 1,
 ): string[] {
-  return parts.flatMap((part) => {
-    const amount = amounts[part].get(name);
+  return fields.flatMap((field) => {
+    const amount = amounts[field].get(name);
     if (amount === undefined || compareQuantities(amount, bound) !== violatingSign) return [];
-    return [`${part.slice(0, -1)} is ${formatQuantity(amount)}`];
+    return [`${field.slice(0, -1)} is ${formatQuantity(amount)}`];
   });
 }
 
-function ratioProblems({ type, maxLimitRequestRatio }: LimitRangeItem, { requests, limits }: Amounts): string[] {
+function ratioProblems(
+  { type, maxLimitRequestRatio }: LimitRangeItem,
+  { requests, limits }: RequestsAndLimits,
+): string[] {
   return [...quantitiesOf(maxLimitRequestRatio)].flatMap(([name, bound]) => {
     const text = `${name} max limit to request ratio per ${type} is ${formatQuantity(bound)}`;
     const [request, limit] = [requests.get(name), limits.get(name)];

@@ -25,21 +25,21 @@ type Selector = DeepReadonly<LabelSelector> | undefined;
  * identity therefore bypasses webhooks. It is compared by object reference, so a client cannot obtain it through
  * credentials or impersonation.
  */
-export const takeoverIdentity: Identity = { name: "system:wherry", groups: ["system:masters", "system:authenticated"] };
+export const restoreIdentity: Identity = { name: "system:wherry", groups: ["system:masters", "system:authenticated"] };
 
 /**
  * Whether the request bypasses webhooks and policies. As in Kubernetes, changes to webhook configurations and policies
  * are exempt, so that a faulty webhook or policy can always be removed.
  */
-export function isExempt({ kind, identity }: Pick<AdmissionRequest, "kind" | "identity">): boolean {
-  return kind.group === registrationGroup || identity === takeoverIdentity;
+export function bypassesDynamicAdmission({ kind, identity }: Pick<AdmissionRequest, "kind" | "identity">): boolean {
+  return kind.group === registrationGroup || identity === restoreIdentity;
 }
 
 /**
  * Returns the request's kind in the API version that the rules match, or undefined if they match no version. The
  * request's own version is tried first. With matchPolicy Equivalent, the resource's other versions are tried next.
  */
-export function matchedVersion(
+export function kindMatchedByRules(
   rules: readonly Rule[],
   request: AdmissionRequest,
   matchPolicy: string | undefined,
@@ -83,16 +83,16 @@ function includesOrWildcard(list: readonly string[], wanted: string): boolean {
  * Returns the request's kind in the API version that a policy or binding matches, or undefined if there is no match.
  * Throws NotFound if a namespace selector is set and the namespace does not exist.
  */
-export async function matchesResources(
+export async function kindMatchedByPolicy(
   match: DeepReadonly<MatchResources> | undefined,
   request: AdmissionRequest,
   { storage, kinds }: { readonly storage: ObjectStorage; readonly kinds: KindRegistry },
 ): Promise<AnyKind | undefined> {
   if (match === undefined) return request.kind;
   const { resourceRules = [], excludeResourceRules = [], matchPolicy } = match;
-  const versionMatchedBy = (rules: readonly Rule[]) => matchedVersion(rules, request, matchPolicy, kinds);
-  if (versionMatchedBy(excludeResourceRules) !== undefined) return undefined;
-  const kind = resourceRules.length === 0 ? request.kind : versionMatchedBy(resourceRules);
+  const kindMatchedBy = (rules: readonly Rule[]) => kindMatchedByRules(rules, request, matchPolicy, kinds);
+  if (kindMatchedBy(excludeResourceRules) !== undefined) return undefined;
+  const kind = resourceRules.length === 0 ? request.kind : kindMatchedBy(resourceRules);
   if (kind === undefined || !matchesObject(match.objectSelector, request)) return undefined;
   return (await matchesNamespace(match.namespaceSelector, request, storage)) ? kind : undefined;
 }

@@ -2,7 +2,7 @@ import { mutatingAdmissionPolicyKind } from "../../kinds/admissionregistration/m
 import { mutatingAdmissionPolicyBindingKind } from "../../kinds/admissionregistration/mutating_admission_policy_binding.ts";
 import type { WatchHub } from "../registry/watch/hub.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
-import { isExempt } from "./matching.ts";
+import { bypassesDynamicAdmission } from "./matching.ts";
 import type { PolicyOptions } from "./policies/invocations.ts";
 import { PolicySource } from "./policies/policy_source.ts";
 import { ReinvocationState } from "./reinvocation.ts";
@@ -11,13 +11,13 @@ import { ReinvocationState } from "./reinvocation.ts";
 export class MutatingPolicies implements AdmissionPlugin {
   readonly name = "MutatingAdmissionPolicy";
   readonly #options: PolicyOptions;
-  readonly #source;
-  #module: Promise<typeof import("./policies/mutate_object.ts")> | undefined;
+  readonly #policySource;
+  #mutateModule: Promise<typeof import("./policies/mutate_object.ts")> | undefined;
   readonly #reinvocation = new ReinvocationState<string>();
 
   constructor(options: PolicyOptions & { readonly hub: WatchHub }) {
     this.#options = options;
-    this.#source = new PolicySource(
+    this.#policySource = new PolicySource(
       options.storage,
       options.hub,
       mutatingAdmissionPolicyKind,
@@ -26,17 +26,17 @@ export class MutatingPolicies implements AdmissionPlugin {
   }
 
   mutate(request: AdmissionRequest): void | Promise<void> {
-    if (isExempt(request) || request.operation === "DELETE") return;
-    const loading = this.#source.ensureLoaded();
+    if (bypassesDynamicAdmission(request) || request.operation === "DELETE") return;
+    const loading = this.#policySource.ensureLoaded();
     if (loading) return loading.then(() => this.#mutate(request));
-    if (this.#source.boundPolicies().length > 0) return this.#mutate(request);
+    if (this.#policySource.boundPolicies().length > 0) return this.#mutate(request);
   }
 
   async #mutate(request: AdmissionRequest): Promise<void> {
-    const boundPolicies = this.#source.boundPolicies();
+    const boundPolicies = this.#policySource.boundPolicies();
     if (boundPolicies.length === 0) return;
-    this.#module ??= import("./policies/mutate_object.ts");
-    const { mutateObject } = await this.#module;
+    this.#mutateModule ??= import("./policies/mutate_object.ts");
+    const { mutateObject } = await this.#mutateModule;
     await mutateObject(boundPolicies, request, this.#options, this.#reinvocation);
   }
 }

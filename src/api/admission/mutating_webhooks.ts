@@ -4,11 +4,11 @@ import { StatusError } from "../../kinds/meta/status_error.ts";
 import { parseJson, stringifyJson } from "../../lib/json/text.ts";
 import { copyJson } from "../registry/object.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
-import { isExempt } from "./matching.ts";
+import { bypassesDynamicAdmission } from "./matching.ts";
 import { ReinvocationState } from "./reinvocation.ts";
-import { replaceConverted } from "./request_versions.ts";
-import type { Hook, WebhookSource } from "./webhook_source.ts";
-import type { Webhooks } from "./webhooks.ts";
+import { replaceAndConvertBack } from "./request_versions.ts";
+import type { ConfiguredWebhook, WebhookSource } from "./webhook_source.ts";
+import type { WebhookInvoker } from "./webhooks.ts";
 
 /**
  * Calls mutating webhooks in order, so that each webhook sees the earlier webhooks' changes. If a webhook changes the
@@ -18,46 +18,46 @@ import type { Webhooks } from "./webhooks.ts";
 export class MutatingWebhooks implements AdmissionPlugin {
   readonly name = "MutatingAdmissionWebhook";
   readonly #source: WebhookSource<MutatingWebhook>;
-  readonly #webhooks: Webhooks;
-  readonly #reinvocation = new ReinvocationState<Hook>();
+  readonly #invoker: WebhookInvoker;
+  readonly #reinvocation = new ReinvocationState<ConfiguredWebhook>();
 
-  constructor(source: WebhookSource<MutatingWebhook>, webhooks: Webhooks) {
+  constructor(source: WebhookSource<MutatingWebhook>, invoker: WebhookInvoker) {
     this.#source = source;
-    this.#webhooks = webhooks;
+    this.#invoker = invoker;
   }
 
   mutate(request: AdmissionRequest): void | Promise<void> {
-    if (isExempt(request)) return;
+    if (bypassesDynamicAdmission(request)) return;
     const loading = this.#source.ensureLoaded();
     if (loading) return loading.then(() => this.#callAll(request));
     if (this.#source.hooks().length > 0) return this.#callAll(request);
   }
 
   async #callAll(request: AdmissionRequest): Promise<void> {
-    const round = this.#reinvocation.begin(request);
+    const passTracker = this.#reinvocation.beginPass(request);
     for (const [index, hook] of this.#source.hooks().entries()) {
-      if (!round.shouldRun(hook)) continue;
+      if (!passTracker.shouldRun(hook)) continue;
       // If the webhook matches, this is the request converted to the API version that the webhook expects.
-      const convertedRequest = await this.#webhooks.match(hook, request);
+      const convertedRequest = await this.#invoker.match(hook, request);
       if (convertedRequest === undefined) continue;
-      const verdict = await this.#webhooks.call(hook, convertedRequest, true);
-      const keySuffix = `round_${request.reinvocation.isSecondPass ? 1 : 0}_index_${index}`;
+      const response = await this.#invoker.call(hook, convertedRequest, true);
+      const auditKeySuffix = `round_${request.reinvocation.isSecondPass ? 1 : 0}_index_${index}`;
       const changed =
-        verdict?.patch !== undefined &&
-        (await this.#applyPatch(hook, request, convertedRequest, verdict.patch, keySuffix));
-      annotate(request, hook, keySuffix, verdict === undefined, changed);
-      round.recordCall(hook, changed, hook.webhook.reinvocationPolicy);
+        response?.patch !== undefined &&
+        (await this.#applyPatch(hook, request, convertedRequest, response.patch, auditKeySuffix));
+      addAuditAnnotations(request, hook, auditKeySuffix, response === undefined, changed);
+      passTracker.recordCall(hook, changed, hook.webhook.reinvocationPolicy);
     }
-    round.end();
+    passTracker.endPass();
   }
 
   /** Applies a webhook's patch. Resolves to true if it changed the object. */
   async #applyPatch(
-    { configuration, webhook }: Hook<MutatingWebhook>,
+    { configuration, webhook }: ConfiguredWebhook<MutatingWebhook>,
     request: AdmissionRequest,
     convertedRequest: AdmissionRequest,
     base64Patch: string,
-    keySuffix: string,
+    auditKeySuffix: string,
   ): Promise<boolean> {
     const { object } = convertedRequest;
     const { name } = webhook;
@@ -72,8 +72,8 @@ export class MutatingWebhooks implements AdmissionPlugin {
         );
       const patched = jsonPatch(copyJson(object), patch);
       const record = { configuration, webhook: name, patch, patchType: "JSONPatch" };
-      request.auditAnnotations.set(`patch.webhook.admission.k8s.io/${keySuffix}`, stringifyJson(record));
-      return await replaceConverted(request, convertedRequest, patched);
+      request.auditAnnotations.set(`patch.webhook.admission.k8s.io/${auditKeySuffix}`, stringifyJson(record));
+      return await replaceAndConvertBack(request, convertedRequest, patched);
     } catch (error) {
       if (error instanceof StatusError && error.code === 500) throw error;
       throw internalError(error instanceof Error ? error.message : String(error), error);
@@ -81,14 +81,17 @@ export class MutatingWebhooks implements AdmissionPlugin {
   }
 }
 
-function annotate(
+function addAuditAnnotations(
   { auditAnnotations }: AdmissionRequest,
-  { configuration, webhook }: Hook<MutatingWebhook>,
-  keySuffix: string,
+  { configuration, webhook }: ConfiguredWebhook<MutatingWebhook>,
+  auditKeySuffix: string,
   failedOpen: boolean,
   mutated: boolean,
 ): void {
   const domain = "mutation.webhook.admission.k8s.io";
-  if (failedOpen) auditAnnotations.set(`failed-open.${domain}/${keySuffix}`, webhook.name);
-  auditAnnotations.set(`${domain}/${keySuffix}`, JSON.stringify({ configuration, webhook: webhook.name, mutated }));
+  if (failedOpen) auditAnnotations.set(`failed-open.${domain}/${auditKeySuffix}`, webhook.name);
+  auditAnnotations.set(
+    `${domain}/${auditKeySuffix}`,
+    JSON.stringify({ configuration, webhook: webhook.name, mutated }),
+  );
 }

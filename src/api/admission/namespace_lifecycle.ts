@@ -3,7 +3,7 @@ import { keyBytes, objectKey } from "../registry/storage/keys.ts";
 import type { ObjectStorage } from "../registry/storage/object_storage.ts";
 import { type AdmissionPlugin, type AdmissionRequest, admissionForbidden } from "./admission.ts";
 
-const namespaces = { group: "", plural: "namespaces" };
+const namespacesResource = { group: "", plural: "namespaces" };
 /** These namespaces contain objects that the cluster requires. */
 const undeletableNamespaces: readonly string[] = ["default", "kube-system", "kube-public"];
 
@@ -30,9 +30,9 @@ export class NamespaceLifecycle implements AdmissionPlugin {
     )
       throw admissionForbidden(request, "this namespace may not be deleted");
     if (operation !== "CREATE" || namespace === undefined) return;
-    const key = objectKey(namespaces, undefined, namespace);
+    const key = objectKey(namespacesResource, undefined, namespace);
     const entry = await this.#storage.get(key);
-    if (entry === undefined) throw notFound(namespaces, namespace);
+    if (entry === undefined) throw notFound(namespacesResource, namespace);
     request.storeComparisons.push({ key: keyBytes(key), target: "mod", result: "=", operand: entry.modRevision });
     if (entry.object.metadata.deletionTimestamp === undefined) return;
     throw admissionForbidden(

@@ -7,21 +7,21 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import type { KubeObject } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { isRecord } from "../../lib/record.ts";
-import { type Authorizer, forbiddenObject } from "../authorization.ts";
+import { type Authorizer, forbiddenObjectError } from "../authorization.ts";
 import { agentNameOf, nodeNameOf } from "../rbac/node_authorizer.ts";
 import type { NodeIndex } from "../rbac/node_index.ts";
 import { equalJson, type Fields } from "../registry/object.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
-import { nodeRequestProblem } from "./certificate_requests.ts";
+import { nodeCsrProblem } from "./certificate_requests.ts";
 
 /** Limits a node to modifying its own Node, Lease and pods. The error messages are the same as in Kubernetes. */
 export class NodeRestriction implements AdmissionPlugin {
   readonly name = "NodeRestriction";
-  readonly #index: NodeIndex;
+  readonly #nodeIndex: NodeIndex;
   readonly #authorizer: Authorizer;
 
-  constructor(index: NodeIndex, authorizer: Authorizer) {
-    this.#index = index;
+  constructor(nodeIndex: NodeIndex, authorizer: Authorizer) {
+    this.#nodeIndex = nodeIndex;
     this.#authorizer = authorizer;
   }
 
@@ -31,7 +31,7 @@ export class NodeRestriction implements AdmissionPlugin {
     const problem = this.#findProblem(node, request);
     if (problem === undefined) return;
     const { group, plural } = request.kind;
-    throw forbiddenObject({ group, resource: plural }, request.name, problem);
+    throw forbiddenObjectError({ group, resource: plural }, request.name, problem);
   }
 
   #findProblem(node: string, request: AdmissionRequest): string | undefined {
@@ -42,12 +42,12 @@ export class NodeRestriction implements AdmissionPlugin {
         return this.#podProblem(quotedNode, node, request);
       case "/nodes":
         return name === node
-          ? nodeProblem(quotedNode, request)
+          ? nodeWriteProblem(quotedNode, request)
           : `node ${quotedNode} is not allowed to modify node ${JSON.stringify(name)}`;
       case "/serviceaccounts":
         return subresource === "token" ? this.#tokenProblem(quotedNode, node, request) : undefined;
       case "certificates.k8s.io/certificatesigningrequests":
-        return operation === "CREATE" ? nodeRequestProblem(node, request.object) : undefined;
+        return operation === "CREATE" ? nodeCsrProblem(node, request.object) : undefined;
       case "/persistentvolumeclaims":
         // A Wherry agent (worker node) also writes PVCs, because it provisions local volumes. The AgentRestriction
         // plugin checks those writes instead.
@@ -68,7 +68,7 @@ export class NodeRestriction implements AdmissionPlugin {
 
   #podProblem(quotedNode: string, node: string, request: AdmissionRequest): string | undefined {
     const { operation, subresource, namespace = "", name, object, old } = request;
-    const isOwnPod = this.#index.nodeOf(namespace, name) === node;
+    const isOwnPod = this.#nodeIndex.nodeOfPod(namespace, name) === node;
     if (subresource === "eviction")
       return isOwnPod ? undefined : `node ${node} can only evict pods with spec.nodeName set to itself`;
     if (subresource === "status") {
@@ -98,12 +98,13 @@ export class NodeRestriction implements AdmissionPlugin {
       return "node requested token not bound to a pod";
     if (typeof boundRef.uid !== "string" || boundRef.uid === "")
       return "node requested token with a pod binding without a uid";
-    if (this.#index.nodeOf(namespace, boundRef.name) !== node)
+    if (this.#nodeIndex.nodeOfPod(namespace, boundRef.name) !== node)
       return `node requested token bound to a pod scheduled on a different node than ${quotedNode}`;
     const audiences: readonly unknown[] = Array.isArray(spec.audiences) ? spec.audiences : [];
     const [audience] = audiences;
     if (audiences.length > 1) return "node may only request 0 or 1 audiences";
-    if (typeof audience !== "string" || this.#index.needsToken(namespace, boundRef.name, audience)) return undefined;
+    if (typeof audience !== "string" || this.#nodeIndex.needsToken(namespace, boundRef.name, audience))
+      return undefined;
     const verb = "request-serviceaccounts-token-audience";
     return this.#authorizer.decide({ identity, verb, group: "", resource: audience, namespace, name }).allowed
       ? undefined
@@ -139,29 +140,35 @@ function newPodProblem(quotedNode: string, node: string, pod: DeepReadonly<Pod>)
  * Checks a node's write to its own Node object. Labels and taints are restricted, because a node could use them to
  * attract pods and so gain access to those pods' Secrets.
  */
-function nodeProblem(quotedNode: string, { operation, object, old, identity }: AdmissionRequest): string | undefined {
+function nodeWriteProblem(
+  quotedNode: string,
+  { operation, object, old, identity }: AdmissionRequest,
+): string | undefined {
   if (operation === "DELETE" || object === undefined) return undefined;
-  const [node, before] = [object as Node, old as DeepReadonly<Node> | undefined];
+  const [node, oldNode] = [object as Node, old as DeepReadonly<Node> | undefined];
   // A kubelet may not change taints. A Wherry agent reapplies its --node-taint flags at every start, so it may change
   // the taints that come from those flags.
-  const isTaintChangeAllowed = (from: DeepReadonly<Node>) =>
+  const isTaintChangeAllowed = (previousNode: DeepReadonly<Node>) =>
     agentNameOf(identity) === undefined
-      ? equalJson(node.spec?.taints ?? [], from.spec?.taints ?? [])
-      : changesOnlyDeclaredTaints(node, from);
-  if (before !== undefined && !isTaintChangeAllowed(before))
+      ? equalJson(node.spec?.taints ?? [], previousNode.spec?.taints ?? [])
+      : changesOnlyDeclaredTaints(node, previousNode);
+  if (oldNode !== undefined && !isTaintChangeAllowed(oldNode))
     return `node ${quotedNode} is not allowed to modify taints`;
   // By setting an ownerReference to a nonexistent object, a node could have itself garbage-collected and then
   // re-register with other labels and taints (CVE-2025-5187).
-  if (before !== undefined && !equalJson(object.metadata.ownerReferences ?? [], before.metadata?.ownerReferences ?? []))
+  if (
+    oldNode !== undefined &&
+    !equalJson(object.metadata.ownerReferences ?? [], oldNode.metadata?.ownerReferences ?? [])
+  )
     return `node ${quotedNode} is not allowed to modify ownerReferences`;
-  const forbidden = changedLabels(node, before).filter(isRestrictedLabel).sort();
-  if (forbidden.length === 0) return undefined;
+  const forbiddenLabels = changedLabels(node, oldNode).filter(isRestrictedLabel).sort();
+  if (forbiddenLabels.length === 0) return undefined;
   return operation === "CREATE"
-    ? `node ${quotedNode} is not allowed to set the following labels: ${forbidden.join(", ")}`
-    : `is not allowed to modify labels: ${forbidden.join(", ")}`;
+    ? `node ${quotedNode} is not allowed to set the following labels: ${forbiddenLabels.join(", ")}`
+    : `is not allowed to modify labels: ${forbiddenLabels.join(", ")}`;
 }
 
-function changedLabels(updated: KubeObject, before: DeepReadonly<KubeObject> | undefined): string[] {
-  const [a, b] = [updated.metadata?.labels ?? {}, before?.metadata?.labels ?? {}];
+function changedLabels(updated: KubeObject, oldNode: DeepReadonly<KubeObject> | undefined): string[] {
+  const [a, b] = [updated.metadata?.labels ?? {}, oldNode?.metadata?.labels ?? {}];
   return [...new Set([...Object.keys(a), ...Object.keys(b)])].filter((key) => a[key] !== b[key]);
 }

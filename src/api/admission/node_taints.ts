@@ -1,7 +1,7 @@
 import { addDefaultTolerations, type TolerationSeconds } from "../../kinds/core/pod/admission.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { AdmissionPlugin } from "./admission.ts";
-import { newPodSpec } from "./new_pod.ts";
+import { specOfNewPod } from "./new_pod.ts";
 
 const notReadyTaint = { key: "node.kubernetes.io/not-ready", effect: "NoSchedule" };
 
@@ -9,10 +9,10 @@ const notReadyTaint = { key: "node.kubernetes.io/not-ready", effect: "NoSchedule
  * Adds the default not-ready and unreachable tolerations to new pods. These tolerations limit how long a pod stays on a
  * failed node. They are added during admission, so that webhooks see them.
  */
-export const defaultTolerationSeconds = (seconds: TolerationSeconds | undefined): AdmissionPlugin => ({
+export const defaultTolerationSecondsPlugin = (seconds: TolerationSeconds | undefined): AdmissionPlugin => ({
   name: "DefaultTolerationSeconds",
   mutate(request) {
-    const spec = newPodSpec(request);
+    const spec = specOfNewPod(request);
     if (spec !== undefined) addDefaultTolerations(spec, seconds);
   },
 });

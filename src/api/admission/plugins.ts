@@ -29,7 +29,7 @@ import type { MatchConditions } from "./match_conditions.ts";
 import { MutatingPolicies } from "./mutating_policies.ts";
 import { MutatingWebhooks } from "./mutating_webhooks.ts";
 import { NamespaceLifecycle } from "./namespace_lifecycle.ts";
-import { defaultTolerationSeconds, taintNewNodes } from "./node_taints.ts";
+import { defaultTolerationSecondsPlugin, taintNewNodes } from "./node_taints.ts";
 import { PodSecurity } from "./pod_security/pod_security.ts";
 import { Priority } from "./priority.ts";
 import { RuntimeClassAdmission } from "./runtime_class.ts";
@@ -38,7 +38,7 @@ import { ClaimResize, storageObjectInUseProtection } from "./storage_objects.ts"
 import { ValidatingPolicies } from "./validating_policies.ts";
 import { ValidatingWebhooks } from "./validating_webhooks.ts";
 import { WebhookSource } from "./webhook_source.ts";
-import { Webhooks } from "./webhooks.ts";
+import { WebhookInvoker } from "./webhooks.ts";
 
 export interface PluginOptions {
   readonly storage: ObjectStorage;
@@ -66,7 +66,11 @@ export function standardPlugins(
 ): AdmissionPlugin[] {
   const { storage, hub, authorizer } = options;
   const client = new WebhookClient({ ...options, services: new ServiceResolver(storage) });
-  const webhooks = new Webhooks({ ...options, client, matchConditions: matchConditions(storage, authorizer) });
+  const webhookInvoker = new WebhookInvoker({
+    ...options,
+    client,
+    matchConditions: lazyMatchConditions(storage, authorizer),
+  });
   const watchObjects = (resource: ResourceName) => new WatchedObjects(storage, hub, resource);
   const storageClasses = watchObjects(storageClassKind);
   return [
@@ -78,7 +82,7 @@ export function standardPlugins(
     new PodSecurity(storage, watchObjects(namespaceKind)),
     taintNewNodes,
     new Priority(watchObjects(priorityClassKind)),
-    defaultTolerationSeconds(options.tolerationSeconds),
+    defaultTolerationSecondsPlugin(options.tolerationSeconds),
     new DefaultClass(defaultStorageClassConfig, storageClasses),
     storageObjectInUseProtection,
     new ClaimResize(storageClasses),
@@ -87,14 +91,14 @@ export function standardPlugins(
     ...extraPlugins,
     new ExpressionCheck(options.kinds),
     new MutatingPolicies(options),
-    new MutatingWebhooks(new WebhookSource(storage, hub, mutatingWebhookConfigurationKind), webhooks),
+    new MutatingWebhooks(new WebhookSource(storage, hub, mutatingWebhookConfigurationKind), webhookInvoker),
     new ValidatingPolicies(options),
-    new ValidatingWebhooks(new WebhookSource(storage, hub, validatingWebhookConfigurationKind), webhooks),
+    new ValidatingWebhooks(new WebhookSource(storage, hub, validatingWebhookConfigurationKind), webhookInvoker),
   ];
 }
 
 /** Returns an evaluator for the matchConditions of webhooks, which loads the CEL library on first use. */
-function matchConditions(storage: ObjectStorage, authorizer: Authorizer): MatchConditions {
+function lazyMatchConditions(storage: ObjectStorage, authorizer: Authorizer): MatchConditions {
   let evaluator: Promise<MatchConditions> | undefined;
   return {
     async matches(conditions, request) {

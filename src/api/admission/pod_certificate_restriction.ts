@@ -46,26 +46,26 @@ export class PodCertificateRestriction implements AdmissionPlugin {
     const { spec } = checkObject(podCertificateRequestKind, object).object;
     if (spec.nodeName !== node)
       return `PodCertificateRequest.Spec.NodeName="${spec.nodeName}", which is not the requesting node "${node}"`;
-    const find = async (kind: AnyKind, name: string) =>
+    const getObject = async (kind: AnyKind, name: string) =>
       (await this.#storage.get(objectKey(kind, kind.namespaced ? namespace : undefined, name)))?.object;
-    const podName = `"${namespace}/${spec.podName}"`;
-    const storedPod = await find(podKind, spec.podName);
+    const quotedPodName = `"${namespace}/${spec.podName}"`;
+    const storedPod = await getObject(podKind, spec.podName);
     const pod = storedPod && checkObject(podKind, storedPod).object;
     // A missing pod and a pod on another node get the same message, so that a node cannot probe for other nodes' pods.
     if (pod?.spec?.nodeName !== node)
-      return `pod ${podName} is not running on node "${node}" named in the PodCertificateRequest`;
-    if (isMirrorPod(pod)) return `pod ${podName} is a mirror pod`;
+      return `pod ${quotedPodName} is not running on node "${node}" named in the PodCertificateRequest`;
+    if (isMirrorPod(pod)) return `pod ${quotedPodName} is a mirror pod`;
     const account = pod.spec.serviceAccountName || "default";
     if (spec.serviceAccountName !== account)
-      return `PodCertificateRequest for pod ${podName} contains serviceAccountName ("${spec.serviceAccountName}") that differs from running pod ("${account}")`;
-    const uids = [
+      return `PodCertificateRequest for pod ${quotedPodName} contains serviceAccountName ("${spec.serviceAccountName}") that differs from running pod ("${account}")`;
+    const uidChecks = [
       ["pod", spec.podUID, storedPod],
-      ["node", spec.nodeUID, await find(nodeKind, node)],
-      ["service account", spec.serviceAccountUID, await find(serviceAccountKind, account)],
+      ["node", spec.nodeUID, await getObject(nodeKind, node)],
+      ["service account", spec.serviceAccountUID, await getObject(serviceAccountKind, account)],
     ] as const;
-    for (const [what, uid, actual] of uids)
-      if (uid !== actual?.metadata.uid)
-        return `PodCertificateRequest for pod ${podName} names ${what} UID "${uid}", which is not the UID of the current ${what}`;
+    for (const [objectType, uid, storedObject] of uidChecks)
+      if (uid !== storedObject?.metadata.uid)
+        return `PodCertificateRequest for pod ${quotedPodName} names ${objectType} UID "${uid}", which is not the UID of the current ${objectType}`;
     const sources = (pod.spec.volumes ?? []).flatMap(({ projected }) => projected?.sources ?? []);
     if (sources.some(({ podCertificate }) => podCertificate?.signerName === spec.signerName)) return undefined;
     // None of the pod's volumes names this signer, but RBAC can still allow the node to use the signer.
@@ -74,6 +74,6 @@ export class PodCertificateRestriction implements AdmissionPlugin {
     const { group } = podCertificateRequestKind;
     return this.#authorizer.decide({ identity, verb, group, resource, namespace, name: account }).allowed
       ? undefined
-      : `pod ${podName} does not mount a podCertificate projected volume for signer "${spec.signerName}"`;
+      : `pod ${quotedPodName} does not mount a podCertificate projected volume for signer "${spec.signerName}"`;
   }
 }

@@ -16,31 +16,34 @@ beforeEach(async () => {
   cluster = await TestCluster.started({ admission: [spy] });
 });
 
-const configMaps = { operations: ["*"], apiGroups: [""], apiVersions: ["v1"], resources: ["configmaps"] };
-const deployments = { operations: ["CREATE"], apiGroups: ["apps"], apiVersions: ["v1"], resources: ["deployments"] };
+const configMapRule = { operations: ["*"], apiGroups: [""], apiVersions: ["v1"], resources: ["configmaps"] };
+const deploymentRule = { operations: ["CREATE"], apiGroups: ["apps"], apiVersions: ["v1"], resources: ["deployments"] };
 
 async function createPolicy(spec: object, binding: object = {}, name = "test"): Promise<void> {
   await cluster.create("validatingadmissionpolicies", {
     metadata: { name },
-    spec: { matchConstraints: { resourceRules: [configMaps] }, ...spec },
+    spec: { matchConstraints: { resourceRules: [configMapRule] }, ...spec },
   });
   await cluster.create("validatingadmissionpolicybindings", {
     metadata: { name: `${name}-binding` },
     spec: { policyName: name, validationActions: ["Deny"], ...binding },
   });
 }
-const rule = (expression: string, more: object = {}) => ({ validations: [{ expression, ...more }] });
+const specWithValidation = (expression: string, extraFields: object = {}) => ({
+  validations: [{ expression, ...extraFields }],
+});
 const configMap = (name: string, data: Record<string, string> = {}, labels: Record<string, string> = {}) => ({
   metadata: { name, labels },
   data,
 });
-const create = (name: string, data?: Record<string, string>) => cluster.create("configmaps", configMap(name, data));
+const createConfigMap = (name: string, data?: Record<string, string>) =>
+  cluster.create("configmaps", configMap(name, data));
 
 describe("a validating policy", () => {
   test("denies with Kubernetes' message, code and reason", async () => {
-    await createPolicy(rule("object.data.size() < 2"));
-    await create("small", { a: "" });
-    const error = await rejectionOf(create("large", { a: "", b: "" }));
+    await createPolicy(specWithValidation("object.data.size() < 2"));
+    await createConfigMap("small", { a: "" });
+    const error = await rejectionOf(createConfigMap("large", { a: "", b: "" }));
     const denial =
       "ValidatingAdmissionPolicy 'test' with binding 'test-binding' denied request: failed expression: object.data.size() < 2";
     expect(error.message).toBe(`configmaps "large" is forbidden: ${denial}`);
@@ -51,21 +54,29 @@ describe("a validating policy", () => {
   test("uses message, messageExpression and reason", async () => {
     const messageExpression = "'not ' + object.data.color";
     await createPolicy(
-      rule("object.data.color == 'blue'", { message: "wrong color", messageExpression, reason: "Forbidden" }),
+      specWithValidation("object.data.color == 'blue'", {
+        message: "wrong color",
+        messageExpression,
+        reason: "Forbidden",
+      }),
     );
-    const error = await rejectionOf(create("a", { color: "red" }));
+    const error = await rejectionOf(createConfigMap("a", { color: "red" }));
     expect(error.message).toEndWith("denied request: not red");
     expect([error.code, error.reason]).toEqual([403, "Forbidden"]);
     await cluster.delete("validatingadmissionpolicybindings", "test-binding");
-    await createPolicy(rule("false", { message: "wrong color", messageExpression: "string(1 / 0)" }), {}, "next");
-    expect((await rejectionOf(create("a"))).message).toEndWith("denied request: wrong color");
+    await createPolicy(
+      specWithValidation("false", { message: "wrong color", messageExpression: "string(1 / 0)" }),
+      {},
+      "next",
+    );
+    expect((await rejectionOf(createConfigMap("a"))).message).toEndWith("denied request: wrong color");
   });
 
   test("stops applying when its binding is deleted", async () => {
-    await createPolicy(rule("false"));
-    await rejectionOf(create("a"));
+    await createPolicy(specWithValidation("false"));
+    await rejectionOf(createConfigMap("a"));
     await cluster.delete("validatingadmissionpolicybindings", "test-binding");
-    await create("a");
+    await createConfigMap("a");
   });
 
   test("sees the request, the namespace, the old object and its own variables", async () => {
@@ -81,7 +92,7 @@ describe("a validating policy", () => {
       { expression: "request.operation != 'UPDATE' || object.data == oldObject.data", message: "changed" },
     ];
     await createPolicy({ variables, validations });
-    await create("a", { x: "1" });
+    await createConfigMap("a", { x: "1" });
     expect(
       (await rejectionOf(cluster.create("configmaps", configMap("a", { x: "1" }), { namespace: "strict" }))).message,
     ).toEndWith("owner");
@@ -95,13 +106,15 @@ describe("a validating policy", () => {
   });
 
   test("sees a deletion through oldObject", async () => {
-    await createPolicy(rule("request.operation != 'DELETE' || (object == null && !('keep' in oldObject.data))"));
-    await create("a", { keep: "" });
+    await createPolicy(
+      specWithValidation("request.operation != 'DELETE' || (object == null && !('keep' in oldObject.data))"),
+    );
+    await createConfigMap("a", { keep: "" });
     expect((await rejectionOf(cluster.delete("configmaps", "a"))).code).toBe(422);
   });
 
   test("can warn or audit instead of denying", async () => {
-    await createPolicy(rule("false", { message: "no" }), { validationActions: ["Warn", "Audit"] });
+    await createPolicy(specWithValidation("false", { message: "no" }), { validationActions: ["Warn", "Audit"] });
     const { warnings } = await cluster.send("create", "configmaps", {}, configMap("a"));
     expect(warnings).toEqual([
       "Validation failed for ValidatingAdmissionPolicy 'test' with binding 'test-binding': no",
@@ -125,67 +138,79 @@ describe("a validating policy", () => {
       { key: "nothing", valueExpression: "null" },
     ];
     await createPolicy({ auditAnnotations });
-    await create("a", { b: "" });
+    await createConfigMap("a", { b: "" });
     expect([...auditAnnotationsOfLastRequest]).toEqual([["test/size", "has 1"]]);
   });
 
   test("denies on an evaluation error, unless its failurePolicy is Ignore", async () => {
-    await createPolicy({ ...rule("object.missing.field == 1") });
-    expect((await rejectionOf(create("a"))).message).toEndWith(
+    await createPolicy({ ...specWithValidation("object.missing.field == 1") });
+    expect((await rejectionOf(createConfigMap("a"))).message).toEndWith(
       "denied request: expression 'object.missing.field == 1' resulted in error: no such key: missing",
     );
     await cluster.delete("validatingadmissionpolicies", "test");
-    await createPolicy({ ...rule("object.missing.field == 1"), failurePolicy: "Ignore" }, {}, "open");
-    await create("a");
+    await createPolicy({ ...specWithValidation("object.missing.field == 1"), failurePolicy: "Ignore" }, {}, "open");
+    await createConfigMap("a");
   });
 
   test("applies only to requests that its conditions, rules and selectors match", async () => {
     const matchConditions = [{ name: "not-skipped", expression: "!object.metadata.name.startsWith('skip')" }];
-    const excludeResourceRules = [{ ...configMaps, resourceNames: ["except"] }];
+    const excludeResourceRules = [{ ...configMapRule, resourceNames: ["except"] }];
     const objectSelector = { matchLabels: { checked: "yes" } };
     await createPolicy(
-      { ...rule("false"), matchConditions, matchConstraints: { resourceRules: [configMaps], excludeResourceRules } },
+      {
+        ...specWithValidation("false"),
+        matchConditions,
+        matchConstraints: { resourceRules: [configMapRule], excludeResourceRules },
+      },
       { matchResources: { objectSelector } },
     );
-    const checked = { checked: "yes" };
-    for (const object of [configMap("a"), configMap("skip-a", {}, checked), configMap("except", {}, checked)])
+    const matchingLabels = { checked: "yes" };
+    for (const object of [
+      configMap("a"),
+      configMap("skip-a", {}, matchingLabels),
+      configMap("except", {}, matchingLabels),
+    ])
       await cluster.create("configmaps", object);
-    await rejectionOf(cluster.create("configmaps", configMap("b", {}, checked)));
+    await rejectionOf(cluster.create("configmaps", configMap("b", {}, matchingLabels)));
   });
 
-  test("can query the authorizer, also for a ServiceAccount", async () => {
-    const canExpression = (verb: string) =>
+  test("can query the authorizer about the requesting user or about a ServiceAccount", async () => {
+    const isAllowedExpression = (verb: string) =>
       `authorizer.group('').resource('pods').namespace('default').check('${verb}').allowed()`;
-    await createPolicy(rule(`${canExpression("create")} && authorizer.requestResource.check('create').allowed()`));
-    await create("a");
+    await createPolicy(
+      specWithValidation(`${isAllowedExpression("create")} && authorizer.requestResource.check('create').allowed()`),
+    );
+    await createConfigMap("a");
     await cluster.delete("validatingadmissionpolicies", "test");
-    const account = `authorizer.serviceAccount('default', 'nobody').group('').resource('pods').check('get')`;
-    await createPolicy(rule(`${account}.allowed()`), {}, "account");
-    expect((await rejectionOf(create("b"))).code).toBe(422);
+    const serviceAccountCheck = `authorizer.serviceAccount('default', 'nobody').group('').resource('pods').check('get')`;
+    await createPolicy(specWithValidation(`${serviceAccountCheck}.allowed()`), {}, "account");
+    expect((await rejectionOf(createConfigMap("b"))).code).toBe(422);
   });
 
-  test("denies the request if it exceeds the cost limit", async () => {
+  test("denies the request if an expression exceeds the cost limit", async () => {
     const data = Object.fromEntries(Array.from({ length: 2_000 }, (_, index) => [`k${index}`, ""]));
-    await createPolicy(rule("object.data.all(a, object.data.all(b, a != '' && b != ''))"));
-    expect((await rejectionOf(create("a", data))).message).toEndWith("operation cancelled: actual cost limit exceeded");
+    await createPolicy(specWithValidation("object.data.all(a, object.data.all(b, a != '' && b != ''))"));
+    expect((await rejectionOf(createConfigMap("a", data))).message).toEndWith(
+      "operation cancelled: actual cost limit exceeded",
+    );
   });
 
   test("cannot block changes to policies and bindings", async () => {
-    const all = { operations: ["*"], apiGroups: ["*"], apiVersions: ["*"], resources: ["*"] };
-    await createPolicy({ ...rule("false"), matchConstraints: { resourceRules: [all] } });
-    await rejectionOf(create("a"));
+    const matchAllRule = { operations: ["*"], apiGroups: ["*"], apiVersions: ["*"], resources: ["*"] };
+    await createPolicy({ ...specWithValidation("false"), matchConstraints: { resourceRules: [matchAllRule] } });
+    await rejectionOf(createConfigMap("a"));
     await cluster.delete("validatingadmissionpolicybindings", "test-binding");
-    await create("a");
+    await createConfigMap("a");
   });
 });
 
 describe("parameters of a policy", () => {
   const paramKind = { apiVersion: "v1", kind: "ConfigMap" };
-  const writeConstraints = { resourceRules: [{ ...configMaps, operations: ["CREATE", "UPDATE"] }] };
+  const writeConstraints = { resourceRules: [{ ...configMapRule, operations: ["CREATE", "UPDATE"] }] };
   const sizeLimitPolicy = {
     matchConstraints: writeConstraints,
     paramKind,
-    ...rule("!has(object.data.size) || int(object.data.size) <= int(params.data.limit)"),
+    ...specWithValidation("!has(object.data.size) || int(object.data.size) <= int(params.data.limit)"),
   };
   const inLimitsNamespace = { namespace: "limits", parameterNotFoundAction: "Deny" };
 
@@ -200,22 +225,22 @@ describe("parameters of a policy", () => {
 
   test("come from the object that the binding names", async () => {
     await createPolicy(sizeLimitPolicy, { paramRef: { name: "small", ...inLimitsNamespace } });
-    await create("a", { size: "3" });
-    expect((await rejectionOf(create("b", { size: "4" }))).code).toBe(422);
+    await createConfigMap("a", { size: "3" });
+    expect((await rejectionOf(createConfigMap("b", { size: "4" }))).code).toBe(422);
   });
 
-  test("come from all objects that the binding selects, and each must pass", async () => {
+  test("come from all objects that the binding selects, and the policy must pass with each object", async () => {
     await createPolicy(sizeLimitPolicy, {
       paramRef: { selector: { matchLabels: { use: "limits" } }, ...inLimitsNamespace },
     });
-    await rejectionOf(create("b", { size: "4" }));
+    await rejectionOf(createConfigMap("b", { size: "4" }));
     await cluster.delete("configmaps", "small", undefined, { namespace: "limits" });
-    await create("b", { size: "4" });
+    await createConfigMap("b", { size: "4" });
   });
 
-  test("follow parameterNotFoundAction if they are missing", async () => {
+  test("are handled according to parameterNotFoundAction if they are missing", async () => {
     await createPolicy(sizeLimitPolicy, { paramRef: { name: "gone", ...inLimitsNamespace } });
-    expect((await rejectionOf(create("a"))).message).toEndWith(
+    expect((await rejectionOf(createConfigMap("a"))).message).toEndWith(
       "denied request: failed to configure binding: no params found for policy binding with `Deny` parameterNotFoundAction",
     );
     await cluster.delete("validatingadmissionpolicies", "test");
@@ -224,13 +249,16 @@ describe("parameters of a policy", () => {
       { paramRef: { name: "gone", ...inLimitsNamespace, parameterNotFoundAction: "Allow" } },
       "open",
     );
-    await create("a", { size: "99" });
+    await createConfigMap("a", { size: "99" });
   });
 
   test("cause a policy configuration error if their kind is unknown", async () => {
-    const unknown = { paramKind: { apiVersion: "example.com/v1", kind: "Limit" }, ...rule("params != null") };
-    await createPolicy(unknown, { paramRef: { name: "a", parameterNotFoundAction: "Allow" } });
-    expect((await rejectionOf(create("a"))).message).toEndWith(
+    const specWithUnknownKind = {
+      paramKind: { apiVersion: "example.com/v1", kind: "Limit" },
+      ...specWithValidation("params != null"),
+    };
+    await createPolicy(specWithUnknownKind, { paramRef: { name: "a", parameterNotFoundAction: "Allow" } });
+    expect((await rejectionOf(createConfigMap("a"))).message).toEndWith(
       "ValidatingAdmissionPolicy 'test' denied request: failed to configure policy: failed to find resource referenced by paramKind: 'example.com/v1, Kind=Limit'",
     );
   });
@@ -239,7 +267,7 @@ describe("parameters of a policy", () => {
 describe("expressions are checked when they are stored:", () => {
   test("an invalid policy is rejected with the field path", async () => {
     const spec = {
-      matchConstraints: { resourceRules: [configMaps] },
+      matchConstraints: { resourceRules: [configMapRule] },
       variables: [{ name: "a", expression: "variables.b" }],
       validations: [{ expression: "object.x +", messageExpression: "1" }, { expression: "'text'" }],
     };
@@ -269,8 +297,8 @@ describe("expressions are checked when they are stored:", () => {
     );
   });
 
-  test("type errors for a matched kind are warnings in the policy's status", async () => {
-    const matchConstraints = { resourceRules: [deployments] };
+  test("type errors are reported as warnings in the policy's status", async () => {
+    const matchConstraints = { resourceRules: [deploymentRule] };
     const validations = [
       { expression: "object.spec.replicas > '1'" },
       { expression: "object.spec.replicas > 1 && object.metadata.namespace != ''" },
@@ -306,42 +334,45 @@ describe("expressions are checked when they are stored:", () => {
 });
 
 describe("a mutating policy", () => {
-  const apply = (expression: string) => ({ patchType: "ApplyConfiguration", applyConfiguration: { expression } });
-  const patch = (expression: string) => ({ patchType: "JSONPatch", jsonPatch: { expression } });
-  async function createMutatingPolicy(mutations: object[], more: object = {}, name = "test"): Promise<void> {
+  const applyMutation = (expression: string) => ({
+    patchType: "ApplyConfiguration",
+    applyConfiguration: { expression },
+  });
+  const jsonPatchMutation = (expression: string) => ({ patchType: "JSONPatch", jsonPatch: { expression } });
+  async function createMutatingPolicy(mutations: object[], extraFields: object = {}, name = "test"): Promise<void> {
     await cluster.create("mutatingadmissionpolicies", {
       metadata: { name },
       spec: {
         matchConstraints: {
-          resourceRules: [{ ...configMaps, operations: ["CREATE"], resources: ["configmaps", "pods"] }],
+          resourceRules: [{ ...configMapRule, operations: ["CREATE"], resources: ["configmaps", "pods"] }],
         },
         reinvocationPolicy: "Never",
         mutations,
-        ...more,
+        ...extraFields,
       },
     });
     await cluster.create("mutatingadmissionpolicybindings", { metadata: { name }, spec: { policyName: name } });
   }
   const pod = { metadata: { name: "web" }, spec: { containers: [{ name: "a", image: "a" }] } };
 
-  test("merges an apply configuration (list items by key) and fills in defaults", async () => {
+  test("merges an apply configuration, matching list items by key, and then fills in defaults", async () => {
     await createMutatingPolicy([
-      apply(`Object{
+      applyMutation(`Object{
         metadata: Object.metadata{labels: {'team': 'sea'}},
         spec: Object.spec{initContainers: [Object.spec.initContainers{name: 'init', image: 'init'}]}
       }`),
-      apply("Object{spec: Object.spec{containers: [Object.spec.containers{name: 'a', command: ['run']}]}}"),
+      applyMutation("Object{spec: Object.spec{containers: [Object.spec.containers{name: 'a', command: ['run']}]}}"),
     ]);
-    const created = await cluster.create("pods", pod).catch((error) => error);
-    expect(created.message).toContain("may not mutate atomic arrays, maps or structs: .spec.containers[0].command");
+    const rejection = await cluster.create("pods", pod).catch((error) => error);
+    expect(rejection.message).toContain("may not mutate atomic arrays, maps or structs: .spec.containers[0].command");
     await cluster.delete("mutatingadmissionpolicies", "test");
     await createMutatingPolicy(
       [
-        apply(`Object{
+        applyMutation(`Object{
         metadata: Object.metadata{labels: {'team': 'sea'}},
         spec: Object.spec{initContainers: [Object.spec.initContainers{name: 'init', image: 'init'}]}
       }`),
-        apply("Object{spec: Object.spec{containers: [Object.spec.containers{name: 'a', workingDir: '/srv'}]}}"),
+        applyMutation("Object{spec: Object.spec{containers: [Object.spec.containers{name: 'a', workingDir: '/srv'}]}}"),
       ],
       {},
       "right",
@@ -355,19 +386,23 @@ describe("a mutating policy", () => {
   test("applies a JSON patch, and skips the patch if its test operation fails", async () => {
     const key = "jsonpatch.escapeKey('example.com/a')";
     await createMutatingPolicy([
-      patch(`[JSONPatch{op: 'add', path: '/metadata/labels/' + ${key}, value: string(object.data.size())}]`),
-      patch("[JSONPatch{op: 'test', path: '/data/x', value: 'y'}, JSONPatch{op: 'remove', path: '/data/x'}]"),
+      jsonPatchMutation(
+        `[JSONPatch{op: 'add', path: '/metadata/labels/' + ${key}, value: string(object.data.size())}]`,
+      ),
+      jsonPatchMutation(
+        "[JSONPatch{op: 'test', path: '/data/x', value: 'y'}, JSONPatch{op: 'remove', path: '/data/x'}]",
+      ),
     ]);
     const created = await cluster.create("configmaps", configMap("a", { x: "1" }, { own: "" }));
     expect(created).toMatchObject({ data: { x: "1" }, metadata: { labels: { own: "", "example.com/a": "1" } } });
   });
 
-  test("runs in order, and again with reinvocationPolicy IfNeeded", async () => {
+  test("runs in name order, and runs a second time if its reinvocationPolicy is IfNeeded", async () => {
     const recordKeyCount = (name: string) =>
-      patch(`[JSONPatch{op: 'add', path: '/data/${name}-saw-' + string(object.data.size()), value: ''}]`);
+      jsonPatchMutation(`[JSONPatch{op: 'add', path: '/data/${name}-saw-' + string(object.data.size()), value: ''}]`);
     await createMutatingPolicy([recordKeyCount("first")], { reinvocationPolicy: "IfNeeded" }, "a-first");
     await createMutatingPolicy([recordKeyCount("second")], {}, "b-second");
-    expect(Object.keys(Object((await create("a", { own: "" })).data))).toEqual([
+    expect(Object.keys(Object((await createConfigMap("a", { own: "" })).data))).toEqual([
       "own",
       "first-saw-1",
       "second-saw-2",
@@ -376,23 +411,23 @@ describe("a mutating policy", () => {
   });
 
   test("denies on an error, unless its failurePolicy is Ignore", async () => {
-    const mistypedMutation = apply("Object{data: Object.spec{x: '1'}}");
+    const mistypedMutation = applyMutation("Object{data: Object.spec{x: '1'}}");
     await createMutatingPolicy([mistypedMutation]);
-    const error = await rejectionOf(create("a"));
+    const error = await rejectionOf(createConfigMap("a"));
     expect([error.code, error.message]).toEqual([
       403,
       `policy 'test' with binding 'test' denied request: type mismatch: unexpected type name "Object.spec", expected "Object.data", which matches field name path from root Object type`,
     ]);
     await cluster.delete("mutatingadmissionpolicies", "test");
     await createMutatingPolicy([mistypedMutation], { failurePolicy: "Ignore" }, "open");
-    await create("a");
+    await createConfigMap("a");
   });
 
   test("must evaluate to the type that its patchType requires", async () => {
-    expect((await rejectionOf(createMutatingPolicy([apply("{'a': 1}")]))).message).toContain(
+    expect((await rejectionOf(createMutatingPolicy([applyMutation("{'a': 1}")]))).message).toContain(
       "must evaluate to Object but got map(string, int)",
     );
-    expect((await rejectionOf(createMutatingPolicy([patch("Object{}")]))).message).toContain(
+    expect((await rejectionOf(createMutatingPolicy([jsonPatchMutation("Object{}")]))).message).toContain(
       "must evaluate to list(JSONPatch) but got Object",
     );
   });

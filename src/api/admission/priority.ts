@@ -2,7 +2,7 @@ import { checkObject } from "../../kinds/machinery/check.ts";
 import { type PriorityClass, priorityClassKind } from "../../kinds/scheduling/priority_class.ts";
 import type { WatchedObjects } from "../registry/watch/watched_objects.ts";
 import { type AdmissionPlugin, type AdmissionRequest, admissionForbidden } from "./admission.ts";
-import { newPodSpec } from "./new_pod.ts";
+import { specOfNewPod } from "./new_pod.ts";
 
 /** The priority that a pod gets if it names no PriorityClass and no default class exists. */
 const defaultPriority = { name: "", value: 0, preemptionPolicy: "PreemptLowerPriority" };
@@ -17,7 +17,7 @@ export class Priority implements AdmissionPlugin {
   }
 
   mutate(request: AdmissionRequest): void | Promise<void> {
-    if (newPodSpec(request) === undefined) return;
+    if (specOfNewPod(request) === undefined) return;
     const loading = this.#classes.ensureLoaded();
     return loading ? loading.then(() => this.#setPriority(request)) : this.#setPriority(request);
   }
@@ -27,9 +27,9 @@ export class Priority implements AdmissionPlugin {
     if (kind.group !== priorityClassKind.group || kind.plural !== priorityClassKind.plural) return;
     if ((operation !== "CREATE" && operation !== "UPDATE") || object?.globalDefault !== true) return;
     const check = () => {
-      const other = this.#allClasses().find((each) => each.globalDefault && each.metadata?.name !== name);
-      if (other === undefined) return;
-      const message = `PriorityClass ${other.metadata?.name} is already marked as default. Only one default can exist`;
+      const existingDefault = this.#allClasses().find((each) => each.globalDefault && each.metadata?.name !== name);
+      if (existingDefault === undefined) return;
+      const message = `PriorityClass ${existingDefault.metadata?.name} is already marked as default. Only one default can exist`;
       throw admissionForbidden(request, message);
     };
     const loading = this.#classes.ensureLoaded();
@@ -37,9 +37,9 @@ export class Priority implements AdmissionPlugin {
   }
 
   #setPriority(request: AdmissionRequest): void {
-    const spec = newPodSpec(request);
+    const spec = specOfNewPod(request);
     if (spec === undefined) return;
-    const { name, value, preemptionPolicy } = this.#classOf(request, spec.priorityClassName ?? "");
+    const { name, value, preemptionPolicy } = this.#resolvePriority(request, spec.priorityClassName ?? "");
     if (name !== "") spec.priorityClassName = name;
     if (spec.priority !== undefined && spec.priority !== value)
       throw admissionForbidden(
@@ -55,7 +55,7 @@ export class Priority implements AdmissionPlugin {
     spec.preemptionPolicy = preemptionPolicy;
   }
 
-  #classOf(request: AdmissionRequest, className: string): typeof defaultPriority {
+  #resolvePriority(request: AdmissionRequest, className: string): typeof defaultPriority {
     const classes = this.#classes.byName();
     if (className === "" && classes.size === 0) return defaultPriority;
     // If there are several default classes, the lowest priority wins.

@@ -6,18 +6,18 @@ import type { AdmissionRequest } from "./admission.ts";
  * second pass. A mutator runs again if its reinvocationPolicy is IfNeeded and the object changed after its first call.
  */
 export class ReinvocationState<Mutator> {
-  readonly #rounds = new WeakMap<AdmissionRequest, Round<Mutator>>();
+  readonly #trackers = new WeakMap<AdmissionRequest, PassTracker<Mutator>>();
 
   /** Starts a pass, and returns the request's tracker. Call `endPass` on the tracker after the last mutator. */
-  begin(request: AdmissionRequest): Round<Mutator> {
-    const round = this.#rounds.get(request) ?? new Round<Mutator>(request);
-    this.#rounds.set(request, round);
-    round.begin();
-    return round;
+  beginPass(request: AdmissionRequest): PassTracker<Mutator> {
+    const tracker = this.#trackers.get(request) ?? new PassTracker<Mutator>(request);
+    this.#trackers.set(request, tracker);
+    tracker.beginPass();
+    return tracker;
   }
 }
 
-class Round<Mutator> {
+class PassTracker<Mutator> {
   readonly #request: AdmissionRequest;
   /** The mutators that have run and whose reinvocationPolicy is IfNeeded. */
   readonly #reinvocable = new Set<Mutator>();
@@ -29,7 +29,7 @@ class Round<Mutator> {
     this.#request = request;
   }
 
-  begin(): void {
+  beginPass(): void {
     const { reinvocation, object } = this.#request;
     // If another plugin changed the object after the first pass, every IfNeeded webhook or policy runs again.
     if (reinvocation.isSecondPass && !equalJson(this.#previousObject, object))
@@ -50,7 +50,7 @@ class Round<Mutator> {
     if (reinvocationPolicy === "IfNeeded") this.#reinvocable.add(mutator);
   }
 
-  end(): void {
+  endPass(): void {
     this.#previousObject = copyJson(this.#request.object);
   }
 }

@@ -35,8 +35,8 @@ describe("the object is converted to the matched version", () => {
     });
     await createEvent("yes");
     expect((await rejectionOf(createEvent("no"))).message).toContain("denied request: failed expression: object.note");
-    const exact = { ...spec, matchConstraints: { resourceRules: [rule], matchPolicy: "Exact" } };
-    await cluster.update("validatingadmissionpolicies", "a", { metadata: { name: "a" }, spec: exact });
+    const exactMatchSpec = { ...spec, matchConstraints: { resourceRules: [rule], matchPolicy: "Exact" } };
+    await cluster.update("validatingadmissionpolicies", "a", { metadata: { name: "a" }, spec: exactMatchSpec });
     await createEvent("no");
   });
 

@@ -27,7 +27,7 @@ export async function convertRequest(request: AdmissionRequest, kind: AnyKind): 
  * Replaces the object of `convertedRequest` with `patched`, then converts the result back and stores it in the original
  * `request`. Returns true if the object changed.
  */
-export async function replaceConverted(
+export async function replaceAndConvertBack(
   request: AdmissionRequest,
   convertedRequest: AdmissionRequest,
   patched: unknown,

@@ -3,7 +3,7 @@ import { type RuntimeClass, runtimeClassKind } from "../../kinds/node/runtime_cl
 import { equalJson } from "../registry/object.ts";
 import type { WatchedObjects } from "../registry/watch/watched_objects.ts";
 import { type AdmissionPlugin, type AdmissionRequest, admissionForbidden } from "./admission.ts";
-import { newPodSpec } from "./new_pod.ts";
+import { specOfNewPod } from "./new_pod.ts";
 
 /** Copies the overhead and scheduling constraints from a new pod's RuntimeClass to the pod. */
 export class RuntimeClassAdmission implements AdmissionPlugin {
@@ -15,7 +15,7 @@ export class RuntimeClassAdmission implements AdmissionPlugin {
   }
 
   mutate(request: AdmissionRequest): void | Promise<void> {
-    const spec = newPodSpec(request);
+    const spec = specOfNewPod(request);
     if (spec === undefined || (!spec.runtimeClassName && spec.overhead === undefined)) return;
     const apply = () => {
       const runtimeClass = this.#classOf(request, spec.runtimeClassName);
@@ -38,7 +38,9 @@ export class RuntimeClassAdmission implements AdmissionPlugin {
           );
         spec.nodeSelector = { ...spec.nodeSelector, [key]: value };
       }
-      const missingTolerations = tolerations.filter((each) => !spec.tolerations?.some((own) => equalJson(own, each)));
+      const missingTolerations = tolerations.filter(
+        (classToleration) => !spec.tolerations?.some((podToleration) => equalJson(podToleration, classToleration)),
+      );
       if (missingTolerations.length > 0)
         spec.tolerations = [...(spec.tolerations ?? []), ...structuredClone(missingTolerations)];
     };
@@ -48,9 +50,9 @@ export class RuntimeClassAdmission implements AdmissionPlugin {
 
   #classOf(request: AdmissionRequest, name: string | undefined): RuntimeClass | undefined {
     if (!name) return undefined;
-    const found = this.#classes.byName().get(name);
-    if (found === undefined)
+    const storedClass = this.#classes.byName().get(name);
+    if (storedClass === undefined)
       throw admissionForbidden(request, `pod rejected: RuntimeClass ${JSON.stringify(name)} not found`);
-    return checkObject(runtimeClassKind, found).object;
+    return checkObject(runtimeClassKind, storedClass).object;
   }
 }

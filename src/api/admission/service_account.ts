@@ -2,13 +2,13 @@ import { nameSuffix, type Random } from "../../env/random.ts";
 import { isMirrorPod } from "../../kinds/core/pod/admission.ts";
 import { qualifiedResource, StatusError } from "../../kinds/meta/status_error.ts";
 import { isRecord } from "../../lib/record.ts";
-import { podTokenSeconds } from "../authentication/service_account_tokens.ts";
+import { podTokenExpirationSeconds } from "../authentication/service_account_tokens.ts";
 import type { Fields } from "../registry/object.ts";
 import { objectKey } from "../registry/storage/keys.ts";
 import type { ObjectStorage } from "../registry/storage/object_storage.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 
-const serviceAccounts = { group: "", plural: "serviceaccounts" };
+const serviceAccountsResource = { group: "", plural: "serviceaccounts" };
 
 /**
  * The name prefix and mount path of the token volume. Clients in pods depend on them, so they are the same as in
@@ -39,15 +39,15 @@ export class ServiceAccountAdmission implements AdmissionPlugin {
     const spec = object?.spec;
     if (object === undefined || !isRecord(spec) || isMirrorPod(object)) return;
     const requestedName = spec.serviceAccountName;
-    const account = typeof requestedName === "string" && requestedName !== "" ? requestedName : "default";
+    const accountName = typeof requestedName === "string" && requestedName !== "" ? requestedName : "default";
     // Set the name now, so that webhooks see it.
-    spec.serviceAccountName = account;
-    const entry = await this.#storage.get(objectKey(serviceAccounts, namespace, account));
-    if (entry === undefined && account !== "default")
+    spec.serviceAccountName = accountName;
+    const entry = await this.#storage.get(objectKey(serviceAccountsResource, namespace, accountName));
+    if (entry === undefined && accountName !== "default")
       throw new StatusError(
         403,
         "Forbidden",
-        `${qualifiedResource(kind)} "${name}" is forbidden: error looking up service account ${namespace}/${account}: serviceaccount "${account}" not found`,
+        `${qualifiedResource(kind)} "${name}" is forbidden: error looking up service account ${namespace}/${accountName}: serviceaccount "${accountName}" not found`,
         { name, group: kind.group, kind: kind.plural },
       );
     const accountObject: Readonly<Fields> = entry?.object ?? {};
@@ -85,7 +85,7 @@ function tokenVolume(name: unknown): Fields {
     projected: {
       defaultMode: 0o644,
       sources: [
-        { serviceAccountToken: { expirationSeconds: podTokenSeconds, path: "token" } },
+        { serviceAccountToken: { expirationSeconds: podTokenExpirationSeconds, path: "token" } },
         { configMap: { name: "kube-root-ca.crt", items: [{ key: "ca.crt", path: "ca.crt" }] } },
         {
           downwardAPI: {

@@ -37,9 +37,9 @@ export class ClaimResize implements AdmissionPlugin {
     const { kind, operation, subresource, object, old } = request;
     if (kind.group !== "" || kind.plural !== "persistentvolumeclaims" || operation !== "UPDATE") return;
     if (subresource !== undefined || object === undefined || old === undefined) return;
-    const [before, after] = [sizeOf(old), sizeOf(object)];
-    if (before === undefined || after === undefined) return;
-    if (compareQuantities(parseQuantity(after), parseQuantity(before)) <= 0) return;
+    const [oldSize, newSize] = [sizeOf(old), sizeOf(object)];
+    if (oldSize === undefined || newSize === undefined) return;
+    if (compareQuantities(parseQuantity(newSize), parseQuantity(oldSize)) <= 0) return;
     if (!isRecord(old.status) || old.status.phase !== "Bound")
       throw admissionForbidden(request, "Only bound persistent volume claims can be expanded");
     const check = () => {

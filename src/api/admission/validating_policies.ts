@@ -2,7 +2,7 @@ import { validatingAdmissionPolicyKind } from "../../kinds/admissionregistration
 import { validatingAdmissionPolicyBindingKind } from "../../kinds/admissionregistration/validating_admission_policy_binding.ts";
 import type { WatchHub } from "../registry/watch/hub.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
-import { isExempt } from "./matching.ts";
+import { bypassesDynamicAdmission } from "./matching.ts";
 import type { PolicyOptions } from "./policies/invocations.ts";
 import { PolicySource } from "./policies/policy_source.ts";
 
@@ -10,12 +10,12 @@ import { PolicySource } from "./policies/policy_source.ts";
 export class ValidatingPolicies implements AdmissionPlugin {
   readonly name = "ValidatingAdmissionPolicy";
   readonly #options: PolicyOptions;
-  readonly #source;
-  #module: Promise<typeof import("./policies/enforce.ts")> | undefined;
+  readonly #policySource;
+  #enforceModule: Promise<typeof import("./policies/enforce.ts")> | undefined;
 
   constructor(options: PolicyOptions & { readonly hub: WatchHub }) {
     this.#options = options;
-    this.#source = new PolicySource(
+    this.#policySource = new PolicySource(
       options.storage,
       options.hub,
       validatingAdmissionPolicyKind,
@@ -24,17 +24,17 @@ export class ValidatingPolicies implements AdmissionPlugin {
   }
 
   validate(request: AdmissionRequest): void | Promise<void> {
-    if (isExempt(request)) return;
-    const loading = this.#source.ensureLoaded();
+    if (bypassesDynamicAdmission(request)) return;
+    const loading = this.#policySource.ensureLoaded();
     if (loading) return loading.then(() => this.#enforce(request));
-    if (this.#source.boundPolicies().length > 0) return this.#enforce(request);
+    if (this.#policySource.boundPolicies().length > 0) return this.#enforce(request);
   }
 
   async #enforce(request: AdmissionRequest): Promise<void> {
-    const boundPolicies = this.#source.boundPolicies();
+    const boundPolicies = this.#policySource.boundPolicies();
     if (boundPolicies.length === 0) return;
-    this.#module ??= import("./policies/enforce.ts");
-    const { enforce } = await this.#module;
+    this.#enforceModule ??= import("./policies/enforce.ts");
+    const { enforce } = await this.#enforceModule;
     await enforce(boundPolicies, request, this.#options);
   }
 }

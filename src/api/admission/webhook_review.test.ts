@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
-import { webhookDenied } from "./webhook_review.ts";
+import { webhookDeniedError } from "./webhook_review.ts";
 
 test("a denial is reported even if its status contains an integer above 2^53", () => {
-  const error = webhookDenied("guard.example.com", {
+  const error = webhookDeniedError("guard.example.com", {
     message: "too many",
     details: { retryAfterSeconds: 9007199254740993n },
   });

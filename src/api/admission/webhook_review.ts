@@ -11,14 +11,14 @@ export type ReviewVersion = "v1" | "v1beta1";
 const optionsKinds = { CREATE: "CreateOptions", UPDATE: "UpdateOptions", DELETE: "DeleteOptions" } as const;
 
 /** The AdmissionReview that is sent to a webhook. */
-export function reviewOf(request: AdmissionRequest, uid: string, version: ReviewVersion): object {
+export function buildAdmissionReview(request: AdmissionRequest, uid: string, version: ReviewVersion): object {
   const { operation, object, old } = request;
   return {
     kind: "AdmissionReview",
     apiVersion: `admission.k8s.io/${version}`,
     request: {
       uid,
-      ...requestOf(request),
+      ...reviewRequestFields(request),
       object: operation === "CONNECT" ? { ...object, metadata: undefined } : (object ?? null),
       oldObject: old ?? null,
     },
@@ -29,7 +29,7 @@ export function reviewOf(request: AdmissionRequest, uid: string, version: Review
  * Builds the AdmissionRequest fields other than `uid`, `object` and `oldObject`. CEL expressions see the result as
  * `request`.
  */
-export function requestOf(request: AdmissionRequest): object {
+export function reviewRequestFields(request: AdmissionRequest): object {
   const { kind, requestKind = kind, identity, operation, subresource, objectKind } = request;
   const isExistingNamespace = kind.group === "" && kind.plural === "namespaces" && operation !== "CREATE";
   const namespace = request.namespace ?? (isExistingNamespace ? request.name : undefined);
@@ -74,7 +74,7 @@ const reviewResponseSchema = z.object({
     .nullish(),
 });
 
-export interface Verdict {
+export interface WebhookResponse {
   readonly allowed: boolean;
   /** The Status that the webhook returned, which may be empty. */
   readonly status: Readonly<Record<string, unknown>>;
@@ -85,7 +85,12 @@ export interface Verdict {
 }
 
 /** Parses a webhook's response. If the response is invalid, throws an Error with the same message as Kubernetes. */
-export function verdictOf(body: unknown, uid: string, version: ReviewVersion, mutating: boolean): Verdict {
+export function parseWebhookResponse(
+  body: unknown,
+  uid: string,
+  version: ReviewVersion,
+  mutating: boolean,
+): WebhookResponse {
   const parsed = reviewResponseSchema.safeParse(body);
   if (!parsed.success) throw new Error(z.prettifyError(parsed.error).replaceAll("\n", " "));
   const { response, apiVersion = "", kind = "" } = parsed.data;
@@ -114,7 +119,7 @@ export function verdictOf(body: unknown, uid: string, version: ReviewVersion, mu
 }
 
 /** The error that the client gets if a webhook denies the request. */
-export function webhookDenied(webhook: string, status: Verdict["status"]): StatusError {
+export function webhookDeniedError(webhook: string, status: WebhookResponse["status"]): StatusError {
   const prefix = `admission webhook ${JSON.stringify(webhook)} denied the request`;
   const { message, reason, code, details } = readStatus(400, stringifyJson({ ...status, status: "Failure" }));
   const text = message || reason;

@@ -1,5 +1,5 @@
 import type { Clock } from "../../env/clock.ts";
-import type { HttpClient, Listening } from "../../env/http.ts";
+import type { HttpClient, HttpListener } from "../../env/http.ts";
 import { realClock } from "../../env/real/clock.ts";
 import { realHttpClient } from "../../env/real/http/client.ts";
 import { realHttpServer } from "../../env/real/http/server.ts";
@@ -13,15 +13,15 @@ export type WebhookResponder = (request: Fields, path: string) => object | Promi
 
 /** A webhook server for tests, with real TLS. It acts as the backend of the Service default/hook. */
 export class WebhookServer {
-  readonly #listening: Listening;
+  readonly #listener: HttpListener;
   readonly caBundle: string;
   readonly requests: Fields[] = [];
   respond: WebhookResponder = () => ({ allowed: true });
   /** If set, replaces the entire HTTP response. */
   respondRaw: ((review: Fields) => Response | Promise<Response>) | undefined;
 
-  private constructor(listening: Listening, caPem: string) {
-    this.#listening = listening;
+  private constructor(listener: HttpListener, caPem: string) {
+    this.#listener = listener;
     this.caBundle = btoa(caPem);
   }
 
@@ -35,14 +35,14 @@ export class WebhookServer {
     });
     let server: WebhookServer | undefined;
     const tls = { ...certificate, clientCaPem: ca.certificatePem };
-    const listening = await realHttpServer(silentLog).listen(
+    const listener = await realHttpServer(silentLog).listen(
       { address: "127.0.0.1", port: 0, tls },
       {
         fetch: async (request) => (await server?.serve(request)) ?? new Response(null, { status: 503 }),
         upgrade: async () => new Response(null, { status: 404 }),
       },
     );
-    server = new WebhookServer(listening, ca.certificatePem);
+    server = new WebhookServer(listener, ca.certificatePem);
     return server;
   }
 
@@ -61,7 +61,7 @@ export class WebhookServer {
 
   /** A client that routes the Service's ClusterIP to this server. */
   get httpClient(): HttpClient {
-    const { port } = this.#listening;
+    const { port } = this.#listener;
     return { fetch: (url, init) => realHttpClient.fetch(url.replace("10.43.0.9:443", `127.0.0.1:${port}`), init) };
   }
 
@@ -98,7 +98,7 @@ export class WebhookServer {
   }
 
   stop(): Promise<void> {
-    return this.#listening.close(0);
+    return this.#listener.close(0);
   }
 }
 

@@ -6,7 +6,7 @@ import type { WatchHub } from "../registry/watch/hub.ts";
 import { WatchedObjects } from "../registry/watch/watched_objects.ts";
 
 /** A webhook and the name of its configuration. */
-export interface Hook<Webhook = MutatingWebhook | ValidatingWebhook> {
+export interface ConfiguredWebhook<Webhook = MutatingWebhook | ValidatingWebhook> {
   readonly configuration: string;
   readonly webhook: Webhook;
 }
@@ -18,7 +18,7 @@ export interface Hook<Webhook = MutatingWebhook | ValidatingWebhook> {
 export class WebhookSource<Webhook extends MutatingWebhook | ValidatingWebhook> {
   readonly #kind: Kind<KubeObject & { webhooks?: Webhook[] | undefined }>;
   readonly #configurations: WatchedObjects;
-  #hooks: readonly Hook<Webhook>[] = [];
+  #hooks: readonly ConfiguredWebhook<Webhook>[] = [];
   /** The watch's change counter when `#hooks` was built, or -1 before it is first built. */
   #cachedVersion = -1;
 
@@ -34,7 +34,7 @@ export class WebhookSource<Webhook extends MutatingWebhook | ValidatingWebhook> 
   /**
    * Returns all webhooks in call order. The result is cached until a configuration changes. Call `ensureLoaded` first.
    */
-  hooks(): readonly Hook<Webhook>[] {
+  hooks(): readonly ConfiguredWebhook<Webhook>[] {
     const { version } = this.#configurations;
     if (version === this.#cachedVersion) return this.#hooks;
     this.#cachedVersion = version;

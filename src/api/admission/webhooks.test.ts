@@ -17,16 +17,17 @@ beforeEach(async () => {
   cluster = await server.startCluster();
 });
 
-const configure = (kind: "mutating" | "validating", ...webhooks: object[]) =>
+const registerWebhooks = (kind: "mutating" | "validating", ...webhooks: object[]) =>
   cluster.create(`${kind}webhookconfigurations`, { metadata: { name: `test-${kind}` }, webhooks });
 const configMap = (name: string, data: Record<string, string> = {}) => ({ metadata: { name }, data });
-const create = (name: string, data?: Record<string, string>) => cluster.create("configmaps", configMap(name, data));
+const createConfigMap = (name: string, data?: Record<string, string>) =>
+  cluster.create("configmaps", configMap(name, data));
 
 describe("a validating webhook", () => {
   test("receives the user and the request, and its denial is returned to the client", async () => {
-    await configure("validating", server.webhook("no"));
+    await registerWebhooks("validating", server.webhook("no"));
     server.respond = () => ({ allowed: false, status: { message: "not on Sundays", code: 403, reason: "Forbidden" } });
-    const error = await rejectionOf(create("a"));
+    const error = await rejectionOf(createConfigMap("a"));
     expect(error.message).toBe('admission webhook "no.example.com" denied the request: not on Sundays');
     expect([error.code, error.reason]).toEqual([403, "Forbidden"]);
     const resource = { group: "", version: "v1", resource: "configmaps" };
@@ -49,17 +50,17 @@ describe("a validating webhook", () => {
   });
 
   test("produces the message 'without explanation' if its denial has no reason", async () => {
-    await configure("validating", server.webhook("no"));
+    await registerWebhooks("validating", server.webhook("no"));
     server.respond = () => ({ allowed: false });
-    const error = await rejectionOf(create("a"));
+    const error = await rejectionOf(createConfigMap("a"));
     expect(error.message).toBe('admission webhook "no.example.com" denied the request without explanation');
     expect(error.code).toBe(400);
   });
 
   test("receives deletions with the old object, and can deny them", async () => {
     const rules = [{ operations: ["DELETE"], apiGroups: ["*"], apiVersions: ["*"], resources: ["*"] }];
-    await create("a");
-    await configure("validating", server.webhook("keep", { rules }));
+    await createConfigMap("a");
+    await registerWebhooks("validating", server.webhook("keep", { rules }));
     server.respond = () => ({ allowed: false, status: { message: "it stays" } });
     expect((await rejectionOf(cluster.delete("configmaps", "a"))).message).toContain("it stays");
     expect(server.requests[0]).toMatchObject({
@@ -74,7 +75,7 @@ describe("a validating webhook", () => {
   });
 
   test("warns the client", async () => {
-    await configure("validating", server.webhook("warn"));
+    await registerWebhooks("validating", server.webhook("warn"));
     server.respond = () => ({ allowed: true, warnings: ["this will be refused from May on"] });
     const { warnings } = await cluster.send("create", "configmaps", {}, configMap("a"));
     expect(warnings).toEqual(["this will be refused from May on"]);
@@ -84,8 +85,8 @@ describe("a validating webhook", () => {
     await cluster.create("namespaces", { metadata: { name: "watched", labels: { hooks: "yes" } } });
     const namespaceSelector = { matchLabels: { hooks: "yes" } };
     const objectSelector = { matchExpressions: [{ key: "skip", operator: "DoesNotExist" }] };
-    await configure("validating", server.webhook("some", { namespaceSelector, objectSelector }));
-    await create("elsewhere");
+    await registerWebhooks("validating", server.webhook("some", { namespaceSelector, objectSelector }));
+    await createConfigMap("elsewhere");
     await cluster.create("configmaps", configMap("seen"), { namespace: "watched" });
     const skipped = { metadata: { name: "skipped", labels: { skip: "" } } };
     await cluster.create("configmaps", skipped, { namespace: "watched" });
@@ -95,7 +96,7 @@ describe("a validating webhook", () => {
 
 describe("a mutating webhook", () => {
   test("changes the object, which is then defaulted", async () => {
-    await configure("mutating", server.webhook("sidecar"));
+    await registerWebhooks("mutating", server.webhook("sidecar"));
     server.respond = () =>
       patchResponse({ op: "add", path: "/spec/initContainers", value: [{ name: "init", image: "init" }] });
     const pod = { metadata: { name: "web" }, spec: { containers: [{ name: "a", image: "a" }] } };
@@ -108,17 +109,21 @@ describe("a mutating webhook", () => {
   });
 
   test("sees earlier changes, and is called again with reinvocationPolicy IfNeeded", async () => {
-    await configure("mutating", server.webhook("first", { reinvocationPolicy: "IfNeeded" }), server.webhook("second"));
+    await registerWebhooks(
+      "mutating",
+      server.webhook("first", { reinvocationPolicy: "IfNeeded" }),
+      server.webhook("second"),
+    );
     server.respond = ({ object }, path) => {
       const keyCount = Object.keys(Object(valueAt(object, "data"))).length;
       return patchResponse({ op: "add", path: `/data/${path.slice(1)}-saw-${keyCount}`, value: "" });
     };
-    const created = await create("a", { own: "" });
+    const created = await createConfigMap("a", { own: "" });
     expect(Object.keys(Object(created.data))).toEqual(["own", "first-saw-1", "second-saw-2", "first-saw-3"]);
   });
 
   test("records its annotations and its patch in the audit annotations", async () => {
-    await configure("mutating", server.webhook("note"));
+    await registerWebhooks("mutating", server.webhook("note"));
     const patch = [{ op: "add", path: "/data/b", value: "" }];
     server.respond = () => ({ ...patchResponse(...patch), auditAnnotations: { why: "it was missing" } });
     const auditAnnotations = new Map<string, string>();
@@ -132,15 +137,15 @@ describe("a mutating webhook", () => {
   });
 
   test("cannot change the object's UID", async () => {
-    await configure("mutating", server.webhook("rename"));
+    await registerWebhooks("mutating", server.webhook("rename"));
     server.respond = () => patchResponse({ op: "replace", path: "/metadata/uid", value: "mine" });
-    expect(valueAt(await create("a"), "metadata.uid")).not.toBe("mine");
+    expect(valueAt(await createConfigMap("a"), "metadata.uid")).not.toBe("mine");
   });
 
   test("causes a 500 if its patch cannot be applied", async () => {
-    await configure("mutating", server.webhook("broken", { failurePolicy: "Ignore" }));
+    await registerWebhooks("mutating", server.webhook("broken", { failurePolicy: "Ignore" }));
     server.respond = () => patchResponse({ op: "remove", path: "/spec/nothing" });
-    const error = await rejectionOf(create("a"));
+    const error = await rejectionOf(createConfigMap("a"));
     expect(error.code).toBe(500);
     expect(error.message).toStartWith("Internal error occurred: ");
   });
@@ -154,7 +159,7 @@ describe("a webhook that fails", () => {
       'service "none" not found',
     ],
     [
-      "has another port",
+      "names a port that its Service does not have",
       { clientConfig: { service: { namespace: "default", name: "hook", port: 8443 } } },
       'no service port 8443 found for service "hook"',
     ],
@@ -164,10 +169,10 @@ describe("a webhook that fails", () => {
       'Post "https://hook.default.svc:443/?timeout=10s": tls: failed to verify certificate: x509: certificate signed by unknown authority',
     ],
   ];
-  for (const [what, change, reason] of failures)
-    test(`blocks the request if it ${what}`, async () => {
-      await configure("validating", server.webhook("lost", change));
-      const error = await rejectionOf(create("a"));
+  for (const [description, overrides, reason] of failures)
+    test(`blocks the request if it ${description}`, async () => {
+      await registerWebhooks("validating", server.webhook("lost", overrides));
+      const error = await rejectionOf(createConfigMap("a"));
       expect(error.message).toBe(
         `Internal error occurred: failed calling webhook "lost.example.com": failed to call webhook: ${reason}`,
       );
@@ -177,13 +182,13 @@ describe("a webhook that fails", () => {
   test("follows its failurePolicy if it times out", async () => {
     cluster = await server.startCluster(fastClock(20));
     server.respondRaw = () => new Promise<Response>(() => undefined);
-    await configure("validating", server.webhook("slow", { timeoutSeconds: 1 }));
-    expect((await rejectionOf(create("a"))).message).toEndWith(
+    await registerWebhooks("validating", server.webhook("slow", { timeoutSeconds: 1 }));
+    expect((await rejectionOf(createConfigMap("a"))).message).toEndWith(
       'Post "https://hook.default.svc:443/slow?timeout=1s": context deadline exceeded',
     );
     await cluster.delete("validatingwebhookconfigurations", "test-validating");
-    await configure("validating", server.webhook("slow", { timeoutSeconds: 1, failurePolicy: "Ignore" }));
-    await create("a");
+    await registerWebhooks("validating", server.webhook("slow", { timeoutSeconds: 1, failurePolicy: "Ignore" }));
+    await createConfigMap("a");
   });
 
   const responses: [string, () => Response, string][] = [
@@ -209,11 +214,11 @@ describe("a webhook that fails", () => {
       'failed to call webhook: an error on the server ("boom") has prevented the request from succeeding',
     ],
   ];
-  for (const [what, respondWith, text] of responses)
-    test(`blocks the request if its response ${what}`, async () => {
+  for (const [description, respondWith, text] of responses)
+    test(`blocks the request if its response ${description}`, async () => {
       server.respondRaw = respondWith;
-      await configure("validating", server.webhook("odd"));
-      expect((await rejectionOf(create("a"))).message).toContain(text);
+      await registerWebhooks("validating", server.webhook("odd"));
+      expect((await rejectionOf(createConfigMap("a"))).message).toContain(text);
     });
 });
 
@@ -224,15 +229,15 @@ test("match conditions decide whether a webhook is called, and an evaluation err
       { name: "not-skipped", expression: "!object.metadata.name.startsWith('skip')" },
     ],
   });
-  await configure("validating", server.webhook("picky", conditions("request.userInfo.username == 'admin'")));
-  await create("skipped");
-  await create("matched");
+  await registerWebhooks("validating", server.webhook("picky", conditions("request.userInfo.username == 'admin'")));
+  await createConfigMap("skipped");
+  await createConfigMap("matched");
   expect(server.requests.map(({ name }) => name)).toEqual(["matched"]);
   await cluster.delete("validatingwebhookconfigurations", "test-validating");
 
-  await configure("validating", server.webhook("picky", conditions("object.missing == 1")));
-  await create("skipped-too");
-  const error = await rejectionOf(create("b"));
+  await registerWebhooks("validating", server.webhook("picky", conditions("object.missing == 1")));
+  await createConfigMap("skipped-too");
+  const error = await rejectionOf(createConfigMap("b"));
   expect([error.code, error.message]).toEqual([
     403,
     `configmaps "b" is forbidden: expression 'object.missing == 1' resulted in error: no such key: missing`,
@@ -240,7 +245,7 @@ test("match conditions decide whether a webhook is called, and an evaluation err
 });
 
 test("a webhook receives the dry-run flag", async () => {
-  await configure("validating", server.webhook("dry"));
+  await registerWebhooks("validating", server.webhook("dry"));
   await cluster.send("create", "configmaps", { query: { dryRun: "All" } }, configMap("a"));
   expect(server.requests[0]).toMatchObject({ dryRun: true, options: { dryRun: ["All"] } });
 });
@@ -255,11 +260,11 @@ describe("a webhook for a subresource", () => {
   });
 
   test("receives PodExecOptions for exec", async () => {
-    await configure("validating", server.webhook("exec", rulesFor("CONNECT", "pods/exec")));
+    await registerWebhooks("validating", server.webhook("exec", rulesFor("CONNECT", "pods/exec")));
     const target = { resource: { group: "", version: "v1", plural: "pods" }, namespace: "default", name: "web" };
     const options = { kind: "PodExecOptions", command: ["sh"], stdin: true };
-    const connected = cluster.core.connect({ ...target, identity: admin, subresource: "exec", options });
-    expect((await rejectionOf(connected)).message).toEndWith("denied the request: no");
+    const connectAttempt = cluster.core.connect({ ...target, identity: admin, subresource: "exec", options });
+    expect((await rejectionOf(connectAttempt)).message).toEndWith("denied the request: no");
     expect(server.requests[0]).toMatchObject({
       kind: { group: "", version: "v1", kind: "PodExecOptions" },
       resource: { group: "", version: "v1", resource: "pods" },
@@ -271,7 +276,7 @@ describe("a webhook for a subresource", () => {
   });
 
   test("is called once per eviction", async () => {
-    await configure("validating", server.webhook("evict", rulesFor("*", "*/*")));
+    await registerWebhooks("validating", server.webhook("evict", rulesFor("*", "*/*")));
     const eviction = { apiVersion: "policy/v1", kind: "Eviction", metadata: { name: "web" } };
     const evict = () => cluster.send("create", "pods", { name: "web", subresource: "eviction" }, eviction);
     await rejectionOf(evict());
@@ -289,7 +294,7 @@ describe("a webhook for a subresource", () => {
     await cluster.create("deployments", { metadata: { name: "web" }, spec });
     const resources = ["deployments/scale"];
     const rules = [{ operations: ["UPDATE"], apiGroups: ["apps"], apiVersions: ["v1"], resources }];
-    await configure("mutating", server.webhook("scale", { rules }));
+    await registerWebhooks("mutating", server.webhook("scale", { rules }));
     server.respond = () => patchResponse({ op: "replace", path: "/spec/replicas", value: 2 });
     const scale = { kind: "Scale", apiVersion: "autoscaling/v1", metadata: { name: "web" }, spec: { replicas: 50 } };
     await cluster.update("deployments", "web", scale, { subresource: "scale" });
@@ -302,7 +307,7 @@ describe("a webhook for a subresource", () => {
   });
 
   test("can change the status, but not the spec, through /status", async () => {
-    await configure("mutating", server.webhook("status", rulesFor("UPDATE", "pods/status")));
+    await registerWebhooks("mutating", server.webhook("status", rulesFor("UPDATE", "pods/status")));
     server.respond = () =>
       patchResponse(
         { op: "add", path: "/status/reason", value: "Patched" },
@@ -316,7 +321,7 @@ describe("a webhook for a subresource", () => {
     const resources = { requests: { cpu: "100m" } };
     const containers = [{ name: "a", image: "a", resources }];
     await cluster.create("pods", { metadata: { name: "big" }, spec: { containers } });
-    await configure("mutating", server.webhook("resize", rulesFor("UPDATE", "pods/resize")));
+    await registerWebhooks("mutating", server.webhook("resize", rulesFor("UPDATE", "pods/resize")));
     server.respond = () =>
       patchResponse(
         { op: "add", path: "/status/reason", value: "Patched" },

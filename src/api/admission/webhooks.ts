@@ -7,10 +7,16 @@ import type { ObjectStorage } from "../registry/storage/object_storage.ts";
 import type { WebhookClient } from "../webhook_client.ts";
 import { type AdmissionRequest, admissionForbidden } from "./admission.ts";
 import type { MatchConditions } from "./match_conditions.ts";
-import { matchedVersion, matchesNamespace, matchesObject } from "./matching.ts";
+import { kindMatchedByRules, matchesNamespace, matchesObject } from "./matching.ts";
 import { convertRequest } from "./request_versions.ts";
-import { type ReviewVersion, reviewOf, type Verdict, verdictOf, webhookDenied } from "./webhook_review.ts";
-import type { Hook } from "./webhook_source.ts";
+import {
+  buildAdmissionReview,
+  parseWebhookResponse,
+  type ReviewVersion,
+  type WebhookResponse,
+  webhookDeniedError,
+} from "./webhook_review.ts";
+import type { ConfiguredWebhook } from "./webhook_source.ts";
 
 type Webhook = MutatingWebhook | ValidatingWebhook;
 
@@ -25,7 +31,7 @@ export interface WebhookOptions {
 }
 
 /** The logic that mutating and validating webhooks share: matching a request, and calling the webhook. */
-export class Webhooks {
+export class WebhookInvoker {
   readonly #options: WebhookOptions;
 
   constructor(options: WebhookOptions) {
@@ -36,9 +42,9 @@ export class Webhooks {
    * If the webhook matches the request, returns the request converted to the API version that the webhook expects.
    * Otherwise returns undefined.
    */
-  async match({ webhook }: Hook, request: AdmissionRequest): Promise<AdmissionRequest | undefined> {
+  async match({ webhook }: ConfiguredWebhook, request: AdmissionRequest): Promise<AdmissionRequest | undefined> {
     const { rules = [], matchConditions = [] } = webhook;
-    const kind = matchedVersion(rules, request, webhook.matchPolicy, this.#options.kinds);
+    const kind = kindMatchedByRules(rules, request, webhook.matchPolicy, this.#options.kinds);
     if (kind === undefined) return undefined;
     if (!matchesObject(webhook.objectSelector, request)) return undefined;
     if (!(await matchesNamespace(webhook.namespaceSelector, request, this.#options.storage))) return undefined;
@@ -58,44 +64,48 @@ export class Webhooks {
    * Calls the webhook. Throws StatusError if the webhook denies the request. If the call itself fails, throws
    * StatusError 500, or returns undefined if the failurePolicy is Ignore.
    */
-  async call({ webhook }: Hook, request: AdmissionRequest, isMutating: boolean): Promise<Verdict | undefined> {
+  async call(
+    { webhook }: ConfiguredWebhook,
+    request: AdmissionRequest,
+    isMutating: boolean,
+  ): Promise<WebhookResponse | undefined> {
     const { name, sideEffects, timeoutSeconds = 10 } = webhook;
     if (request.dryRun && sideEffects !== "None" && sideEffects !== "NoneOnDryRun")
       throw badRequest(`admission webhook ${JSON.stringify(name)} does not support dry run`);
-    let verdict: Verdict;
+    let response: WebhookResponse;
     try {
-      verdict = await this.#call(webhook, request, isMutating, timeoutSeconds);
+      response = await this.#sendReview(webhook, request, isMutating, timeoutSeconds);
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error);
       const text = `failed calling webhook ${JSON.stringify(name)}: ${reason}`;
-      const isIgnored = webhook.failurePolicy === "Ignore";
+      const failsOpen = webhook.failurePolicy === "Ignore";
       this.#options.log.warn(
-        isIgnored ? "webhook call failed; allowing the request because failurePolicy is Ignore" : "webhook failed",
+        failsOpen ? "webhook call failed; allowing the request because failurePolicy is Ignore" : "webhook failed",
         { text },
       );
-      if (isIgnored) return undefined;
+      if (failsOpen) return undefined;
       const causes = [{ message: text }];
       throw new StatusError(500, "InternalError", `Internal error occurred: ${text}`, { causes }, error);
     }
-    for (const [key, value] of Object.entries(verdict.auditAnnotations))
+    for (const [key, value] of Object.entries(response.auditAnnotations))
       request.auditAnnotations.set(`${name}/${key}`, value);
-    request.warnings.push(...verdict.warnings);
-    if (!verdict.allowed) throw webhookDenied(name, verdict.status);
-    return verdict;
+    request.warnings.push(...response.warnings);
+    if (!response.allowed) throw webhookDeniedError(name, response.status);
+    return response;
   }
 
-  async #call(
+  async #sendReview(
     webhook: Webhook,
     request: AdmissionRequest,
     isMutating: boolean,
     timeoutSeconds: number,
-  ): Promise<Verdict> {
+  ): Promise<WebhookResponse> {
     const uid = uuid(this.#options.random);
     const version: ReviewVersion =
       webhook.admissionReviewVersions.find((each) => each === "v1" || each === "v1beta1") === "v1beta1"
         ? "v1beta1"
         : "v1";
-    const review = reviewOf(request, uid, version);
+    const review = buildAdmissionReview(request, uid, version);
     let body: unknown;
     try {
       body = await this.#options.client.post(webhook.clientConfig, review, timeoutSeconds);
@@ -105,7 +115,7 @@ export class Webhooks {
       });
     }
     try {
-      return verdictOf(body, uid, version, isMutating);
+      return parseWebhookResponse(body, uid, version, isMutating);
     } catch (error) {
       throw new Error(`received invalid webhook response: ${error instanceof Error ? error.message : String(error)}`, {
         cause: error,

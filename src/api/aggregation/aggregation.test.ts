@@ -60,7 +60,7 @@ const swagger = {
 };
 
 const pki = realPki(realClock, realRandom);
-let extension: Server;
+let extensionServer: Server;
 let port = 0;
 let credentials: KeyPair;
 let caPem = "";
@@ -68,17 +68,17 @@ let caPem = "";
 let requestCount = 0;
 
 beforeAll(async () => {
-  const [ca, frontProxy] = [await pki.createCa("boats-ca", 1), await pki.createCa("front", 1)];
+  const [ca, frontProxyCa] = [await pki.createCa("boats-ca", 1), await pki.createCa("front", 1)];
   const dnsNames = ["boats.harbour.svc"];
   const serverCertificate = await pki.issue(ca, { commonName: "boats", dnsNames, usages: ["server"], validDays: 1 });
-  credentials = await pki.issue(frontProxy, { commonName: "front-proxy-client", usages: ["client"], validDays: 1 });
+  credentials = await pki.issue(frontProxyCa, { commonName: "front-proxy-client", usages: ["client"], validDays: 1 });
   caPem = ca.certificatePem;
   const tls = {
     cert: serverCertificate.certificatePem,
     key: serverCertificate.privateKeyPem,
-    ca: frontProxy.certificatePem,
+    ca: frontProxyCa.certificatePem,
   };
-  extension = createServer({ ...tls, requestCert: true, rejectUnauthorized: false }, (request, response) => {
+  extensionServer = createServer({ ...tls, requestCert: true, rejectUnauthorized: false }, (request, response) => {
     requestCount++;
     const trusted = (request.socket as TLSSocket).authorized;
     const documents: Record<string, unknown> = {
@@ -87,18 +87,18 @@ beforeAll(async () => {
       "/openapi/v2": swagger,
     };
     const { url = "", rawHeaders } = request;
-    const identityHeaders = rawHeaders.flatMap((name, at) =>
-      /^x-remote/i.test(name) ? [`${name}: ${rawHeaders[at + 1]}`] : [],
+    const identityHeaders = rawHeaders.flatMap((name, index) =>
+      /^x-remote/i.test(name) ? [`${name}: ${rawHeaders[index + 1]}`] : [],
     );
     response.setHeader("content-type", "application/json");
     if (url === "/stalls") return void response.write("{");
     response.end(JSON.stringify(documents[url] ?? { trusted, url, method: request.method, identityHeaders }));
   });
-  await new Promise<void>((resolve) => extension.listen(0, "127.0.0.1", resolve));
-  const address = extension.address();
+  await new Promise<void>((resolve) => extensionServer.listen(0, "127.0.0.1", resolve));
+  const address = extensionServer.address();
   port = typeof address === "object" && address !== null ? address.port : 0;
 });
-afterAll(() => extension.close());
+afterAll(() => extensionServer.close());
 
 function apiService(spec: Partial<APIService["spec"]> = {}): Observed<APIService> {
   const metadata = {
@@ -120,7 +120,7 @@ function apiService(spec: Partial<APIService["spec"]> = {}): Observed<APIService
   return { apiVersion: apiServiceKind.apiVersion, kind: "APIService", metadata, spec: fullSpec, status: {} };
 }
 
-function serverWith(...apiServices: Observed<APIService>[]) {
+function apiServerWith(...apiServices: Observed<APIService>[]) {
   const options = { relay: realHttpRelay, random: realRandom, clock: realClock, credentials: async () => credentials };
   const { core } = testServer();
   core.respond = () => ({
@@ -128,13 +128,13 @@ function serverWith(...apiServices: Observed<APIService>[]) {
     object: { spec: { type: "ExternalName", externalName: "127.0.0.1" } },
     warnings: [],
   });
-  const extensions = { ...options, core };
-  const aggregator = new Aggregator({ ...extensions, apiServices: () => apiServices });
-  return { ...testServer({ aggregator }), extensions };
+  const extensionOptions = { ...options, core };
+  const aggregator = new Aggregator({ ...extensionOptions, apiServices: () => apiServices });
+  return { ...testServer({ aggregator }), extensionOptions };
 }
 
 test("a request is forwarded with the authenticated user, not with the client's X-Remote headers", async () => {
-  const { fetch } = serverWith(apiService());
+  const { fetch } = apiServerWith(apiService());
   const response = await fetch("/apis/boats.example.com/v1/namespaces/a/boats/tern?x=1", {
     method: "DELETE",
     headers: { "x-remote-user": "somebody-else", "x-remote-extra-x": "y" },
@@ -148,16 +148,17 @@ test("a request is forwarded with the authenticated user, not with the client's 
 });
 
 test("the extension's group appears in discovery and OpenAPI next to the built-in groups", async () => {
-  const { fetch } = serverWith(apiService());
-  const json = async (path: string, accept = "application/json") => (await fetch(path, { headers: { accept } })).json();
-  const groups = (await json("/apis")).groups.map(({ name }: { name: string }) => name);
+  const { fetch } = apiServerWith(apiService());
+  const getJson = async (path: string, accept = "application/json") =>
+    (await fetch(path, { headers: { accept } })).json();
+  const groups = (await getJson("/apis")).groups.map(({ name }: { name: string }) => name);
   expect(groups).toEqual(expect.arrayContaining(["apps", "boats.example.com"]));
-  expect((await json("/apis/boats.example.com")).preferredVersion).toEqual({
+  expect((await getJson("/apis/boats.example.com")).preferredVersion).toEqual({
     groupVersion: "boats.example.com/v1",
     version: "v1",
   });
-  expect(await json("/apis/boats.example.com/v1")).toEqual(resourceList);
-  const aggregated = await json("/apis", "application/json;v=v2;g=apidiscovery.k8s.io;as=APIGroupDiscoveryList");
+  expect(await getJson("/apis/boats.example.com/v1")).toEqual(resourceList);
+  const aggregated = await getJson("/apis", "application/json;v=v2;g=apidiscovery.k8s.io;as=APIGroupDiscoveryList");
   expect(aggregated.items.at(-1)).toMatchObject({
     metadata: { name: "boats.example.com" },
     versions: [
@@ -170,12 +171,12 @@ test("the extension's group appears in discovery and OpenAPI next to the built-i
       },
     ],
   });
-  const { paths } = await json("/openapi/v3");
+  const { paths } = await getJson("/openapi/v3");
   expect(Object.keys(paths)).toEqual(expect.arrayContaining(["apis/apps/v1", "apis/boats.example.com/v1"]));
 });
 
-test("an unreachable server does not affect the other groups", async () => {
-  const { fetch } = serverWith(apiService({ service: { namespace: "harbour", name: "boats", port: 1 } }));
+test("an unreachable extension server does not affect other API groups", async () => {
+  const { fetch } = apiServerWith(apiService({ service: { namespace: "harbour", name: "boats", port: 1 } }));
   const accept = "application/json;v=v2;g=apidiscovery.k8s.io;as=APIGroupDiscoveryList";
   const { items } = await (await fetch("/apis", { headers: { accept } })).json();
   expect(items.length).toBeGreaterThan(3);
@@ -187,8 +188,8 @@ test("an unreachable server does not affect the other groups", async () => {
 });
 
 test("a missing Service yields 503, not 404", async () => {
-  const { fetch, extensions } = serverWith(apiService());
-  extensions.core.respond = () => {
+  const { fetch, extensionOptions } = apiServerWith(apiService());
+  extensionOptions.core.respond = () => {
     throw new StatusError(404, "NotFound", 'services "boats" not found');
   };
   const response = await fetch("/apis/boats.example.com/v1/namespaces/a/boats/tern");
@@ -197,13 +198,13 @@ test("a missing Service yields 503, not 404", async () => {
 
 test("OpenAPI v2 includes the extension's definitions without overriding built-in ones", async () => {
   const builtInDocument = await (await testServer().fetch("/openapi/v2")).json();
-  const { fetch } = serverWith(apiService());
+  const { fetch } = apiServerWith(apiService());
   const response = await fetch("/openapi/v2");
   const { definitions } = await response.json();
   const {
     "com.example.Boat": boatDefinition,
-    "com.example.BoatList": boats,
-    [`${objectMetaName}_v2`]: otherMeta,
+    "com.example.BoatList": boatListDefinition,
+    [`${objectMetaName}_v2`]: extensionObjectMeta,
     ...rest
   } = definitions;
   expect(boatDefinition).toEqual({
@@ -212,8 +213,8 @@ test("OpenAPI v2 includes the extension's definitions without overriding built-i
     properties: { metadata: { $ref: `#/definitions/${objectMetaName}_v2` }, sails: { type: "integer" } },
     "x-kubernetes-group-version-kind": [boatGvk],
   });
-  expect(boats).toEqual(swagger.definitions["com.example.BoatList"]);
-  expect(otherMeta).toEqual(swagger.definitions[objectMetaName]);
+  expect(boatListDefinition).toEqual(swagger.definitions["com.example.BoatList"]);
+  expect(extensionObjectMeta).toEqual(swagger.definitions[objectMetaName]);
   expect(rest).toEqual(builtInDocument.definitions);
 
   const headers = { "if-none-match": response.headers.get("etag") ?? "" };
@@ -224,14 +225,14 @@ test("OpenAPI v2 includes the extension's definitions without overriding built-i
 
 test("an extension server is not queried while unavailable, and is queried as soon as it recovers", async () => {
   const service = { ...apiService() };
-  const { fetch } = serverWith(service);
+  const { fetch } = apiServerWith(service);
   const accept = "application/json;v=v2;g=apidiscovery.k8s.io;as=APIGroupDiscoveryList";
   const discoverWithCondition = async (status: "True" | "False", lastTransitionTime: string) => {
     service.status = { conditions: [{ type: "Available", status, lastTransitionTime }] };
-    const before = requestCount;
+    const requestCountBefore = requestCount;
     const { items } = await (await fetch("/apis", { headers: { accept } })).json();
     const [{ freshness, resources }] = items.at(-1).versions;
-    return [freshness, resources.length, requestCount - before];
+    return [freshness, resources.length, requestCount - requestCountBefore];
   };
   expect(await discoverWithCondition("False", "2026-01-01T00:00:00Z")).toEqual(["Stale", 0, 0]);
   expect(await discoverWithCondition("True", "2026-01-01T00:00:01Z")).toEqual(["Current", 1, 1]);
@@ -241,15 +242,15 @@ test("an extension server is not queried while unavailable, and is queried as so
 });
 
 test("a request times out if the response body stalls", async () => {
-  const { extensions } = serverWith();
+  const { extensionOptions } = apiServerWith();
   const schedule: typeof realClock.schedule = (delayMs, callback) => realClock.schedule(delayMs / 10, callback);
-  const withShortTimeouts = { ...extensions, clock: { ...realClock, schedule } };
+  const withShortTimeouts = { ...extensionOptions, clock: { ...realClock, schedule } };
   await expect(fetchExtensionJson(withShortTimeouts, apiService(), "/stalls")).rejects.toThrow();
 });
 
-test("the Available condition requires a certificate that the CA bundle signed for the Service name", async () => {
-  const { extensions } = serverWith();
-  const check = (spec: Partial<APIService["spec"]>) => checkExtensionServer(extensions, apiService(spec));
+test("an APIService is Available only if its certificate is signed by the CA bundle and matches the Service name", async () => {
+  const { extensionOptions } = apiServerWith();
+  const check = (spec: Partial<APIService["spec"]>) => checkExtensionServer(extensionOptions, apiService(spec));
   expect(await check({})).toEqual({ status: "True", reason: "Passed", message: "all checks passed" });
   const failed = { status: "False", reason: "FailedDiscoveryCheck" };
   expect(await check({ caBundle: btoa(credentials.certificatePem) })).toMatchObject(failed);

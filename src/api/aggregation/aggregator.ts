@@ -39,7 +39,7 @@ export class Aggregator {
 
   /** The APIService of the extension server that serves this group version, if any. */
   find(group: string, version: string): Observed<APIService> | undefined {
-    return this.#externalServices().find(({ spec }) => spec.group === group && spec.version === version);
+    return this.#extensionApiServices().find(({ spec }) => spec.group === group && spec.version === version);
   }
 
   proxy(
@@ -55,15 +55,17 @@ export class Aggregator {
    * Adds the extension servers' groups to `localResponse`, which is this server's own response to GET /apis. Both the
    * legacy and the aggregated discovery formats are supported.
    */
-  async withGroups(local: Response): Promise<Response> {
-    const externalServices = this.#externalServices();
-    if (externalServices.length === 0 || local.status !== 200) return local;
-    const object: unknown = await local.json();
-    if (!isRecord(object)) return local;
-    const contentType = local.headers.get("content-type") ?? "application/json";
+  async withGroups(localResponse: Response): Promise<Response> {
+    const extensionApiServices = this.#extensionApiServices();
+    if (extensionApiServices.length === 0 || localResponse.status !== 200) return localResponse;
+    const object: unknown = await localResponse.json();
+    if (!isRecord(object)) return localResponse;
+    const contentType = localResponse.headers.get("content-type") ?? "application/json";
     if (object.kind === "APIGroupDiscoveryList") {
       const items = [...arrayAt(object, "items")];
-      for (const [apiService, version] of await Promise.all(externalServices.map((one) => this.#discoveryEntry(one)))) {
+      for (const [apiService, version] of await Promise.all(
+        extensionApiServices.map((service) => this.#discoveryEntry(service)),
+      )) {
         const { group = "" } = apiService.spec;
         const itemIndex = items.findIndex((item) => stringAt(recordAt(item, "metadata"), "name") === group);
         const metadata = { name: group, creationTimestamp: null };
@@ -73,9 +75,9 @@ export class Aggregator {
       return jsonResponse(200, { ...object, items }, contentType);
     }
     const groups = [...arrayAt(object, "groups")];
-    for (const name of new Set(externalServices.map(({ spec }) => spec.group ?? ""))) {
+    for (const name of new Set(extensionApiServices.map(({ spec }) => spec.group ?? ""))) {
       const groupIndex = groups.findIndex((group) => stringAt(group, "name") === name);
-      const merged = mergeGroup(name, groupIndex < 0 ? undefined : groups[groupIndex], externalServices);
+      const merged = mergeGroup(name, groupIndex < 0 ? undefined : groups[groupIndex], extensionApiServices);
       if (groupIndex < 0) groups.push(merged);
       else groups[groupIndex] = merged;
     }
@@ -86,26 +88,26 @@ export class Aggregator {
    * Adds the extension servers' versions to `localResponse`, which is this server's own response to GET /apis/GROUP.
    * That response is a 404 if only extension servers serve the group.
    */
-  async withVersions(name: string, local: Response): Promise<Response> {
-    const externalServices = this.#externalServices().filter(({ spec }) => spec.group === name);
-    if (externalServices.length === 0) return local;
-    const group: unknown = local.status === 200 ? await local.json() : undefined;
-    return jsonResponse(200, { kind: "APIGroup", apiVersion: "v1", ...mergeGroup(name, group, externalServices) });
+  async withVersions(name: string, localResponse: Response): Promise<Response> {
+    const extensionApiServices = this.#extensionApiServices().filter(({ spec }) => spec.group === name);
+    if (extensionApiServices.length === 0) return localResponse;
+    const group: unknown = localResponse.status === 200 ? await localResponse.json() : undefined;
+    return jsonResponse(200, { kind: "APIGroup", apiVersion: "v1", ...mergeGroup(name, group, extensionApiServices) });
   }
 
   /**
    * Adds the extension servers' documents to the index at /openapi/v3. Servers that have never responded are omitted.
    */
-  async withOpenApi(local: Response): Promise<Response> {
-    const externalServices = this.#externalServices();
-    if (externalServices.length === 0) return local;
-    const index: unknown = await local.json();
+  async withOpenApi(localResponse: Response): Promise<Response> {
+    const extensionApiServices = this.#extensionApiServices();
+    if (extensionApiServices.length === 0) return localResponse;
+    const index: unknown = await localResponse.json();
     const paths: Record<string, unknown> = { ...recordAt(index, "paths") };
     await Promise.all(
-      externalServices.map(async (apiService) => {
+      extensionApiServices.map(async (apiService) => {
         const path = `apis/${apiService.spec.group}/${apiService.spec.version}`;
-        const found = recordAt((await this.#fetchDocument(apiService, "/openapi/v3")).value, "paths")[path];
-        if (found !== undefined) paths[path] = found;
+        const indexEntry = recordAt((await this.#fetchDocument(apiService, "/openapi/v3")).value, "paths")[path];
+        if (indexEntry !== undefined) paths[path] = indexEntry;
       }),
     );
     return jsonResponse(200, { paths });
@@ -113,24 +115,24 @@ export class Aggregator {
 
   /** Each extension server's OpenAPI v2 definitions. Servers that have never served a v2 document are omitted. */
   async definitions(): Promise<readonly AggregatedDefinitions[]> {
-    const found = await Promise.all(
-      this.#externalServices().map(async (apiService) => {
+    const definitionsPerServer = await Promise.all(
+      this.#extensionApiServices().map(async (apiService) => {
         const { group = "", version = "" } = apiService.spec;
         // Cache only the definitions, because the full document may take megabytes.
-        const read = (document: unknown) => definitionsOfVersion(document, group, version);
-        return (await this.#fetchDocument(apiService, "/openapi/v2", read)).value;
+        const extract = (document: unknown) => definitionsOfVersion(document, group, version);
+        return (await this.#fetchDocument(apiService, "/openapi/v2", extract)).value;
       }),
     );
-    return found.flatMap((definitions) => (isRecord(definitions) ? [definitions] : []));
+    return definitionsPerServer.flatMap((definitions) => (isRecord(definitions) ? [definitions] : []));
   }
 
   /** The APIService that serves the OpenAPI v3 document "apis/GROUP/VERSION". */
   findByDocumentPath(path: string): Observed<APIService> | undefined {
-    const [root, group = "", version = "", ...more] = path.split("/");
-    return root === "apis" && more.length === 0 ? this.find(group, version) : undefined;
+    const [root, group = "", version = "", ...extraSegments] = path.split("/");
+    return root === "apis" && extraSegments.length === 0 ? this.find(group, version) : undefined;
   }
 
-  #externalServices(): readonly Observed<APIService>[] {
+  #extensionApiServices(): readonly Observed<APIService>[] {
     const all = this.#options.apiServices();
     return all.some(({ spec }) => spec.service) ? all.filter(({ spec }) => spec.service) : [];
   }
@@ -150,7 +152,7 @@ export class Aggregator {
   async #fetchDocument(
     apiService: Observed<APIService>,
     path: string,
-    read: (document: unknown) => unknown = (document) => document,
+    extract: (document: unknown) => unknown = (document) => document,
   ): Promise<{ value: unknown; isFresh: boolean }> {
     const key = `${apiService.metadata.uid} ${path}`;
     const now = this.#options.clock.monotonicMs();
@@ -163,7 +165,7 @@ export class Aggregator {
       cached = {
         fetchedAt: now,
         availableSince,
-        valuePromise: fetchExtensionJson(this.#options, apiService, path).then(read),
+        valuePromise: fetchExtensionJson(this.#options, apiService, path).then(extract),
         lastValue: cached?.lastValue,
       };
       cached.valuePromise.catch(() => undefined);
@@ -181,14 +183,14 @@ export class Aggregator {
 
 function mergeGroup(
   name: string,
-  local: unknown,
-  externalServices: readonly Observed<APIService>[],
+  localGroup: unknown,
+  extensionApiServices: readonly Observed<APIService>[],
 ): Record<string, unknown> {
-  const externalVersions = externalServices
+  const extensionVersions = extensionApiServices
     .filter(({ spec }) => spec.group === name)
     .sort((a, b) => b.spec.versionPriority - a.spec.versionPriority)
     .map(({ spec: { version = "" } }) => ({ groupVersion: `${name}/${version}`, version }));
-  const versions = [...arrayAt(local, "versions"), ...externalVersions];
+  const versions = [...arrayAt(localGroup, "versions"), ...extensionVersions];
   return { name, versions, preferredVersion: versions[0] };
 }
 

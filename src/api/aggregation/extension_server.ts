@@ -49,7 +49,7 @@ export async function proxyToExtension(
   clientAddress: string,
 ): Promise<Response | ProtocolSwitch> {
   const url = new URL(request.url);
-  const { origin, tls } = await connectionTo(options, apiService).catch((error: unknown) => {
+  const { origin, tls } = await resolveOriginAndTls(options, apiService).catch((error: unknown) => {
     // If the Service is missing, return 503 instead of 404. A controller would take a 404 to mean that the object it
     // requested was deleted.
     if (!isNotFound(error)) throw error;
@@ -136,21 +136,21 @@ async function fetchFromExtension<T>(
   path: string,
   read: (response: RelayedResponse, url: string) => Promise<T>,
 ): Promise<T> {
-  const { origin, tls } = await connectionTo(options, apiService);
+  const { origin, tls } = await resolveOriginAndTls(options, apiService);
   const url = `${origin}${path}`;
   const timeout = abortAfter(options.clock, requestTimeoutMs);
   try {
     const headers = new Headers({ accept: "application/json" });
     // `repeated` holds headers that are sent once per value, instead of as one comma-separated list.
     const repeated = identityHeaders(aggregatorIdentity);
-    const request = { url, method: "GET", headers, repeated, body: null, tls, signal: timeout.signal };
+    const request = { url, method: "GET", headers, repeatedHeaders: repeated, body: null, tls, signal: timeout.signal };
     return await read(await options.relay.send(request), url);
   } finally {
     timeout.cancel();
   }
 }
 
-async function connectionTo(
+async function resolveOriginAndTls(
   options: ExtensionOptions,
   apiService: Observed<APIService>,
 ): Promise<{ readonly origin: string; readonly tls: NonNullable<RelayedRequest["tls"]> }> {

@@ -18,7 +18,7 @@ export interface AuditOptions {
   readonly write: (line: string) => void;
 }
 
-export class Audit {
+export class Auditor {
   readonly #options: AuditOptions;
 
   constructor(options: AuditOptions) {
@@ -26,7 +26,12 @@ export class Audit {
   }
 
   /** Starts auditing a request. Returns undefined if the policy does not audit this request. */
-  begin(ctx: RequestContext, request: Request, attributes: Attributes, caller: Identity): AuditRecord | undefined {
+  begin(
+    ctx: RequestContext,
+    request: Request,
+    attributes: Attributes,
+    authenticatedUser: Identity,
+  ): AuditRecord | undefined {
     const { policy, core, clock } = this.#options;
     const decision = evaluateAuditPolicy(policy, attributes);
     if (decision.level === "None") return undefined;
@@ -37,8 +42,8 @@ export class Audit {
       auditID: ctx.id,
       requestURI: `${ctx.url.pathname}${ctx.url.search}`,
       verb: attributes.verb,
-      user: userOf(caller),
-      ...(caller === attributes.identity ? {} : { impersonatedUser: userOf(attributes.identity) }),
+      user: userOf(authenticatedUser),
+      ...(authenticatedUser === attributes.identity ? {} : { impersonatedUser: userOf(attributes.identity) }),
       sourceIPs: [ctx.peer.forwardedFor ?? [], ctx.peer.address].flat(),
       userAgent: request.headers.get("user-agent") ?? undefined,
       objectRef: "path" in attributes ? undefined : objectRefOf(attributes, ctx),
@@ -72,11 +77,11 @@ export class AuditRecord {
       call: async (request) => {
         // Copy the body now, because the core mutates it.
         if (request.body !== undefined && this.#decision.level !== "Metadata")
-          this.#event.requestObject = this.#snapshot(request.body);
+          this.#event.requestObject = this.#copyForLog(request.body);
         const recordsResponse = this.#decision.level === "RequestResponse";
         const allowsStreaming = request.allowsStreaming === true && !recordsResponse;
         const response = await core.call({ ...request, allowsStreaming, auditAnnotations: this.#annotations });
-        if (recordsResponse) this.#event.responseObject = this.#snapshot(response.object);
+        if (recordsResponse) this.#event.responseObject = this.#copyForLog(response.object);
         return response;
       },
     };
@@ -115,7 +120,7 @@ export class AuditRecord {
     this.#options.write(stringifyJson({ ...this.#event, stage, stageTimestamp }));
   }
 
-  #snapshot(object: unknown): unknown {
+  #copyForLog(object: unknown): unknown {
     const copy: unknown = parseJson(stringifyJson(object));
     if (!this.#decision.omitManagedFields || !isRecord(copy)) return copy;
     const items = Array.isArray(copy.items) ? copy.items : [];
@@ -134,7 +139,7 @@ function objectRefOf(
   { url }: RequestContext,
 ): Record<string, unknown> {
   const { resource, namespace, name, group, subresource } = attributes;
-  const [, root, first, second] = url.pathname.split("/");
-  const apiVersion = root === "api" ? first : second;
+  const [, root, versionOrGroup, versionAfterGroup] = url.pathname.split("/");
+  const apiVersion = root === "api" ? versionOrGroup : versionAfterGroup;
   return { resource, namespace, name, apiGroup: group === "" ? undefined : group, apiVersion, subresource };
 }

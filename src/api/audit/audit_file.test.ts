@@ -6,38 +6,39 @@ import { silentLog } from "../registry/cluster.test_support.ts";
 import { AuditFile } from "./audit_file.ts";
 
 const path = "/data/audit/audit.log";
-const text = async (disk: SimulatedDisk, filePath = path) => new TextDecoder().decode(await disk.readFile(filePath));
+const readText = async (disk: SimulatedDisk, filePath = path) =>
+  new TextDecoder().decode(await disk.readFile(filePath));
 
-function open(disk: SimulatedDisk, clock: VirtualClock, overrides = {}) {
+function openAuditFile(disk: SimulatedDisk, clock: VirtualClock, overrides = {}) {
   return new AuditFile({ disk, clock, log: silentLog, path, maxAgeDays: 0, maxBackup: 2, maxSizeMb: 1, ...overrides });
 }
 
 test("appends across restarts, rotates a full file, and prunes old files", async () => {
   const [disk, clock] = [new SimulatedDisk({ random: new SeededRandom(1) }), new VirtualClock()];
-  let file = open(disk, clock);
+  let file = openAuditFile(disk, clock);
   file.write("one");
   file.write("two");
   await file.close();
-  file = open(disk, clock);
+  file = openAuditFile(disk, clock);
   file.write("three");
   await file.close();
-  expect(await text(disk)).toBe("one\ntwo\nthree\n");
+  expect(await readText(disk)).toBe("one\ntwo\nthree\n");
 
-  file = open(disk, clock);
-  for (let at = 0; at < 5; at++) {
-    file.write(String(at).repeat(600_000));
+  file = openAuditFile(disk, clock);
+  for (let index = 0; index < 5; index++) {
+    file.write(String(index).repeat(600_000));
     await file.close();
     await clock.advance(60_000);
   }
   const names = await disk.list("/data/audit");
   expect(names).toEqual(["audit-2026-01-01T00-03-00.000.log", "audit-2026-01-01T00-04-00.000.log", "audit.log"]);
-  expect((await text(disk)).slice(0, 3)).toBe("444");
+  expect((await readText(disk)).slice(0, 3)).toBe("444");
 });
 
 test("a stalled disk does not block writers, and lines beyond the buffer are dropped and counted", async () => {
   const disk = new SimulatedDisk({ random: new SeededRandom(1) });
   disk.open = () => new Promise(() => undefined);
-  const file = open(disk, new VirtualClock());
-  for (let at = 0; at < 20; at++) file.write("x".repeat(1 << 20));
+  const file = openAuditFile(disk, new VirtualClock());
+  for (let index = 0; index < 20; index++) file.write("x".repeat(1 << 20));
   expect(file.droppedLineCount).toBe(4);
 });

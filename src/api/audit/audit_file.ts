@@ -27,7 +27,7 @@ export class AuditFile {
   #bufferedLines: string[] = [];
   #bufferedBytes = 0;
   #droppedLines = 0;
-  #file: { readonly file: DiskFile; size: number } | undefined;
+  #currentFile: { readonly file: DiskFile; size: number } | undefined;
   #pendingWrite: Promise<void> | undefined;
 
   constructor(options: AuditFileOptions) {
@@ -54,8 +54,8 @@ export class AuditFile {
 
   async close(): Promise<void> {
     await this.#pendingWrite;
-    await this.#file?.file.close();
-    this.#file = undefined;
+    await this.#currentFile?.file.close();
+    this.#currentFile = undefined;
   }
 
   async #drain(): Promise<void> {
@@ -63,12 +63,12 @@ export class AuditFile {
     await Promise.resolve();
     while (this.#bufferedLines.length > 0) {
       const bytes = new TextEncoder().encode(`${this.#bufferedLines.join("\n")}\n`);
-      const lines = this.#bufferedLines.length;
+      const lineCount = this.#bufferedLines.length;
       this.#bufferedLines = [];
       try {
         await this.#append(bytes);
       } catch (error) {
-        this.#droppedLines += lines;
+        this.#droppedLines += lineCount;
         this.#options.log.error("cannot write the audit log; audit events are being dropped", {
           path: this.#options.path,
           error: describeError(error),
@@ -81,7 +81,7 @@ export class AuditFile {
 
   async #append(bytes: Uint8Array): Promise<void> {
     const { maxSizeMb } = this.#options;
-    let current = this.#file ?? (await this.#open());
+    let current = this.#currentFile ?? (await this.#open());
     if (current.size > 0 && current.size + bytes.length > maxSizeMb * 1_000_000) {
       await this.#rotate();
       current = await this.#open();
@@ -94,28 +94,28 @@ export class AuditFile {
     const { disk, path } = this.#options;
     await disk.makeDirectory(path.slice(0, path.lastIndexOf("/")) || "/");
     const file = await disk.open(path, { create: true });
-    this.#file = { file, size: await file.size() };
-    return this.#file;
+    this.#currentFile = { file, size: await file.size() };
+    return this.#currentFile;
   }
 
   async #rotate(): Promise<void> {
     const { disk, clock, path, maxBackup, maxAgeDays } = this.#options;
-    await this.#file?.file.close();
-    this.#file = undefined;
+    await this.#currentFile?.file.close();
+    this.#currentFile = undefined;
     const directory = path.slice(0, path.lastIndexOf("/"));
     const name = path.slice(directory.length + 1);
     const dot = name.lastIndexOf(".");
     const [stem, extension] = dot > 0 ? [name.slice(0, dot), name.slice(dot)] : [name, ""];
-    const stamp = new Date(clock.now()).toISOString().slice(0, 23).replaceAll(":", "-");
-    await disk.rename(path, `${directory}/${stem}-${stamp}${extension}`);
+    const timestamp = new Date(clock.now()).toISOString().slice(0, 23).replaceAll(":", "-");
+    await disk.rename(path, `${directory}/${stem}-${timestamp}${extension}`);
     const rotatedFiles = (await disk.list(directory))
       .filter((each) => each !== name && each.startsWith(`${stem}-`) && each.endsWith(extension))
       .reverse();
     for (const [index, rotatedFile] of rotatedFiles.entries()) {
       const [date, time] = rotatedFile.slice(stem.length + 1, stem.length + 24).split("T");
       const rotatedAt = Date.parse(`${date}T${time?.replaceAll("-", ":")}Z`);
-      const isOld = maxAgeDays > 0 && rotatedAt < clock.now() - maxAgeDays * dayMs;
-      if (isOld || (maxBackup > 0 && index >= maxBackup)) await disk.remove(`${directory}/${rotatedFile}`);
+      const isExpired = maxAgeDays > 0 && rotatedAt < clock.now() - maxAgeDays * dayMs;
+      if (isExpired || (maxBackup > 0 && index >= maxBackup)) await disk.remove(`${directory}/${rotatedFile}`);
     }
   }
 }

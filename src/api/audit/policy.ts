@@ -91,11 +91,11 @@ function ruleMatches(rule: Rule, attributes: Attributes): boolean {
   if (rule.namespaces.length > 0 && !rule.namespaces.includes(namespace)) return false;
   if (rule.resources.length === 0) return true;
   return rule.resources.some(
-    (each) =>
-      each.group === group &&
-      (each.resources.length === 0 ||
-        each.resources.some((wanted) => resourceMatches(wanted, resource, subresource))) &&
-      (each.resourceNames.length === 0 || each.resourceNames.includes(name)),
+    (groupRule) =>
+      groupRule.group === group &&
+      (groupRule.resources.length === 0 ||
+        groupRule.resources.some((pattern) => resourceMatches(pattern, resource, subresource))) &&
+      (groupRule.resourceNames.length === 0 || groupRule.resourceNames.includes(name)),
   );
 }
 

@@ -7,7 +7,7 @@ import { ObjectReader } from "./object_reader.ts";
 import { ServerTokens } from "./server_tokens.ts";
 import { ServiceAccountTokens } from "./service_account_tokens.ts";
 import { SigningKeys, type SigningKeysOptions } from "./signing_keys.ts";
-import { requestToken } from "./token_request.ts";
+import { createTokenRequestHandler } from "./token_request.ts";
 
 export interface AuthenticationOptions {
   /**
@@ -43,20 +43,23 @@ export function createAuthentication(
   { storage, ...options }: SigningKeysOptions & { readonly storage: ObjectStorage },
 ): Authentication {
   const { clock, random } = options;
-  const objects = new ObjectReader(storage);
+  const objectReader = new ObjectReader(storage);
   const keys = new SigningKeys(options);
-  const serviceAccountTokens = new ServiceAccountTokens({ keys, objects, issuer, clock, random });
-  const servers = new ServerTokens(keys, clock, runsOlderRelease);
+  const serviceAccountTokens = new ServiceAccountTokens({ keys, objects: objectReader, issuer, clock, random });
+  const serverTokens = new ServerTokens(keys, clock, runsOlderRelease);
   const audiences = [issuer];
   const tokens = new BearerTokens({
     staticTokens,
-    verifiers: [serviceAccountTokens, servers, new BootstrapTokens(objects, clock), ...verifiers],
+    verifiers: [serviceAccountTokens, serverTokens, new BootstrapTokens(objectReader, clock), ...verifiers],
     audiences,
     clock,
   });
   const procedures = new Map([
     ...reviewProcedures(tokens),
-    ["serviceaccounts./token", requestToken({ tokens: serviceAccountTokens, objects, audiences })] as const,
+    [
+      "serviceaccounts./token",
+      createTokenRequestHandler({ tokens: serviceAccountTokens, objects: objectReader, audiences }),
+    ] as const,
   ]);
   return { issuer, tokens, serviceAccountTokens, keys, procedures, stop: () => keys.stop() };
 }

@@ -69,8 +69,8 @@ export class BearerTokens {
   /** Authenticates a token for this API server. Returns undefined for an invalid token instead of throwing. */
   identityOf(token: string): Identity | undefined | Promise<Identity | undefined> {
     const hash = digest(token);
-    const known = this.#findStaticToken(hash);
-    if (known) return known;
+    const staticIdentity = this.#findStaticToken(hash);
+    if (staticIdentity) return staticIdentity;
     const key = hash.toString("base64");
     const cached = this.#cache.get(key);
     if (cached && cached.expiresAtMs > this.#options.clock.monotonicMs()) return cached.identity;
@@ -86,8 +86,9 @@ export class BearerTokens {
   /** Verifies a token for a TokenReview. Throws InvalidToken if a verifier finds the token invalid. */
   async review(token: string, audiences: readonly string[]): Promise<Required<VerifiedToken> | undefined> {
     const requestedAudiences = audiences.length === 0 ? this.#options.audiences : audiences;
-    const known = this.#findStaticToken(digest(token));
-    const verified = known === undefined ? await this.#verify(token, requestedAudiences) : { identity: known };
+    const staticIdentity = this.#findStaticToken(digest(token));
+    const verified =
+      staticIdentity === undefined ? await this.#verify(token, requestedAudiences) : { identity: staticIdentity };
     if (verified === undefined) return undefined;
     const matchingAudiences =
       verified.audiences ?? requestedAudiences.filter((audience) => this.#options.audiences.includes(audience));
@@ -96,14 +97,15 @@ export class BearerTokens {
 
   #findStaticToken(hash: Uint8Array): Identity | undefined {
     let found: Identity | undefined;
-    for (const known of this.#options.staticTokens()) if (timingSafeEqual(hash, known.sha256)) found = known.identity;
-    return found && withAuthenticated(found);
+    for (const candidate of this.#options.staticTokens())
+      if (timingSafeEqual(hash, candidate.sha256)) found = candidate.identity;
+    return found && withAuthenticatedGroup(found);
   }
 
   async #verify(token: string, audiences: readonly string[]): Promise<VerifiedToken | undefined> {
     for (const verifier of this.#options.verifiers) {
       const verified = await verifier.verify(token, audiences);
-      if (verified) return { ...verified, identity: withAuthenticated(verified.identity) };
+      if (verified) return { ...verified, identity: withAuthenticatedGroup(verified.identity) };
     }
     return undefined;
   }
@@ -123,7 +125,7 @@ export class BearerTokens {
 const authenticatedGroup = "system:authenticated";
 
 /** Adds the group system:authenticated. */
-export function withAuthenticated(identity: Identity): Identity {
+export function withAuthenticatedGroup(identity: Identity): Identity {
   if (identity.groups.includes(authenticatedGroup)) return identity;
   return { ...identity, groups: [...identity.groups, authenticatedGroup] };
 }

@@ -11,7 +11,7 @@ import { InvalidToken, type TokenVerifier, type VerifiedToken } from "./bearer_t
 import type { ObjectReader } from "./object_reader.ts";
 
 const tokenPattern = /^([a-z0-9]{6})\.([a-z0-9]{16})$/;
-const bootstrappers = "system:bootstrappers";
+const bootstrappersGroup = "system:bootstrappers";
 const extraGroupPattern = /^system:bootstrappers:[a-z0-9:-]{0,255}[a-z0-9]$/;
 
 /**
@@ -20,28 +20,28 @@ const extraGroupPattern = /^system:bootstrappers:[a-z0-9:-]{0,255}[a-z0-9]$/;
  * tokens to request a certificate.
  */
 export class BootstrapTokens implements TokenVerifier {
-  readonly #objects: ObjectReader;
+  readonly #objectReader: ObjectReader;
   readonly #clock: Clock;
 
-  constructor(objects: ObjectReader, clock: Clock) {
-    this.#objects = objects;
+  constructor(objectReader: ObjectReader, clock: Clock) {
+    this.#objectReader = objectReader;
     this.#clock = clock;
   }
 
   async verify(token: string): Promise<VerifiedToken | undefined> {
-    const [, id, secret] = tokenPattern.exec(token) ?? [];
-    if (id === undefined || secret === undefined) return undefined;
-    const tokenSecret = await this.#objects.get("secrets", bootstrapTokenNamespace, bootstrapTokenName(id));
+    const [, id, presentedSecret] = tokenPattern.exec(token) ?? [];
+    if (id === undefined || presentedSecret === undefined) return undefined;
+    const storedSecret = await this.#objectReader.get("secrets", bootstrapTokenNamespace, bootstrapTokenName(id));
     const readField = (key: string) => {
-      const value = isRecord(tokenSecret?.data) ? ownField(tokenSecret.data, key) : undefined;
+      const value = isRecord(storedSecret?.data) ? ownField(storedSecret.data, key) : undefined;
       return typeof value === "string" ? atob(value) : "";
     };
     const hash = (value: string) => createHash("sha256").update(value).digest();
     const isValid =
-      timingSafeEqual(hash(readField("token-secret")), hash(secret)) &&
+      timingSafeEqual(hash(readField("token-secret")), hash(presentedSecret)) &&
       readField("token-id") === id &&
-      tokenSecret?.type === bootstrapTokenType &&
-      tokenSecret.metadata.deletionTimestamp === undefined;
+      storedSecret?.type === bootstrapTokenType &&
+      storedSecret.metadata.deletionTimestamp === undefined;
     if (!isValid) throw new InvalidToken("unknown bootstrap token");
     const expiration = readField("expiration");
     if (expiration !== "" && !(Date.parse(expiration) > this.#clock.now()))
@@ -51,6 +51,6 @@ export class BootstrapTokens implements TokenVerifier {
     const extraGroups = readField("auth-extra-groups")
       .split(",")
       .filter((group) => extraGroupPattern.test(group));
-    return { identity: { name: `system:bootstrap:${id}`, groups: [bootstrappers, ...extraGroups] } };
+    return { identity: { name: `system:bootstrap:${id}`, groups: [bootstrappersGroup, ...extraGroups] } };
   }
 }

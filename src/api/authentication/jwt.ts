@@ -46,19 +46,19 @@ const decoder = new TextDecoder("utf-8", { fatal: true });
  * Parses a JWT without verifying it. Returns undefined if the token is not a JWT. Do not trust the result before
  * calling `isSignedBy`.
  */
-export function readJwt(token: string): Jwt | undefined {
+export function parseJwt(token: string): Jwt | undefined {
   if (token.length > maxTokenLength) return undefined;
   const [header = "", claims = "", signature = "", extraPart] = token.split(".");
   if (signature === "" || extraPart !== undefined) return undefined;
   try {
-    const read = (part: string): unknown =>
+    const decodePart = (part: string): unknown =>
       JSON.parse(decoder.decode(Uint8Array.fromBase64(part, { alphabet: "base64url" })));
-    const [head, body] = [read(header), read(claims)];
-    if (!isRecord(head) || !isRecord(body)) return undefined;
+    const [decodedHeader, decodedClaims] = [decodePart(header), decodePart(claims)];
+    if (!isRecord(decodedHeader) || !isRecord(decodedClaims)) return undefined;
     // Reject a token with a `crit` header, because no critical extensions are supported (RFC 7515, 4.1.11).
-    if (head.crit !== undefined) return undefined;
+    if (decodedHeader.crit !== undefined) return undefined;
     const bytes = Uint8Array.fromBase64(signature, { alphabet: "base64url" });
-    return { header: head, claims: body, signingInput: `${header}.${claims}`, signature: bytes };
+    return { header: decodedHeader, claims: decodedClaims, signingInput: `${header}.${claims}`, signature: bytes };
   } catch {
     return undefined;
   }
@@ -83,15 +83,15 @@ export function isSignedBy({ header, signingInput, signature }: Jwt, key: KeyObj
 }
 
 /** Signs with ES256. `keyId` becomes the `kid` header. */
-export function signJwt(claims: Readonly<Fields>, key: KeyObject, id: string): string {
-  const part = (value: unknown) => encoder.encode(JSON.stringify(value)).toBase64(base64url);
-  const signingInput = `${part({ alg: "ES256", kid: id })}.${part(claims)}`;
+export function signJwt(claims: Readonly<Fields>, key: KeyObject, keyId: string): string {
+  const encodePart = (value: unknown) => encoder.encode(JSON.stringify(value)).toBase64(base64url);
+  const signingInput = `${encodePart({ alg: "ES256", kid: keyId })}.${encodePart(claims)}`;
   const signature = sign("sha256", encoder.encode(signingInput), { key, dsaEncoding: "ieee-p1363" });
   return `${signingInput}.${new Uint8Array(signature).toBase64(base64url)}`;
 }
 
 /** Returns an error message if the token is expired or not yet valid. `leewayMs` allows for clock skew. */
-export function timeProblem({ claims }: Jwt, nowMs: number, leewayMs: number): string | undefined {
+export function validityPeriodError({ claims }: Jwt, nowMs: number, leewayMs: number): string | undefined {
   const { exp, nbf } = claims;
   if (exp !== undefined && !(typeof exp === "number" && exp * 1000 > nowMs - leewayMs)) return "token has expired";
   if (nbf !== undefined && !(typeof nbf === "number" && nbf * 1000 <= nowMs + leewayMs))

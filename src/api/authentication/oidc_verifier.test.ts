@@ -6,18 +6,18 @@ import { type OidcSettings, OidcVerifier } from "./oidc_verifier.ts";
 
 const issuerUrl = "https://id.example.com";
 const clock: ManualClock & Clock = new ManualClock();
-const seconds = () => Math.floor(clock.now() / 1000);
+const nowSeconds = () => Math.floor(clock.now() / 1000);
 const rsa = generateKeyPairSync("rsa", { modulusLength: 2048 });
 const encodePart = (value: unknown) => Buffer.from(JSON.stringify(value)).toString("base64url");
 
 function idToken(claims: object, kid = "k1", key = rsa.privateKey): string {
-  const body = { iss: issuerUrl, aud: "wherry", exp: seconds() + 600, sub: "42", ...claims };
+  const body = { iss: issuerUrl, aud: "wherry", exp: nowSeconds() + 600, sub: "42", ...claims };
   const signingInput = `${encodePart({ alg: "RS256", kid })}.${encodePart(body)}`;
   return `${signingInput}.${sign("sha256", Buffer.from(signingInput), key).toString("base64url")}`;
 }
 
 function createVerifier(changes: Partial<OidcSettings> = {}) {
-  const fetched: string[] = [];
+  const fetchedUrls: string[] = [];
   const jwk = { ...rsa.publicKey.export({ format: "jwk" }), kid: "k1", use: "sig" };
   const documents: Record<string, unknown> = {
     [`${issuerUrl}/.well-known/openid-configuration`]: { issuer: issuerUrl, jwks_uri: `${issuerUrl}/keys` },
@@ -26,21 +26,21 @@ function createVerifier(changes: Partial<OidcSettings> = {}) {
   const settings = { issuerUrl, clientId: "wherry", usernameClaim: "sub", groupsPrefix: "", ...changes };
   const httpClient = {
     fetch: async (url: string) => {
-      fetched.push(url);
+      fetchedUrls.push(url);
       return Response.json(documents[url] ?? {}, { status: documents[url] ? 200 : 404 });
     },
   };
   const verifier = new OidcVerifier({ settings, httpClient, clock, log: silentLog });
   const identityOf = async (claims: object, ...rest: [string?, typeof rsa.privateKey?]) =>
     (await verifier.verify(idToken(claims, ...rest)))?.identity;
-  return { fetched, identityOf, verifier };
+  return { fetchedUrls, identityOf, verifier };
 }
 
 test("the username is prefixed with the issuer, and the issuer's keys are fetched once", async () => {
-  const { identityOf, fetched } = createVerifier({ groupsClaim: "groups", groupsPrefix: "oidc:" });
+  const { identityOf, fetchedUrls } = createVerifier({ groupsClaim: "groups", groupsPrefix: "oidc:" });
   expect(await identityOf({ groups: ["clerks"] })).toEqual({ name: `${issuerUrl}#42`, groups: ["oidc:clerks"] });
   expect(await identityOf({ groups: "night" })).toEqual({ name: `${issuerUrl}#42`, groups: ["oidc:night"] });
-  expect(fetched).toHaveLength(2);
+  expect(fetchedUrls).toHaveLength(2);
 });
 
 test("an email username has no prefix, and is rejected if email_verified is false", async () => {
@@ -56,26 +56,26 @@ test("an issuer cannot grant system groups", async () => {
 });
 
 test("rejects a token with an invalid audience, issuer, signature or expiry", async () => {
-  const { identityOf, verifier, fetched } = createVerifier();
+  const { identityOf, verifier, fetchedUrls } = createVerifier();
   expect(identityOf({ aud: "shop" })).rejects.toThrow("expected audience");
   expect(identityOf({ exp: undefined })).rejects.toThrow("no expiry");
-  expect(identityOf({ exp: seconds() - 60 })).rejects.toThrow("expired");
+  expect(identityOf({ exp: nowSeconds() - 60 })).rejects.toThrow("expired");
   expect(await verifier.verify(idToken({ iss: "https://else.example.com" }))).toBeUndefined();
   const otherKey = generateKeyPairSync("rsa", { modulusLength: 2048 }).privateKey;
   expect(identityOf({}, "k1", otherKey)).rejects.toThrow("signature");
   // An unknown key ID makes the verifier fetch the keys again, but at most once every 10 seconds.
   await identityOf({}, "k1");
-  const before = fetched.length;
-  for (let again = 0; again < 5; again++) expect(identityOf({}, "made-up")).rejects.toThrow("signature");
-  expect(fetched).toHaveLength(before);
+  const fetchCountBefore = fetchedUrls.length;
+  for (let attempt = 0; attempt < 5; attempt++) expect(identityOf({}, "made-up")).rejects.toThrow("signature");
+  expect(fetchedUrls).toHaveLength(fetchCountBefore);
   clock.advance(11_000);
   await identityOf({}, "made-up").catch(() => undefined);
-  expect(fetched).toHaveLength(before + 2);
+  expect(fetchedUrls).toHaveLength(fetchCountBefore + 2);
 });
 
 test("concurrent verifications share a single fetch of the issuer's keys", async () => {
-  const { identityOf, fetched } = createVerifier();
+  const { identityOf, fetchedUrls } = createVerifier();
   const identities = await Promise.all([identityOf({}), identityOf({}), identityOf({})]);
   expect(identities.map((identity) => identity?.name)).toEqual(Array(3).fill(`${issuerUrl}#42`));
-  expect(fetched).toHaveLength(2);
+  expect(fetchedUrls).toHaveLength(2);
 });

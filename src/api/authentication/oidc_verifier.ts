@@ -4,7 +4,7 @@ import type { Clock } from "../../env/clock.ts";
 import type { HttpClient } from "../../env/http.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { InvalidToken, type TokenVerifier, type VerifiedToken } from "./bearer_tokens.ts";
-import { audiencesOf, isSignedBy, type Jwt, readJwt, timeProblem } from "./jwt.ts";
+import { audiencesOf, isSignedBy, type Jwt, parseJwt, validityPeriodError } from "./jwt.ts";
 
 /** The equivalents of kube-apiserver's --oidc-* flags. */
 export interface OidcSettings {
@@ -45,7 +45,7 @@ const keysTtlMs = 3_600_000;
 export class OidcVerifier implements TokenVerifier {
   readonly #options: OidcOptions;
   #keys: ReadonlyMap<string, KeyObject> = new Map();
-  #keysFetchedMs = Number.NEGATIVE_INFINITY;
+  #keysFetchedAtMs = Number.NEGATIVE_INFINITY;
   #pendingKeyFetch: Promise<void> | undefined;
 
   constructor(options: OidcOptions) {
@@ -54,19 +54,21 @@ export class OidcVerifier implements TokenVerifier {
 
   async verify(token: string): Promise<VerifiedToken | undefined> {
     const { settings, clock } = this.#options;
-    const jwt = readJwt(token);
+    const jwt = parseJwt(token);
     if (jwt?.claims.iss !== settings.issuerUrl) return undefined;
     if (!audiencesOf(jwt).includes(settings.clientId))
       throw new InvalidToken(`oidc: expected audience ${JSON.stringify(settings.clientId)}`);
     const problem =
-      jwt.claims.exp === undefined ? "token has no expiry (exp claim)" : timeProblem(jwt, clock.now(), leewayMs);
+      jwt.claims.exp === undefined
+        ? "token has no expiry (exp claim)"
+        : validityPeriodError(jwt, clock.now(), leewayMs);
     if (problem !== undefined) throw new InvalidToken(`oidc: ${problem}`);
     const key = await this.#keyOf(jwt);
     if (key === undefined || !isSignedBy(jwt, key)) throw new InvalidToken("oidc: failed to verify id token signature");
-    return { identity: { name: this.#nameOf(jwt), groups: this.#groupsOf(jwt) } };
+    return { identity: { name: this.#usernameOf(jwt), groups: this.#groupsOf(jwt) } };
   }
 
-  #nameOf({ claims }: Jwt): string {
+  #usernameOf({ claims }: Jwt): string {
     const { usernameClaim: claim, usernamePrefix, issuerUrl } = this.#options.settings;
     const name = Object.hasOwn(claims, claim) ? claims[claim] : undefined;
     if (typeof name !== "string" || name === "") throw new InvalidToken(`oidc: the token has no claim "${claim}"`);
@@ -84,8 +86,8 @@ export class OidcVerifier implements TokenVerifier {
    */
   #groupsOf({ claims }: Jwt): string[] {
     const { groupsClaim: claim, groupsPrefix } = this.#options.settings;
-    const found = claim !== undefined && Object.hasOwn(claims, claim) ? claims[claim] : [];
-    const list: readonly unknown[] = Array.isArray(found) ? found : [found];
+    const claimValue = claim !== undefined && Object.hasOwn(claims, claim) ? claims[claim] : [];
+    const list: readonly unknown[] = Array.isArray(claimValue) ? claimValue : [claimValue];
     return list
       .filter((group): group is string => typeof group === "string" && group !== "")
       .map((group) => groupsPrefix + group)
@@ -93,29 +95,29 @@ export class OidcVerifier implements TokenVerifier {
   }
 
   async #keyOf({ header }: Jwt): Promise<KeyObject | undefined> {
-    const find = () => {
+    const findCachedKey = () => {
       const { kid } = header;
       if (typeof kid === "string") return this.#keys.get(kid);
       // A token may omit the key ID if the issuer has only one key.
       return this.#keys.size === 1 ? [...this.#keys.values()][0] : undefined;
     };
-    const ageMs = () => this.#options.clock.monotonicMs() - this.#keysFetchedMs;
+    const ageMs = () => this.#options.clock.monotonicMs() - this.#keysFetchedAtMs;
     if (
       ageMs() > keysTtlMs ||
-      (find() === undefined && (ageMs() > minFetchIntervalMs || this.#pendingKeyFetch !== undefined))
+      (findCachedKey() === undefined && (ageMs() > minFetchIntervalMs || this.#pendingKeyFetch !== undefined))
     ) {
       this.#pendingKeyFetch ??= this.#fetchKeys().finally(() => {
         this.#pendingKeyFetch = undefined;
       });
       await this.#pendingKeyFetch;
     }
-    return find();
+    return findCachedKey();
   }
 
   /** Fetches the issuer's signing keys. Never throws: after a failure, the cached keys stay valid. */
   async #fetchKeys(): Promise<void> {
     const { settings, clock, log } = this.#options;
-    this.#keysFetchedMs = clock.monotonicMs();
+    this.#keysFetchedAtMs = clock.monotonicMs();
     try {
       const { issuer, jwks_uri: keysUrl } = DiscoveryDocument.parse(
         await this.#fetch(`${settings.issuerUrl.replace(/\/$/, "")}/.well-known/openid-configuration`),
@@ -123,9 +125,9 @@ export class OidcVerifier implements TokenVerifier {
       if (issuer !== settings.issuerUrl) throw new Error(`the discovery document names a different issuer: ${issuer}`);
       const { keys } = Jwks.parse(await this.#fetch(keysUrl));
       this.#keys = new Map(
-        keys.flatMap((key, at) => {
-          const publicKey = readKey(key);
-          return publicKey ? [[typeof key.kid === "string" ? key.kid : `#${at}`, publicKey] as const] : [];
+        keys.flatMap((key, index) => {
+          const publicKey = importJwk(key);
+          return publicKey ? [[typeof key.kid === "string" ? key.kid : `#${index}`, publicKey] as const] : [];
         }),
       );
     } catch (error) {
@@ -142,14 +144,14 @@ export class OidcVerifier implements TokenVerifier {
   async #fetch(url: string): Promise<unknown> {
     const { httpClient, settings } = this.#options;
     const tls = settings.caPem === undefined ? {} : { caPem: settings.caPem };
-    const response = await httpClient.fetch(url, { tls, isOutside: true, limits });
+    const response = await httpClient.fetch(url, { tls, isExternal: true, limits });
     if (!response.ok) throw new Error(`${url} responded with HTTP status ${response.status}`);
     return response.json();
   }
 }
 
 /** Imports a JWK. Returns undefined if the key is not for signatures or has an unsupported type. */
-function readKey(key: Readonly<Record<string, unknown>>): KeyObject | undefined {
+function importJwk(key: Readonly<Record<string, unknown>>): KeyObject | undefined {
   if (key.use !== undefined && key.use !== "sig") return undefined;
   try {
     return createPublicKey({ key, format: "jwk" });

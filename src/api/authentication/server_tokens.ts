@@ -1,6 +1,6 @@
 import type { Clock } from "../../env/clock.ts";
 import { InvalidToken, type TokenVerifier, type VerifiedToken } from "./bearer_tokens.ts";
-import { isSignedBy, readJwt, timeProblem } from "./jwt.ts";
+import { isSignedBy, parseJwt, validityPeriodError } from "./jwt.ts";
 import type { SigningKeys } from "./signing_keys.ts";
 
 const issuer = "wherry/server";
@@ -23,7 +23,7 @@ export class ServerTokens implements TokenVerifier {
   }
 
   async verify(token: string): Promise<VerifiedToken | undefined> {
-    const jwt = readJwt(token);
+    const jwt = parseJwt(token);
     if (jwt?.claims.iss !== issuer) return undefined;
     await this.#keys.load();
     const { kid } = jwt.header;
@@ -31,7 +31,7 @@ export class ServerTokens implements TokenVerifier {
     const { sub, exp } = jwt.claims;
     if (key === undefined || !isSignedBy(jwt, key.publicKey) || typeof sub !== "string" || exp === undefined)
       throw new InvalidToken("the token was not issued by a server of this cluster");
-    const problem = timeProblem(jwt, this.#clock.now(), leewayMs);
+    const problem = validityPeriodError(jwt, this.#clock.now(), leewayMs);
     if (problem !== undefined) throw new InvalidToken(problem);
     if (!(await this.#runsOlderRelease(sub)))
       throw new InvalidToken(`"${sub}" is not a server of a release that uses such tokens`);

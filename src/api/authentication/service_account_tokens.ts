@@ -4,7 +4,7 @@ import { type Random, uuid } from "../../env/random.ts";
 import type { Identity } from "../core.ts";
 import type { StoredObject } from "../registry/object.ts";
 import { InvalidToken, type TokenVerifier, type VerifiedToken } from "./bearer_tokens.ts";
-import { audiencesOf, isSignedBy, type Jwt, readJwt, signJwt, timeProblem } from "./jwt.ts";
+import { audiencesOf, isSignedBy, type Jwt, parseJwt, signJwt, validityPeriodError } from "./jwt.ts";
 import type { ObjectReader } from "./object_reader.ts";
 import type { SigningKeys } from "./signing_keys.ts";
 
@@ -20,7 +20,7 @@ const deletionLeewayMs = 60_000;
  * The kubelet still renews the token as if it were valid for an hour. This matches Kubernetes'
  * --service-account-extend-token-expiration.
  */
-export const podTokenSeconds = 3607;
+export const podTokenExpirationSeconds = 3607;
 
 interface NameAndUid {
   readonly name: string;
@@ -126,14 +126,14 @@ export class ServiceAccountTokens implements TokenVerifier {
 
   async verify(token: string, audiences: readonly string[]): Promise<VerifiedToken | undefined> {
     const { issuer, keys, clock } = this.#options;
-    const jwt = readJwt(token);
+    const jwt = parseJwt(token);
     if (jwt === undefined || (jwt.claims.iss !== issuer && jwt.claims.iss !== legacyIssuer)) return undefined;
     await keys.load();
     const { kid } = jwt.header;
     const key = typeof kid === "string" ? keys.find(kid) : undefined;
     if (key === undefined || !isSignedBy(jwt, key.publicKey))
       throw new InvalidToken("the token was not signed by this cluster");
-    const problem = timeProblem(jwt, clock.now(), leewayMs);
+    const problem = validityPeriodError(jwt, clock.now(), leewayMs);
     if (problem !== undefined) throw new InvalidToken(problem);
     if (jwt.claims.iss === legacyIssuer) return this.#verifyLegacy(jwt, token);
     const tokenAudiences = audiencesOf(jwt);

@@ -24,8 +24,8 @@ const publicationLeadMs = dayMs;
 const retryMs = 500;
 
 /** The path in the store under which the signing keys are saved. */
-export const signingKeysStoreKey = "/wherry/service-account-keys";
-const storeKey = new TextEncoder().encode(signingKeysStoreKey);
+export const signingKeysStorePath = "/wherry/service-account-keys";
+const storeKey = new TextEncoder().encode(signingKeysStorePath);
 const jwkField = z.string().max(100);
 const StoredKeys = z.object({
   version: z.literal(1),
@@ -147,7 +147,7 @@ export class SigningKeys {
       keys: [{ signsFromMs, key: generateKey(random) }, ...(stored?.keys ?? [])].slice(0, 100),
     };
     const plaintext = new TextEncoder().encode(JSON.stringify(keys));
-    const value = this.#options.cipher?.encrypt(signingKeysStoreKey, plaintext) ?? plaintext;
+    const value = this.#options.cipher?.encrypt(signingKeysStorePath, plaintext) ?? plaintext;
     await store.txn({
       compare: [{ key: storeKey, target: "mod", result: "=", operand: expectedRevision }],
       success: [{ type: "put", key: storeKey, value }],
@@ -182,13 +182,14 @@ export class SigningKeys {
   #parse({ value }: KeyValue): StoredKeys {
     const { cipher } = this.#options;
     // Decrypt outside the `try` block, so that an EncryptionError keeps its own, more specific message.
-    const plaintext = cipher && value[0] === encryptedValueVersion ? cipher.decrypt(signingKeysStoreKey, value) : value;
+    const plaintext =
+      cipher && value[0] === encryptedValueVersion ? cipher.decrypt(signingKeysStorePath, value) : value;
     try {
       return StoredKeys.parse(JSON.parse(new TextDecoder().decode(plaintext)));
     } catch {
       // Omit the cause, because it may quote key material.
       throw new Error(
-        `Cannot read the ServiceAccount signing keys in the store key ${signingKeysStoreKey}. Delete that key and restart the server to generate new signing keys`,
+        `Cannot read the ServiceAccount signing keys in the store key ${signingKeysStorePath}. Delete that key and restart the server to generate new signing keys`,
       );
     }
   }

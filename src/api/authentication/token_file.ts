@@ -15,7 +15,7 @@ const fieldPattern = /(?:"((?:[^"]|"")*)"|([^",]*))(,|$)/y;
  * Parses kube-apiserver's --token-auth-file format: lines of `token,user,uid,"group1,group2"`, where the groups are
  * optional. Throws TokenFileError.
  */
-export function readTokenFile(text: string): StaticToken[] {
+export function parseTokenFile(text: string): StaticToken[] {
   return text.split(/\r?\n/).flatMap((line, at) => {
     if (line.trim() === "" || line.startsWith("#")) return [];
     const [token = "", name = "", uid = "", groups = ""] = fieldsOf(line, at + 1);

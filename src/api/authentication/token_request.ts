@@ -13,7 +13,7 @@ import type { StoredObject } from "../registry/object.ts";
 import type { Procedure } from "../registry/registry.ts";
 import { admitSubresource } from "../registry/verbs/admit.ts";
 import type { ObjectReader } from "./object_reader.ts";
-import { podTokenSeconds, type ServiceAccountTokens, type TokenSpec } from "./service_account_tokens.ts";
+import { podTokenExpirationSeconds, type ServiceAccountTokens, type TokenSpec } from "./service_account_tokens.ts";
 
 const kind = { group: "authentication.k8s.io", version: "v1", kind: "TokenRequest" };
 const defaultSeconds = 3600;
@@ -29,7 +29,11 @@ export interface TokenRequestOptions {
 }
 
 /** Returns the handler for POST serviceaccounts/NAME/token. */
-export function requestToken({ tokens, objects, audiences: defaultAudiences }: TokenRequestOptions): Procedure {
+export function createTokenRequestHandler({
+  tokens,
+  objects,
+  audiences: defaultAudiences,
+}: TokenRequestOptions): Procedure {
   return async (registry, scope, request) => {
     const { namespace = "", kind: serviceAccountKind } = scope;
     const { name = "" } = request;
@@ -57,7 +61,7 @@ export function requestToken({ tokens, objects, audiences: defaultAudiences }: T
     // response still reports the requested lifetime.
     const shouldExtendLifetime =
       boundObjects?.pod !== undefined &&
-      expirationSeconds === podTokenSeconds &&
+      expirationSeconds === podTokenExpirationSeconds &&
       audiences.every((audience) => defaultAudiences.includes(audience));
     const token = await tokens.issue({
       namespace,

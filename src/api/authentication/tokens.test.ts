@@ -3,7 +3,7 @@ import { bootstrapTokenSecret } from "../../additions/wherry_api/cluster/bootstr
 import { allKinds } from "../../kinds/all.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
 import { createApiCore } from "../registry/api_core.ts";
-import { CountingRandom, rejectionOf, silentLog, TestCluster, valueAt } from "../registry/cluster.test_support.ts";
+import { DeterministicRandom, rejectionOf, silentLog, TestCluster, valueAt } from "../registry/cluster.test_support.ts";
 import { InvalidToken } from "./bearer_tokens.ts";
 import { signJwt } from "./jwt.ts";
 
@@ -21,7 +21,7 @@ async function startCluster(): Promise<TestCluster> {
   return cluster;
 }
 
-async function tokenOf(cluster: TestCluster, spec: object = {}, name = "till"): Promise<string> {
+async function issueToken(cluster: TestCluster, spec: object = {}, name = "till"): Promise<string> {
   const { object } = await cluster.send("create", "serviceaccounts", { name, subresource: "token" }, { spec });
   return String(valueAt(object, "status.token"));
 }
@@ -29,26 +29,26 @@ async function tokenOf(cluster: TestCluster, spec: object = {}, name = "till"): 
 const userOf = async (cluster: TestCluster, token: string) =>
   (await cluster.core.authentication.tokens.identityOf(token))?.name;
 
-const account = "system:serviceaccount:default:till";
+const accountUserName = "system:serviceaccount:default:till";
 
 describe("a ServiceAccount's token", () => {
   test("identifies the ServiceAccount until it expires", async () => {
     const cluster = await startCluster();
-    const token = await tokenOf(cluster, { expirationSeconds: 3600 });
+    const token = await issueToken(cluster, { expirationSeconds: 3600 });
     expect(await cluster.core.authentication.tokens.identityOf(token)).toMatchObject({
-      name: account,
+      name: accountUserName,
       groups: ["system:serviceaccounts", "system:serviceaccounts:default", "system:authenticated"],
     });
     cluster.clock.advance(hourMs - 1000);
-    expect(await userOf(cluster, token)).toBe(account);
+    expect(await userOf(cluster, token)).toBe(accountUserName);
     cluster.clock.advance(20_000);
     expect(await userOf(cluster, token)).toBeUndefined();
   });
 
   test("is invalid after the account is deleted, even if it is re-created", async () => {
     const cluster = await startCluster();
-    const token = await tokenOf(cluster);
-    expect(await userOf(cluster, token)).toBe(account);
+    const token = await issueToken(cluster);
+    expect(await userOf(cluster, token)).toBe(accountUserName);
     await cluster.delete("serviceaccounts", "till");
     await cluster.create("serviceaccounts", { metadata: { name: "till" } });
     // Verified tokens are cached for ten seconds.
@@ -61,7 +61,7 @@ describe("a ServiceAccount's token", () => {
     const spec = { serviceAccountName: "till", containers: [{ name: "a", image: "x" }] };
     const pod = await cluster.create("pods", { metadata: { name: "web" }, spec });
     const boundObjectRef = { apiVersion: "v1", kind: "Pod", name: "web", uid: valueAt(pod, "metadata.uid") };
-    const token = await tokenOf(cluster, { boundObjectRef });
+    const token = await issueToken(cluster, { boundObjectRef });
     expect((await cluster.core.authentication.tokens.identityOf(token))?.extra).toMatchObject({
       "authentication.kubernetes.io/pod-name": ["web"],
     });
@@ -74,17 +74,19 @@ describe("a ServiceAccount's token", () => {
     const cluster = await startCluster();
     await cluster.create("pods", { metadata: { name: "web" }, spec: { containers: [{ name: "a", image: "x" }] } });
     const bind = (reference: object) =>
-      rejectionOf(tokenOf(cluster, { boundObjectRef: { apiVersion: "v1", ...reference } }));
+      rejectionOf(issueToken(cluster, { boundObjectRef: { apiVersion: "v1", ...reference } }));
     expect((await bind({ kind: "Pod", name: "web" })).message).toContain("different serviceaccount name");
     expect((await bind({ kind: "Secret", name: "none" })).code).toBe(404);
     expect((await bind({ kind: "ConfigMap", name: "none" })).code).toBe(400);
-    expect((await rejectionOf(tokenOf(cluster, {}, "nobody"))).code).toBe(404);
-    expect((await rejectionOf(tokenOf(cluster, { expirationSeconds: 599 }))).message).toContain("less than 10 minutes");
+    expect((await rejectionOf(issueToken(cluster, {}, "nobody"))).code).toBe(404);
+    expect((await rejectionOf(issueToken(cluster, { expirationSeconds: 599 }))).message).toContain(
+      "less than 10 minutes",
+    );
   });
 
-  test("is rejected by the API if it has another audience, but passes a TokenReview for that audience", async () => {
+  test("with a custom audience cannot access the API, but passes a TokenReview for that audience", async () => {
     const cluster = await startCluster();
-    const token = await tokenOf(cluster, { audiences: ["vault"] });
+    const token = await issueToken(cluster, { audiences: ["vault"] });
     expect(await userOf(cluster, token)).toBeUndefined();
     const review = (audiences: string[]) => cluster.create("tokenreviews", { spec: { token, audiences } });
     expect(valueAt(await review(["vault", "other"]), "status")).toMatchObject({
@@ -97,17 +99,17 @@ describe("a ServiceAccount's token", () => {
 
   test("is accepted by every server of the cluster, and after a restart", async () => {
     const cluster = await startCluster();
-    const token = await tokenOf(cluster);
+    const token = await issueToken(cluster);
     const other = createApiCore({
       store: cluster.store,
       kinds: new KindRegistry(allKinds),
       clock: cluster.clock,
-      random: new CountingRandom(),
+      random: new DeterministicRandom(),
       log: silentLog,
       serviceCidr: "10.43.0.0/16",
       nodePortRange: { first: 30000, last: 32767 },
     });
-    expect((await other.authentication.tokens.identityOf(token))?.name).toBe(account);
+    expect((await other.authentication.tokens.identityOf(token))?.name).toBe(accountUserName);
   });
 
   test("stays verifiable after key rotation, which publishes the new key a day before using it", async () => {
@@ -138,7 +140,7 @@ test("a legacy token is valid only while its Secret contains it", async () => {
   const metadata = { name: "old", annotations: { "kubernetes.io/service-account.name": "till" } };
   const type = "kubernetes.io/service-account-token";
   await cluster.create("secrets", { metadata, type, data: { token: btoa(token) } });
-  expect((await tokens.identityOf(token))?.name).toBe(account);
+  expect((await tokens.identityOf(token))?.name).toBe(accountUserName);
   await cluster.delete("secrets", "old");
   cluster.clock.advance(10_001);
   expect(await tokens.identityOf(token)).toBeUndefined();
@@ -191,7 +193,7 @@ test("a bootstrap token authenticates as a bootstrapper only if it is enabled fo
   expect(await tokens.identityOf("abcdef.0123456789abcdef")).toBeUndefined();
 });
 
-test("a server-to-server token is valid only until it expires or that server is upgraded", async () => {
+test("a server-to-server token is valid only until it expires or the server that issued it is upgraded", async () => {
   const cluster = await startCluster();
   const { tokens, keys } = cluster.core.authentication;
   const token = await serverToken(cluster, "boat");

@@ -1,6 +1,6 @@
 import { equalJson, type Fields } from "../registry/object.ts";
 import { changesOf } from "./changes.ts";
-import { fieldsOf, mergeConfiguration, withNamedFields, withoutFields } from "./configuration.ts";
+import { fieldsOf, mergeConfiguration, withAncestorFields, withoutFields } from "./configuration.ts";
 import { difference, emptySet, type FieldSet, intersection, isEmptySet, union } from "./field_set.ts";
 import {
   changesByVersion,
@@ -99,32 +99,32 @@ async function pruneOmittedFields(
   versions: Versions,
   unpruned: Readonly<Fields>,
   managerEntries: readonly ManagerEntry[],
-  lastEntry: ManagerEntry,
-  manager: Manager,
+  previousEntry: ManagerEntry,
+  applier: Manager,
 ): Promise<Readonly<Fields>> {
-  const schema = versions.schema(lastEntry.apiVersion);
+  const schema = versions.schema(previousEntry.apiVersion);
   if (schema === undefined) return unpruned;
-  const unprunedInLastVersion = await inVersion(versions, unpruned, lastEntry.apiVersion);
-  const lastSet = withNamedFields(schema, lastEntry.set);
-  let prunedObject: Readonly<Fields> = withoutFields(schema, unprunedInLastVersion, lastSet);
+  const unprunedInPreviousVersion = await inVersion(versions, unpruned, previousEntry.apiVersion);
+  const previouslyOwnedFields = withAncestorFields(schema, previousEntry.set);
+  let prunedObject: Readonly<Fields> = withoutFields(schema, unprunedInPreviousVersion, previouslyOwnedFields);
 
   // The step above removed all fields that the applier owned. Add back the fields that any manager owns, including
   // those in this applier's new configuration.
   const ownedByVersion = new Map<string, FieldSet>();
   for (const { apiVersion, set } of managerEntries)
     ownedByVersion.set(apiVersion, union(ownedByVersion.get(apiVersion) ?? emptySet, set));
-  const versionsInOrder = [...ownedByVersion.keys()].sort((a) => (a === lastEntry.apiVersion ? -1 : 0));
+  const versionsInOrder = [...ownedByVersion.keys()].sort((a) => (a === previousEntry.apiVersion ? -1 : 0));
   for (const apiVersion of versionsInOrder) {
     const versionSchema = versions.schema(apiVersion);
     if (versionSchema === undefined) continue;
     const unprunedInVersion = await inVersion(versions, unpruned, apiVersion);
-    const retainedFields = withNamedFields(
+    const retainedFields = withAncestorFields(
       versionSchema,
       fieldsOf(versionSchema, await inVersion(versions, prunedObject, apiVersion)),
     );
-    const ownedFields = withNamedFields(versionSchema, ownedByVersion.get(apiVersion) ?? emptySet);
+    const ownedFields = withAncestorFields(versionSchema, ownedByVersion.get(apiVersion) ?? emptySet);
     const unownedFields = difference(
-      withNamedFields(versionSchema, fieldsOf(versionSchema, unprunedInVersion)),
+      withAncestorFields(versionSchema, fieldsOf(versionSchema, unprunedInVersion)),
       union(retainedFields, ownedFields),
     );
     prunedObject = withoutFields(versionSchema, unprunedInVersion, unownedFields);
@@ -132,14 +132,17 @@ async function pruneOmittedFields(
 
   // Remove only fields that the applier owned before. The steps above can also drop fields that have no owner, and
   // those must stay.
-  const remainingFields = withNamedFields(
+  const remainingFields = withAncestorFields(
     schema,
-    fieldsOf(schema, await inVersion(versions, prunedObject, lastEntry.apiVersion)),
+    fieldsOf(schema, await inVersion(versions, prunedObject, previousEntry.apiVersion)),
   );
-  const removedFields = difference(withNamedFields(schema, fieldsOf(schema, unprunedInLastVersion)), remainingFields);
+  const removedFields = difference(
+    withAncestorFields(schema, fieldsOf(schema, unprunedInPreviousVersion)),
+    remainingFields,
+  );
   return inVersion(
     versions,
-    withoutFields(schema, unprunedInLastVersion, intersection(removedFields, lastSet)),
-    manager.apiVersion,
+    withoutFields(schema, unprunedInPreviousVersion, intersection(removedFields, previouslyOwnedFields)),
+    applier.apiVersion,
   );
 }

@@ -78,7 +78,7 @@ function merge(declaredShape: Shape, live: unknown, config: unknown, path: strin
     for (const [name, value] of Object.entries(config)) {
       if (value === undefined) continue;
       const liveValue = isRecord(live) ? ownField(live, name) : undefined;
-      if (liveValue === undefined && isOmitted(shape, name, value)) continue;
+      if (liveValue === undefined && isOmittedAsEmpty(shape, name, value)) continue;
       setField(result, name, merge(fieldShape(shape, name), liveValue, value, `${path}.${name}`));
     }
     return result;
@@ -92,7 +92,7 @@ function merge(declaredShape: Shape, live: unknown, config: unknown, path: strin
  * Whether the value is an empty optional map or list of a built-in kind. Kubernetes does not store those (Go's
  * omitempty), although the applier still owns the field.
  */
-function isOmitted(shape: ObjectShape, name: string, value: unknown): boolean {
+function isOmittedAsEmpty(shape: ObjectShape, name: string, value: unknown): boolean {
   if (shape.type !== "message" || !shape.schema.name.startsWith("io.k8s.")) return false;
   const field = shape.schema.fields[name];
   if (field === undefined || field.required) return false;
@@ -211,11 +211,11 @@ function isFieldSet(value: unknown): value is FieldSet {
  * Adds the ancestors of each field to `set`. For example, `.spec.replicas` adds `.spec`. Only struct fields are added,
  * not map keys or list items.
  */
-export function withNamedFields(schema: Message, set: FieldSet): FieldSet {
-  return addNamedFields(shapeOfMessage(schema), set);
+export function withAncestorFields(schema: Message, set: FieldSet): FieldSet {
+  return addAncestorFields(shapeOfMessage(schema), set);
 }
 
-function addNamedFields(shape: Shape, set: FieldSet): FieldSet {
+function addAncestorFields(shape: Shape, set: FieldSet): FieldSet {
   const result: Record<string, FieldSet> = {};
   for (const [step, childSet] of Object.entries(set)) {
     if (step === "." || isEmptySet(childSet)) {
@@ -223,7 +223,7 @@ function addNamedFields(shape: Shape, set: FieldSet): FieldSet {
       continue;
     }
     const child = childShapeOf(shape, step);
-    const inner = child.shape === undefined ? childSet : addNamedFields(child.shape, childSet);
+    const inner = child.shape === undefined ? childSet : addAncestorFields(child.shape, childSet);
     result[step] = child.isStructField && !isMember(inner) ? { ".": leafMember, ...inner } : inner;
   }
   return result;

@@ -13,7 +13,7 @@ import {
 } from "./field_set.ts";
 
 const step = fc.constantFrom("f:a", "f:b", 'k:{"name":"x"}', "v:1");
-const set: fc.Arbitrary<FieldSet> = fc
+const arbitraryFieldSet: fc.Arbitrary<FieldSet> = fc
   .letrec<{ node: FieldSet; inner: FieldSet }>((tie) => ({
     node: fc.oneof({ maxDepth: 3 }, fc.constant<FieldSet>({}), tie("inner")),
     inner: fc
@@ -26,7 +26,7 @@ const paths = (fieldSet: FieldSet) => pathsOf(fieldSet).sort();
 describe("field sets behave like sets of paths:", () => {
   test("union, difference and intersection", () => {
     fc.assert(
-      fc.property(set, set, (a, b) => {
+      fc.property(arbitraryFieldSet, arbitraryFieldSet, (a, b) => {
         const [left, right] = [paths(a), paths(b)];
         expect(paths(union(a, b))).toEqual([...new Set([...left, ...right])].sort());
         expect(paths(difference(a, b))).toEqual(left.filter((path) => !right.includes(path)));
@@ -37,7 +37,7 @@ describe("field sets behave like sets of paths:", () => {
 
   test("an operation that changes nothing returns the same instance", () => {
     fc.assert(
-      fc.property(set, set, (a, b) => {
+      fc.property(arbitraryFieldSet, arbitraryFieldSet, (a, b) => {
         expect(union(a, intersection(a, b))).toBe(a);
         const rest = difference(a, b);
         expect(difference(rest, b)).toBe(rest);
@@ -66,7 +66,7 @@ test("paths are formatted as in Kubernetes", () => {
   expect([isMember({}), isMember({ "f:a": {} }), isMember({ ".": {}, "f:a": {} })]).toEqual([true, false, true]);
 });
 
-test("sortedSet uses Kubernetes' key order, and returns a sorted set unchanged", () => {
+test("sortedSet uses Kubernetes' key order, and returns the same instance if it is already sorted", () => {
   const port = (number: number) => `k:{"port":${number},"protocol":"TCP"}`;
   const owned = {
     "f:spec": { "f:ports": { [port(443)]: { "f:port": {}, "f:name": {}, ".": {} }, [port(80)]: {} } },

@@ -70,7 +70,7 @@ export function withoutIdentityFields(set: FieldSet): FieldSet {
 const validatedSets = new WeakSet<object>();
 
 /** Parses metadata.managedFields. Returns undefined if any entry is invalid. */
-export function readEntries(entries: readonly ManagedFieldsEntry[] | undefined): ManagerEntry[] | undefined {
+export function parseManagedFields(entries: readonly ManagedFieldsEntry[] | undefined): ManagerEntry[] | undefined {
   const parsedEntries: ManagerEntry[] = [];
   for (const { manager = "", operation, apiVersion = "", subresource, fieldsType, fieldsV1, time } of entries ?? []) {
     if ((operation !== "Apply" && operation !== "Update") || apiVersion === "" || fieldsType !== "FieldsV1")
@@ -104,7 +104,7 @@ function isJsonObject(text: string): boolean {
 }
 
 /** Builds metadata.managedFields, sorted as in Kubernetes: Apply before Update, then oldest first. */
-export function writeEntries(entries: readonly ManagerEntry[]): ManagedFieldsEntry[] | undefined {
+export function toManagedFields(entries: readonly ManagerEntry[]): ManagedFieldsEntry[] | undefined {
   if (entries.length === 0) return undefined;
   const sorted = [...entries].sort(
     (a, b) =>

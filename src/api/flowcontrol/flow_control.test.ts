@@ -13,19 +13,25 @@ const request = (name: string, ...groups: string[]): Attributes => ({
 
 function createFlowControl(options = {}) {
   const clock = new VirtualClock();
-  const flows = new FlowControl({ clock, flowSchemas: () => [], priorityLevels: () => [], seats: 49, ...options });
-  return { clock, flows };
+  const flowControl = new FlowControl({
+    clock,
+    flowSchemas: () => [],
+    priorityLevels: () => [],
+    seats: 49,
+    ...options,
+  });
+  return { clock, flowControl };
 }
 
 /** A client that keeps `concurrency` requests of 100 ms each in flight. Records how long each request waited. */
-function client(clock: VirtualClock, flows: FlowControl, name: string, concurrency: number) {
+function startClient(clock: VirtualClock, flowControl: FlowControl, name: string, concurrency: number) {
   const waits: number[] = [];
   const counts = { served: 0, rejected: 0 };
   const requestLoop = async (): Promise<void> => {
     const from = clock.monotonicMs();
     try {
       // The second argument of `admit` is true for a long-running stream, such as a watch.
-      const { release } = await flows.admit(request(name), false);
+      const { release } = await flowControl.admit(request(name), false);
       waits.push(clock.monotonicMs() - from);
       await new Promise<void>((resolve) => clock.schedule(100, resolve));
       counts.served++;
@@ -41,10 +47,10 @@ function client(clock: VirtualClock, flows: FlowControl, name: string, concurren
 }
 
 test("a client with many requests does not starve a client with few", async () => {
-  const { clock, flows } = createFlowControl();
-  const greedy = client(clock, flows, "greedy", 2000);
+  const { clock, flowControl } = createFlowControl();
+  const greedy = startClient(clock, flowControl, "greedy", 2000);
   await clock.advance(1000);
-  const modest = client(clock, flows, "modest", 1);
+  const modest = startClient(clock, flowControl, "modest", 1);
   await clock.advance(20_000);
   // The modest client waits for at most one request to finish. In a FIFO queue it would wait for many seconds.
   expect(Math.max(...modest.waits)).toBeLessThanOrEqual(100);
@@ -54,29 +60,29 @@ test("a client with many requests does not starve a client with few", async () =
 });
 
 test("a client with requests that never finish cannot take all concurrency slots", async () => {
-  const { flows } = createFlowControl();
-  const admissions = Array.from({ length: 100 }, () => flows.admit(request("slow"), false));
+  const { flowControl } = createFlowControl();
+  const admissions = Array.from({ length: 100 }, () => flowControl.admit(request("slow"), false));
   expect(admissions.filter((result) => !(result instanceof Promise)).length).toBeLessThan(40);
-  expect(flows.admit(request("modest"), false)).not.toBeInstanceOf(Promise);
+  expect(flowControl.admit(request("modest"), false)).not.toBeInstanceOf(Promise);
 });
 
 test("administrators and nodes are served while other users wait", async () => {
-  const { clock, flows } = createFlowControl();
-  for (const name of ["greedy", "greedier"]) client(clock, flows, name, 2000);
+  const { clock, flowControl } = createFlowControl();
+  for (const name of ["greedy", "greedier"]) startClient(clock, flowControl, name, 2000);
   await clock.advance(1000);
-  expect(flows.admit(request("admin", "system:masters"), false)).not.toBeInstanceOf(Promise);
-  expect(flows.admit(request("system:node:n1", "system:nodes"), false)).not.toBeInstanceOf(Promise);
-  expect(flows.admit(request("somebody"), false)).toBeInstanceOf(Promise);
+  expect(flowControl.admit(request("admin", "system:masters"), false)).not.toBeInstanceOf(Promise);
+  expect(flowControl.admit(request("system:node:n1", "system:nodes"), false)).not.toBeInstanceOf(Promise);
+  expect(flowControl.admit(request("somebody"), false)).toBeInstanceOf(Promise);
 });
 
 test("streams do not count against the concurrency limit, but are limited per client", async () => {
-  const { flows } = createFlowControl({ maxStreamsPerFlow: 2 });
-  const streams = [await flows.admit(request("ann"), true), await flows.admit(request("ann"), true)];
-  expect(() => flows.admit(request("ann"), true)).toThrow(/too many requests/);
-  await flows.admit(request("bob"), true);
+  const { flowControl } = createFlowControl({ maxStreamsPerFlow: 2 });
+  const streams = [await flowControl.admit(request("ann"), true), await flowControl.admit(request("ann"), true)];
+  expect(() => flowControl.admit(request("ann"), true)).toThrow(/too many requests/);
+  await flowControl.admit(request("bob"), true);
   streams[0]?.release();
-  await flows.admit(request("ann"), true);
-  expect(flows.metrics().every(({ occupiedSeats }) => occupiedSeats === 0)).toBe(true);
+  await flowControl.admit(request("ann"), true);
+  expect(flowControl.metrics().every(({ occupiedSeats }) => occupiedSeats === 0)).toBe(true);
 });
 
 test("a custom FlowSchema assigns a client's requests to another priority level", async () => {
@@ -91,7 +97,7 @@ test("a custom FlowSchema assigns a client's requests to another priority level"
       resourceRules: [{ verbs: ["list"], apiGroups: ["*"], resources: ["*"], namespaces: ["*"] }],
     },
   ];
-  const { flows } = createFlowControl({
+  const { flowControl } = createFlowControl({
     priorityLevels: () => [
       level("exempt", "Exempt"),
       level("narrow", "Limited", { limited: { nominalConcurrencyShares: 1, limitResponse: { type: "Reject" } } }),
@@ -101,10 +107,10 @@ test("a custom FlowSchema assigns a client's requests to another priority level"
     ],
     seats: 1,
   });
-  expect(await flows.admit(request("reporter"), false)).toMatchObject({
+  expect(await flowControl.admit(request("reporter"), false)).toMatchObject({
     flowSchema: "uid-reports",
     priorityLevel: "uid-narrow",
   });
-  expect(() => flows.admit(request("reporter"), false)).toThrow(/too many requests/);
-  expect(await flows.admit(request("ann"), false)).toMatchObject({ flowSchema: "" });
+  expect(() => flowControl.admit(request("reporter"), false)).toThrow(/too many requests/);
+  expect(await flowControl.admit(request("ann"), false)).toMatchObject({ flowSchema: "" });
 });

@@ -10,7 +10,7 @@ import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { Attributes } from "../authorization.ts";
 import { FairQueue, type FairQueueLimits } from "./fair_queue.ts";
-import { matches } from "./matching.ts";
+import { matchesFlowSchema } from "./matching.ts";
 
 export interface FlowControlOptions {
   readonly clock: Clock;
@@ -47,7 +47,7 @@ interface Level {
   readonly queue: FairQueue | undefined;
 }
 
-interface Schema {
+interface ResolvedFlowSchema {
   readonly object: DeepReadonly<FlowSchema>;
   readonly level: Level;
 }
@@ -60,7 +60,7 @@ export class FlowControl {
   readonly #queues = new Map<string, FairQueue>();
   readonly #streamCountsByFlow = new Map<string, number>();
   /** Sorted by matching precedence. */
-  #schemas: readonly Schema[] | undefined;
+  #schemas: readonly ResolvedFlowSchema[] | undefined;
 
   constructor(options: FlowControlOptions) {
     this.#options = options;
@@ -77,7 +77,7 @@ export class FlowControl {
    */
   admit(attributes: Attributes, isStream: boolean): AdmissionTicket | Promise<AdmissionTicket> {
     this.#schemas ??= this.#loadSchemas();
-    const schema = this.#schemas.find(({ object }) => matches(object, attributes));
+    const schema = this.#schemas.find(({ object }) => matchesFlowSchema(object, attributes));
     // This happens only if the catch-all FlowSchema was changed.
     if (schema === undefined) return { flowSchema: "", priorityLevel: "", release: () => undefined };
     const { object, level } = schema;
@@ -120,7 +120,7 @@ export class FlowControl {
     };
   }
 
-  #loadSchemas(): readonly Schema[] {
+  #loadSchemas(): readonly ResolvedFlowSchema[] {
     const { flowSchemas, priorityLevels } = this.#options;
     const [storedSchemas, storedLevels] = [flowSchemas(), priorityLevels()];
     // Use the defaults until both FlowSchemas and priority levels have been stored. Otherwise a stored FlowSchema could

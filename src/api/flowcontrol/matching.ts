@@ -4,7 +4,7 @@ import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { Attributes } from "../authorization.ts";
 import type { Identity } from "../core.ts";
 
-export function matches({ spec }: DeepReadonly<FlowSchema>, attributes: Attributes): boolean {
+export function matchesFlowSchema({ spec }: DeepReadonly<FlowSchema>, attributes: Attributes): boolean {
   return spec?.rules?.some((rule) => ruleMatches(rule, attributes)) === true;
 }
 

@@ -180,8 +180,8 @@ const request = fc.constantFrom("GET", "POST", "PUT", "PUT", "PATCH", "PATCH", "
   fc.record({
     method: fc.constant(method),
     example: fc.constantFrom(...examples),
-    named: mostly(method !== "POST", fc.boolean()),
-    tail: mostly<string[]>([], fc.array(segments, { maxLength: 2 })),
+    includesName: mostly(method !== "POST", fc.boolean()),
+    extraSegments: mostly<string[]>([], fc.array(segments, { maxLength: 2 })),
     query: mostly<[string, string][]>([], query),
     type: fc
       .constantFrom(...(bodyTypes[method] ?? ["json"]).map((type) => `application/${type}`))
@@ -189,7 +189,7 @@ const request = fc.constantFrom("GET", "POST", "PUT", "PUT", "PATCH", "PATCH", "
     accept: mostly(json, accept),
     edits,
     newName: fc.constantFrom("a", "b", "c", "d"),
-    cut: mostly(0, fc.nat(9)),
+    truncatedPrefixLength: mostly(0, fc.nat(9)),
   }),
 );
 
@@ -204,8 +204,8 @@ test("no request causes an internal error", async () => {
   await fc.assert(
     fc.asyncProperty(
       request,
-      async ({ example, named, tail, method, type, newName, cut: truncatedPrefixLength, ...rest }) => {
-        const path = [example.path, ...(named ? [example.name] : []), ...tail].join("/");
+      async ({ example, includesName, extraSegments, method, type, newName, truncatedPrefixLength, ...rest }) => {
+        const path = [example.path, ...(includesName ? [example.name] : []), ...extraSegments].join("/");
         const search = new URLSearchParams(rest.query.map(([name, value]) => [name, value]));
         // Delete only as a dry run, so that the objects still exist for later requests.
         if (method === "DELETE") search.set("dryRun", "All");

@@ -4,7 +4,7 @@ import type { Log } from "../../env/log.ts";
 import { badRequest, notFound, StatusError } from "../../kinds/meta/status_error.ts";
 import { VirtualClock } from "../../sim/clock.ts";
 import { silentLog } from "../registry/cluster.test_support.ts";
-import { createJsonBytes } from "../registry/storage/json_bytes.ts";
+import { createCachingJsonSerializer } from "../registry/storage/json_bytes.ts";
 import { pod, testServer, token, until } from "./http.test_support.ts";
 
 const podsPath = "/api/v1/namespaces/default/pods";
@@ -233,7 +233,7 @@ describe("responses", () => {
 
   test("every JSON response is one line, or indented with pretty=true", async () => {
     const list = { kind: "PodList", apiVersion: "v1", metadata: { resourceVersion: "9" }, items: [pod("a")] };
-    for (const server of [testServer(), testServer({ jsonBytes: createJsonBytes() })]) {
+    for (const server of [testServer(), testServer({ jsonBytes: createCachingJsonSerializer() })]) {
       server.core.respond = ({ verb, name }) => {
         if (name === "none") throw new StatusError(404, "NotFound", "gone");
         return { code: 200, object: verb === "list" ? list : pod("a"), warnings: [] };
@@ -364,7 +364,7 @@ describe("watches", () => {
     expect((await server.fetch(`${podsPath}?watch=1`)).status).toBe(400);
   });
 
-  test("an expired resourceVersion is reported as an event, even as the first one", async () => {
+  test("an expired resourceVersion is reported as an ERROR event with HTTP 200, even if no event preceded it", async () => {
     const server = testServer();
     // biome-ignore lint/correctness/useYield: this watch fails before its first event.
     server.core.events = async function* () {
@@ -375,7 +375,7 @@ describe("watches", () => {
     expect(await readEvents(response)).toMatchObject([{ type: "ERROR", object: { code: 410, reason: "Expired" } }]);
   });
 
-  test("over WebSocket, each event is a text frame, and a rejection is an HTTP response", async () => {
+  test("a WebSocket watch sends each event as a text frame, and an invalid request gets an HTTP error", async () => {
     const server = testServer();
     server.core.events = async function* () {
       yield { type: "ADDED", object: pod("a") };
@@ -419,9 +419,9 @@ describe("watches", () => {
     expect(disconnects).toBe(0);
     await clock.advance(2000);
     expect(disconnects).toBe(1);
-    const quickWatch = await watch();
+    const drainedWatch = await watch();
     server.core.watches[1]?.request.onDropped?.();
-    notifyWritten(quickWatch);
+    notifyWritten(drainedWatch);
     await clock.advance(60_000);
     expect(disconnects).toBe(1);
   });

@@ -20,9 +20,9 @@ import type { RequestContext } from "./request_context.ts";
 import { RequestControl, requestAttributes, validateTimeout } from "./request_control.ts";
 import { attributesOf, isWatch, kindOfPath, queryOf, type ResourceRequest, serveResource } from "./resource_routes.ts";
 import { errorResponse, internalError, jsonResponse, methodNotAllowed, pathNotFound, textResponse } from "./respond.ts";
-import type { AuthenticatedRoute, Bindings, Route } from "./route.ts";
+import type { AuthenticatedHandler, HonoEnv, Route } from "./route.ts";
 import { serveLog } from "./streams/pod_log.ts";
-import { upgradePod, upgradeWatch } from "./streams/pod_upgrade.ts";
+import { upgradePodStream, upgradeWatch } from "./streams/pod_upgrade.ts";
 import { gitVersion, versionResponse } from "./version.ts";
 import { addWherryRoutes } from "./wherry/routes.ts";
 
@@ -32,7 +32,7 @@ export interface ApiHandler extends HttpHandler {
 }
 
 /** Indents the response if the client requested it. */
-const prettyPrint = ({ env }: Context<Bindings>, response: Response | Promise<Response>) =>
+const prettyPrint = ({ env }: Context<HonoEnv>, response: Response | Promise<Response>) =>
   prettyPrinted(env.url, response);
 
 /** Subresources that upgrade a GET or POST to a stream to a node (see streams/pod_upgrade.ts). */
@@ -49,12 +49,12 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
   const version = gitVersion(options.build);
   const discovery = new Discovery(options.kinds);
   const openApi = new OpenApiRoutes(options.kinds, discovery, version, options.clock);
-  const app = new Hono<Bindings>({ strict: false });
+  const app = new Hono<HonoEnv>({ strict: false });
 
   app.onError((error, context) => prettyPrint(context, toErrorResponse(error, options, context.req.header("accept"))));
 
   const serveAsUser = (
-    { env, req: { raw } }: Context<Bindings>,
+    { env, req: { raw } }: Context<HonoEnv>,
     caller: Identity,
     handle: (identity: Identity) => Response | Promise<Response>,
   ) => {
@@ -68,7 +68,7 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
   };
   // Each route authenticates separately, because a middleware would put every request on Hono's slower dispatch path.
   const withIdentity =
-    (next: (context: Context<Bindings>, caller: Identity | undefined) => Response | Promise<Response>): Route =>
+    (next: (context: Context<HonoEnv>, caller: Identity | undefined) => Response | Promise<Response>): Route =>
     (context) => {
       const caller = context.env.inProcessIdentity ?? options.authenticate(context.req.raw, context.env.peer);
       return caller instanceof Promise ? caller.then((one) => next(context, one)) : next(context, caller);
@@ -80,25 +80,25 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
       validateTimeout(context.env);
       return handle(context);
     });
-  const authenticated = (handle: AuthenticatedRoute): Route =>
+  const authenticated = (handle: AuthenticatedHandler): Route =>
     withIdentity((context, caller) => {
       if (!caller) throw unauthorizedError();
       return serveAsUser(context, caller, (identity) => handle(context, identity));
     });
   /** Authorizes a non-resource URL by its path. */
   const authorizedByPath =
-    (handle: AuthenticatedRoute): AuthenticatedRoute =>
+    (handle: AuthenticatedHandler): AuthenticatedHandler =>
     (context, identity) => {
       const { req, env } = context;
       authorize(options.authorizer, { identity, verb: req.method.toLowerCase(), path: env.url.pathname });
       return handle(context, identity);
     };
-  const get = (path: string, handle: AuthenticatedRoute) => app.get(path, authenticated(authorizedByPath(handle)));
+  const get = (path: string, handle: AuthenticatedHandler) => app.get(path, authenticated(authorizedByPath(handle)));
   /**
    * Registers a GET route that first reloads the kinds from the stored CRDs. This guarantees that a CRD appears in
    * discovery as soon as a client sees it as Established.
    */
-  const getWithFreshKinds = (path: string, handle: AuthenticatedRoute) =>
+  const getWithFreshKinds = (path: string, handle: AuthenticatedHandler) =>
     get(path, async (context, identity) => {
       await refreshKinds(options);
       return handle(context, identity);
@@ -125,12 +125,12 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
   );
   get("/.well-known/openid-configuration", (context) => openidConfigResponse(options, context.env.url.host));
   get("/openid/v1/jwks", () => jwksResponse(options));
-  const accept = (context: Context<Bindings>) => context.req.header("accept") ?? null;
+  const accept = (context: Context<HonoEnv>) => context.req.header("accept") ?? null;
   /**
    * Finishes a discovery response. Aggregated discovery gets an ETag, because clients request it before almost every
    * command.
    */
-  const discoveryResponse = (context: Context<Bindings>, response: Response | Promise<Response>) =>
+  const discoveryResponse = (context: Context<HonoEnv>, response: Response | Promise<Response>) =>
     Promise.resolve(response).then((resolved) =>
       resolved.headers.get("content-type")?.includes("as=")
         ? withEtag(context.req.raw, resolved)
@@ -169,11 +169,11 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
   get("/", (context) => prettyPrint(context, jsonResponse(200, { paths: rootPaths(discovery) })));
   const resourceRoute = authenticated(async (context, identity) => {
     const { env, req } = context;
-    let resource = resourceRequest(options, req.raw, env, identity);
+    let resource = resolveResourceRequest(options, req.raw, env, identity);
     if (!resource) {
       authorizeUnknown(options, req.raw, env, identity);
       await refreshKinds(options);
-      resource = resourceRequest(options, req.raw, env, identity);
+      resource = resolveResourceRequest(options, req.raw, env, identity);
     }
     if (!resource) return expectResponse(await forwardToAggregator(options, req.raw, env, identity));
     env.servedPath = resource.path;
@@ -195,7 +195,7 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
       identity,
       async () => {
         if ("rejection" in effective) throw effective.rejection;
-        const resource = resourceRequest(options, request, ctx, identity);
+        const resource = resolveResourceRequest(options, request, ctx, identity);
         if (!resource) {
           authorizeUnknown(options, request, ctx, identity);
           return forwardToAggregator(options, request, ctx, identity);
@@ -203,7 +203,7 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
         ctx.servedPath = resource.path;
         if (isProxyPath(resource.path)) return serveProxy(options, resource, peer);
         const isWatchRequest = isWatch(request.method, resource.path, queryOf(ctx.url));
-        return isWatchRequest ? upgradeWatch(options, resource) : upgradePod(options, resource);
+        return isWatchRequest ? upgradeWatch(options, resource) : upgradePodStream(options, resource);
       },
       caller,
     );
@@ -212,12 +212,12 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
   return {
     fetch(request, peer) {
       const ctx = requestControl.begin(request, peer);
-      return requestControl.respond(ctx, request, app.fetch(request, ctx));
+      return requestControl.respondWithTimeout(ctx, request, app.fetch(request, ctx));
     },
     fetchAs(identity, request, peer) {
       const ctx = requestControl.begin(request, peer);
       ctx.inProcessIdentity = identity;
-      return requestControl.respond(ctx, request, app.fetch(request, ctx));
+      return requestControl.respondWithTimeout(ctx, request, app.fetch(request, ctx));
     },
     async upgrade(request, peer): Promise<WebSocketAccept | ProtocolSwitch | Response> {
       const ctx = requestControl.begin(request, peer);
@@ -262,7 +262,7 @@ function refreshKinds({ refreshKinds: refresh, clock, log }: HttpOptions): Promi
   });
 }
 
-function resourceRequest(
+function resolveResourceRequest(
   options: HttpOptions,
   request: Request,
   { url, parsedPath: path }: RequestContext,

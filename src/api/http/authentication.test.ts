@@ -7,10 +7,8 @@ const ann = staticToken("token-of-ann-0123", { name: "ann", groups: ["devs"] });
 const bob = staticToken("token-of-bob-0123", { name: "bob", groups: [] });
 const request = (token: string) => new Request("https://localhost/", { headers: { authorization: `Bearer ${token}` } });
 const peer = { address: "127.0.0.1" };
-const authenticator = (known: () => readonly StaticToken[]) =>
-  createAuthenticator(
-    new BearerTokens({ staticTokens: known, verifiers: [], audiences: ["wherry"], clock: realClock }),
-  );
+const authenticator = (staticTokens: () => readonly StaticToken[]) =>
+  createAuthenticator(new BearerTokens({ staticTokens, verifiers: [], audiences: ["wherry"], clock: realClock }));
 
 test("each request on a connection is authenticated by its own token", async () => {
   const authenticate = authenticator(() => [ann, bob]);

@@ -1,6 +1,6 @@
 import type { Peer } from "../../env/http.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
-import { type BearerTokens, withAuthenticated } from "../authentication/bearer_tokens.ts";
+import { type BearerTokens, withAuthenticatedGroup } from "../authentication/bearer_tokens.ts";
 import type { Identity } from "../core.ts";
 
 export const anonymous: Identity = { name: "system:anonymous", groups: ["system:unauthenticated"] };
@@ -23,7 +23,7 @@ export function createAuthenticator(tokens: Pick<BearerTokens, "identityOf">): A
     if (peer.certificate) {
       const { commonName: name, organizations: groups, sha256 } = peer.certificate;
       const extra = { "authentication.kubernetes.io/credential-id": [`X509SHA256=${sha256}`] };
-      return withAuthenticated({ name, groups, ...(sha256 === undefined ? {} : { extra }) });
+      return withAuthenticatedGroup({ name, groups, ...(sha256 === undefined ? {} : { extra }) });
     }
     const token = bearerToken(request);
     if (token === undefined) return undefined;

@@ -77,7 +77,7 @@ test("discovery and OpenAPI include a resource as soon as its definition is esta
   expect(properties.metadata.description).toStartWith("Standard object's metadata.");
 });
 
-test("a table has the definition's columns, and a deprecated version returns a warning", async () => {
+test("a Table has the CRD's printer columns, and a deprecated version returns a warning", async () => {
   const { fetch, cluster } = await serverWithBoats();
   await cluster.core.refreshKinds();
   await cluster.create("boats", { metadata: { name: "ark" }, spec: { oars: 4 } });

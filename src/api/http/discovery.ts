@@ -53,7 +53,7 @@ export class Discovery {
   groups(accept: string | null): Response {
     const format = negotiateFormat(accept);
     if (format !== "legacy") return this.#aggregatedResponse(format, (group) => group.name !== "");
-    const groups = this.#groups.filter(({ name }) => name !== "").map(apiGroup);
+    const groups = this.#groups.filter(({ name }) => name !== "").map(toLegacyApiGroup);
     return jsonResponse(200, { kind: "APIGroupList", apiVersion: "v1", groups });
   }
 
@@ -61,7 +61,7 @@ export class Discovery {
   group(name: string): Response {
     const group = this.#groups.find((one) => one.name === name && name !== "");
     if (!group) return pathNotFound();
-    return jsonResponse(200, { kind: "APIGroup", apiVersion: "v1", ...apiGroup(group) });
+    return jsonResponse(200, { kind: "APIGroup", apiVersion: "v1", ...toLegacyApiGroup(group) });
   }
 
   /** GET /api/v1 and /apis/GROUP/VERSION. */
@@ -105,7 +105,7 @@ export class Discovery {
   }
 }
 
-function apiGroup({ name, versions }: ApiGroup) {
+function toLegacyApiGroup({ name, versions }: ApiGroup) {
   const all = versions.map(({ version }) => ({ groupVersion: apiVersionOf(name, version), version }));
   return { name, versions: all, preferredVersion: all[0] };
 }

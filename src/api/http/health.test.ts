@@ -26,11 +26,11 @@ test("readyz names the failing check, and livez runs only the liveness checks", 
   expect(await get("/readyz")).toEqual([200, "ok"]);
 });
 
-test("a single check reports why it fails, but only to authenticated users", async () => {
+test("the endpoint for a single check reports the failure's reason, and requires authentication", async () => {
   const check = () => "not elected yet";
   const server = testServer({ checks: [{ name: "poststarthook/leader", affectsLiveness: false, check }] });
-  const one = await server.fetch("/readyz/poststarthook/leader");
-  expect([one.status, await one.text()]).toEqual([500, "internal server error: not elected yet\n"]);
+  const response = await server.fetch("/readyz/poststarthook/leader");
+  expect([response.status, await response.text()]).toEqual([500, "internal server error: not elected yet\n"]);
   expect(await (await server.fetch("/livez/ping")).text()).toBe("ok");
   for (const path of ["/readyz/nothing", "/livez/poststarthook/leader"])
     expect((await server.fetch(path)).status).toBe(404);

@@ -29,7 +29,7 @@ export async function healthResponse(path: HealthPath, url: URL, checks: readonl
       text += `[+]${healthCheck.name} excluded: ok\n`;
       continue;
     }
-    const isHealthy = (await problemOf(healthCheck)) === undefined;
+    const isHealthy = (await runCheck(healthCheck)) === undefined;
     failed ||= !isHealthy;
     text += isHealthy ? `[+]${healthCheck.name} ok\n` : `[-]${healthCheck.name} failed: reason withheld\n`;
   }
@@ -52,14 +52,14 @@ export async function healthCheckResponse(
 ): Promise<Response | undefined> {
   const namedCheck = checksOf(path, checks).find((check) => check.name === name);
   if (namedCheck === undefined) return undefined;
-  const problem = await problemOf(namedCheck);
+  const problem = await runCheck(namedCheck);
   return problem === undefined ? textResponse(200, "ok") : textResponse(500, `internal server error: ${problem}\n`);
 }
 
 const checksOf = (path: HealthPath, checks: readonly HealthCheck[]) =>
   [ping, ...checks].filter(({ affectsLiveness }) => affectsLiveness || path === "readyz");
 
-async function problemOf(checkToRun: HealthCheck): Promise<string | undefined> {
+async function runCheck(checkToRun: HealthCheck): Promise<string | undefined> {
   try {
     return await checkToRun.check();
   } catch (error) {

@@ -6,7 +6,7 @@ import { KindRegistry } from "../../kinds/registry.ts";
 import { BearerTokens, staticToken } from "../authentication/bearer_tokens.ts";
 import { mastersAuthorizer } from "../authorization.ts";
 import type { ApiCore, CoreEvent, CoreRequest, CoreResponse, CoreWatchRequest } from "../core.ts";
-import { CountingRandom, silentLog } from "../registry/cluster.test_support.ts";
+import { DeterministicRandom, silentLog } from "../registry/cluster.test_support.ts";
 import { createHttpHandler } from "./app.ts";
 import { createAuthenticator } from "./authentication.ts";
 import type { HttpOptions } from "./options.ts";
@@ -54,7 +54,7 @@ export function testServer(options: Partial<HttpOptions> = {}) {
     authorizer: mastersAuthorizer,
     kubelets: () => undefined,
     relay: { send: () => Promise.reject(new Error("this test has no upstream")) },
-    random: new CountingRandom(),
+    random: new DeterministicRandom(),
     clock: realClock,
     log: silentLog,
     build: { version: "0.1.0" },
@@ -95,12 +95,12 @@ export function testServer(options: Partial<HttpOptions> = {}) {
 }
 
 /** Waits until `condition` holds; fails after two seconds. */
-export async function until(condition: () => boolean, what: string): Promise<void> {
+export async function until(condition: () => boolean, description: string): Promise<void> {
   for (let attempt = 0; attempt < 400; attempt++) {
     if (condition()) return;
     await sleep(realClock, 5);
   }
-  throw new Error(`timed out waiting until ${what}`);
+  throw new Error(`timed out waiting until ${description}`);
 }
 
 export function pod(name: string, extra: Record<string, unknown> = {}): Record<string, unknown> {

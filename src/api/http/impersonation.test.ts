@@ -8,7 +8,7 @@ import { impersonatedIdentity } from "./impersonation.ts";
 const ann: Identity = { name: "ann", groups: ["system:authenticated"] };
 
 /** Allows the entries in `permissions`, such as "users/jane", and records each check. */
-function authorizer(...permissions: string[]): Authorizer & { readonly checked: string[] } {
+function authorizerAllowing(...permissions: string[]): Authorizer & { readonly checked: string[] } {
   const checked: string[] = [];
   return {
     checked,
@@ -23,16 +23,16 @@ function authorizer(...permissions: string[]): Authorizer & { readonly checked: 
   };
 }
 
-function impersonate(headers: Record<string, string>, permissions: Authorizer): Identity {
-  return impersonatedIdentity(new Request("https://localhost/", { headers }), ann, permissions);
+function impersonate(headers: Record<string, string>, testAuthorizer: Authorizer): Identity {
+  return impersonatedIdentity(new Request("https://localhost/", { headers }), ann, testAuthorizer);
 }
 
 test("without impersonation headers, the identity is unchanged", () => {
-  expect(impersonate({}, authorizer())).toBe(ann);
+  expect(impersonate({}, authorizerAllowing())).toBe(ann);
 });
 
 test("each impersonated attribute requires a separate permission", () => {
-  const allowAll = authorizer("*");
+  const allowAll = authorizerAllowing("*");
   const headers = {
     "Impersonate-User": "jane",
     "Impersonate-Group": joinHeaderValues(["clerks", "cn=night, o=shop"]),
@@ -53,17 +53,17 @@ test("each impersonated attribute requires a separate permission", () => {
     "uids/7",
   ]);
   for (const missing of allowAll.checked) {
-    const allowAllButOne = authorizer(...allowAll.checked.filter((permission) => permission !== missing));
+    const allowAllButOne = authorizerAllowing(...allowAll.checked.filter((permission) => permission !== missing));
     expect(() => impersonate(headers, allowAllButOne)).toThrow(StatusError);
   }
-  expect(() => impersonate({ "impersonate-user": "jane" }, authorizer())).toThrow(
+  expect(() => impersonate({ "impersonate-user": "jane" }, authorizerAllowing())).toThrow(
     'users "jane" is forbidden: User "ann" cannot impersonate resource "users" in API group "" at the cluster scope',
   );
 });
 
 test("an impersonated ServiceAccount gets its groups", () => {
   const headers = { "impersonate-user": "system:serviceaccount:shop:till" };
-  expect(impersonate(headers, authorizer("shop/serviceaccounts/till")).groups).toEqual([
+  expect(impersonate(headers, authorizerAllowing("shop/serviceaccounts/till")).groups).toEqual([
     "system:serviceaccounts",
     "system:serviceaccounts:shop",
     "system:authenticated",
@@ -71,12 +71,12 @@ test("an impersonated ServiceAccount gets its groups", () => {
 });
 
 test("an impersonated system:anonymous is not in system:authenticated", () => {
-  expect(impersonate({ "impersonate-user": "system:anonymous" }, authorizer("*")).groups).toEqual([
+  expect(impersonate({ "impersonate-user": "system:anonymous" }, authorizerAllowing("*")).groups).toEqual([
     "system:unauthenticated",
   ]);
 });
 
 test("impersonating a group, UID or extra without a user is rejected", () => {
   for (const header of ["impersonate-group", "impersonate-uid", "impersonate-extra-scopes"])
-    expect(() => impersonate({ [header]: "clerks" }, authorizer("*"))).toThrow("without impersonating a user");
+    expect(() => impersonate({ [header]: "clerks" }, authorizerAllowing("*"))).toThrow("without impersonating a user");
 });

@@ -1,13 +1,13 @@
 import { splitHeaderValues } from "../../env/http.ts";
 import { badRequest } from "../../kinds/meta/status_error.ts";
-import { withAuthenticated } from "../authentication/bearer_tokens.ts";
+import { withAuthenticatedGroup } from "../authentication/bearer_tokens.ts";
 import { serviceAccountGroups } from "../authentication/service_account_tokens.ts";
 import { type Authorizer, authorize } from "../authorization.ts";
 import type { Identity } from "../core.ts";
 import { anonymous } from "./authentication.ts";
 
 const extraPrefix = "impersonate-extra-";
-const serviceAccountName = /^system:serviceaccount:([^:]+):([^:]+)$/;
+const serviceAccountUserPattern = /^system:serviceaccount:([^:]+):([^:]+)$/;
 
 /**
  * Returns the effective user from the Impersonate-User, -Group, -Uid and -Extra-KEY headers that `kubectl --as` sends.
@@ -25,9 +25,9 @@ export function impersonatedIdentity({ headers }: Request, identity: Identity, a
   const authorizeImpersonation = (
     resource: string,
     name: string,
-    rest: { group?: string; subresource?: string; namespace?: string } = {},
-  ) => authorize(authorizer, { identity, verb: "impersonate", group: "", resource, name, ...rest });
-  const [, namespace, account] = serviceAccountName.exec(user) ?? [];
+    otherAttributes: { group?: string; subresource?: string; namespace?: string } = {},
+  ) => authorize(authorizer, { identity, verb: "impersonate", group: "", resource, name, ...otherAttributes });
+  const [, namespace, account] = serviceAccountUserPattern.exec(user) ?? [];
   if (namespace !== undefined && account !== undefined)
     authorizeImpersonation("serviceaccounts", account, { namespace });
   else authorizeImpersonation("users", user);
@@ -53,7 +53,7 @@ export function impersonatedIdentity({ headers }: Request, identity: Identity, a
   };
   if (user === anonymous.name)
     return { ...impersonated, groups: [...new Set([...effectiveGroups, ...anonymous.groups])] };
-  return effectiveGroups.includes("system:unauthenticated") ? impersonated : withAuthenticated(impersonated);
+  return effectiveGroups.includes("system:unauthenticated") ? impersonated : withAuthenticatedGroup(impersonated);
 }
 
 function decodeKey(key: string): string {

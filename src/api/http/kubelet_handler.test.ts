@@ -38,7 +38,7 @@ async function send(path: string, token?: string, method = "GET"): Promise<strin
   return `${response.status} ${(await response.text()).trim()}`;
 }
 
-test("each path requires its node subresource, and anonymous requests are rejected", async () => {
+test("each path requires permission for the matching subresource of nodes, and anonymous requests are rejected", async () => {
   expect(await send("/metrics/cadvisor?a=b", "get-nodes/metrics")).toBe("200 GET /metrics/cadvisor?a=b");
   expect(await send("/stats/summary", "get-nodes/stats")).toBe("200 GET /stats/summary");
   expect(await send("/healthz", "get-nodes/healthz")).toBe("200 GET /healthz");

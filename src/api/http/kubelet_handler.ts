@@ -23,7 +23,7 @@ export interface KubeletHandlerOptions {
  * For each path, the subresources of `nodes` that grant access to it. Permission for any one of the subresources is
  * enough.
  */
-const subresources: readonly (readonly [path: RegExp, subresources: readonly string[]])[] = [
+const subresourcesByPath: readonly (readonly [path: RegExp, subresources: readonly string[]])[] = [
   [/^\/metrics(\/|$)/, ["metrics"]],
   [/^\/stats(\/|$)/, ["stats"]],
   [/^\/healthz(\/|$)/, ["healthz", "proxy"]],
@@ -31,7 +31,7 @@ const subresources: readonly (readonly [path: RegExp, subresources: readonly str
   [/^\/pods\/?$/, ["pods", "proxy"]],
 ];
 
-const verbs: Readonly<Record<string, string>> = {
+const verbsByMethod: Readonly<Record<string, string>> = {
   GET: "get",
   HEAD: "get",
   POST: "create",
@@ -43,14 +43,14 @@ export function createKubeletHandler(options: KubeletHandlerOptions): HttpHandle
   const { authenticate, authorizer, nodeName: name, kubelet } = options;
   const respond = async (request: Request, identity: Identity): Promise<Response> => {
     const url = new URL(request.url);
-    const acceptedSubresources = subresources.find(([path]) => path.test(url.pathname))?.[1] ?? ["proxy"];
-    const verb = verbs[request.method] ?? request.method.toLowerCase();
+    const acceptedSubresources = subresourcesByPath.find(([path]) => path.test(url.pathname))?.[1] ?? ["proxy"];
+    const verb = verbsByMethod[request.method] ?? request.method.toLowerCase();
     if (authorizer.loading) await authorizer.loading;
     const isAllowed = (subresource: string) =>
       authorizer.decide({ identity, verb, group: "", resource: "nodes", subresource, name }).allowed;
     if (!acceptedSubresources.some(isAllowed)) {
-      const what = `verb=${verb}, resource=nodes, subresource(s)=[${acceptedSubresources.join(" ")}]`;
-      return textResponse(403, `Forbidden (user=${identity.name}, ${what})\n`);
+      const deniedAccess = `verb=${verb}, resource=nodes, subresource(s)=[${acceptedSubresources.join(" ")}]`;
+      return textResponse(403, `Forbidden (user=${identity.name}, ${deniedAccess})\n`);
     }
     const link = kubelet();
     if (link === undefined) return textResponse(503, "the kubelet is not running yet\n");

@@ -1,22 +1,22 @@
 import type { UpgradeService } from "../../additions/upgrade/status.ts";
 import type { ClusterTraffic } from "../../additions/wherry_api/metrics/traffic_report.ts";
-import type { KubeletDirectory } from "../../additions/wherry_api/node/kubelet_link.ts";
+import type { KubeletLookup } from "../../additions/wherry_api/node/kubelet_link.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { HttpRelay, Peer } from "../../env/http.ts";
 import type { Log } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 import type { Aggregator } from "../aggregation/aggregator.ts";
-import type { Audit } from "../audit/audit.ts";
+import type { Auditor } from "../audit/audit.ts";
 import type { Authentication } from "../authentication/authentication.ts";
 import type { Authorizer } from "../authorization.ts";
 import type { ClusterService } from "../cluster_service.ts";
-import type { ApiCore, Identity, JsonBytes } from "../core.ts";
+import type { ApiCore, Identity, JsonSerializer } from "../core.ts";
 import type { FlowControl } from "../flowcontrol/flow_control.ts";
 import type { HistoryService } from "../history_service.ts";
 import type { ImageService } from "../image_service.ts";
 import type { StatsService } from "../stats_service.ts";
-import type { VolumeService } from "../volume_service.ts";
+import type { RunNodeOperation } from "../volume_service.ts";
 import type { WorkThrottle } from "../work_throttle.ts";
 import type { Authenticator } from "./authentication.ts";
 import type { HealthCheck } from "./health.ts";
@@ -39,7 +39,7 @@ export interface HttpOptions {
   /** Authorizes requests that do not go through `core`, such as pod logs and streams. */
   readonly authorizer: Authorizer;
   /** Looks up the kubelet of a node. */
-  readonly kubelets: KubeletDirectory;
+  readonly kubelets: KubeletLookup;
   /**
    * Reads the pod for a log or stream request, in a way that works even while this server's disk is full. If this
    * option is absent, the pod is read through `core`.
@@ -48,7 +48,7 @@ export interface HttpOptions {
   /** API Priority and Fairness. If it is absent, requests are never queued. */
   readonly flowControl?: FlowControl;
   /** Writes the audit log. Absent if auditing is off. */
-  readonly audit?: Audit;
+  readonly audit?: Auditor;
   /** Serves aggregated APIs. If it is absent, no aggregated API is available. */
   readonly aggregator?: Aggregator;
   /** Sends requests to pods, Services and extension servers. */
@@ -70,7 +70,7 @@ export interface HttpOptions {
   readonly images?: () => ImageService | undefined;
   readonly upgrades?: UpgradeService | undefined;
   /** Runs an operation on the volumes of any node. */
-  readonly volumes?: VolumeService;
+  readonly volumes?: RunNodeOperation;
   /**
    * Returns traffic statistics for the pods in the namespaces that `isVisible` accepts. If it is absent, the traffic
    * route returns 404.
@@ -88,7 +88,7 @@ export interface HttpOptions {
   /** More lines for /metrics, in Prometheus' text format. */
   readonly metrics?: () => string | Promise<string>;
   /** A serializer that caches the JSON of shared objects. By default, each response is serialized separately. */
-  readonly jsonBytes?: JsonBytes;
+  readonly jsonBytes?: JsonSerializer;
 }
 
 /** The options, and the state that all requests share. */

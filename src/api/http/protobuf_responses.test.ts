@@ -59,7 +59,10 @@ test("a protobuf watch sends each event, including a final error, as a length-pr
   ]);
 });
 
-test("a custom resource can be sent as protobuf only as PartialObjectMetadata", () => {
-  expect(negotiate(protobufType, true, true)).toBeUndefined();
-  expect(negotiate(`${protobufType};as=PartialObjectMetadata;g=meta.k8s.io;v=v1`, true, true)?.format).toBe("protobuf");
+test("protobuf is offered for a custom resource only if the client requests PartialObjectMetadata", () => {
+  expect(negotiate(protobufType, /* hasTable */ true, /* isCustom */ true)).toBeUndefined();
+  expect(
+    negotiate(`${protobufType};as=PartialObjectMetadata;g=meta.k8s.io;v=v1`, /* hasTable */ true, /* isCustom */ true)
+      ?.format,
+  ).toBe("protobuf");
 });

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { defaultFlowSchemas, defaultPriorityLevels } from "../../kinds/flowcontrol/default_objects.ts";
 import { VirtualClock } from "../../sim/clock.ts";
-import { Audit } from "../audit/audit.ts";
+import { Auditor } from "../audit/audit.ts";
 import { AuditPolicy } from "../audit/policy.ts";
 import { BearerTokens, staticToken } from "../authentication/bearer_tokens.ts";
 import { FlowControl } from "../flowcontrol/flow_control.ts";
@@ -12,7 +12,7 @@ import { FakeCore, pod, testServer, token } from "./http.test_support.ts";
 const pods = "/api/v1/namespaces/default/pods";
 const json = { "content-type": "application/json" };
 
-test("every response has an Audit-ID, and a valid one from the client is reused", async () => {
+test("every response has an Audit-ID, and the client's own Audit-ID is reused if it is valid", async () => {
   const { fetch } = testServer();
   expect((await fetch(pods)).headers.get("audit-id")).toMatch(/^[0-9a-f-]{36}$/);
   expect((await fetch(pods, { headers: { "audit-id": "mine-1" } })).headers.get("audit-id")).toBe("mine-1");
@@ -92,10 +92,10 @@ function auditedServer(policy: object, object: unknown, options: Parameters<type
   const core = new FakeCore();
   core.respond = () => ({ code: 200, object, warnings: [] });
   const parsed = AuditPolicy.parse({ apiVersion: "audit.k8s.io/v1", kind: "Policy", ...policy });
-  const audit = new Audit({ clock, core, policy: parsed, write: (line) => lines.push(line) });
-  const known = () => [staticToken(token, { name: "ann", groups: ["system:masters"] })];
+  const audit = new Auditor({ clock, core, policy: parsed, write: (line) => lines.push(line) });
+  const staticTokens = () => [staticToken(token, { name: "ann", groups: ["system:masters"] })];
   const authenticate = createAuthenticator(
-    new BearerTokens({ staticTokens: known, verifiers: [], audiences: ["wherry"], clock }),
+    new BearerTokens({ staticTokens, verifiers: [], audiences: ["wherry"], clock }),
   );
   const server = testServer({ ...options, core, audit, clock, authenticate });
   return { ...server, events: () => lines.splice(0).map((line) => JSON.parse(line)) };

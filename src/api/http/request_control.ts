@@ -78,7 +78,7 @@ export class RequestControl {
   }
 
   /** Resolves to the handler's response, or to a 504 if the handler takes too long. */
-  respond(ctx: RequestContext, request: Request, pending: Response | Promise<Response>): Promise<Response> {
+  respondWithTimeout(ctx: RequestContext, request: Request, pending: Response | Promise<Response>): Promise<Response> {
     return new Promise((resolve, reject) => {
       const onTimeout = () => {
         ctx.isTimedOut = true;
@@ -102,7 +102,7 @@ export class RequestControl {
     request: Request,
     identity: Identity,
     handle: () => Response | Promise<Response>,
-    caller = identity,
+    realIdentity = identity,
   ): Response | Promise<Response> {
     const { flowControl, audit } = this.#options;
     ctx.identity = identity;
@@ -116,7 +116,7 @@ export class RequestControl {
       request,
       identity,
       handle,
-      caller,
+      realIdentity,
       isExempt ? undefined : flowControl,
     );
   }
@@ -127,7 +127,7 @@ export class RequestControl {
     request: Request,
     identity: Identity,
     handle: () => Response | Promise<Response>,
-    caller: Identity,
+    realIdentity: Identity,
     flowControl: FlowControl | undefined,
   ): Promise<Response> {
     const { audit } = this.#options;
@@ -140,7 +140,7 @@ export class RequestControl {
       ctx.admittedMs = this.#options.clock.monotonicMs();
       ctx.flowControlUids = ticket;
     }
-    const auditRecord = audit?.begin(ctx, request, attributes, caller);
+    const auditRecord = audit?.begin(ctx, request, attributes, realIdentity);
     try {
       const response = await handle();
       if (ctx.isTimedOut) throw timeoutError();
@@ -171,12 +171,13 @@ export class RequestControl {
     request: Request,
     identity: Identity,
     handle: () => Promise<UpgradeResult>,
-    caller = identity,
+    realIdentity = identity,
   ): Promise<UpgradeResult> {
     const { flowControl, audit } = this.#options;
     const attributes = requestAttributes(request.method, ctx, identity);
-    const ticket = flowControl && !isMaster(identity) ? await flowControl.admit(attributes, true) : undefined;
-    const auditRecord = audit?.begin(ctx, request, attributes, caller);
+    const ticket =
+      flowControl && !isMaster(identity) ? await flowControl.admit(attributes, /* isStream */ true) : undefined;
+    const auditRecord = audit?.begin(ctx, request, attributes, realIdentity);
     let response: UpgradeResult;
     try {
       response = await handle();
@@ -203,15 +204,15 @@ export class RequestControl {
 
   /** Adds the common response headers, and records the request in the metrics and logs. */
   finish<Result extends UpgradeResult>(ctx: RequestContext, request: Request, response: Result): Result {
-    const isSwitch = !(response instanceof Response);
-    if (!isSwitch) {
+    const isUpgrade = !(response instanceof Response);
+    if (!isUpgrade) {
       response.headers.set("audit-id", ctx.id);
       if (ctx.flowControlUids) {
         response.headers.set("x-kubernetes-pf-flowschema-uid", ctx.flowControlUids.flowSchema);
         response.headers.set("x-kubernetes-pf-prioritylevel-uid", ctx.flowControlUids.priorityLevel);
       }
     }
-    const code = isSwitch ? 101 : response.status;
+    const code = isUpgrade ? 101 : response.status;
     const { clock, log } = this.#options;
     // A request that failed authentication never reached `serve`, so audit it here.
     if (code === 401 && ctx.identity === undefined && this.#options.audit) {
@@ -219,7 +220,7 @@ export class RequestControl {
       this.#options.audit.begin(ctx, request, attributes, anonymous)?.recordFailure(unauthorizedError());
     }
     const { servedPath, url, receivedMs } = ctx;
-    const isStream = isSwitch || ctx.isStream;
+    const isStream = isUpgrade || ctx.isStream;
     const tookMs = clock.monotonicMs() - receivedMs;
     this.metrics.recordFinish(request.method, servedPath, isStream, code, tookMs);
     log.debug("request", { method: request.method, path: url.pathname, code });

@@ -4,12 +4,12 @@ import { RequestMetrics } from "./request_metrics.ts";
 
 const labels = 'group="",version="v1",resource="pods",subresource="",scope="resource",component="apiserver"';
 
-test("unknown methods share one series", () => {
+test("all non-standard HTTP methods are counted under verb=other", () => {
   const metrics = new RequestMetrics();
   const path = parseResourcePath("/api/v1/namespaces/default/pods/web");
   for (const method of ["GET", "ONE", 'TWO",evil="', "THREE"]) {
     metrics.recordStart();
-    metrics.recordFinish(method, path, false, 401, 30);
+    metrics.recordFinish(method, path, /* isStream */ false, 401, 30);
   }
   const lines = metrics.text("v1").split("\n");
   expect(lines.filter((line) => line.startsWith("apiserver_request_total{"))).toEqual([

@@ -4,7 +4,7 @@ import type { ResourcePath } from "./request_info.ts";
  * The HTTP methods that get their own label value. Any other method is counted as "other". This bounds the number of
  * series, because HTTP/2 lets a client send arbitrary methods.
  */
-const methods: ReadonlySet<string> = new Set(["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"]);
+const knownMethods: ReadonlySet<string> = new Set(["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"]);
 
 /** Histogram buckets in seconds, based on kube-apiserver's. */
 const buckets = [0.005, 0.025, 0.05, 0.1, 0.2, 0.4, 0.6, 0.8, 1, 1.25, 1.5, 2, 3, 4, 5, 6, 8, 10, 15, 20, 30, 45, 60];
@@ -35,7 +35,7 @@ export class RequestMetrics {
    */
   recordFinish(method: string, path: ResourcePath | undefined, isStream: boolean, code: number, tookMs: number): void {
     this.#inFlight--;
-    const labels = labelsOf(methods.has(method) ? method : "other", path, isStream);
+    const labels = labelsOf(knownMethods.has(method) ? method : "other", path, isStream);
     let series = this.#requests.get(labels);
     if (series === undefined) {
       series = { countsByCode: new Map(), bucketCounts: new Array(buckets.length + 1).fill(0), totalSeconds: 0 };

@@ -16,7 +16,7 @@ import { parseIncludeObject, toPartial, toTable } from "./codec/table.ts";
 import type { HttpContext, HttpOptions } from "./options.ts";
 import type { ResourcePath } from "./request_info.ts";
 import { buildResponse, methodNotAllowed, objectResponse, protobufResponse, streamResponse } from "./respond.ts";
-import { eventLine } from "./streams/event_lines.ts";
+import { encodeEventLine } from "./streams/event_lines.ts";
 import { encodeList, type ItemList, isItemList, isLongList, listStream } from "./streams/list_stream.ts";
 import { watchResponse } from "./streams/watch_stream.ts";
 
@@ -76,7 +76,7 @@ export async function serveResource(options: HttpContext, resource: ResourceRequ
 
   const { subresource, namespace, name } = path;
   const { format, as } = representation;
-  const isJson = format === "json" && as === "object" && options.jsonBytes !== undefined;
+  const canUseCachedJson = format === "json" && as === "object" && options.jsonBytes !== undefined;
   const result = await options.core.call({
     identity,
     verb,
@@ -85,13 +85,13 @@ export async function serveResource(options: HttpContext, resource: ResourceRequ
     name,
     subresource,
     query,
-    allowsStreaming: isJson,
+    allowsStreaming: canUseCachedJson,
     userAgent: request.headers.get("user-agent")?.split("/")[0],
     ...(await bodyOf(options, resource, verb, query)),
   });
-  if (isJson && options.jsonBytes) {
+  if (canUseCachedJson && options.jsonBytes) {
     const { object, remainingPages } = result;
-    const listOptions = { includesKinds: kind.custom !== undefined };
+    const listOptions = { includesTypeMeta: kind.custom !== undefined };
     if (isLongList(object, remainingPages !== undefined))
       return compressResponse(
         request,
@@ -166,7 +166,7 @@ function toRepresentation(
   query: Readonly<Record<string, string>>,
   { as, metaVersion }: Representation,
 ): unknown {
-  if (as === "object") return kind.custom === undefined && isItemList(object) ? withoutItemKinds(object) : object;
+  if (as === "object") return kind.custom === undefined && isItemList(object) ? withoutItemTypeMeta(object) : object;
   if (as === "partial") return toPartial(object, metaVersion);
   return toTable(object, path.subresource === "scale" ? scaleColumns : kind.columns, {
     includeObject: parseIncludeObject(query.includeObject),
@@ -176,7 +176,7 @@ function toRepresentation(
   });
 }
 
-function withoutItemKinds(list: ItemList): unknown {
+function withoutItemTypeMeta(list: ItemList): unknown {
   const withoutKind = ({ apiVersion: _, kind: __, ...item }: Readonly<Record<string, unknown>>) => item;
   return { ...list, items: list.items.map((item) => (isRecord(item) ? withoutKind(item) : item)) };
 }
@@ -203,7 +203,7 @@ function serveWatch(
   const encode = (event: CoreEvent): Uint8Array => {
     if (format === "protobuf")
       return frame(event.type, as === "partial" ? toPartial(event.object, metaVersion) : event.object);
-    if (as === "object" && options.jsonBytes) return eventLine(event, options.jsonBytes);
+    if (as === "object" && options.jsonBytes) return encodeEventLine(event, options.jsonBytes);
     let object = event.object;
     if (as === "partial") object = toPartial(object, metaVersion);
     if (as === "table") {

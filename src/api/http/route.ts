@@ -3,8 +3,8 @@ import type { Context } from "hono";
 import type { Identity } from "../core.ts";
 import type { RequestContext } from "./request_context.ts";
 
-export interface Bindings {
+export interface HonoEnv {
   Bindings: RequestContext;
 }
-export type Route = (context: Context<Bindings>) => Response | Promise<Response>;
-export type AuthenticatedRoute = (context: Context<Bindings>, identity: Identity) => Response | Promise<Response>;
+export type Route = (context: Context<HonoEnv>) => Response | Promise<Response>;
+export type AuthenticatedHandler = (context: Context<HonoEnv>, identity: Identity) => Response | Promise<Response>;

@@ -17,102 +17,122 @@ import {
   allowPaths,
   allVerbs,
   eventsRule,
-  type RuleSpec,
-  read,
-  readWrite,
-  write,
+  type RuleFactory,
+  readVerbs,
+  readWriteVerbs,
+  writeVerbs,
 } from "./rule_builders.ts";
 
 const certificatesGroup = "certificates.k8s.io";
 const kubeletSigner = "kubernetes.io/kube-apiserver-client-kubelet";
 
-const viewRules: readonly RuleSpec[] = [
-  allow(read, "", "pods replicationcontrollers replicationcontrollers/scale serviceaccounts services services/status"),
-  allow(read, "", "endpoints persistentvolumeclaims persistentvolumeclaims/status configmaps"),
-  allow(read, "", "limitranges resourcequotas bindings events pods/status resourcequotas/status namespaces/status"),
-  allow(read, "", "replicationcontrollers/status pods/log"),
+const viewRules: readonly RuleFactory[] = [
+  allow(
+    readVerbs,
+    "",
+    "pods replicationcontrollers replicationcontrollers/scale serviceaccounts services services/status",
+  ),
+  allow(readVerbs, "", "endpoints persistentvolumeclaims persistentvolumeclaims/status configmaps"),
+  allow(
+    readVerbs,
+    "",
+    "limitranges resourcequotas bindings events pods/status resourcequotas/status namespaces/status",
+  ),
+  allow(readVerbs, "", "replicationcontrollers/status pods/log"),
   // Namespaces are cluster-scoped. In a RoleBinding, this rule lets the user read only the Namespace that contains the
   // binding.
-  allow(read, "", "namespaces"),
-  allow(read, "discovery.k8s.io", "endpointslices"),
+  allow(readVerbs, "", "namespaces"),
+  allow(readVerbs, "discovery.k8s.io", "endpointslices"),
   allow(
-    read,
+    readVerbs,
     "apps",
     "controllerrevisions statefulsets statefulsets/status statefulsets/scale daemonsets daemonsets/status",
   ),
   allow(
-    read,
+    readVerbs,
     "apps",
     "deployments deployments/status deployments/scale replicasets replicasets/status replicasets/scale",
   ),
-  allow(read, "autoscaling", "horizontalpodautoscalers horizontalpodautoscalers/status"),
-  allow(read, "batch", "jobs jobs/status cronjobs cronjobs/status"),
-  allow(read, "extensions", "daemonsets daemonsets/status deployments deployments/scale deployments/status ingresses"),
-  allow(read, "extensions", "ingresses/status replicasets replicasets/scale replicasets/status networkpolicies"),
-  allow(read, "extensions", "replicationcontrollers/scale"),
-  allow(read, "policy", "poddisruptionbudgets poddisruptionbudgets/status"),
-  allow(read, "networking.k8s.io", "networkpolicies ingresses ingresses/status"),
-  allow(read, "events.k8s.io", "events"),
-  allow(read, "resource.k8s.io", "resourceclaims resourceclaims/status resourceclaimtemplates"),
+  allow(readVerbs, "autoscaling", "horizontalpodautoscalers horizontalpodautoscalers/status"),
+  allow(readVerbs, "batch", "jobs jobs/status cronjobs cronjobs/status"),
+  allow(
+    readVerbs,
+    "extensions",
+    "daemonsets daemonsets/status deployments deployments/scale deployments/status ingresses",
+  ),
+  allow(readVerbs, "extensions", "ingresses/status replicasets replicasets/scale replicasets/status networkpolicies"),
+  allow(readVerbs, "extensions", "replicationcontrollers/scale"),
+  allow(readVerbs, "policy", "poddisruptionbudgets poddisruptionbudgets/status"),
+  allow(readVerbs, "networking.k8s.io", "networkpolicies ingresses ingresses/status"),
+  allow(readVerbs, "events.k8s.io", "events"),
+  allow(readVerbs, "resource.k8s.io", "resourceclaims resourceclaims/status resourceclaimtemplates"),
 ];
 
-const editRules: readonly RuleSpec[] = [
-  allow(read, "", "pods/attach pods/proxy pods/exec pods/portforward secrets services/proxy"),
+const editRules: readonly RuleFactory[] = [
+  allow(readVerbs, "", "pods/attach pods/proxy pods/exec pods/portforward secrets services/proxy"),
   allow("impersonate", "", "serviceaccounts"),
-  allow(write, "", "pods pods/attach pods/proxy pods/exec pods/portforward"),
+  allow(writeVerbs, "", "pods pods/attach pods/proxy pods/exec pods/portforward"),
   allow("create", "", "pods/eviction"),
-  allow(write, "", "replicationcontrollers replicationcontrollers/scale serviceaccounts services services/proxy"),
-  allow(write, "", "persistentvolumeclaims configmaps secrets events"),
+  allow(writeVerbs, "", "replicationcontrollers replicationcontrollers/scale serviceaccounts services services/proxy"),
+  allow(writeVerbs, "", "persistentvolumeclaims configmaps secrets events"),
   allow("create", "", "serviceaccounts/token"),
-  allow(write, "apps", "statefulsets statefulsets/scale daemonsets deployments deployments/scale deployments/rollback"),
-  allow(write, "apps", "replicasets replicasets/scale"),
-  allow(write, "autoscaling", "horizontalpodautoscalers"),
-  allow(write, "batch", "jobs cronjobs"),
-  allow(write, "extensions", "daemonsets deployments deployments/scale deployments/rollback ingresses replicasets"),
-  allow(write, "extensions", "replicasets/scale replicationcontrollers/scale networkpolicies"),
-  allow(write, "policy", "poddisruptionbudgets"),
-  allow(write, "networking.k8s.io", "networkpolicies ingresses"),
-  allow(readWrite, "coordination.k8s.io", "leases"),
-  allow(write, "events.k8s.io", "events"),
-  allow(write, "resource.k8s.io", "resourceclaims resourceclaimtemplates"),
+  allow(
+    writeVerbs,
+    "apps",
+    "statefulsets statefulsets/scale daemonsets deployments deployments/scale deployments/rollback",
+  ),
+  allow(writeVerbs, "apps", "replicasets replicasets/scale"),
+  allow(writeVerbs, "autoscaling", "horizontalpodautoscalers"),
+  allow(writeVerbs, "batch", "jobs cronjobs"),
+  allow(
+    writeVerbs,
+    "extensions",
+    "daemonsets deployments deployments/scale deployments/rollback ingresses replicasets",
+  ),
+  allow(writeVerbs, "extensions", "replicasets/scale replicationcontrollers/scale networkpolicies"),
+  allow(writeVerbs, "policy", "poddisruptionbudgets"),
+  allow(writeVerbs, "networking.k8s.io", "networkpolicies ingresses"),
+  allow(readWriteVerbs, "coordination.k8s.io", "leases"),
+  allow(writeVerbs, "events.k8s.io", "events"),
+  allow(writeVerbs, "resource.k8s.io", "resourceclaims resourceclaimtemplates"),
 ];
 
-const schedulerRules: readonly RuleSpec[] = [
+const schedulerRules: readonly RuleFactory[] = [
   eventsRule,
   allow("create", "coordination.k8s.io", "leases"),
   allowNamed("get update list watch", "coordination.k8s.io", "leases", "kube-scheduler"),
-  allow(readWrite, "coordination.k8s.io", "leasecandidates"),
-  allow(read, "", "nodes"),
+  allow(readWriteVerbs, "coordination.k8s.io", "leasecandidates"),
+  allow(readVerbs, "", "nodes"),
   allow("get list watch delete", "", "pods"),
   allow("create", "", "pods/binding bindings"),
   allow("patch update", "", "pods/status"),
-  allow(read, "", "services replicationcontrollers"),
-  allow(read, "apps extensions", "replicasets"),
-  allow(read, "apps", "statefulsets"),
-  allow(read, "policy", "poddisruptionbudgets"),
-  allow(read, "", "persistentvolumeclaims persistentvolumes"),
+  allow(readVerbs, "", "services replicationcontrollers"),
+  allow(readVerbs, "apps extensions", "replicasets"),
+  allow(readVerbs, "apps", "statefulsets"),
+  allow(readVerbs, "policy", "poddisruptionbudgets"),
+  allow(readVerbs, "", "persistentvolumeclaims persistentvolumes"),
   allow("create", "authentication.k8s.io", "tokenreviews"),
   allow("create", "authorization.k8s.io", "subjectaccessreviews"),
-  allow(read, "storage.k8s.io", "csinodes"),
-  allow(read, "storage.k8s.io", "volumeattachments"),
-  allow(read, "", "namespaces"),
-  allow(read, "storage.k8s.io", "csidrivers"),
-  allow(read, "storage.k8s.io", "csistoragecapacities"),
-  allow(read, "resource.k8s.io", "deviceclasses"),
-  allow(`${read} create update patch delete`, "resource.k8s.io", "resourceclaims"),
+  allow(readVerbs, "storage.k8s.io", "csinodes"),
+  allow(readVerbs, "storage.k8s.io", "volumeattachments"),
+  allow(readVerbs, "", "namespaces"),
+  allow(readVerbs, "storage.k8s.io", "csidrivers"),
+  allow(readVerbs, "storage.k8s.io", "csistoragecapacities"),
+  allow(readVerbs, "resource.k8s.io", "deviceclasses"),
+  allow(`${readVerbs} create update patch delete`, "resource.k8s.io", "resourceclaims"),
   allow("update patch", "resource.k8s.io", "resourceclaims/binding"),
-  allow(`${read} update patch`, "resource.k8s.io", "resourceclaims/status"),
+  allow(`${readVerbs} update patch`, "resource.k8s.io", "resourceclaims/status"),
   allow("update", "", "pods/finalizers"),
-  allow(read, "resource.k8s.io", "resourceslices devicetaintrules"),
+  allow(readVerbs, "resource.k8s.io", "resourceslices devicetaintrules"),
 ];
 
-const leaderLockRules = [allow(`${read} create update`, "coordination.k8s.io", "leases leasecandidates")];
+const leaderLockRules = [allow(`${readVerbs} create update`, "coordination.k8s.io", "leases leasecandidates")];
 
 const healthPaths = "/livez /readyz /healthz";
 const issuerPaths =
   "/.well-known/openid-configuration /.well-known/openid-configuration/ /openid/v1/jwks /openid/v1/jwks/";
 
-const clusterRules: Readonly<Record<string, readonly RuleSpec[]>> = {
+const clusterRules: Readonly<Record<string, readonly RuleFactory[]>> = {
   "cluster-admin": [allow(allVerbs, "*", "*"), allowPaths(allVerbs, "*")],
   "system:discovery": [
     allowPaths("get", `${healthPaths} /version /version/ /openapi /openapi/* /api /api/* /apis /apis/*`),
@@ -126,15 +146,18 @@ const clusterRules: Readonly<Record<string, readonly RuleSpec[]>> = {
     allow("create", "authentication.k8s.io", "selfsubjectreviews"),
   ],
   "system:public-info-viewer": [allowPaths("get", `${healthPaths} /version /version/`)],
-  "system:heapster": [allow(read, "", "events pods nodes namespaces"), allow(read, "extensions", "deployments")],
+  "system:heapster": [
+    allow(readVerbs, "", "events pods nodes namespaces"),
+    allow(readVerbs, "extensions", "deployments"),
+  ],
   "system:node": nodeRules,
   "system:node-problem-detector": [allow("get", "", "nodes"), allow("patch", "", "nodes/status"), eventsRule],
-  "system:node-bootstrapper": [allow(`create ${read}`, certificatesGroup, "certificatesigningrequests")],
+  "system:node-bootstrapper": [allow(`create ${readVerbs}`, certificatesGroup, "certificatesigningrequests")],
   "system:auth-delegator": [
     allow("create", "authentication.k8s.io", "tokenreviews"),
     allow("create", "authorization.k8s.io", "subjectaccessreviews"),
   ],
-  "system:kube-aggregator": [allow(read, "", "services endpoints")],
+  "system:kube-aggregator": [allow(readVerbs, "", "services endpoints")],
   "system:kube-controller-manager": [
     eventsRule,
     allow("create", "coordination.k8s.io", "leases"),
@@ -150,9 +173,9 @@ const clusterRules: Readonly<Record<string, readonly RuleSpec[]>> = {
   ],
   "system:kube-dns": [allow("list watch", "", "endpoints services")],
   "system:persistent-volume-provisioner": [
-    allow(`${read} create delete`, "", "persistentvolumes"),
-    allow(`${read} update`, "", "persistentvolumeclaims"),
-    allow(read, "storage.k8s.io", "storageclasses"),
+    allow(`${readVerbs} create delete`, "", "persistentvolumes"),
+    allow(`${readVerbs} update`, "", "persistentvolumeclaims"),
+    allow(readVerbs, "storage.k8s.io", "storageclasses"),
     allow("watch", "", "events"),
     eventsRule,
   ],
@@ -163,9 +186,9 @@ const clusterRules: Readonly<Record<string, readonly RuleSpec[]>> = {
     allow("create", certificatesGroup, "certificatesigningrequests/selfnodeclient"),
   ],
   "system:volume-scheduler": [
-    allow(`${read} update patch`, "", "persistentvolumes"),
-    allow(read, "storage.k8s.io", "storageclasses"),
-    allow(`${read} update patch`, "", "persistentvolumeclaims"),
+    allow(`${readVerbs} update patch`, "", "persistentvolumes"),
+    allow(readVerbs, "storage.k8s.io", "storageclasses"),
+    allow(`${readVerbs} update patch`, "", "persistentvolumeclaims"),
   ],
   "system:certificates.k8s.io:legacy-unknown-approver": [
     allowNamed("approve", certificatesGroup, "signers", "kubernetes.io/legacy-unknown"),
@@ -180,16 +203,16 @@ const clusterRules: Readonly<Record<string, readonly RuleSpec[]>> = {
     allowNamed("approve", certificatesGroup, "signers", kubeletSigner),
   ],
   "system:service-account-issuer-discovery": [allowPaths("get", issuerPaths)],
-  "system:cluster-trust-bundle-discovery": [allow(read, "certificates.k8s.io", "clustertrustbundles")],
+  "system:cluster-trust-bundle-discovery": [allow(readVerbs, "certificates.k8s.io", "clustertrustbundles")],
   "system:kubelet-api-admin": [
-    allow(read, "", "nodes"),
+    allow(readVerbs, "", "nodes"),
     allow("proxy", "", "nodes"),
     allow(allVerbs, "", "nodes/proxy nodes/metrics nodes/stats nodes/log"),
     allow(allVerbs, "", "nodes/pods nodes/healthz nodes/configz"),
   ],
   "system:node-proxier": [
     allow("list watch", "", "services endpoints"),
-    allow(read, "", "nodes"),
+    allow(readVerbs, "", "nodes"),
     eventsRule,
     allow("list watch", "networking.k8s.io", "servicecidrs"),
     allow("list watch", "discovery.k8s.io", "endpointslices"),
@@ -208,11 +231,11 @@ const clusterRules: Readonly<Record<string, readonly RuleSpec[]>> = {
   "wherry:builder": [allow("create", "wherry", "builds")],
   /** Wherry-specific. Lets a node create and delete the volumes on its own disk. */
   "wherry:local-path": [
-    allow(readWrite, "", "persistentvolumes"),
-    allow(`${read} update`, "", "persistentvolumeclaims"),
+    allow(readWriteVerbs, "", "persistentvolumes"),
+    allow(`${readVerbs} update`, "", "persistentvolumeclaims"),
     allow("update", "", "persistentvolumeclaims/status"),
-    allow(read, "storage.k8s.io", "storageclasses"),
-    allow(readWrite, "storage.k8s.io", "csistoragecapacities"),
+    allow(readVerbs, "storage.k8s.io", "storageclasses"),
+    allow(readWriteVerbs, "storage.k8s.io", "csistoragecapacities"),
     eventsRule,
   ],
   /**
@@ -220,7 +243,7 @@ const clusterRules: Readonly<Record<string, readonly RuleSpec[]>> = {
    * does not include the verbs impersonate and bind.
    */
   "wherry:controllers": [
-    allow(readWrite, "*", "*"),
+    allow(readWriteVerbs, "*", "*"),
     allow("escalate", rbacGroup, "clusterroles"),
     allow("approve sign", certificatesGroup, "signers"),
     allowNamed("attest", certificatesGroup, "signers", "kubernetes.io/kube-apiserver-serving"),
@@ -234,13 +257,13 @@ const clusterRules: Readonly<Record<string, readonly RuleSpec[]>> = {
 const aggregatedRoles: readonly {
   readonly name: string;
   readonly aggregatedInto?: string;
-  readonly rules: readonly RuleSpec[];
+  readonly rules: readonly RuleFactory[];
 }[] = [
   {
     name: "admin",
     rules: [
       allow("create", "authorization.k8s.io", "localsubjectaccessreviews"),
-      allow(readWrite, rbacGroup, "roles rolebindings"),
+      allow(readWriteVerbs, rbacGroup, "roles rolebindings"),
     ],
   },
   { name: "edit", aggregatedInto: "admin", rules: editRules },
@@ -259,16 +282,16 @@ function metadataOf(name: string, labels: Record<string, string> = {}, namespace
 }
 
 const gatewayRoutes = "httproutes grpcroutes tlsroutes tcproutes udproutes backendtlspolicies";
-const gatewayParents = "gateways listenersets referencegrants";
+const adminGatewayResources = "gateways listenersets referencegrants";
 
 /**
  * Wherry-specific Gateway API rules for the aggregated roles. Only `admin` can write Gateways and ListenerSets, because
  * they open ports. The same applies to ReferenceGrants, because they expose Services and Secrets to other namespaces.
  */
-const gatewayRules: Readonly<Record<string, RuleSpec>> = {
-  view: allow(read, gatewayGroup, `${gatewayRoutes} ${gatewayParents}`),
-  edit: allow(write, gatewayGroup, gatewayRoutes),
-  admin: allow(write, gatewayGroup, gatewayParents),
+const gatewayRules: Readonly<Record<string, RuleFactory>> = {
+  view: allow(readVerbs, gatewayGroup, `${gatewayRoutes} ${adminGatewayResources}`),
+  edit: allow(writeVerbs, gatewayGroup, gatewayRoutes),
+  admin: allow(writeVerbs, gatewayGroup, adminGatewayResources),
 };
 
 export function defaultClusterRoles(): ClusterRole[] {
@@ -293,7 +316,7 @@ export function defaultClusterRoles(): ClusterRole[] {
     // metrics-server chart.
     {
       metadata: metadataOf("wherry:metrics-reader", { [aggregationLabel("view")]: "true" }),
-      rules: [allow(read, "metrics.k8s.io", "pods nodes")()],
+      rules: [allow(readVerbs, "metrics.k8s.io", "pods nodes")()],
     },
   ];
 }
@@ -304,13 +327,13 @@ const systemServiceAccount = (name: string): Subject => ({ kind: "ServiceAccount
 const roleRef = (kind: "Role" | "ClusterRole", name: string): RoleRef => ({ apiGroup: rbacGroup, kind, name });
 
 export function defaultClusterRoleBindings(): ClusterRoleBinding[] {
-  const everyone = group("system:authenticated");
+  const authenticatedUsers = group("system:authenticated");
   const bindings: readonly (readonly [string, readonly Subject[], string?])[] = [
     ["cluster-admin", [group("system:masters")]],
     ["system:monitoring", [group("system:monitoring")]],
-    ["system:discovery", [everyone]],
-    ["system:basic-user", [everyone]],
-    ["system:public-info-viewer", [everyone, group("system:unauthenticated")]],
+    ["system:discovery", [authenticatedUsers]],
+    ["system:basic-user", [authenticatedUsers]],
+    ["system:public-info-viewer", [authenticatedUsers, group("system:unauthenticated")]],
     ["system:node-proxier", [user("system:kube-proxy")]],
     ["system:kube-controller-manager", [user("system:kube-controller-manager")]],
     ["system:kube-dns", [systemServiceAccount("kube-dns")]],
@@ -338,7 +361,7 @@ export function defaultClusterRoleBindings(): ClusterRoleBinding[] {
 const namespacedRoles: readonly {
   readonly namespace: string;
   readonly name: string;
-  readonly rules: readonly RuleSpec[];
+  readonly rules: readonly RuleFactory[];
   readonly subjects: readonly Subject[];
   /** The binding's name, if it differs from the role's. */
   readonly binding?: string;
@@ -346,7 +369,7 @@ const namespacedRoles: readonly {
   {
     namespace: "kube-system",
     name: "extension-apiserver-authentication-reader",
-    rules: [allowNamed(read, "", "configmaps", "extension-apiserver-authentication")],
+    rules: [allowNamed(readVerbs, "", "configmaps", "extension-apiserver-authentication")],
     subjects: [user("system:kube-controller-manager"), user("system:kube-scheduler")],
     binding: "system::extension-apiserver-authentication-reader",
   },
@@ -369,25 +392,25 @@ const namespacedRoles: readonly {
   {
     namespace: "kube-system",
     name: "system:controller:bootstrap-signer",
-    rules: [allow(read, "", "secrets")],
+    rules: [allow(readVerbs, "", "secrets")],
     subjects: [systemServiceAccount("bootstrap-signer")],
   },
   {
     namespace: "kube-system",
     name: "system:controller:cloud-provider",
-    rules: [allow(`create ${read}`, "", "configmaps")],
+    rules: [allow(`create ${readVerbs}`, "", "configmaps")],
     subjects: [systemServiceAccount("cloud-provider")],
   },
   {
     namespace: "kube-system",
     name: "system:controller:token-cleaner",
-    rules: [allow(`${read} delete`, "", "secrets"), eventsRule],
+    rules: [allow(`${readVerbs} delete`, "", "secrets"), eventsRule],
     subjects: [systemServiceAccount("token-cleaner")],
   },
   {
     namespace: "kube-public",
     name: "system:controller:bootstrap-signer",
-    rules: [allow(read, "", "configmaps"), allowNamed("update", "", "configmaps", "cluster-info"), eventsRule],
+    rules: [allow(readVerbs, "", "configmaps"), allowNamed("update", "", "configmaps", "cluster-info"), eventsRule],
     subjects: [systemServiceAccount("bootstrap-signer")],
   },
 ];

@@ -11,7 +11,7 @@ import type { ApiCore, CoreRequest, Identity } from "../core.ts";
 import { copyJson, equalJson } from "../registry/object.ts";
 import { defaultClusterRoleBindings, defaultClusterRoles, defaultRoleBindings, defaultRoles } from "./default_roles.ts";
 
-const identity: Identity = { name: "system:apiserver", groups: ["system:masters"] };
+const apiServerIdentity: Identity = { name: "system:apiserver", groups: ["system:masters"] };
 const autoupdateAnnotation = "rbac.authorization.kubernetes.io/autoupdate";
 
 interface RbacObject extends KubeObject {
@@ -37,7 +37,7 @@ export async function ensureDefaultRoles(api: ApiCore): Promise<void> {
 
 async function ensureAll(api: ApiCore, plural: string, desired: readonly RbacObject[]): Promise<void> {
   const resource = { group: rbacGroup, version: "v1", plural };
-  const { object: list } = await api.call({ identity, verb: "list", resource, query: {} });
+  const { object: list } = await api.call({ identity: apiServerIdentity, verb: "list", resource, query: {} });
   const existing = new Map<string, RbacObject>();
   for (const item of isRecord(list) && Array.isArray(list.items) ? list.items : []) {
     const object = parseRbacObject(item);
@@ -63,7 +63,15 @@ async function ensure(
 ): Promise<void> {
   const { namespace, name } = desired.metadata ?? {};
   const call = (verb: "create" | "update" | "delete", body?: unknown) =>
-    api.call({ identity, verb, resource, namespace, query: {}, ...(verb === "create" ? {} : { name }), body });
+    api.call({
+      identity: apiServerIdentity,
+      verb,
+      resource,
+      namespace,
+      query: {},
+      ...(verb === "create" ? {} : { name }),
+      body,
+    });
   try {
     if (existing === undefined) await call("create", desired);
     else if (existing.metadata?.annotations?.[autoupdateAnnotation] === "false") return;

@@ -5,10 +5,10 @@ import type { PolicyRule } from "../../kinds/rbac/policy_rule.ts";
 import { type RoleRef, rbacGroup } from "../../kinds/rbac/subject.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "../admission/admission.ts";
-import { type Authorizer, forbiddenObject } from "../authorization.ts";
+import { type Authorizer, forbiddenObjectError } from "../authorization.ts";
 import { equalJson } from "../registry/object.ts";
 import type { RoleIndex } from "./role_index.ts";
-import { goList, ruleText } from "./rules.ts";
+import { formatGoList, ruleText } from "./rules.ts";
 
 const clusterAdminRules: readonly Rule[] = [
   { verbs: ["*"], apiGroups: ["*"], resources: ["*"] },
@@ -42,7 +42,7 @@ export class RoleEscalation implements AdmissionPlugin {
     if (kind.group !== rbacGroup || operation === "DELETE" || object === undefined) return;
     // Allow an update that changes only owner references or finalizers, as the garbage collector's updates do. Such an
     // update grants no permissions.
-    if (old !== undefined && equalJson(withoutOwners(object), withoutOwners(old))) return;
+    if (old !== undefined && equalJson(withoutGcFields(object), withoutGcFields(old))) return;
     // Safe cast: the object is a role or a binding, and was already checked against its schema.
     const { rules = [], roleRef, aggregationRule } = object as RbacObject;
     if (roleRef !== undefined) this.#checkBinding(request, roleRef);
@@ -61,7 +61,7 @@ export class RoleEscalation implements AdmissionPlugin {
     this.#requireRulesHeld(request, rules);
     // Require cluster-admin for an aggregationRule, because it can collect the rules of any role.
     if (hasAggregationRule && missingGrants(this.#rulesHeldByUser(request), clusterAdminRules).length > 0)
-      throw forbiddenObject(resource, name, "must have cluster-admin privileges to use the aggregationRule");
+      throw forbiddenObjectError(resource, name, "must have cluster-admin privileges to use the aggregationRule");
   }
 
   #checkBinding(request: AdmissionRequest, roleRef: DeepReadonly<RoleRef>): void {
@@ -80,7 +80,7 @@ export class RoleEscalation implements AdmissionPlugin {
 
   #requireRulesHeld(request: AdmissionRequest, rules: readonly Rule[]): void {
     const { kind, name, identity } = request;
-    const forbidden = (why: string) => forbiddenObject({ group: kind.group, resource: kind.plural }, name, why);
+    const forbidden = (why: string) => forbiddenObjectError({ group: kind.group, resource: kind.plural }, name, why);
     let missing: readonly Rule[];
     try {
       missing = rulesOfGrants(missingGrants(this.#rulesHeldByUser(request), rules));
@@ -91,12 +91,12 @@ export class RoleEscalation implements AdmissionPlugin {
     if (missing.length === 0) return;
     const texts = [...new Set(missing.map(ruleText))].sort();
     throw forbidden(
-      `user ${JSON.stringify(identity.name)} (groups=${goList(identity.groups)}) is attempting to grant RBAC permissions not currently held:\n${texts.join("\n")}`,
+      `user ${JSON.stringify(identity.name)} (groups=${formatGoList(identity.groups)}) is attempting to grant RBAC permissions not currently held:\n${texts.join("\n")}`,
     );
   }
 }
 
-function withoutOwners(object: { readonly metadata: object }): object {
+function withoutGcFields(object: { readonly metadata: object }): object {
   const ignoredFields = { ownerReferences: undefined, finalizers: undefined, managedFields: undefined };
   return { ...object, metadata: { ...object.metadata, ...ignoredFields } };
 }

@@ -57,51 +57,54 @@ describe("a node", () => {
   });
 
   test("can request only tokens that are bound to its own pods", async () => {
-    const token = async (name: string, pod?: string, audiences: string[] = []) => {
+    const requestToken = async (name: string, pod?: string, audiences: string[] = []) => {
       const uid = pod && valueAt(await cluster.get("pods", pod), "metadata.uid");
       const spec = pod ? { boundObjectRef: { apiVersion: "v1", kind: "Pod", name: pod, uid } } : {};
-      const where = { name, subresource: "token", ...asNode };
-      return cluster.send("create", "serviceaccounts", where, { spec: { ...spec, audiences } });
+      const requestOptions = { name, subresource: "token", ...asNode };
+      return cluster.send("create", "serviceaccounts", requestOptions, { spec: { ...spec, audiences } });
     };
-    await token("mine", "mine");
-    await token("mine", "mine", ["vault"]);
-    expect((await rejectionOf(token("mine", "mine", ["bank"]))).message).toEndWith(
+    await requestToken("mine", "mine");
+    await requestToken("mine", "mine", ["vault"]);
+    expect((await rejectionOf(requestToken("mine", "mine", ["bank"]))).message).toEndWith(
       'audience "bank" not found in pod spec volume, system:node:boat is not authorized to request tokens for this audience',
     );
-    expect(await rejectionCode(token("mine", "mine", ["vault", "bank"]))).toBe(403);
-    expect((await rejectionOf(token("mine"))).message).toContain("node requested token not bound to a pod");
-    expect(await rejectionCode(token("theirs", "theirs"))).toBe(403);
-    expect(await rejectionCode(token("mine", "theirs"))).toBe(403);
+    expect(await rejectionCode(requestToken("mine", "mine", ["vault", "bank"]))).toBe(403);
+    expect((await rejectionOf(requestToken("mine"))).message).toContain("node requested token not bound to a pod");
+    expect(await rejectionCode(requestToken("theirs", "theirs"))).toBe(403);
+    expect(await rejectionCode(requestToken("mine", "theirs"))).toBe(403);
   });
 
   test("can write its own Node and Lease, but not taints, ownerReferences or restricted labels", async () => {
-    const where = { ...asNode, ...clusterScope };
+    const requestOptions = { ...asNode, ...clusterScope };
     const labels = { "kubernetes.io/hostname": "boat", tier: "a" };
-    expect(await rejectionCode(cluster.create("nodes", { metadata: { name: "ship" } }, where))).toBe(403);
+    expect(await rejectionCode(cluster.create("nodes", { metadata: { name: "ship" } }, requestOptions))).toBe(403);
     const restrictedLabels = { ...labels, "node-restriction.kubernetes.io/vault": "1" };
     expect(
-      await rejectionCode(cluster.create("nodes", { metadata: { name: "boat", labels: restrictedLabels } }, where)),
+      await rejectionCode(
+        cluster.create("nodes", { metadata: { name: "boat", labels: restrictedLabels } }, requestOptions),
+      ),
     ).toBe(403);
-    const node = await cluster.create("nodes", { metadata: { name: "boat", labels } }, where);
+    const node = await cluster.create("nodes", { metadata: { name: "boat", labels } }, requestOptions);
     const tainted = { ...node, spec: { taints: [{ key: "a", effect: "NoSchedule" }] } };
-    expect((await rejectionOf(cluster.update("nodes", "boat", tainted, where))).message).toContain(
+    expect((await rejectionOf(cluster.update("nodes", "boat", tainted, requestOptions))).message).toContain(
       "not allowed to modify taints",
     );
-    const missingOwners = [{ apiVersion: "v1", kind: "Namespace", name: "gone", uid: "1" }];
-    const ownerPatch = { metadata: { ownerReferences: missingOwners } };
+    const nonexistentOwners = [{ apiVersion: "v1", kind: "Namespace", name: "gone", uid: "1" }];
+    const ownerPatch = { metadata: { ownerReferences: nonexistentOwners } };
     expect(
-      (await rejectionOf(cluster.patch("nodes", "boat", "application/merge-patch+json", ownerPatch, where))).message,
+      (await rejectionOf(cluster.patch("nodes", "boat", "application/merge-patch+json", ownerPatch, requestOptions)))
+        .message,
     ).toContain("not allowed to modify ownerReferences");
     const labelPatch = { metadata: { labels: { "node-role.kubernetes.io/control-plane": "" } } };
-    expect(await rejectionCode(cluster.patch("nodes", "boat", "application/merge-patch+json", labelPatch, where))).toBe(
-      403,
-    );
+    expect(
+      await rejectionCode(cluster.patch("nodes", "boat", "application/merge-patch+json", labelPatch, requestOptions)),
+    ).toBe(403);
 
-    const lease = (name: string, namespace: string) =>
+    const createLease = (name: string, namespace: string) =>
       cluster.create("leases", { metadata: { name }, spec: { holderIdentity: "boat" } }, { ...asNode, namespace });
-    await lease("boat", "kube-node-lease");
-    expect(await rejectionCode(lease("ship", "kube-node-lease"))).toBe(403);
-    expect(await rejectionCode(lease("boat", "default"))).toBe(403);
+    await createLease("boat", "kube-node-lease");
+    expect(await rejectionCode(createLease("ship", "kube-node-lease"))).toBe(403);
+    expect(await rejectionCode(createLease("boat", "default"))).toBe(403);
   });
 
   test("can update and delete its own pods, and can create only mirror pods", async () => {
@@ -144,7 +147,7 @@ describe("a node", () => {
   });
 });
 
-test("a node can read the Secrets and request the tokens that its pods' CSI volumes need", async () => {
+test("a node can read Secrets and request tokens for the CSI volumes of its own pods", async () => {
   const cluster = await TestCluster.started();
   const driver = "boats.example.com";
   const tokenRequests = [{ audience: "harbour" }];
@@ -156,7 +159,7 @@ test("a node can read the Secrets and request the tokens that its pods' CSI volu
     ["theirs", "ship"],
   ] as const) {
     for (const secret of [name, `${name}-controller`]) await cluster.create("secrets", { metadata: { name: secret } });
-    const secret = (of: string) => ({ namespace: "default", name: of });
+    const secret = (secretName: string) => ({ namespace: "default", name: secretName });
     const controllerPublishSecretRef = secret(`${name}-controller`);
     const csi = { driver, volumeHandle: name, nodeStageSecretRef: secret(name), controllerPublishSecretRef };
     const claimRef = { namespace: "default", name };
@@ -171,14 +174,16 @@ test("a node can read the Secrets and request the tokens that its pods' CSI volu
   for (const name of ["theirs", "mine-controller"])
     expect(await rejectionCode(cluster.get("secrets", name, asNode))).toBe(403);
 
-  const token = (pod: string, audience: string) => {
+  const requestToken = (pod: string, audience: string) => {
     const boundObjectRef = { apiVersion: "v1", kind: "Pod", name: pod, uid: uids.get(pod) };
-    const where = { name: "default", subresource: "token", ...asNode };
-    return cluster.send("create", "serviceaccounts", where, { spec: { boundObjectRef, audiences: [audience] } });
+    const requestOptions = { name: "default", subresource: "token", ...asNode };
+    return cluster.send("create", "serviceaccounts", requestOptions, {
+      spec: { boundObjectRef, audiences: [audience] },
+    });
   };
-  await token("mine", "harbour");
-  expect(await rejectionCode(token("mine", "bank"))).toBe(403);
-  expect(await rejectionCode(token("theirs", "harbour"))).toBe(403);
+  await requestToken("mine", "harbour");
+  expect(await rejectionCode(requestToken("mine", "bank"))).toBe(403);
+  expect(await rejectionCode(requestToken("theirs", "harbour"))).toBe(403);
 });
 
 /** Base64-encoded DER certificate requests for O=system:nodes, CN=system:node:NAME. */

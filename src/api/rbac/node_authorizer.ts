@@ -1,4 +1,4 @@
-import { pathHoldsObject } from "../../additions/wherry_api/storage/path_hold.ts";
+import { pathHoldsConfigMapRef } from "../../additions/wherry_api/storage/path_hold.ts";
 import type { PodReferences } from "../../kinds/core/pod/references.ts";
 import { parseFieldSelector } from "../../kinds/meta/field_selector.ts";
 import { SelectorError } from "../../kinds/meta/label_selector.ts";
@@ -55,13 +55,14 @@ export class NodeAuthorizer implements Authorizer {
     const isRead = verb === "get" || verb === "list" || verb === "watch";
     switch (`${group}/${resource}`) {
       case "/secrets":
-        return this.#allowNamedIfNeeded(node, attributes, (namespace) =>
+        return this.#allowIfNodeNeedsObject(node, attributes, (namespace) =>
           this.#index.needsSecret(node, namespace, name),
         );
       case "/configmaps":
         // A node may read its own "path holds" ConfigMap, which lists the host paths that pods must not mount while a
         // restore replaces their data.
-        if (isRead && attributes.namespace === "kube-system" && name === pathHoldsObject(node).name) return allowed;
+        if (isRead && attributes.namespace === "kube-system" && name === pathHoldsConfigMapRef(node).name)
+          return allowed;
         return this.#allowIfPodUses(node, attributes, ({ configMaps }) => configMaps.has(name));
       case "/persistentvolumeclaims":
         return this.#allowIfPodUses(node, attributes, ({ claims }) => claims.has(name));
@@ -119,10 +120,10 @@ export class NodeAuthorizer implements Authorizer {
     attributes: ResourceAttributes,
     uses: (references: PodReferences) => boolean,
   ): Decision {
-    return this.#allowNamedIfNeeded(node, attributes, (namespace) => this.#index.anyPodUses(node, namespace, uses));
+    return this.#allowIfNodeNeedsObject(node, attributes, (namespace) => this.#index.anyPodUses(node, namespace, uses));
   }
 
-  #allowNamedIfNeeded(
+  #allowIfNodeNeedsObject(
     node: string,
     { namespace = "", name = "" }: ResourceAttributes,
     isNeeded: (namespace: string) => boolean,
@@ -135,7 +136,7 @@ export class NodeAuthorizer implements Authorizer {
   #decidePodRead(node: string, { verb, namespace = "", name = "", fieldSelector = "" }: ResourceAttributes): Decision {
     if (verb !== "get" && selectsNode(fieldSelector, node)) return allowed;
     if (name === "") return deny("can only list/watch pods with spec.nodeName field selector");
-    return this.#index.nodeOf(namespace, name) === node ? allowed : denyUnrelated(node);
+    return this.#index.nodeOfPod(namespace, name) === node ? allowed : denyUnrelated(node);
   }
 
   rulesOf(identity: Identity): EffectiveRules {

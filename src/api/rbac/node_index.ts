@@ -99,20 +99,24 @@ export class NodeIndex implements ObjectView {
     // Skip status-only updates, which are by far the most common change.
     if (indexedPod?.uid === uid && indexedPod.generation === generation && indexedPod.node === node) return;
     this.#removePod(key);
-    const pod = node === "" ? undefined : checkMessage(Pod, object).object.spec;
-    if (pod === undefined) return;
+    const podSpec = node === "" ? undefined : checkMessage(Pod, object).object.spec;
+    if (podSpec === undefined) return;
     const isMirror = isMirrorPod({ metadata });
-    const containers = [...pod.containers, ...(pod.initContainers ?? []), ...(pod.ephemeralContainers ?? [])];
+    const containers = [
+      ...podSpec.containers,
+      ...(podSpec.initContainers ?? []),
+      ...(podSpec.ephemeralContainers ?? []),
+    ];
     const images = [
       ...containers.map(({ image }) => image),
-      ...(pod.volumes ?? []).map(({ image }) => image?.reference),
+      ...(podSpec.volumes ?? []).map(({ image }) => image?.reference),
     ];
     const entry = {
       uid,
       generation,
       namespace,
       node,
-      references: podReferences(pod, name),
+      references: podReferences(podSpec, name),
       images: isMirror ? [] : images.flatMap((image) => image ?? []),
       composeService: isMirror ? undefined : composeServiceOf({ metadata })?.service,
     };
@@ -139,7 +143,7 @@ export class NodeIndex implements ObjectView {
     if (podsOfNode?.size === 0) this.#podsByNode.delete(indexedPod.node);
   }
 
-  nodeOf(namespace: string, pod: string): string | undefined {
+  nodeOfPod(namespace: string, pod: string): string | undefined {
     return this.#pods.get(`${namespace}/${pod}`)?.node;
   }
 
@@ -159,10 +163,14 @@ export class NodeIndex implements ObjectView {
     const references = this.#pods.get(`${namespace}/${pod}`)?.references;
     if (references === undefined) return false;
     if (references.audiences.has(audience)) return true;
-    const isWantedBy = (driver: string) => this.#audiencesByDriver.get(driver)?.has(audience) === true;
-    if ([...references.drivers].some(isWantedBy)) return true;
+    const driverRequestsAudience = (driver: string) => this.#audiencesByDriver.get(driver)?.has(audience) === true;
+    if ([...references.drivers].some(driverRequestsAudience)) return true;
     for (const volume of this.#volumes.values())
-      if (volume.namespace === namespace && references.claims.has(volume.claim) && isWantedBy(volume.driver))
+      if (
+        volume.namespace === namespace &&
+        references.claims.has(volume.claim) &&
+        driverRequestsAudience(volume.driver)
+      )
         return true;
     return false;
   }
@@ -198,14 +206,14 @@ export class NodeIndex implements ObjectView {
   }
 }
 
-export interface WatchedNodes {
+export interface RunningNodeIndex {
   readonly index: NodeIndex;
   readonly loaded: Promise<void>;
   stop(): void;
 }
 
 /** Keeps a NodeIndex in sync with the store. */
-export function watchNodes(options: FollowOptions): WatchedNodes {
+export function startNodeIndex(options: FollowOptions): RunningNodeIndex {
   const index = new NodeIndex();
   const resources = [
     { group: "", plural: "pods" },

@@ -10,7 +10,7 @@ import { ruleAllows, ruleText } from "./rules.ts";
 
 const clusterScope = { namespace: undefined };
 const jane: Identity = { name: "jane", groups: ["clerks", "system:authenticated"] };
-const account: Identity = {
+const serviceAccount: Identity = {
   name: "system:serviceaccount:shop:till",
   groups: ["system:serviceaccounts", "system:serviceaccounts:shop", "system:authenticated"],
 };
@@ -23,7 +23,7 @@ async function startCluster(): Promise<TestCluster> {
   return cluster;
 }
 
-async function rejection(work: Promise<unknown>): Promise<StatusError> {
+async function rejectionOf(work: Promise<unknown>): Promise<StatusError> {
   try {
     await work;
   } catch (error) {
@@ -47,29 +47,29 @@ describe("a permission", () => {
     const cluster = await startCluster();
     const list = (scope: object) => cluster.list("pods", {}, { identity: jane, ...scope });
     await cluster.create("roles", role("reader", readPods), { namespace: "shop" });
-    expect((await rejection(list({ namespace: "shop" }))).code).toBe(403);
+    expect((await rejectionOf(list({ namespace: "shop" }))).code).toBe(403);
     await cluster.create("rolebindings", binding("jane", "Role", "reader", user("jane")), { namespace: "shop" });
     expect(await list({ namespace: "shop" })).toEqual([]);
-    expect((await rejection(list({ namespace: "default" }))).code).toBe(403);
-    expect((await rejection(list(clusterScope))).code).toBe(403);
+    expect((await rejectionOf(list({ namespace: "default" }))).code).toBe(403);
+    expect((await rejectionOf(list(clusterScope))).code).toBe(403);
     await cluster.delete("rolebindings", "jane", undefined, { namespace: "shop" });
-    expect((await rejection(list({ namespace: "shop" }))).code).toBe(403);
+    expect((await rejectionOf(list({ namespace: "shop" }))).code).toBe(403);
   });
 
   test("to patch is not enough to create an object through server-side apply", async () => {
     const cluster = await startCluster();
     const scope = { namespace: "shop" };
-    const grant = (...verbs: string[]) =>
+    const createRoleWithVerbs = (...verbs: string[]) =>
       cluster.create("roles", role(verbs.join("-"), { verbs, apiGroups: [""], resources: ["configmaps"] }), scope);
-    await grant("patch");
+    await createRoleWithVerbs("patch");
     await cluster.create("rolebindings", binding("jane", "Role", "patch", user("jane")), scope);
     const apply = () => {
       const applyOptions = { name: "a", patchType: "application/apply-patch+yaml", query: { fieldManager: "x" } };
       const body = { apiVersion: "v1", kind: "ConfigMap", metadata: { name: "a" } };
       return cluster.send("patch", "configmaps", { ...applyOptions, identity: jane, ...scope }, body);
     };
-    expect((await rejection(apply())).message).toContain('cannot create resource "configmaps"');
-    await grant("create");
+    expect((await rejectionOf(apply())).message).toContain('cannot create resource "configmaps"');
+    await createRoleWithVerbs("create");
     await cluster.create("rolebindings", binding("jane-too", "Role", "create", user("jane")), scope);
     expect((await apply()).code).toBe(201);
   });
@@ -106,38 +106,41 @@ describe("a permission", () => {
     await cluster.create("rolebindings", binding("all", "ClusterRole", "system:aggregate-to-view", ...subjects), {
       namespace: "shop",
     });
-    for (const identity of [jane, account])
+    for (const identity of [jane, serviceAccount])
       expect(await cluster.list("configmaps", {}, { identity, namespace: "shop" })).toEqual([]);
-    const stranger = { ...account, name: "system:serviceaccount:default:till" };
-    expect((await rejection(cluster.list("configmaps", {}, { identity: stranger, namespace: "shop" }))).code).toBe(403);
+    const accountInOtherNamespace = { ...serviceAccount, name: "system:serviceaccount:default:till" };
+    expect(
+      (await rejectionOf(cluster.list("configmaps", {}, { identity: accountInOtherNamespace, namespace: "shop" })))
+        .code,
+    ).toBe(403);
   });
 
-  test("with resourceNames allows a list that selects that name by field selector", async () => {
+  test("with resourceNames allows a list request only if its field selector selects a permitted name", async () => {
     const cluster = await startCluster();
     const rule = { verbs: ["get", "list", "watch"], apiGroups: [""], resources: ["configmaps"], resourceNames: ["a"] };
     await cluster.create("roles", role("one", rule));
     await cluster.create("rolebindings", binding("one", "Role", "one", user("jane")));
     const list = (query: Record<string, string>) => cluster.list("configmaps", query, { identity: jane });
     expect(await list({ fieldSelector: "metadata.name=a" })).toEqual([]);
-    expect((await rejection(list({ fieldSelector: "metadata.name=b" }))).code).toBe(403);
-    expect((await rejection(list({ fieldSelector: "metadata.name!=a" }))).code).toBe(403);
-    expect((await rejection(list({}))).code).toBe(403);
+    expect((await rejectionOf(list({ fieldSelector: "metadata.name=b" }))).code).toBe(403);
+    expect((await rejectionOf(list({ fieldSelector: "metadata.name!=a" }))).code).toBe(403);
+    expect((await rejectionOf(list({}))).code).toBe(403);
   });
 
   test("is denied if the bound role is missing, and the error names that role", async () => {
     const cluster = await startCluster();
     await cluster.create("clusterrolebindings", binding("lost", "ClusterRole", "lost", user("jane")), clusterScope);
-    expect((await rejection(cluster.get("pods", "web", { identity: jane }))).message).toBe(
+    expect((await rejectionOf(cluster.get("pods", "web", { identity: jane }))).message).toBe(
       'pods "web" is forbidden: User "jane" cannot get resource "pods" in API group "" in the namespace "default": RBAC: clusterrole.rbac.authorization.k8s.io "lost" not found',
     );
   });
 
   test("is checked before the response reveals whether a resource or subresource exists", async () => {
     const cluster = await startCluster();
-    const request = cluster.request("get", "pods", { name: "x", identity: jane });
-    const pots = { ...request, resource: { group: "", version: "v1", plural: "pots" } };
-    expect((await rejection(cluster.core.call(pots))).code).toBe(403);
-    expect((await rejection(cluster.core.call({ ...request, subresource: "salt" }))).code).toBe(403);
+    const request = cluster.buildRequest("get", "pods", { name: "x", identity: jane });
+    const unknownResourceRequest = { ...request, resource: { group: "", version: "v1", plural: "pots" } };
+    expect((await rejectionOf(cluster.core.call(unknownResourceRequest))).code).toBe(403);
+    expect((await rejectionOf(cluster.core.call({ ...request, subresource: "salt" }))).code).toBe(403);
   });
 });
 
@@ -154,34 +157,34 @@ describe("a user who grants permissions", () => {
     await cluster.create("rolebindings", binding("chief", "Role", "chief", user("clerk")), { namespace: "shop" });
   });
 
-  test("may write a role with rules that they hold", async () => {
+  test("may create a role if they already have all of its permissions", async () => {
     await cluster.create("roles", role("ok", { ...readPods, verbs: ["get"] }), asClerk);
   });
 
-  test("gets an error that lists the rules that they do not hold", async () => {
+  test("gets an error that lists the permissions they lack", async () => {
     const wanted = { verbs: ["get", "delete"], apiGroups: [""], resources: ["pods", "secrets"] };
-    expect((await rejection(cluster.create("roles", role("more", wanted), asClerk))).message).toBe(
+    expect((await rejectionOf(cluster.create("roles", role("more", wanted), asClerk))).message).toBe(
       'roles.rbac.authorization.k8s.io "more" is forbidden: user "clerk" (groups=["system:authenticated"]) is attempting to grant RBAC permissions not currently held:\n' +
         '{APIGroups:[""], Resources:["pods"], Verbs:["delete"]}\n' +
         '{APIGroups:[""], Resources:["secrets"], Verbs:["get" "delete"]}',
     );
   });
 
-  test("may bind a role if they hold its rules or have the bind verb on it", async () => {
+  test("may bind a role if they have all of its permissions, or have the bind verb for that role", async () => {
     await cluster.create("rolebindings", binding("b1", "Role", "chief", user("bob")), asClerk);
     const admin = binding("b2", "ClusterRole", "cluster-admin", user("clerk"));
-    expect((await rejection(cluster.create("rolebindings", admin, asClerk))).message).toContain("not currently held");
+    expect((await rejectionOf(cluster.create("rolebindings", admin, asClerk))).message).toContain("not currently held");
     const missing = binding("b3", "ClusterRole", "nothing", user("clerk"));
-    expect((await rejection(cluster.create("rolebindings", missing, asClerk))).code).toBe(404);
+    expect((await rejectionOf(cluster.create("rolebindings", missing, asClerk))).code).toBe(404);
     const bind = { verbs: ["bind"], apiGroups: ["rbac.authorization.k8s.io"], resources: ["clusterroles"] };
     await cluster.create("roles", role("binder", { ...bind, resourceNames: ["view"] }), { namespace: "shop" });
     await cluster.create("rolebindings", binding("binder", "Role", "binder", user("clerk")), { namespace: "shop" });
     await cluster.create("rolebindings", binding("b4", "ClusterRole", "view", user("bob")), asClerk);
   });
 
-  test("cannot cause an unbounded rule comparison", async () => {
+  test("is rejected if the role has too many permissions to compare with their own", async () => {
     const manyNames = Array.from({ length: 300 }, (_, at) => `r${at}`);
-    const error = await rejection(
+    const error = await rejectionOf(
       cluster.create("roles", role("huge", { verbs: manyNames, apiGroups: manyNames, resources: manyNames }), asClerk),
     );
     expect([error.code, error.message]).toEqual([403, expect.stringContaining("cannot be compared")]);
@@ -189,7 +192,7 @@ describe("a user who grants permissions", () => {
 });
 
 describe("the default roles", () => {
-  test("are written once, and again only if something is missing", async () => {
+  test("are not rewritten at later starts, unless a role or rule is missing", async () => {
     const cluster = await startCluster();
     const writes = cluster.store.writes;
     await ensureDefaultRoles(cluster.core);

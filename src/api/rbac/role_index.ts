@@ -19,7 +19,7 @@ interface Grant {
 }
 
 /** Keyed by subject name, then by namespace ("" for cluster-wide grants). */
-type Grants = Map<string, Map<string, Grant[]>>;
+type GrantIndex = Map<string, Map<string, Grant[]>>;
 
 const noRules: readonly Rule[] = [];
 
@@ -33,8 +33,8 @@ export class RoleIndex implements Authorizer {
   /** The grants of each binding, keyed by "NAMESPACE/NAME". `removeBinding` uses this to find the grants to remove. */
   readonly #grantsByBinding = new Map<string, readonly Grant[]>();
   /** Includes ServiceAccounts, under their usernames. */
-  readonly #grantsByUser: Grants = new Map();
-  readonly #grantsByGroup: Grants = new Map();
+  readonly #grantsByUser: GrantIndex = new Map();
+  readonly #grantsByGroup: GrantIndex = new Map();
 
   setRole({ metadata, rules }: DeepReadonly<Role | ClusterRole>): void {
     this.#rulesByRole.set(`${metadata?.namespace ?? ""}/${metadata?.name}`, rules ?? noRules);
@@ -82,7 +82,7 @@ export class RoleIndex implements Authorizer {
     this.#grantsByBinding.delete(key);
   }
 
-  #indexAndKeyOf({ subject, namespace }: Grant): [Grants, string] {
+  #indexAndKeyOf({ subject, namespace }: Grant): [GrantIndex, string] {
     const { kind, name } = subject;
     if (kind === "Group") return [this.#grantsByGroup, name];
     if (kind === "User") return [this.#grantsByUser, name];
@@ -93,8 +93,8 @@ export class RoleIndex implements Authorizer {
     const namespace = "path" in attributes ? "" : (attributes.namespace ?? "");
     for (const grant of this.#grantsOf(attributes.identity, namespace))
       for (const rule of this.rulesOfRole(grant.roleRef, grant.namespace) ?? noRules)
-        if (ruleAllows(rule, attributes)) return new Allowed(grant);
-    return new Denied(() => this.rulesOf(attributes.identity, namespace).problems);
+        if (ruleAllows(rule, attributes)) return new AllowedDecision(grant);
+    return new DeniedDecision(() => this.rulesOf(attributes.identity, namespace).problems);
   }
 
   rulesOf(identity: Identity, namespace: string): EffectiveRules {
@@ -133,7 +133,7 @@ function missingRoleMessage({ kind, name }: DeepReadonly<RoleRef>): string {
 }
 
 /** An "allowed" decision. Its reason text is built lazily, because it is rarely used. */
-class Allowed implements Decision {
+class AllowedDecision implements Decision {
   readonly allowed = true;
   readonly #grant: Grant;
 
@@ -149,7 +149,7 @@ class Allowed implements Decision {
   }
 }
 
-class Denied implements Decision {
+class DeniedDecision implements Decision {
   readonly allowed = false;
   readonly #problems: () => readonly string[];
 

@@ -2,16 +2,16 @@
 import { coversPath, coversResource, includesOrWildcard, type Rule } from "../../kinds/rbac/grants.ts";
 import type { Attributes } from "../authorization.ts";
 
-const none: readonly string[] = [];
+const emptyList: readonly string[] = [];
 
 export function ruleAllows(rule: Rule, attributes: Attributes): boolean {
   if (!includesOrWildcard(rule.verbs, attributes.verb)) return false;
-  if ("path" in attributes) return coversPath(rule.nonResourceURLs ?? none, attributes.path);
+  if ("path" in attributes) return coversPath(rule.nonResourceURLs ?? emptyList, attributes.path);
   const { group, resource, subresource, name = "" } = attributes;
   const resourcePath = subresource === undefined || subresource === "" ? resource : `${resource}/${subresource}`;
   return (
-    includesOrWildcard(rule.apiGroups ?? none, group) &&
-    coversResource(rule.resources ?? none, resourcePath) &&
+    includesOrWildcard(rule.apiGroups ?? emptyList, group) &&
+    coversResource(rule.resources ?? emptyList, resourcePath) &&
     (!rule.resourceNames?.length || rule.resourceNames.includes(name))
   );
 }
@@ -24,11 +24,11 @@ export function ruleText({ apiGroups, resources, nonResourceURLs, resourceNames,
     NonResourceURLs: nonResourceURLs,
     ResourceNames: resourceNames,
     Verbs: verbs,
-  }).flatMap(([label, list]) => (list?.length ? [`${label}:${goList(list)}`] : []));
+  }).flatMap(([label, list]) => (list?.length ? [`${label}:${formatGoList(list)}`] : []));
   return `{${parts.join(", ")}}`;
 }
 
 /** Formats a list of strings like Go's %q. */
-export function goList(list: readonly string[]): string {
+export function formatGoList(list: readonly string[]): string {
   return `[${list.map((text) => JSON.stringify(text)).join(" ")}]`;
 }

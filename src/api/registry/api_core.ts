@@ -1,4 +1,4 @@
-import type { KubeletDirectory } from "../../additions/wherry_api/node/kubelet_link.ts";
+import type { KubeletLookup } from "../../additions/wherry_api/node/kubelet_link.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { HttpClient } from "../../env/http.ts";
 import { describeError, type Log } from "../../env/log.ts";
@@ -11,7 +11,7 @@ import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 import { type Store, StoreError } from "../../store/store.ts";
 import type { AdmissionPlugin } from "../admission/admission.ts";
-import { CertificateRequests } from "../admission/certificate_requests.ts";
+import { CertificateAdmission } from "../admission/certificate_requests.ts";
 import { NodeRestriction } from "../admission/node_restriction.ts";
 import { standardPlugins } from "../admission/plugins.ts";
 import { PodCertificateRestriction } from "../admission/pod_certificate_restriction.ts";
@@ -33,11 +33,11 @@ import type {
 } from "../core.ts";
 import { RoleEscalation } from "../rbac/escalation.ts";
 import { NodeAuthorizer } from "../rbac/node_authorizer.ts";
-import { type NodeIndex, watchNodes } from "../rbac/node_index.ts";
+import { type NodeIndex, startNodeIndex } from "../rbac/node_index.ts";
 import { watchRoles } from "../rbac/watch_roles.ts";
 import { ServiceResolver } from "../service_resolver.ts";
 import { WebhookClient } from "../webhook_client.ts";
-import { Definitions, type DefinitionsOptions } from "./custom_resources/definitions.ts";
+import { CrdTracker, type CrdTrackerOptions } from "./custom_resources/definitions.ts";
 import { QuotaLedger } from "./quota_ledger.ts";
 import type { Registry, ValueAllocator } from "./registry.ts";
 import { ServiceAllocator } from "./services/allocator.ts";
@@ -52,7 +52,7 @@ import { admitSubresource } from "./verbs/admit.ts";
 import { dispatch, methodNotAllowed, unknownResource } from "./verbs/dispatch.ts";
 import { expiredError } from "./watch/change_feed.ts";
 import { WatchHub } from "./watch/hub.ts";
-import { ObjectWatch, watchPlan } from "./watch/watch.ts";
+import { ObjectWatch, parseWatchQuery } from "./watch/watch.ts";
 import { WatchFilters } from "./watch/watch_filter.ts";
 import { WatchedObjects } from "./watch/watched_objects.ts";
 
@@ -82,11 +82,11 @@ export interface ApiCoreOptions {
   /** Used to call webhooks. If absent, webhook calls fail. */
   readonly httpClient?: HttpClient;
   /** If absent, nodes cannot be queried for resource metrics. */
-  readonly kubelets?: KubeletDirectory;
+  readonly kubelets?: KubeletLookup;
   /** Encrypts some resources in the store. */
   readonly cipher?: ValueCipher;
   /** CustomResourceDefinitions that are served unless the store has a definition with the same name. */
-  readonly builtInDefinitions?: DefinitionsOptions["loadBuiltIn"];
+  readonly builtInDefinitions?: CrdTrackerOptions["loadBuiltIn"];
   /** Called after each update that is stored. */
   readonly onUpdated?: Registry["onUpdated"];
 }
@@ -113,18 +113,23 @@ export function createApiCore(options: ApiCoreOptions): RunningApiCore {
   const httpClient = options.httpClient ?? noHttpClient;
   const webhooks = new WebhookClient({ httpClient, clock, services: new ServiceResolver(storage) });
   const roles = watchRoles({ storage, hub, clock, log });
-  const nodes = watchNodes({ storage, hub, clock, log });
+  const nodes = startNodeIndex({ storage, hub, clock, log });
   const loaded = Promise.all([roles.loaded, nodes.loaded]).then(() => undefined);
-  const nodeRules = options.createNodeAccessControl?.(nodes.index);
+  const extraNodeAccess = options.createNodeAccessControl?.(nodes.index);
   const authorizer = anyOf(
-    [mastersAuthorizer, new NodeAuthorizer(nodes.index), ...(nodeRules ? [nodeRules.authorizer] : []), roles.index],
+    [
+      mastersAuthorizer,
+      new NodeAuthorizer(nodes.index),
+      ...(extraNodeAccess ? [extraNodeAccess.authorizer] : []),
+      roles.index,
+    ],
     loaded,
   );
-  const authentication = createAuthentication(options.authentication ?? noTokens, { ...options, storage });
+  const authentication = createAuthentication(options.authentication ?? defaultAuthentication, { ...options, storage });
   const registry: Registry = {
     storage,
     kinds: options.kinds,
-    definitions: new Definitions({ ...options, storage, hub, webhooks, loadBuiltIn: options.builtInDefinitions }),
+    definitions: new CrdTracker({ ...options, storage, hub, webhooks, loadBuiltIn: options.builtInDefinitions }),
     clock,
     random,
     log,
@@ -132,10 +137,10 @@ export function createApiCore(options: ApiCoreOptions): RunningApiCore {
     admission: standardPlugins({ storage, hub, clock, random, log, httpClient, kinds, authorizer, tolerationSeconds }, [
       ...(options.admission ?? []),
       new RoleEscalation(authorizer, roles.index),
-      new CertificateRequests(authorizer),
+      new CertificateAdmission(authorizer),
       new NodeRestriction(nodes.index, authorizer),
       new PodCertificateRestriction(storage, authorizer),
-      ...(nodeRules ? [nodeRules.admission] : []),
+      ...(extraNodeAccess ? [extraNodeAccess.admission] : []),
     ]),
     hub,
     watchFilters: new WatchFilters(),
@@ -158,7 +163,7 @@ export function createApiCore(options: ApiCoreOptions): RunningApiCore {
   });
 }
 
-const noTokens: AuthenticationOptions = {
+const defaultAuthentication: AuthenticationOptions = {
   issuer: "https://kubernetes.default.svc.cluster.local",
   staticTokens: () => [],
 };
@@ -237,7 +242,7 @@ class Core implements RunningApiCore {
         const scope = { kind, namespace: request.namespace, identity: request.identity };
         const nameSelector: Readonly<Record<string, string>> =
           request.name === undefined ? {} : { fieldSelector: `metadata.name=${request.name}` };
-        const plan = watchPlan(scope, { ...request.query, ...nameSelector });
+        const plan = parseWatchQuery(scope, { ...request.query, ...nameSelector });
         return new ObjectWatch(registry, scope, plan, signal, request.onDropped);
       };
       const watch = authorizer.loading ? authorizer.loading.then(start) : start();
@@ -274,7 +279,7 @@ class Core implements RunningApiCore {
 
   #toStatusError(error: unknown, request: CoreTarget): StatusError {
     if (error instanceof StatusError) return error;
-    if (error instanceof StoreError) return storeStatus(error);
+    if (error instanceof StoreError) return statusErrorFromStoreError(error);
     const { resource, namespace, name } = request;
     this.#registry.log.error("request failed with an internal error", {
       resource: `${resource.group}/${resource.plural}`,
@@ -288,7 +293,7 @@ class Core implements RunningApiCore {
   }
 }
 
-function storeStatus(error: StoreError): StatusError {
+function statusErrorFromStoreError(error: StoreError): StatusError {
   switch (error.code) {
     case "Compacted":
       return expiredError(

@@ -43,13 +43,13 @@ export class ManualClock implements Clock {
     }
     this.time = until;
   }
-  get timers(): number {
+  get pendingTimerCount(): number {
     return this.#timers.length;
   }
 }
 
 /** A deterministic pseudo-random source. */
-export class CountingRandom implements Random {
+export class DeterministicRandom implements Random {
   #seed = 1;
   bytes(length: number): Uint8Array {
     return Uint8Array.from({ length }, () => this.#next() & 0xff);
@@ -85,7 +85,7 @@ export class TestCluster {
       store: this.store,
       kinds: this.kinds,
       clock: this.clock,
-      random: new CountingRandom(),
+      random: new DeterministicRandom(),
       log: silentLog,
       serviceCidr: "10.43.0.0/16",
       nodePortRange: { first: 30000, last: 32767 },
@@ -100,7 +100,7 @@ export class TestCluster {
     return cluster;
   }
 
-  request(verb: CoreRequest["verb"], plural: string, options: RequestOptions = {}, body?: unknown): CoreRequest {
+  buildRequest(verb: CoreRequest["verb"], plural: string, options: RequestOptions = {}, body?: unknown): CoreRequest {
     const kind = this.kinds.kinds.find((each) => each.plural === plural);
     if (kind === undefined) throw new Error(`no kind has the plural ${plural}`);
     const { group, version } = kind;
@@ -121,7 +121,7 @@ export class TestCluster {
     options: RequestOptions = {},
     body?: unknown,
   ): Promise<TestResponse> {
-    const response = await this.core.call(this.request(verb, plural, options, body));
+    const response = await this.core.call(this.buildRequest(verb, plural, options, body));
     if (!isRecord(response.object)) throw new Error("the response is not an object");
     return { ...response, object: response.object };
   }
@@ -157,10 +157,10 @@ export class TestCluster {
     plural: string,
     query: Record<string, string> = {},
     { onDropped, ...options }: RequestOptions & Pick<CoreWatchRequest, "onDropped"> = {},
-  ): WatchedEvents {
+  ): WatchReader {
     const abort = new AbortController();
-    const { resource, namespace, identity } = this.request("list", plural, options);
-    return new WatchedEvents(
+    const { resource, namespace, identity } = this.buildRequest("list", plural, options);
+    return new WatchReader(
       this.core.watch({ resource, namespace, identity, query, ...(onDropped && { onDropped }) }, abort.signal),
       abort,
     );
@@ -174,7 +174,7 @@ export interface TestResponse {
 }
 
 /** Lets a test read a watch one event at a time. */
-export class WatchedEvents {
+export class WatchReader {
   readonly #iterator: AsyncIterator<CoreEvent>;
   readonly #abort: AbortController;
 
@@ -193,7 +193,7 @@ export class WatchedEvents {
   }
 
   /** The next `count` events, formatted like "ADDED web". After the watch has ended, each entry is "end". */
-  async names(count: number): Promise<string[]> {
+  async nextSummaries(count: number): Promise<string[]> {
     const texts: string[] = [];
     for (let at = 0; at < count; at++) {
       const event = await this.next();

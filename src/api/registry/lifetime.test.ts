@@ -10,12 +10,12 @@ async function clusterWithLease(): Promise<TestCluster> {
 }
 
 const inLeaseNamespace = { namespace: "kube-node-lease" };
-const lease = (second: number, holderIdentity = "n1") => ({
+const lease = (renewedAtSecond: number, holderIdentity = "n1") => ({
   metadata: { name: "n1" },
   spec: {
     holderIdentity,
     leaseDurationSeconds: 40,
-    renewTime: `2026-01-02T03:04:${String(second).padStart(2, "0")}.000000Z`,
+    renewTime: `2026-01-02T03:04:${String(renewedAtSecond).padStart(2, "0")}.000000Z`,
   },
 });
 
@@ -49,7 +49,7 @@ describe("a node's lease", () => {
     expect(cluster.store.writes - writes).toBe(2);
   });
 
-  test("is persisted if its holder changes, or on the first renewal that a server receives", async () => {
+  test("is persisted if its holder changes, and on the first renewal after a server restart", async () => {
     const cluster = await clusterWithLease();
     const { writes } = cluster.store;
     await cluster.update("leases", "n1", lease(1), inLeaseNamespace);
@@ -63,7 +63,7 @@ describe("a node's lease", () => {
     expect(cluster.store.writes).toBe(writes + 2);
   });
 
-  test("is always persisted in other namespaces, where a Lease may be used as a lock", async () => {
+  test("is renewed in memory only in kube-node-lease, because Leases in other namespaces may be locks", async () => {
     const cluster = await clusterWithLease();
     await cluster.create("leases", lease(0));
     const { writes } = cluster.store;
@@ -80,7 +80,7 @@ describe("events", () => {
     type: "Normal",
   });
 
-  test("share a store lease if they are created within five minutes, and expire with that lease", async () => {
+  test("that are created within five minutes of each other share an etcd-style lease, and expire with it", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("events", event("a"));
     await cluster.create("events", event("b"));

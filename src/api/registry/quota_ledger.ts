@@ -1,10 +1,15 @@
 import type { Clock } from "../../env/clock.ts";
 import { Pod } from "../../kinds/core/pod.ts";
-import { isInScope, missingQuotaResources, usageOf } from "../../kinds/core/quota/usage.ts";
+import { isInScope, missingResourcesMessage, usageOf } from "../../kinds/core/quota/usage.ts";
 import { type ResourceQuota, resourceQuotaKind } from "../../kinds/core/resource_quota.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
 import { checkMessage, checkObject } from "../../kinds/machinery/check.ts";
-import { type Quantities, quantitiesOf, subtractAll, zero } from "../../kinds/machinery/quantities.ts";
+import {
+  type Quantities,
+  quantitiesOf,
+  subtractResourceLists,
+  zeroQuantity,
+} from "../../kinds/machinery/quantities.ts";
 import { addQuantities, compareQuantities, formatQuantity, type Quantity } from "../../kinds/machinery/quantity.ts";
 import type { Compare, Operation } from "../../store/store.ts";
 import { admissionForbidden } from "../admission/admission.ts";
@@ -65,7 +70,7 @@ export class QuotaLedger {
     const loading = this.#quotas.ensureLoaded();
     if (loading) await loading;
     const cachedQuotas = [...this.#quotas.byName(namespace).values()];
-    const work = () => this.#commit(kind, namespace, cachedQuotas, quotaChange, commit);
+    const work = () => this.#commitWithRetries(kind, namespace, cachedQuotas, quotaChange, commit);
     return cachedQuotas.length === 0 ? work() : this.#withLock(namespace, work);
   }
 
@@ -76,7 +81,7 @@ export class QuotaLedger {
       this.#planUsageUpdates(kind, await this.#readQuotas(namespace), quotaChange);
   }
 
-  async #commit(
+  async #commitWithRetries(
     kind: AnyKind,
     namespace: string,
     cachedQuotas: Quotas,
@@ -123,7 +128,7 @@ export class QuotaLedger {
     // Do not change the usage for a pod that is past its deletionTimestamp. The quota controller decides when to stop
     // counting such a pod, and recounts when the pod is deleted.
     if (old && isPastDeletionTimestamp(kind, old, this.#clock.now())) return [];
-    const operations: Operation[] = [];
+    const quotaWrites: Operation[] = [];
     for (const storedQuota of quotas) {
       const quotaKey = objectKey(resourceQuotaKind, storedQuota.metadata.namespace, storedQuota.metadata.name);
       if (quotaKey === key) continue;
@@ -138,9 +143,9 @@ export class QuotaLedger {
       // Write the quota even if it has no `status.used` yet. If the quota controller is counting right now, this write
       // makes its update conflict, so it counts again and includes this change.
       draft.status = { ...quota.status, ...(newUsage.length > 0 ? { used: Object.fromEntries(newUsage) } : {}) };
-      operations.push({ type: "put", key: keyBytes(quotaKey), value: encodeStored(draft) });
+      quotaWrites.push({ type: "put", key: keyBytes(quotaKey), value: encodeStored(draft) });
     }
-    return operations;
+    return quotaWrites;
   }
 
   /** Throws Forbidden, with Kubernetes' message, unless the quota allows the additional usage. */
@@ -156,15 +161,15 @@ export class QuotaLedger {
       throw forbidden(`status unknown for quota: ${name}, resources: ${resourcesWithoutUsage.join(",")}`);
     const limits = quantitiesOf(hard);
     const exceededResources = limitedResources.filter((each) => {
-      const increase = delta.get(each) ?? zero;
-      const total = addQuantities(quantitiesOf(used).get(each) ?? zero, increase);
-      return increase.nanos > 0n && compareQuantities(total, limits.get(each) ?? zero) > 0;
+      const increase = delta.get(each) ?? zeroQuantity;
+      const total = addQuantities(quantitiesOf(used).get(each) ?? zeroQuantity, increase);
+      return increase.nanos > 0n && compareQuantities(total, limits.get(each) ?? zeroQuantity) > 0;
     });
     if (exceededResources.length === 0) return;
     const formatExceeded = (amountOf: (name: string) => string) =>
       exceededResources.map((each) => `${each}=${amountOf(each)}`).join(",");
     throw forbidden(
-      `exceeded quota: ${name}, requested: ${formatExceeded((each) => formatQuantity(delta.get(each) ?? zero))}, used: ${formatExceeded((each) => used[each] ?? "0")}, limited: ${formatExceeded((each) => hard[each] ?? "0")}`,
+      `exceeded quota: ${name}, requested: ${formatExceeded((each) => formatQuantity(delta.get(each) ?? zeroQuantity))}, used: ${formatExceeded((each) => used[each] ?? "0")}, limited: ${formatExceeded((each) => hard[each] ?? "0")}`,
     );
   }
 
@@ -190,7 +195,7 @@ function forbiddenErrorFactory(kind: AnyKind, put: ApiObject) {
 /** Throws Forbidden if a new pod does not specify a request or limit that the quota constrains. */
 function checkRequiredResources(kind: AnyKind, { metadata, spec = {}, status }: ResourceQuota, put: ApiObject): void {
   if (kind.plural !== "pods" || kind.group !== "" || !isInScope(spec, kind, put)) return;
-  const missing = missingQuotaResources(
+  const missing = missingResourcesMessage(
     Object.keys(status?.hard ?? {}),
     checkMessage(Pod, put).object.spec ?? { containers: [] },
   );
@@ -212,7 +217,9 @@ function usageDelta(
 ): Quantities {
   const usageInScope = (object: ApiObject | StoredObject | undefined): Quantities =>
     object !== undefined && isInScope(spec, kind, object) ? usageOf(kind, object) : new Map();
-  return new Map([...subtractAll(usageInScope(put), usageInScope(old))].filter(([, { nanos }]) => nanos !== 0n));
+  return new Map(
+    [...subtractResourceLists(usageInScope(put), usageInScope(old))].filter(([, { nanos }]) => nanos !== 0n),
+  );
 }
 
 function isPastDeletionTimestamp(kind: AnyKind, { metadata }: StoredObject, nowMs: number): boolean {
@@ -222,8 +229,8 @@ function isPastDeletionTimestamp(kind: AnyKind, { metadata }: StoredObject, nowM
 
 function addToUsage(text: string, delta: Quantity | undefined): string {
   if (delta === undefined) return text;
-  const total = addQuantities(quantitiesOf({ text }).get("text") ?? zero, delta);
-  return formatQuantity(total.nanos < 0n ? zero : total);
+  const total = addQuantities(quantitiesOf({ text }).get("text") ?? zeroQuantity, delta);
+  return formatQuantity(total.nanos < 0n ? zeroQuantity : total);
 }
 
 function newestRevision(quotas: Quotas): number {

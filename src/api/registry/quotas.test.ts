@@ -3,7 +3,7 @@ import { rejectionOf, TestCluster, valueAt } from "./cluster.test_support.ts";
 import type { Fields } from "./object.ts";
 
 /** Starts a cluster with a quota, and initializes the quota's status to zero usage, as the quota controller would. */
-async function withQuota(hard: Record<string, string>, spec: object = {}): Promise<TestCluster> {
+async function clusterWithQuota(hard: Record<string, string>, spec: object = {}): Promise<TestCluster> {
   const cluster = await TestCluster.started();
   await cluster.create("resourcequotas", { metadata: { name: "q" }, spec: { hard, ...spec } });
   await initializeUsage(cluster, hard);
@@ -24,7 +24,7 @@ const pod = (name: string, requests?: object, spec: object = {}): Fields => ({
 
 describe("a quota", () => {
   test("is charged on creation and released on deletion", async () => {
-    const cluster = await withQuota({ pods: "2", "requests.memory": "1Gi", "count/configmaps": "5" });
+    const cluster = await clusterWithQuota({ pods: "2", "requests.memory": "1Gi", "count/configmaps": "5" });
     await cluster.create("pods", pod("a", { memory: "300Mi" }));
     await cluster.create("pods", pod("b", { memory: "100Mi" }));
     await cluster.create("configmaps", { metadata: { name: "c" } });
@@ -34,7 +34,7 @@ describe("a quota", () => {
   });
 
   test("rejects excess usage with Kubernetes' message", async () => {
-    const cluster = await withQuota({ pods: "1", "requests.cpu": "500m" });
+    const cluster = await clusterWithQuota({ pods: "1", "requests.cpu": "500m" });
     const requests = { cpu: "1" };
     expect((await rejectionOf(cluster.create("pods", pod("a", requests)))).message).toBe(
       'pods "a" is forbidden: exceeded quota: q, requested: requests.cpu=1, used: requests.cpu=0, limited: requests.cpu=500m',
@@ -49,7 +49,7 @@ describe("a quota", () => {
 
   test("rejects a pod in its scope that omits a constrained request or limit", async () => {
     for (const limitedResource of ["cpu", "memory", "requests.cpu", "requests.memory", "limits.cpu", "limits.memory"]) {
-      const cluster = await withQuota({ [limitedResource]: "1" });
+      const cluster = await clusterWithQuota({ [limitedResource]: "1" });
       expect((await rejectionOf(cluster.create("pods", pod("p")))).message).toBe(
         `pods "p" is forbidden: failed quota: q: must specify ${limitedResource} for: a`,
       );
@@ -57,12 +57,12 @@ describe("a quota", () => {
       expect((await rejectionOf(dryRun)).code).toBe(403);
       await cluster.create("configmaps", { metadata: { name: "c" } });
     }
-    const scopedCluster = await withQuota({ "requests.cpu": "1" }, { scopes: ["Terminating"] });
+    const scopedCluster = await clusterWithQuota({ "requests.cpu": "1" }, { scopes: ["Terminating"] });
     await scopedCluster.create("pods", pod("p"));
   });
 
   test("rejects writes while the usage of a limited resource is unknown", async () => {
-    const cluster = await withQuota({ pods: "1" });
+    const cluster = await clusterWithQuota({ pods: "1" });
     const quota = await cluster.get("resourcequotas", "q");
     const status = { hard: { pods: "1" }, used: {} };
     await cluster.update("resourcequotas", "q", { ...quota, status }, { subresource: "status" });
@@ -72,7 +72,7 @@ describe("a quota", () => {
   });
 
   test("ignores objects outside its scopes", async () => {
-    const cluster = await withQuota({ pods: "1" }, { scopes: ["BestEffort"] });
+    const cluster = await clusterWithQuota({ pods: "1" }, { scopes: ["BestEffort"] });
     await cluster.create("pods", pod("a", { cpu: "1" }));
     await cluster.create("pods", pod("b"));
     expect(await quotaUsage(cluster)).toEqual({ pods: "1" });
@@ -80,7 +80,7 @@ describe("a quota", () => {
   });
 
   test("releases a pod's usage exactly once when the pod terminates", async () => {
-    const cluster = await withQuota({ pods: "1", "count/pods": "9" });
+    const cluster = await clusterWithQuota({ pods: "1", "count/pods": "9" });
     const created = await cluster.create("pods", pod("a"));
     await cluster.update("pods", "a", { ...created, status: { phase: "Succeeded" } }, { subresource: "status" });
     expect(await quotaUsage(cluster)).toEqual({ pods: "0", "count/pods": "1" });
@@ -88,26 +88,32 @@ describe("a quota", () => {
     expect(await quotaUsage(cluster)).toEqual({ pods: "0", "count/pods": "0" });
   });
 
-  test("charges a ResourceClaim for the most devices that it could get from each class", async () => {
-    const devices = (name: string) => `${name}.deviceclass.resource.k8s.io/devices`;
-    const cluster = await withQuota({ [devices("gpu")]: "40", [devices("disk")]: "9" });
-    const claim = (name: string, ...requests: object[]) =>
+  test("charges a ResourceClaim for the maximum number of devices that it could be allocated from each device class", async () => {
+    const deviceQuotaKey = (name: string) => `${name}.deviceclass.resource.k8s.io/devices`;
+    const cluster = await clusterWithQuota({ [deviceQuotaKey("gpu")]: "40", [deviceQuotaKey("disk")]: "9" });
+    const createClaim = (name: string, ...requests: object[]) =>
       cluster.create("resourceclaims", { metadata: { name }, spec: { devices: { requests } } });
     const alternatives = [
       { name: "many", deviceClassName: "gpu", count: 3 },
       { name: "few", deviceClassName: "gpu", count: 2 },
       { name: "else", deviceClassName: "disk", count: 4 },
     ];
-    await claim("a", { name: "a", exactly: { deviceClassName: "gpu" } }, { name: "b", firstAvailable: alternatives });
-    expect(await quotaUsage(cluster)).toEqual({ [devices("gpu")]: "4", [devices("disk")]: "4" });
+    await createClaim(
+      "a",
+      { name: "a", exactly: { deviceClassName: "gpu" } },
+      { name: "b", firstAvailable: alternatives },
+    );
+    expect(await quotaUsage(cluster)).toEqual({ [deviceQuotaKey("gpu")]: "4", [deviceQuotaKey("disk")]: "4" });
     const allDevicesRequest = { name: "a", exactly: { deviceClassName: "gpu", allocationMode: "All" } };
-    await claim("b", allDevicesRequest);
-    expect(await quotaUsage(cluster)).toEqual({ [devices("gpu")]: "36", [devices("disk")]: "4" });
-    expect((await rejectionOf(claim("c", allDevicesRequest))).message).toContain(`requested: ${devices("gpu")}=32`);
+    await createClaim("b", allDevicesRequest);
+    expect(await quotaUsage(cluster)).toEqual({ [deviceQuotaKey("gpu")]: "36", [deviceQuotaKey("disk")]: "4" });
+    expect((await rejectionOf(createClaim("c", allDevicesRequest))).message).toContain(
+      `requested: ${deviceQuotaKey("gpu")}=32`,
+    );
   });
 
-  test("limits the additional usage of an update", async () => {
-    const cluster = await withQuota({ "services.nodeports": "1" });
+  test("also applies to an update that increases usage", async () => {
+    const cluster = await clusterWithQuota({ "services.nodeports": "1" });
     const service = (type: string, ...ports: number[]) => ({
       metadata: { name: "s" },
       spec: { type, ports: ports.map((port) => ({ port, name: `p${port}` })) },
@@ -120,7 +126,7 @@ describe("a quota", () => {
   });
 
   test("is charged when a pod is resized", async () => {
-    const cluster = await withQuota({ "requests.memory": "1Gi" });
+    const cluster = await clusterWithQuota({ "requests.memory": "1Gi" });
     await cluster.create("pods", pod("a", { memory: "300Mi" }));
     const resize = (memory: string) =>
       cluster.patch("pods", "a", "application/strategic-merge-patch+json", pod("a", { memory }), {
@@ -134,12 +140,12 @@ describe("a quota", () => {
     expect(await quotaUsage(cluster)).toEqual({ "requests.memory": "500Mi" });
   });
 
-  test("rejects the controller's first usage report with a conflict if an object was created while it was counting", async () => {
+  test("rejects the quota controller's first status update if a pod was created after the controller read the quota", async () => {
     const cluster = await TestCluster.started();
     const quota = await cluster.create("resourcequotas", { metadata: { name: "q" }, spec: { hard: { pods: "1" } } });
     await cluster.create("pods", pod("a"));
-    const counted = { ...quota, status: { hard: { pods: "1" }, used: { pods: "0" } } };
-    const stale = cluster.update("resourcequotas", "q", counted, { subresource: "status" });
+    const quotaWithStaleUsage = { ...quota, status: { hard: { pods: "1" }, used: { pods: "0" } } };
+    const stale = cluster.update("resourcequotas", "q", quotaWithStaleUsage, { subresource: "status" });
     expect((await rejectionOf(stale)).reason).toBe("Conflict");
   });
 

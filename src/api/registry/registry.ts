@@ -1,4 +1,4 @@
-import type { KubeletDirectory } from "../../additions/wherry_api/node/kubelet_link.ts";
+import type { KubeletLookup } from "../../additions/wherry_api/node/kubelet_link.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { Log } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
@@ -8,7 +8,7 @@ import type { Compare, Operation } from "../../store/store.ts";
 import type { AdmissionPlugin } from "../admission/admission.ts";
 import type { Authorizer } from "../authorization.ts";
 import type { CoreRequest, Identity } from "../core.ts";
-import type { Definitions } from "./custom_resources/definitions.ts";
+import type { CrdTracker } from "./custom_resources/definitions.ts";
 import type { ApiObject, StoredObject } from "./object.ts";
 import type { QuotaLedger } from "./quota_ledger.ts";
 import type { FieldIndexes } from "./storage/field_index.ts";
@@ -22,7 +22,7 @@ import type { WatchFilters } from "./watch/watch_filter.ts";
 export interface Registry {
   readonly storage: ObjectStorage;
   readonly kinds: KindRegistry;
-  readonly definitions: Definitions;
+  readonly definitions: CrdTracker;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
@@ -38,7 +38,7 @@ export interface Registry {
   readonly leaseRenewals: LeaseRenewals;
   readonly quotas: QuotaLedger;
   /** Used to query nodes for resource metrics. */
-  readonly kubelets: KubeletDirectory;
+  readonly kubelets: KubeletLookup;
   /**
    * The allocators of exclusive values such as ClusterIPs, keyed by "PLURAL.GROUP". The core group is empty, so the key
    * for Services is "services.".

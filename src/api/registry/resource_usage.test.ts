@@ -6,12 +6,12 @@ import { KindRegistry } from "../../kinds/registry.ts";
 import { admin, rejectionOf, TestCluster, valueAt } from "./cluster.test_support.ts";
 
 const sample = { atMs: Date.parse("2026-01-02T03:04:00Z"), windowMs: 15_250 };
-const report = (name: string): UsageReport => ({
+const report = (podName: string): UsageReport => ({
   node: { ...sample, cpuNanoCores: 250_000_000, memoryBytes: 1 << 30 },
   pods: [
     {
       namespace: "default",
-      name,
+      name: podName,
       ...sample,
       containers: [{ name: "nginx", cpuNanoCores: 1_234_567, memoryBytes: 5 << 20 }],
     },

@@ -18,7 +18,7 @@ import { getObject, listObjects } from "./verbs/read.ts";
 
 const requestTimeoutMs = 5000;
 
-export function isResourceUsage({ group }: AnyKind): boolean {
+export function isMetricsKind({ group }: AnyKind): boolean {
   return group === "metrics.k8s.io";
 }
 
@@ -31,12 +31,12 @@ export async function readResourceUsage(
   const { kind, namespace } = scope;
   const { name, query } = request;
   const isPods = kind.plural === podKind.plural;
-  const target = { ...scope, kind: isPods ? podKind : nodeKind };
+  const podOrNodeScope = { ...scope, kind: isPods ? podKind : nodeKind };
   const { labelSelector = "", fieldSelector = "" } = query;
   const objects =
     name === undefined
-      ? (await listObjects(registry, target, { labelSelector, fieldSelector })).items
-      : [await getObject(registry, target, name, {})];
+      ? (await listObjects(registry, podOrNodeScope, { labelSelector, fieldSelector })).items
+      : [await getObject(registry, podOrNodeScope, name, {})];
   // Safe cast: the store holds objects of the requested kind.
   const metrics = isPods
     ? await podUsage(registry, objects as readonly Observed<Pod>[])

@@ -23,20 +23,20 @@ test("a Job's resources can change while it is suspended and has no active pods"
   const cluster = await TestCluster.started();
   const template = { spec: { restartPolicy: "Never", containers: [main] } };
   await cluster.create("jobs", { metadata, spec: { suspend: true, template } });
-  const change = (container: object) =>
+  const patchContainer = (container: object) =>
     cluster.patch("jobs", "a", strategicMergePatch, {
       spec: { template: { spec: { containers: [{ ...main, ...container }] } } },
     });
   const setStatus = (status: object) => cluster.patch("jobs", "a", mergePatch, { status }, { subresource: "status" });
   const cpu = (amount: string) => ({ resources: { requests: { cpu: amount } } });
 
-  await change(cpu("1"));
-  expect(await errorMessageOf(change({ image: "other" }))).toContain("field is immutable");
+  await patchContainer(cpu("1"));
+  expect(await errorMessageOf(patchContainer({ image: "other" }))).toContain("field is immutable");
   const conditions = [{ type: "Suspended", status: "True" }];
   await setStatus({ startTime: "2026-01-02T03:04:05Z", active: 1, conditions });
-  expect(await errorMessageOf(change(cpu("2")))).toContain("field is immutable");
+  expect(await errorMessageOf(patchContainer(cpu("2")))).toContain("field is immutable");
   await setStatus({ active: 0 });
-  expect(valueAt(await change(cpu("2")), "spec.template.spec.containers.0.resources.requests.cpu")).toBe("2");
+  expect(valueAt(await patchContainer(cpu("2")), "spec.template.spec.containers.0.resources.requests.cpu")).toBe("2");
 });
 
 test("an init container can be resized", async () => {
@@ -88,7 +88,7 @@ test("an HPA tracks its generation in v1 and v2, and needs an Object or External
   );
   expect(valueAt(await cluster.create(plural, { metadata, spec }), "metadata.generation")).toBe(1);
   const generationAfter = async (version: string, body: object) => {
-    const request = cluster.request("patch", plural, { name: "a", patchType: mergePatch }, body);
+    const request = cluster.buildRequest("patch", plural, { name: "a", patchType: mergePatch }, body);
     const { object } = await cluster.core.call({ ...request, resource: { ...request.resource, version } });
     return valueAt(object, "metadata.generation");
   };
@@ -111,8 +111,8 @@ test("validates a Binding's node name and labels, and the length of a device hea
   );
 });
 
-test("tables mark every default IngressClass, but only the effective default StorageClass", () => {
-  const names = (plural: string, annotation: string) => {
+test('table output shows "(default)" for every default IngressClass, but only for the default StorageClass that takes effect', () => {
+  const nameCells = (plural: string, annotation: string) => {
     const items = ["2026-01-02", "2026-01-01", "2026-01-02"].map((day, index) => ({
       metadata: { name: `c${index}`, creationTimestamp: `${day}T00:00:00Z`, annotations: { [annotation]: "true" } },
       spec: {},
@@ -122,6 +122,10 @@ test("tables mark every default IngressClass, but only the effective default Sto
     const table = toTable({ kind: "List", items }, columns, options);
     return items.map((_, index) => valueAt(table, `rows.${index}.cells.0`));
   };
-  expect(names("storageclasses", "storageclass.kubernetes.io/is-default-class")).toEqual(["c0 (default)", "c1", "c2"]);
-  expect(names("ingressclasses", "ingressclass.kubernetes.io/is-default-class")[1]).toBe("c1 (default)");
+  expect(nameCells("storageclasses", "storageclass.kubernetes.io/is-default-class")).toEqual([
+    "c0 (default)",
+    "c1",
+    "c2",
+  ]);
+  expect(nameCells("ingressclasses", "ingressclass.kubernetes.io/is-default-class")[1]).toBe("c1 (default)");
 });

@@ -4,7 +4,7 @@ import { ensureSystemObjects } from "./system_objects.ts";
 
 const options = { serviceCidr: "10.43.0.0/16", addresses: ["192.0.2.1"], port: 6443 };
 
-test("a new cluster gets its namespaces and the Service kubernetes", async () => {
+test('a new cluster gets the system namespaces and the "kubernetes" Service', async () => {
   const cluster = new TestCluster();
   await ensureSystemObjects(cluster.core, options);
   expect((await cluster.list("namespaces")).map((item) => valueAt(item, "metadata.name"))).toEqual([

@@ -20,16 +20,16 @@ export interface SystemObjectOptions {
 
 const identity: Identity = { name: "system:apiserver", groups: ["system:masters"] };
 const namespaces = ["default", "kube-system", "kube-public", "kube-node-lease"];
-const core = { group: "", version: "v1" };
+const coreV1 = { group: "", version: "v1" };
 
 /**
  * Creates the objects that every cluster has: four namespaces, two PriorityClasses, the ServiceCIDR, and the Service
  * `kubernetes`. Also updates that Service's endpoints. Safe to call at every start, and from several servers.
  */
 export async function ensureSystemObjects(api: ApiCore, options: SystemObjectOptions): Promise<void> {
-  for (const name of namespaces) await ensure(api, { ...core, plural: "namespaces" }, undefined, name, {});
+  for (const name of namespaces) await ensureObject(api, { ...coreV1, plural: "namespaces" }, undefined, name, {});
   for (const [name, priorityClass] of Object.entries(systemPriorityClasses))
-    await ensure(
+    await ensureObject(
       api,
       { group: "scheduling.k8s.io", version: "v1", plural: "priorityclasses" },
       undefined,
@@ -40,7 +40,7 @@ export async function ensureSystemObjects(api: ApiCore, options: SystemObjectOpt
   await ensureServiceCidr(api, serviceCidr);
   await ensureIpAddressObjects(api);
   const labels = { component: "apiserver", provider: "kubernetes" };
-  await ensure(api, { ...core, plural: "services" }, "default", "kubernetes", {
+  await ensureObject(api, { ...coreV1, plural: "services" }, "default", "kubernetes", {
     metadata: { labels },
     spec: {
       type: "ClusterIP",
@@ -49,18 +49,18 @@ export async function ensureSystemObjects(api: ApiCore, options: SystemObjectOpt
     },
   });
   const ports = [{ name: "https", port, protocol: "TCP" }];
-  await ensure(
+  await ensureObject(
     api,
-    { ...core, plural: "endpoints" },
+    { ...coreV1, plural: "endpoints" },
     "default",
     "kubernetes",
     {
       metadata: { labels: { "endpointslice.kubernetes.io/skip-mirror": "true" } },
       subsets: [{ addresses: addresses.map((ip) => ({ ip })), ports }],
     },
-    true,
+    /* overwrite */ true,
   );
-  await ensure(
+  await ensureObject(
     api,
     { group: "discovery.k8s.io", version: "v1", plural: "endpointslices" },
     "default",
@@ -71,19 +71,19 @@ export async function ensureSystemObjects(api: ApiCore, options: SystemObjectOpt
       endpoints: addresses.map((address) => ({ addresses: [address], conditions: { ready: true } })),
       ports,
     },
-    true,
+    /* overwrite */ true,
   );
 }
 
-const networking = { group: "networking.k8s.io", version: "v1" };
+const networkingV1 = { group: "networking.k8s.io", version: "v1" };
 
 /** Creates the ServiceCIDR `kubernetes`, which reflects --service-cidr. */
 async function ensureServiceCidr(api: ApiCore, serviceCidr: string): Promise<void> {
-  const resource = { ...networking, plural: "servicecidrs" };
+  const resource = { ...networkingV1, plural: "servicecidrs" };
   const target = { identity, resource, name: "kubernetes", query: {} };
   const read = async (): Promise<ServiceCIDR> =>
     checkObject(serviceCidrKind, (await api.call({ ...target, verb: "get" })).object).object;
-  await ensure(api, resource, undefined, "kubernetes", { spec: { cidrs: [serviceCidr] } });
+  await ensureObject(api, resource, undefined, "kubernetes", { spec: { cidrs: [serviceCidr] } });
   const { metadata, status } = await read();
   if (status?.conditions?.some(({ type }) => type === "Ready")) return;
   const ready = {
@@ -106,14 +106,14 @@ async function ensureIpAddressObjects(api: ApiCore): Promise<void> {
       ? object.items.map((item) => checkObject(kind, item).object)
       : [];
   };
-  const known = new Set((await list(ipAddressKind)).map(({ metadata }) => metadata?.name));
+  const existingAddresses = new Set((await list(ipAddressKind)).map(({ metadata }) => metadata?.name));
   for (const { metadata = {}, spec } of await list(serviceKind)) {
     const { namespace = "", name = "" } = metadata;
     for (const address of spec?.clusterIPs ?? [])
-      if (address !== "None" && !known.has(address))
-        await ensure(
+      if (address !== "None" && !existingAddresses.has(address))
+        await ensureObject(
           api,
-          { ...networking, plural: "ipaddresses" },
+          { ...networkingV1, plural: "ipaddresses" },
           undefined,
           address,
           ipAddressFieldsOf({ namespace, name }),
@@ -122,13 +122,13 @@ async function ensureIpAddressObjects(api: ApiCore): Promise<void> {
 }
 
 /** Creates the object if it is missing. If `overwrite` is true, an existing object is overwritten. */
-async function ensure(
+async function ensureObject(
   api: ApiCore,
   resource: CoreRequest["resource"],
   namespace: string | undefined,
   name: string,
   object: { readonly metadata?: object; readonly [field: string]: unknown },
-  update = false,
+  overwrite = false,
 ): Promise<void> {
   const body = { ...object, metadata: { ...object.metadata, name } };
   const send = (verb: "get" | "create" | "update") =>
@@ -142,7 +142,7 @@ async function ensure(
       ...(verb === "get" ? {} : { body: structuredClone(body) }),
     });
   try {
-    await send(update ? "update" : "get");
+    await send(overwrite ? "update" : "get");
     return;
   } catch (error) {
     if (!isNotFound(error)) throw error;

@@ -25,7 +25,7 @@ describe("a field behind a disabled feature gate", () => {
 
   test("is dropped with a warning by create, patch and apply, also with strict validation", async () => {
     const cluster = await TestCluster.started();
-    const apply = { name: "a", patchType: "application/apply-patch+yaml", query: { fieldManager: "test" } };
+    const applyOptions = { name: "a", patchType: "application/apply-patch+yaml", query: { fieldManager: "test" } };
     for (const { object, warnings } of [
       await cluster.send("create", "pods", strictOptions, pod),
       await cluster.send(
@@ -34,7 +34,7 @@ describe("a field behind a disabled feature gate", () => {
         { ...strictOptions, name: "a", patchType: mergePatchType },
         { spec: { volumes } },
       ),
-      await cluster.send("patch", "pods", apply, pod),
+      await cluster.send("patch", "pods", applyOptions, pod),
     ]) {
       expect(valueAt(object, "spec.volumes.0.emptyDir")).toEqual({});
       expect(warnings).toEqual([warning]);
@@ -108,7 +108,7 @@ describe("a validation rule that is newer than stored objects", () => {
     );
   });
 
-  test("does not apply to pods that a controller creates, and a restore must still pass older rules", async () => {
+  test("is skipped for pods that a controller creates; older rules are enforced even in a restore", async () => {
     const cluster = await TestCluster.started();
     const ownerReferences = [{ apiVersion: "apps/v1", kind: "ReplicaSet", name: "a", uid: "u", controller: true }];
     await cluster.create("pods", { metadata: { ...metadata, ownerReferences }, spec: cases[3][1] });
@@ -121,24 +121,32 @@ describe("fields that an earlier release does not know", () => {
     const value = encodeStored(object);
     return { text: new TextDecoder().decode(value), read: decodeStored("key", value, 1) };
   };
-  const storage = { apiVersion: "storage.k8s.io/v1", metadata };
+  const storageGroupFields = { apiVersion: "storage.k8s.io/v1", metadata };
 
   test("are omitted from the store if they have their default value, and are defaulted on read", () => {
-    const driver = roundTrip({ ...storage, kind: "CSIDriver", spec: { preventPodSchedulingIfMissing: false } });
+    const driver = roundTrip({
+      ...storageGroupFields,
+      kind: "CSIDriver",
+      spec: { preventPodSchedulingIfMissing: false },
+    });
     expect(driver.text).not.toContain("prevent");
     expect(driver.read.spec).toEqual({ preventPodSchedulingIfMissing: false });
-    const node = roundTrip({ ...storage, kind: "CSINode", spec: { drivers: [] }, status: {} });
+    const node = roundTrip({ ...storageGroupFields, kind: "CSINode", spec: { drivers: [] }, status: {} });
     expect(node.text).not.toContain("status");
     expect(node.read.status).toEqual({});
   });
 
   test("are stored if a client has set them", () => {
-    const driver = roundTrip({ ...storage, kind: "CSIDriver", spec: { preventPodSchedulingIfMissing: true } });
+    const driver = roundTrip({
+      ...storageGroupFields,
+      kind: "CSIDriver",
+      spec: { preventPodSchedulingIfMissing: true },
+    });
     expect(driver.read.spec).toEqual({ preventPodSchedulingIfMissing: true });
   });
 });
 
-test("a strict patch rejects the client's unknown fields, but not those that a newer release stored", () => {
+test("a strict patch rejects unknown fields from the client, but tolerates unknown fields stored by a newer release", () => {
   const kind = new TestCluster().kinds.byKind("v1", "ConfigMap");
   if (kind === undefined) throw new Error("ConfigMaps are not served");
   const old = decodeStored("key", encodeStored({ apiVersion: "v1", kind: "ConfigMap", metadata, future: 1 }), 1);

@@ -22,8 +22,8 @@ const newEvent = {
 
 /** A TestCluster whose requests can specify the group and version. */
 class VersionedCluster extends TestCluster {
-  override request(...args: Parameters<TestCluster["request"]>): ReturnType<TestCluster["request"]> {
-    const request = super.request(...args);
+  override buildRequest(...args: Parameters<TestCluster["buildRequest"]>): ReturnType<TestCluster["buildRequest"]> {
+    const request = super.buildRequest(...args);
     const resource = args[2]?.resource;
     return resource === undefined ? request : { ...request, resource };
   }
@@ -187,13 +187,13 @@ const Boat = message("example.com.Boat", {
  * asynchronous, as with a webhook. The tests below pass "events" as the resource name, but that is only a placeholder:
  * `viaVersion` redirects each request to the boats resource.
  */
-function registryWithBoats(storedVersion: string, convert: () => Promise<void>): KindRegistry {
+function registryWithBoats(storedVersion: string, beforeConversion: () => Promise<void>): KindRegistry {
   const versions: Versions = {
     group: "example.com",
     plural: "boats",
     storedVersion,
     async convert(objects, apiVersion) {
-      await convert();
+      await beforeConversion();
       return objects.map((object) => {
         const boat: Infer<typeof Boat> = structuredClone(object) as Infer<typeof Boat>;
         const paint = boat.colour ?? boat.hull;
@@ -294,7 +294,7 @@ describe("a kind with asynchronous conversion", () => {
   });
 });
 
-test("a MutatingAdmissionPolicy created as v1 is stored as v1beta1 for older releases", async () => {
+test("a MutatingAdmissionPolicy created as v1 is stored as v1beta1, so that older releases can read it", async () => {
   const cluster = await TestCluster.started();
   const [group, plural] = ["admissionregistration.k8s.io", "mutatingadmissionpolicies"];
   const create = (expression: string) => {

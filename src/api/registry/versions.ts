@@ -1,4 +1,4 @@
-import type { AnyKind, Converted } from "../../kinds/kind.ts";
+import type { AnyKind, ConvertedObjects } from "../../kinds/kind.ts";
 import { type ApiObject, deepFreeze, type Fields, type StoredObject } from "./object.ts";
 import type { Entry } from "./storage/object_storage.ts";
 import type { HubEvent } from "./watch/hub.ts";
@@ -20,10 +20,10 @@ export function convertObjects(kind: AnyKind, objects: readonly StoredObject[]):
   if (kind.versions === undefined) return objects;
   const cache = conversions.get(kind) ?? new WeakMap<StoredObject, MaybePromise<StoredObject>>();
   conversions.set(kind, cache);
-  const missing = objects.filter((object) => !cache.has(object));
-  if (missing.length > 0) {
-    const results = kind.versions.convert(missing, kind.apiVersion);
-    for (const [index, object] of missing.entries()) {
+  const uncachedObjects = objects.filter((object) => !cache.has(object));
+  if (uncachedObjects.length > 0) {
+    const results = kind.versions.convert(uncachedObjects, kind.apiVersion);
+    for (const [index, object] of uncachedObjects.entries()) {
       if (!(results instanceof Promise)) {
         cache.set(object, frozenResultAt(results, index));
         continue;
@@ -46,7 +46,7 @@ export function convertObjects(kind: AnyKind, objects: readonly StoredObject[]):
   return resolvedObjects;
 }
 
-function frozenResultAt(results: Converted, index: number): StoredObject {
+function frozenResultAt(results: ConvertedObjects, index: number): StoredObject {
   const result = results[index];
   if (result === undefined)
     throw new Error(`a conversion returned ${results.length} objects, expected at least ${index + 1}`);
@@ -108,7 +108,7 @@ export class EventConverter {
     this.#listener = listener;
   }
 
-  event(event: HubEvent): void {
+  push(event: HubEvent): void {
     const { object, previous, revision } = event;
     let objectAndPrevious: MaybePromise<readonly StoredObject[]>;
     try {
@@ -138,7 +138,7 @@ export class EventConverter {
    * Returns the revision up to which all events have been converted and forwarded. The result is at most
    * `receivedRevision`, the latest revision that the caller has received.
    */
-  revision(receivedRevision: number): number {
+  forwardedRevision(receivedRevision: number): number {
     const first = this.#queue[0];
     return first === undefined ? receivedRevision : Math.min(receivedRevision, first.revision - 1);
   }

@@ -23,7 +23,7 @@ export interface AccessCheck {
  */
 export type Authorizer = (attributes: AccessCheck) => AccessDecision | Promise<AccessDecision>;
 
-const prefix = "kubernetes.authorization.";
+const typePrefix = "kubernetes.authorization.";
 
 /** An authorizer, or a partly built check. Each builder call returns a new value. */
 export class AuthorizerValue extends ObjectValue {
@@ -36,7 +36,7 @@ export class AuthorizerValue extends ObjectValue {
     attributes: Omit<AccessCheck, "verb">,
   ) {
     super();
-    this.typeName = prefix + type;
+    this.typeName = typePrefix + type;
     this.authorizer = authorizer;
     this.attributes = attributes;
   }
@@ -46,7 +46,7 @@ export class AuthorizerValue extends ObjectValue {
 }
 
 class DecisionValue extends ObjectValue {
-  readonly typeName = `${prefix}Decision`;
+  readonly typeName = `${typePrefix}Decision`;
   readonly decision: AccessDecision;
   constructor(decision: AccessDecision) {
     super();
@@ -57,32 +57,32 @@ class DecisionValue extends ObjectValue {
   }
 }
 
-function check({ authorizer, attributes }: AuthorizerValue, verb: string, run: CallContext): DecisionValue {
+function check({ authorizer, attributes }: AuthorizerValue, verb: string, context: CallContext): DecisionValue {
   const request = { ...attributes, verb };
-  return new DecisionValue(run.accessChecker.decide(JSON.stringify(request), () => authorizer(request)));
+  return new DecisionValue(context.accessChecker.decide(JSON.stringify(request), () => authorizer(request)));
 }
 
 /**
  * The cost that Kubernetes assigns to one check. At this cost, only two checks fit within an expression's cost limit.
  */
 const checkCost = fixedCost(350_000);
-const resourceCheckType = `${prefix}ResourceCheck`;
+const resourceCheckType = `${typePrefix}ResourceCheck`;
 const builderMethod =
   (type: "PathCheck" | "GroupCheck" | "ResourceCheck", field: keyof AccessCheck) =>
   ({ authorizer, attributes }: AuthorizerValue, value: string) =>
     new AuthorizerValue(type, authorizer, { ...attributes, [field]: value });
 
 export const authorizerLibrary = new Library()
-  .add(`${prefix}Authorizer.path(string) -> ${prefix}PathCheck`, builderMethod("PathCheck", "path"))
-  .add(`${prefix}Authorizer.group(string) -> ${prefix}GroupCheck`, builderMethod("GroupCheck", "group"))
+  .add(`${typePrefix}Authorizer.path(string) -> ${typePrefix}PathCheck`, builderMethod("PathCheck", "path"))
+  .add(`${typePrefix}Authorizer.group(string) -> ${typePrefix}GroupCheck`, builderMethod("GroupCheck", "group"))
   .add(
-    `${prefix}Authorizer.serviceAccount(string, string) -> ${prefix}Authorizer`,
+    `${typePrefix}Authorizer.serviceAccount(string, string) -> ${typePrefix}Authorizer`,
     ({ authorizer }: AuthorizerValue, namespace: string, name: string) =>
       namespace === "" || name === ""
         ? new CelError("invalid service account: namespace and name must not be empty")
         : new AuthorizerValue("Authorizer", authorizer, { serviceAccount: `${namespace}:${name}` }),
   )
-  .add(`${prefix}GroupCheck.resource(string) -> ${resourceCheckType}`, builderMethod("ResourceCheck", "resource"))
+  .add(`${typePrefix}GroupCheck.resource(string) -> ${resourceCheckType}`, builderMethod("ResourceCheck", "resource"))
   .add(
     `${resourceCheckType}.subresource(string) -> ${resourceCheckType}`,
     builderMethod("ResourceCheck", "subresource"),
@@ -99,13 +99,13 @@ export const authorizerLibrary = new Library()
   )
   .add(
     [
-      `${prefix}PathCheck.check(string) -> ${prefix}Decision`,
-      `${resourceCheckType}.check(string) -> ${prefix}Decision`,
+      `${typePrefix}PathCheck.check(string) -> ${typePrefix}Decision`,
+      `${resourceCheckType}.check(string) -> ${typePrefix}Decision`,
     ],
     check,
     checkCost,
   )
-  .add(`${prefix}Decision.allowed() -> bool`, ({ decision }: DecisionValue) => decision.allowed)
-  .add(`${prefix}Decision.reason() -> string`, ({ decision }: DecisionValue) => decision.reason ?? "")
-  .add(`${prefix}Decision.errored() -> bool`, ({ decision }: DecisionValue) => decision.error !== undefined)
-  .add(`${prefix}Decision.error() -> string`, ({ decision }: DecisionValue) => decision.error ?? "");
+  .add(`${typePrefix}Decision.allowed() -> bool`, ({ decision }: DecisionValue) => decision.allowed)
+  .add(`${typePrefix}Decision.reason() -> string`, ({ decision }: DecisionValue) => decision.reason ?? "")
+  .add(`${typePrefix}Decision.errored() -> bool`, ({ decision }: DecisionValue) => decision.error !== undefined)
+  .add(`${typePrefix}Decision.error() -> string`, ({ decision }: DecisionValue) => decision.error ?? "");

@@ -142,9 +142,13 @@ const isGlobalUnicast = (ip: IpValue) =>
 function containmentCost(maskCount: number, isStringArgument: boolean): CostRule {
   return {
     estimate: ([, text = exactly(0)]) => ({
-      cost: { min: 1 + maskCount, max: 4 + maskCount * 3 + (isStringArgument ? Math.ceil(text.max * costs.text) : 0) },
+      cost: {
+        min: 1 + maskCount,
+        max: 4 + maskCount * 3 + (isStringArgument ? Math.ceil(text.max * costs.perCharacter) : 0),
+      },
     }),
-    actual: ([, text]) => 1 + maskCount * 2 + (typeof text === "string" ? Math.ceil(text.length * costs.text) : 0),
+    actual: ([, text]) =>
+      1 + maskCount * 2 + (typeof text === "string" ? Math.ceil(text.length * costs.perCharacter) : 0),
   };
 }
 
@@ -157,7 +161,7 @@ export const addressLibrary = new Library()
       const ip = ipOf(text);
       return ip instanceof CelError ? ip : ip.toString() === text;
     },
-    traversalCost(0, 2 * costs.text),
+    traversalCost(0, 2 * costs.perCharacter),
   )
   .add("string(net.IP) -> string", String)
   .add("net.IP.family() -> int", (ip: IpValue) => (isV4(ip) ? 4n : 6n))
@@ -175,15 +179,15 @@ export const addressLibrary = new Library()
     "net.CIDR.masked() -> net.CIDR",
     ({ address, prefixLength }: CidrValue) => new CidrValue(new IpValue(masked(address, prefixLength)), prefixLength),
   )
-  .add("net.CIDR.containsIP(net.IP) -> bool", containsIp, containmentCost(0, false))
+  .add("net.CIDR.containsIP(net.IP) -> bool", containsIp, containmentCost(0, /* isStringArgument */ false))
   .add(
     "net.CIDR.containsIP(string) -> bool",
     (cidr: CidrValue, text: string) => containsIp(cidr, ipOf(text)),
-    containmentCost(0, true),
+    containmentCost(0, /* isStringArgument */ true),
   )
-  .add("net.CIDR.containsCIDR(net.CIDR) -> bool", containsCidr, containmentCost(1, false))
+  .add("net.CIDR.containsCIDR(net.CIDR) -> bool", containsCidr, containmentCost(1, /* isStringArgument */ false))
   .add(
     "net.CIDR.containsCIDR(string) -> bool",
     (cidr: CidrValue, text: string) => containsCidr(cidr, cidrOf(text)),
-    containmentCost(1, true),
+    containmentCost(1, /* isStringArgument */ true),
   );

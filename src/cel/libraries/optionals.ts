@@ -4,18 +4,18 @@ import {
   Duration,
   ListValue,
   MapValue,
-  type Meter,
   noSuchOverload,
   Optional,
   PlainList,
   Timestamp,
   Uint,
   type Value,
+  type WorkCounter,
 } from "../values.ts";
 
 /** The CEL functions for optional values. `a.?b` and the short-circuiting `or` are implemented in planner.ts. */
 
-function isZero(value: Value): boolean {
+function isZeroValue(value: Value): boolean {
   if (value === null || value === false || value === 0n || value === 0 || value === "") return true;
   if (value instanceof Uint) return value.value === 0n;
   if (value instanceof Uint8Array) return value.length === 0;
@@ -24,7 +24,7 @@ function isZero(value: Value): boolean {
   return false;
 }
 
-function unwrap(list: ListValue, meter: Meter): Value {
+function unwrap(list: ListValue, meter: WorkCounter): Value {
   const present: Value[] = [];
   meter.addWork(list.size);
   for (let at = 0; at < list.size; at++) {
@@ -53,7 +53,7 @@ export function optionalItem(container: Value, index: Value): Value {
 export const optionalLibrary = new Library()
   .add("global optional.of(A) -> optional_type(A)", (value: Value) => new Optional(value))
   .add("global optional.ofNonZeroValue(A) -> optional_type(A)", (value: Value) =>
-    isZero(value) ? new Optional() : new Optional(value),
+    isZeroValue(value) ? new Optional() : new Optional(value),
   )
   .add("global optional.none() -> optional_type(A)", () => new Optional())
   .add("optional_type(A).value() -> A", ({ value }: Optional) =>

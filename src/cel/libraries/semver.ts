@@ -61,9 +61,13 @@ function compareVersions(a: VersionValue, b: VersionValue): number {
 }
 
 export const versionLibrary = new Library()
-  .add("semver(string) -> kubernetes.Semver", (text: string) => versionOf(text, false), traversalCost())
+  .add("semver(string) -> kubernetes.Semver", (text: string) => versionOf(text, /* normalize */ false), traversalCost())
   .add("semver(string, bool) -> kubernetes.Semver", versionOf, traversalCost())
-  .add("isSemver(string) -> bool", (text: string) => versionOf(text, false) instanceof VersionValue, traversalCost())
+  .add(
+    "isSemver(string) -> bool",
+    (text: string) => versionOf(text, /* normalize */ false) instanceof VersionValue,
+    traversalCost(),
+  )
   .add(
     "isSemver(string, bool) -> bool",
     (text: string, normalize: boolean) => versionOf(text, normalize) instanceof VersionValue,

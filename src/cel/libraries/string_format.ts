@@ -5,12 +5,12 @@ import {
   Duration,
   ListValue,
   MapValue,
-  type Meter,
   Timestamp,
   TypeValue,
   typeName,
   Uint,
   type Value,
+  type WorkCounter,
 } from "../values.ts";
 
 /** An invalid format string or argument. `formatText` catches it and returns a CelError. */
@@ -21,7 +21,7 @@ class FormatProblem extends Error {
 /**
  * Implements '%s has %d'.format(['x', 3]). Supports the verbs s, d, f, e, b, x, X and o, with a precision for f and e.
  */
-export function formatText(template: string, args: ListValue, meter: Meter): string | CelError {
+export function formatText(template: string, args: ListValue, meter: WorkCounter): string | CelError {
   let nextArg = 0;
   try {
     return template.replace(/%(?:%|(?:\.(\d*))?([\s\S]?))/g, (match, precision: string | undefined, verb: string) => {
@@ -43,22 +43,22 @@ export function formatText(template: string, args: ListValue, meter: Meter): str
 const integerOf = (value: Value) =>
   typeof value === "bigint" ? value : value instanceof Uint ? value.value : undefined;
 
-function formatClause(verb: string, value: Value, digits: number, meter: Meter): string {
+function formatClause(verb: string, value: Value, digits: number, meter: WorkCounter): string {
   const integer = integerOf(value);
-  const formatError = (what: string) =>
-    new FormatProblem(`error during formatting: ${what}, was given ${typeName(value)}`);
+  const wrongTypeError = (reason: string) =>
+    new FormatProblem(`error during formatting: ${reason}, was given ${typeName(value)}`);
   switch (verb) {
     case "s":
       return textOf(value, meter);
     case "d":
       if (integer !== undefined) return String(integer);
       if (typeof value === "number" && !Number.isFinite(value)) return nonFiniteText(value);
-      throw formatError("decimal clause can only be used on integers");
+      throw wrongTypeError("decimal clause can only be used on integers");
     case "f":
     case "e": {
       const number = typeof value === "number" ? value : integer === undefined ? undefined : Number(integer);
       if (number === undefined)
-        throw formatError(`${verb === "f" ? "fixed-point" : "scientific"} clause can only be used on doubles`);
+        throw wrongTypeError(`${verb === "f" ? "fixed-point" : "scientific"} clause can only be used on doubles`);
       if (!Number.isFinite(number)) return nonFiniteText(number);
       if (verb === "f") return toFixedPoint(number, digits);
       return number.toExponential(digits).replace(/e([+-])(\d)$/, "e$10$2");
@@ -66,14 +66,14 @@ function formatClause(verb: string, value: Value, digits: number, meter: Meter):
     case "b":
       if (typeof value === "boolean") return value ? "1" : "0";
       if (integer !== undefined) return integer.toString(2);
-      throw formatError("only integers and bools can be formatted as binary");
+      throw wrongTypeError("only integers and bools can be formatted as binary");
     case "o":
       if (integer !== undefined) return integer.toString(8);
-      throw formatError("octal clause can only be used on integers");
+      throw wrongTypeError("octal clause can only be used on integers");
     case "x":
     case "X": {
       const text = integer?.toString(16) ?? hex(value);
-      if (text === undefined) throw formatError("only integers, byte buffers, and strings can be formatted as hex");
+      if (text === undefined) throw wrongTypeError("only integers, byte buffers, and strings can be formatted as hex");
       return verb === "x" ? text : text.toUpperCase();
     }
     default:
@@ -95,7 +95,7 @@ function hex(value: Value): string | undefined {
   return Array.from(data, (byte) => byte.toString(16).padStart(2, "0")).join("");
 }
 
-function textOf(value: Value, meter: Meter): string {
+function textOf(value: Value, meter: WorkCounter): string {
   meter.addWork(1);
   if (value === null) return "null";
   if (typeof value === "number") return Number.isFinite(value) ? formatGoFloat(value) : nonFiniteText(value);

@@ -1,12 +1,12 @@
 import { type CostRule, costs, exactly, plus, type Range, scaled, times, traversalCost, unknownSize } from "../cost.ts";
 import { Library } from "../functions.ts";
-import { CelError, costSize, type ListValue, type Meter, PlainList } from "../values.ts";
+import { CelError, costSize, type ListValue, PlainList, type WorkCounter } from "../values.ts";
 import { formatText } from "./string_format.ts";
 
 /** Implements cel-go's strings extension, version 2. String positions are counted in code points. */
 
 /** Returns a value that can be indexed by code point: the string itself if it has no surrogates, otherwise an array. */
-function codePoints(text: string, meter: Meter): string | readonly string[] {
+function codePoints(text: string, meter: WorkCounter): string | readonly string[] {
   meter.addWork(text.length / 16);
   if (!/[\ud800-\udfff]/.test(text)) return text;
   meter.addWork(text.length);
@@ -15,7 +15,7 @@ function codePoints(text: string, meter: Meter): string | readonly string[] {
 
 const outOfRange = (index: bigint) => new CelError(`index out of range: ${index}`);
 
-function indexOf(text: string, part: string, from: bigint, meter: Meter): bigint | CelError {
+function indexOf(text: string, part: string, from: bigint, meter: WorkCounter): bigint | CelError {
   const characters = codePoints(text, meter);
   if (from < 0n || from > characters.length) return outOfRange(from);
   if (typeof characters === "string") return BigInt(characters.indexOf(part, Number(from)));
@@ -24,7 +24,7 @@ function indexOf(text: string, part: string, from: bigint, meter: Meter): bigint
   return BigInt(found < 0 ? -1 : [...text.slice(0, found)].length);
 }
 
-function lastIndexOf(text: string, part: string, from: bigint | undefined, meter: Meter): bigint | CelError {
+function lastIndexOf(text: string, part: string, from: bigint | undefined, meter: WorkCounter): bigint | CelError {
   const characters = codePoints(text, meter);
   if (from !== undefined && (from < 0n || from > characters.length)) return outOfRange(from);
   if (part === "") return from ?? BigInt(characters.length);
@@ -33,7 +33,7 @@ function lastIndexOf(text: string, part: string, from: bigint | undefined, meter
   return BigInt(found < 0 ? -1 : [...text.slice(0, found)].length);
 }
 
-function substring(text: string, from: bigint, to: bigint | undefined, meter: Meter): string | CelError {
+function substring(text: string, from: bigint, to: bigint | undefined, meter: WorkCounter): string | CelError {
   const characters = codePoints(text, meter);
   const end = to ?? BigInt(characters.length);
   if (from < 0n || from > characters.length) return outOfRange(from);
@@ -47,7 +47,7 @@ function substring(text: string, from: bigint, to: bigint | undefined, meter: Me
  * Replaces up to `limit` occurrences, or all of them if `limit` is negative. Counts the result's size against the work
  * limit first, so that an oversized result is never built.
  */
-function replace(text: string, old: string, replacement: string, limit: bigint, meter: Meter): string {
+function replace(text: string, old: string, replacement: string, limit: bigint, meter: WorkCounter): string {
   if (limit === 0n) return text;
   const pieces = old === "" ? ["", ...text, ""] : text.split(old);
   const separatorCount = pieces.length - 1;
@@ -62,7 +62,7 @@ function replace(text: string, old: string, replacement: string, limit: bigint, 
   );
 }
 
-function split(text: string, separator: string, limit: bigint, meter: Meter): PlainList {
+function split(text: string, separator: string, limit: bigint, meter: WorkCounter): PlainList {
   meter.addWork(text.length);
   const pieces = separator === "" ? [...text] : text.split(separator);
   if (limit < 0n || limit >= pieces.length) return new PlainList(pieces);
@@ -71,7 +71,7 @@ function split(text: string, separator: string, limit: bigint, meter: Meter): Pl
   return new PlainList([...pieces.slice(0, splitCount), pieces.slice(splitCount).join(separator)]);
 }
 
-function join(list: ListValue, separator: string, meter: Meter): string | CelError {
+function join(list: ListValue, separator: string, meter: WorkCounter): string | CelError {
   const pieces: string[] = [];
   for (let index = 0; index < list.size; index++) {
     const piece = list.at(index);
@@ -97,8 +97,8 @@ const convertAsciiCase = (text: string, pattern: RegExp, convert: (char: string)
   text.replace(pattern, convert);
 
 /** The cost of a function that traverses a string once. Its result is at most as long as its input. */
-const singlePassCost: CostRule = traversalCost(0, costs.text, ([text = unknownSize]) => text);
-const twoPassFactor = 2 * costs.text;
+const singlePassCost: CostRule = traversalCost(0, costs.perCharacter, ([text = unknownSize]) => text);
+const twoPassFactor = 2 * costs.perCharacter;
 
 const splitCost: CostRule = traversalCost(0, twoPassFactor, ([text = unknownSize, , limit]) => ({
   min: 0,
@@ -108,7 +108,7 @@ const joinCost: CostRule = {
   estimate: ([list = unknownSize, separator = exactly(0)]) => {
     const separatorCount = { min: Math.max(0, list.min - 1), max: Math.max(0, list.max - 1) };
     const size = plus(times(list, list.items ?? unknownSize), times(separator, separatorCount));
-    return { cost: scaled(size, costs.text), size };
+    return { cost: scaled(size, costs.perCharacter), size };
   },
   actual: (_, result) => Math.ceil(costSize(result) * twoPassFactor),
 };
@@ -117,15 +117,15 @@ const joinCost: CostRule = {
 const replaceCost: CostRule = {
   estimate: ([text = unknownSize, old = unknownSize, replacement = unknownSize]) => {
     const size: Range = {
-      min: replacedSize(text.min, old.max, replacement.min, "shortest"),
-      max: replacedSize(text.max, old.min, replacement.max, "longest"),
+      min: sizeAfterReplace(text.min, old.max, replacement.min, "shortest"),
+      max: sizeAfterReplace(text.max, old.min, replacement.max, "longest"),
     };
     return { cost: scaled(text, twoPassFactor), size };
   },
   actual: ([text]) => Math.ceil(costSize(text ?? null) * twoPassFactor),
 };
 
-function replacedSize(
+function sizeAfterReplace(
   textSize: number,
   oldSize: number,
   replacementSize: number,
@@ -140,19 +140,19 @@ function replacedSize(
 const searchCost: CostRule = traversalCost(0);
 
 export const textLibrary = new Library()
-  .add("string.charAt(int) -> string", (text: string, index: bigint, meter: Meter) => {
+  .add("string.charAt(int) -> string", (text: string, index: bigint, meter: WorkCounter) => {
     const characters = codePoints(text, meter);
     return index < 0n || index > characters.length ? outOfRange(index) : (characters[Number(index)] ?? "");
   })
   .add(
     "string.indexOf(string) -> int",
-    (text: string, part: string, meter: Meter) => indexOf(text, part, 0n, meter),
+    (text: string, part: string, meter: WorkCounter) => indexOf(text, part, 0n, meter),
     searchCost,
   )
   .add("string.indexOf(string, int) -> int", indexOf, searchCost)
   .add(
     "string.lastIndexOf(string) -> int",
-    (text: string, part: string, meter: Meter) => lastIndexOf(text, part, undefined, meter),
+    (text: string, part: string, meter: WorkCounter) => lastIndexOf(text, part, undefined, meter),
     searchCost,
   )
   .add("string.lastIndexOf(string, int) -> int", lastIndexOf, searchCost)
@@ -169,29 +169,29 @@ export const textLibrary = new Library()
   .add("string.trim() -> string", trimSpace, singlePassCost)
   .add(
     "string.substring(int) -> string",
-    (text: string, from: bigint, meter: Meter) => substring(text, from, undefined, meter),
+    (text: string, from: bigint, meter: WorkCounter) => substring(text, from, undefined, meter),
     singlePassCost,
   )
   .add("string.substring(int, int) -> string", substring, singlePassCost)
   .add(
     "string.replace(string, string) -> string",
-    (text: string, old: string, replacement: string, meter: Meter) => replace(text, old, replacement, -1n, meter),
+    (text: string, old: string, replacement: string, meter: WorkCounter) => replace(text, old, replacement, -1n, meter),
     replaceCost,
   )
   .add("string.replace(string, string, int) -> string", replace, replaceCost)
   .add(
     "string.split(string) -> list(string)",
-    (text: string, separator: string, meter: Meter) => split(text, separator, -1n, meter),
+    (text: string, separator: string, meter: WorkCounter) => split(text, separator, -1n, meter),
     splitCost,
   )
   .add("string.split(string, int) -> list(string)", split, splitCost)
-  .add("list(string).join() -> string", (list: ListValue, meter: Meter) => join(list, "", meter), joinCost)
+  .add("list(string).join() -> string", (list: ListValue, meter: WorkCounter) => join(list, "", meter), joinCost)
   .add("list(string).join(string) -> string", join, joinCost)
   .add("string.format(list(dyn)) -> string", formatText, traversalCost(0))
   .add(
     "global strings.quote(string) -> string",
     quote,
-    traversalCost(0, costs.text, ([text = unknownSize]) => ({ min: text.min + 2, max: text.max * 2 + 2 })),
+    traversalCost(0, costs.perCharacter, ([text = unknownSize]) => ({ min: text.min + 2, max: text.max * 2 + 2 })),
   );
 
 const quoteEscapes: Readonly<Record<string, string>> = {

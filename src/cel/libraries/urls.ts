@@ -1,6 +1,6 @@
 import { costs, traversalCost, unknownSize } from "../cost.ts";
 import { Library } from "../functions.ts";
-import { CelError, type Meter, ObjectValue, PlainList, PlainMap, type Value } from "../values.ts";
+import { CelError, ObjectValue, PlainList, PlainMap, type Value, type WorkCounter } from "../values.ts";
 
 /** An absolute URL or an absolute path, as Go's url.ParseRequestURI accepts it. It is not normalized. */
 export class UrlValue extends ObjectValue {
@@ -65,7 +65,7 @@ function decodeQueryPart(text: string): string | undefined {
 /**
  * Parses the query string into a map. As in Go, pairs that cannot be decoded or that contain a semicolon are skipped.
  */
-function queryMap({ query }: UrlValue, meter: Meter): Value {
+function queryMap({ query }: UrlValue, meter: WorkCounter): Value {
   meter.addWork(query.length);
   const entries = new Map<string, [Value, string[]]>();
   for (const pair of query.split("&")) {
@@ -85,7 +85,7 @@ export const urlLibrary = new Library()
   .add(
     "url(string) -> kubernetes.URL",
     urlOf,
-    traversalCost(0, costs.text, ([text = unknownSize]) => text),
+    traversalCost(0, costs.perCharacter, ([text = unknownSize]) => text),
   )
   .add("isURL(string) -> bool", (text: string) => urlOf(text) instanceof UrlValue)
   .add("kubernetes.URL.getScheme() -> string", ({ scheme }: UrlValue) => scheme)

@@ -19,7 +19,7 @@ const maxAttempts = 5;
 
 /** Builds `certificate approve` or `certificate deny`, which differ only in the condition that they set. */
 export function csrApprovalCommand(cli: Cli, verb: "approve" | "deny") {
-  const [type, oppositeType, operation] =
+  const [type, oppositeType, pastTenseVerb] =
     verb === "approve" ? ["Approved", "Denied", "approved"] : ["Denied", "Approved", "denied"];
   return new Command()
     .description(
@@ -30,7 +30,7 @@ export function csrApprovalCommand(cli: Cli, verb: "approve" | "deny") {
     .argument("[name...]", 'Names of the requests, as listed by "wherry get csr"')
     .option("-f, --filename <file>", "File that names the requests", collect)
     .option("-R, --recursive", "Read the directories given with -f recursively")
-    .option("--force", `Update a request even if it is already ${operation}`)
+    .option("--force", `Update a request even if it is already ${pastTenseVerb}`)
     .addOption(outputOption)
     .addHelpText("after", `\nExample:\n  wherry certificate ${verb} joe`)
     .action(async (names, { force, output, ...flags }) => {
@@ -43,7 +43,7 @@ export function csrApprovalCommand(cli: Cli, verb: "approve" | "deny") {
         await printChange(
           cli,
           anyObject(await setApprovalCondition(cli, name, { type, oppositeType, verb, force: force === true })),
-          operation,
+          pastTenseVerb,
           {
             output,
           },

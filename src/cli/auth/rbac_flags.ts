@@ -4,7 +4,7 @@ import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { kindOf } from "../objects/resource_args.ts";
 
-const rbac = "rbac.authorization.k8s.io";
+const rbacApiGroup = "rbac.authorization.k8s.io";
 const resourceVerbs = new Set(
   "* get list watch create update patch delete deletecollection use bind escalate impersonate approve sign attest".split(
     " ",
@@ -47,10 +47,12 @@ export interface SubjectFlags {
 }
 
 /** Builds a binding's `subjects` field from the flags. Returns an empty object if there are no subjects. */
-export function subjectsOf({ user = [], group = [], serviceaccount = [] }: SubjectFlags): { subjects?: Subject[] } {
+export function subjectsFromFlags({ user = [], group = [], serviceaccount = [] }: SubjectFlags): {
+  subjects?: Subject[];
+} {
   const subjects: Subject[] = [
-    ...user.map((name) => ({ apiGroup: rbac, kind: "User", name })),
-    ...group.map((name) => ({ apiGroup: rbac, kind: "Group", name })),
+    ...user.map((name) => ({ apiGroup: rbacApiGroup, kind: "User", name })),
+    ...group.map((name) => ({ apiGroup: rbacApiGroup, kind: "Group", name })),
     ...serviceaccount.map((text) => {
       const [namespace = "", name = "", ...more] = text.split(":");
       if (namespace === "" || name === "" || more.length > 0)
@@ -62,5 +64,5 @@ export function subjectsOf({ user = [], group = [], serviceaccount = [] }: Subje
 }
 
 export function roleRef(kind: "Role" | "ClusterRole", name: string) {
-  return { apiGroup: rbac, kind, name };
+  return { apiGroup: rbacApiGroup, kind, name };
 }

@@ -24,13 +24,13 @@ export interface Reconciliation {
   readonly notes: readonly string[];
 }
 
-export interface Removals {
+export interface RemovalFlags {
   readonly removeExtraPermissions?: boolean | undefined;
   readonly removeExtraSubjects?: boolean | undefined;
 }
 
 /** Merges the desired role or binding into the existing object. `existing` is undefined if there is none yet. */
-export function reconcile(desired: AnyObject, existing: AnyObject | undefined, removals: Removals): Reconciliation {
+export function reconcile(desired: AnyObject, existing: AnyObject | undefined, removals: RemovalFlags): Reconciliation {
   const isBinding = desired.kind?.endsWith("Binding") === true;
   const { object, operation, missing, extra } = isBinding
     ? reconcileBinding(desired, existing, removals.removeExtraSubjects === true)
@@ -46,12 +46,12 @@ export function reconcile(desired: AnyObject, existing: AnyObject | undefined, r
   };
 }
 
-interface Result extends Pick<Reconciliation, "object" | "operation"> {
+interface MergeResult extends Pick<Reconciliation, "object" | "operation"> {
   readonly missing: readonly string[];
   readonly extra: readonly string[];
 }
 
-function reconcileRole(desired: AnyObject, existing: AnyObject | undefined, removeExtra: boolean): Result {
+function reconcileRole(desired: AnyObject, existing: AnyObject | undefined, removeExtra: boolean): MergeResult {
   const { rules: desiredRules, aggregationRule } = checkMessage(ClusterRole, desired).object;
   const rules = desiredRules ?? [];
   if (existing === undefined) return { object: desired, operation: "create", missing: rules.map(ruleText), extra: [] };
@@ -74,7 +74,7 @@ function reconcileRole(desired: AnyObject, existing: AnyObject | undefined, remo
   return { object, operation, missing: missing.map(ruleText), extra: extra.map(ruleText) };
 }
 
-function reconcileBinding(desired: AnyObject, existing: AnyObject | undefined, removeExtra: boolean): Result {
+function reconcileBinding(desired: AnyObject, existing: AnyObject | undefined, removeExtra: boolean): MergeResult {
   const subjects = subjectsOf(desired);
   if (existing === undefined)
     return { object: desired, operation: "create", missing: subjects.map(subjectText), extra: [] };

@@ -2,7 +2,7 @@ import type { SubjectRulesReviewStatus } from "../../kinds/authorization/self_su
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { alignTabs, kubectlTableTabStops } from "../output/tab_writer.ts";
 
-interface Access {
+interface PermissionRow {
   readonly verbs: string[];
   /** For example "pods" or "deployments/scale". Empty for a non-resource URL. */
   readonly resource: string;
@@ -24,7 +24,7 @@ export function ruleRows({
   resourceRules,
   nonResourceRules,
 }: Pick<DeepReadonly<SubjectRulesReviewStatus>, "resourceRules" | "nonResourceRules">): string[] {
-  const byResource = new Map<string, Access>();
+  const byResource = new Map<string, PermissionRow>();
   for (const { apiGroups = [], resources = [], resourceNames = [], verbs } of resourceRules)
     for (const group of apiGroups)
       for (const resource of resources)
@@ -35,9 +35,11 @@ export function ruleRows({
           access.verbs.push(...verbs.filter((verb) => !access.verbs.includes(verb)));
         }
   const paths = nonResourceRules.flatMap(({ nonResourceURLs = [], verbs }) =>
-    nonResourceURLs.map((url): Access => ({ verbs: [...verbs], resource: "", group: "", names: [], urls: [url] })),
+    nonResourceURLs.map(
+      (url): PermissionRow => ({ verbs: [...verbs], resource: "", group: "", names: [], urls: [url] }),
+    ),
   );
-  const sortKey = ({ verbs, group, resource, names, urls }: Access) =>
+  const sortKey = ({ verbs, group, resource, names, urls }: PermissionRow) =>
     [verbs.join(" "), group, resource, names.join(" "), urls.join(" ")].map((part) => `[${part}]`).join(",");
   return [...byResource.values(), ...paths]
     .map((access) => ({ access, key: sortKey(access) }))

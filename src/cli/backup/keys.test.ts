@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { adaptEncryptionToMemory } from "./keys.ts";
 
-test("uses the lighter key derivation only for a passphrase on a small host", async () => {
+test("lowers the scrypt work factor only if a passphrase is used and the host has little memory", async () => {
   const [passphrase, key] = [{ passphrase: "correct horse" }, { recipients: ["age1example"] }];
   const warnings: string[] = [];
   const warn = async (line: string) => void warnings.push(line);

@@ -3,7 +3,12 @@
  * encrypted in the "age" format, which calls a public key a recipient and a private key an identity.
  */
 import { BackupError } from "../../additions/backup/backup_error.ts";
-import { type Decryption, type Encryption, identitiesIn, lightWorkFactor } from "../../additions/backup/encryption.ts";
+import {
+  type Decryption,
+  type Encryption,
+  identitiesIn,
+  lowScryptWorkFactor,
+} from "../../additions/backup/encryption.ts";
 import { DiskError } from "../../env/disk.ts";
 import { isSmallHost } from "../../lib/small_host.ts";
 import type { Cli } from "../cli.ts";
@@ -28,7 +33,7 @@ export async function readEncryptionKey(cli: Cli, { passphraseFile, recipient }:
   if (recipient !== undefined && passphraseFile !== undefined)
     throw new UsageError("--recipient and --passphrase-file cannot be used together: choose one encryption method");
   if (recipient !== undefined) return { recipients: recipient };
-  const passphrase = await passphraseOf(cli, passphraseFile, { confirm: true });
+  const passphrase = await readPassphrase(cli, passphraseFile, { confirm: true });
   if (passphrase.length < minPassphraseLength)
     throw new UsageError(
       `the passphrase is too short: it has ${passphrase.length} characters, and at least ${minPassphraseLength} are required`,
@@ -49,11 +54,11 @@ export async function adaptEncryptionToMemory(
   await warn(
     "Warning: this host has little memory, so the backup uses a lighter key derivation, and its passphrase is eight times as fast to guess. Use a long, random passphrase, or --recipient",
   );
-  return { ...encryption, workFactor: lightWorkFactor };
+  return { ...encryption, workFactor: lowScryptWorkFactor };
 }
 
 export async function readDecryptionKey(cli: Cli, { passphraseFile, identity }: DecryptionFlags): Promise<Decryption> {
-  if (identity === undefined) return { passphrase: await passphraseOf(cli, passphraseFile, { confirm: false }) };
+  if (identity === undefined) return { passphrase: await readPassphrase(cli, passphraseFile, { confirm: false }) };
   if (passphraseFile !== undefined)
     throw new UsageError(
       "--identity and --passphrase-file cannot be used together: use the one that the backup was encrypted with",
@@ -63,7 +68,7 @@ export async function readDecryptionKey(cli: Cli, { passphraseFile, identity }: 
   return { identities };
 }
 
-async function passphraseOf(
+async function readPassphrase(
   cli: Cli,
   file: string | undefined,
   { confirm }: { readonly confirm: boolean },

@@ -13,8 +13,8 @@ import { findLocalNode } from "../../additions/installation/local_node.ts";
 import { ResticError, type ResticRepository } from "../../additions/volumes/backup/restic.ts";
 import {
   chooseClusterData,
-  collidingPaths,
   describeSourceBackups,
+  findConflictingPaths,
   titleOf,
   type UnsavedPath,
 } from "../../additions/volumes/restore/cluster_choice.ts";
@@ -25,7 +25,7 @@ import {
   type PendingPath,
   type PendingVolume,
 } from "../../additions/volumes/restore/cluster_plan.ts";
-import { BackupContents, imageFilter } from "../../additions/volumes/restore/contents.ts";
+import { BackupContents, imageUsagePredicate } from "../../additions/volumes/restore/contents.ts";
 import type { RestoreSource } from "../../additions/volumes/restore/context.ts";
 import { mappedNode, parseNodeMap } from "../../additions/volumes/restore/node_map.ts";
 import { placeholderNames } from "../../additions/volumes/restore/paths/node_paths.ts";
@@ -63,18 +63,18 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
   const { manifest } = backup;
   const nodeMap = parseNodeMap(flags.mapNode ?? [], namesIn(backup, "nodes", revision));
   const resticRepository = repository && requireRestoreTools(cli).restic.open(repository, new AbortController().signal);
-  const input = savedInventoryInput(backup, namesIn(backup, "namespaces", revision), revision, env.random);
+  const inventoryInput = savedInventoryInput(backup, namesIn(backup, "namespaces", revision), revision, env.random);
   const contents = new BackupContents(
     source,
     (await resticRepository?.snapshots().catch(rethrowWithNoVolumesHint)) ?? [],
-    input.namespaces,
+    inventoryInput.namespaces,
   );
-  const { unsaved, ...chosen } = chooseClusterData(input, contents);
+  const { unsaved, ...chosen } = chooseClusterData(inventoryInput, contents);
   const [volumes, paths] = [
     await withSizes(resticRepository, chosen.volumes),
     await withSizes(resticRepository, chosen.paths),
   ];
-  const images = contents.images(imageFilter(() => allObjects(cli, backup, revision)));
+  const images = contents.images(imageUsagePredicate(() => allObjects(cli, backup, revision)));
   // A plan with host paths has version 2, so that an older release rejects it instead of ignoring the paths.
   const version = paths.length === 0 ? 1 : 2;
   // The server later records in `begun` which volumes and paths it has started to restore.
@@ -86,10 +86,12 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
   await warnAboutMissingData(cli, plan);
   await warnAboutHostPaths(cli, plan, unsaved, dataDir);
   const credentials = describeCredentials(backup, revision, env);
-  const settings = Object.entries(manifest.settings).filter(([name, value]) => defaultSettings[name] !== value);
+  const nonDefaultSettings = Object.entries(manifest.settings).filter(
+    ([name, value]) => defaultSettings[name] !== value,
+  );
   const files = {
     [clusterPlanFile]: encodeClusterPlan(plan),
-    [restoredSettingsFile]: new TextEncoder().encode(`${JSON.stringify(Object.fromEntries(settings))}\n`),
+    [restoredSettingsFile]: new TextEncoder().encode(`${JSON.stringify(Object.fromEntries(nonDefaultSettings))}\n`),
   };
 
   const warning = await protectExistingEntries(env.disk, dataDir);
@@ -105,7 +107,7 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
     );
   for (const line of credentials) await cli.print(line);
   if (flags.starting) return;
-  const upFlags = settings.map(([name, value]) => ` --${name} ${value}`).join("");
+  const upFlags = nonDefaultSettings.map(([name, value]) => ` --${name} ${value}`).join("");
   await cli.print(`To start the server, run: wherry up --data-dir ${dataDir}${upFlags}`);
   await cli.print(
     "Then join any other servers as new members. On a former server, first run wherry uninstall --keep-program, which keeps its volumes. For a join token, run: wherry token create --role server",
@@ -235,7 +237,7 @@ async function warnAboutHostPaths(cli: Cli, plan: ClusterPlan, unsavedPaths: rea
   // Paths collide if several old nodes are restored onto one new host. Skip that warning if this host was already a
   // node, because it then does not replace the other nodes.
   if (await exists(`${dataDir}/kubelet`)) return;
-  for (const { path, oldNode } of collidingPaths(plan.paths, (node) => mappedNode(plan.nodeMap, node) ?? ""))
+  for (const { path, oldNode } of findConflictingPaths(plan.paths, (node) => mappedNode(plan.nodeMap, node) ?? ""))
     await cli.warn(
       `WARNING: ${path} is on ${oldNode} and on another node, and one host can take only one of them. The other is NOT RESTORED unless you map its node to another host with --map-node`,
     );

@@ -8,7 +8,7 @@ import { volumeCluster } from "../volumes/volume_cluster.ts";
 /** How often to print a progress line if the output is not a terminal. */
 const lineIntervalMs = 10_000;
 
-export async function restoreContext(cli: Cli): Promise<RestoreContext> {
+export async function createRestoreContext(cli: Cli): Promise<RestoreContext> {
   const { terminal, random } = cli.env;
   const write = (text: string) => terminal.writeError(text).catch(() => undefined);
   return {
@@ -18,12 +18,12 @@ export async function restoreContext(cli: Cli): Promise<RestoreContext> {
     warn: cli.warn,
     formatError,
     progress(label) {
-      let [lastPrintedMs, isShown] = [0, false];
+      let [lastPrintedMs, isLineVisible] = [0, false];
       return {
         show(progress) {
           const line = `${label}: ${describeProgress(progress)}`;
           if (terminal.outputIsTerminal) {
-            isShown = true;
+            isLineVisible = true;
             void write(`\r\u001b[K${line}`);
           } else if (progress.elapsedMs - lastPrintedMs >= lineIntervalMs) {
             lastPrintedMs = progress.elapsedMs;
@@ -31,8 +31,8 @@ export async function restoreContext(cli: Cli): Promise<RestoreContext> {
           }
         },
         async clear() {
-          if (!isShown) return;
-          isShown = false;
+          if (!isLineVisible) return;
+          isLineVisible = false;
           await write("\r\u001b[K");
         },
       };

@@ -7,11 +7,11 @@ import { type Decryption, decryptBackup, WrongKeyError } from "../../additions/b
 import { parseBackupName } from "../../additions/backup/names.ts";
 import { type ArchiveReader, chooseBackup } from "../../additions/volumes/restore/choose.ts";
 import type { RestoreSource } from "../../additions/volumes/restore/context.ts";
-import { passwordIn, readSource, tryReadManifest } from "../../additions/volumes/restore/source.ts";
+import { readSource, resticPasswordIn, tryReadManifest } from "../../additions/volumes/restore/source.ts";
 import { DiskError } from "../../env/disk.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
-import { durationMs } from "../flags.ts";
+import { parseDurationMs } from "../flags.ts";
 import { baseName, directoryOf } from "../path.ts";
 import { isBucket, openDestination, resolveLocation, s3AccessOf } from "./destination.ts";
 import { type DecryptionFlags, readDecryptionKey } from "./keys.ts";
@@ -32,7 +32,7 @@ export function parsePointInTime(text: string, nowMs: number): number {
   // Date.parse turns 30 February into a day in March.
   if (day !== undefined && !Number.isNaN(atMs) && new Date(day).toISOString().startsWith(day)) return atMs;
   if (/^\d+d$/.test(text)) return nowMs - Number.parseInt(text, 10) * 86_400_000;
-  if (/^(\d+[hms])+$/.test(text)) return nowMs - durationMs(text);
+  if (/^(\d+[hms])+$/.test(text)) return nowMs - parseDurationMs(text);
   throw new InvalidArgumentError("It must be a time such as 2026-11-23T12:00:00Z, a date, or an age such as 6h or 2d.");
 }
 
@@ -86,15 +86,15 @@ class Archives implements ArchiveReader {
    */
   readonly #cache: { readonly name: string; readonly backup: Backup }[] = [];
 
-  private constructor(cli: Cli, to: string, destination: Destination, flags: SourceFlags) {
+  private constructor(cli: Cli, location: string, destination: Destination, flags: SourceFlags) {
     this.#cli = cli;
-    this.#location = to;
+    this.#location = location;
     this.#destination = destination;
     this.#flags = flags;
   }
 
-  static async open(cli: Cli, to: string, flags: SourceFlags): Promise<Archives> {
-    return new Archives(cli, to, await openDestination(cli, to), flags);
+  static async open(cli: Cli, location: string, flags: SourceFlags): Promise<Archives> {
+    return new Archives(cli, location, await openDestination(cli, location), flags);
   }
 
   clusterUidOf(name: string): Promise<string | undefined> {
@@ -117,7 +117,7 @@ class Archives implements ArchiveReader {
    */
   async rejectUndecryptableFromSameCluster(undecryptableArchives: readonly string[], chosen: string): Promise<void> {
     if (undecryptableArchives.length === 0) return;
-    const password = passwordIn((await this.#read(chosen)).backup, this.#cli.env.random);
+    const password = resticPasswordIn((await this.#read(chosen)).backup, this.#cli.env.random);
     for (const name of undecryptableArchives) {
       const manifest = password && (await tryReadManifest(this.#destination, name, password));
       // If the archive is from the same cluster, read it in order to throw its WrongKeyError.

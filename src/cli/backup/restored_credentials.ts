@@ -21,18 +21,22 @@ export function describeCredentials(
   revision: number | undefined,
   { clock, random }: Pick<Env, "random"> & { readonly clock: Pick<Env["clock"], "now"> },
 ): string[] {
-  const tokens = systemObjects(backup, revision, random).flatMap(({ plural, object }) => {
+  const tokens = kubeSystemObjects(backup, revision, random).flatMap(({ plural, object }) => {
     const parsed = TokenSecret.safeParse(object);
     if (plural !== "secrets" || !parsed.success) return [];
     const secret = { metadata: {}, ...parsed.data };
     const hasExpired = Date.parse(tokenField(secret, "expiration")) <= clock.now();
     return hasExpired || joinRolesOf(secret).length === 0 ? [] : [tokenField(secret, "token-id")];
   });
-  const line = (noun: string, names: readonly string[], advice: string) =>
+  const describeAccepted = (noun: string, names: readonly string[], advice: string) =>
     names.length === 0 ? [] : [`The restored cluster accepts these ${noun}: ${names.join(", ")}. ${advice}`];
   return [
-    ...line("join tokens", tokens, "If you revoked one after the backup, repeat that: wherry token revoke ID"),
-    ...line(
+    ...describeAccepted(
+      "join tokens",
+      tokens,
+      "If you revoked one after the backup, repeat that: wherry token revoke ID",
+    ),
+    ...describeAccepted(
       "agents",
       agentsIn(backup, revision),
       "If you removed one after the backup, repeat that: wherry member remove NAME",
@@ -41,7 +45,7 @@ export function describeCredentials(
   ];
 }
 
-function systemObjects(backup: Backup, revision: number | undefined, random: Env["random"]) {
+function kubeSystemObjects(backup: Backup, revision: number | undefined, random: Env["random"]) {
   try {
     return objectsOf(backup, bootstrapTokenNamespace, revision, random).objects;
   } catch {

@@ -1,13 +1,13 @@
 /** Reads and writes the backup schedule and its state through the CLI's API connection. */
 import type { BackupSchedule } from "../../additions/backup/schedule.ts";
-import * as objects from "../../additions/volumes/backup/schedule_objects.ts";
+import * as scheduleStore from "../../additions/volumes/backup/schedule_objects.ts";
 import { Client } from "../../client/client.ts";
 import type { ApiConnection } from "../../client/rest/api_connection.ts";
 import { connectionTransport } from "../../client/rest/connection_transport.ts";
 
 export const clientOf = (api: ApiConnection) => new Client(connectionTransport(api));
 
-export const findSchedule = (api: ApiConnection) => objects.findSchedule(clientOf(api));
-export const findBackupState = (api: ApiConnection) => objects.findBackupState(clientOf(api));
+export const findSchedule = (api: ApiConnection) => scheduleStore.findSchedule(clientOf(api));
+export const findBackupState = (api: ApiConnection) => scheduleStore.findBackupState(clientOf(api));
 export const writeSchedule = (api: ApiConnection, schedule: BackupSchedule) =>
-  objects.writeSchedule(clientOf(api), schedule);
+  scheduleStore.writeSchedule(clientOf(api), schedule);

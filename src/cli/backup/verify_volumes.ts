@@ -5,7 +5,7 @@ import type { Decryption } from "../../additions/backup/encryption.ts";
 import { keyFileName, manifestFileName } from "../../additions/backup/names.ts";
 import { hasRepository } from "../../additions/volumes/backup/destination_history.ts";
 import { type ManifestItem, readManifest } from "../../additions/volumes/backup/manifest.ts";
-import { describeExcludes, describeLeftOut } from "../../additions/volumes/backup/report.ts";
+import { describeExcludes, describeSkippedItems } from "../../additions/volumes/backup/report.ts";
 import { readKeyFile, repositoryLocation, repositoryName } from "../../additions/volumes/backup/repository.ts";
 import { ResticError, type Snapshot } from "../../additions/volumes/backup/restic.ts";
 import { isConsistent, type LabelledSnapshot, snapshotsOfBackup } from "../../additions/volumes/backup/tags.ts";
@@ -17,7 +17,7 @@ export interface Verification {
   /** True if every item that the backup should contain is present and consistent. */
   readonly isComplete: boolean;
   /** True if the volume data was not read, because this host has no restic. */
-  readonly isUnread?: boolean;
+  readonly wasSkipped?: boolean;
   readonly lines: readonly string[];
 }
 
@@ -35,26 +35,27 @@ export async function verifyVolumes(
   if (hasVolumeData === false)
     return reportNoVolumeData(cli, "note: this backup has only the cluster's objects, and no volume data");
   const path = resolveLocation(cli, file);
-  const [to, backup] = [directoryOf(path), baseName(path)];
+  const [to, backupName] = [directoryOf(path), baseName(path)];
   const destination = await openDestination(cli, to);
   const missingFileError = (name: string, advice: string) =>
     new BackupError(
       `this backup has volume data, but ${to}/${name} is missing: it was lost, or the backup was interrupted. ${advice}`,
     );
-  const password = await readKeyFile(destination, backup, decryption);
+  const password = await readKeyFile(destination, backupName, decryption);
   if (password === undefined) {
     // Archives from earlier releases do not record `hasVolumeData`.
-    if (hasVolumeData === undefined && !(await destination.contains(manifestFileName(backup))))
+    if (hasVolumeData === undefined && !(await destination.contains(manifestFileName(backupName))))
       return reportNoVolumeData(cli, "note: there is no key file beside this backup, so it has no volume data");
     throw missingFileError(
-      keyFileName(backup),
+      keyFileName(backupName),
       "Copy the key file of another backup with the same key to that name, or use another backup",
     );
   }
-  const manifest = await readManifest(destination, backup, password);
-  if (manifest === undefined && hasVolumeData === true)
-    throw missingFileError(manifestFileName(backup), "The backup may be incomplete, so prefer another one");
-  if (manifest?.items.every(({ snapshot }) => snapshot === undefined)) return checkManifestItems(manifest.items, []);
+  const volumeManifest = await readManifest(destination, backupName, password);
+  if (volumeManifest === undefined && hasVolumeData === true)
+    throw missingFileError(manifestFileName(backupName), "The backup may be incomplete, so prefer another one");
+  if (volumeManifest?.items.every(({ snapshot }) => snapshot === undefined))
+    return checkManifestItems(volumeManifest.items, []);
   const access = { to, s3: isBucket(to) ? await s3AccessOf(cli) : undefined, password, memoryLimitBytes };
   const location = repositoryLocation(access);
   if (!(await hasRepository(destination, repositoryName(password))))
@@ -65,24 +66,24 @@ export async function verifyVolumes(
     if (cli.env.restic === undefined) throw new ResticError("NotInstalled", "restic cannot run here");
     const repository = cli.env.restic.open(access, new AbortController().signal);
     const allSnapshots = await repository.snapshots();
-    const taggedSnapshots = snapshotsOfBackup(allSnapshots, backup);
-    if (manifest === undefined && taggedSnapshots.length === 0)
+    const taggedSnapshots = snapshotsOfBackup(allSnapshots, backupName);
+    if (volumeManifest === undefined && taggedSnapshots.length === 0)
       throw new BackupError(
         `${location} has no data of this backup, which failed or was interrupted: use another backup`,
       );
     await cli.warn(`Reading back all data in ${location}`);
     // Part 1 of 1 means that all data is read.
     await repository.check({ part: 1, parts: 1 });
-    return manifest === undefined
+    return volumeManifest === undefined
       ? listTaggedSnapshots(taggedSnapshots)
-      : checkManifestItems(manifest.items, allSnapshots);
+      : checkManifestItems(volumeManifest.items, allSnapshots);
   } catch (error) {
     if (!(error instanceof ResticError && error.code === "NotInstalled")) throw error;
     await cli.warn(`WARNING: the volume data was NOT verified, because ${error.message}`);
     return {
       // Report only the items with a `gap`, which is the recorded reason why an item has no good snapshot.
-      ...checkManifestItems(manifest?.items.filter(({ gap }) => gap !== undefined) ?? [], undefined),
-      isUnread: true,
+      ...checkManifestItems(volumeManifest?.items.filter(({ gap }) => gap !== undefined) ?? [], undefined),
+      wasSkipped: true,
     };
   }
 }
@@ -114,7 +115,7 @@ function checkManifestItems(items: readonly ManifestItem[], snapshots: readonly 
     ...section("Intact data in this backup:", intact),
     ...section(
       "Left out:",
-      describeLeftOut(items).map(({ text }) => text),
+      describeSkippedItems(items).map(({ text }) => text),
     ),
     ...section("Missing or inconsistent (use another backup for these):", problems),
   ];

@@ -9,8 +9,8 @@ import {
   describeMissingData,
   describeOutcome,
   describeProgress,
-  type Verdict,
-  verdictOf,
+  type OverallResult,
+  overallResultOf,
 } from "../../additions/volumes/backup/report.ts";
 import type { BackupProgress } from "../../additions/volumes/backup/volume_backup.ts";
 import { describeError } from "../../env/log.ts";
@@ -55,7 +55,7 @@ export const commandLimitOption = new Option(
 export async function prepareVolumeData(
   cli: Cli,
   options: Pick<VolumeBackupOptions, "target" | "destination" | "encryption" | "settings">,
-): Promise<{ readonly hasVolumeData: boolean; save(backup: string): Promise<Verdict> }> {
+): Promise<{ readonly hasVolumeData: boolean; save(backupName: string): Promise<OverallResult> }> {
   const output = new ProgressOutput(cli);
   const cluster = await volumeCluster(cli);
   const preparation = prepareVolumeBackup({
@@ -66,19 +66,23 @@ export async function prepareVolumeData(
     onProgress: (progress) => output.show(progress),
   });
   const { hasVolumeData = false } = (await preparation.catch(() => undefined)) ?? {};
-  const save = async (backup: string): Promise<Verdict> => {
+  const save = async (backupName: string): Promise<OverallResult> => {
     try {
-      const report = await (await preparation).save(backup);
+      const report = await (await preparation).save(backupName);
       for (const { severity, text } of describeMissingData(report))
-        await output.line(severity === "error" ? text : `${severity}: ${text}`);
-      const verdict = verdictOf(report);
+        await output.printLine(severity === "error" ? text : `${severity}: ${text}`);
+      const verdict = overallResultOf(report);
       if (verdict !== "saved")
-        await output.line("WARNING: this backup is INCOMPLETE. It has the cluster's objects, but see the lines above");
+        await output.printLine(
+          "WARNING: this backup is INCOMPLETE. It has the cluster's objects, but see the lines above",
+        );
       await output.flush();
-      if (hasVolumeData) await addBackupToHistory(cluster.client, options.destination, backup);
+      if (hasVolumeData) await addBackupToHistory(cluster.client, options.destination, backupName);
       return verdict;
     } catch (error) {
-      await output.line(`error: the cluster's objects were saved, but not all volume data: ${describeError(error)}`);
+      await output.printLine(
+        `error: the cluster's objects were saved, but not all volume data: ${describeError(error)}`,
+      );
       return "failed";
     }
   };
@@ -102,16 +106,16 @@ class ProgressOutput {
     const { terminal, clock } = this.#cli.env;
     if ("finished" in progress) {
       // Print only the items that were saved. An item with a `gap` has no good snapshot, and is reported at the end.
-      if (progress.finished.gap === undefined) void this.line(describeOutcome(progress.finished));
+      if (progress.finished.gap === undefined) void this.printLine(describeOutcome(progress.finished));
     } else if (terminal.outputIsTerminal)
       void this.#write(printable(describeProgress(progress)).slice(0, (terminal.size()?.columns || 80) - 1));
     else if (clock.monotonicMs() - this.#loggedAtMs >= logIntervalMs) {
       this.#loggedAtMs = clock.monotonicMs();
-      void this.line(describeProgress(progress));
+      void this.printLine(describeProgress(progress));
     }
   }
 
-  line(text: string): Promise<void> {
+  printLine(text: string): Promise<void> {
     return this.#write(`${printable(text)}\n`);
   }
 

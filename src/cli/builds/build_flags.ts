@@ -24,7 +24,7 @@ export interface BuildFlags {
   readonly buildContext?: readonly string[] | undefined;
 }
 
-export async function buildFromFlags(cli: Cli, contextPath: string, flags: BuildFlags): Promise<PreparedBuild> {
+export async function buildRequestFromFlags(cli: Cli, contextPath: string, flags: BuildFlags): Promise<PreparedBuild> {
   const { workingDirectory, environment } = cli.env;
   const context = absolutePath(workingDirectory, contextPath);
   const build = {
@@ -41,8 +41,8 @@ export async function buildFromFlags(cli: Cli, contextPath: string, flags: Build
   try {
     return await prepareBuild(diskBuildFiles(cli), flags.name ?? defaultName(context), { build, secrets });
   } catch (error) {
-    const isUsage = error instanceof BuildFailed && /^(invalid build|the build context)/.test(error.message);
-    throw isUsage ? new UsageError(error.message) : error;
+    const isUsageError = error instanceof BuildFailed && /^(invalid build|the build context)/.test(error.message);
+    throw isUsageError ? new UsageError(error.message) : error;
   }
 }
 

@@ -44,8 +44,9 @@ export function apiProxyHandler(api: ApiConnection, rules: ApiProxyRules): HttpH
     const { method, signal, body } = request;
     try {
       const upstream = await api.relay({ path, method, headers, body, signal });
-      const { switched, status } = upstream;
-      if (switched) return { switchTo: upstream.headers, serveRaw: (connection) => splice(connection, switched) };
+      const { upgradedConnection, status } = upstream;
+      if (upgradedConnection)
+        return { switchTo: upstream.headers, serveRaw: (connection) => splice(connection, upgradedConnection) };
       removeHopByHopHeaders(upstream.headers);
       const isEmpty = status === 204 || status === 205 || status === 304;
       return new Response(isEmpty ? null : upstream.body, { status, headers: upstream.headers });

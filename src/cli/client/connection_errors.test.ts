@@ -32,10 +32,10 @@ test.each([
   "on %s, every transport reports each kind of connection error with a specific message",
   async (_, runtime, args) => {
     const outcomes = JSON.parse((await promisify(execFile)(runtime, args, { timeout: 50_000 })).stdout);
-    const unexpected = Object.entries(expected).flatMap(([fault, pattern]) =>
+    const unexpected = Object.entries(expected).flatMap(([scenario, pattern]) =>
       ["request", "watch", "webSocket", "relay"]
-        .filter((transport) => !pattern.test(outcomes[fault][transport]))
-        .map((transport) => `${fault}, ${transport}: ${outcomes[fault][transport]}`),
+        .filter((transport) => !pattern.test(outcomes[scenario][transport]))
+        .map((transport) => `${scenario}, ${transport}: ${outcomes[scenario][transport]}`),
     );
     expect(unexpected).toEqual([]);
   },

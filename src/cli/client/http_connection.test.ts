@@ -28,7 +28,7 @@ function manualClock() {
 
 const access = { server: "https://boat:6443", tls: {}, token: undefined, namespace: undefined };
 
-function connection(fetch: HttpClient["fetch"], clock: Clock, as?: Impersonation) {
+function createConnection(fetch: HttpClient["fetch"], clock: Clock, as?: Impersonation) {
   return httpConnection({
     access,
     httpClient: { fetch },
@@ -53,10 +53,12 @@ const timeoutMessage = "error: the server https://boat:6443 did not finish respo
 describe("--request-timeout", () => {
   test("aborts a request that gets no response, and cancels the timer after a response", async () => {
     const { clock, timers, fireTimers } = manualClock();
-    const unansweredRequest = connection((_url, init) => rejectOnAbort(init?.signal), clock).json(request);
+    const unansweredRequest = createConnection((_url, init) => rejectOnAbort(init?.signal), clock).json(request);
     fireTimers();
     await expect(unansweredRequest).rejects.toThrow(timeoutMessage);
-    expect(await connection(async () => Response.json({ items: [] }), clock).json(request)).toEqual({ items: [] });
+    expect(await createConnection(async () => Response.json({ items: [] }), clock).json(request)).toEqual({
+      items: [],
+    });
     expect(timers.size).toBe(0);
   });
 
@@ -64,7 +66,7 @@ describe("--request-timeout", () => {
     const event = `{"type":"ADDED","object":{}}\n`;
     const open = () => {
       const { clock, fireTimers } = manualClock();
-      const api = connection(async (_url, init) => {
+      const api = createConnection(async (_url, init) => {
         const chunks = (async function* () {
           yield new TextEncoder().encode(event);
           await rejectOnAbort(init?.signal);
@@ -99,7 +101,7 @@ test("sends impersonation headers, with percent-encoded extra keys", async () =>
   let sentHeaders = new Headers();
   const extra = { "example.com/ship (old)": ["Wherry", "a,b"] };
   const as = { user: "joe", groups: ["crew", "cn=night,o=shop"], uid: "7", extra };
-  await connection(
+  await createConnection(
     async (_url, init) => {
       sentHeaders = new Headers(init?.headers);
       return Response.json({});

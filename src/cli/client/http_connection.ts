@@ -137,13 +137,14 @@ export function httpConnection({
       })();
     },
     relay: ({ path, headers: callerHeaders, ...request }) => {
-      const merged = new Headers(callerHeaders);
-      const repeated: Record<string, readonly string[]> = {};
-      for (const name of [...merged.keys()]) if (/^(authorization|impersonate-.*)$/.test(name)) merged.delete(name);
+      const forwardedHeaders = new Headers(callerHeaders);
+      const repeatedHeaders: Record<string, readonly string[]> = {};
+      for (const name of [...forwardedHeaders.keys()])
+        if (/^(authorization|impersonate-.*)$/.test(name)) forwardedHeaders.delete(name);
       for (const [name, value] of Object.entries(headers))
-        if (name !== "user-agent") repeated[name] = splitHeaderValues(value);
+        if (name !== "user-agent") repeatedHeaders[name] = splitHeaderValues(value);
       return httpRelay
-        .send({ ...request, url: access.server + path, headers: merged, repeated, tls: access.tls })
+        .send({ ...request, url: access.server + path, headers: forwardedHeaders, repeatedHeaders, tls: access.tls })
         .catch((cause: unknown) => Promise.reject(connectionFailure(access, cause)));
     },
     webSocket: async (path, query, protocols) => {

@@ -39,13 +39,13 @@ export const composeCommands: readonly CommandEntry[] = [
       {
         name: "exec",
         summary: "Run a command in a service's container",
-        endsFlagsEarly: true,
+        stopsFlagsAtFirstArg: true,
         load: () => import("../commands/compose/exec.ts"),
       },
       {
         name: "run",
         summary: "Run a one-off command in a new container of a service",
-        endsFlagsEarly: true,
+        stopsFlagsAtFirstArg: true,
         load: () => import("../commands/compose/run.ts"),
       },
       {

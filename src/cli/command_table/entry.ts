@@ -30,6 +30,6 @@ export interface CommandEntry {
   /** For a command group that imitates another tool: maps each unsupported subcommand to the command to use instead. */
   readonly unsupportedSubcommands?: Readonly<Record<string, string>>;
   /** If true, flag parsing stops at the first positional argument, because another program's command line follows. */
-  readonly endsFlagsEarly?: boolean;
+  readonly stopsFlagsAtFirstArg?: boolean;
   readonly subcommands?: readonly Omit<CommandEntry, "group">[];
 }

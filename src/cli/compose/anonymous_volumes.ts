@@ -6,7 +6,7 @@ import { refOf } from "../../additions/deploy/manifest.ts";
 import type { RemovalRequest } from "../../additions/deploy/plan/plan.ts";
 import type { Cli } from "../cli.ts";
 import type { ComposeDeployment } from "./deployment.ts";
-import { withHazardHints } from "./hazards.ts";
+import { withAllowFlagHints } from "./hazards.ts";
 import { checkRemoval, deletedObjectsOf, isClaim } from "./take_down.ts";
 import { listObjects, workloadKinds } from "./target.ts";
 
@@ -32,7 +32,7 @@ export async function planAnonymousVolumeRenewal(
   });
   const affected: string[] = [];
   for (const name of names) {
-    const preview = await withHazardHints(checkRemoval(cli, requestFor([name])));
+    const preview = await withAllowFlagHints(checkRemoval(cli, requestFor([name])));
     // Named and external volumes are expected to be kept. Any other kept PVC is an anonymous volume that cannot be
     // replaced.
     const keptClaim = preview.kept.find(

@@ -3,9 +3,9 @@
 import { applyBundle } from "../../additions/deploy/apply.ts";
 import type { DeployEvent } from "../../additions/deploy/context.ts";
 import { keyOf, type Manifest, podSpecOf, refOf } from "../../additions/deploy/manifest.ts";
-import type { Applied } from "../../additions/deploy/objects.ts";
+import type { ApplyObjectResult } from "../../additions/deploy/objects.ts";
 import { type Preview, preview } from "../../additions/deploy/preview.ts";
-import { isWorkload } from "../../additions/deploy/record/workloads.ts";
+import { isComposeWorkloadKind } from "../../additions/deploy/record/workloads.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
@@ -14,25 +14,25 @@ import { markDeployedBuilds, recordBuilds } from "./builds/history.ts";
 import { buildWithLocalDocker } from "./builds/local_docker.ts";
 import { withBaseBuilds } from "./builds/selection.ts";
 import { listContainers, specOf } from "./containers.ts";
-import { type ComposeDeployment, checkHost, manifestFilter, replanned } from "./deployment.ts";
-import { checkPreview, reportConfirmed, unconfirmedHazards, withHazardHints } from "./hazards.ts";
-import { releaseHeldPorts } from "./held_ports.ts";
-import { workloadOf } from "./lifecycle.ts";
-import { outdatedContainers, reachableHosts } from "./node_images.ts";
+import { type ComposeDeployment, checkDataNotInUseOnHost, manifestFilter, replanDeployment } from "./deployment.ts";
+import { checkPreview, reportAllowedHazards, unconfirmedHazards, withAllowFlagHints } from "./hazards.ts";
+import { releasePortReservations } from "./held_ports.ts";
+import { workloadNameOf } from "./lifecycle.ts";
+import { outdatedContainers, reachableDockerHosts } from "./node_images.ts";
 import { readNamespace } from "./target.ts";
 
 export interface ProjectApplyOptions {
   readonly isDry: boolean;
   /** Whether to build the services' images (--build). */
-  readonly builds: boolean;
+  readonly shouldBuild: boolean;
   readonly allow: readonly string[] | undefined;
   /** The objects from the non-Compose files on the command line. */
-  readonly others: readonly Manifest[];
+  readonly plainManifests: readonly Manifest[];
   /** Applies `plainManifests`. They are applied before the Compose project, because the project may depend on them. */
-  applyOthers(): Promise<void>;
+  applyPlainManifests(): Promise<void>;
   /** Applies one object according to the command's flags. */
-  write(manifest: Manifest): Promise<Applied>;
-  show(applied: Applied): Promise<void>;
+  write(manifest: Manifest): Promise<ApplyObjectResult>;
+  show(applied: ApplyObjectResult): Promise<void>;
 }
 
 /** Applies a Compose project. Prints any failures, and returns false if an object or a service failed. */
@@ -41,29 +41,30 @@ export async function applyProject(
   planned: ComposeDeployment,
   options: ProjectApplyOptions,
 ): Promise<boolean> {
-  const { allow, isDry, others } = options;
+  const { allow, isDry, plainManifests } = options;
   // With --build, plan again without the cluster-built images, because the local Docker's builds replace them.
-  const deployment = options.builds ? await replanned(cli, planned, {}) : planned;
+  const deployment = options.shouldBuild ? await replanDeployment(cli, planned, {}) : planned;
   const { target, composed, bundle } = deployment;
   const context = await deployContext(cli);
   const isSelected = manifestFilter(deployment);
-  await checkNamespace(cli, target.namespace, others);
-  await checkHost(cli, deployment);
+  await checkNamespace(cli, target.namespace, plainManifests);
+  await checkDataNotInUseOnHost(cli, deployment);
   for (const note of composed.notes) await cli.warn(`note: ${note}`);
   const check = async () => {
     const result = await preview(context, bundle, { only: isSelected, allow });
     // The non-Compose files are not applied yet, and may resolve some of the preview's problems. If there are such
     // files, fail only for a hazard (a risky change that needs --allow). A data-loss hazard does not count if the files
     // define PVCs, because these may supply the missing volume.
-    const hasClaims = others.some(({ kind }) => kind.kind === "PersistentVolumeClaim");
+    const hasClaims = plainManifests.some(({ kind }) => kind.kind === "PersistentVolumeClaim");
     const hasBlockingHazard = unconfirmedHazards(result.hazards, allow).some(
       ({ kind }) => kind !== "data" || !hasClaims,
     );
-    if (others.length === 0 || hasBlockingHazard) checkPreview(result, allow);
+    if (plainManifests.length === 0 || hasBlockingHazard) checkPreview(result, allow);
     return result;
   };
-  const earlyPreview = isDry || others.length > 0 ? await withHazardHints(check(), 2) : undefined;
-  await options.applyOthers();
+  const earlyPreview =
+    isDry || plainManifests.length > 0 ? await withAllowFlagHints(check(), /* hazardExitCode */ 2) : undefined;
+  await options.applyPlainManifests();
   if (isDry) {
     for (const text of earlyPreview?.notes ?? []) await cli.warn(`note: ${text}`);
     for (const manifest of bundle.manifests.filter(isSelected)) {
@@ -76,8 +77,8 @@ export async function applyProject(
   let builtImages: ReadonlyMap<string, PushResult> = new Map();
   const outdatedWorkloads = new Set<string | undefined>();
   const onPreviewed = async (result: Preview) => {
-    await reportConfirmed(cli, result, allow);
-    if (options.builds) {
+    await reportAllowedHazards(cli, result, allow);
+    if (options.shouldBuild) {
       builtImages = await buildWithLocalDocker(cli, withBaseBuilds(composed.builds, deployment.services));
       await recordBuilds(context.api, target, composed.builds, {});
     } else
@@ -87,20 +88,22 @@ export async function applyProject(
         );
     // Starting a pod may pull a newer image for a tag that other services also use. So if any workload
     // changes, check the images of all containers and re-create the outdated services, as `compose up` does.
-    const startsPods = result.changes.some(({ object, action }) => isWorkload(object) && action !== "unchanged");
-    const shouldCheckAllImages = startsPods && (await cli.env.runningNode()) !== undefined;
+    const startsPods = result.changes.some(
+      ({ object, action }) => isComposeWorkloadKind(object) && action !== "unchanged",
+    );
+    const shouldCheckAllImages = startsPods && (await cli.env.runningNodeDataDir()) !== undefined;
     // After a build, find the outdated containers by comparing their images with the nodes' images. The push result is
     // not enough: an image built by the node's own Docker is never pushed.
-    const hosts = shouldCheckAllImages || builtImages.size > 0 ? await reachableHosts(cli) : [];
+    const hosts = shouldCheckAllImages || builtImages.size > 0 ? await reachableDockerHosts(cli) : [];
     const containers = hosts.length === 0 ? [] : await listContainers(cli, target);
     const containersToCheck = containers.filter(
       (container) => shouldCheckAllImages || builtImages.has(specOf(container)?.image ?? ""),
     );
     for (const { container } of await outdatedContainers(hosts, containersToCheck))
-      outdatedWorkloads.add(workloadOf(container));
-    await releaseHeldPorts(cli, bundle.manifests.filter(isSelected));
+      outdatedWorkloads.add(workloadNameOf(container));
+    await releasePortReservations(cli, bundle.manifests.filter(isSelected));
   };
-  const appliedByKey = new Map<string, Applied>();
+  const appliedByKey = new Map<string, ApplyObjectResult>();
   const write = async (manifest: Manifest) => {
     const applied = await options.write(manifest);
     appliedByKey.set(keyOf(refOf(manifest)), applied);
@@ -114,7 +117,7 @@ export async function applyProject(
     return applied && event.action !== "deleted" ? options.show({ ...applied, operation: event.action }) : undefined;
   };
   const mustRecreate = (manifest: Manifest) => outdatedWorkloads.has(manifest.name) || isRebuilt(builtImages, manifest);
-  const result = await withHazardHints(
+  const result = await withAllowFlagHints(
     applyBundle({ ...context, report }, bundle, {
       awaitsReplacement: true,
       only: isSelected,
@@ -124,7 +127,7 @@ export async function applyProject(
       mustRecreate,
       release: { via: "cli" },
     }),
-    2,
+    /* hazardExitCode */ 2,
   );
   if (composed.builds.length > 0) await markDeployedBuilds(context.api, target);
   const orphans = result.preview.changes.filter(({ action }) => action === "orphan");

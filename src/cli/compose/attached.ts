@@ -4,20 +4,20 @@ import { ExitError } from "../errors.ts";
 import { type Container, findServices, listContainers } from "./containers.ts";
 import { haveAllExited } from "./lifecycle.ts";
 import { type LogOptions, LogPrinter } from "./log_lines.ts";
-import { changeServices } from "./stop_start.ts";
-import type { Target } from "./target.ts";
+import { stopOrStartServices } from "./stop_start.ts";
+import type { TargetProject } from "./target.ts";
 
-export interface Attachment {
+export interface AttachOptions {
   /** The Kubernetes object names of the services to stop when the command ends. */
   readonly services: readonly string[];
   /** The Kubernetes object names of the services whose logs are printed. */
-  readonly attached: readonly string[];
+  readonly loggedServices: readonly string[];
   readonly logs: LogOptions;
   readonly abortOn: "exit" | "failure" | undefined;
   readonly exitCodeFrom: string | undefined;
 }
 
-const interruptedCode = 130;
+const sigintExitCode = 130;
 
 /**
  * Calls `start` to apply the project, and streams the logs until the services exit or the user presses Ctrl-C. If
@@ -25,12 +25,12 @@ const interruptedCode = 130;
  */
 export async function runAttached(
   cli: Cli,
-  target: Target,
-  attachment: Attachment,
+  target: TargetProject,
+  options: AttachOptions,
   start: (signal: AbortSignal) => Promise<void>,
 ): Promise<void> {
-  const { services, abortOn, exitCodeFrom } = attachment;
-  const { nameOf } = await findServices(cli, target, []);
+  const { services, abortOn, exitCodeFrom } = options;
+  const { composeNameOf } = await findServices(cli, target, []);
   const previouslyStoppedIds = (await listContainers(cli, target))
     .filter(({ state }) => state !== "running")
     .map(({ id }) => id);
@@ -40,12 +40,12 @@ export async function runAttached(
     stopListening?.();
     interrupt.abort();
   });
-  const selected = new Set(attachment.attached);
+  const selected = new Set(options.loggedServices);
   const printer = new LogPrinter(
     cli,
     target,
-    { nameOf, selected },
-    { ...attachment.logs, sinceMs: cli.env.clock.now() },
+    { composeNameOf, selected },
+    { ...options.logs, sinceMs: cli.env.clock.now() },
   );
   printer.ignore(previouslyStoppedIds);
   const exitCodes = new Map<string, number>();
@@ -86,8 +86,8 @@ export async function runAttached(
   );
   const { workloads } = await findServices(cli, target, []);
   const workloadsToStop = workloads.filter(({ name }) => services.includes(name));
-  await changeServices(cli, target, { action: "stop", workloads: workloadsToStop });
-  if (abortingContainer === undefined) throw new ExitError(interruptedCode);
+  await stopOrStartServices(cli, target, { action: "stop", workloads: workloadsToStop });
+  if (abortingContainer === undefined) throw new ExitError(sigintExitCode);
   // If the service did not exit by itself, report 143, the exit code for SIGTERM.
   throw new ExitError(exitCodes.get(exitCodeFrom ?? abortingContainer.name) ?? 143);
 }

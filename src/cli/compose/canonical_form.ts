@@ -2,7 +2,7 @@
 import { parseEnvFile, parseRawEnvFile } from "../../additions/compose/env_file.ts";
 import type { Project, ProjectFiles } from "../../additions/compose/project.ts";
 import { readService, type ServiceSpec } from "../../additions/compose/service_spec.ts";
-import type { Tree } from "../../additions/compose/short_syntax.ts";
+import type { YamlMapping } from "../../additions/compose/short_syntax.ts";
 import { isRecord } from "../../lib/record.ts";
 
 export const serviceSpec = ({ services }: Project, name: string) => readService(name, services[name] ?? {}, () => {});
@@ -25,7 +25,7 @@ export async function environmentOf(project: Project, files: ProjectFiles, spec:
     const parse = format === "raw" ? parseRawEnvFile : parseEnvFile;
     fileVariables = {
       ...fileVariables,
-      ...parse((await files.readText(path)) ?? "", path, interpolationVariables, { earlier: fileVariables }),
+      ...parse((await files.readText(path)) ?? "", path, interpolationVariables, { earlierValues: fileVariables }),
     };
   }
   const all: Record<string, string | null> = { ...fileVariables, ...Object.fromEntries(inlineVariables) };
@@ -33,21 +33,21 @@ export async function environmentOf(project: Project, files: ProjectFiles, spec:
 }
 
 /** Returns the name that Docker Compose gives to one of the project's volumes or networks. */
-export function dockerName({ name }: Project, key: string, entry: Tree): string {
+export function dockerName({ name }: Project, key: string, entry: YamlMapping): string {
   const externalName = isRecord(entry.external) ? entry.external.name : undefined;
   return String(entry.name ?? externalName ?? (entry.external ? key : `${name}_${key}`));
 }
 
 const mapValues = <T>(tree: Readonly<Record<string, T>>, change: (value: T, key: string) => unknown) =>
   Object.fromEntries(Object.entries(tree).map(([key, value]) => [key, change(value, key)]));
-const listOf = (value: unknown): Tree[] => (Array.isArray(value) ? value.filter(isRecord) : []);
+const listOf = (value: unknown): YamlMapping[] => (Array.isArray(value) ? value.filter(isRecord) : []);
 const isEmpty = (value: unknown) => value === null || (typeof value === "object" && Object.keys(value).length === 0);
 
-async function canonicalService(project: Project, files: ProjectFiles, name: string): Promise<Tree> {
+async function canonicalService(project: Project, files: ProjectFiles, name: string): Promise<YamlMapping> {
   const { env_file: _, ...definition } = project.services[name] ?? {};
   const spec = serviceSpec(project, name);
   const { build, healthcheck, networks, depends_on: dependencies } = definition;
-  const service: Tree = {
+  const service: YamlMapping = {
     ...definition,
     ...(isRecord(build)
       ? { build: { ...(build.dockerfile_inline ? {} : { dockerfile: "Dockerfile" }), ...build } }
@@ -80,13 +80,14 @@ async function canonicalService(project: Project, files: ProjectFiles, name: str
   return sortByKey(Object.fromEntries(Object.entries(service).filter(isKept)));
 }
 
-const sortByKey = (tree: Tree): Tree => Object.fromEntries(Object.entries(tree).sort(([a], [b]) => (a < b ? -1 : 1)));
+const sortByKey = (tree: YamlMapping): YamlMapping =>
+  Object.fromEntries(Object.entries(tree).sort(([a], [b]) => (a < b ? -1 : 1)));
 
 export interface CanonicalForm {
   readonly name: string;
-  readonly services: Tree;
-  readonly networks?: Tree;
-  readonly volumes?: Tree;
+  readonly services: YamlMapping;
+  readonly networks?: YamlMapping;
+  readonly volumes?: YamlMapping;
 }
 
 /**
@@ -98,13 +99,16 @@ export async function canonicalForm(
   files: ProjectFiles,
   names: readonly string[],
 ): Promise<CanonicalForm> {
-  const services: Record<string, Tree> = {};
+  const services: Record<string, YamlMapping> = {};
   for (const name of names.toSorted()) services[name] = await canonicalService(project, files, name);
   const sections = (["networks", "volumes", "secrets", "configs"] as const).flatMap((section) => {
     const used = Object.values(services).flatMap(({ [section]: value }) =>
       isRecord(value) ? Object.keys(value) : listOf(value).map(({ source }) => source),
     );
-    const declared: Record<string, Tree> = { ...(section === "networks" ? { default: {} } : {}), ...project[section] };
+    const declared: Record<string, YamlMapping> = {
+      ...(section === "networks" ? { default: {} } : {}),
+      ...project[section],
+    };
     const usedEntries = Object.fromEntries(Object.entries(declared).filter(([key]) => used.includes(key)));
     const entriesWithNames = mapValues(usedEntries, (entry, key) => ({
       name: dockerName(project, key, entry),

@@ -1,22 +1,22 @@
 /** Builds the rows of `wherry compose ps`, using the same field names and wording as Docker Compose. */
 
 import { isFinished, isStopped } from "../../additions/deploy/execute/stopped.ts";
-import { closedTarget } from "../../additions/deploy/record/exposure.ts";
+import { closedTargetPort } from "../../additions/deploy/record/exposure.ts";
 import { publishedPortsOf } from "../../additions/wherry_api/networking/held_ports.ts";
 import { composeServiceLabel } from "../../additions/wherry_api/storage/image_volumes.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { type Container, healthOf, type Services, specOf } from "./containers.ts";
-import { workloadOf } from "./lifecycle.ts";
+import { type Container, healthOf, type ServiceSelection, specOf } from "./containers.ts";
+import { workloadNameOf } from "./lifecycle.ts";
 import { startPeriodMs } from "./readiness.ts";
-import type { Target } from "./target.ts";
+import type { TargetProject } from "./target.ts";
 import { containersIn, serviceNamesIn } from "./workload_fields.ts";
 
 /** The data needed to build a project's rows. `services` describes its Compose services. */
 export interface RowContext {
-  readonly target: Target;
-  readonly services: Services;
-  readonly published: readonly Observed<Service>[];
+  readonly target: TargetProject;
+  readonly services: ServiceSelection;
+  readonly kubernetesServices: readonly Observed<Service>[];
   readonly nowMs: number;
   /** Whether to truncate commands and container IDs. */
   readonly isShortened: boolean;
@@ -45,22 +45,22 @@ function statusOf({ state, exitCode, sinceMs, reason }: Container, health: strin
   return `${state === "exited" ? "Exited" : "Restarting"} (${exitCode ?? reason}) ${age} ago`;
 }
 
-export function publishersOf({ published }: Pick<RowContext, "published">, container: Container) {
+export function portMappingsOf({ kubernetesServices }: Pick<RowContext, "kubernetesServices">, container: Container) {
   const publisher = (URL: string, TargetPort: number, PublishedPort: number, protocol = "TCP") => ({
     URL,
     TargetPort,
     PublishedPort,
     Protocol: protocol.toLowerCase(),
   });
-  const numberOf = (target: unknown) =>
+  const portNumberOf = (target: unknown) =>
     container.pod.spec.containers.flatMap(({ ports = [] }) => ports).find(({ name }) => name === target)
       ?.containerPort ?? Number(target);
   // Index 0 marks a one-off container of `compose run`, which no Service routes to.
-  const loadBalancerPorts = (container.index === 0 ? [] : published)
+  const loadBalancerPorts = (container.index === 0 ? [] : kubernetesServices)
     .filter(({ spec }) => spec.type === "LoadBalancer" && spec.selector?.[composeServiceLabel] === container.name)
     .flatMap(publishedPortsOf)
-    .filter(({ targetPort }) => targetPort !== closedTarget)
-    .map(({ port, targetPort, protocol }) => publisher("0.0.0.0", numberOf(targetPort), port, protocol));
+    .filter(({ targetPort }) => targetPort !== closedTargetPort)
+    .map(({ port, targetPort, protocol }) => publisher("0.0.0.0", portNumberOf(targetPort), port, protocol));
   const hostPorts = (specOf(container)?.ports ?? []).flatMap(({ hostIP, hostPort, containerPort, protocol }) =>
     hostPort ? [publisher(hostIP || "0.0.0.0", containerPort, hostPort, protocol)] : [],
   );
@@ -73,7 +73,7 @@ export function containerRow(context: RowContext, container: Container) {
   const spec = specOf(container);
   const command = [...(spec?.command ?? []), ...(spec?.args ?? [])].join(" ").replaceAll(/\s/g, " ");
   const health = healthOf(container, nowMs, startPeriodMs(target, name));
-  const publishers = publishersOf(context, container);
+  const publishers = portMappingsOf(context, container);
   const createdAt = pod.metadata.creationTimestamp ?? "";
   return {
     Command: JSON.stringify(isShortened && command.length > 20 ? `${command.slice(0, 19)}…` : command),
@@ -92,7 +92,7 @@ export function containerRow(context: RowContext, container: Container) {
     Project: target.name,
     Publishers: publishers,
     RunningFor: `${dockerDuration(nowMs - Date.parse(createdAt))} ago`,
-    Service: services.nameOf(name),
+    Service: services.composeNameOf(name),
     State: state,
     Status: statusOf(container, health, nowMs),
   };
@@ -104,7 +104,7 @@ export function rowsForServicesWithoutPods(
   containers: readonly Container[],
 ): Row[] {
   return services.workloads
-    .filter(({ name }) => !containers.some((entry) => workloadOf(entry) === name))
+    .filter(({ name }) => !containers.some((entry) => workloadNameOf(entry) === name))
     .flatMap((workload) => {
       const { object } = workload;
       const hasExited = isStopped(object) || isFinished(object);
@@ -117,7 +117,7 @@ export function rowsForServicesWithoutPods(
           Namespace: target.namespace,
           Project: target.name,
           RunningFor: `${dockerDuration(nowMs - Date.parse(object.metadata?.creationTimestamp ?? ""))} ago`,
-          Service: services.nameOf(name),
+          Service: services.composeNameOf(name),
           State: hasExited ? "exited" : "created",
           Status: hasExited ? "Stopped" : "Created (no pod)",
         }),

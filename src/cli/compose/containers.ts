@@ -11,8 +11,8 @@ import { dnsAliasesOf } from "../../kinds/core/service/annotations.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { Cli } from "../cli.ts";
-import { checkServices } from "./definition.ts";
-import { listObjects, type ProjectObject, projectSelector, type Target, workloadKinds } from "./target.ts";
+import { checkServicesExist } from "./definition.ts";
+import { listObjects, type ProjectObject, projectSelector, type TargetProject, workloadKinds } from "./target.ts";
 import { serviceNamesIn } from "./workload_fields.ts";
 
 export type ContainerState = "created" | "running" | "restarting" | "removing" | "exited";
@@ -42,12 +42,12 @@ export interface Container {
 export function containersOf(pods: readonly Observed<Pod>[]): Container[] {
   const terminatingRank = ({ metadata, status }: Observed<Pod>) =>
     Number(metadata.deletionTimestamp !== undefined || status.phase === "Failed");
-  const ageKey = (pod: Observed<Pod>) =>
+  const sortKey = (pod: Observed<Pod>) =>
     `${terminatingRank(pod)} ${pod.metadata.creationTimestamp} ${pod.metadata.name}`;
   const counts = new Map<string, number>();
   return pods
     .filter(({ metadata }) => metadata.labels?.[oneOffLabel] === undefined)
-    .toSorted((a, b) => (ageKey(a) < ageKey(b) ? -1 : 1))
+    .toSorted((a, b) => (sortKey(a) < sortKey(b) ? -1 : 1))
     .flatMap((pod) => {
       const serviceName = pod.metadata.labels?.[composeServiceLabel];
       return serviceNamesIn({ metadata: { name: serviceName }, spec: { template: pod } }).map((name) => {
@@ -96,7 +96,7 @@ export const specOf = ({ pod, name }: Container) =>
  * How long an image's built-in HEALTHCHECK may take to pass. A fixed value, because the check's settings are not in the
  * pod spec.
  */
-const imageCheckMs = 300_000;
+const imageHealthCheckTimeoutMs = 300_000;
 
 /**
  * Returns the health status as Docker would report it. Empty if the container is not running, or is ready and has no
@@ -112,17 +112,18 @@ export function healthOf(
   if (container.isReady) return probe === undefined ? "" : "healthy";
   const { periodSeconds = 10, failureThreshold = 3, timeoutSeconds = 1 } = probe ?? {};
   // Add a margin, because a check may run until its timeout and the pod status is updated with a delay.
-  const checksMs = probe === undefined ? imageCheckMs : (periodSeconds * failureThreshold + timeoutSeconds + 5) * 1000;
+  const checksMs =
+    probe === undefined ? imageHealthCheckTimeoutMs : (periodSeconds * failureThreshold + timeoutSeconds + 5) * 1000;
   return nowMs - container.sinceMs > startPeriodMs + checksMs ? "unhealthy" : "starting";
 }
 
-export async function listContainers(cli: Cli, { name, namespace }: Target): Promise<Container[]> {
+export async function listContainers(cli: Cli, { name, namespace }: TargetProject): Promise<Container[]> {
   const { api } = await cli.session();
   return containersOf(await readList(api, podKind, namespace, { labelSelector: projectSelector(name) }));
 }
 
 /** Lists the one-off containers that `compose run` created. Each is named after its service. */
-export async function listOneOffs(cli: Cli, { name, namespace }: Target): Promise<Container[]> {
+export async function listOneOffContainers(cli: Cli, { name, namespace }: TargetProject): Promise<Container[]> {
   const { api } = await cli.session();
   const pods = await readList(api, podKind, namespace, { labelSelector: `${projectSelector(name)},${oneOffLabel}` });
   return pods.map((pod) => containerOf(pod, pod.metadata.labels?.[oneOffLabel] ?? "", 0));
@@ -131,7 +132,7 @@ export async function listOneOffs(cli: Cli, { name, namespace }: Target): Promis
 /** Lists a service's running containers. Throws if there are none. `index` selects one replica. */
 export async function runningContainers(
   cli: Cli,
-  target: Target,
+  target: TargetProject,
   service: string,
   index: number | undefined,
 ): Promise<[Container, ...Container[]]> {
@@ -146,10 +147,10 @@ export async function runningContainers(
 }
 
 /** A project's workloads in the cluster, and the services that a command selects. */
-export interface Services {
+export interface ServiceSelection {
   readonly workloads: readonly ProjectObject[];
   /** Maps a service's Kubernetes object name to its name in the Compose file. */
-  nameOf(objectName: string): string;
+  composeNameOf(objectName: string): string;
   /** The object names of the requested services, or of all services if none was named. */
   readonly selected: ReadonlySet<string>;
   readonly selectedWorkloads: readonly ProjectObject[];
@@ -162,10 +163,10 @@ export interface Services {
  */
 export async function findServices(
   cli: Cli,
-  target: Target,
-  wanted: readonly string[],
+  target: TargetProject,
+  requestedNames: readonly string[],
   { isLimitedToFile = false } = {},
-): Promise<Services> {
+): Promise<ServiceSelection> {
   const { definition } = target;
   const objects = await listObjects(cli, target, [...workloadKinds, serviceKind]);
   const workloads = objects.filter(({ kind }) => kind !== serviceKind);
@@ -175,14 +176,14 @@ export async function findServices(
     dnsAliasesOf({ metadata: object.metadata ?? {} }).filter((alias) => /[a-z\d]/.test(alias)),
   );
   const declaredNames = Object.keys(definition?.fullProject.services ?? {});
-  const nameOf = (name: string) =>
+  const composeNameOf = (name: string) =>
     [...declaredNames, ...aliases].find((candidate) => objectName(candidate) === name) ?? name;
-  checkServices(wanted, [...declaredNames, ...deployedNames, ...deployedNames.map(nameOf)]);
+  checkServicesExist(requestedNames, [...declaredNames, ...deployedNames, ...deployedNames.map(composeNameOf)]);
   const defaultNames =
-    isLimitedToFile && definition ? Object.keys((await definition.enabled()).services) : deployedNames;
-  const selected = new Set((wanted.length > 0 ? wanted : defaultNames).map(objectName));
+    isLimitedToFile && definition ? Object.keys((await definition.enabledProject()).services) : deployedNames;
+  const selected = new Set((requestedNames.length > 0 ? requestedNames : defaultNames).map(objectName));
   const selectedWorkloads = workloads.filter(({ object }) =>
     serviceNamesIn(object).some((candidate) => selected.has(candidate)),
   );
-  return { workloads, nameOf, selected, selectedWorkloads };
+  return { workloads, composeNameOf, selected, selectedWorkloads };
 }

@@ -12,7 +12,7 @@ import { absolutePath, directoryOf } from "../path.ts";
 import { projectFiles } from "./files.ts";
 import type { ProjectFlags } from "./project_flags.ts";
 
-export interface Definition {
+export interface ProjectDefinition {
   readonly name: string;
   /**
    * The project name before Compose's normalisation, such as My.App. `wherry apply` uses this name for a new project.
@@ -24,14 +24,14 @@ export interface Definition {
   /** The project with the services of all profiles. */
   readonly fullProject: Project;
   /** Returns the project with the enabled profiles plus the profiles of `services`. Throws if a service is unknown. */
-  enabled(services?: readonly string[]): Promise<Project>;
+  enabledProject(services?: readonly string[]): Promise<Project>;
   /** Reads the project again under another name. */
-  renamed(name: string): Promise<Definition>;
+  renamed(name: string): Promise<ProjectDefinition>;
   /** The contents of the files in `paths`. */
   readonly texts: readonly string[];
   /** The generated values of variables such as SERVICE_PASSWORD_DB. They are stored in the cluster on deploy. */
   readonly generated: Readonly<Record<string, string>>;
-  withGenerated(values: Definition["generated"]): Promise<Definition>;
+  withGenerated(values: ProjectDefinition["generated"]): Promise<ProjectDefinition>;
   /** The flags that an earlier `wherry deploy` saved. They were applied when the files were read. */
   readonly settings?: SavedSettings | undefined;
   /**
@@ -41,7 +41,7 @@ export interface Definition {
   readonly projectWith?: (images: BuiltImages) => Project;
 }
 
-type DefinitionOptions = Omit<ProjectOptions, "files"> & Pick<Definition, "settings">;
+type DefinitionOptions = Omit<ProjectOptions, "files"> & Pick<ProjectDefinition, "settings">;
 
 /** A project's Compose files, before they are parsed. */
 export interface ProjectSources {
@@ -64,7 +64,7 @@ export const noFileError = () =>
   );
 
 /** Finds and reads the project's files. Returns undefined if no file is named and none is found. */
-export async function findDefinition(cli: Cli, flags: ProjectFlags): Promise<Definition | undefined> {
+export async function findDefinition(cli: Cli, flags: ProjectFlags): Promise<ProjectDefinition | undefined> {
   const found = await findSources(cli, flags);
   return found && readDefinition(cli, found.sources, found.options, found.name);
 }
@@ -82,7 +82,7 @@ export async function findSources(cli: Cli, flags: ProjectFlags): Promise<Projec
     for (const path of envFiles ?? [`${searchDirectory}/.env`])
       Object.assign(
         earlyVariables,
-        parseEnvFile((await files.readText(path)) ?? "", path, shell, { earlier: earlyVariables }),
+        parseEnvFile((await files.readText(path)) ?? "", path, shell, { earlierValues: earlyVariables }),
       );
   const { COMPOSE_FILE: composeFileList, COMPOSE_PATH_SEPARATOR: separator } = { ...earlyVariables, ...shell };
   const paths =
@@ -107,7 +107,7 @@ export async function findSources(cli: Cli, flags: ProjectFlags): Promise<Projec
  * Reads enough of the project to find it in the cluster. A missing required variable is not an error yet, because its
  * value may be saved in the cluster. In that case, the result has the project's name but no services.
  */
-export async function readForLookup(cli: Cli, { sources, options, name }: ProjectSources): Promise<Definition> {
+export async function readForLookup(cli: Cli, { sources, options, name }: ProjectSources): Promise<ProjectDefinition> {
   try {
     return await readDefinition(cli, sources, options, name);
   } catch (error) {
@@ -127,8 +127,8 @@ export async function readDefinition(
   sources: readonly Source[],
   { settings, ...options }: DefinitionOptions,
   chosenName?: string,
-  generated: Definition["generated"] = {},
-): Promise<Definition> {
+  generated: ProjectDefinition["generated"] = {},
+): Promise<ProjectDefinition> {
   const environment = { ...options.environment, ...settings?.variables, ...generated };
   const read = (name: string | undefined, profiles: readonly string[]) =>
     readProject(sources, {
@@ -139,15 +139,15 @@ export async function readDefinition(
       files: projectFiles(cli),
     });
 
-  async function buildDefinition(name: string, givenName = name, overriddenName?: string): Promise<Definition> {
+  async function buildDefinition(name: string, givenName = name, overriddenName?: string): Promise<ProjectDefinition> {
     const fullProject = await read(name, ["*"]);
-    const enabled = (services: readonly string[] = []) => {
-      checkServices(services, Object.keys(fullProject.services));
+    const enabledProject = (services: readonly string[] = []) => {
+      checkServicesExist(services, Object.keys(fullProject.services));
       return read(name, [...options.profiles, ...services.flatMap((service) => profilesOf(fullProject, service))]);
     };
     const paths = sources.map(({ path }) => path);
     return {
-      ...{ name, givenName, overriddenName, paths, fullProject, enabled, generated, settings },
+      ...{ name, givenName, overriddenName, paths, fullProject, enabledProject, generated, settings },
       texts: sources.map(({ text }) => text),
       renamed: (other) => buildDefinition(other),
       withGenerated: (values) => readDefinition(cli, sources, { ...options, settings }, name, values),
@@ -161,13 +161,13 @@ export async function readDefinition(
   return buildDefinition(name, initialProject.name, initialProject.formerName);
 }
 
-export async function requireDefinition(cli: Cli, flags: ProjectFlags): Promise<Definition> {
+export async function requireDefinition(cli: Cli, flags: ProjectFlags): Promise<ProjectDefinition> {
   const definition = await findDefinition(cli, flags);
   if (definition === undefined) throw noFileError();
   return definition;
 }
 
-export function checkServices(wanted: readonly string[], knownServices: readonly string[]): void {
+export function checkServicesExist(wanted: readonly string[], knownServices: readonly string[]): void {
   const unknown = wanted.find((service) => !knownServices.includes(service));
   if (unknown !== undefined) throw new Error(`no such service: ${unknown}`);
 }

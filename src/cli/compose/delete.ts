@@ -11,10 +11,17 @@ import { readLines } from "../../client/rest/watch.ts";
 import { abortAfter } from "../../env/clock.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
-import { listOneOffs } from "./containers.ts";
+import { listOneOffContainers } from "./containers.ts";
 import type { ComposeDeployment } from "./deployment.ts";
-import { withHazardHints } from "./hazards.ts";
-import { checkRemoval, deletedObjectsOf, isClaim, noteKeptVolumes, remove, removeOneOffs } from "./take_down.ts";
+import { withAllowFlagHints } from "./hazards.ts";
+import {
+  checkRemoval,
+  deletedObjectsOf,
+  isClaim,
+  noteKeptVolumes,
+  performRemoval,
+  removeOneOffContainers,
+} from "./take_down.ts";
 
 export interface ProjectDeleteOptions {
   /** Whether to delete the volumes too. If undefined, the user is prompted when stdin is a terminal. */
@@ -37,18 +44,18 @@ export async function deleteProject(
   const { target, composed } = deployment;
   const context = await deployContext(cli);
   const declaredMounts = composed.services.flatMap(({ mounts }) => mounts);
-  const base: RemovalRequest = {
+  const baseRequest: RemovalRequest = {
     namespace: target.namespace,
     project: target.name,
     declaredMounts,
     allow: options.allow,
   };
-  const claims = deletedObjectsOf(await previewRemoval(context, { ...base, volumes: true })).filter(isClaim);
+  const claims = deletedObjectsOf(await previewRemoval(context, { ...baseRequest, volumes: true })).filter(isClaim);
   const names = claims.map(({ name }) => name).join(", ");
   const volumes = options.volumes ?? (claims.length > 0 && (await confirmVolumeDeletion(cli, names)));
-  const request = { ...base, volumes };
+  const request = { ...baseRequest, volumes };
   // Exit with code 2 if a hazard was not accepted.
-  const objectsToDelete = deletedObjectsOf(await withHazardHints(checkRemoval(cli, request), 2));
+  const objectsToDelete = deletedObjectsOf(await withAllowFlagHints(checkRemoval(cli, request), 2));
   if (!volumes && claims.length > 0)
     await cli.warn(`volumes were not deleted: ${names} (use --volumes to delete them)`);
   if (options.isDry) {
@@ -58,10 +65,10 @@ export async function deleteProject(
   const report = (event: DeployEvent) => (event.type === "object" ? options.show(event.object) : context.report(event));
   const timeout = options.timeoutMs > 0 ? abortAfter(context.clock, options.timeoutMs) : undefined;
   try {
-    await removeOneOffs(cli, await listOneOffs(cli, target));
+    await removeOneOffContainers(cli, await listOneOffContainers(cli, target));
     await noteKeptVolumes(
       cli,
-      await remove({ ...context, report, signal: timeout?.signal }, request, options.graceSeconds),
+      await performRemoval({ ...context, report, signal: timeout?.signal }, request, options.graceSeconds),
     );
   } catch (error) {
     if (!timeout?.signal.aborted) throw error;

@@ -5,18 +5,18 @@
 import type { BuiltImages } from "../../additions/compose/context.ts";
 import type { DomainOptions } from "../../additions/compose/domain.ts";
 import { objectName } from "../../additions/compose/names.ts";
-import { namespaceProject } from "../../additions/compose/namespace.ts";
-import { type Composed, type ConversionOptions, composedObjects } from "../../additions/compose/objects.ts";
+import { projectOfNamespace } from "../../additions/compose/namespace.ts";
+import { type ConversionOptions, type ConvertedProject, projectToObjects } from "../../additions/compose/objects.ts";
 import type { Project } from "../../additions/compose/project.ts";
 import { inactiveGuests, withRunningGuests } from "../../additions/compose/selection.ts";
 import { type ApplyBundleOptions, type ApplyResult, applyBundle } from "../../additions/deploy/apply.ts";
 import { type Bundle, composeBundle, implicitNamespace } from "../../additions/deploy/bundle.ts";
-import { runningServices } from "../../additions/deploy/compose/running_services.ts";
+import { deployedServiceNames } from "../../additions/deploy/compose/running_services.ts";
 import type { DeployContext } from "../../additions/deploy/context.ts";
 import type { Manifest } from "../../additions/deploy/manifest.ts";
 import { belongsToAny } from "../../additions/deploy/plan/usage.ts";
 import { type Preview, preview } from "../../additions/deploy/preview.ts";
-import { isWorkload } from "../../additions/deploy/record/workloads.ts";
+import { isComposeWorkloadKind } from "../../additions/deploy/record/workloads.ts";
 import { settingsSecret } from "../../additions/deploy/saved_settings.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { readList } from "../../client/rest/object.ts";
@@ -29,16 +29,16 @@ import { currentImages, markDeployedBuilds, readBuildHistory } from "./builds/hi
 import { findListeningWorkloads } from "./builds/listening.ts";
 import { buildsOf } from "./builds/selection.ts";
 import { localDirectories, projectFiles } from "./files.ts";
-import { checkPreview, reportConfirmed, withHazardHints } from "./hazards.ts";
-import { releaseHeldPorts } from "./held_ports.ts";
+import { checkPreview, reportAllowedHazards, withAllowFlagHints } from "./hazards.ts";
+import { releasePortReservations } from "./held_ports.ts";
 import { checkNotWrittenByDocker } from "./import/docker_project.ts";
 import { checkNoImportInProgress } from "./import/record.ts";
-import { type DefinedTarget, projectExists, readNamespace } from "./target.ts";
+import { projectExists, readNamespace, type TargetWithFiles } from "./target.ts";
 import { serviceNamesIn } from "./workload_fields.ts";
 
 /** A plan for applying services. It is unrelated to the Kubernetes kind Deployment. */
 export interface ComposeDeployment {
-  readonly target: DefinedTarget;
+  readonly target: TargetWithFiles;
   readonly project: Project;
   /** The services to apply, by their names in the Compose file. */
   readonly services: readonly string[];
@@ -46,7 +46,7 @@ export interface ComposeDeployment {
   readonly images: BuiltImages;
   /** The log of the builds that this command has run. It is stored with the release. */
   readonly buildLog?: string | undefined;
-  readonly composed: Composed;
+  readonly composed: ConvertedProject;
   readonly bundle: Bundle;
   /** The workloads of the services to apply. */
   readonly workloads: readonly Manifest[];
@@ -55,7 +55,7 @@ export interface ComposeDeployment {
 }
 
 export const convertProject = (cli: Cli, project: Project, options: ConversionOptions = {}) =>
-  composedObjects(project, { files: projectFiles(cli), directories: localDirectories(cli) }, options);
+  projectToObjects(project, { files: projectFiles(cli), directories: localDirectories(cli) }, options);
 
 /**
  * Plans the deployment of `services`. The whole project is converted, because a service's objects depend on the other
@@ -63,7 +63,7 @@ export const convertProject = (cli: Cli, project: Project, options: ConversionOp
  */
 export async function planDeployment(
   cli: Cli,
-  target: DefinedTarget,
+  target: TargetWithFiles,
   project: Project,
   services: readonly string[],
   options: Pick<ConversionOptions, "isLenient" | "images"> = {},
@@ -71,7 +71,7 @@ export async function planDeployment(
   const { api } = await cli.session();
   // A "guest" is a service that runs as a sidecar in another service's pod.
   const hasInactiveSidecars = inactiveGuests(project).length > 0;
-  const runningServiceNames = hasInactiveSidecars ? await runningServices(api, target.name, target.namespace) : [];
+  const runningServiceNames = hasInactiveSidecars ? await deployedServiceNames(api, target.name, target.namespace) : [];
   const withSidecars = withRunningGuests(project, runningServiceNames);
   const builds = buildsOf(withSidecars);
   const images =
@@ -96,7 +96,7 @@ export async function planDeployment(
   };
   const names = services.map(objectName);
   const workloads = bundle.manifests.filter(
-    ({ object }) => isWorkload(object) && serviceNamesIn(object).some((name) => names.includes(name)),
+    ({ object }) => isComposeWorkloadKind(object) && serviceNamesIn(object).some((name) => names.includes(name)),
   );
   return { target, project, services, images, composed, bundle, workloads };
 }
@@ -104,7 +104,7 @@ export async function planDeployment(
 /**
  * Returns the domain that `wherry deploy` saved. Returns no domain if the service behind it is in a disabled profile.
  */
-function savedDomain({ settings, fullProject }: DefinedTarget["definition"], project: Project): DomainOptions {
+function savedDomain({ settings, fullProject }: TargetWithFiles["definition"], project: Project): DomainOptions {
   if (!settings?.host) return {};
   const { host, hostService, port, tls } = settings;
   if (hostService === undefined) return { host, port, tls };
@@ -113,7 +113,7 @@ function savedDomain({ settings, fullProject }: DefinedTarget["definition"], pro
 }
 
 /** Plans the same workloads again, with other images (default: the services' current images). */
-export async function replanned(
+export async function replanDeployment(
   cli: Cli,
   deployment: ComposeDeployment,
   images?: BuiltImages,
@@ -139,7 +139,7 @@ export function withReplicas(project: Project, counts: ReadonlyMap<string, numbe
  * workload.
  */
 export function manifestFilter({ bundle, workloads, alsoApplies }: ComposeDeployment): (manifest: Manifest) => boolean {
-  const all = bundle.manifests.map(({ object }) => object).filter(isWorkload);
+  const all = bundle.manifests.map(({ object }) => object).filter(isComposeWorkloadKind);
   const chosen = workloads.map(({ object }) => object);
   return (manifest) =>
     belongsToAny(manifest.object, chosen) || !belongsToAny(manifest.object, all) || alsoApplies?.(manifest) === true;
@@ -149,8 +149,11 @@ export function manifestFilter({ bundle, workloads, alsoApplies }: ComposeDeploy
  * Throws if an unfinished `wherry compose import` or a Docker Compose container on this host is using the project's
  * data. The regular deploy checks cannot detect either case.
  */
-export async function checkHost(cli: Cli, { target, composed, workloads }: ComposeDeployment): Promise<void> {
-  await withHazardHints(checkNoImportInProgress(cli, target));
+export async function checkDataNotInUseOnHost(
+  cli: Cli,
+  { target, composed, workloads }: ComposeDeployment,
+): Promise<void> {
+  await withAllowFlagHints(checkNoImportInProgress(cli, target));
   const directories = composed.services
     .filter(({ workload }) => workloads.some(({ name }) => name === workload))
     .flatMap(({ mounts }) => mounts)
@@ -162,7 +165,7 @@ export async function checkHost(cli: Cli, { target, composed, workloads }: Compo
  * Throws if a new project would get a namespace that is already used for something else. By default, the namespace is
  * named after the project.
  */
-export async function checkOwnNamespace(cli: Cli, target: DefinedTarget): Promise<void> {
+export async function checkNamespaceIsFree(cli: Cli, target: TargetWithFiles): Promise<void> {
   const { name, namespace } = target;
   const { api } = await cli.session();
   const namespaceObject = await readNamespace(cli, namespace);
@@ -173,7 +176,7 @@ export async function checkOwnNamespace(cli: Cli, target: DefinedTarget): Promis
     !(await projectExists(cli, target))
   ) {
     const { labels, annotations } = namespaceObject.metadata ?? {};
-    const owner = namespaceProject({ labels: labels ?? {}, annotations: annotations ?? {} });
+    const owner = projectOfNamespace({ labels: labels ?? {}, annotations: annotations ?? {} });
     const belongsToProject = owner !== undefined && objectName(owner) === objectName(name);
     if (!belongsToProject && (owner !== undefined || (await readList(api, podKind, namespace)).length > 0))
       throw new Error(
@@ -188,14 +191,14 @@ export async function checkDeployment(
   deployment: ComposeDeployment,
   options: DeployOptions = {},
 ): Promise<Preview> {
-  await checkOwnNamespace(cli, deployment.target);
+  await checkNamespaceIsFree(cli, deployment.target);
   const context = await deployContext(cli);
   const check = async () => {
     const result = await preview(context, deployment.bundle, { ...options, only: manifestFilter(deployment) });
     checkPreview(result, options.allow);
     return result;
   };
-  return withHazardHints(check());
+  return withAllowFlagHints(check());
 }
 
 export async function ensureNamespace(cli: Cli, { target, bundle }: ComposeDeployment): Promise<void> {
@@ -227,7 +230,7 @@ export async function composeContext(cli: Cli, recreated: ReadonlySet<string> = 
     if (event.type !== "object") return context.report(event);
     const { object, action } = event;
     const isRecreated = recreated.has(object.name) && (action === "configured" || action === "unchanged");
-    if (isWorkload(object))
+    if (isComposeWorkloadKind(object))
       return cli.warn(` Service ${object.name} ${isRecreated ? "Recreated" : actionLabels[action]}`);
     const noun = { PersistentVolumeClaim: "Volume", Ingress: "Ingress", Namespace: "Namespace" }[object.kind];
     return noun === undefined || action === "unchanged"
@@ -245,7 +248,7 @@ export async function applyDeployment(
 ): Promise<ApplyResult> {
   const { allow, awaited, prunes, signal, isQuiet } = options;
   const { target } = deployment;
-  await checkOwnNamespace(cli, target);
+  await checkNamespaceIsFree(cli, target);
   const bundle = { ...deployment.bundle, listeningWorkloads: await findListeningWorkloads(cli, deployment) };
   const only = manifestFilter(deployment);
   const recreated = new Set<string>();
@@ -259,9 +262,9 @@ export async function applyDeployment(
     return recreated.has(manifest.name);
   };
   const onPreviewed = async (result: Preview) => {
-    if (!isQuiet) await reportConfirmed(cli, result, allow);
+    if (!isQuiet) await reportAllowedHazards(cli, result, allow);
     await options.onPreviewed?.(result);
-    await releaseHeldPorts(cli, bundle.manifests.filter(only));
+    await releasePortReservations(cli, bundle.manifests.filter(only));
   };
   const applying = applyBundle({ ...context, report, signal }, bundle, {
     awaitsReplacement: options.awaitsReplacement ?? true,
@@ -274,7 +277,7 @@ export async function applyDeployment(
     onPreviewed,
     release: { via: "cli", buildLog: deployment.buildLog },
   });
-  const result = await withHazardHints(applying);
+  const result = await withAllowFlagHints(applying);
   if (deployment.composed.builds.length > 0) await markDeployedBuilds(context.api, target);
   return result;
 }

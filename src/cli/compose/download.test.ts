@@ -20,19 +20,23 @@ const file = (path: string) => [
   tarPadding(4),
 ];
 const directory = (path: string) => [tarHeader({ path, type: "directory", mode: 0o755, size: 0 })];
-const link = (path: string, target: string) => [tarHeader({ path, type: "symlink", mode: 0, size: 0, target })];
+const symlink = (path: string, target: string) => [tarHeader({ path, type: "symlink", mode: 0, size: 0, target })];
 
 /** Unpacks `entries` to `destinationPath`, as if they were a download of /a from a container. */
-function copy(local: string, ...entries: Uint8Array[][]): Promise<void> {
+function copy(destinationPath: string, ...entries: Uint8Array[][]): Promise<void> {
   async function* archive() {
     yield* [...entries.flat(), tarEnd];
   }
-  return unpackDownload(realLocalFiles, entriesWithin(archive(), "/a"), { workingDirectory: home, local, name: "a" });
+  return unpackDownload(realLocalFiles, entriesWithin(archive(), "/a"), {
+    workingDirectory: home,
+    destinationPath,
+    name: "a",
+  });
 }
 
 test("copying a file requires the destination directory, and copying a directory requires only its parent", async () => {
-  for (const local of ["new/", "new/.", "new/a", "private/key/"])
-    await expect(copy(local, file("a"))).rejects.toThrow("no such directory");
+  for (const destinationPath of ["new/", "new/.", "new/a", "private/key/"])
+    await expect(copy(destinationPath, file("a"))).rejects.toThrow("no such directory");
   await expect(copy("new/b", directory("a"))).rejects.toThrow("no such directory");
   await expect(copy("private/key", directory("a"))).rejects.toThrow("to the file");
   expect((await readdir(home)).sort()).toEqual(["out", "private"]);
@@ -43,20 +47,20 @@ test("copying a file requires the destination directory, and copying a directory
 });
 
 test("copies symlinks as symlinks, even over an earlier copy", async () => {
-  await copy("out", directory("a"), file("a/b"), link("a/c", "b"));
-  await copy("out", directory("a"), link("a/b", "/missing"), link("a/c", "../d"));
-  await copy("single", link("a", "b"));
+  await copy("out", directory("a"), file("a/b"), symlink("a/c", "b"));
+  await copy("out", directory("a"), symlink("a/b", "/missing"), symlink("a/c", "../d"));
+  await copy("single", symlink("a", "b"));
   const targets = await Promise.all(["out/a/b", "out/a/c", "single"].map((path) => readlink(`${home}/${path}`)));
   expect(targets).toEqual(["/missing", "../d", "b"]);
 });
 
 test("never writes through a symlink from the same or an earlier copy", async () => {
   for (const [first, second] of [
-    [link("a/b", `${home}/private`), file("a/b/key")],
-    [link("a/b", `${home}/private`), link("a/b/key", "other")],
-    [link("a/b", `${home}/private/key`), file("a/b")],
-    [link("a", `${home}/private`), file("a/key")],
-    [link("a", `${home}/private/key`), file("a")],
+    [symlink("a/b", `${home}/private`), file("a/b/key")],
+    [symlink("a/b", `${home}/private`), symlink("a/b/key", "other")],
+    [symlink("a/b", `${home}/private/key`), file("a/b")],
+    [symlink("a", `${home}/private`), file("a/key")],
+    [symlink("a", `${home}/private/key`), file("a")],
   ] as const)
     for (const archives of [[[first, second]], [[first], [second]]]) {
       for (const entries of archives) await copy("out", ...entries);
@@ -67,8 +71,8 @@ test("never writes through a symlink from the same or an earlier copy", async ()
 
 test("copies a hard link only if it points to an earlier archive entry", async () => {
   // Byte 156 of a tar header is the entry type, and ASCII 49 ("1") means a hard link.
-  const hardLink = (path: string, target: string) => link(path, target).map((header) => header.fill(49, 156, 157));
-  await copy("out", directory("a"), file("a/b"), hardLink("a/c", "a/b"), link("a/d", "b"), hardLink("a/e", "a/d"));
+  const hardLink = (path: string, target: string) => symlink(path, target).map((header) => header.fill(49, 156, 157));
+  await copy("out", directory("a"), file("a/b"), hardLink("a/c", "a/b"), symlink("a/d", "b"), hardLink("a/e", "a/d"));
   expect([await readFile(`${home}/out/a/c`, "utf8"), await readlink(`${home}/out/a/e`)]).toEqual(["ahoy", "b"]);
   for (const target of ["a/../../private/key", `${home}/private/key`, "a/f", "a"])
     await expect(copy("out", directory("a"), hardLink("a/f", target))).rejects.toThrow("not a copied file");

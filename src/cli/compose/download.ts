@@ -6,7 +6,7 @@ import { absolutePath, baseName, directoryOf } from "../path.ts";
 export interface Download {
   readonly workingDirectory: string;
   /** The destination, as the user wrote it. */
-  readonly local: string;
+  readonly destinationPath: string;
   /**
    * The name to give the copy if the destination is an existing directory. Empty if only the source's contents are
    * copied.
@@ -29,7 +29,7 @@ export async function unpackDownload(
     destination ??= await destinationOf(files, download, type === "directory" || relativeParts.length > 0);
     const parts = [...destination.parts, ...relativeParts];
     if (parts.length === 0 && type !== "directory")
-      throw new Error(`cannot replace the directory ${download.local} with a file`);
+      throw new Error(`cannot replace the directory ${download.destinationPath} with a file`);
     let path = destination.directory;
     for (const part of parts) {
       path = absolutePath(path, part);
@@ -53,14 +53,14 @@ interface Destination {
 
 async function destinationOf(
   files: LocalFiles,
-  { workingDirectory, local, name }: Download,
+  { workingDirectory, destinationPath, name }: Download,
   isDirectory: boolean,
 ): Promise<Destination> {
-  const path = absolutePath(workingDirectory, local);
+  const path = absolutePath(workingDirectory, destinationPath);
   const kind = await files.kindOf(path);
   if (kind === "directory") return { directory: path, parts: name === "" ? [] : [name] };
-  if (isDirectory && kind === "file") throw new Error(`cannot copy a directory to the file ${local}`);
-  const directory = !isDirectory && /\/\.?$/.test(local) ? path : directoryOf(path);
+  if (isDirectory && kind === "file") throw new Error(`cannot copy a directory to the file ${destinationPath}`);
+  const directory = !isDirectory && /\/\.?$/.test(destinationPath) ? path : directoryOf(path);
   if ((await files.kindOf(directory)) !== "directory")
     throw new Error(`no such directory: ${directory}. Create it first`);
   return { directory, parts: [baseName(path)] };

@@ -31,7 +31,7 @@ export function localDirectories(cli: Cli): LocalDirectories {
   const { files } = cli.env;
   let nodeName: Promise<string | undefined> | undefined;
   return {
-    node: () => {
+    nodeName: () => {
       nodeName ??= localNodeName(cli);
       return nodeName;
     },
@@ -59,7 +59,7 @@ export function localDirectories(cli: Cli): LocalDirectories {
  */
 export async function localNodeName(cli: Cli): Promise<string | undefined> {
   const { disk, hostInspector } = cli.env;
-  const dataDir = await cli.env.runningNode();
+  const dataDir = await cli.env.runningNodeDataDir();
   if (dataDir === undefined) return undefined;
   const nodes = await cli.session().then(
     ({ api }) => readList(api, nodeKind, undefined).catch(() => []),

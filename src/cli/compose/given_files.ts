@@ -7,7 +7,7 @@ import { UsageError } from "../errors.ts";
 import { absolutePath } from "../path.ts";
 import { readDefinition } from "./definition.ts";
 import { type ComposeDeployment, convertProject, planDeployment } from "./deployment.ts";
-import { locateWithSettings, noteOverriddenVariables, withGeneratedValues } from "./target.ts";
+import { noteOverriddenVariables, resolveTargetWithSettings, withGeneratedValues } from "./target.ts";
 
 export interface ComposeOptions {
   readonly profiles: readonly string[];
@@ -26,7 +26,7 @@ export interface ComposeOptions {
    * If set, this callback receives the deployment plan, and the caller handles the project itself. The project's
    * objects are then omitted from the result.
    */
-  readonly onLocated?: (deployment: ComposeDeployment) => void;
+  readonly onPlanned?: (deployment: ComposeDeployment) => void;
 }
 
 /**
@@ -37,7 +37,7 @@ export async function readComposeObjects(
   cli: Cli,
   composeFiles: readonly Source[],
   namespace: string | undefined,
-  { profiles, manifestOnlyFlag, isLenient, isOffline, onConverted, onLocated }: ComposeOptions,
+  { profiles, manifestOnlyFlag, isLenient, isOffline, onConverted, onPlanned }: ComposeOptions,
 ): Promise<{ readonly objects: readonly ComposedObject[]; readonly namespace: string | undefined }> {
   if (manifestOnlyFlag !== undefined)
     throw new UsageError(
@@ -52,20 +52,20 @@ export async function readComposeObjects(
     const options = { environment, profiles };
     if (isOffline || namespace === undefined) {
       const definition = await readDefinition(cli, sources, options);
-      const project = await (await definition.renamed(definition.givenName)).enabled();
+      const project = await (await definition.renamed(definition.givenName)).enabledProject();
       const { objects, notes } = await convertProject(cli, project, { isLenient });
       for (const note of isOffline ? notes : []) await cli.warn(`note: ${note}`);
       for (const object of objects) onConverted?.(object);
       return { objects, namespace };
     }
-    const locatedProject = await locateWithSettings(cli, { sources, options }, namespace);
+    const locatedProject = await resolveTargetWithSettings(cli, { sources, options }, namespace);
     if (!isLenient) await noteOverriddenVariables(cli, { sources, options }, locatedProject.definition.settings);
     // Generate values such as SERVICE_PASSWORD_DB only when deploying, because other commands would not store them.
-    const target = onLocated && !isLenient ? await withGeneratedValues(cli, locatedProject) : locatedProject;
-    const project = await target.definition.enabled();
+    const target = onPlanned && !isLenient ? await withGeneratedValues(cli, locatedProject) : locatedProject;
+    const project = await target.definition.enabledProject();
     const deployment = await planDeployment(cli, target, project, Object.keys(project.services), { isLenient });
-    onLocated?.(deployment);
-    return { objects: onLocated ? [] : deployment.composed.objects, namespace: target.namespace };
+    onPlanned?.(deployment);
+    return { objects: onPlanned ? [] : deployment.composed.objects, namespace: target.namespace };
   } catch (error) {
     if (error instanceof ComposeError) throw new UsageError(error.message);
     throw error;

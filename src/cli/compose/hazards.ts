@@ -14,15 +14,15 @@ export const allowOption = new Option(
   "Accept the loss that an error has named with this ID; repeatable",
 ).argParser(collect);
 
-type Identified = Pick<Hazard, "id">;
+type HazardRef = Pick<Hazard, "id">;
 
-export const unconfirmedHazards = <T extends Identified>(hazards: readonly T[], allow: readonly string[] = []) =>
+export const unconfirmedHazards = <T extends HazardRef>(hazards: readonly T[], allow: readonly string[] = []) =>
   hazards.filter(({ id }) => !allow.includes(id));
 
 /**
  * Returns the hint to append to an error, with the --allow flags that accept `hazards`. Empty if there are no hazards.
  */
-export const allowHint = (hazards: readonly Identified[]) =>
+export const allowHint = (hazards: readonly HazardRef[]) =>
   hazards.length === 0 ? "" : `\nTo go ahead anyway, add: ${hazards.map(({ id }) => `--allow ${id}`).join(" ")}`;
 
 /** Throws if the preview has problems, with the same error that the apply would throw. */
@@ -37,7 +37,7 @@ export function checkPreview({ problems, hazards }: Preview, allow: readonly str
  * Awaits `work`, and adds the --allow hint if it fails with a HazardError. The command then exits with
  * `hazardExitCode`: 1 for the Compose commands, and 2 for `apply`.
  */
-export async function withHazardHints<T>(work: Promise<T>, hazardExitCode: 1 | 2 = 1): Promise<T> {
+export async function withAllowFlagHints<T>(work: Promise<T>, hazardExitCode: 1 | 2 = 1): Promise<T> {
   try {
     return await work;
   } catch (error) {
@@ -52,7 +52,11 @@ export async function withHazardHints<T>(work: Promise<T>, hazardExitCode: 1 | 2
  * Prints the hazard that each --allow flag matched, or a note if it matched none. This reveals outdated flags in
  * scripts.
  */
-export async function reportConfirmed(cli: Cli, { hazards }: Pick<Preview, "hazards">, allow: readonly string[] = []) {
+export async function reportAllowedHazards(
+  cli: Cli,
+  { hazards }: Pick<Preview, "hazards">,
+  allow: readonly string[] = [],
+) {
   for (const id of allow) {
     const hazard = hazards.find((candidate) => candidate.id === id);
     await cli.warn(hazard ? `warning: ${hazard.message} (allowed)` : `note: --allow ${id} matches no hazard`);

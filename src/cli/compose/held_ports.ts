@@ -5,7 +5,7 @@
  */
 
 import type { Manifest } from "../../additions/deploy/manifest.ts";
-import { hostReportOf, reportAnnotations } from "../../additions/wherry_api/node/host_report.ts";
+import { hostReportAnnotations, hostReportOf } from "../../additions/wherry_api/node/host_report.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { readObject } from "../../client/rest/object.ts";
 import { retryOnConflict } from "../../client/retry_on_conflict.ts";
@@ -21,7 +21,7 @@ const maxAttempts = 3;
  * Releases the local node's reservations of the ports that `manifests` publish, unless a process is listening on them.
  * Does nothing if this host is not a node. A failure only prints a note, because the reservation expires anyway.
  */
-export async function releaseHeldPorts(cli: Cli, manifests: readonly Manifest[]): Promise<void> {
+export async function releasePortReservations(cli: Cli, manifests: readonly Manifest[]): Promise<void> {
   const publishedPorts = manifests
     .filter(({ object }) => fieldOf(object, "spec", "type") === "LoadBalancer")
     .flatMap(({ object }) => [fieldOf(object, "spec", "ports")].flat())
@@ -53,6 +53,6 @@ async function release(cli: Cli, nodeName: string, publishedPorts: readonly stri
     method: "PATCH",
     path: resourcePath(nodeKind, undefined, nodeName),
     contentType: "application/merge-patch+json",
-    body: { metadata: { resourceVersion, annotations: reportAnnotations({ ...report, ports: remainingPorts }) } },
+    body: { metadata: { resourceVersion, annotations: hostReportAnnotations({ ...report, ports: remainingPorts }) } },
   });
 }

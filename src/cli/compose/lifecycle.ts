@@ -4,11 +4,11 @@ import { hasCompleted } from "../../additions/wherry_api/deploy/compose_settings
 import { composeServiceLabel } from "../../additions/wherry_api/storage/image_volumes.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
-import type { Container, Services } from "./containers.ts";
-import { listObjects, type ProjectObject, type Target, workloadKinds } from "./target.ts";
+import type { Container, ServiceSelection } from "./containers.ts";
+import { listObjects, type ProjectObject, type TargetProject, workloadKinds } from "./target.ts";
 import { serviceNamesIn } from "./workload_fields.ts";
 
-export const workloadOf = ({ pod }: Container) => pod.metadata.labels?.[composeServiceLabel];
+export const workloadNameOf = ({ pod }: Container) => pod.metadata.labels?.[composeServiceLabel];
 
 export const reportStep = (cli: Cli, noun: string, name: string, step: string) => cli.warn(` ${noun} ${name} ${step}`);
 
@@ -17,16 +17,21 @@ export function ignoreNotFound(error: unknown): void {
 }
 
 /** Warns about unselected services that share a pod with a selected service, because the command affects them too. */
-export async function noteSharedPods(cli: Cli, { selected, selectedWorkloads, nameOf }: Services): Promise<void> {
+export async function warnAboutSharedPods(
+  cli: Cli,
+  { selected, selectedWorkloads, composeNameOf }: ServiceSelection,
+): Promise<void> {
   for (const { name, object } of selectedWorkloads)
     for (const other of serviceNamesIn(object).filter((candidate) => !selected.has(candidate)))
-      await cli.warn(`note: this also affects ${nameOf(other)}, because it runs in the pod of ${nameOf(name)}`);
+      await cli.warn(
+        `note: this also affects ${composeNameOf(other)}, because it runs in the pod of ${composeNameOf(name)}`,
+      );
 }
 
 /** Whether none of the services is running or about to run. `containers` are the containers of those services. */
 export async function haveAllExited(
   cli: Cli,
-  target: Target,
+  target: TargetProject,
   services: ReadonlySet<string>,
   containers: readonly Container[],
 ): Promise<boolean> {
@@ -34,7 +39,7 @@ export async function haveAllExited(
   const isDone = ({ name }: ProjectObject) =>
     containers.some(
       (candidate) =>
-        workloadOf(candidate) === name && !candidate.pod.metadata.deletionTimestamp && hasCompleted(candidate.pod),
+        workloadNameOf(candidate) === name && !candidate.pod.metadata.deletionTimestamp && hasCompleted(candidate.pod),
     );
   return (await listObjects(cli, target, workloadKinds))
     .filter(({ object }) => serviceNamesIn(object).some((name) => services.has(name)))

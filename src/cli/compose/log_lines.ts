@@ -6,8 +6,8 @@ import { describeError } from "../../env/log.ts";
 import { BrokenPipe } from "../../env/terminal.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import type { Cli } from "../cli.ts";
-import { type Container, listContainers, type Services } from "./containers.ts";
-import type { Target } from "./target.ts";
+import { type Container, listContainers, type ServiceSelection } from "./containers.ts";
+import type { TargetProject } from "./target.ts";
 
 export interface LogOptions {
   readonly hasPrefix: boolean;
@@ -28,8 +28,8 @@ const padTimestamp = (time: string) => time.replace(/(?:\.(\d+))?Z$/, (_, digits
 
 export class LogPrinter {
   readonly #cli: Cli;
-  readonly #target: Target;
-  readonly #services: Pick<Services, "nameOf" | "selected">;
+  readonly #target: TargetProject;
+  readonly #services: Pick<ServiceSelection, "composeNameOf" | "selected">;
   readonly #options: LogOptions;
   /** The timestamp of the last printed line, by container ID. An interrupted stream resumes from there. */
   readonly #lastTimestamps = new Map<string, string>();
@@ -38,14 +38,19 @@ export class LogPrinter {
   readonly #finished = new Set<string>();
   #failure: unknown;
 
-  constructor(cli: Cli, target: Target, services: Pick<Services, "nameOf" | "selected">, options: LogOptions) {
+  constructor(
+    cli: Cli,
+    target: TargetProject,
+    services: Pick<ServiceSelection, "composeNameOf" | "selected">,
+    options: LogOptions,
+  ) {
     this.#cli = cli;
     this.#target = target;
     this.#services = services;
     this.#options = options;
   }
 
-  async #containers(): Promise<Container[]> {
+  async #listSelectedContainers(): Promise<Container[]> {
     const { index } = this.#options;
     const all = await listContainers(this.#cli, this.#target);
     return all.filter(
@@ -61,7 +66,7 @@ export class LogPrinter {
   /** Prints the existing logs. Resolves to false if the logs of a container cannot be read. */
   async printAll(): Promise<boolean> {
     let isComplete = true;
-    for (const container of (await this.#containers()).filter(({ id }) => id !== ""))
+    for (const container of (await this.#listSelectedContainers()).filter(({ id }) => id !== ""))
       await this.#printLogs(container, { tail: this.#options.tail, follow: false }).catch((error: unknown) => {
         if (error instanceof BrokenPipe) throw error;
         isComplete = false;
@@ -77,7 +82,7 @@ export class LogPrinter {
   async follow(shouldStop: (containers: readonly Container[]) => Promise<boolean>, signal: AbortSignal): Promise<void> {
     const { clock } = this.#cli.env;
     let tail = this.#options.tail;
-    let containers = await this.#containers();
+    let containers = await this.#listSelectedContainers();
     let isUnreachable = false;
     while (!signal.aborted) {
       for (const container of containers) this.#attach(container, tail, signal);
@@ -86,7 +91,7 @@ export class LogPrinter {
       try {
         if (await shouldStop(containers)) break;
         await sleep(clock, pollMs, signal);
-        containers = await this.#containers();
+        containers = await this.#listSelectedContainers();
         isUnreachable = false;
       } catch (error) {
         if (!isUnreachable) await this.#cli.warn(`cannot list the containers; retrying: ${describeError(error)}`);
@@ -122,14 +127,14 @@ export class LogPrinter {
   }
 
   #label({ name, index }: Container): string {
-    return `${this.#services.nameOf(name)}-${index}`;
+    return `${this.#services.composeNameOf(name)}-${index}`;
   }
 
   #prefix(container: Container): string {
     const { hasPrefix, hasColor } = this.#options;
     if (!hasPrefix) return "";
     const names = [...this.#services.selected];
-    const width = Math.max(...names.map((name) => this.#services.nameOf(name).length + 2));
+    const width = Math.max(...names.map((name) => this.#services.composeNameOf(name).length + 2));
     const text = `${this.#label(container).padEnd(width)}  | `;
     return hasColor ? `\u001b[${colors[names.indexOf(container.name) % colors.length]}m${text}\u001b[0m` : text;
   }

@@ -4,19 +4,19 @@
  */
 import { type InspectImage, inspectThroughApi, pinnedImages } from "../../additions/deploy/execute/pinned_images.ts";
 import type { LiveObject } from "../../additions/deploy/plan/plan.ts";
-import { sourcesOf } from "../../lib/images/inspection.ts";
+import { sourceRepositoriesOf } from "../../lib/images/inspection.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
 import { inspectImage } from "../images/docker_hosts.ts";
 import { listContainers, specOf } from "./containers.ts";
-import { workloadOf } from "./lifecycle.ts";
-import { reachableHosts } from "./node_images.ts";
-import type { Target } from "./target.ts";
+import { workloadNameOf } from "./lifecycle.ts";
+import { reachableDockerHosts } from "./node_images.ts";
+import type { TargetProject } from "./target.ts";
 import { containersIn } from "./workload_fields.ts";
 
-export async function imagesToKeep(cli: Cli, target: Target, workloads: readonly LiveObject[]) {
+export async function findImagesToPin(cli: Cli, target: TargetProject, workloads: readonly LiveObject[]) {
   if (workloads.length === 0) return new Map<string, string>();
-  const [containers, hosts] = [await listContainers(cli, target), await reachableHosts(cli)];
+  const [containers, hosts] = [await listContainers(cli, target), await reachableDockerHosts(cli)];
   const context = await deployContext(cli);
   const inspect: InspectImage = async (node, reference) => {
     // Query the node's API first, because Docker has no registry digest for an image that was copied from another node.
@@ -26,11 +26,13 @@ export async function imagesToKeep(cli: Cli, target: Target, workloads: readonly
     if (host === undefined) return "unknown";
     const image = await inspectImage(host, reference);
     // Omit the digests if the image was built or loaded locally, because no registry can serve them.
-    return image && { id: image.Id, digests: sourcesOf(image, false)?.length === 0 ? [] : image.RepoDigests };
+    return (
+      image && { id: image.Id, digests: sourceRepositoriesOf(image, false)?.length === 0 ? [] : image.RepoDigests }
+    );
   };
   const imagesOfPods = ({ name, object }: LiveObject) =>
     containers
-      .filter((container) => workloadOf(container) === name && container.imageId !== "")
+      .filter((container) => workloadNameOf(container) === name && container.imageId !== "")
       .filter((container) =>
         containersIn(object).some((spec) => spec.name === container.name && spec.image === specOf(container)?.image),
       )

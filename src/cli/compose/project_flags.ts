@@ -31,17 +31,17 @@ const plainOutputOption = <Flags extends string>(flags: Flags, values: readonly 
 export function composeCommand(
   description: string,
   unsupported: UnsupportedFlags = {},
-  { hasOwnF = false, hasOwnP = false } = {},
+  { overridesShortF = false, overridesShortP = false } = {},
 ) {
   const command = new Command()
     .description(description)
     .option(
-      hasOwnF ? "--file <file>" : "-f, --file <file>",
+      overridesShortF ? "--file <file>" : "-f, --file <file>",
       "Compose file; repeatable (default: $COMPOSE_FILE, or compose.yaml here or in a parent directory)",
       collect,
     )
     .option(
-      hasOwnP ? "--project-name <name>" : "-p, --project-name <name>",
+      overridesShortP ? "--project-name <name>" : "-p, --project-name <name>",
       "Project name (default: the file's name key, or the directory's name)",
     )
     .option("--project-directory <directory>", "Base of relative paths (default: the first file's directory)")

@@ -1,10 +1,10 @@
 /** Waits until a project's services are running or healthy. */
 
 import { objectName } from "../../additions/compose/names.ts";
-import { seconds } from "../../additions/compose/units.ts";
-import { findLastingExit, isOnLostNode, lostNodeText } from "../../additions/deploy/execute/outcome.ts";
+import { durationSeconds } from "../../additions/compose/units.ts";
+import { describeCrashLoopOrExit, isOnLostNode, lostNodeText } from "../../additions/deploy/execute/outcome.ts";
 import { isFinished, isStopped } from "../../additions/deploy/execute/stopped.ts";
-import { startsFirst } from "../../additions/deploy/plan/rolling_updates.ts";
+import { usesRollingUpdate } from "../../additions/deploy/plan/rolling_updates.ts";
 import { isStatusCurrent, replicaCountsOf } from "../../additions/deploy/workload_status.ts";
 import { sleep } from "../../env/clock.ts";
 import { jobKind } from "../../kinds/batch/job.ts";
@@ -12,12 +12,12 @@ import { fieldOf } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
 import { type Container, healthOf, listContainers } from "./containers.ts";
-import { workloadOf } from "./lifecycle.ts";
-import { listObjects, type ProjectObject, type Target, workloadKinds } from "./target.ts";
+import { workloadNameOf } from "./lifecycle.ts";
+import { listObjects, type ProjectObject, type TargetProject, workloadKinds } from "./target.ts";
 
-export interface Goal {
+export interface WaitGoal {
   /** "started" means that every container has started, even if it has exited since. */
-  readonly level: "started" | "healthy" | "completed";
+  readonly state: "started" | "healthy" | "completed";
   /** How long a container without a health check must run before it counts as healthy. */
   readonly stableMs?: number | undefined;
   /** Keep waiting for an unhealthy container, because it may recover before the timeout. */
@@ -30,17 +30,17 @@ type Verdict = "met" | "pending" | { readonly problem: string };
 
 const pollMs = 300;
 export const startTimeoutMs = 300_000;
-export const conditionLevels: Readonly<Record<string, Goal["level"]>> = {
+export const stateForCondition: Readonly<Record<string, WaitGoal["state"]>> = {
   service_healthy: "healthy",
   service_completed_successfully: "completed",
 };
 const fatalWaitingReasons = /^(ImagePullBackOff|ErrImageNeverPull|InvalidImageName)$/;
 
-export function startPeriodMs({ definition }: Target, name: string): number {
+export function startPeriodMs({ definition }: TargetProject, name: string): number {
   const [, service] =
     Object.entries(definition?.fullProject.services ?? {}).find(([candidate]) => objectName(candidate) === name) ?? [];
   const period = fieldOf(service, "healthcheck", "start_period");
-  return typeof period === "string" ? (seconds(period, `services.${name}.healthcheck`) ?? 0) * 1000 : 0;
+  return typeof period === "string" ? (durationSeconds(period, `services.${name}.healthcheck`) ?? 0) * 1000 : 0;
 }
 
 /** Whether all pods have the workload's current template. */
@@ -51,21 +51,21 @@ function isRolledOut({ kind, object }: ProjectObject, podCount: number): boolean
 }
 
 function verdictOf(
-  target: Target,
+  target: TargetProject,
   workload: ProjectObject,
   allContainers: readonly Container[],
-  goal: Goal,
+  goal: WaitGoal,
   nowMs: number,
 ): Verdict {
   const { kind, name, object } = workload;
   if (isStopped(object)) return "met";
   if (isFinished(object))
-    return goal.level === "started" || fieldOf(object, "status", "completionTime")
+    return goal.state === "started" || fieldOf(object, "status", "completionTime")
       ? "met"
       : { problem: `${name} failed` };
   const containers = allContainers.filter(
     (candidate) =>
-      workloadOf(candidate) === name &&
+      workloadNameOf(candidate) === name &&
       !candidate.pod.metadata.deletionTimestamp &&
       candidate.pod.status.phase !== "Failed",
   );
@@ -73,11 +73,11 @@ function verdictOf(
   if (stuckContainer !== undefined)
     return { problem: `${stuckContainer.name} cannot start (${stuckContainer.reason})` };
   const containerOnLostNode = containers.find(({ pod }) => isOnLostNode(pod));
-  if (containerOnLostNode !== undefined && goal.level !== "started")
+  if (containerOnLostNode !== undefined && goal.state !== "started")
     return { problem: `${name}: ${lostNodeText(containerOnLostNode.pod)}` };
   if (!isRolledOut(workload, new Set(containers.map(({ pod }) => pod)).size)) return "pending";
-  if (goal.level === "started") return containers.some(({ state }) => state === "created") ? "pending" : "met";
-  if (goal.level === "completed" && kind === jobKind) return "pending";
+  if (goal.state === "started") return containers.some(({ state }) => state === "created") ? "pending" : "met";
+  if (goal.state === "completed" && kind === jobKind) return "pending";
   const verdicts = containers.map((container): Verdict => {
     const { state, exitCode, restarts, sinceMs } = container;
     if (state === "exited" && exitCode === 0) return "met";
@@ -93,7 +93,12 @@ function verdictOf(
 }
 
 /** Waits until the workloads reach the goal. Throws as soon as a workload fails, or when the timeout expires. */
-export async function awaitWorkloads(cli: Cli, target: Target, names: readonly string[], goal: Goal): Promise<void> {
+export async function awaitWorkloads(
+  cli: Cli,
+  target: TargetProject,
+  names: readonly string[],
+  goal: WaitGoal,
+): Promise<void> {
   const { clock } = cli.env;
   const deadlineMs = clock.monotonicMs() + goal.timeoutMs;
   const failureError = (problem: string, name: string) =>
@@ -114,12 +119,15 @@ export async function awaitWorkloads(cli: Cli, target: Target, names: readonly s
     if (pending[0] === undefined) return;
     // Check rolling updates for a crashed new pod. The old pod keeps running in that case, so the workload would
     // otherwise stay pending until the timeout.
-    for (const workload of workloads.filter((one) => pending.includes(one.name) && startsFirst(one))) {
-      const exit = await findLastingExit(await deployContext(cli), { ...workload, namespace: target.namespace });
+    for (const workload of workloads.filter((one) => pending.includes(one.name) && usesRollingUpdate(one))) {
+      const exit = await describeCrashLoopOrExit(await deployContext(cli), {
+        ...workload,
+        namespace: target.namespace,
+      });
       if (exit !== undefined) throw failureError(exit, workload.name);
     }
     if (clock.monotonicMs() >= deadlineMs)
-      throw failureError(`${pending.join(", ")}: not ${goal.level} after ${goal.timeoutMs / 1000} s`, pending[0]);
+      throw failureError(`${pending.join(", ")}: not ${goal.state} after ${goal.timeoutMs / 1000} s`, pending[0]);
     await sleep(clock, Math.min(round, 4) * pollMs, goal.signal);
   }
 }

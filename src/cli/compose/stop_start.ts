@@ -3,21 +3,21 @@ import type { DeployContext } from "../../additions/deploy/context.ts";
 import { reportLostVolumes } from "../../additions/deploy/execute/outcome.ts";
 import type { RunRequest } from "../../additions/deploy/plan/run_state.ts";
 import { servicesOf } from "../../additions/deploy/record/services.ts";
-import { changeRunState, checkRunState, type RunOptions } from "../../additions/deploy/stop_start.ts";
+import { changeRunState, planRunStateOrThrow, type RunOptions } from "../../additions/deploy/stop_start.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
-import { withHazardHints } from "./hazards.ts";
+import { withAllowFlagHints } from "./hazards.ts";
 import { checkNotWrittenByDocker } from "./import/docker_project.ts";
 import { reportStep } from "./lifecycle.ts";
-import { imagesToKeep } from "./pinned_images.ts";
+import { findImagesToPin } from "./pinned_images.ts";
 import { awaitWorkloads, startTimeoutMs } from "./readiness.ts";
-import type { ProjectObject, Target } from "./target.ts";
+import type { ProjectObject, TargetProject } from "./target.ts";
 
 export interface ServiceRequest extends Pick<RunRequest, "action" | "graceSeconds" | "allow"> {
   readonly workloads: readonly ProjectObject[];
 }
 
-const toRunRequest = ({ name: project, namespace }: Target, request: ServiceRequest): RunRequest => ({
+const toRunRequest = ({ name: project, namespace }: TargetProject, request: ServiceRequest): RunRequest => ({
   ...request,
   project,
   namespace,
@@ -28,7 +28,11 @@ const toRunRequest = ({ name: project, namespace }: Target, request: ServiceRequ
  * Throws if a Docker Compose container on this host writes to the services' bind mounts. Such containers are not
  * visible in the Kubernetes API.
  */
-async function checkNoDockerWriters(cli: Cli, { name }: Target, { action, workloads }: ServiceRequest): Promise<void> {
+async function checkNoDockerWriters(
+  cli: Cli,
+  { name }: TargetProject,
+  { action, workloads }: ServiceRequest,
+): Promise<void> {
   if (action === "stop") return;
   const directories = workloads
     .flatMap((workload) => servicesOf({ ...workload, object: { ...workload.object, kind: workload.kind.kind } }, []))
@@ -38,14 +42,19 @@ async function checkNoDockerWriters(cli: Cli, { name }: Target, { action, worklo
 }
 
 /** Runs the checks of `stopOrStartServices` without changing anything. */
-export async function checkServiceChange(cli: Cli, target: Target, request: ServiceRequest): Promise<void> {
+export async function checkServiceChange(cli: Cli, target: TargetProject, request: ServiceRequest): Promise<void> {
   if (request.workloads.length === 0) return;
   await checkNoDockerWriters(cli, target, request);
-  await withHazardHints(checkRunState((await cli.session()).api, toRunRequest(target, request)));
+  await withAllowFlagHints(planRunStateOrThrow((await cli.session()).api, toRunRequest(target, request)));
 }
 
 /** Stops or starts the services, and waits until they have stopped or their containers have started. */
-export async function changeServices(cli: Cli, target: Target, request: ServiceRequest, signal?: AbortSignal) {
+export async function stopOrStartServices(
+  cli: Cli,
+  target: TargetProject,
+  request: ServiceRequest,
+  signal?: AbortSignal,
+) {
   if (request.workloads.length === 0) return;
   await checkNoDockerWriters(cli, target, request);
   const context = await deployContext(cli);
@@ -54,16 +63,16 @@ export async function changeServices(cli: Cli, target: Target, request: ServiceR
     isDeploy: request.action === "resume",
     // Restart services with the images that they last ran. The exception is "resume", because `compose up` sends that
     // action and wants the newest images.
-    imagesFor: request.action === "resume" ? undefined : (starting) => imagesToKeep(cli, target, starting),
-    async around({ type, target: { name } }, perform, signal) {
+    imagesFor: request.action === "resume" ? undefined : (starting) => findImagesToPin(cli, target, starting),
+    async wrapStep({ type, target: { name } }, perform, signal) {
       await reportStep(cli, "Service", name, type === "stop" ? "Stopping" : "Starting");
       await perform();
       if (type === "start")
-        await awaitWorkloads(cli, target, [name], { level: "started", timeoutMs: startTimeoutMs, signal });
+        await awaitWorkloads(cli, target, [name], { state: "started", timeoutMs: startTimeoutMs, signal });
       await reportStep(cli, "Service", name, type === "stop" ? "Stopped" : "Started");
     },
   };
-  await withHazardHints(changeRunState({ ...context, report, signal }, toRunRequest(target, request), options));
+  await withAllowFlagHints(changeRunState({ ...context, report, signal }, toRunRequest(target, request), options));
   // Skip the report for "resume" too, because `compose up` reports lost volumes itself.
   if (request.action === "stop" || request.action === "resume") return;
   const { namespace } = target;

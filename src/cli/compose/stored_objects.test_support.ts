@@ -15,7 +15,7 @@ function mergePatch(target: unknown, patch: unknown): unknown {
  * Creates the fake server. `initial` maps API paths to objects. `status` is merged into every object; its `succeeded`
  * count simulates finished pods.
  */
-export function storedObjects(
+export function fakeApiServer(
   initial: Readonly<Record<string, object>> = {},
   status: object = { availableReplicas: 1, updatedReplicas: 1, replicas: 1, observedGeneration: 1, succeeded: 1 },
 ) {

@@ -5,21 +5,21 @@ import type { DeployContext } from "../../additions/deploy/context.ts";
 import { refOf } from "../../additions/deploy/manifest.ts";
 import { removeAndWait } from "../../additions/deploy/objects.ts";
 import type { RemovalRequest } from "../../additions/deploy/plan/plan.ts";
-import { graceProblems } from "../../additions/deploy/plan/run_state.ts";
+import { gracePeriodProblems } from "../../additions/deploy/plan/run_state.ts";
 import type { Preview } from "../../additions/deploy/preview.ts";
-import { undefinedIfHidden } from "../../additions/deploy/record/store.ts";
-import { isWorkload } from "../../additions/deploy/record/workloads.ts";
+import { ignoreForbiddenOrNotFound } from "../../additions/deploy/record/store.ts";
+import { isComposeWorkloadKind } from "../../additions/deploy/record/workloads.ts";
 import { applyRemoval, previewRemoval } from "../../additions/deploy/remove.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
 import { ExitError } from "../errors.ts";
 import { rememberCurrentImages } from "./builds/history.ts";
-import { type Container, findServices, listOneOffs } from "./containers.ts";
+import { type Container, findServices, listOneOffContainers } from "./containers.ts";
 import { composeContext, convertProject } from "./deployment.ts";
-import { checkPreview, withHazardHints } from "./hazards.ts";
+import { checkPreview, withAllowFlagHints } from "./hazards.ts";
 import { ignoreNotFound, reportStep } from "./lifecycle.ts";
-import type { Target } from "./target.ts";
+import type { TargetProject } from "./target.ts";
 import { serviceNamesIn } from "./workload_fields.ts";
 
 export interface DownOptions {
@@ -32,7 +32,7 @@ export interface DownOptions {
   readonly allow?: readonly string[] | undefined;
 }
 
-export async function takeDown(cli: Cli, target: Target, options: DownOptions): Promise<void> {
+export async function takeDown(cli: Cli, target: TargetProject, options: DownOptions): Promise<void> {
   const { services: requestedServices, volumes, removesOrphans, allow } = options;
   const { name: project, namespace, definition } = target;
   const { workloads, selectedWorkloads, selected } = await findServices(cli, target, requestedServices, {
@@ -48,11 +48,11 @@ export async function takeDown(cli: Cli, target: Target, options: DownOptions): 
         `nothing was removed, because ${unselectedServices.join(", ")} would be removed too, with the pod of ${name}. Name them as well`,
       );
   }
-  const [problem] = graceProblems(workloadsToRemove, options.graceSeconds);
+  const [problem] = gracePeriodProblems(workloadsToRemove, options.graceSeconds);
   if (problem !== undefined) throw new Error(`nothing was changed, because ${problem}`);
   const declarations =
     volumes && definition
-      ? await readDeclarations(cli, await definition.enabled(requestedServices), selected)
+      ? await readDeclarations(cli, await definition.enabledProject(requestedServices), selected)
       : undefined;
   const request: RemovalRequest = {
     ...{ namespace, project, volumes, allow, declaredMounts: declarations?.mounts, keepsBindMounts: true },
@@ -61,23 +61,23 @@ export async function takeDown(cli: Cli, target: Target, options: DownOptions): 
         ? [...workloadsToRemove.map(refOf), ...(declarations?.workloads ?? [])]
         : undefined,
   };
-  const oneOffs = (await listOneOffs(cli, target)).filter(
+  const oneOffs = (await listOneOffContainers(cli, target)).filter(
     ({ name }) => requestedServices.length === 0 || selected.has(name),
   );
   const runningOneOffs = oneOffs.filter(({ state }) => state !== "exited" && !removesOrphans);
   const oneOffsToRemove = oneOffs.filter((candidate) => !runningOneOffs.includes(candidate));
-  let preview = await withHazardHints(checkRemoval(cli, request));
+  let preview = await withAllowFlagHints(checkRemoval(cli, request));
   if (deletedObjectsOf(preview).length + oneOffs.length === 0)
     await cli.warn(`warning: no resource found to remove for the project "${project}"`);
   if (options.isDry) {
     for (const object of deletedObjectsOf(preview))
-      if (isWorkload(object)) await reportStep(cli, "Service", object.name, "would be removed");
+      if (isComposeWorkloadKind(object)) await reportStep(cli, "Service", object.name, "would be removed");
       else if (isClaim(object)) await reportStep(cli, "Volume", object.name, "would be removed");
     return;
   }
-  await rememberCurrentImages((await cli.session()).api, target).catch(undefinedIfHidden);
-  await removeOneOffs(cli, oneOffsToRemove);
-  preview = await remove(await composeContext(cli), request, options.graceSeconds);
+  await rememberCurrentImages((await cli.session()).api, target).catch(ignoreForbiddenOrNotFound);
+  await removeOneOffContainers(cli, oneOffsToRemove);
+  preview = await performRemoval(await composeContext(cli), request, options.graceSeconds);
   await noteKeptVolumes(cli, preview);
   if (deletedObjectsOf(preview).some(isClaim))
     await cli.warn(`note: to get a volume back from the trash, run: wherry undelete pvc NAME -n ${namespace}`);
@@ -103,7 +103,10 @@ async function readDeclarations(cli: Cli, project: Project, services?: ReadonlyS
   const composed = await convertProject(cli, project, { isLenient: true });
   const chosenServices = composed.services.filter(({ name }) => services?.has(name) !== false);
   const workloads = composed.objects
-    .filter((object) => isWorkload(object) && chosenServices.some(({ workload }) => workload === object.metadata.name))
+    .filter(
+      (object) =>
+        isComposeWorkloadKind(object) && chosenServices.some(({ workload }) => workload === object.metadata.name),
+    )
     .map(({ apiVersion, kind, metadata }) => ({ apiVersion, kind, name: metadata.name }));
   return { workloads, mounts: chosenServices.flatMap(({ mounts }) => mounts) };
 }
@@ -119,8 +122,12 @@ export async function checkRemoval(cli: Cli, request: RemovalRequest): Promise<P
  * Performs the removal. If a step fails, throws ExitError without a message, because the reason has already been
  * printed.
  */
-export async function remove(context: DeployContext, request: RemovalRequest, graceSeconds?: number): Promise<Preview> {
-  const { isOk, preview } = await withHazardHints(applyRemoval(context, request, { graceSeconds }));
+export async function performRemoval(
+  context: DeployContext,
+  request: RemovalRequest,
+  graceSeconds?: number,
+): Promise<Preview> {
+  const { isOk, preview } = await withAllowFlagHints(applyRemoval(context, request, { graceSeconds }));
   if (!isOk) throw new ExitError(1);
   return preview;
 }
@@ -130,7 +137,7 @@ export async function noteKeptVolumes(cli: Cli, { kept }: Preview): Promise<void
     await cli.warn(`note: the volume ${object.name} is kept, because ${reason}`);
 }
 
-export async function removeOneOffs(cli: Cli, containers: readonly Container[]): Promise<void> {
+export async function removeOneOffContainers(cli: Cli, containers: readonly Container[]): Promise<void> {
   const context = await deployContext(cli);
   await Promise.all(
     containers.map(async ({ pod: { metadata } }) => {

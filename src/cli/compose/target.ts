@@ -9,7 +9,7 @@ import {
   recordedNamespace,
 } from "../../additions/deploy/compose/project_namespace.ts";
 import { DeployError } from "../../additions/deploy/context.ts";
-import { projectValues } from "../../additions/deploy/generated_values.ts";
+import { loadOrGenerateValues } from "../../additions/deploy/generated_values.ts";
 import { readSettings, type SavedSettings } from "../../additions/deploy/saved_settings.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, findObject, readAnyList } from "../../client/rest/object.ts";
@@ -25,24 +25,24 @@ import { rejectEmptyNamespace } from "../global_flags.ts";
 import { printableLines } from "../sources/source_details.ts";
 import {
   checkedProjectName,
-  type Definition,
   findSources,
   noFileError,
+  type ProjectDefinition,
   type ProjectSources,
   readDefinition,
   readForLookup,
 } from "./definition.ts";
 import type { ProjectFlags } from "./project_flags.ts";
 
-export interface Target {
+export interface TargetProject {
   readonly name: string;
   readonly namespace: string;
   /** Undefined if the project was selected by name, without its files. */
-  readonly definition: Definition | undefined;
+  readonly definition: ProjectDefinition | undefined;
 }
 
-export interface DefinedTarget extends Target {
-  readonly definition: Definition;
+export interface TargetWithFiles extends TargetProject {
+  readonly definition: ProjectDefinition;
 }
 
 export interface ProjectObject {
@@ -84,10 +84,10 @@ export async function projectExists(cli: Cli, project: Parameters<typeof listObj
 }
 
 /** Finds the project for a command that requires its Compose files. */
-export async function findDefinedTarget(cli: Cli, flags: ProjectFlags): Promise<DefinedTarget> {
+export async function findTargetFromFiles(cli: Cli, flags: ProjectFlags): Promise<TargetWithFiles> {
   const files = await findSources(cli, flags);
   if (files === undefined) throw noFileError();
-  const target = await locateWithSettings(cli, files);
+  const target = await resolveTargetWithSettings(cli, files);
   await noteOverriddenVariables(cli, files, target.definition.settings);
   return withGeneratedValues(cli, target);
 }
@@ -95,8 +95,12 @@ export async function findDefinedTarget(cli: Cli, flags: ProjectFlags): Promise<
 /**
  * Finds the project in the cluster, then re-reads its files with the domain and variables that `wherry deploy` saved.
  */
-export async function locateWithSettings(cli: Cli, files: ProjectSources, fallback?: string): Promise<DefinedTarget> {
-  const target = await locate(cli, await readForLookup(cli, files), fallback);
+export async function resolveTargetWithSettings(
+  cli: Cli,
+  files: ProjectSources,
+  fallbackNamespace?: string,
+): Promise<TargetWithFiles> {
+  const target = await resolveTarget(cli, await readForLookup(cli, files), fallbackNamespace);
   const settings = await readSettings((await cli.session()).api, target);
   return {
     ...target,
@@ -119,13 +123,13 @@ export async function noteOverriddenVariables(cli: Cli, files: ProjectSources, s
 }
 
 /** Sets generated variables such as SERVICE_PASSWORD_DB to their stored values, or generates new values. */
-export async function withGeneratedValues(cli: Cli, target: DefinedTarget): Promise<DefinedTarget> {
+export async function withGeneratedValues(cli: Cli, target: TargetWithFiles): Promise<TargetWithFiles> {
   const { name, namespace, definition } = target;
   if (!definition.texts.some((text) => text.includes("SERVICE_"))) return target;
   const { variablesIn } = await import("../../additions/deploy/read/variables.ts");
   const { api } = await cli.session();
   const givenVariables = definition.fullProject.environment;
-  const values = await projectValues(
+  const values = await loadOrGenerateValues(
     api,
     { name, namespace },
     variablesIn(definition.texts, ""),
@@ -141,11 +145,11 @@ export async function withGeneratedValues(cli: Cli, target: DefinedTarget): Prom
  * Finds the project for a command that works without Compose files. As in Compose, -p without -f selects a project in
  * the cluster and ignores local files.
  */
-export async function findTarget(cli: Cli, flags: ProjectFlags): Promise<Target> {
+export async function findTarget(cli: Cli, flags: ProjectFlags): Promise<TargetProject> {
   rejectEmptyNamespace(cli.flags);
-  const isOnlyNamed = flags.projectName !== undefined && flags.file === undefined;
-  const files = isOnlyNamed ? undefined : await findSources(cli, flags);
-  if (files !== undefined) return locateWithSettings(cli, files);
+  const hasNameButNoFile = flags.projectName !== undefined && flags.file === undefined;
+  const files = hasNameButNoFile ? undefined : await findSources(cli, flags);
+  if (files !== undefined) return resolveTargetWithSettings(cli, files);
   const name = flags.projectName ?? cli.env.environment.COMPOSE_PROJECT_NAME;
   if (name === undefined) throw noFileError();
   // A project may be stored under a name that -p does not accept, such as My.App. Match such a project by its label
@@ -165,7 +169,7 @@ async function findProjectLocations(
   name: string,
   namespace: string | undefined,
   matchesName = (exactName: string) => normalisedProjectName(exactName) === normalisedProjectName(name),
-): Promise<Omit<Target, "definition">[]> {
+): Promise<Omit<TargetProject, "definition">[]> {
   const { api } = await cli.session();
   const objects = await listObjects(cli, { name, namespace }, [...workloadKinds, persistentVolumeClaimKind]).catch(
     (error: unknown) => (isForbidden(error) ? [] : Promise.reject(error)),
@@ -185,13 +189,17 @@ async function findProjectLocations(
  * and namespace, because its data is stored under them. kubectl-style commands pass their current namespace as
  * `fallbackNamespace`, and a new project is placed there.
  */
-export async function locate(cli: Cli, localDefinition: Definition, fallback?: string): Promise<DefinedTarget> {
+export async function resolveTarget(
+  cli: Cli,
+  localDefinition: ProjectDefinition,
+  fallbackNamespace?: string,
+): Promise<TargetWithFiles> {
   rejectEmptyNamespace(cli.flags);
-  const chosenNamespace = cli.flags.namespace ?? (fallback === "default" ? undefined : fallback);
+  const chosenNamespace = cli.flags.namespace ?? (fallbackNamespace === "default" ? undefined : fallbackNamespace);
   // `wherry apply` may have deployed this project under a different name than Compose would choose, so look under
   // `name` too. Ignore a project that `compose up` created under `name`. `up` always uses the Compose name, so that
   // must be a different project.
-  const findApplied = async (name: string | undefined) => {
+  const findUnderAlternativeName = async (name: string | undefined) => {
     if (name === undefined || name === localDefinition.name) return [];
     const namespaceObject = await readNamespace(cli, projectNamespace(name));
     const wasCreatedByUp =
@@ -199,22 +207,22 @@ export async function locate(cli: Cli, localDefinition: Definition, fallback?: s
     return wasCreatedByUp ? [] : findProjectLocations(cli, name, chosenNamespace);
   };
   let found = await findProjectLocations(cli, localDefinition.name, chosenNamespace);
-  if (found.length === 0) found = await findApplied(localDefinition.givenName);
-  const [conflictingProject] = found.length === 0 ? await findApplied(localDefinition.overriddenName) : [];
+  if (found.length === 0) found = await findUnderAlternativeName(localDefinition.givenName);
+  const [conflictingProject] = found.length === 0 ? await findUnderAlternativeName(localDefinition.overriddenName) : [];
   if (conflictingProject !== undefined)
     throw new DeployError(
       `nothing was changed, because .env names the project ${localDefinition.name}, but the file's name ${conflictingProject.name} is a project in the namespace ${conflictingProject.namespace}. If both are the same project, remove COMPOSE_PROJECT_NAME from .env. For a separate project, put COMPOSE_PROJECT_NAME=${localDefinition.name} before the command that first deploys it`,
     );
-  const inCurrentNamespace = found.find(({ namespace }) => namespace === fallback);
+  const inCurrentNamespace = found.find(({ namespace }) => namespace === fallbackNamespace);
   const name =
     (inCurrentNamespace ?? found[0])?.name ??
-    (fallback === undefined ? localDefinition.name : localDefinition.givenName);
-  if (name !== localDefinition.name && fallback === undefined)
+    (fallbackNamespace === undefined ? localDefinition.name : localDefinition.givenName);
+  if (name !== localDefinition.name && fallbackNamespace === undefined)
     await cli.warn(`note: the project was applied as ${name}, and keeps that name`);
   const namespace = await namespaceOf(
     cli,
     name,
-    chosenNamespace ?? (inCurrentNamespace || found.length === 0 ? fallback : undefined),
+    chosenNamespace ?? (inCurrentNamespace || found.length === 0 ? fallbackNamespace : undefined),
   );
   return {
     name,

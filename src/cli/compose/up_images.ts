@@ -3,7 +3,7 @@ import { Option } from "@commander-js/extra-typings";
 import { imageOf } from "../../additions/compose/container.ts";
 import { type ServiceBuild, shortImageName } from "../../additions/compose/service_builds.ts";
 import { inspectThroughApi } from "../../additions/deploy/execute/pinned_images.ts";
-import { undefinedIfHidden } from "../../additions/deploy/record/store.ts";
+import { ignoreForbiddenOrNotFound } from "../../additions/deploy/record/store.ts";
 import { readList } from "../../client/rest/object.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import type { Cli } from "../cli.ts";
@@ -13,7 +13,7 @@ import { type BuilderFlags, buildAndRecord } from "./builds/builder.ts";
 import { readBuildHistory, recordBuilds } from "./builds/history.ts";
 import { withBaseBuilds } from "./builds/selection.ts";
 import { serviceSpec } from "./canonical_form.ts";
-import { type ComposeDeployment, replanned } from "./deployment.ts";
+import { type ComposeDeployment, replanDeployment } from "./deployment.ts";
 import { pullImages } from "./node_images.ts";
 
 export const pullOption = new Option("--pull <policy>", "When to pull images (default: policy)").choices([
@@ -70,13 +70,13 @@ export async function planImages(
     if (policyOf(service) === "always" && spec.image !== undefined && (hosts.length > 0 || flags.pull === "always"))
       pulls.push(image);
     else if (builtEarlier.some(buildsImage)) continue;
-    else if (flags.pull === "never" && (hosts.length === 0 || !(await isOnAll(hosts, image))))
+    else if (flags.pull === "never" && (hosts.length === 0 || !(await isOnAllHosts(hosts, image))))
       throw new Error(
         hosts.length === 0
           ? "--pull never needs access to the nodes' Docker. Set pull_policy: never in the Compose file instead"
           : `the image ${image} is not present, and --pull never was given, so nothing was changed`,
       );
-    else if (flags.pullsMissing && spec.build === undefined && !(await isOnAll(hosts, image))) pulls.push(image);
+    else if (flags.pullsMissing && spec.build === undefined && !(await isOnAllHosts(hosts, image))) pulls.push(image);
     else if (spec.build !== undefined && hosts.length === 0)
       await cli.warn(
         `note: ${image} is not built, because the nodes' images cannot be checked. To build it, use --build`,
@@ -85,13 +85,13 @@ export async function planImages(
   return { pulls, builds };
 }
 
-const isOnAll = async (hosts: readonly DockerHost[], image: string) =>
+const isOnAllHosts = async (hosts: readonly DockerHost[], image: string) =>
   (await Promise.all(hosts.map((host) => inspectImage(host, image)))).every((found) => found !== undefined);
 
 /** Returns false if a node cannot be queried, because that node may have the image. */
-async function isOnNoNode(cli: Cli, image: string): Promise<boolean> {
+async function isMissingOnAllNodes(cli: Cli, image: string): Promise<boolean> {
   const context = await deployContext(cli);
-  const nodes = (await readList(context.api, nodeKind, undefined).catch(undefinedIfHidden)) ?? [];
+  const nodes = (await readList(context.api, nodeKind, undefined).catch(ignoreForbiddenOrNotFound)) ?? [];
   const inspect = inspectThroughApi(context);
   for (const { metadata } of nodes) if ((await inspect(metadata.name, image)) !== undefined) return false;
   return nodes.length > 0;
@@ -104,8 +104,8 @@ async function isMissing(
   { service, image }: ServiceBuild,
 ): Promise<boolean> {
   const built = images[service];
-  if (built !== undefined) return isOnNoNode(cli, built.image);
-  if (hosts.length > 0) return !(await isOnAll(hosts, image));
+  if (built !== undefined) return isMissingOnAllNodes(cli, built.image);
+  if (hosts.length > 0) return !(await isOnAllHosts(hosts, image));
   // The nodes' Docker is unreachable, so guess. If the service sets `image`, assume that the nodes can pull it.
   // Otherwise, assume that they have the image if it is already deployed.
   if (project.services[service]?.image) return false;
@@ -126,5 +126,7 @@ export async function prepareImages(
   const pulledBuilds = deployment.composed.builds.filter(({ image }) => pulls.includes(image));
   if (pulledBuilds.length > 0) await recordBuilds((await cli.session()).api, deployment.target, pulledBuilds, {});
   const buildLog = builds.length > 0 ? await buildAndRecord(cli, deployment, builds, flags) : undefined;
-  return builds.length + pulledBuilds.length > 0 ? { ...(await replanned(cli, deployment)), buildLog } : deployment;
+  return builds.length + pulledBuilds.length > 0
+    ? { ...(await replanDeployment(cli, deployment)), buildLog }
+    : deployment;
 }

@@ -1,6 +1,6 @@
 /** Prints where a deployed app can be reached. */
 import type { Bundle } from "../../additions/deploy/bundle.ts";
-import { undefinedIfHidden } from "../../additions/deploy/record/store.ts";
+import { ignoreForbiddenOrNotFound } from "../../additions/deploy/record/store.ts";
 import { isKind } from "../../additions/deploy/record/workloads.ts";
 import { urlsOf } from "../../additions/deploy/urls.ts";
 import { tlsAnnotation } from "../../additions/wherry_api/networking/tls_annotation.ts";
@@ -18,7 +18,7 @@ export async function printAddresses(cli: Cli, bundle: Bundle): Promise<void> {
         `note: a certificate is issued once the domain resolves to the cluster. To check it, run: wherry describe ingress ${name} -n ${namespace}`,
       );
     if (!isKind(manifest, "Service") || fieldOf(object, "spec", "type") !== "LoadBalancer") continue;
-    const service = await readObject(api, serviceKind, namespace, name).catch(undefinedIfHidden);
+    const service = await readObject(api, serviceKind, namespace, name).catch(ignoreForbiddenOrNotFound);
     const address = service?.status.loadBalancer?.ingress?.[0]?.ip;
     // Print ADDRESS:PORT instead of a URL, because the port might not serve HTTP.
     for (const { port, protocol = "TCP" } of (address && service?.spec.ports) || [])

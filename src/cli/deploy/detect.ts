@@ -6,13 +6,13 @@ import { type Selection, selectInput } from "../../additions/deploy/read/select.
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { absolutePath } from "../path.ts";
-import { readNamedFile } from "../read_file.ts";
+import { readUserFile } from "../read_file.ts";
 
-export interface Detected extends Selection {
+export interface DetectedFiles extends Selection {
   readonly tree: FileTree;
 }
 
-export interface Hints {
+export interface DetectionHints {
   /** Files or directories, relative to the deployed directory. */
   readonly files?: readonly string[] | undefined;
   /** True to expect a lone Dockerfile, false to expect a Compose file, and undefined to accept any kind of app. */
@@ -26,15 +26,19 @@ const projectFilePattern = /^([Dd]ockerfile|(docker-)?compose(\.override)?\.ya?m
  * only for manifests, because an app's source tree can be very large. Throws if the files contradict the
  * `isDockerfileApp` hint.
  */
-export async function detect(cli: Cli, directory: string, { files = [], isDockerfileApp }: Hints): Promise<Detected> {
+export async function detectAppType(
+  cli: Cli,
+  directory: string,
+  { files = [], isDockerfileApp }: DetectionHints,
+): Promise<DetectedFiles> {
   const paths = files.length > 0 ? files : [""];
   // A Dockerfile app is deployed as a Compose project with one service, so both kinds have the type "compose".
   const type = isDockerfileApp === undefined ? undefined : "compose";
   const select = (tree: FileTree) => ({ ...selectInput({ files: tree, paths: files, type, isDockerfileApp }), tree });
-  const projectFiles = await readCandidates(cli, directory, paths, false);
+  const projectFiles = await readCandidates(cli, directory, paths, /* isRecursive */ false);
   if ([...projectFiles.keys()].some((path) => projectFilePattern.test(posix.basename(path))))
     return select(projectFiles);
-  const tree = await readCandidates(cli, directory, paths, true);
+  const tree = await readCandidates(cli, directory, paths, /* isRecursive */ true);
   if (tree.size > 0) return select(tree);
   throw new DeployError(
     `there is no Compose file, Dockerfile or manifest in ${absolutePath(directory, paths[0] ?? "")}`,
@@ -45,7 +49,7 @@ async function readCandidates({ env }: Cli, directory: string, paths: readonly s
   const tree = new Map<string, TreeFile>();
   let totalBytes = 0;
   const add = async (path: string) => {
-    const bytes = await readNamedFile(env.disk, absolutePath(directory, path));
+    const bytes = await readUserFile(env.disk, absolutePath(directory, path));
     totalBytes += bytes.length;
     tree.set(path, { bytes });
     if (totalBytes > limits.treeBytes || tree.size > limits.files)

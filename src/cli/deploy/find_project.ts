@@ -4,62 +4,72 @@ import { dockerfileProject } from "../../additions/compose/dockerfile_app.ts";
 import { composeFileNames } from "../../additions/compose/file_names.ts";
 import { normalisedProjectName } from "../../additions/compose/namespace.ts";
 import { readRecord } from "../../additions/deploy/record/store.ts";
-import { appsFrom, readSettings, type SavedSettings } from "../../additions/deploy/saved_settings.ts";
+import { appsDeployedFrom, readSettings, type SavedSettings } from "../../additions/deploy/saved_settings.ts";
 import type { Cli } from "../cli.ts";
 import {
   checkedProjectName,
-  type Definition,
   findSources,
   noFileError,
+  type ProjectDefinition,
   type ProjectSources,
   readDefinition,
   readForLookup,
 } from "../compose/definition.ts";
 import {
-  type DefinedTarget,
-  locate,
   noteOverriddenVariables,
   projectExists,
-  type Target,
+  resolveTarget,
+  type TargetProject,
+  type TargetWithFiles,
   withGeneratedValues,
 } from "../compose/target.ts";
 import { UsageError } from "../errors.ts";
 import { absolutePath, baseName, directoryOf } from "../path.ts";
 import { printableLines } from "../sources/source_details.ts";
-import { type Detected, detect } from "./detect.ts";
-import { checkFlagsApply, type DeployRequest, mergeSettings, reusedSettings } from "./settings.ts";
+import { type DetectedFiles, detectAppType } from "./detect.ts";
+import { type DeployRequest, mergeSettings, rejectIneffectiveFlags, reusedSettings } from "./settings.ts";
 
 /**
  * Returns the app's name, namespace and definition. The files are read twice. The first read finds the app's name. The
  * second read applies the settings that earlier deploys saved under that name.
  */
-export async function findProject(cli: Cli, request: DeployRequest, firstDetected: Detected): Promise<DefinedTarget> {
+export async function findProject(
+  cli: Cli,
+  request: DeployRequest,
+  firstDetected: DetectedFiles,
+): Promise<TargetWithFiles> {
   const { api } = await cli.session();
-  const located = await locate(cli, await readWithoutSettings(cli, request, firstDetected));
-  const saved = await readSettings(api, located);
+  const target = await resolveTarget(cli, await readWithoutSettings(cli, request, firstDetected));
+  const saved = await readSettings(api, target);
   if (request.name === undefined && !saved?.directories.includes(request.directory))
-    await checkNameIsUnambiguous(cli, located, request.directory, saved);
+    await checkNameIsUnambiguous(cli, target, request.directory, saved);
   const merged = mergeSettings(saved, request);
-  const detected = await detect(cli, request.directory, merged);
+  const detected = await detectAppType(cli, request.directory, merged);
   const settings = { ...merged, isDockerfileApp: detected.isDockerfileApp === true };
-  checkFlagsApply(settings, request);
+  rejectIneffectiveFlags(settings, request);
 
-  const { name, namespace } = located;
-  const files = settings.isDockerfileApp ? undefined : await composeSources(cli, request, detected, settings);
-  const definition = files
-    ? await readDefinition(cli, files.sources, files.options, name)
+  const { name, namespace } = target;
+  const projectSources = settings.isDockerfileApp
+    ? undefined
+    : await findComposeSources(cli, request, detected, settings);
+  const definition = projectSources
+    ? await readDefinition(cli, projectSources.sources, projectSources.options, name)
     : await dockerfileDefinition(cli, name, request.directory, detected, settings);
   await cli.warn(`Deploying ${name} from ${definition.paths.map(baseName).join(", ")} to the namespace ${namespace}`);
   const reused = reusedSettings(settings, request);
   if (reused.length > 0) await cli.warn(printableLines(`Kept from the last deploy: ${reused.join(", ")}`));
   for (const note of detected.notes) await cli.warn(`note: ${note}. To deploy other files, name them with -f`);
-  if (files !== undefined) await noteOverriddenVariables(cli, files, settings);
+  if (projectSources !== undefined) await noteOverriddenVariables(cli, projectSources, settings);
   return withGeneratedValues(cli, { name, namespace, definition });
 }
 
-async function readWithoutSettings(cli: Cli, request: DeployRequest, detected: Detected): Promise<Definition> {
+async function readWithoutSettings(
+  cli: Cli,
+  request: DeployRequest,
+  detected: DetectedFiles,
+): Promise<ProjectDefinition> {
   const settings = mergeSettings(undefined, request);
-  if (!detected.isDockerfileApp) return readForLookup(cli, await composeSources(cli, request, detected, settings));
+  if (!detected.isDockerfileApp) return readForLookup(cli, await findComposeSources(cli, request, detected, settings));
   const { directory } = request;
   const name =
     request.name === undefined ? normalisedProjectName(baseName(directory)) : checkedProjectName(request.name);
@@ -72,13 +82,18 @@ async function readWithoutSettings(cli: Cli, request: DeployRequest, detected: D
  * elsewhere. The default name is not enough to identify an app, because many directories have the same name, such as
  * "app".
  */
-async function checkNameIsUnambiguous(cli: Cli, target: Target, directory: string, saved: SavedSettings | undefined) {
+async function checkNameIsUnambiguous(
+  cli: Cli,
+  target: TargetProject,
+  directory: string,
+  saved: SavedSettings | undefined,
+) {
   const { name, namespace } = target;
   const { api } = await cli.session();
-  const [earlier] = await appsFrom(api, directory, cli.flags.namespace);
-  if (earlier !== undefined)
+  const [earlierApp] = await appsDeployedFrom(api, directory, cli.flags.namespace);
+  if (earlierApp !== undefined)
     throw new Error(
-      `nothing was changed, because this directory was deployed as ${earlier.name} in the namespace ${earlier.namespace}. To update that app, add --name ${earlier.name} -n ${earlier.namespace}. To deploy it as ${name} too, add --name ${name}`,
+      `nothing was changed, because this directory was deployed as ${earlierApp.name} in the namespace ${earlierApp.namespace}. To update that app, add --name ${earlierApp.name} -n ${earlierApp.namespace}. To deploy it as ${name} too, add --name ${name}`,
     );
   // Do not throw if a Git source manages the app. That case is rejected later, with a more helpful error.
   const record = await readRecord(api, { type: "compose", name, namespace });
@@ -91,19 +106,19 @@ async function checkNameIsUnambiguous(cli: Cli, target: Target, directory: strin
   );
 }
 
-async function composeSources(
+async function findComposeSources(
   cli: Cli,
   { directory, name }: DeployRequest,
-  { paths }: Detected,
+  { paths }: DetectedFiles,
   settings: SavedSettings,
 ): Promise<ProjectSources> {
   // If the project uses a default file name, let Compose search for the files, because that search also honours
   // COMPOSE_FILE.
-  const isDefault = settings.files === undefined && composeFileNames.includes(paths[0] ?? "");
+  const usesDefaultFile = settings.files === undefined && composeFileNames.includes(paths[0] ?? "");
   const found = await findSources(
     { ...cli, env: { ...cli.env, workingDirectory: directory } },
     {
-      file: isDefault ? undefined : paths,
+      file: usesDefaultFile ? undefined : paths,
       projectName: name,
       profile: settings.profiles,
       envFile: settings.ignoresDotEnv ? [] : undefined,
@@ -117,15 +132,15 @@ async function dockerfileDefinition(
   cli: Cli,
   name: string,
   directory: string,
-  detected: Detected,
+  detected: DetectedFiles,
   settings: SavedSettings,
-): Promise<Definition> {
+): Promise<ProjectDefinition> {
   const [relativePath = ""] = detected.paths;
   const path = absolutePath(directory, relativePath);
   const dockerfile = { path, text: new TextDecoder().decode(detected.tree.get(relativePath)?.bytes) };
   const hasEnvFile = await cli.env.disk.exists(`${directoryOf(path)}/.env`);
   const projectWith = (images: BuiltImages) => dockerfileProject({ ...settings, name, dockerfile, hasEnvFile, images });
-  const definition: Definition = {
+  const definition: ProjectDefinition = {
     name,
     givenName: name,
     overriddenName: undefined,
@@ -135,8 +150,8 @@ async function dockerfileDefinition(
     settings,
     projectWith,
     fullProject: projectWith({}),
-    enabled: async () => definition.fullProject,
-    renamed: (other) => dockerfileDefinition(cli, other, directory, detected, settings),
+    enabledProject: async () => definition.fullProject,
+    renamed: (newName) => dockerfileDefinition(cli, newName, directory, detected, settings),
     withGenerated: async () => definition,
   };
   return definition;

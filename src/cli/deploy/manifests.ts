@@ -1,14 +1,14 @@
 /** Applies a named set of manifests for `wherry deploy`. Unlike `wherry apply`, this records a release. */
 import { applyBundle } from "../../additions/deploy/apply.ts";
 import { readInThisProcess, resolveBundle } from "../../additions/deploy/bundle.ts";
-import { userManager } from "../../additions/deploy/change_author.ts";
+import { fieldManagerForUser } from "../../additions/deploy/change_author.ts";
 import { type Preview, preview } from "../../additions/deploy/preview.ts";
 import { currentUser } from "../../additions/deploy/releases/recorder.ts";
 import type { Cli } from "../cli.ts";
-import { checkPreview, reportConfirmed } from "../compose/hazards.ts";
+import { checkPreview, reportAllowedHazards } from "../compose/hazards.ts";
 import { deployContext } from "../deploy_context.ts";
 import { UsageError } from "../errors.ts";
-import type { Detected } from "./detect.ts";
+import type { DetectedFiles } from "./detect.ts";
 import { type AppliedApp, printChanges } from "./report.ts";
 import type { DeployRequest } from "./settings.ts";
 
@@ -16,7 +16,7 @@ import type { DeployRequest } from "./settings.ts";
 export async function deployManifests(
   cli: Cli,
   request: DeployRequest,
-  { tree, paths, notes }: Detected,
+  { tree, paths, notes }: DetectedFiles,
 ): Promise<AppliedApp | undefined> {
   const { name, allow, prunes, host, port, tls, profiles, variables } = request;
   if ((host ?? port ?? tls ?? profiles ?? Object.keys(variables)[0]) !== undefined)
@@ -28,9 +28,9 @@ export async function deployManifests(
   if (!/^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/.test(name))
     throw new UsageError(`"${name}" is not a valid name: use at most 63 lower-case letters, digits and hyphens`);
   const { api, namespace } = await cli.session();
-  const read = await readInThisProcess({ files: tree, paths, type: "manifests" });
-  const bundle = { ...(await resolveBundle(api, read, cli.flags.namespace, namespace)), name, notes };
-  const context = { ...(await deployContext(cli)), manager: userManager(await currentUser(api), "deploy") };
+  const parsedFiles = await readInThisProcess({ files: tree, paths, type: "manifests" });
+  const bundle = { ...(await resolveBundle(api, parsedFiles, cli.flags.namespace, namespace)), name, notes };
+  const context = { ...(await deployContext(cli)), manager: fieldManagerForUser(await currentUser(api), "deploy") };
   const options = { allow, prunes, howToPrune: "add --remove-orphans" };
   await cli.warn(`Deploying ${name} from ${paths.length === 1 ? paths[0] : `${paths.length} manifest files`}`);
   if (request.isDryRun) {
@@ -39,7 +39,7 @@ export async function deployManifests(
     await printChanges(cli, result);
     return undefined;
   }
-  const onPreviewed = (result: Preview) => reportConfirmed(cli, result, allow);
+  const onPreviewed = (result: Preview) => reportAllowedHazards(cli, result, allow);
   const result = await applyBundle(context, bundle, { ...options, onPreviewed, release: { via: "cli" } });
   return { name, bundle, result };
 }

@@ -9,14 +9,14 @@ import { listContainers } from "../compose/containers.ts";
 import {
   applyDeployment,
   type ComposeDeployment,
+  checkDataNotInUseOnHost,
   checkDeployment,
-  checkHost,
   planDeployment,
 } from "../compose/deployment.ts";
 import { warnOfDockerProject } from "../compose/import/docker_project.ts";
-import { workloadOf } from "../compose/lifecycle.ts";
-import { outdatedContainers, reachableHosts } from "../compose/node_images.ts";
-import { type DefinedTarget, projectExists } from "../compose/target.ts";
+import { workloadNameOf } from "../compose/lifecycle.ts";
+import { outdatedContainers, reachableDockerHosts } from "../compose/node_images.ts";
+import { projectExists, type TargetWithFiles } from "../compose/target.ts";
 import { planImages, prepareImages } from "../compose/up_images.ts";
 import { printableLines } from "../sources/source_details.ts";
 import { type AppliedApp, printChanges } from "./report.ts";
@@ -25,34 +25,34 @@ import type { DeployRequest } from "./settings.ts";
 /** Returns undefined after a dry run. */
 export async function deployProject(
   cli: Cli,
-  target: DefinedTarget,
+  target: TargetWithFiles,
   request: DeployRequest,
 ): Promise<AppliedApp | undefined> {
   const options = { allow: request.allow, prunes: request.prunes };
   // Plan once before building. A dry run passes undefined, to plan with the currently deployed images. A real deploy
   // passes no images, because the new builds may expose different ports.
-  const unbuilt = await planWith(cli, target, request.isDryRun ? undefined : {});
-  await checkHost(cli, unbuilt);
-  const preview = await checkDeployment(cli, unbuilt, options);
+  const preBuildPlan = await planWithImages(cli, target, request.isDryRun ? undefined : {});
+  await checkDataNotInUseOnHost(cli, preBuildPlan);
+  const preview = await checkDeployment(cli, preBuildPlan, options);
   await checkNothingIsDropped(cli, target, request, preview);
-  await noteUnusedVariables(cli, unbuilt, request);
-  const { builds } = unbuilt.composed;
+  await noteUnusedVariables(cli, preBuildPlan, request);
+  const { builds } = preBuildPlan.composed;
   if (request.isDryRun) {
     const buildNotes = builds.map(({ service }) => `${service} would be built, and replaced if its image changes`);
-    await printChanges(cli, { ...preview, notes: [...unbuilt.composed.notes, ...preview.notes, ...buildNotes] });
+    await printChanges(cli, { ...preview, notes: [...preBuildPlan.composed.notes, ...preview.notes, ...buildNotes] });
     return undefined;
   }
   if (!(await projectExists(cli, target))) await warnOfDockerProject(cli, target.name);
-  const { images, log } = await withFailureRecorded(cli, unbuilt, buildInCluster(cli, unbuilt, builds));
-  const deployment = { ...(await planWith(cli, target, images)), buildLog: log || undefined };
+  const { images, log } = await withFailureRecorded(cli, preBuildPlan, buildInCluster(cli, preBuildPlan, builds));
+  const deployment = { ...(await planWithImages(cli, target, images)), buildLog: log || undefined };
   for (const note of deployment.composed.notes) await cli.warn(`note: ${note}`);
-  const outdated = await pullAndFindOutdated(cli, deployment);
+  const outdatedWorkloads = await pullAndFindOutdated(cli, deployment);
   const { api } = await cli.session();
   const onPreviewed = () => recordBuilds(api, target, builds, images);
   const result = await applyDeployment(cli, deployment, {
     ...options,
     onPreviewed,
-    mustRecreate: ({ name }) => outdated.includes(name),
+    mustRecreate: ({ name }) => outdatedWorkloads.includes(name),
     awaitsReplacement: false,
     readyTimeoutMs: request.timeoutMs,
   });
@@ -66,16 +66,20 @@ export async function deployProject(
 async function pullAndFindOutdated(cli: Cli, deployment: ComposeDeployment): Promise<string[]> {
   const { target, services, images } = deployment;
   const pulledServices = services.filter((service) => images[service] === undefined);
-  const hosts = pulledServices.length > 0 ? await reachableHosts(cli) : [];
+  const hosts = pulledServices.length > 0 ? await reachableDockerHosts(cli) : [];
   if (hosts.length === 0) return [];
   const { pulls } = await planImages(cli, hosts, deployment, { build: true });
   await prepareImages(cli, deployment, { pulls, builds: [] }, {});
   const outdated = await outdatedContainers(hosts, await listContainers(cli, target));
-  return outdated.flatMap(({ container }) => workloadOf(container) ?? []);
+  return outdated.flatMap(({ container }) => workloadNameOf(container) ?? []);
 }
 
-async function planWith(cli: Cli, target: DefinedTarget, images: BuiltImages | undefined): Promise<ComposeDeployment> {
-  const project = await target.definition.enabled();
+async function planWithImages(
+  cli: Cli,
+  target: TargetWithFiles,
+  images: BuiltImages | undefined,
+): Promise<ComposeDeployment> {
+  const project = await target.definition.enabledProject();
   const plan = await planDeployment(cli, target, project, Object.keys(project.services), { images });
   // `overlapsVersions` starts the new pod of a stateless service before the old pod stops.
   return { ...plan, bundle: { ...plan.bundle, overlapsVersions: true } };
@@ -86,7 +90,7 @@ async function planWith(cli: Cli, target: DefinedTarget, images: BuiltImages | u
  * saved settings may be incomplete. For example, they lack any variables that were set by a Git source that has since
  * been removed.
  */
-async function checkNothingIsDropped(cli: Cli, target: DefinedTarget, request: DeployRequest, { changes }: Preview) {
+async function checkNothingIsDropped(cli: Cli, target: TargetWithFiles, request: DeployRequest, { changes }: Preview) {
   const { name, namespace, definition } = target;
   const { host, variables = {}, isDockerfileApp } = definition.settings ?? {};
   const { services = [] } = (await readRecord((await cli.session()).api, { type: "compose", name, namespace })) ?? {};

@@ -2,7 +2,7 @@
 import type { ApplyResult } from "../../additions/deploy/apply.ts";
 import type { Bundle } from "../../additions/deploy/bundle.ts";
 import type { Preview } from "../../additions/deploy/preview.ts";
-import { isWorkload } from "../../additions/deploy/record/workloads.ts";
+import { isComposeWorkloadKind } from "../../additions/deploy/record/workloads.ts";
 import { type ConcludeOptions, concludeRelease } from "../../additions/deploy/releases/conclude.ts";
 import type { Cli } from "../cli.ts";
 import { composeContext } from "../compose/deployment.ts";
@@ -27,21 +27,21 @@ export async function awaitAndReport(
   options: Pick<ConcludeOptions, "timeoutMs" | "rollsBack">,
 ): Promise<void> {
   for (const { object, reason } of result.preview.kept)
-    if (bundle.project === undefined || isWorkload(object))
+    if (bundle.project === undefined || isComposeWorkloadKind(object))
       await cli.warn(`warning: ${object.kind} ${object.name} is no longer in the files. It is kept, because ${reason}`);
   if (result.isOk) await cli.warn("Waiting for the pods to become ready");
   // Strip control characters from progress lines, because they can include text from containers.
   const context = await composeContext({ ...cli, warn: (line) => cli.warn(printableLines(line)) });
   const conclusion = await concludeRelease(context, bundle, result, { ...options, via: "cli", variables });
-  const subject = result.release === undefined ? name : `release ${result.release} of ${name}`;
+  const releaseLabel = result.release === undefined ? name : `release ${result.release} of ${name}`;
   if (conclusion.outcome === "deployed") {
-    await cli.warn(result.release === undefined ? `${name} is up to date` : `Deployed ${subject}`);
+    await cli.warn(result.release === undefined ? `${name} is up to date` : `Deployed ${releaseLabel}`);
     return printAddresses(cli, bundle);
   }
-  const { message, logLines, rolledBackTo, notRolledBack } = conclusion;
-  const lines = [`${subject} has failed: ${message}`];
+  const { message, logLines, rolledBackTo, noRollbackReason } = conclusion;
+  const lines = [`${releaseLabel} has failed: ${message}`];
   if (logLines.length > 0) lines.push("Last log lines:", ...logLines.map((line) => `  ${line}`));
-  if (notRolledBack !== undefined) lines.push(`It was not rolled back, because ${notRolledBack}.`);
+  if (noRollbackReason !== undefined) lines.push(`It was not rolled back, because ${noRollbackReason}.`);
   lines.push(
     rolledBackTo === undefined
       ? `To see the releases that you can roll back to, run: wherry releases ${name} -n ${bundle.namespace}`

@@ -47,7 +47,7 @@ export function mergeSettings(saved: SavedSettings | undefined, request: DeployR
 }
 
 /** Throws if a flag would have no effect. */
-export function checkFlagsApply({ host, isDockerfileApp }: SavedSettings, request: DeployRequest): void {
+export function rejectIneffectiveFlags({ host, isDockerfileApp }: SavedSettings, request: DeployRequest): void {
   if (request.tls && !host) throw new UsageError("--tls applies to a domain: add one with --host");
   if (request.port && !host && !isDockerfileApp)
     throw new UsageError("--port applies to a domain: add one with --host, or publish the port in the Compose file");

@@ -3,11 +3,15 @@ import { type Responder, wherry } from "../cluster.test_support.ts";
 
 const group = "rbac.authorization.k8s.io";
 const meta = { name: "crew", namespace: "default", uid: "u" };
-const describeLines = async (type: string, object: object, others: Readonly<Record<string, object>> = {}) => {
+const describeLines = async (
+  type: string,
+  object: object,
+  listItemByResource: Readonly<Record<string, object>> = {},
+) => {
   const respond: Responder = ({ path }) => {
     const last = path.replace(/\?.*$/, "").split("/").at(-1) ?? "";
     if (last === "crew") return { metadata: meta, status: {}, ...object };
-    const other = others[last];
+    const other = listItemByResource[last];
     return { items: other === undefined ? [] : [other] };
   };
   return (await wherry(["describe", `${type}/crew`], { respond })).out.trim().split("\n");

@@ -9,7 +9,7 @@ import type {
 import { horizontalPodAutoscalerKind } from "../../kinds/autoscaling/horizontal_pod_autoscaler.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { eventLines } from "./events.ts";
-import { annotationLines, formatRfc1123, pairLines } from "./lines.ts";
+import { annotationLines, formatRfc1123, keyValueLines } from "./lines.ts";
 import type { DescribeTarget } from "./target.ts";
 
 export async function describeAutoscaler({ api, namespace, name, nowMs }: DescribeTarget): Promise<string[]> {
@@ -20,7 +20,7 @@ export async function describeAutoscaler({ api, namespace, name, nowMs }: Descri
   return [
     `Name:\t${metadata.name}`,
     `Namespace:\t${metadata.namespace ?? ""}`,
-    ...pairLines("Labels", metadata.labels),
+    ...keyValueLines("Labels", metadata.labels),
     ...annotationLines(metadata),
     `CreationTimestamp:\t${formatRfc1123(metadata.creationTimestamp)}`,
     `Reference:\t${scaleTargetRef.kind}/${scaleTargetRef.name}`,
@@ -49,7 +49,7 @@ function metricLine(
   if (external !== undefined)
     return `"${external.metric.name}" ${valueText(external.target, status?.external?.current)}`;
   if (pods !== undefined)
-    return `"${pods.metric.name}" on pods:\t${status?.pods?.current.averageValue ?? unknown} / ${pods.target.averageValue}`;
+    return `"${pods.metric.name}" on pods:\t${status?.pods?.current.averageValue ?? unknownText} / ${pods.target.averageValue}`;
   if (object !== undefined) {
     const { kind, name } = object.describedObject;
     return `"${object.metric.name}" on ${kind}/${name} ${valueText(object.target, status?.object?.current)}`;
@@ -63,20 +63,22 @@ function metricLine(
   return `<unknown metric type "${type}">`;
 }
 
-const unknown = "<unknown>";
+const unknownText = "<unknown>";
 type Target = DeepReadonly<MetricTarget>;
-type Current = DeepReadonly<MetricValueStatus> | undefined;
+type CurrentMetricValue = DeepReadonly<MetricValueStatus> | undefined;
 
-function valueText({ averageValue, value }: Target, current: Current): string {
+function valueText({ averageValue, value }: Target, current: CurrentMetricValue): string {
   return averageValue === undefined
-    ? `(target value):\t${current?.value ?? unknown} / ${value}`
-    : `(target average value):\t${current?.averageValue ?? unknown} / ${averageValue}`;
+    ? `(target value):\t${current?.value ?? unknownText} / ${value}`
+    : `(target average value):\t${current?.averageValue ?? unknownText} / ${averageValue}`;
 }
 
-function usageText({ averageValue, averageUtilization }: Target, current: Current): string {
-  if (averageValue !== undefined) return `:\t${current?.averageValue ?? unknown} / ${averageValue}`;
+function usageText({ averageValue, averageUtilization }: Target, current: CurrentMetricValue): string {
+  if (averageValue !== undefined) return `:\t${current?.averageValue ?? unknownText} / ${averageValue}`;
   const currentText =
-    current?.averageUtilization === undefined ? unknown : `${current.averageUtilization}% (${current.averageValue})`;
+    current?.averageUtilization === undefined
+      ? unknownText
+      : `${current.averageUtilization}% (${current.averageValue})`;
   const targetText = averageUtilization === undefined ? "<auto>" : `${averageUtilization}%`;
   return `  (as a percentage of request):\t${currentText} / ${targetText}`;
 }

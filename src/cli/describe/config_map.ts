@@ -1,7 +1,7 @@
 import { readObject } from "../../client/rest/object.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { eventLines } from "./events.ts";
-import { annotationLines, pairLines } from "./lines.ts";
+import { annotationLines, keyValueLines } from "./lines.ts";
 import type { DescribeTarget } from "./target.ts";
 
 export async function describeConfigMap({ api, namespace, name, nowMs }: DescribeTarget): Promise<string[]> {
@@ -10,7 +10,7 @@ export async function describeConfigMap({ api, namespace, name, nowMs }: Describ
   return [
     `Name:\t${metadata.name}`,
     `Namespace:\t${metadata.namespace ?? ""}`,
-    ...pairLines("Labels", metadata.labels),
+    ...keyValueLines("Labels", metadata.labels),
     ...annotationLines(metadata),
     "",
     "Data",

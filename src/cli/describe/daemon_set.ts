@@ -1,8 +1,8 @@
 import { readObject } from "../../client/rest/object.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
-import { labelsText, selectorString } from "../../kinds/meta/label_selector.ts";
+import { displayLabels, selectorString } from "../../kinds/meta/label_selector.ts";
 import { eventLines } from "./events.ts";
-import { annotationLines, pairLines } from "./lines.ts";
+import { annotationLines, keyValueLines } from "./lines.ts";
 import { podStatusesLine } from "./owned_pods.ts";
 import { podTemplateLines } from "./pod_template.ts";
 import type { DescribeTarget } from "./target.ts";
@@ -16,8 +16,8 @@ export async function describeDaemonSet(target: DescribeTarget): Promise<string[
     `Name:\t${metadata.name}`,
     `Namespace:\t${metadata.namespace ?? ""}`,
     `Selector:\t${selector}`,
-    `Node-Selector:\t${labelsText(spec.template.spec?.nodeSelector)}`,
-    ...pairLines("Labels", metadata.labels),
+    `Node-Selector:\t${displayLabels(spec.template.spec?.nodeSelector)}`,
+    ...keyValueLines("Labels", metadata.labels),
     ...annotationLines(metadata),
     `Desired Number of Nodes Scheduled: ${status.desiredNumberScheduled ?? 0}`,
     `Current Number of Nodes Scheduled: ${status.currentNumberScheduled ?? 0}`,

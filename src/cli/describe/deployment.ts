@@ -5,7 +5,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import { selectorString } from "../../kinds/meta/label_selector.ts";
 import { revisionAnnotation, revisionsOf } from "../rollout/workload.ts";
 import { eventLines } from "./events.ts";
-import { annotationLines, conditionReasonLines, formatRfc1123, pairLines } from "./lines.ts";
+import { annotationLines, conditionReasonLines, formatRfc1123, keyValueLines } from "./lines.ts";
 import { podTemplateLines } from "./pod_template.ts";
 import type { DescribeTarget } from "./target.ts";
 
@@ -24,7 +24,7 @@ export async function describeDeployment({ api, namespace, name, nowMs }: Descri
     `Name:\t${metadata.name}`,
     `Namespace:\t${metadata.namespace ?? ""}`,
     `CreationTimestamp:\t${formatRfc1123(metadata.creationTimestamp)}`,
-    ...pairLines("Labels", metadata.labels),
+    ...keyValueLines("Labels", metadata.labels),
     ...annotationLines(metadata),
     `Selector:\t${selectorString(spec.selector)}`,
     `Replicas:\t${counts.join(" | ")}`,

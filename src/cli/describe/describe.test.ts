@@ -182,7 +182,7 @@ Events:
 
   test("shows a waiting container's reason, and a node's pods in kubectl's columns", async () => {
     const waiting = { reason: "CrashLoopBackOff", message: "back-off 20s" };
-    const crash = {
+    const crashingPod = {
       apiVersion: "v1",
       kind: "Pod",
       metadata: { name: "crash", namespace: "default", uid: "u" },
@@ -193,13 +193,13 @@ Events:
     const node = { apiVersion: "v1", kind: "Node", metadata: { name: "boat", uid: "n" }, spec: {}, status };
     const respond: Responder = ({ path }) => {
       if (path.includes("/events")) return { items: [] };
-      if (path.includes("/pods/crash")) return crash;
-      if (path.includes("/pods")) return { items: [crash] };
+      if (path.includes("/pods/crash")) return crashingPod;
+      if (path.includes("/pods")) return { items: [crashingPod] };
       if (path.includes("/nodes/boat")) return node;
       return path.includes("/nodes?") ? { items: [node] } : undefined;
     };
-    const pod = (await wherry(["describe", "pod", "crash"], { respond })).out;
-    expect(pod).toMatch(/State: +Waiting\n +Reason: +CrashLoopBackOff\n +Ready:/);
+    const podOutput = (await wherry(["describe", "pod", "crash"], { respond })).out;
+    expect(podOutput).toMatch(/State: +Waiting\n +Reason: +CrashLoopBackOff\n +Ready:/);
     const { out, err } = await wherry(["describe", "node", "boat"], { respond });
     expect(err).toBe("");
     expect(out).toMatch(/\n {2}default +crash {4}0 \(0%\) /);

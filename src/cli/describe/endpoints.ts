@@ -2,7 +2,7 @@ import { readObject } from "../../client/rest/object.ts";
 import { endpointsKind } from "../../kinds/core/endpoints.ts";
 import { endpointSliceKind } from "../../kinds/discovery/endpoint_slice.ts";
 import { eventLines } from "./events.ts";
-import { annotationLines, pairLines } from "./lines.ts";
+import { annotationLines, keyValueLines } from "./lines.ts";
 import type { DescribeTarget } from "./target.ts";
 
 interface Port {
@@ -27,7 +27,7 @@ export async function describeEndpoints({ api, namespace, name, nowMs }: Describ
   const lines = [
     `Name:\t${metadata.name}`,
     `Namespace:\t${metadata.namespace ?? ""}`,
-    ...pairLines("Labels", metadata.labels),
+    ...keyValueLines("Labels", metadata.labels),
     ...annotationLines(metadata),
     "Subsets:",
   ];
@@ -46,7 +46,7 @@ export async function describeEndpointSlice({ api, namespace, name, nowMs }: Des
   const lines = [
     `Name:\t${metadata.name}`,
     `Namespace:\t${metadata.namespace ?? ""}`,
-    ...pairLines("Labels", metadata.labels),
+    ...keyValueLines("Labels", metadata.labels),
     ...annotationLines(metadata),
     `AddressType:\t${addressType}`,
     ...(ports.length === 0 ? ["Ports: <unset>"] : portLines(ports, "")),

@@ -2,7 +2,7 @@ import { resourcePath } from "../../client/rest/api_connection.ts";
 import { anyObject } from "../../client/rest/object.ts";
 import { isRecord } from "../../lib/record.ts";
 import { eventLines } from "./events.ts";
-import { annotationLines, pairLines } from "./lines.ts";
+import { annotationLines, keyValueLines } from "./lines.ts";
 import type { DescribeTarget } from "./target.ts";
 
 /** Describes any kind: its metadata, then every field under a title derived from the field's name. */
@@ -13,7 +13,7 @@ export async function describeGeneric({ api, kind, namespace, name, nowMs }: Des
   const lines = [
     `Name:\t${metadata.name ?? ""}`,
     `Namespace:\t${metadata.namespace ?? ""}`,
-    ...pairLines("Labels", labels),
+    ...keyValueLines("Labels", labels),
     ...annotationLines({ annotations }),
     ...fieldLines({ ...otherFields, metadata: otherMetadata }, ""),
   ];

@@ -4,7 +4,7 @@ import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { type IngressBackend, ingressKind } from "../../kinds/networking/ingress.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { eventLines } from "./events.ts";
-import { annotationLines, pairLines } from "./lines.ts";
+import { annotationLines, keyValueLines } from "./lines.ts";
 import { endpointFormatterOf } from "./service.ts";
 import type { DescribeTarget } from "./target.ts";
 
@@ -26,7 +26,7 @@ export async function describeIngress(target: DescribeTarget): Promise<string[]>
   const involvedObject = { kind: "Ingress", namespace: metadata.namespace, name, uids: [metadata.uid] };
   return [
     `Name:\t${metadata.name}`,
-    ...pairLines("Labels", metadata.labels),
+    ...keyValueLines("Labels", metadata.labels),
     `Namespace:\t${metadata.namespace}`,
     `Address:\t${(status.loadBalancer?.ingress ?? []).map(({ ip, hostname }) => ip || hostname).join(",")}`,
     `Ingress Class:\t${spec.ingressClassName ?? "<none>"}`,

@@ -4,7 +4,7 @@ import { jobKind } from "../../kinds/batch/job.ts";
 import { selectorString } from "../../kinds/meta/label_selector.ts";
 import { humanDuration } from "../../lib/duration.ts";
 import { eventLines } from "./events.ts";
-import { annotationLines, controlledBy, formatRfc1123, pairLines } from "./lines.ts";
+import { annotationLines, controlledByLines, formatRfc1123, keyValueLines } from "./lines.ts";
 import { podTemplateLines } from "./pod_template.ts";
 import type { DescribeTarget } from "./target.ts";
 
@@ -17,9 +17,9 @@ export async function describeJob({ api, namespace, name, nowMs }: DescribeTarge
     `Name:\t${metadata.name}`,
     `Namespace:\t${metadata.namespace ?? ""}`,
     `Selector:\t${selectorString(spec.selector)}`,
-    ...pairLines("Labels", metadata.labels),
+    ...keyValueLines("Labels", metadata.labels),
     ...annotationLines(metadata),
-    ...controlledBy(metadata),
+    ...controlledByLines(metadata),
     `Parallelism:\t${spec.parallelism ?? "<unset>"}`,
     `Completions:\t${spec.completions ?? "<unset>"}`,
   ];
@@ -52,7 +52,7 @@ export async function describeCronJob({ api, namespace, name, nowMs }: DescribeT
   return [
     `Name:\t${metadata.name}`,
     `Namespace:\t${metadata.namespace ?? ""}`,
-    ...pairLines("Labels", metadata.labels),
+    ...keyValueLines("Labels", metadata.labels),
     ...annotationLines(metadata),
     `Schedule:\t${spec.schedule}`,
     `Concurrency Policy:\t${spec.concurrencyPolicy ?? ""}`,

@@ -6,11 +6,11 @@ import type { DescribeTarget } from "./target.ts";
 export async function describeLimitRange({ api, namespace, name }: DescribeTarget): Promise<string[]> {
   const range = await readObject(api, limitRangeKind, namespace, name);
   const { metadata } = range;
-  return [`Name:\t${metadata.name}`, `Namespace:\t${metadata.namespace}`, ...limitTitles, ...limitLines(range)];
+  return [`Name:\t${metadata.name}`, `Namespace:\t${metadata.namespace}`, ...limitHeaderLines, ...limitLines(range)];
 }
 
 const titles = "Type\tResource\tMin\tMax\tDefault Request\tDefault Limit\tMax Limit/Request Ratio";
-export const limitTitles = [titles, titles.replace(/[^\t]/g, "-")];
+export const limitHeaderLines = [titles, titles.replace(/[^\t]/g, "-")];
 
 /** Returns one row per limit type and resource. */
 export function limitLines({ spec }: Observed<LimitRange>): string[] {

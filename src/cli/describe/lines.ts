@@ -9,7 +9,7 @@ export function formatRfc1123(timestamp: string | undefined): string {
 }
 
 /** Formats a map such as labels with one `key=value` per line. The first line has the title. */
-export function pairLines(
+export function keyValueLines(
   title: string,
   pairs: Readonly<Record<string, string>> | null | undefined,
   { indent = "" } = {},
@@ -39,7 +39,7 @@ export function annotationLines(metadata: AnyMeta, indent = ""): string[] {
   });
 }
 
-export function controlledBy(metadata: {
+export function controlledByLines(metadata: {
   readonly ownerReferences?:
     | readonly { readonly kind: string; readonly name: string; readonly controller?: boolean | undefined }[]
     | undefined;

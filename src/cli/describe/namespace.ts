@@ -3,8 +3,8 @@ import { limitRangeKind } from "../../kinds/core/limit_range.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { type ResourceQuota, resourceQuotaKind } from "../../kinds/core/resource_quota.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { limitLines, limitTitles } from "./limit_range.ts";
-import { annotationLines, pairLines } from "./lines.ts";
+import { limitHeaderLines, limitLines } from "./limit_range.ts";
+import { annotationLines, keyValueLines } from "./lines.ts";
 import { quotaUsageLines } from "./quota.ts";
 import type { DescribeTarget } from "./target.ts";
 
@@ -14,7 +14,7 @@ export async function describeNamespace({ api, name }: DescribeTarget): Promise<
   const limits = await readList(api, limitRangeKind, name);
   return [
     `Name:\t${metadata.name}`,
-    ...pairLines("Labels", metadata.labels),
+    ...keyValueLines("Labels", metadata.labels),
     ...annotationLines(metadata),
     `Status:\t${status.phase ?? ""}`,
     ...((status.conditions?.length ?? 0) > 0
@@ -30,7 +30,7 @@ export async function describeNamespace({ api, name }: DescribeTarget): Promise<
     "",
     ...(limits.length === 0
       ? ["No LimitRange resource."]
-      : ["Resource Limits", ...limitTitles, ...limits.flatMap(limitLines)].map((line, at) =>
+      : ["Resource Limits", ...limitHeaderLines, ...limits.flatMap(limitLines)].map((line, at) =>
           at > 0 ? ` ${line}` : line,
         )),
   ];

@@ -8,8 +8,8 @@ import { formatQuantity, parseQuantity, type Quantity } from "../../kinds/machin
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { ageOf } from "../../lib/duration.ts";
 import { eventLines } from "./events.ts";
-import { annotationLines, formatRfc1123, pairLines } from "./lines.ts";
-import { percentOf, podAmount, sumOf } from "./pod_resources.ts";
+import { annotationLines, formatRfc1123, keyValueLines } from "./lines.ts";
+import { percentOf, podResourceQuantity, sumOf } from "./pod_resources.ts";
 import type { DescribeTarget } from "./target.ts";
 
 const rolePrefix = "node-role.kubernetes.io/";
@@ -29,7 +29,7 @@ export async function describeNode({ api, name, nowMs }: DescribeTarget): Promis
   return [
     `Name:\t${metadata.name}`,
     `Roles:\t${roles.join(",") || "<none>"}`,
-    ...pairLines("Labels", metadata.labels),
+    ...keyValueLines("Labels", metadata.labels),
     ...annotationLines(metadata),
     `CreationTimestamp:\t${formatRfc1123(metadata.creationTimestamp)}`,
     ...(taints.length === 0
@@ -100,11 +100,11 @@ function podLines(
     ["memory", "limits"],
   ] as const;
   const rows = pods.map((pod) => {
-    const cells = columns.map(([resource, kind]) => cell(resource, podAmount(pod, resource, kind)));
+    const cells = columns.map(([resource, kind]) => cell(resource, podResourceQuantity(pod, resource, kind)));
     return `  ${pod.metadata.namespace}\t${pod.metadata.name}\t\t${cells.join("\t")}\t${ageOf(pod.metadata.creationTimestamp, nowMs)}`;
   });
   const total = (resource: string, kind: "requests" | "limits") =>
-    cell(resource, sumOf(pods.map((pod) => podAmount(pod, resource, kind))));
+    cell(resource, sumOf(pods.map((pod) => podResourceQuantity(pod, resource, kind))));
   const title = `Non-terminated Pods:\t(${pods.length} in total)`;
   return [
     title,

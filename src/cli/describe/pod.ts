@@ -4,7 +4,7 @@ import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { eventLines } from "./events.ts";
-import { annotationLines, controlledBy, formatRfc1123, pairLines } from "./lines.ts";
+import { annotationLines, controlledByLines, formatRfc1123, keyValueLines } from "./lines.ts";
 import { commandLines, imageLines, schedulingLines, settingLines, volumeLines } from "./pod_template.ts";
 import type { DescribeTarget } from "./target.ts";
 
@@ -23,14 +23,14 @@ export async function describePod({ api, namespace, name, nowMs }: DescribeTarge
     ...(spec.serviceAccountName ? [`Service Account:\t${spec.serviceAccountName}`] : []),
     `Node:\t${spec.nodeName ? `${spec.nodeName}/${status.hostIP ?? ""}` : "<none>"}`,
     ...(status.startTime ? [`Start Time:\t${formatRfc1123(status.startTime)}`] : []),
-    ...pairLines("Labels", metadata.labels),
+    ...keyValueLines("Labels", metadata.labels),
     ...annotationLines(metadata),
     ...statusLines(pod),
     `IP:\t${status.podIP ?? ""}`,
     ...((status.podIPs?.length ?? 0) > 0
       ? ["IPs:", ...(status.podIPs ?? []).map(({ ip }) => `  IP:\t${ip}`)]
       : ["IPs:\t<none>"]),
-    ...controlledBy(metadata),
+    ...controlledByLines(metadata),
   ];
   if ((spec.initContainers?.length ?? 0) > 0)
     lines.push(
@@ -67,7 +67,7 @@ function statusLines({ metadata, status }: Observed<Pod>): string[] {
 function containerLines(
   containers: readonly DeepReadonly<Container>[],
   statuses: readonly ContainerStatus[],
-  pod: AnyMeta,
+  podMetadata: AnyMeta,
 ): string[] {
   return containers.flatMap((container) => {
     const status = statuses.find(({ name }) => name === container.name);
@@ -86,7 +86,7 @@ function containerLines(
             `${indent}Ready:\t${status.ready ? "True" : "False"}`,
             `${indent}Restart Count:\t${status.restartCount}`,
           ]),
-      ...settingLines(container, indent, pod),
+      ...settingLines(container, indent, podMetadata),
     ];
   });
 }

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { milliValue } from "../../kinds/machinery/quantity.ts";
-import { podAmount } from "./pod_resources.ts";
+import { podResourceQuantity } from "./pod_resources.ts";
 
 const container = (cpu: string, fields = {}) => ({ name: "a", resources: { requests: { cpu } }, ...fields });
 
@@ -11,5 +11,5 @@ test.each([
   ["the pod overhead", { overhead: { cpu: "10m" } }, 110],
 ])("a pod's request accounts for %s", (_, fields, millicores) => {
   const spec = { containers: [container("100m")], ...fields };
-  expect(milliValue(podAmount({ spec } as never, "cpu", "requests"))).toBe(millicores);
+  expect(milliValue(podResourceQuantity({ spec } as never, "cpu", "requests"))).toBe(millicores);
 });

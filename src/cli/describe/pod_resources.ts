@@ -4,7 +4,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import { addQuantities, milliValue, parseQuantity, type Quantity } from "../../kinds/machinery/quantity.ts";
 
 /** Returns a pod's effective request or limit for one resource, including the pod overhead. */
-export function podAmount(
+export function podResourceQuantity(
   { spec }: Pick<Observed<Pod>, "spec">,
   resource: string,
   kind: "requests" | "limits",

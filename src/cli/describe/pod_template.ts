@@ -5,7 +5,7 @@ import type { Volume } from "../../kinds/core/pod/volume.ts";
 import { integerValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { isRecord } from "../../lib/record.ts";
-import { annotationLines, pairLines } from "./lines.ts";
+import { annotationLines, keyValueLines } from "./lines.ts";
 
 type ReadonlyContainer = DeepReadonly<Container>;
 
@@ -13,18 +13,18 @@ type ReadonlyContainer = DeepReadonly<Container>;
 export function podTemplateLines(template: DeepReadonly<PodTemplateSpec> | undefined, indent: string): string[] {
   if (template === undefined) return [`${indent}<unset>`];
   const { metadata, spec } = template;
-  const lines = pairLines("Labels", metadata?.labels, { indent });
+  const lines = keyValueLines("Labels", metadata?.labels, { indent });
   if (Object.keys(metadata?.annotations ?? {}).length > 0) lines.push(...annotationLines(metadata ?? {}, indent));
   if (spec?.serviceAccountName) lines.push(`${indent}Service Account:\t${spec.serviceAccountName}`);
   if ((spec?.initContainers?.length ?? 0) > 0)
-    lines.push(`${indent}Init Containers:`, ...containersLines(spec?.initContainers ?? [], ` ${indent}`));
-  lines.push(`${indent}Containers:`, ...containersLines(spec?.containers ?? [], ` ${indent}`));
+    lines.push(`${indent}Init Containers:`, ...templateContainerLines(spec?.initContainers ?? [], ` ${indent}`));
+  lines.push(`${indent}Containers:`, ...templateContainerLines(spec?.containers ?? [], ` ${indent}`));
   lines.push(...volumeLines(spec?.volumes, indent));
   lines.push(...schedulingLines(spec, indent));
   return lines;
 }
 
-function containersLines(containers: readonly ReadonlyContainer[], indent: string): string[] {
+function templateContainerLines(containers: readonly ReadonlyContainer[], indent: string): string[] {
   return containers.flatMap((container) => [
     `${indent}${container.name}:`,
     ...imageLines(container, `${indent} `),
@@ -67,7 +67,7 @@ export function commandLines({ command = [], args = [] }: ReadonlyContainer, ind
 }
 
 /** Formats a container's resources, probes, environment and mounts. */
-export function settingLines(container: ReadonlyContainer, indent: string, pod?: AnyMeta): string[] {
+export function settingLines(container: ReadonlyContainer, indent: string, podMetadata?: AnyMeta): string[] {
   const lines: string[] = [];
   const addAmounts = (title: string, values: Readonly<Record<string, string>> | undefined) => {
     const names = Object.keys(values ?? {}).sort();
@@ -91,7 +91,7 @@ export function settingLines(container: ReadonlyContainer, indent: string, pod?:
   lines.push(`${indent}Environment:${variables.length === 0 ? "\t<none>" : ""}`);
   for (const { name, value = "", valueFrom } of variables)
     lines.push(
-      `${indent}  ${name}:\t${valueFrom ? sourceText(valueFrom, container, pod) : value.split("\n").join(`\n${indent}  \t`)}`,
+      `${indent}  ${name}:\t${valueFrom ? valueFromText(valueFrom, container, podMetadata) : value.split("\n").join(`\n${indent}  \t`)}`,
     );
   const mounts = container.volumeMounts ?? [];
   lines.push(`${indent}Mounts:${mounts.length === 0 ? "\t<none>" : ""}`);
@@ -106,7 +106,7 @@ export function settingLines(container: ReadonlyContainer, indent: string, pod?:
 
 type ValueFrom = NonNullable<NonNullable<ReadonlyContainer["env"]>[number]["valueFrom"]>;
 
-function sourceText(source: ValueFrom, container: ReadonlyContainer, pod: AnyMeta | undefined): string {
+function valueFromText(source: ValueFrom, container: ReadonlyContainer, podMetadata: AnyMeta | undefined): string {
   const { configMapKeyRef, secretKeyRef, fieldRef, resourceFieldRef } = source;
   if (configMapKeyRef)
     return `<set to the key '${configMapKeyRef.key}' of config map '${configMapKeyRef.name ?? ""}'>\tOptional: ${configMapKeyRef.optional === true}`;
@@ -114,7 +114,7 @@ function sourceText(source: ValueFrom, container: ReadonlyContainer, pod: AnyMet
     return `<set to the key '${secretKeyRef.key}' in secret '${secretKeyRef.name ?? ""}'>\tOptional: ${secretKeyRef.optional === true}`;
   if (fieldRef) {
     const metadataField = /^metadata\.(name|namespace|uid)$/.exec(fieldRef.fieldPath)?.[1] ?? "";
-    return `${pod?.[metadataField] ?? ""} (${fieldRef.apiVersion ?? "v1"}:${fieldRef.fieldPath})`;
+    return `${podMetadata?.[metadataField] ?? ""} (${fieldRef.apiVersion ?? "v1"}:${fieldRef.fieldPath})`;
   }
   return resourceFieldRef ? `${amountText(container, resourceFieldRef.resource)} (${resourceFieldRef.resource})` : "";
 }
@@ -202,7 +202,7 @@ function projectedLines(source: Record<string, unknown>, indent: string): string
 
 export function schedulingLines(spec: DeepReadonly<PodSpec> | undefined, indent = ""): string[] {
   return [
-    ...pairLines("Node-Selectors", spec?.nodeSelector, { indent }),
+    ...keyValueLines("Node-Selectors", spec?.nodeSelector, { indent }),
     ...tolerationLines(spec?.tolerations, indent),
   ];
 }

@@ -2,7 +2,7 @@ import { readObject } from "../../client/rest/object.ts";
 import { replicaSetKind } from "../../kinds/apps/replica_set.ts";
 import { selectorString } from "../../kinds/meta/label_selector.ts";
 import { eventLines } from "./events.ts";
-import { annotationLines, conditionReasonLines, controlledBy, pairLines } from "./lines.ts";
+import { annotationLines, conditionReasonLines, controlledByLines, keyValueLines } from "./lines.ts";
 import { podStatusesLine } from "./owned_pods.ts";
 import { podTemplateLines } from "./pod_template.ts";
 import type { DescribeTarget } from "./target.ts";
@@ -15,9 +15,9 @@ export async function describeReplicaSet(target: DescribeTarget): Promise<string
     `Name:\t${metadata.name}`,
     `Namespace:\t${metadata.namespace ?? ""}`,
     `Selector:\t${labelSelector}`,
-    ...pairLines("Labels", metadata.labels),
+    ...keyValueLines("Labels", metadata.labels),
     ...annotationLines(metadata),
-    ...controlledBy(metadata),
+    ...controlledByLines(metadata),
     `Replicas:\t${status.replicas ?? 0} current / ${spec.replicas ?? 1} desired`,
     await podStatusesLine(target, labelSelector, metadata.uid),
     "Pod Template:",

@@ -4,7 +4,7 @@ import { clusterRoleBindingKind } from "../../kinds/rbac/cluster_role_binding.ts
 import { roleKind } from "../../kinds/rbac/role.ts";
 import { roleBindingKind } from "../../kinds/rbac/role_binding.ts";
 import { ruleHeaders, ruleRows } from "../auth/rules_table.ts";
-import { annotationLines, pairLines } from "./lines.ts";
+import { annotationLines, keyValueLines } from "./lines.ts";
 import type { DescribeTarget } from "./target.ts";
 
 /** Describes a Role or a ClusterRole. */
@@ -16,7 +16,7 @@ export async function describeRole({ api, namespace, name }: DescribeTarget): Pr
   const rows = ruleRows({ resourceRules: all, nonResourceRules: all });
   return [
     `Name:\t${metadata.name}`,
-    ...pairLines("Labels", metadata.labels),
+    ...keyValueLines("Labels", metadata.labels),
     ...annotationLines(metadata),
     "PolicyRule:",
     ...[ruleHeaders, ruleHeaders.replace(/[^\t]/g, "-"), ...rows].map((row) => `  ${row}`),
@@ -30,7 +30,7 @@ export async function describeBinding({ api, namespace, name }: DescribeTarget):
     : readObject(api, roleBindingKind, namespace, name));
   return [
     `Name:\t${metadata.name}`,
-    ...pairLines("Labels", metadata.labels),
+    ...keyValueLines("Labels", metadata.labels),
     ...annotationLines(metadata),
     "Role:",
     `  Kind:\t${roleRef.kind}`,

@@ -1,6 +1,6 @@
 import { readObject } from "../../client/rest/object.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
-import { annotationLines, pairLines } from "./lines.ts";
+import { annotationLines, keyValueLines } from "./lines.ts";
 import type { DescribeTarget } from "./target.ts";
 
 /** Describes a Secret. Shows the size of each value, never its contents. */
@@ -9,7 +9,7 @@ export async function describeSecret({ api, namespace, name }: DescribeTarget): 
   return [
     `Name:\t${metadata.name}`,
     `Namespace:\t${metadata.namespace ?? ""}`,
-    ...pairLines("Labels", metadata.labels),
+    ...keyValueLines("Labels", metadata.labels),
     ...annotationLines(metadata),
     "",
     `Type:\t${type ?? ""}`,

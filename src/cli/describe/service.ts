@@ -4,7 +4,7 @@ import { serviceKind } from "../../kinds/core/service.ts";
 import { endpointSliceKind } from "../../kinds/discovery/endpoint_slice.ts";
 import { selectorString } from "../../kinds/meta/label_selector.ts";
 import { eventLines } from "./events.ts";
-import { annotationLines, pairLines } from "./lines.ts";
+import { annotationLines, keyValueLines } from "./lines.ts";
 import type { DescribeTarget } from "./target.ts";
 
 /** The maximum number of endpoint addresses to list. Further addresses are shown only as a count. */
@@ -12,12 +12,12 @@ const maxShownEndpoints = 3;
 
 export async function describeService({ api, namespace, name, nowMs }: DescribeTarget): Promise<string[]> {
   const { metadata, spec } = await readObject(api, serviceKind, namespace, name);
-  const endpoints = await endpointFormatterOf(api, namespace, name);
+  const formatEndpoints = await endpointFormatterOf(api, namespace, name);
   const selector = selectorString({ matchLabels: { ...spec.selector } });
   const lines = [
     `Name:\t${metadata.name}`,
     `Namespace:\t${metadata.namespace ?? ""}`,
-    ...pairLines("Labels", metadata.labels),
+    ...keyValueLines("Labels", metadata.labels),
     ...annotationLines(metadata),
     `Selector:\t${selector || "<none>"}`,
     `Type:\t${spec.type ?? ""}`,
@@ -34,7 +34,7 @@ export async function describeService({ api, namespace, name, nowMs }: DescribeT
     lines.push(`Port:\t${title}\t${port.port}/${protocol}`);
     lines.push(`TargetPort:\t${port.targetPort ?? port.port}/${protocol}`);
     if (port.nodePort) lines.push(`NodePort:\t${title}\t${port.nodePort}/${protocol}`);
-    lines.push(`Endpoints:\t${endpoints(port.name ?? "")}`);
+    lines.push(`Endpoints:\t${formatEndpoints(port.name ?? "")}`);
   }
   lines.push(`Session Affinity:\t${spec.sessionAffinity ?? ""}`);
   if (spec.externalTrafficPolicy) lines.push(`External Traffic Policy:\t${spec.externalTrafficPolicy}`);

@@ -1,7 +1,7 @@
 import { readObject } from "../../client/rest/object.ts";
 import { serviceAccountKind } from "../../kinds/core/service_account.ts";
 import { eventLines } from "./events.ts";
-import { annotationLines, pairLines } from "./lines.ts";
+import { annotationLines, keyValueLines } from "./lines.ts";
 import type { DescribeTarget } from "./target.ts";
 
 export async function describeServiceAccount({ api, namespace, name, nowMs }: DescribeTarget): Promise<string[]> {
@@ -10,7 +10,7 @@ export async function describeServiceAccount({ api, namespace, name, nowMs }: De
   return [
     `Name:\t${metadata.name}`,
     `Namespace:\t${metadata.namespace ?? ""}`,
-    ...pairLines("Labels", metadata.labels),
+    ...keyValueLines("Labels", metadata.labels),
     ...annotationLines(metadata),
     ...pullSecrets.map((secret, at) => `${at === 0 ? "Image pull secrets:" : ""}\t${secret}`),
     ...(await eventLines(api, { kind: "ServiceAccount", namespace, name, uids: [metadata.uid] }, nowMs)),

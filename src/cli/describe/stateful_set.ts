@@ -2,7 +2,7 @@ import { readObject } from "../../client/rest/object.ts";
 import { statefulSetKind } from "../../kinds/apps/stateful_set.ts";
 import { selectorString } from "../../kinds/meta/label_selector.ts";
 import { eventLines } from "./events.ts";
-import { annotationLines, formatRfc1123, pairLines } from "./lines.ts";
+import { annotationLines, formatRfc1123, keyValueLines } from "./lines.ts";
 import { podStatusesLine } from "./owned_pods.ts";
 import { podTemplateLines } from "./pod_template.ts";
 import type { DescribeTarget } from "./target.ts";
@@ -15,7 +15,7 @@ export async function describeStatefulSet(target: DescribeTarget): Promise<strin
   const claims = (spec.volumeClaimTemplates ?? []).flatMap(({ metadata: claim, spec: claimSpec }) => [
     `  Name:\t${claim?.name ?? ""}`,
     `  StorageClass:\t${claimSpec?.storageClassName ?? ""}`,
-    ...pairLines("Labels", claim?.labels, { indent: "  " }),
+    ...keyValueLines("Labels", claim?.labels, { indent: "  " }),
     ...annotationLines(claim ?? {}, "  "),
     `  Capacity:\t${claimSpec?.resources?.requests?.storage ?? "<default>"}`,
     `  Access Modes:\t[${(claimSpec?.accessModes ?? []).join(" ")}]`,
@@ -26,7 +26,7 @@ export async function describeStatefulSet(target: DescribeTarget): Promise<strin
     `Namespace:\t${metadata.namespace ?? ""}`,
     `CreationTimestamp:\t${formatRfc1123(metadata.creationTimestamp)}`,
     `Selector:\t${selector}`,
-    ...pairLines("Labels", metadata.labels),
+    ...keyValueLines("Labels", metadata.labels),
     ...annotationLines(metadata),
     `Replicas:\t${spec.replicas ?? 1} desired | ${status.replicas ?? 0} total`,
     `Update Strategy:\t${type ?? ""}`,

@@ -20,11 +20,11 @@ import { csiStorageCapacityKind } from "../../kinds/storage/csi_storage_capacity
 import { isDefaultClass, storageClassKind } from "../../kinds/storage/storage_class.ts";
 import { ageOf } from "../../lib/duration.ts";
 import { eventLines } from "./events.ts";
-import { annotationLines, formatRfc1123, pairLines } from "./lines.ts";
+import { annotationLines, formatRfc1123, keyValueLines } from "./lines.ts";
 import { volumeTypeDescriptions } from "./pod_template.ts";
 import type { DescribeTarget } from "./target.ts";
 
-const classOf = ({
+const storageClassOf = ({
   metadata,
   spec,
 }: {
@@ -53,10 +53,10 @@ export async function describeClaim({ api, namespace, name, nowMs }: DescribeTar
   return [
     `Name:\t${metadata.name}`,
     `Namespace:\t${metadata.namespace}`,
-    `StorageClass:\t${classOf(claim)}`,
+    `StorageClass:\t${storageClassOf(claim)}`,
     statusLine(metadata.deletionTimestamp, status.phase, nowMs),
     `Volume:\t${spec.volumeName ?? ""}`,
-    ...pairLines("Labels", metadata.labels),
+    ...keyValueLines("Labels", metadata.labels),
     ...annotationLines(metadata),
     finalizersLine(metadata),
     `Capacity:\t${spec.volumeName ? (status.capacity?.storage ?? "0") : ""}`,
@@ -104,10 +104,10 @@ export async function describeVolume({ api, name, nowMs }: DescribeTarget): Prom
   const { claimRef } = spec;
   return [
     `Name:\t${metadata.name}`,
-    ...pairLines("Labels", metadata.labels),
+    ...keyValueLines("Labels", metadata.labels),
     ...annotationLines(metadata),
     finalizersLine(metadata),
-    `StorageClass:\t${classOf(volume)}`,
+    `StorageClass:\t${storageClassOf(volume)}`,
     statusLine(metadata.deletionTimestamp, status.phase, nowMs),
     `Claim:\t${claimRef === undefined ? "" : `${claimRef.namespace}/${claimRef.name}`}`,
     `Reclaim Policy:\t${spec.persistentVolumeReclaimPolicy ?? ""}`,
@@ -164,7 +164,7 @@ function sourceLines(spec: Observed<PersistentVolume>["spec"]): string[] {
       `    FSType:\t${csi.fsType ?? ""}`,
       `    VolumeHandle:\t${csi.volumeHandle}`,
       `    ReadOnly:\t${csi.readOnly ?? false}`,
-      ...pairLines("    VolumeAttributes", csi.volumeAttributes),
+      ...keyValueLines("    VolumeAttributes", csi.volumeAttributes),
     ];
   return [
     `    Type:\t${type}`,
@@ -188,7 +188,7 @@ async function locationLines(api: ApiConnection, volume: Observed<PersistentVolu
     return text === undefined ? [] : [`Location:\t${text}`];
   }
   const lines = [`Location:\t${location.path} on node ${location.nodeName}`];
-  const className = classOf(volume);
+  const className = storageClassOf(volume);
   const capacities = await readIfAllowed(readList(api, csiStorageCapacityKind, "kube-system"));
   const storageCapacity = capacities?.find(
     ({ storageClassName, nodeTopology }) =>
@@ -197,7 +197,7 @@ async function locationLines(api: ApiConnection, volume: Observed<PersistentVolu
   const volumes = await readIfAllowed(readList(api, persistentVolumeKind, undefined));
   if (storageCapacity?.capacity === undefined || volumes === undefined) return lines;
   const volumesOnSameDisk = volumes.filter(
-    (item) => localPathLocation(item)?.nodeName === location.nodeName && classOf(item) === className,
+    (item) => localPathLocation(item)?.nodeName === location.nodeName && storageClassOf(item) === className,
   );
   const requested = volumesOnSameDisk.reduce(
     (sum, { spec }) => addQuantities(sum, parseQuantity(spec.capacity?.storage ?? "0")),

@@ -29,11 +29,11 @@ const ingresses = [
   ingress("no-secret", basicAuth("missing")),
 ];
 
-function fakeCluster(conditions = [{ type: "IngressReady", status: "True" }]): Responder {
+function fakeCluster(nodeConditions = [{ type: "IngressReady", status: "True" }]): Responder {
   const lists: Readonly<Record<string, readonly object[]>> = {
     ingresses,
     services: ingresses.map(({ metadata }) => service(metadata.name)),
-    nodes: [{ metadata: metadata("a"), spec: {}, status: { conditions } }],
+    nodes: [{ metadata: metadata("a"), spec: {}, status: { conditions: nodeConditions } }],
   };
   return ({ path }) => {
     if (path === "/version") return { gitVersion: "v1.35.0" };
@@ -59,7 +59,7 @@ test("doctor lists the Ingresses whose access control cannot be enforced, with t
   ]);
 });
 
-test("doctor does not report such Ingresses if the ingress proxy is disabled", async () => {
+test("doctor does not report unenforceable access control if the ingress proxy is disabled", async () => {
   // A node without the IngressReady condition does not run the ingress proxy.
   expect(await routeClosedFindings(fakeCluster([]))).toEqual([]);
 });

@@ -18,7 +18,7 @@ import { serviceKind } from "../../kinds/core/service.ts";
 import { clientOf, findBackupState } from "../backup/schedule.ts";
 import type { Cli } from "../cli.ts";
 import { readMembers } from "../status/members.ts";
-import { readKeptData, readLastKnownVolumes, readNodeStorage } from "./volume_info.ts";
+import { readLastKnownVolumes, readNodeStorage, readNonExpiringTrash } from "./volume_info.ts";
 
 const emptySnapshot = {
   nodes: [],
@@ -61,7 +61,7 @@ export async function readClusterInfo(cli: Cli): Promise<ClusterSnapshot> {
   ]);
   const [nodeStorage, keptData, backupObjects] = await Promise.all([
     readNodeStorage(cli, nodes, volumes),
-    readKeptData(cli).catch(emptyList),
+    readNonExpiringTrash(cli).catch(emptyList),
     readBackupObjects(clientOf(api)),
   ]);
   const objects = { nodes, leases, pods, claims, volumes, events, services };

@@ -24,7 +24,7 @@ const trashTimeoutMs = 3000;
  * Lists the deleted volumes that never expire from the trash, for example because they are the last good copy of their
  * data. Measuring sizes is slow, so sizes are requested in a second call, and only if there are such volumes.
  */
-export async function readKeptData(cli: Cli): Promise<KeptData[]> {
+export async function readNonExpiringTrash(cli: Cli): Promise<KeptData[]> {
   const cluster = await volumeCluster(cli);
   const read = async (withSizes: boolean, timeoutMs: number) => {
     const { signal, cancel } = abortAfter(cluster.clock, timeoutMs);
@@ -36,15 +36,17 @@ export async function readKeptData(cli: Cli): Promise<KeptData[]> {
       }),
     );
   };
-  return (await read(false, trashTimeoutMs)).length === 0 ? [] : read(true, 10 * trashTimeoutMs);
+  return (await read(/* withSizes */ false, trashTimeoutMs)).length === 0
+    ? []
+    : read(/* withSizes */ true, 10 * trashTimeoutMs);
 }
 
-const lastKnownTimeoutMs = 2000;
+const cachedListTimeoutMs = 2000;
 
 /** Reads the volumes from the server's cache, which works without quorum. Empty if the request fails or times out. */
 export async function readLastKnownVolumes(cli: Cli): Promise<Volumes> {
   const { client, clock } = await volumeCluster(cli);
-  const { signal, cancel } = abortAfter(clock, lastKnownTimeoutMs);
+  const { signal, cancel } = abortAfter(clock, cachedListTimeoutMs);
   const timedOut = new Promise<Volumes>((resolve) => signal.addEventListener("abort", () => resolve([])));
   const listing = client.list(persistentVolumeKind, { resourceVersion: "0" }).then(
     ({ items }): Volumes => items,

@@ -1,6 +1,6 @@
 import type { Finding } from "../../additions/diagnosis/finding.ts";
 import type { ClusterSnapshot } from "../../additions/diagnosis/findings/cluster_findings.ts";
-import { lastSeenMs, statusesOf } from "../../additions/diagnosis/pod_view.ts";
+import { containerStatusesOf, lastSeenMs } from "../../additions/diagnosis/pod_view.ts";
 import { readList } from "../../client/rest/object.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import type { HostDiagnostics } from "../../env/host_inspector.ts";
@@ -63,7 +63,7 @@ function clusterReport({ servers, nodes, pods, claims, services }: ClusterSnapsh
       node: pod.spec.nodeName,
       phase: pod.status.phase,
       reason: pod.status.reason,
-      containers: statusesOf(pod).map(({ name, image, ready, restartCount, state, lastState }) => ({
+      containers: containerStatusesOf(pod).map(({ name, image, ready, restartCount, state, lastState }) => ({
         name,
         image,
         ready,

@@ -1,6 +1,6 @@
 import type { CommandEntry } from "../command_table/entry.ts";
 import { commandTable } from "../command_table.ts";
-import { globalFlagSection, groups, otherCommands } from "./pages.ts";
+import { commandGroups, commandsOutsideTable, globalFlagSection } from "./pages.ts";
 
 type Entry = Pick<CommandEntry, "name" | "summary" | "subcommands" | "example">;
 
@@ -9,11 +9,12 @@ type Entry = Pick<CommandEntry, "name" | "summary" | "subcommands" | "example">;
  * command's --help.
  */
 export function manualPage(version: string): string {
-  const commands = groups.flatMap(([group, title]) => [
+  const commands = commandGroups.flatMap(([group, title]) => [
     `.SS ${escapeRoff(title)}`,
-    ...[...(group === "node" ? otherCommands : []), ...commandTable.filter((entry) => entry.group === group)].flatMap(
-      (entry) => commandLines(entry, entry.name),
-    ),
+    ...[
+      ...(group === "node" ? commandsOutsideTable : []),
+      ...commandTable.filter((entry) => entry.group === group),
+    ].flatMap((entry) => commandRoffLines(entry, entry.name)),
   ]);
   return `${[
     `.TH WHERRY 1 "" "wherry ${version}" "Wherry"`,
@@ -61,14 +62,14 @@ const taggedParagraph = (name: string, description: string) => [
   escapeRoff(description),
 ];
 
-function commandLines({ summary, subcommands, example }: Entry, path: string): string[] {
+function commandRoffLines({ summary, subcommands, example }: Entry, path: string): string[] {
   const commandEntry = [
     ...taggedParagraph(path, summary),
     ...(example === undefined ? [] : [".br", `Example: ${escapeRoff(example)}`]),
   ];
   return [
     ...commandEntry,
-    ...(subcommands ?? []).flatMap((subcommand) => commandLines(subcommand, `${path} ${subcommand.name}`)),
+    ...(subcommands ?? []).flatMap((subcommand) => commandRoffLines(subcommand, `${path} ${subcommand.name}`)),
   ];
 }
 

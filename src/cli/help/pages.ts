@@ -7,7 +7,7 @@ import { type HelpItem, type HelpPage, type HelpSection, withDefault } from "./r
 
 type Entry = Omit<CommandEntry, "group">;
 
-export const groups: readonly [CommandEntry["group"], string][] = [
+export const commandGroups: readonly [CommandEntry["group"], string][] = [
   ["node", "Setup and administration"],
   ["cluster", "Cluster access"],
   ["objects", "Objects"],
@@ -17,7 +17,7 @@ export const groups: readonly [CommandEntry["group"], string][] = [
 ];
 
 /** Commands that are not in the command table, because they either run the server or depend on the table. */
-export const otherCommands = [
+export const commandsOutsideTable = [
   { name: "up", summary: "Run a node in the foreground" },
   { name: "witness", summary: "Run a witness, the third vote of a two-server cluster" },
   { name: "manual", summary: "Print the manual page" },
@@ -28,10 +28,10 @@ export const globalFlagSection: HelpSection = { title: "Global flags", items: gl
 export const globalFlagsNote = 'Run "wherry --help" for global flags such as --namespace and --kubeconfig.';
 
 export function rootPage(): HelpPage {
-  const commandSections = groups.map(([group, title]) => ({
+  const commandSections = commandGroups.map(([group, title]) => ({
     title,
     items: commandItems([
-      ...(group === "node" ? otherCommands : []),
+      ...(group === "node" ? commandsOutsideTable : []),
       ...commandTable.filter((entry) => entry.group === group),
     ]),
   }));
@@ -47,7 +47,7 @@ export function rootPage(): HelpPage {
 }
 
 /** The page of a command that only has subcommands, such as `wherry rollout`. */
-export function groupPage(path: string, entry: Entry): HelpPage {
+export function parentCommandPage(path: string, entry: Entry): HelpPage {
   return {
     usage: `${path} COMMAND [FLAGS]`,
     description: withPeriod(entry.summary),
@@ -113,6 +113,6 @@ function flagItem({ flags, description, argChoices, defaultValue, defaultValueDe
   const words = new Set(description.split(/[^\w-]+/));
   const choicesText = argChoices?.some((choice) => !words.has(choice)) ? ` (one of: ${argChoices.join(", ")})` : "";
   const value = typeof defaultValue === "string" || typeof defaultValue === "number" ? String(defaultValue) : undefined;
-  const label = description.includes("(default: ") ? undefined : (defaultValueDescription ?? value);
-  return { term, text: withDefault(description + choicesText, label) };
+  const defaultText = description.includes("(default: ") ? undefined : (defaultValueDescription ?? value);
+  return { term, text: withDefault(description + choicesText, defaultText) };
 }

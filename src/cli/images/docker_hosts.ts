@@ -9,7 +9,7 @@ import { ImageInspection } from "../../lib/images/inspection.ts";
 import type { Cli } from "../cli.ts";
 import { localNodeName } from "../compose/files.ts";
 import { UsageError } from "../errors.ts";
-import { sshTarget } from "../kubeconfig/connect.ts";
+import { savedSshTarget } from "../kubeconfig/connect.ts";
 import { readOutput, runOverSsh, shellQuote } from "../ssh.ts";
 
 /** The Docker daemon of a local or remote node. */
@@ -21,7 +21,7 @@ export interface DockerHost {
   readonly isExplicit?: boolean;
   docker(args: readonly string[], input?: AsyncIterable<Uint8Array>): RunningCommand;
   /** Lists the paths in the archive that `docker save` produces on this host, without transferring the archive. */
-  savedPaths(image: string): Promise<readonly string[]>;
+  listArchivePaths(image: string): Promise<readonly string[]>;
 }
 
 const Endpoint = z.object({ dockerHost: z.string(), nodeName: z.string().optional() });
@@ -43,7 +43,7 @@ async function remoteDockerHost(cli: Cli, target: string, node?: string): Promis
     nodeName: node ?? endpoint?.nodeName,
     isExplicit: node === undefined,
     docker: (args, input) => runOverSsh(cli, target, dockerCommandLine(args), input),
-    async savedPaths(image) {
+    async listArchivePaths(image) {
       const listing = runOverSsh(cli, target, `${dockerCommandLine(["image", "save", image])} | tar -tf -`);
       return (await readOutput(listing, `check ${image} on ${name}`)).split("\n");
     },
@@ -61,7 +61,7 @@ export async function nodeDockerHosts(cli: Cli, sshTargets: readonly string[] = 
   const hosts: DockerHost[] = [];
   for (const target of sshTargets) hosts.push(await remoteDockerHost(cli, target));
   if (hosts.length > 0) return hosts;
-  const isOnNode = (await cli.env.runningNode()) !== undefined;
+  const isOnNode = (await cli.env.runningNodeDataDir()) !== undefined;
   const { api } = await cli.session();
   const nodes = await readList(api, nodeKind, undefined);
   if (isOnNode) {
@@ -69,7 +69,7 @@ export async function nodeDockerHosts(cli: Cli, sshTargets: readonly string[] = 
       await cli.warn("warning: only this node is included. For the other nodes, use --to USER@HOST");
     return [await localDockerHost(cli, await localNodeName(cli).catch(() => undefined))];
   }
-  const target = await sshTarget(cli);
+  const target = await savedSshTarget(cli);
   if (target === undefined)
     throw new UsageError(
       "no SSH login is known for the servers: use --to USER@HOST for each server, or save a login with wherry connect USER@HOST",
@@ -97,7 +97,7 @@ export async function nodeDockerHosts(cli: Cli, sshTargets: readonly string[] = 
  * shell's default daemon is used.
  */
 export async function localDockerFlags({ env }: Cli): Promise<string[]> {
-  return (await env.runningNode()) === undefined ? [] : ["--host", (await findLocalNode(env)).dockerHost];
+  return (await env.runningNodeDataDir()) === undefined ? [] : ["--host", (await findLocalNode(env)).dockerHost];
 }
 
 /** The daemon of the node on this host. */
@@ -107,11 +107,11 @@ export async function localDockerHost(cli: Cli, nodeName?: string): Promise<Dock
 
 /** The daemon that the user's own `docker` commands use. */
 export function shellDockerHost({ env }: Cli, flags: readonly string[] = []): DockerHost {
-  const docker: DockerHost["docker"] = (args, input) => env.programs.start("docker", [...flags, ...args], input);
-  const savedPaths = async (image: string) => [
+  const docker: DockerHost["docker"] = (args, input) => env.commandRunner.start("docker", [...flags, ...args], input);
+  const listArchivePaths = async (image: string) => [
     ...(await scanArchive(docker(["image", "save", image]).output)).sizes.keys(),
   ];
-  return { name: "this host", docker, savedPaths };
+  return { name: "this host", docker, listArchivePaths };
 }
 
 const Image = ImageInspection.extend({ Size: z.number().optional(), Created: z.string().optional() });

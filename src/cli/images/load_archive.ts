@@ -11,7 +11,7 @@ import type { Cli } from "../cli.ts";
 import { readOutput } from "../ssh.ts";
 import { type DockerHost, inspectImage } from "./docker_hosts.ts";
 
-const Info = z.object({
+const DockerInfo = z.object({
   ID: z.string(),
   Architecture: z.string(),
   DriverStatus: z.array(z.array(z.string())).nullish(),
@@ -26,7 +26,7 @@ export interface Daemon {
 
 export async function describeDaemon(host: DockerHost): Promise<Daemon> {
   const text = await readOutput(host.docker(["info", "--format", "{{json .}}"]), `query Docker on ${host.name}`);
-  const { ID, Architecture, DriverStatus } = Info.parse(JSON.parse(text));
+  const { ID, Architecture, DriverStatus } = DockerInfo.parse(JSON.parse(text));
   // Older Docker CLIs exit with 0 if the daemon is down.
   if (Architecture === "")
     throw new Error(`cannot query Docker on ${host.name}: it is not running, or access is denied`);
@@ -59,8 +59,11 @@ export async function destinationsOf(
       if (error.reason !== "platform") throw new Error(`nothing was changed, because ${error.message}`);
       skipped.push({ host: daemon.host, problem: error.message });
     }
-  const fatal = skipped.find(({ host }) => host.isExplicit || (destinations.length === 0 && !isAlreadyOnSomeNode));
-  if (fatal) throw new Error(`nothing was changed, because ${fatal.host.name} cannot run it: ${fatal.problem}`);
+  const fatalMismatch = skipped.find(
+    ({ host }) => host.isExplicit || (destinations.length === 0 && !isAlreadyOnSomeNode),
+  );
+  if (fatalMismatch)
+    throw new Error(`nothing was changed, because ${fatalMismatch.host.name} cannot run it: ${fatalMismatch.problem}`);
   for (const { host, problem } of skipped) await cli.warn(`warning: skipping ${host.name}: ${problem}`);
   return destinations;
 }
@@ -85,9 +88,9 @@ export async function loadArchive(
     const args = id === undefined ? ["image", "rm", "--", name] : ["image", "tag", "--", id, name];
     await readOutput(host.docker(args), action).catch(() => notRestored.push(name));
   }
-  const result =
+  const tagStateText =
     notRestored.length === 0
       ? "The node's tags are as they were"
       : `These tags may now refer to an unusable image: ${notRestored.join(", ")}`;
-  throw new Error(`cannot ${action}: ${failure.message}. ${result}`);
+  throw new Error(`cannot ${action}: ${failure.message}. ${tagStateText}`);
 }

@@ -5,7 +5,7 @@ import { abortAfter } from "../../env/clock.ts";
 import type { Cli } from "../cli.ts";
 import { NodeImage } from "./unused.ts";
 
-async function call(
+async function callImageEndpoint(
   cli: Cli,
   node: string,
   method: "GET" | "POST",
@@ -23,7 +23,7 @@ async function call(
 }
 
 export async function listNodeImages(cli: Cli, node: string, timeoutMs?: number): Promise<NodeImage[]> {
-  return z.array(NodeImage).parse(await call(cli, node, "GET", {}, timeoutMs));
+  return z.array(NodeImage).parse(await callImageEndpoint(cli, node, "GET", {}, timeoutMs));
 }
 
 /**
@@ -31,5 +31,5 @@ export async function listNodeImages(cli: Cli, node: string, timeoutMs?: number)
  * backed up.
  */
 export async function recordPull(cli: Cli, node: string, name: string, id: string): Promise<void> {
-  await call(cli, node, "POST", { name, id });
+  await callImageEndpoint(cli, node, "POST", { name, id });
 }

@@ -32,21 +32,21 @@ export async function pushImage(cli: Cli, name: string, hosts: readonly DockerHo
     throw new UsageError(
       `cannot push ${name}, because a node cannot load an image by its digest. Push one of its tags`,
     );
-  const source = await describeDaemon(localDocker);
+  const localDaemon = await describeDaemon(localDocker);
   const platform = { os: localImage.Os ?? "", architecture: localImage.Architecture ?? "" };
-  const daemons: Daemon[] = [];
+  const daemonsToUpdate: Daemon[] = [];
   const imagesBeforePush = new Map<DockerHost, ImageInspection | undefined>();
   for (const host of hosts) {
     const daemon = await describeDaemon(host);
     imagesBeforePush.set(host, await inspectImage(host, image));
     // Check whether the node uses the local daemon itself. Cloned hosts can have the same daemon ID, so compare the
     // image IDs too.
-    const isSource = daemon.id === source.id && imagesBeforePush.get(host)?.Id === localImage.Id;
-    if (isSource && canRun(daemon.architecture, platform))
+    const isLocalDaemon = daemon.id === localDaemon.id && imagesBeforePush.get(host)?.Id === localImage.Id;
+    if (isLocalDaemon && canRun(daemon.architecture, platform))
       await cli.print(`${image} is on ${host.name}: nothing to send`);
-    else daemons.push(daemon);
+    else daemonsToUpdate.push(daemon);
   }
-  if (daemons.length === 0) return { isNew: false };
+  if (daemonsToUpdate.length === 0) return { isNew: false };
   async function* save(): AsyncGenerator<Uint8Array> {
     const saveProcess = localDocker.docker(["image", "save", image ?? name]);
     yield* saveProcess.output;
@@ -55,7 +55,12 @@ export async function pushImage(cli: Cli, name: string, hosts: readonly DockerHo
   // Scan the archive before sending it, because the manifest that identifies the layers comes last.
   const contents = await scanArchive(save());
   let isNew = false;
-  for (const destination of await destinationsOf(cli, contents, daemons, daemons.length < hosts.length)) {
+  for (const destination of await destinationsOf(
+    cli,
+    contents,
+    daemonsToUpdate,
+    daemonsToUpdate.length < hosts.length,
+  )) {
     await send(cli, destination, { image, contents, save });
     const [imageBefore, imageAfter] = [
       imagesBeforePush.get(destination.host),
@@ -106,8 +111,8 @@ async function send(cli: Cli, destination: Destination, { image, contents, save 
   };
   const loadAndVerify = async (commonLayerCount: number) => {
     await load(commonLayerCount);
-    const savedPaths = await host.savedPaths(image);
-    return layers.every((layer) => savedPaths.includes(layer));
+    const archivePaths = await host.listArchivePaths(image);
+    return layers.every((layer) => archivePaths.includes(layer));
   };
   let commonLayerCount = countCommonLayers(diffIds, await presentLayers(host));
   if (!usesContainerdStore || commonLayerCount === 0) await load(commonLayerCount);

@@ -49,12 +49,12 @@ export interface MergeOptions {
  */
 export function mergeRemoteKubeconfig(
   existing: Kubeconfig,
-  output: string,
+  sshOutput: string,
   { name, target, path, host, port, serverName }: MergeOptions,
 ): { readonly file: Kubeconfig; readonly server: string } {
-  const firstLineEnd = output.indexOf("\n");
-  const address = output.slice(0, firstLineEnd).split(" ")[2];
-  const remote = parseKubeconfig(`from ${target}`, parse(output.slice(firstLineEnd + 1)));
+  const firstLineEnd = sshOutput.indexOf("\n");
+  const address = sshOutput.slice(0, firstLineEnd).split(" ")[2];
+  const remote = parseKubeconfig(`from ${target}`, parse(sshOutput.slice(firstLineEnd + 1)));
   const [cluster, user] = [remote.clusters[0], remote.users[0]];
   if (address === undefined || cluster === undefined || user === undefined)
     throw new Error(`${target} returned no kubeconfig: check that "wherry up" is running there`);
@@ -90,7 +90,7 @@ export function mergeRemoteKubeconfig(
 }
 
 /** The SSH login of the current context. Undefined if `wherry connect` did not create the context. */
-export async function sshTarget(cli: Cli): Promise<string | undefined> {
+export async function savedSshTarget(cli: Cli): Promise<string | undefined> {
   const { content } = await readUserKubeconfig(cli);
   const name = cli.flags.context ?? content["current-context"];
   const extensions = content.contexts.find((entry) => entry.name === name)?.context.extensions;

@@ -3,7 +3,7 @@ import type { Cli } from "../cli.ts";
 import { readKubeconfig } from "../session.ts";
 import { type Kubeconfig, parseKubeconfig } from "./parse.ts";
 
-export interface OpenKubeconfig {
+export interface LoadedKubeconfig {
   readonly path: string;
   readonly file: Kubeconfig;
   /** Reads a file that the kubeconfig refers to. */
@@ -13,7 +13,7 @@ export interface OpenKubeconfig {
 export type NamedContext = Kubeconfig["contexts"][number];
 
 /** Reads and validates the active kubeconfig. */
-export async function openKubeconfig(cli: Cli): Promise<OpenKubeconfig> {
+export async function openKubeconfig(cli: Cli): Promise<LoadedKubeconfig> {
   const { path, content, readText } = await readKubeconfig(cli.env, cli.flags);
   return { path, file: parseKubeconfig(path, content), readText };
 }
@@ -21,7 +21,7 @@ export async function openKubeconfig(cli: Cli): Promise<OpenKubeconfig> {
 /** Applies `changes` to the kubeconfig and saves it, with its lists sorted as kubectl does. */
 export async function saveKubeconfig(
   cli: Cli,
-  { path, file }: OpenKubeconfig,
+  { path, file }: LoadedKubeconfig,
   changes: Partial<Kubeconfig>,
 ): Promise<void> {
   const updated = sortedKubeconfig({ ...file, ...changes });

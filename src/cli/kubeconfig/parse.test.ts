@@ -21,11 +21,11 @@ const content = {
   ],
 };
 const readText = async (path: string) => (path === "token" ? "token's text\n" : pem("CERTIFICATE", path));
-const access = (context?: string, overrides: KubeconfigOverrides = {}) =>
+const resolveAccess = (context?: string, overrides: KubeconfigOverrides = {}) =>
   clusterAccess({ path: "/k", content, overrides: { context, ...overrides }, readText });
 
 test("resolves the current context's server, CA, token and namespace", async () => {
-  expect(await access()).toEqual({
+  expect(await resolveAccess()).toEqual({
     server: "https://boat:6443",
     tls: { caPem: ca },
     token: "t",
@@ -34,17 +34,17 @@ test("resolves the current context's server, CA, token and namespace", async () 
 });
 
 test("reads certificates and tokens from referenced files", async () => {
-  expect(await access("files")).toMatchObject({
+  expect(await resolveAccess("files")).toMatchObject({
     tls: { caPem: pem("CERTIFICATE", "ca.pem"), certificatePem: pem("CERTIFICATE", "me.crt"), privateKeyPem: key },
     token: "token's text",
   });
 });
 
 test("reports an unknown context or cluster", async () => {
-  expect(access("three")).rejects.toThrow(
+  expect(resolveAccess("three")).rejects.toThrow(
     'has no context "three"; choose one with --context (available: "one", "two", "files")',
   );
-  expect(access("two")).rejects.toThrow('refers to the cluster "gone", which that file does not define');
+  expect(resolveAccess("two")).rejects.toThrow('refers to the cluster "gone", which that file does not define');
 });
 
 test("rejects an invalid kubeconfig with its path and the cause", async () => {
@@ -53,17 +53,19 @@ test("rejects an invalid kubeconfig with its path and the cause", async () => {
 });
 
 test("flags override the cluster, user, server and token", async () => {
-  expect(await access("one", { cluster: "f", user: "f" })).toMatchObject({
+  expect(await resolveAccess("one", { cluster: "f", user: "f" })).toMatchObject({
     server: "https://boat",
     token: "token's text",
   });
-  const { server, tls, token } = await access("files", { server: "https://other:1/", token: "mine" });
+  const { server, tls, token } = await resolveAccess("files", { server: "https://other:1/", token: "mine" });
   expect([server, tls.certificatePem, token]).toEqual(["https://other:1", undefined, "mine"]);
-  expect(access("one", { cluster: "x" })).rejects.toThrow('has no cluster "x" (available: "c", "f")');
-  expect(access("one", { user: "x" })).rejects.toThrow('has no user "x" (available: "u", "f")');
+  expect(resolveAccess("one", { cluster: "x" })).rejects.toThrow('has no cluster "x" (available: "c", "f")');
+  expect(resolveAccess("one", { user: "x" })).rejects.toThrow('has no user "x" (available: "u", "f")');
 });
 
 test("never sends a token over plain HTTP", async () => {
   for (const overrides of [{}, { token: "mine" }])
-    expect(await access("one", { server: "HTTP://localhost:8001", ...overrides })).toMatchObject({ token: undefined });
+    expect(await resolveAccess("one", { server: "HTTP://localhost:8001", ...overrides })).toMatchObject({
+      token: undefined,
+    });
 });

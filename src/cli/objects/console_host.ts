@@ -10,8 +10,8 @@ import { tlsAnnotation, tlsModes } from "../../additions/wherry_api/networking/t
 import { type ApiConnection, query, resourcePath } from "../../client/rest/api_connection.ts";
 import { readList, readObject } from "../../client/rest/object.ts";
 import { sleep } from "../../env/clock.ts";
-import { certificateIn, matchesHost } from "../../ingress/certificates.ts";
-import { ownClassName } from "../../ingress/ingress_classes.ts";
+import { matchesHost, parseTlsSecret } from "../../ingress/certificates.ts";
+import { wherryClassName } from "../../ingress/ingress_classes.ts";
 import { tlsRetryAnnotation } from "../../ingress/managed_tls.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
@@ -23,7 +23,7 @@ import { UsageError } from "../errors.ts";
 import { trustInternalCaHint } from "./expose_host.ts";
 
 const { namespace, name } = consoleIngress;
-const managedSecret = `${name}-tls`;
+const managedSecretName = `${name}-tls`;
 
 /**
  * Exposes the web console at a hostname, and waits until the ingress proxy serves it with a certificate. Invalid input
@@ -51,7 +51,7 @@ export async function publishConsole(
   const { metadata, spec } = hostIngress(name, host, { resource: consoleBackend }, tls);
   const request = { query: query({ fieldManager: "wherry-console" }) };
   if (existing === undefined) {
-    const body = { metadata, spec: { ...spec, ingressClassName: ownClassName } };
+    const body = { metadata, spec: { ...spec, ingressClassName: wherryClassName } };
     await api.json({ ...request, method: "POST", path: resourcePath(ingressKind, namespace), body });
   } else {
     // Patch the Ingress instead of replacing it, to keep the user's annotations, such as an allowlist. If the
@@ -76,13 +76,13 @@ export async function unpublishConsole(cli: Cli): Promise<void> {
   const existing = await findConsoleIngress(api);
   if (existing === undefined) return cli.print("The console has no hostname.");
   await api.json({ method: "DELETE", path: resourcePath(ingressKind, namespace, name) });
-  const secret = await find(api, secretKind, managedSecret);
+  const secret = await findInConsoleNamespace(api, secretKind, managedSecretName);
   if (secret?.metadata.labels?.[tlsAnnotation] !== undefined)
-    await api.json({ method: "DELETE", path: resourcePath(secretKind, namespace, managedSecret) });
+    await api.json({ method: "DELETE", path: resourcePath(secretKind, namespace, managedSecretName) });
   await cli.print(`The console is no longer served at https://${consoleHosts(existing)[0]}.`);
 }
 
-function find<T extends KubeObject>(api: ApiConnection, kind: Kind<T>, objectName: string) {
+function findInConsoleNamespace<T extends KubeObject>(api: ApiConnection, kind: Kind<T>, objectName: string) {
   return readObject(api, kind, namespace, objectName).catch((error: unknown) => {
     if (isNotFound(error)) return undefined;
     throw error;
@@ -90,7 +90,7 @@ function find<T extends KubeObject>(api: ApiConnection, kind: Kind<T>, objectNam
 }
 
 async function findConsoleIngress(api: ApiConnection): Promise<Observed<Ingress> | undefined> {
-  const ingress = await find(api, ingressKind, name);
+  const ingress = await findInConsoleNamespace(api, ingressKind, name);
   if (ingress === undefined || consoleHosts(ingress).length > 0) return ingress;
   throw new Error(`the Ingress ${namespace}/${name} does not route to the console. Rename or delete it first`);
 }
@@ -110,11 +110,11 @@ async function checkHostIsFree(api: ApiConnection, host: string): Promise<void> 
  * has the requested certificate.
  */
 async function certificateProblem(api: ApiConnection, host: string, tls: HostTls, nowMs: number) {
-  const secretName = typeof tls === "object" ? tls.secretName : managedSecret;
-  const secret = await find(api, secretKind, secretName);
+  const secretName = typeof tls === "object" ? tls.secretName : managedSecretName;
+  const secret = await findInConsoleNamespace(api, secretKind, secretName);
   if (secret === undefined)
     return `does not exist. Use auto or internal, or create it with: wherry create secret tls ${secretName} -n ${namespace} --cert FILE --key FILE`;
-  const certificate = certificateIn(secret);
+  const certificate = parseTlsSecret(secret);
   if ("problem" in certificate) return certificate.problem;
   if (!matchesHost(certificate.names, host))
     return `has a certificate for ${certificate.names.join(", ") || "no name"}, not for ${host}`;

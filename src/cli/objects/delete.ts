@@ -1,7 +1,7 @@
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import { type Cascade, deleteObject as requestDeletion } from "../../additions/deploy/objects.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
-import { quotedName, shortName } from "../../client/rest/object.ts";
+import { kindSlashName, quotedName } from "../../client/rest/object.ts";
 import type { Cli } from "../cli.ts";
 import type { DryRun } from "../flags.ts";
 import type { SelectedObject } from "./selection.ts";
@@ -44,7 +44,7 @@ export async function printDeleted(
   { kind, name, namespace }: SelectedObject,
   { output, force, dryRun }: { readonly output: string | undefined; readonly force: boolean; readonly dryRun: DryRun },
 ): Promise<void> {
-  if (output === "name") return cli.print(shortName(kind, name));
+  if (output === "name") return cli.print(kindSlashName(kind, name));
   const suffix = dryRun === "client" ? " (dry run)" : dryRun === "server" ? " (server dry run)" : "";
   const from = namespace === undefined ? "" : ` from ${namespace} namespace`;
   return cli.print(`${quotedName(kind, name)} ${force ? "force deleted" : "deleted"}${from}${suffix}`);

@@ -41,8 +41,10 @@ export class VariableResolver {
       const encoded = await this.#readKey("secret", namespace, name, key);
       return new TextDecoder().decode(Uint8Array.fromBase64(encoded));
     }
-    if (fieldRef) return fieldOf(object, fieldRef.fieldPath);
-    return resourceFieldRef ? resourceOf(container, resourceFieldRef.resource, resourceFieldRef.divisor) : value;
+    if (fieldRef) return resolveFieldRef(object, fieldRef.fieldPath);
+    return resourceFieldRef
+      ? resolveResourceFieldRef(container, resourceFieldRef.resource, resourceFieldRef.divisor)
+      : value;
   }
 
   async #readKey(
@@ -65,7 +67,7 @@ export class VariableResolver {
 }
 
 /** Resolves a fieldRef. Only metadata fields are supported, because the others need a running pod. */
-function fieldOf({ metadata = {} }: AnyObject, path: string): string {
+function resolveFieldRef({ metadata = {} }: AnyObject, path: string): string {
   const [, field = "", key] = /^metadata\.(\w+)(?:\['(.+)'\])?$/.exec(path) ?? [];
   if (field === "labels" || field === "annotations") {
     const pairs = metadata[field] ?? {};
@@ -77,7 +79,7 @@ function fieldOf({ metadata = {} }: AnyObject, path: string): string {
   throw new UnresolvedVariableError(`unsupported fieldPath: ${path}`);
 }
 
-function resourceOf({ resources }: DeepReadonly<Container>, resource: string, divisor = "1"): string {
+function resolveResourceFieldRef({ resources }: DeepReadonly<Container>, resource: string, divisor = "1"): string {
   const [part, name = ""] = resource.split(".");
   if ((part !== "limits" && part !== "requests") || !/^(cpu|memory|ephemeral-storage|hugepages-.+)$/.test(name))
     throw new UnresolvedVariableError(`unsupported container resource : ${resource}`);

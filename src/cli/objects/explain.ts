@@ -27,10 +27,10 @@ const Schema: z.ZodType<Schema> = z.lazy(() =>
   }),
 );
 
-const KindNames = z.array(z.object({ group: z.string(), version: z.string(), kind: z.string() }));
+const GroupVersionKinds = z.array(z.object({ group: z.string(), version: z.string(), kind: z.string() }));
 const Document = z.object({ components: z.object({ schemas: z.record(z.string(), z.unknown()) }) });
 
-export interface KindName {
+export interface GroupVersionKind {
   readonly group: string;
   readonly version: string;
   readonly kind: string;
@@ -47,9 +47,9 @@ export class Schemas {
     this.#schemas = Document.parse(document).components.schemas;
   }
 
-  ofKind({ group, version, kind }: KindName): Schema | undefined {
+  ofKind({ group, version, kind }: GroupVersionKind): Schema | undefined {
     for (const schema of Object.values(this.#schemas)) {
-      const parsed = z.object({ "x-kubernetes-group-version-kind": KindNames }).safeParse(schema);
+      const parsed = z.object({ "x-kubernetes-group-version-kind": GroupVersionKinds }).safeParse(schema);
       const names = parsed.data?.["x-kubernetes-group-version-kind"] ?? [];
       if (names.some((name) => name.kind === kind && name.group === group && name.version === version))
         return Schema.parse(schema);

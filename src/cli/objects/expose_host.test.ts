@@ -1,9 +1,10 @@
 import { expect, test } from "bun:test";
-import { httpPort } from "./expose_host.ts";
+import { chooseHttpPort } from "./expose_host.ts";
 
-test("httpPort chooses the port for an Ingress, and throws if the choice is ambiguous or invalid", () => {
+test("chooseHttpPort returns the port for an Ingress, and throws if the choice is ambiguous or invalid", () => {
   const [database, web] = [{ port: 5432 }, { port: 8080 }];
-  const pick = (ports: Parameters<typeof httpPort>[1], wanted?: number) => httpPort("Service web", ports, wanted);
+  const pick = (ports: Parameters<typeof chooseHttpPort>[1], wanted?: number) =>
+    chooseHttpPort("Service web", ports, wanted);
   expect(pick([{ port: 53, protocol: "UDP" }, web])).toBe(8080);
   expect(pick([database, { port: 80 }])).toBe(80);
   expect(pick([{ port: 80 }, { ...web, name: "http" }])).toBe(8080);

@@ -1,6 +1,6 @@
-import { entranceOutcome, entranceTimeoutMs } from "../../additions/deploy/execute/entrance_outcome.ts";
+import { ingressOrServiceOutcome, ingressOrServiceTimeoutMs } from "../../additions/deploy/execute/entrance_outcome.ts";
 import { awaitOutcome } from "../../additions/deploy/execute/outcome.ts";
-import { command } from "../../additions/diagnosis/command_text.ts";
+import { wherryCommand } from "../../additions/diagnosis/command_text.ts";
 import { lastSeenMs } from "../../additions/diagnosis/pod_view.ts";
 import { backendsOf } from "../../additions/diagnosis/routing.ts";
 import { imagePortsOf } from "../../additions/wherry_api/deploy/image_ports.ts";
@@ -24,7 +24,7 @@ import { sleep } from "../../env/clock.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import type { Event } from "../../kinds/core/event_versions.ts";
 import { podKind } from "../../kinds/core/pod.ts";
-import { hasAllPorts } from "../../kinds/core/service/annotations.ts";
+import { forwardsAllPorts } from "../../kinds/core/service/annotations.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
@@ -53,7 +53,7 @@ export interface HostFlags extends CreateFlags {
 }
 
 /** Chooses the port for an Ingress to route to. Throws UsageError if no port fits or the choice is ambiguous. */
-export function httpPort(
+export function chooseHttpPort(
   objectDescription: string,
   ports: readonly NamedPort[],
   requestedPort: number | undefined,
@@ -72,7 +72,7 @@ export function httpPort(
 }
 
 /** Returns the ports exposed by a Compose service's image, as reported by the service's running pods. */
-export async function composeImagePorts(cli: Cli, object: AnyObject): Promise<{ port: number; protocol: string }[]> {
+export async function portsOfComposeImage(cli: Cli, object: AnyObject): Promise<{ port: number; protocol: string }[]> {
   const { api, namespace } = await cli.session();
   const selector = selectorOf(object) ?? {};
   if (selector[composeProjectLabel] === undefined) return [];
@@ -92,10 +92,10 @@ async function addComposePort(cli: Cli, service: AnyObject, servicePorts: readon
   const { api, namespace } = await cli.session();
   const name = service.metadata?.name ?? "";
   const tcp = servicePorts.filter(({ protocol = "TCP" }) => protocol === "TCP");
-  const candidatePorts = tcp.length > 0 || flags.port !== undefined ? tcp : await composeImagePorts(cli, service);
+  const candidatePorts = tcp.length > 0 || flags.port !== undefined ? tcp : await portsOfComposeImage(cli, service);
   if (candidatePorts.length === 0 && flags.port === undefined)
     throw new UsageError(`neither the Service ${name} nor its image lists a TCP port: give the HTTP port with --port`);
-  const port = flags.port ?? httpPort(`Service ${name}`, candidatePorts, undefined);
+  const port = flags.port ?? chooseHttpPort(`Service ${name}`, candidatePorts, undefined);
   if (tcp.some((candidate) => candidate.port === port) || (flags.dryRun ?? "none") !== "none") return port;
   const ports = withTcpPort(servicePorts, port);
   await api.json({
@@ -114,9 +114,9 @@ export async function exposeHost(cli: Cli, service: AnyObject, host: string, fla
   // Safe cast: the server has validated the Service's ports.
   const ports = (service.spec as { readonly ports?: readonly NamedPort[] } | undefined)?.ports ?? [];
   // A Service generated for a Compose service forwards all ports, so it may not list the HTTP port yet.
-  const portNumber = hasAllPorts(service)
+  const portNumber = forwardsAllPorts(service)
     ? await addComposePort(cli, service, ports, flags)
-    : httpPort(`Service ${name}`, ports, flags.port);
+    : chooseHttpPort(`Service ${name}`, ports, flags.port);
   const creation = createObject(
     cli,
     ingressKind,
@@ -132,7 +132,7 @@ export async function exposeHost(cli: Cli, service: AnyObject, host: string, fla
     },
   );
   if ((flags.dryRun ?? "none") !== "none") return;
-  await requireServed(cli, name);
+  await waitUntilServed(cli, name);
   // `isNewEvent` is undefined if the Ingress was not changed. No certificate event is expected in that case.
   if (flags.tls === undefined || isNewEvent === undefined) return;
   const eventText = await firstCertificateEvent(cli, ingress, isNewEvent);
@@ -143,18 +143,18 @@ export async function exposeHost(cli: Cli, service: AnyObject, host: string, fla
 /**
  * Waits until the Ingress is served. Throws if it cannot be, for example because its host belongs to another namespace.
  */
-async function requireServed(cli: Cli, name: string): Promise<void> {
+async function waitUntilServed(cli: Cli, name: string): Promise<void> {
   const { api, namespace } = await cli.session();
   const { clock } = cli.env;
   const check = () =>
-    entranceOutcome(api, { apiVersion: ingressKind.apiVersion, kind: ingressKind.kind, namespace, name });
+    ingressOrServiceOutcome(api, { apiVersion: ingressKind.apiVersion, kind: ingressKind.kind, namespace, name });
   const outcome = await awaitOutcome(
     { api, clock, report: () => undefined },
     check,
-    clock.monotonicMs() + entranceTimeoutMs,
+    clock.monotonicMs() + ingressOrServiceTimeoutMs,
   );
   if (typeof outcome === "string") return;
-  const deleteCommand = command(["delete", "ingress", name], namespace);
+  const deleteCommand = wherryCommand(["delete", "ingress", name], namespace);
   throw new Error(
     `the Ingress ${name} is not served: ${outcome.problem}. To remove the Ingress, run: ${deleteCommand}`,
   );
@@ -208,8 +208,11 @@ function whyTlsCannotBeAdded(
   const { name, namespace, annotations } = ingress.metadata;
   const { rules = [], tls: secrets = [] } = ingress.spec;
   const hosts = [...new Set(rules.flatMap((rule) => rule.host || []))];
-  const editCommand = command(["edit", "ingress", name], namespace);
-  const annotateCommand = command(["annotate", "ingress", name, `${tlsAnnotation}=${tls}`, "--overwrite"], namespace);
+  const editCommand = wherryCommand(["edit", "ingress", name], namespace);
+  const annotateCommand = wherryCommand(
+    ["annotate", "ingress", name, `${tlsAnnotation}=${tls}`, "--overwrite"],
+    namespace,
+  );
   if (!hosts.includes(host)) return `does not route ${host}. To add or change a host, run: ${editCommand}`;
   const hasSameBackend = backendsOf(ingress).some(
     (candidate) => candidate.name === name && (port === undefined || candidate.port?.number === port),

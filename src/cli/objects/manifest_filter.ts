@@ -22,7 +22,7 @@ export const manifestSelectorOption = new Option(
  * items, so --prune would delete them from the cluster. A custom resource may have its own field named `items`, so it
  * is rejected only if that field contains Kubernetes objects.
  */
-export function checkNotList({ source, kind, name, object: { items } }: Manifest): void {
+export function rejectImplicitList({ source, kind, name, object: { items } }: Manifest): void {
   const isObject = (item: unknown) => isRecord(item) && item.kind !== undefined && item.metadata !== undefined;
   if (Array.isArray(items) && (kind.custom === undefined || items.some(isObject)))
     throw new Error(`error validating "${source}": ${kind.kind} "${name}" has items. For a list, write kind: List`);
@@ -32,7 +32,7 @@ export function checkNotList({ source, kind, name, object: { items } }: Manifest
  * Throws if an object's labels or annotations are malformed. Without this check, a label with an unquoted number would
  * not match -l. The object would be skipped without an error, and --prune would then delete it from the cluster.
  */
-export function checkFilterable({ source, kind, name, object }: Manifest): void {
+export function validateLabelsAndAnnotations({ source, kind, name, object }: Manifest): void {
   const isText = (value: unknown) => value === null || typeof value === "string";
   for (const field of ["labels", "annotations"] as const) {
     const map: unknown = object.metadata?.[field] ?? {};

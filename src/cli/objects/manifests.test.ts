@@ -19,7 +19,7 @@ test.each([
   ["-f /m/e,f -R --recursive=false", ["g"]],
   ["-Rf /m/e,f --recursive=false", ["g"]],
   ["-f /m/a.json,", []],
-])("create %s", async (flags, names) => {
+])("create %s reads the expected manifests", async (flags, names) => {
   const { out } = await wherry(`create ${flags} --dry-run=true -o name`.split(" "), { files });
   expect((out.match(/(?<=\/)\w+/g) ?? []).toSorted()).toEqual(names);
 });

@@ -4,12 +4,12 @@ import { type AnyObject, anyObject } from "../../client/rest/object.ts";
 import { DiskError } from "../../env/disk.ts";
 import { badRequest } from "../../kinds/meta/status_error.ts";
 import { isRecord } from "../../lib/record.ts";
-import { separateJson, yamlDocuments } from "../../lib/yaml/documents.ts";
+import { separateJsonObjects, yamlDocuments } from "../../lib/yaml/documents.ts";
 import type { Cli } from "../cli.ts";
 import type { ComposeOptions } from "../compose/given_files.ts";
 import { ExitError, formatError, UsageError } from "../errors.ts";
 import { absolutePath } from "../path.ts";
-import { checkFilterable, checkNotList, filterManifests } from "./manifest_filter.ts";
+import { filterManifests, rejectImplicitList, validateLabelsAndAnnotations } from "./manifest_filter.ts";
 
 export type { Manifest };
 
@@ -60,8 +60,8 @@ export async function readManifests(
           try {
             if (needsDiscovery(cli, object)) await (await import("../client/custom_kinds.ts")).discoverCustomKinds(cli);
             const manifest = toManifest(cli, path, object, namespace);
-            checkNotList(manifest);
-            if (selector) checkFilterable(manifest);
+            rejectImplicitList(manifest);
+            if (selector) validateLabelsAndAnnotations(manifest);
             manifests.push(manifest);
           } catch (error) {
             report(error);
@@ -120,7 +120,7 @@ export async function readManifestsAndErrors(
 }
 
 /** Returns an error formatter for `forEachManifest`. Its messages have the form: error when creating "web.yaml": ... */
-export const errorWhen = (action: string) => (error: unknown, source: string) =>
+export const errorFormatterFor = (action: string) => (error: unknown, source: string) =>
   formatError(error, `error when ${action} "${source}"`);
 
 /**
@@ -130,7 +130,7 @@ export const errorWhen = (action: string) => (error: unknown, source: string) =>
 export async function forEachManifest(
   cli: Cli,
   files: ManifestFlags,
-  textOf: (error: unknown, source: string) => string,
+  formatFailure: (error: unknown, source: string) => string,
   work: (manifest: Manifest) => Promise<void>,
 ): Promise<readonly Manifest[]> {
   const { manifests, errors } = await readManifestsAndErrors(cli, files);
@@ -140,7 +140,7 @@ export async function forEachManifest(
       await work(manifest);
     } catch (error) {
       failed = true;
-      await cli.warn(textOf(error, manifest.source));
+      await cli.warn(formatFailure(error, manifest.source));
     }
   }
   for (const error of errors) await cli.warn(formatError(error));
@@ -200,7 +200,7 @@ async function* readSource(cli: Cli, source: string, recursive: boolean): AsyncG
   }
   if (isUrl(source)) {
     const response = await cli.env.httpClient.fetch(source, {
-      isOutside: true,
+      isExternal: true,
       limits: { maxBytes: 256 << 20, totalMs: 600_000, attempts: 2 },
     });
     if (!response.ok) throw new Error(`unable to read URL "${source}", server reported ${response.status}`);
@@ -247,7 +247,7 @@ function decodeUtf8(path: string, bytes: Uint8Array): string {
 /** Parses YAML or JSON documents and expands Lists. After a syntax error, returns the documents that precede it. */
 async function parseDocuments(path: string, text: string, report: (error: unknown) => void): Promise<AnyObject[]> {
   const objects: AnyObject[] = [];
-  for (const document of await yamlDocuments(separateJson(text))) {
+  for (const document of await yamlDocuments(separateJsonObjects(text))) {
     if ("problem" in document) {
       report(new Error(`error parsing ${path}: ${document.problem}`));
       break;
@@ -277,14 +277,15 @@ function toManifest(cli: Cli, source: string, object: AnyObject, namespace: stri
     );
   if (name === "" && !metadata?.generateName)
     throw badRequest(`error when reading "${source}": resource name may not be empty`);
-  if (!kind.namespaced) return { source, kind, object, given: object, name, namespace: undefined };
+  if (!kind.namespaced) return { source, kind, object, originalObject: object, name, namespace: undefined };
   const manifestNamespace = metadata?.namespace;
   if (manifestNamespace && cli.flags.namespace !== undefined && manifestNamespace !== cli.flags.namespace)
     throw new Error(
       `the namespace from the provided object "${manifestNamespace}" does not match the namespace "${cli.flags.namespace}". You must pass '--namespace=${manifestNamespace}' to perform this operation.`,
     );
   const effectiveNamespace = manifestNamespace || namespace;
-  if (effectiveNamespace === undefined) return { source, kind, object, given: object, name, namespace: undefined };
+  if (effectiveNamespace === undefined)
+    return { source, kind, object, originalObject: object, name, namespace: undefined };
   const namespaced = { ...object, metadata: { ...metadata, namespace: effectiveNamespace } };
-  return { source, kind, object: namespaced, given: object, name, namespace: effectiveNamespace };
+  return { source, kind, object: namespaced, originalObject: object, name, namespace: effectiveNamespace };
 }

@@ -10,7 +10,7 @@ import type { KindRegistry } from "../../kinds/registry.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { Session } from "../cli.ts";
 import { UsageError } from "../errors.ts";
-import { parsePodOwner } from "./resource_args.ts";
+import { parsePodTarget } from "./resource_args.ts";
 
 export { podSpecOf };
 
@@ -35,7 +35,7 @@ export async function findPod(
   target: string,
   verb: string,
 ): Promise<Observed<Pod>> {
-  const { kind, name } = parsePodOwner(kinds, target, verb);
+  const { kind, name } = parsePodTarget(kinds, target, verb);
   if (isPod(kind)) return readObject(api, podKind, namespace, name);
   const pods = await podsOf({ api, namespace }, kind, name);
   const pod = pods.find(({ status }) => status.phase === "Running") ?? pods[0];

@@ -5,7 +5,7 @@ import { recordLabel } from "../../additions/deploy/record/keys.ts";
 import { appliersOf, isGitManager } from "../../additions/deploy/record/managers.ts";
 import { appliedByAnnotation } from "../../additions/deploy/record/membership.ts";
 import { composeProjectLabel } from "../../additions/wherry_api/deploy/compose_label.ts";
-import { type AnyObject, readAnyList, shortName } from "../../client/rest/object.ts";
+import { type AnyObject, kindSlashName, readAnyList } from "../../client/rest/object.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
 import type { Cli } from "../cli.ts";
@@ -82,14 +82,14 @@ export async function* objectsToPrune(
       for (const object of (await readAnyList(api, kind, namespace, { labelSelector: selector })).items) {
         const { name = "", uid, annotations } = object.metadata ?? {};
         if (annotations?.[lastAppliedAnnotation] === undefined || appliedUids.has(uid)) continue;
-        const manager = managerOf(object);
+        const manager = describeManager(object);
         let reason = manager && `it belongs to ${manager}`;
-        if (kind === namespaceKind) reason ??= await namespaceProtection(cli, name, applied);
+        if (kind === namespaceKind) reason ??= await reasonToKeepNamespace(cli, name, applied);
         if (reason === undefined) yield { kind, namespace, name, object };
         else {
           const where = namespace === undefined ? "" : ` in the namespace ${namespace}`;
           await cli.warn(
-            `Warning: ${shortName(kind, name)}${where} is not pruned, because ${reason}. To delete it, use wherry delete`,
+            `Warning: ${kindSlashName(kind, name)}${where} is not pruned, because ${reason}. To delete it, use wherry delete`,
           );
         }
       }
@@ -99,7 +99,7 @@ export async function* objectsToPrune(
  * Describes the Compose project, Git source or web console deployment that manages the object, if any. Their objects
  * also have the last-applied annotation, but `apply --prune` must not delete them.
  */
-function managerOf(object: AnyObject): string | undefined {
+function describeManager(object: AnyObject): string | undefined {
   const { labels, annotations } = object.metadata ?? {};
   if (labels?.[composeProjectLabel] !== undefined) return `the Compose project ${labels[composeProjectLabel]}`;
   if (appliersOf(object).some(isGitManager)) return "a Git source";
@@ -112,7 +112,7 @@ function managerOf(object: AnyObject): string | undefined {
  * Returns the reason why a namespace must not be pruned, or undefined if it may be. Deleting a namespace also deletes
  * every object in it.
  */
-async function namespaceProtection(
+async function reasonToKeepNamespace(
   cli: Cli,
   namespace: string,
   applied: readonly LiveObject[],
@@ -120,7 +120,7 @@ async function namespaceProtection(
   if (applied.some((live) => live.namespace === namespace)) return "it contains objects from these files";
   const { api } = await cli.session();
   for (const kind of (await kindsToPrune(cli)).filter(({ namespaced }) => namespaced)) {
-    const manager = (await readAnyList(api, kind, namespace, {})).items.map(managerOf).find(Boolean);
+    const manager = (await readAnyList(api, kind, namespace, {})).items.map(describeManager).find(Boolean);
     if (manager !== undefined) return `it contains objects of ${manager}`;
   }
   return undefined;

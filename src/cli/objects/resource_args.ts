@@ -13,12 +13,12 @@ export interface Target {
  * Thrown for a resource type that is not known yet. It may be a custom resource, so run.ts runs discovery and retries
  * the command.
  */
-export class UnknownKind extends UsageError {}
+export class UnknownKindError extends UsageError {}
 
 export function kindOf(kinds: KindRegistry, resourceType: string): AnyKind {
   const kind = kinds.byName(resourceType);
   if (kind !== undefined) return kind;
-  throw new UnknownKind(
+  throw new UnknownKindError(
     `the server doesn't have a resource type "${resourceType}"${didYouMean(
       resourceType,
       kinds.names().filter((known) => known.length > 3),
@@ -34,14 +34,14 @@ export function parseTargets(kinds: KindRegistry, args: readonly string[], verb:
   const [first, ...names] = args;
   if (first === undefined)
     throw new UsageError(`you must specify what to ${verb}: a resource type such as "pods", or TYPE/NAME`);
-  if (args.some((arg) => arg.includes("/"))) return parsePairs(kinds, args, verb);
+  if (args.some((arg) => arg.includes("/"))) return parseTypeNamePairs(kinds, args, verb);
   const targets: Target[] = [];
   for (const resourceType of first.split(",").filter((part) => part !== "")) {
-    const category = names.length === 0 ? inDiscoveryOrder(kinds.inCategory(resourceType.toLowerCase())) : [];
+    const categoryKinds = names.length === 0 ? inDiscoveryOrder(kinds.inCategory(resourceType.toLowerCase())) : [];
     // Generation 1 means that discovery has not run yet, so only the built-in kinds are known.
-    if (category.length > 0 && kinds.generation === 1)
-      throw new UnknownKind(`the category "${resourceType}" may include custom resources`);
-    if (category.length > 0) for (const kind of category) targets.push({ kind, names: [] });
+    if (categoryKinds.length > 0 && kinds.generation === 1)
+      throw new UnknownKindError(`the category "${resourceType}" may include custom resources`);
+    if (categoryKinds.length > 0) for (const kind of categoryKinds) targets.push({ kind, names: [] });
     else targets.push({ kind: kindOf(kinds, resourceType), names });
   }
   return targets;
@@ -52,7 +52,7 @@ function inDiscoveryOrder(kinds: readonly AnyKind[]): AnyKind[] {
   return [...kinds].sort((a, b) => (a.group === b.group ? (a.plural < b.plural ? -1 : 1) : a.group < b.group ? -1 : 1));
 }
 
-function parsePairs(kinds: KindRegistry, args: readonly string[], verb: string): Target[] {
+function parseTypeNamePairs(kinds: KindRegistry, args: readonly string[], verb: string): Target[] {
   return args.map((arg) => {
     const [resourceType = "", name = "", ...more] = arg.split("/");
     if (resourceType === "" || name === "" || more.length > 0)
@@ -64,7 +64,7 @@ function parsePairs(kinds: KindRegistry, args: readonly string[], verb: string):
 }
 
 /** Parses a reference to exactly one object: "deployment web" or "deployment/web". */
-export function parseOne(
+export function parseObjectRef(
   kinds: KindRegistry,
   args: readonly string[],
   verb: string,
@@ -77,7 +77,7 @@ export function parseOne(
 }
 
 /** Parses a reference to a pod or to an object that has pods: "web", "pod/web" or "deployment/web". */
-export function parsePodOwner(kinds: KindRegistry, target: string, verb: string): { kind: AnyKind; name: string } {
-  if (target.includes("/")) return parseOne(kinds, [target], verb);
+export function parsePodTarget(kinds: KindRegistry, target: string, verb: string): { kind: AnyKind; name: string } {
+  if (target.includes("/")) return parseObjectRef(kinds, [target], verb);
   return { kind: kindOf(kinds, "pods"), name: target };
 }

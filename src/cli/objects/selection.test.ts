@@ -28,7 +28,7 @@ test.each([
   expect(code).toBe(expectedCode);
 });
 
-const unnamed = JSON.stringify({
+const manifestWithoutName = JSON.stringify({
   apiVersion: "rbac.authorization.k8s.io/v1",
   kind: "RoleBinding",
   metadata: { generateName: "web-" },
@@ -49,9 +49,9 @@ test.each<[string[], string, string?]>([
   [["drain", "boat", "--pod-selector", "a b"], "valid label selector"],
   [["delete", "-f", ""], "-f requires a file"],
   [["apply", "-f", ""], "-f requires a file"],
-  [["delete", "-f", "-"], "may not be empty", unnamed],
-  [["replace", "--force", "-f", "-"], "may not be empty", unnamed],
-  [["auth", "reconcile", "-f", "-"], "may not be empty", unnamed],
+  [["delete", "-f", "-"], "may not be empty", manifestWithoutName],
+  [["replace", "--force", "-f", "-"], "may not be empty", manifestWithoutName],
+  [["auth", "reconcile", "-f", "-"], "may not be empty", manifestWithoutName],
   [["delete", "-f", "-", "-l", "app!=1"], "map of strings", numericLabel],
   [["replace", "--force", "--subresource=status", "-f", "-"], "--subresource cannot"],
   [["label", "-f", "-", "deploy/web", "tier=a"], "is not KEY=VALUE"],
@@ -98,12 +98,12 @@ test("get -f matches -l against the labels in the cluster", async () => {
   expect(out).toBe("deployment.apps/db\n");
 });
 
-test("get -f -l reports a missing object only if its labels in the file match", async () => {
+test("get -f -l fails for an object missing from the cluster only if the object's manifest matches the selector", async () => {
   const codeOf = async (selector: string) => (await wherry(["get", "-f", "-", "-l", selector], { input })).code;
   expect([await codeOf("app=web"), await codeOf("app=cache")]).toEqual([1, 0]);
 });
 
-test("scale --current-replicas writes only the version that it checked", async () => {
+test("scale --current-replicas sends the resourceVersion that it read as a precondition", async () => {
   const { requests } = await wherry(["scale", "deploy/web", "--current-replicas=1", "--replicas=2"], {
     respond: () => ({ ...deployment("web"), metadata: { name: "web", resourceVersion: "7" }, spec: { replicas: 1 } }),
   });

@@ -3,7 +3,7 @@ import type { AnyKind } from "../../kinds/kind.ts";
 import type { Cli } from "../cli.ts";
 import type { ComposeOptions } from "../compose/given_files.ts";
 import { UsageError } from "../errors.ts";
-import { checkFilterable, filterManifests } from "./manifest_filter.ts";
+import { filterManifests, validateLabelsAndAnnotations } from "./manifest_filter.ts";
 import { readManifests } from "./manifests.ts";
 import { parseTargets } from "./resource_args.ts";
 
@@ -47,7 +47,7 @@ export async function selectObjects(
     const options = { recursive: flags.recursive === true, namespace, compose: flags.compose };
     const manifests = await readManifests(cli, flags.filename, options);
     if (labelSelector === undefined) return manifests;
-    for (const manifest of manifests) checkFilterable(manifest);
+    for (const manifest of manifests) validateLabelsAndAnnotations(manifest);
     return filterManifests(manifests, labelSelector);
   }
   if (flags.all === true && labelSelector)

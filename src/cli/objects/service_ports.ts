@@ -14,7 +14,7 @@ export function portOrName(text: string): number | string {
 }
 
 /** Parses a value of `create service --tcp`: "8080:80" or "8080". */
-export function tcpPort(text: string): ServicePort {
+export function parseTcpPort(text: string): ServicePort {
   const [port = "", target = port, ...extraFields] = text.split(":");
   if (!/^\d+$/.test(port) || Number(port) < 1 || Number(port) > 65535 || target === "" || extraFields.length > 0)
     throw new UsageError(`invalid port "${text}": write PORT or PORT:TARGET, as in 8080:80`);

@@ -1,11 +1,11 @@
-import { type AnyObject, shortName, withoutManagedFields } from "../../client/rest/object.ts";
+import { type AnyObject, kindSlashName, withoutManagedFields } from "../../client/rest/object.ts";
 import { goJson } from "../../lib/json/go_json.ts";
 import { jsonPath, jsonPathList, jsonPathValues } from "../../lib/jsonpath.ts";
 import { goYaml } from "../../lib/yaml/go_yaml.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { absolutePath } from "../path.ts";
-import { readNamedFile } from "../read_file.ts";
+import { readUserFile } from "../read_file.ts";
 import { didYouMean } from "../suggestions.ts";
 import { goTemplate } from "./go_template.ts";
 import { formatGoValue } from "./go_value.ts";
@@ -17,7 +17,7 @@ export type OutputFormat =
   /**
    * `text` renders a single object or a List. In a watch, `subsequentText` (if set) renders every object but the first.
    */
-  | { readonly type: "text"; readonly text: RenderObject; readonly laterText?: RenderObject };
+  | { readonly type: "text"; readonly text: RenderObject; readonly subsequentText?: RenderObject };
 
 type RenderObject = (object: AnyObject) => Promise<string> | string;
 
@@ -69,19 +69,19 @@ export async function outputFormat(
   };
   const fileText = async (): Promise<string> => {
     const path = absolutePath(cli.env.workingDirectory, requiredArgument());
-    return new TextDecoder().decode(await readNamedFile(cli.env.disk, path));
+    return new TextDecoder().decode(await readUserFile(cli.env.disk, path));
   };
   const columnsFormat = (columns: string): OutputFormat => ({
     type: "text",
     text: customColumns(columns, headers),
-    laterText: customColumns(columns, false),
+    subsequentText: customColumns(columns, false),
   });
   switch (name) {
     case "json":
       return { type: "text", text: (object) => `${goJson(hideManagedFields(object), "    ")}\n` };
     case "yaml": {
       const text = (object: AnyObject) => goYaml(hideManagedFields(object));
-      return { type: "text", text, laterText: (object) => `---\n${text(object)}` };
+      return { type: "text", text, subsequentText: (object) => `---\n${text(object)}` };
     }
     case "name":
       return { type: "name" };
@@ -158,7 +158,7 @@ export async function printChange(
   const kind = cli.kinds.byKind(object.apiVersion ?? "", object.kind ?? "");
   const name = object.metadata?.name ?? "";
   const [group = ""] = object.apiVersion?.includes("/") === true ? object.apiVersion.split("/") : [];
-  const objectName = shortName(kind ?? { singular: (object.kind ?? "").toLowerCase(), group }, name);
+  const objectName = kindSlashName(kind ?? { singular: (object.kind ?? "").toLowerCase(), group }, name);
   const format = await outputFormat(cli, { output });
   if (format.type === "text") {
     const text = await format.text(object);

@@ -45,7 +45,7 @@ const examples: readonly [string, string, unknown?][] = [
 for (const [template, expected, value = pods] of examples)
   test(`${template} prints as in Go`, () => expect(goTemplate(template)(value)).toBe(expected));
 
-test("an invalid template is reported with the action and the cause", () => {
+test("the error for an invalid template quotes the {{...}} action and gives the cause", () => {
   expect(() => goTemplate("{{range .items}}x")).toThrow("the template has a {{range}} without {{end}}");
   expect(() => goTemplate("{{.a | shout}}")).toThrow(
     'cannot parse {{.a | shout}} in the template: function "shout" not defined',

@@ -60,7 +60,7 @@ function parse(template: string): Node[] {
   /** The stack of enclosing blocks. */
   const openBlocks: {
     readonly node: Extract<Node, { otherwise: Node[] }>;
-    readonly outer: Node[];
+    readonly parentNodes: Node[];
     /** True for an "else if" or "else with" block, which shares the {{end}} of the block before it. */
     readonly chained: boolean;
   }[] = [];
@@ -76,7 +76,7 @@ function parse(template: string): Node[] {
   const openBlock = (type: "if" | "with" | "range", action: string, chained: boolean) => {
     const node = { type, binding: parseBinding(action), body: [], otherwise: [] };
     target.push(node);
-    openBlocks.push({ node, outer: target, chained });
+    openBlocks.push({ node, parentNodes: target, chained });
     target = node.body;
   };
   for (const match of template.matchAll(actions)) {
@@ -98,7 +98,7 @@ function parse(template: string): Node[] {
       let block = openBlocks.pop();
       if (block === undefined) throw syntaxError(action, "there is no block to end");
       while (block?.chained === true) block = openBlocks.pop();
-      if (block !== undefined) target = block.outer;
+      if (block !== undefined) target = block.parentNodes;
     } else if (keyword === "break" || keyword === "continue") {
       if (!openBlocks.some(({ node }) => node.type === "range"))
         throw syntaxError(action, "it is only valid inside a range");
@@ -210,7 +210,7 @@ function render(nodes: readonly Node[], scope: Scope, write: (text: string) => v
       else write(formatGoValue(value, "<no value>"));
     } else {
       const value = evaluate(node.binding.pipeline, current);
-      let jump: "break" | "continue" | undefined;
+      let loopControl: "break" | "continue" | undefined;
       if (node.type === "range") {
         const items = entriesOf(value);
         for (const [key, item] of items) {
@@ -218,15 +218,15 @@ function render(nodes: readonly Node[], scope: Scope, write: (text: string) => v
           bind(inner, node.binding, node.binding.names.length > 1 ? [key, item] : [item]);
           if (render(node.body, { dot: item, variables: inner }, write) === "break") break;
         }
-        if (items.length === 0) jump = render(node.otherwise, current, write);
+        if (items.length === 0) loopControl = render(node.otherwise, current, write);
       } else {
         const inner = new Map(variables);
         bind(inner, node.binding, [value]);
-        jump = isTrue(value)
+        loopControl = isTrue(value)
           ? render(node.body, { dot: node.type === "with" ? value : current.dot, variables: inner }, write)
           : render(node.otherwise, { dot: current.dot, variables: inner }, write);
       }
-      if (jump !== undefined) return jump;
+      if (loopControl !== undefined) return loopControl;
     }
   }
   return undefined;

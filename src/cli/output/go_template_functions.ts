@@ -15,8 +15,8 @@ export function isTrue(value: unknown): boolean {
 
 /** The text/template functions that are useful for API objects, and kubectl's `exists` and `base64decode`. */
 const functions: Readonly<Record<string, (args: readonly Argument[]) => unknown>> = {
-  and: (args) => firstWhere(args, (value) => !isTrue(value)),
-  or: (args) => firstWhere(args, isTrue),
+  and: (args) => firstMatchOrLast(args, (value) => !isTrue(value)),
+  or: (args) => firstMatchOrLast(args, isTrue),
   not: (args) => !isTrue(args[0]?.()),
   len: ([operand]) => {
     const value = operand?.();
@@ -76,7 +76,7 @@ function failCall(name: string, cause: string): never {
   throw new Error(`error executing template: error calling ${name}: ${cause}`);
 }
 
-function firstWhere(args: readonly Argument[], predicate: (value: unknown) => boolean): unknown {
+function firstMatchOrLast(args: readonly Argument[], predicate: (value: unknown) => boolean): unknown {
   let value: unknown;
   for (const arg of args) {
     value = arg();

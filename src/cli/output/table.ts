@@ -22,7 +22,7 @@ const Table = z.object({
 });
 export type Table = z.infer<typeof Table>;
 
-export const tableAccept =
+export const tableAcceptHeader =
   "application/json;as=Table;v=v1;g=meta.k8s.io,application/json;as=Table;v=v1beta1;g=meta.k8s.io,application/json";
 
 /** Parses a Table response. If the server sent plain objects instead, builds a Table of their names and ages. */

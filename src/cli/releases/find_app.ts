@@ -5,7 +5,7 @@ import { listRecords } from "../../additions/deploy/record/store.ts";
 import type { Cli } from "../cli.ts";
 import { printable } from "../output/table.ts";
 
-export const appArgument = "Name of a Compose project, a Git source, or manifests deployed in the console";
+export const appArgumentHelp = "Name of a Compose project, a Git source, or manifests deployed in the console";
 
 /**
  * Finds the app's deployment record, the stored description of what was deployed. Without -n, all namespaces are

@@ -25,7 +25,7 @@ export interface RolloutRevision {
   /** The template as it appears in the workload's spec, without the pod-template-hash label. */
   readonly workloadTemplate: DeepReadonly<PodTemplateSpec>;
   /** The patch that rolls the workload back to this revision. */
-  readonly undo: { readonly contentType: string; readonly body: unknown };
+  readonly rollbackPatch: { readonly contentType: string; readonly body: unknown };
 }
 
 /** Lists a workload's revisions, oldest first. */
@@ -51,7 +51,7 @@ export async function rolloutHistory(session: Session, workload: Workload): Prom
         changeCause: annotations?.[changeCauseAnnotation],
         template,
         workloadTemplate: template,
-        undo: { contentType: "application/strategic-merge-patch+json", body: data },
+        rollbackPatch: { contentType: "application/strategic-merge-patch+json", body: data },
       };
     })
     .sort((a, b) => a.number - b.number);
@@ -87,7 +87,7 @@ function replicaSetRevision(
     changeCause: metadata.annotations?.[changeCauseAnnotation],
     template,
     workloadTemplate,
-    undo: {
+    rollbackPatch: {
       contentType: "application/json-patch+json",
       body: [
         { op: "replace", path: "/spec/template", value: workloadTemplate },

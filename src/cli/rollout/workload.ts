@@ -7,7 +7,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import { selectorString } from "../../kinds/meta/label_selector.ts";
 import type { Cli, Session } from "../cli.ts";
 import { UsageError } from "../errors.ts";
-import { parseOne } from "../objects/resource_args.ts";
+import { parseObjectRef } from "../objects/resource_args.ts";
 
 export const revisionAnnotation = "deployment.kubernetes.io/revision";
 export const changeCauseAnnotation = "kubernetes.io/change-cause";
@@ -22,8 +22,8 @@ const kinds = { Deployment: deploymentKind, DaemonSet: daemonSetKind, StatefulSe
 export const kindOf = ({ type }: Workload) => kinds[type];
 
 /** Reads the workload named in a rollout command's arguments. */
-export async function workloadOf(cli: Cli, args: readonly string[], verb: string): Promise<Workload> {
-  const { kind, name } = parseOne(cli.kinds, args, `rollout ${verb}`);
+export async function readWorkloadFromArgs(cli: Cli, args: readonly string[], verb: string): Promise<Workload> {
+  const { kind, name } = parseObjectRef(cli.kinds, args, `rollout ${verb}`);
   const { api, namespace } = await cli.session();
   switch (kind) {
     case deploymentKind:

@@ -9,9 +9,9 @@ import { sleep } from "../../env/clock.ts";
 import { isForbidden, isNotFound } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
 import { ExitError } from "../errors.ts";
-import { durationMs } from "../flags.ts";
-import { BuildLogReader, isFailover } from "./build_log_reader.ts";
-import { overrideLines, printableLines, removedText, rolloutLines } from "./source_details.ts";
+import { parseDurationMs } from "../flags.ts";
+import { BuildLogReader, mayBeFailover } from "./build_log_reader.ts";
+import { formatRemovedObjects, overrideLines, printableLines, rolloutLines } from "./source_details.ts";
 
 export const jsonOption = new Option("-o, --output <format>", "Output format").choices(["json"] as const);
 
@@ -19,7 +19,7 @@ export const timeoutOption = new Option(
   "--timeout <duration>",
   "How long to wait for the build and the apply; 0 does not wait",
 )
-  .argParser(durationMs)
+  .argParser(parseDurationMs)
   .default(600_000, "10m");
 
 export async function listSources(cli: Cli): Promise<Source[]> {
@@ -33,7 +33,7 @@ export async function listSources(cli: Cli): Promise<Source[]> {
 /** Lists the sources for diagnostics. Empty if the server does not support sources, or the request fails. */
 export const visibleSources = (cli: Cli): Promise<Source[]> => listSources(cli).catch(() => []);
 
-export async function requestSource(
+export async function callSourceApi(
   cli: Cli,
   method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE",
   path: readonly string[],
@@ -49,7 +49,7 @@ interface SyncOptions {
   readonly timeout: number;
   readonly output?: "json";
   /** If true, the command succeeds even if the commit is waiting for approval. */
-  readonly mayWait?: boolean;
+  readonly allowsPendingApproval?: boolean;
 }
 
 /** Whether a failed build is tried again within seconds, for example after a failover. */
@@ -59,17 +59,17 @@ const retriesSoon = ({ state, status: { build, error } }: Source) =>
 /** Returns a function that prints the new lines of the build log. Builds that had already finished are skipped. */
 function buildLogPrinter(cli: Cli, { name, status }: Source): (source: Source) => Promise<void> {
   const reader = new BuildLogReader(cli, name);
-  let printedBuild = status.build?.state === "running" ? undefined : status.build?.id;
+  let finishedBuildId = status.build?.state === "running" ? undefined : status.build?.id;
   return async ({ status: { build } }) => {
-    if (build === undefined || build.id === printedBuild) return;
+    if (build === undefined || build.id === finishedBuildId) return;
     try {
       const { text } = await reader.next();
       if (text !== "") await cli.warn(text);
-      if (build.state !== "running") printedBuild = build.id;
+      if (build.state !== "running") finishedBuildId = build.id;
     } catch (error) {
-      if (isFailover(error)) return;
+      if (mayBeFailover(error)) return;
       if (!isForbidden(error)) throw error;
-      printedBuild = build.id;
+      finishedBuildId = build.id;
       await cli.warn(`building ${shortCommit(build.commit)}; you may not read the build log`);
     }
   };
@@ -79,10 +79,10 @@ function buildLogPrinter(cli: Cli, { name, status }: Source): (source: Source) =
  * Waits until the leader has applied the source's current revision and the pods are running. Prints the result, and
  * exits with 1 if the apply failed.
  */
-export async function reportSync(
+export async function waitAndReportSync(
   cli: Cli,
   initialSource: Source,
-  { timeout, output, mayWait }: SyncOptions,
+  { timeout, output, allowsPendingApproval }: SyncOptions,
 ): Promise<void> {
   const { clock } = cli.env;
   const { name } = initialSource;
@@ -102,9 +102,9 @@ export async function reportSync(
     if (step !== undefined && step !== lastPrintedStep) await cli.warn(printableLines(step));
     lastPrintedStep = step;
     await sleep(clock, 250);
-    source = await requestSource(cli, "GET", [name]).catch((error: unknown) => {
+    source = await callSourceApi(cli, "GET", [name]).catch((error: unknown) => {
       // Keep polling during a failover, because the next leader continues the apply.
-      if (isFailover(error)) return source;
+      if (mayBeFailover(error)) return source;
       throw error;
     });
     await printBuildLog(source);
@@ -121,9 +121,10 @@ export async function reportSync(
   // revision.
   for (const note of applied?.revision === source.revision ? notes : [])
     await cli.warn(printableLines(`note: ${note}`));
-  if (removed.length > 0) await cli.warn(printableLines(`note: no longer in Git, but kept: ${removedText(source)}`));
+  if (removed.length > 0)
+    await cli.warn(printableLines(`note: no longer in Git, but kept: ${formatRemovedObjects(source)}`));
   for (const line of overrideLines(source)) await cli.warn(printableLines(`warning: ${line}`));
-  if (mayWait && error?.reason === "NeedsApproval" && error.commit !== undefined)
+  if (allowsPendingApproval && error?.reason === "NeedsApproval" && error.commit !== undefined)
     return cli.warn(
       `note: commit ${shortCommit(error.commit)} is waiting for approval. For its hazards, run: wherry source show ${name}`,
     );

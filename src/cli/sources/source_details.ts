@@ -15,7 +15,7 @@ import { printable } from "../output/table.ts";
 export const printableLines = (text: string): string => text.split("\n").map(printable).join("\n");
 
 /** Lists the objects that have been removed from the repository. */
-export const removedText = ({ status, namespace }: Source): string =>
+export const formatRemovedObjects = ({ status, namespace }: Source): string =>
   status.removed.map((object) => objectText(object, namespace)).join(", ");
 
 export const rolloutLines = ({ status, namespace }: Source): string[] =>
@@ -49,7 +49,10 @@ export function sourceTable(sources: readonly Source[], nowMs: number): string {
   return alignTabs([head, ...rows].map((row) => row.map(printable).join("\t")).join("\n"), kubectlTableTabStops);
 }
 
-function providerRows({ webhook, commitStatus }: Source, nowMs: number): [title: string, text: string | undefined][] {
+function gitProviderRows(
+  { webhook, commitStatus }: Source,
+  nowMs: number,
+): [title: string, text: string | undefined][] {
   const delivery = webhook?.lastDelivery;
   const report = commitStatus?.lastReport;
   return [
@@ -114,7 +117,7 @@ export function sourceDetails(source: Source, nowMs: number): string {
     ["Interval", durationText(spec.intervalSeconds * 1000)],
     ["Prune", String(spec.prune)],
     ["Auto rollback", String(spec.autoRollback === true)],
-    ...providerRows(source, nowMs),
+    ...gitProviderRows(source, nowMs),
     ["Last check", ago(source.checkedAt, nowMs)],
     ["Commit", commitText(applied?.commit) ?? "<none>"],
     ["Applied", applied && ago(applied.at, nowMs)],
@@ -126,7 +129,7 @@ export function sourceDetails(source: Source, nowMs: number): string {
     ...outcome,
     ["Rollout", error?.reason === "Degraded" ? undefined : rolloutLines(source).join("\n")],
     ["Drift", [...driftLines, ...revertHint, ...overrideLines(source)].join("\n") || "<none>"],
-    ["Removed from Git", removedText(source)],
+    ["Removed from Git", formatRemovedObjects(source)],
     ["Notes", status.notes.join("\n")],
     ["History", history.join("\n")],
   ];

@@ -8,9 +8,9 @@ import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
 import { withDomainFlags } from "../domain_flags.ts";
 import { UsageError } from "../errors.ts";
-import { collect, durationMs } from "../flags.ts";
+import { collect, parseDurationMs } from "../flags.ts";
 import { absolutePath } from "../path.ts";
-import { readNamedFile } from "../read_file.ts";
+import { readUserFile } from "../read_file.ts";
 import { readVariableFlags } from "../variable_flags.ts";
 import { jsonOption, timeoutOption } from "./source_api.ts";
 
@@ -21,7 +21,7 @@ export function commandWithSettings() {
   return withDomainFlags(command)
     .option("--build", "Build a service that has both image and build (the default for a new source)")
     .option("--no-build", "Run the image of such a service instead")
-    .option("--interval <duration>", "How often to check the repository (default: 1m)", durationMs)
+    .option("--interval <duration>", "How often to check the repository (default: 1m)", parseDurationMs)
     .option("--prune", "Delete objects that the source created when they are removed from Git, except volumes")
     .option("--no-prune", "Keep objects that are removed from Git (the default)")
     .option("--auto-rollback", "Roll back a commit whose pods fail (the default for a new source)")
@@ -46,11 +46,11 @@ type SettingFlags = ReturnType<ReturnType<typeof commandWithSettings>["opts"]>;
  * Converts the flags to a request that changes a Git source's settings. A setting is undefined if its flag was not
  * given.
  */
-export async function settingsOf(cli: Cli, flags: SettingFlags): Promise<SourceChange> {
+export async function settingsFromFlags(cli: Cli, flags: SettingFlags): Promise<SourceChange> {
   if (flags.path === "")
     throw new UsageError('--path is empty: specify a file or directory. For the root of the repository, use "."');
   const read = async (file: string) =>
-    new TextDecoder().decode(await readNamedFile(cli.env.disk, absolutePath(cli.env.workingDirectory, file)));
+    new TextDecoder().decode(await readUserFile(cli.env.disk, absolutePath(cli.env.workingDirectory, file)));
   const variables = await readVariableFlags(cli, flags);
   const credentials =
     flags.credentialsSecret === undefined ? {} : await secretCredentials(cli, flags.credentialsSecret);

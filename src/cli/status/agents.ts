@@ -95,7 +95,7 @@ async function inspectLocalAgent({ env }: Pick<Cli, "env">, dataDir: string): Pr
  * Inspects the agent on this host, but only if there is no kubeconfig. With a kubeconfig, the command reports on the
  * whole cluster instead.
  */
-export async function agentWithoutKubeconfig(cli: Cli, dataDir?: string): Promise<LocalAgent | undefined> {
+export async function inspectAgentIfNoKubeconfig(cli: Cli, dataDir?: string): Promise<LocalAgent | undefined> {
   if (
     await cli.session().then(
       () => true,

@@ -1,11 +1,11 @@
 import { readReport } from "../../additions/alerts/report.ts";
-import { alertsObject } from "../../additions/alerts/settings.ts";
+import { alertsObjectRef } from "../../additions/alerts/settings.ts";
 import { type ApiConnection, resourcePath } from "../../client/rest/api_connection.ts";
 import { findObject } from "../../client/rest/object.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { isRecord } from "../../lib/record.ts";
 
-const path = resourcePath(configMapKind, alertsObject.namespace, alertsObject.name);
+const path = resourcePath(configMapKind, alertsObjectRef.namespace, alertsObjectRef.name);
 
 /** Reads the state of alerting from its ConfigMap. Returns undefined if alerts are not configured. */
 export async function findAlertReport(api: ApiConnection) {

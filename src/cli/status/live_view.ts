@@ -1,4 +1,4 @@
-import { isDone, isPodFailing, lastSeenMs } from "../../additions/diagnosis/pod_view.ts";
+import { isPodFailing, isSucceededOrDeleting, lastSeenMs } from "../../additions/diagnosis/pod_view.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { anyObject, readList } from "../../client/rest/object.ts";
 import { sleep } from "../../env/clock.ts";
@@ -33,7 +33,7 @@ export async function watchStatus(cli: Cli, printStatus: (capturingCli: Cli) => 
   await terminal.write("\u001b[2J");
   try {
     while (!quit.signal.aborted) {
-      const revision = await revisionOf(cli);
+      const resourceVersion = await readResourceVersion(cli);
       const { columns, rows } = terminal.size() ?? { columns: 80, rows: 24 };
       await terminal.write(renderScreen(await screenText(cli, printStatus), columns, rows));
       const drawnAtMs = clock.monotonicMs();
@@ -41,7 +41,7 @@ export async function watchStatus(cli: Cli, printStatus: (capturingCli: Cli) => 
       while (
         !quit.signal.aborted &&
         clock.monotonicMs() - drawnAtMs < redrawMs &&
-        (await revisionOf(cli)) === revision
+        (await readResourceVersion(cli)) === resourceVersion
       );
     }
   } finally {
@@ -58,7 +58,7 @@ async function waitForQuitKey({ env: { terminal } }: Cli, quit: AbortController)
 }
 
 /** The cluster's resourceVersion, which increases with every write. Undefined if the API is unreachable. */
-async function revisionOf(cli: Cli): Promise<string | undefined> {
+async function readResourceVersion(cli: Cli): Promise<string | undefined> {
   const { api } = await cli.session();
   const request = { method: "GET", path: resourcePath(namespaceKind, undefined), query: [["limit", "1"]] } as const;
   return api.json(request).then(
@@ -92,7 +92,7 @@ async function problemsText(cli: Cli): Promise<string> {
     readList(api, eventKind, undefined, { fieldSelector: "type=Warning" }),
   ]);
   const nowMs = cli.env.clock.now();
-  const failing = pods.filter((pod) => !isDone(pod) && isPodFailing(pod, nowMs));
+  const failing = pods.filter((pod) => !isSucceededOrDeleting(pod) && isPodFailing(pod, nowMs));
   const podRows = failing.map((pod) => {
     const { status, restarts } = podSummary(pod);
     const { namespace, name, creationTimestamp } = pod.metadata;

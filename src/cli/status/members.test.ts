@@ -10,7 +10,7 @@ const member = (name: string, role: string, connected: boolean): Members["member
   connected,
 });
 
-test("lists unreachable members with their downtime, and marks a witness", () => {
+test("lists unreachable members with their downtime, and labels a witness (a member that only votes)", () => {
   const [quorumState, now] = [{ tolerates: 0, hasQuorum: true }, Date.parse("2026-01-01T12:00:00Z")];
   const [a, b] = [member("a", "voter", true), member("b", "voter", true)];
   expect(unreachableMembersText({ ...quorumState, members: [a, b, member("w", "witness", true)] }, now)).toBe("");

@@ -36,10 +36,10 @@ export async function readMembers(api: ApiConnection): Promise<Members> {
 export function faultToleranceText({ members, tolerates, hasQuorum }: Members): string {
   const voting = members.filter(({ role }) => role !== "learner");
   const connected = voting.filter((member) => member.connected).length;
-  const servers = `${connected} of ${voting.length} voting ${voting.length === 1 ? "member" : "members"} connected`;
-  if (!hasQuorum) return `${servers}: no quorum; the API rejects writes until a majority is back`;
+  const connectedText = `${connected} of ${voting.length} voting ${voting.length === 1 ? "member" : "members"} connected`;
+  if (!hasQuorum) return `${connectedText}: no quorum; the API rejects writes until a majority is back`;
   const writable = voting.filter((member) => member.connected && member.fullDisk === undefined).length;
-  const countText = writable === connected ? servers : `${servers}, ${writable} can write`;
+  const countText = writable === connected ? connectedText : `${connectedText}, ${writable} can write`;
   if (writable <= voting.length / 2) return `${countText}: too few to accept writes; failed pods cannot be replaced`;
   if (voting.length === 1) return "single server: no failover";
   return tolerates === 0

@@ -3,7 +3,10 @@
  * volume: bind mounts, host paths, dumps and images.
  */
 import type { Finding } from "../../additions/diagnosis/finding.ts";
-import { isLeftOutFinding, volumeBackupFindings } from "../../additions/diagnosis/storage/volume_backup_findings.ts";
+import {
+  isNotBackedUpFinding,
+  volumeBackupFindings,
+} from "../../additions/diagnosis/storage/volume_backup_findings.ts";
 import { itemProtection, type ProtectionInput } from "../../additions/diagnosis/storage/volume_protection.ts";
 import type { Item } from "../../additions/inventory/item.ts";
 import { printable } from "../output/table.ts";
@@ -26,7 +29,7 @@ export function otherDataReport(input: ProtectionInput & { readonly nowMs: numbe
       return { id, kind, title, namespace, node, backup: backupStatus(row, input.nowMs) };
     });
   const backupNotes = volumeBackupFindings(input).filter(
-    ({ id, severity }) => isLeftOutFinding(id) && severity === "low",
+    ({ id, severity }) => isNotBackedUpFinding(id) && severity === "low",
   );
   return { otherData, backupNotes };
 }

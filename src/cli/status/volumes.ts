@@ -8,7 +8,7 @@ import type { ClusterSnapshot } from "../../additions/diagnosis/findings/cluster
 import { protectionFindings } from "../../additions/diagnosis/storage/protection_findings.ts";
 import { volumeFindings } from "../../additions/diagnosis/storage/volume_problems.ts";
 import { type VolumeProtection, volumeProtection } from "../../additions/diagnosis/storage/volume_protection.ts";
-import { standbyAgeMs } from "../../additions/volumes/listing/copy_ages.ts";
+import { readReplicationLagMs } from "../../additions/volumes/listing/copy_ages.ts";
 import { type ReplicaState, replicationParameters } from "../../kinds/storage/replicated.ts";
 import { humanDuration } from "../../lib/duration.ts";
 import type { Cli } from "../cli.ts";
@@ -52,7 +52,9 @@ export const volumeProblemsOf = (input: Input) =>
 export async function readVolumesReport(cli: Cli, input: Input): Promise<VolumesReport> {
   const cluster = await volumeCluster(cli);
   const volumes = await Promise.all(
-    volumeProtection(input).map(async (row) => volumeStatus(row, await standbyAgeMs(cluster, row.volume), input.nowMs)),
+    volumeProtection(input).map(async (row) =>
+      volumeStatus(row, await readReplicationLagMs(cluster, row.volume), input.nowMs),
+    ),
   );
   return { volumes, volumeProblems: volumeProblemsOf(input) };
 }

@@ -11,10 +11,10 @@ const pod = {
   status: { phase: "Running" },
 };
 const respond: Responder = ({ path }) => (path.endsWith("/pods/web") ? pod : undefined);
-const encode = (channel: number, text: string) => Uint8Array.of(channel, ...new TextEncoder().encode(text));
+const channelFrame = (channel: number, text: string) => Uint8Array.of(channel, ...new TextEncoder().encode(text));
 
 /** A fake container that sends `frames` after it has received `inputCount` input frames. */
-function container(frames: readonly Uint8Array[], inputCount = 0) {
+function fakeContainer(frames: readonly Uint8Array[], inputCount = 0) {
   const received: Uint8Array[] = [];
   let url = "";
   let onInputComplete: () => void = () => undefined;
@@ -45,16 +45,16 @@ function container(frames: readonly Uint8Array[], inputCount = 0) {
   };
 }
 
-const success = encode(3, '{"metadata":{},"status":"Success"}');
-const exit = (code: number) =>
-  encode(
+const success = channelFrame(3, '{"metadata":{},"status":"Success"}');
+const exitStatusFrame = (code: number) =>
+  channelFrame(
     3,
     `{"status":"Failure","reason":"NonZeroExitCode","details":{"causes":[{"reason":"ExitCode","message":"${code}"}]}}`,
   );
 
 describe("exec", () => {
   test("runs the command in the first container and forwards stdout and stderr", async () => {
-    const remote = container([encode(1, "out"), encode(2, "err"), success]);
+    const remote = fakeContainer([channelFrame(1, "out"), channelFrame(2, "err"), success]);
     const { code, out, err } = await wherry(["exec", "web", "--", "ls", "-l", "a b"], {
       respond,
       webSocket: remote.webSocket,
@@ -73,37 +73,37 @@ describe("exec", () => {
   });
 
   test("exits with the process's exit code", async () => {
-    const { webSocket } = container([exit(3)]);
+    const { webSocket } = fakeContainer([exitStatusFrame(3)]);
     const { code, err } = await wherry(["exec", "web", "-c", "side", "--", "false"], { respond, webSocket });
     expect({ code, err }).toEqual({ code: 3, err: "command terminated with exit code 3\n" });
   });
 
   test("-i forwards standard input and then closes it", async () => {
-    const remote = container([encode(1, "echo"), success], 2);
+    const remote = fakeContainer([channelFrame(1, "echo"), success], 2);
     const { out } = await wherry(["exec", "-i", "web", "-c", "side", "--", "cat"], {
       respond,
       webSocket: remote.webSocket,
       input: "hello",
     });
     expect(out).toBe("echo");
-    expect(remote.received).toEqual([encode(0, "hello"), Uint8Array.of(255, 0)]);
+    expect(remote.received).toEqual([channelFrame(0, "hello"), Uint8Array.of(255, 0)]);
     expect(remote.url().searchParams.get("stdin")).toBe("true");
   });
 
   test("-t sends the terminal size, and does not request stderr", async () => {
-    const remote = container([success], 1);
+    const remote = fakeContainer([success], 1);
     await wherry(["exec", "-t", "web", "-c", "side", "--", "sh"], {
       respond,
       webSocket: remote.webSocket,
       terminal: true,
     });
-    expect(remote.received).toEqual([encode(4, '{"Width":120,"Height":40}\n')]);
+    expect(remote.received).toEqual([channelFrame(4, '{"Width":120,"Height":40}\n')]);
     expect(remote.url().searchParams.get("tty")).toBe("true");
     expect(remote.url().searchParams.has("stderr")).toBe(false);
   });
 
   test("-t without a terminal warns and continues without a TTY", async () => {
-    const remote = container([success]);
+    const remote = fakeContainer([success]);
     const { err } = await wherry(["exec", "-t", "web", "-c", "side", "--", "sh"], {
       respond,
       webSocket: remote.webSocket,
@@ -113,15 +113,15 @@ describe("exec", () => {
   });
 
   test("a broken connection is an error", async () => {
-    const { webSocket } = container([encode(1, "half")]);
+    const { webSocket } = fakeContainer([channelFrame(1, "half")]);
     const { code, err } = await wherry(["exec", "web", "-c", "side", "--", "x"], { respond, webSocket });
     expect(code).toBe(1);
     expect(err).toBe("error: lost the connection to the container: code 1006, gone\n");
   });
 
   test("prints the server's error from the status channel", async () => {
-    const { webSocket } = container([
-      encode(3, '{"status":"Failure","reason":"InternalError","message":"no such container"}'),
+    const { webSocket } = fakeContainer([
+      channelFrame(3, '{"status":"Failure","reason":"InternalError","message":"no such container"}'),
     ]);
     const { code, err } = await wherry(["exec", "web", "-c", "side", "--", "x"], { respond, webSocket });
     expect({ code, err }).toEqual({ code: 1, err: "Error from server (InternalError): no such container\n" });
@@ -136,13 +136,13 @@ describe("exec", () => {
 
 test("run -i prints the log of a container that exited before it could be attached", async () => {
   const notRunning = JSON.stringify(badRequest("it is not running").toStatus());
-  const rejections = [
+  const failingWebSockets = [
     (url: string): WebSocketClientConnection => {
       throw new WebSocketRejected(url, 400, notRunning);
     },
-    container([encode(3, notRunning)]).webSocket,
+    fakeContainer([channelFrame(3, notRunning)]).webSocket,
   ];
-  for (const reject of rejections) {
+  for (const failingWebSocket of failingWebSockets) {
     let state: object = { running: {} };
     const { code, out } = await wherry(["run", "x", "--image=busybox", "--restart=Never", "-i", "--", "echo"], {
       respond: ({ method, path }) => {
@@ -158,7 +158,7 @@ test("run -i prints the log of a container that exited before it could be attach
       },
       webSocket: (url) => {
         state = { terminated: { exitCode: 4 } };
-        return reject(url);
+        return failingWebSocket(url);
       },
     });
     expect({ code, out }).toEqual({ code: 4, out: "hello\n" });
@@ -167,7 +167,7 @@ test("run -i prints the log of a container that exited before it could be attach
 
 describe("attach", () => {
   test("attaches to the named container", async () => {
-    const remote = container([encode(1, "ahoy"), success], 2);
+    const remote = fakeContainer([channelFrame(1, "ahoy"), success], 2);
     const { code, out, err } = await wherry(["attach", "web", "-i", "-c", "side"], {
       respond,
       webSocket: remote.webSocket,
@@ -177,7 +177,7 @@ describe("attach", () => {
     expect(err).toBe("If you don't see a command prompt, try pressing enter.\n");
     expect(remote.url().pathname).toBe("/api/v1/namespaces/default/pods/web/attach");
     expect(remote.url().search).toBe("?container=side&stdin=true&stdout=true&stderr=true");
-    expect(remote.received[0]).toEqual(encode(0, "hi"));
+    expect(remote.received[0]).toEqual(channelFrame(0, "hi"));
   });
 
   test("rejects a completed pod and a missing argument", async () => {

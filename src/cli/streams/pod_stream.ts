@@ -4,7 +4,7 @@ import type { Cli } from "../cli.ts";
 import { ExitError } from "../errors.ts";
 import { chooseContainer, findPod } from "../objects/pod_owner.ts";
 import { channelProtocols, streamContainer, streamQuery } from "./container_stream.ts";
-import { usableTty } from "./tty.ts";
+import { canUseTty } from "./tty.ts";
 
 export interface StreamFlags {
   /** Overrides the session's namespace. */
@@ -39,7 +39,7 @@ export async function streamPod(
     await cli.warn(`Defaulted container "${container}" out of: ${pod.spec.containers.map((c) => c.name).join(", ")}`);
   const options = {
     stdin: flags.stdin === true,
-    tty: flags.tty === true && (await usableTty(cli, flags.quiet === true)),
+    tty: flags.tty === true && (await canUseTty(cli, flags.quiet === true)),
   };
   const path = resourcePath(podKind, namespace, name, verb);
   const connection = await session.api.webSocket(path, streamQuery(container, options, command), channelProtocols);

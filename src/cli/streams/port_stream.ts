@@ -10,24 +10,24 @@ export const portProtocols = [v5Protocol, v4Protocol];
 const [dataChannel, errorChannel] = [0, 1];
 
 /** Pipes a local connection to and from a pod's port until both sides close. Throws if the server reports an error. */
-export async function streamPort(local: RawConnection, pod: WebSocketClientConnection): Promise<void> {
+export async function streamPort(local: RawConnection, podConnection: WebSocketClientConnection): Promise<void> {
   const sending = (async () => {
     for await (const bytes of local.input) {
       const frame = new Uint8Array(bytes.length + 1);
       frame[0] = dataChannel;
       frame.set(bytes, 1);
-      await pod.send(frame);
+      await podConnection.send(frame);
     }
     // In v5, a message on channel 255 half-closes the channel given in its second byte.
-    if (pod.protocol === v5Protocol) await pod.send(Uint8Array.of(255, dataChannel));
-    else pod.close(1000);
+    if (podConnection.protocol === v5Protocol) await podConnection.send(Uint8Array.of(255, dataChannel));
+    else podConnection.close(1000);
   })();
   // If sending fails, close the other direction too.
-  sending.catch(() => pod.close(1000));
+  sending.catch(() => podConnection.close(1000));
   const openedChannels = new Set<number>();
   let failure = "";
   try {
-    for await (const message of pod.messages) {
+    for await (const message of podConnection.messages) {
       const channel = message[0] ?? dataChannel;
       // The first message of each channel contains only the port number.
       if (!openedChannels.has(channel)) openedChannels.add(channel);
@@ -39,7 +39,7 @@ export async function streamPort(local: RawConnection, pod: WebSocketClientConne
   } catch (error) {
     // Close both connections, so that the working side does not wait for the failed side.
     local.close();
-    pod.close(1000);
+    podConnection.close(1000);
     throw error;
   }
 }

@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { type Query, query } from "../../client/rest/api_connection.ts";
-import { type Quantities, quantitiesOf, zero } from "../../kinds/machinery/quantities.ts";
+import { type Quantities, quantitiesOf, zeroQuantity } from "../../kinds/machinery/quantities.ts";
 import { compareQuantities, integerValue, milliValue } from "../../kinds/machinery/quantity.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
@@ -50,17 +50,18 @@ export function sortByUsage<T extends { readonly name: string; readonly usage: Q
   by: SortBy | undefined,
 ): T[] {
   return [...rows].sort((a, b) => {
-    const order = by === undefined ? 0 : compareQuantities(b.usage.get(by) ?? zero, a.usage.get(by) ?? zero);
+    const order =
+      by === undefined ? 0 : compareQuantities(b.usage.get(by) ?? zeroQuantity, a.usage.get(by) ?? zeroQuantity);
     return order || (a.name < b.name ? -1 : 1);
   });
 }
 
 export function cpuText(usage: Quantities): string {
-  return `${milliValue(usage.get("cpu") ?? zero)}m`;
+  return `${milliValue(usage.get("cpu") ?? zeroQuantity)}m`;
 }
 
 export function memoryText(usage: Quantities): string {
-  return `${Math.floor(integerValue(usage.get("memory") ?? zero) / 1024 ** 2)}Mi`;
+  return `${Math.floor(integerValue(usage.get("memory") ?? zeroQuantity) / 1024 ** 2)}Mi`;
 }
 
 /** Formats a usage table. As in kubectl, the last column is padded too. */

@@ -3,7 +3,7 @@ import { Option } from "@commander-js/extra-typings";
 import { readList } from "../../client/rest/object.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { podKind } from "../../kinds/core/pod.ts";
-import { addAll, type Quantities, quantitiesOf, zero } from "../../kinds/machinery/quantities.ts";
+import { addResourceLists, type Quantities, quantitiesOf, zeroQuantity } from "../../kinds/machinery/quantities.ts";
 import { milliValue } from "../../kinds/machinery/quantity.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
@@ -60,8 +60,10 @@ export async function showNodes(cli: Cli, options: TopNodesOptions): Promise<voi
     const status = nodes.find(({ metadata }) => metadata.name === node)?.status;
     const totals = quantitiesOf(options.showCapacity === true ? status?.capacity : status?.allocatable);
     const percent = (resource: string) => {
-      const total = milliValue(totals.get(resource) ?? zero);
-      return total === 0 ? "<unknown>" : `${Math.floor((100 * milliValue(usage.get(resource) ?? zero)) / total)}%`;
+      const total = milliValue(totals.get(resource) ?? zeroQuantity);
+      return total === 0
+        ? "<unknown>"
+        : `${Math.floor((100 * milliValue(usage.get(resource) ?? zeroQuantity)) / total)}%`;
     };
     return [node, cpuText(usage), percent("cpu"), memoryText(usage), percent("memory")];
   });
@@ -69,7 +71,7 @@ export async function showNodes(cli: Cli, options: TopNodesOptions): Promise<voi
 }
 
 const sumOf = (all: readonly { readonly usage: Quantities }[]): Quantities =>
-  all.reduce<Quantities>((sum, { usage }) => addAll(sum, usage), new Map());
+  all.reduce<Quantities>((sum, { usage }) => addResourceLists(sum, usage), new Map());
 
 export async function showPods(cli: Cli, options: TopPodsOptions): Promise<void> {
   const { name, selector, fieldSelector, sortBy, headers } = options;

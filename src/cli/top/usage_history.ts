@@ -10,7 +10,7 @@ import { readList } from "../../client/rest/object.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
-import { durationMs } from "../flags.ts";
+import { parseDurationMs } from "../flags.ts";
 import type { SortBy } from "./metrics.ts";
 
 const minuteMs = 60_000;
@@ -22,7 +22,7 @@ export interface NodeUsageHistory extends UsageHistoryReport {
 
 /** Reads the history from every node. Prints a warning for each node that does not respond. */
 export async function readUsageHistory(cli: Cli, since: string): Promise<NodeUsageHistory[]> {
-  const sinceMs = durationMs(since);
+  const sinceMs = parseDurationMs(since);
   if (sinceMs < minuteMs || sinceMs > maxPeriodMs)
     throw new UsageError(`--since ${since} must be between 1m and 24h: usage is retained for 24 hours`);
   const { api } = await cli.session();

@@ -8,16 +8,16 @@ import { takeInventory } from "../../additions/inventory/inventory.ts";
 import type { VolumeCluster } from "../../additions/volumes/cluster.ts";
 import { whyNotPlaceable } from "../../additions/volumes/groups/placement.ts";
 import { readInventoryInput } from "../../additions/volumes/groups/read_inventory.ts";
-import { checkStandby } from "../../additions/volumes/replication/copy_status.ts";
+import { queryStandbyProblem } from "../../additions/volumes/replication/copy_status.ts";
 import {
-  type Member,
+  displayNameOf,
+  type GroupMember,
   type ReplicaGroup,
   replicaGroupOf,
-  titleOf,
-  whyPinned,
+  whyPinnedElsewhere,
 } from "../../additions/volumes/replication/groups.ts";
 import { prepareStandby } from "../../additions/volumes/replication/switchover.ts";
-import { waitForRound } from "../../additions/volumes/replication/wait_for_round.ts";
+import { waitForReplicationRound } from "../../additions/volumes/replication/wait_for_round.ts";
 import { sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { type Node, nodeKind } from "../../kinds/core/node.ts";
@@ -51,7 +51,7 @@ export interface Preparation {
  * Ensures that each volume group used by `pods` has an up-to-date copy on a server where the pods can run. A volume
  * without a standby stays on the node, like a local volume.
  */
-export async function prepareVolumesToLeave(
+export async function prepareVolumeMoves(
   cli: Cli,
   node: string,
   pods: readonly Observed<Pod>[],
@@ -79,9 +79,9 @@ export async function prepareVolumesToLeave(
       if (!group.workloads.some(({ pod }) => evictedPodUids.has(pod?.metadata.uid ?? ""))) continue;
       const onProgress = (line: string) => void cli.print(line);
       const problem = await prepareGroup(cluster, group, first, servers, { remainingMs, onProgress });
-      const claims = group.members.map((member) => `${first.volume.spec.claimRef?.namespace}/${titleOf(member)}`);
+      const claims = group.members.map((member) => `${first.volume.spec.claimRef?.namespace}/${displayNameOf(member)}`);
       if (problem === undefined) continue;
-      if (isRunningOnAll(group, input.pods ?? [], servers)) {
+      if (hasReplicasOnAllServers(group, input.pods ?? [], servers)) {
         stayingVolumes.push(...group.members.map((member) => member.name));
         for (const claim of claims)
           await cli.warn(
@@ -98,7 +98,7 @@ export async function prepareVolumesToLeave(
 }
 
 /** Whether the group's pods have replicas on all of `servers`, and all of their replicas are ready. */
-function isRunningOnAll(
+function hasReplicasOnAllServers(
   { workloads }: ReplicaGroup,
   pods: readonly Observed<Pod>[],
   servers: readonly string[],
@@ -120,8 +120,8 @@ const isAvailableServer = ({ metadata, status }: Observed<Node>): boolean =>
 async function prepareGroup(
   cluster: VolumeCluster,
   group: ReplicaGroup,
-  { name, record }: Member,
-  available: readonly string[],
+  { name, record }: GroupMember,
+  availableServers: readonly string[],
   { remainingMs, onProgress }: { readonly remainingMs: () => number; readonly onProgress: (line: string) => void },
 ): Promise<string | undefined> {
   // A "hold" locks a volume during an operation such as a restore.
@@ -130,13 +130,15 @@ async function prepareGroup(
   // "Switching" means that the volume is already moving to its standby.
   if (record.state === "Switching") return undefined;
   // Prefer the current standby.
-  const servers = available.toSorted((a, b) => Number(b === record.standby) - Number(a === record.standby));
+  const servers = availableServers.toSorted((a, b) => Number(b === record.standby) - Number(a === record.standby));
   const placementProblems = await whyNotPlaceable(cluster, group, servers);
   const names = group.members.map((member) => member.name);
   const serverProblems = await Promise.all(
     servers.map(
       async (server) =>
-        whyPinned(group, server) ?? placementProblems.get(server) ?? checkStandby(cluster, server, names),
+        whyPinnedElsewhere(group, server) ??
+        placementProblems.get(server) ??
+        queryStandbyProblem(cluster, server, names),
     ),
   );
   const target = servers.find((_, index) => serverProblems[index] === undefined);
@@ -147,7 +149,8 @@ async function prepareGroup(
       describeError,
     );
   return (
-    (await waitForRound(cluster, names, Math.min(remainingMs(), catchUpTimeoutMs))) ?? whyNotProtected(cluster, names)
+    (await waitForReplicationRound(cluster, names, Math.min(remainingMs(), catchUpTimeoutMs))) ??
+    whyNotProtected(cluster, names)
   );
 }
 

@@ -28,7 +28,7 @@ function whyStuck({ state, standby, reason }: ReplicaRecord): string {
  * Waits until the replicated volumes have moved off `node`, and returns an error message for each volume that has not.
  * A volume without a standby stays on the node, like a local volume.
  */
-export async function waitForVolumesToLeave(
+export async function waitForVolumeMoves(
   cli: Cli,
   node: string,
   volumesToSkip: readonly string[],
@@ -40,7 +40,7 @@ export async function waitForVolumesToLeave(
     if (isForbidden(error) || isNotFound(error)) return { items: [] };
     throw error;
   });
-  const wait = async (name: string): Promise<string[]> => {
+  const waitForMove = async (name: string): Promise<string[]> => {
     let lastProgressMs = clock.monotonicMs();
     let isAnnounced = false;
     for (;;) {
@@ -71,5 +71,5 @@ export async function waitForVolumesToLeave(
     if (volumesToSkip.includes(volume.metadata.name)) return false;
     return record?.holder === node || (record?.state === "Promoting" && record.promotion?.from === node);
   });
-  return (await Promise.all(volumesToMove.map(({ metadata }) => wait(metadata.name)))).flat();
+  return (await Promise.all(volumesToMove.map(({ metadata }) => waitForMove(metadata.name)))).flat();
 }

@@ -8,7 +8,11 @@ import { UsageError } from "../errors.ts";
 import { rejectEmptyNamespace } from "../global_flags.ts";
 
 /** Resolves an argument of the form CLAIM, pvc/CLAIM or pv/VOLUME. */
-export async function namedVolume(cli: Cli, client: Client, argument: string): Promise<Observed<PersistentVolume>> {
+export async function resolveVolumeArgument(
+  cli: Cli,
+  client: Client,
+  argument: string,
+): Promise<Observed<PersistentVolume>> {
   const [, type, name] = /^(?:(pvc?)\/)?([^/]+)$/.exec(argument) ?? [];
   if (name === undefined) throw new UsageError(`"${argument}" is not a volume: specify CLAIM, pvc/CLAIM or pv/VOLUME`);
   if (type === "pv") return client.get(persistentVolumeKind, { name });

@@ -10,12 +10,16 @@ import {
 import { type RemainingCopy, removalWarnings } from "./removal_warnings.ts";
 
 /** Returns the warning for removing `removedNode`. The volume's live data is on node "a". */
-function warning(change: Partial<ReplicaRecord>, node: string, copies: RemainingCopy[] = []): string | undefined {
-  const annotations = { [replicaAnnotation]: JSON.stringify({ ...firstReplicaRecord("a", 0), ...change }) };
+function warning(
+  recordOverrides: Partial<ReplicaRecord>,
+  removedNode: string,
+  copies: RemainingCopy[] = [],
+): string | undefined {
+  const annotations = { [replicaAnnotation]: JSON.stringify({ ...firstReplicaRecord("a", 0), ...recordOverrides }) };
   const spec = { csi: { driver: replicatedDriver }, local: undefined };
   return removalWarnings(
     takeInventory({ volumes: [volume("db", { annotations, spec })], claims: [claim("db")] }),
-    node,
+    removedNode,
     copies,
   )[1];
 }

@@ -6,9 +6,9 @@
 import { describeKeepReason } from "../../additions/inventory/gate.ts";
 import {
   type Deletion,
+  oneEntryPerVolume,
   type TrashContents,
   undeleteCommand,
-  volumesIn,
 } from "../../additions/volumes/trash/deletions.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import { formatFileSize } from "../../lib/byte_size.ts";
@@ -22,7 +22,7 @@ import { alignTabs, describeTabStops } from "../output/tab_writer.ts";
  * Parses the arguments that name a deleted item. Accepts "TYPE NAME" and "TYPE/NAME" for a namespace or a PVC, and
  * "path DIRECTORY" for an absolute host path.
  */
-export async function parseSubject(cli: Cli, first: string, second: string | undefined) {
+export async function parseTrashTarget(cli: Cli, first: string, second: string | undefined) {
   if (first === "path") {
     if (!second?.startsWith("/")) throw new UsageError('give an absolute path, as in "path /srv/shop/pgdata"');
     rejectEmptyNamespace(cli.flags);
@@ -40,8 +40,9 @@ export async function parseSubject(cli: Cli, first: string, second: string | und
 
 export function trashTable(deletions: readonly Deletion[], nowMs: number): string {
   const rows = deletions.map((deletion) => {
-    const { id, kind, namespace, name, reason, deletedAtMs, expiresAtMs, keptBecause, kept, entries } = deletion;
-    const count = volumesIn(deletion).length;
+    const { id, kind, namespace, name, reason, deletedAtMs, expiresAtMs, keptBecause, recordSummary, entries } =
+      deletion;
+    const count = oneEntryPerVolume(deletion).length;
     const expires = expiresAtMs > nowMs ? humanDuration(expiresAtMs - nowMs) : "soon";
     const sizes = entries.flatMap(({ bytes }) => bytes ?? []);
     return [
@@ -49,7 +50,7 @@ export function trashTable(deletions: readonly Deletion[], nowMs: number): strin
       namespace,
       kind === "path" ? name : `${kind}/${name}`,
       reason,
-      `${count}/${kept?.claims.length ?? count}`,
+      `${count}/${recordSummary?.claims.length ?? count}`,
       sizes.length === 0 ? "-" : formatFileSize(sizes.reduce((sum, bytes) => sum + bytes)),
       [...new Set(entries.map(({ nodeName }) => nodeName))].join(",") || "-",
       humanDuration(nowMs - deletedAtMs),
@@ -80,15 +81,15 @@ export async function printTrashTable(cli: Cli, deletions: readonly Deletion[]):
   }
 }
 
-export function trashJson({ deletions, unreachable }: TrashContents): string {
+export function trashJson({ deletions, unreachableNodes }: TrashContents): string {
   const items = deletions.map(
-    ({ id, kind, namespace, name, reason, deletedAtMs, expiresAtMs, keptBecause, kept, entries }) => ({
+    ({ id, kind, namespace, name, reason, deletedAtMs, expiresAtMs, keptBecause, recordSummary, entries }) => ({
       ...{ id, kind, namespace, name, reason },
       deletedAt: rfc3339(deletedAtMs),
       expiresAt: rfc3339(expiresAtMs),
       keptBecause,
-      objects: kept?.objectCount ?? 0,
-      omitted: kept?.omitted ?? [],
+      objects: recordSummary?.objectCount ?? 0,
+      omitted: recordSummary?.omitted ?? [],
       volumes: entries.map(({ volume, nodeName, path, bytes }) => ({
         name: volume.metadata.name,
         nodeName,
@@ -97,10 +98,10 @@ export function trashJson({ deletions, unreachable }: TrashContents): string {
       })),
     }),
   );
-  return JSON.stringify({ items, unreachableNodes: [...unreachable.keys()] }, undefined, 2);
+  return JSON.stringify({ items, unreachableNodes: [...unreachableNodes.keys()] }, undefined, 2);
 }
 
-export async function warnOfUnreachable(cli: Cli, { unreachable }: TrashContents): Promise<void> {
-  for (const [nodeName, error] of unreachable)
+export async function warnOfUnreachable(cli: Cli, { unreachableNodes }: TrashContents): Promise<void> {
+  for (const [nodeName, error] of unreachableNodes)
     await cli.warn(`warning: cannot read the trash of node ${nodeName}: ${error}`);
 }

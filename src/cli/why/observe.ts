@@ -1,5 +1,5 @@
 import type { ConfigObject, LastLogLines, Observation, WorkloadView } from "../../additions/diagnosis/observation.ts";
-import { isPodFailing, lastTermination, statusesOf } from "../../additions/diagnosis/pod_view.ts";
+import { containerStatusesOf, isPodFailing, lastTermination } from "../../additions/diagnosis/pod_view.ts";
 import { ingressesRoutingTo, servicesOfApp } from "../../additions/diagnosis/routing.ts";
 import { query, resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, findObject, readAnyList, readList } from "../../client/rest/object.ts";
@@ -18,7 +18,7 @@ import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import type { AnyKind, Observed } from "../../kinds/kind.ts";
-import { zero } from "../../kinds/machinery/quantities.ts";
+import { zeroQuantity } from "../../kinds/machinery/quantities.ts";
 import { integerValue, milliValue } from "../../kinds/machinery/quantity.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
@@ -32,13 +32,13 @@ import { visibleSources } from "../sources/source_api.ts";
 import { readMetrics } from "../top/metrics.ts";
 import { findClosedPorts, readIngressChecks } from "./route_checks.ts";
 import type { DiagnosisTarget } from "./target.ts";
-import { ownersOf, workloadView } from "./workload.ts";
+import { buildOwnerIndex, workloadView } from "./workload.ts";
 
 /**
  * Reads the cluster state needed for a diagnosis. Skips objects that the user may not read, so that permission to view
  * an application is enough to diagnose it.
  */
-export async function observe(cli: Cli, { kind, object }: DiagnosisTarget): Promise<Observation> {
+export async function readDiagnosisInput(cli: Cli, { kind, object }: DiagnosisTarget): Promise<Observation> {
   const session = await cli.session();
   const { api } = session;
   const isNode = kind === nodeKind;
@@ -58,7 +58,7 @@ export async function observe(cli: Cli, { kind, object }: DiagnosisTarget): Prom
       readList(api, podKind, namespace, isNode ? { fieldSelector: `spec.nodeName=${name}` } : {}),
       isNode ? [] : Promise.all([replicaSetKind, jobKind, cronJobKind].map((item) => listIfAllowed(session, item))),
     ]);
-  const owners = ownersOf(ownerLists.flat());
+  const owners = buildOwnerIndex(ownerLists.flat());
   const workload = await findWorkload(cli, { kind, object }, allPods, owners);
   const pods =
     kind === podKind
@@ -83,8 +83,8 @@ export async function observe(cli: Cli, { kind, object }: DiagnosisTarget): Prom
   const jobs = (allJobs as readonly unknown[] as readonly Observed<Job>[]).filter(({ metadata }) =>
     [metadata, ...owners.ancestors(metadata)].some(({ uid }) => uid === object.metadata?.uid),
   );
-  const [settings, lastLogLines, closedPorts, metrics, closedRoutes, { tlsSecrets }, sources] = await Promise.all([
-    isNode ? [] : configTimesOf(session, pods),
+  const [configObjects, lastLogLines, closedPorts, metrics, closedRoutes, { tlsSecrets }, sources] = await Promise.all([
+    isNode ? [] : readConfigTimestamps(session, pods),
     lastLogLinesOf(session, pods.filter((pod) => isPodFailing(pod, cli.env.clock.now())).slice(0, 3)),
     findClosedPorts(cli, { pods, services: relatedServices, ingresses }),
     readMetrics(cli, { plural: "pods", namespace }).catch(() => []),
@@ -113,7 +113,7 @@ export async function observe(cli: Cli, { kind, object }: DiagnosisTarget): Prom
     ),
     volumes,
     storageClasses,
-    configObjects: settings,
+    configObjects,
     lastLogLines,
     closedPorts,
     sources,
@@ -121,8 +121,8 @@ export async function observe(cli: Cli, { kind, object }: DiagnosisTarget): Prom
       containers.map((container) => ({
         pod: metadata.name,
         container: container.name,
-        memoryBytes: integerValue(container.usage.get("memory") ?? zero),
-        cpuMilli: milliValue(container.usage.get("cpu") ?? zero),
+        memoryBytes: integerValue(container.usage.get("memory") ?? zeroQuantity),
+        cpuMilli: milliValue(container.usage.get("cpu") ?? zeroQuantity),
       })),
     ),
   };
@@ -167,7 +167,7 @@ async function findWorkload(
   cli: Cli,
   { kind, object }: DiagnosisTarget,
   pods: readonly Observed<Pod>[],
-  owners: ReturnType<typeof ownersOf>,
+  owners: ReturnType<typeof buildOwnerIndex>,
 ): Promise<WorkloadView | undefined> {
   if (kind === nodeKind) return undefined;
   if (kind !== podKind && kind !== serviceKind) return workloadView(cli, kind, object, owners, pods);
@@ -192,12 +192,15 @@ async function findWorkload(
 const metadataOnly = "application/json;as=PartialObjectMetadata;v=v1;g=meta.k8s.io,application/json";
 
 /** Reads when the pods' ConfigMaps and Secrets were written. Only their metadata is requested. */
-async function configTimesOf({ api, namespace }: Session, pods: readonly Observed<Pod>[]): Promise<ConfigObject[]> {
-  const names = new Map<string, ConfigObject["kind"]>();
+async function readConfigTimestamps(
+  { api, namespace }: Session,
+  pods: readonly Observed<Pod>[],
+): Promise<ConfigObject[]> {
+  const kindsByPath = new Map<string, ConfigObject["kind"]>();
   for (const { spec, metadata } of pods) {
     const { secrets, configMaps } = podReferences(spec, metadata.name);
-    for (const name of secrets) names.set(`secrets/${name}`, "Secret");
-    for (const name of configMaps) if (name !== "kube-root-ca.crt") names.set(`configmaps/${name}`, "ConfigMap");
+    for (const name of secrets) kindsByPath.set(`secrets/${name}`, "Secret");
+    for (const name of configMaps) if (name !== "kube-root-ca.crt") kindsByPath.set(`configmaps/${name}`, "ConfigMap");
   }
   const read = async ([path, kind]: readonly [string, ConfigObject["kind"]]): Promise<ConfigObject[]> => {
     const name = path.slice(path.indexOf("/") + 1);
@@ -214,14 +217,14 @@ async function configTimesOf({ api, namespace }: Session, pods: readonly Observe
     const times = writes.flatMap((item: { readonly time?: string }) => timeMs(item.time) ?? []);
     return [{ kind, name, createdMs, changedMs: times.length === 0 ? undefined : Math.max(...times) }];
   };
-  return (await Promise.all([...names].map(read))).flat();
+  return (await Promise.all([...kindsByPath].map(read))).flat();
 }
 
 const tailLineCount = 10;
 
 async function lastLogLinesOf({ api }: Session, pods: readonly Observed<Pod>[]): Promise<LastLogLines[]> {
   const terminatedContainers = pods.flatMap((pod) =>
-    statusesOf(pod)
+    containerStatusesOf(pod)
       .filter((status) => lastTermination(status) !== undefined)
       .map((status) => ({ pod: pod.metadata, status })),
   );

@@ -4,14 +4,14 @@
  */
 
 import {
+  hasIssuerAnnotation,
   ingressEventSelector,
-  metadataList,
-  requestsCertificate,
+  metadataListMediaType,
   tlsSecretSelector,
 } from "../../additions/diagnosis/causes/ingress_causes.ts";
-import { type ProbeCache, probeTargetPorts, type Routes } from "../../additions/diagnosis/closed_ports.ts";
-import type { Named, PodPort } from "../../additions/diagnosis/observation.ts";
-import type { RouteChecks } from "../../additions/diagnosis/reachability.ts";
+import { type ProbeCache, probeTargetPorts, type RoutingObjects } from "../../additions/diagnosis/closed_ports.ts";
+import type { NamedObject, PodPort } from "../../additions/diagnosis/observation.ts";
+import type { ReachabilityEvidence } from "../../additions/diagnosis/reachability.ts";
 import { type ApiConnection, query, resourcePath } from "../../client/rest/api_connection.ts";
 import { readList } from "../../client/rest/object.ts";
 import { eventKind } from "../../kinds/core/event.ts";
@@ -27,22 +27,26 @@ export async function readIngressChecks(
   api: ApiConnection,
   ingresses: readonly Observed<Ingress>[],
   namespace: string | undefined,
-): Promise<Pick<RouteChecks, "events" | "tlsSecrets">> {
+): Promise<Pick<ReachabilityEvidence, "events" | "tlsSecrets">> {
   if (ingresses.length === 0) return {};
   const pendingEvents = readList(api, eventKind, namespace, { fieldSelector: ingressEventSelector }).catch(() => []);
-  if (!ingresses.some(requestsCertificate)) return { events: await pendingEvents };
+  if (!ingresses.some(hasIssuerAnnotation)) return { events: await pendingEvents };
   const path = resourcePath(secretKind, namespace);
   const [events, secrets] = await Promise.all([
     pendingEvents,
     api
-      .json({ method: "GET", path, accept: metadataList, query: query({ fieldSelector: tlsSecretSelector }) })
+      .json({ method: "GET", path, accept: metadataListMediaType, query: query({ fieldSelector: tlsSecretSelector }) })
       .catch(() => undefined),
   ]);
   // Safe cast: the items of a list have metadata.
-  return { events, tlsSecrets: isRecord(secrets) ? ((secrets.items ?? []) as readonly Named[]) : undefined };
+  return { events, tlsSecrets: isRecord(secrets) ? ((secrets.items ?? []) as readonly NamedObject[]) : undefined };
 }
 
-export async function findClosedPorts(cli: Cli, routes: Routes, cache: ProbeCache = new Map()): Promise<PodPort[]> {
+export async function findClosedPorts(
+  cli: Cli,
+  routes: RoutingObjects,
+  cache: ProbeCache = new Map(),
+): Promise<PodPort[]> {
   const { api } = await cli.session();
   const { clock } = cli.env;
   return probeTargetPorts(routes, {

@@ -14,7 +14,7 @@ import type { AnyKind } from "../../kinds/kind.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
-import { parseOne } from "../objects/resource_args.ts";
+import { parseObjectRef } from "../objects/resource_args.ts";
 
 /** The kinds that own pods, in the order in which a bare name is resolved. */
 const workloadKinds: readonly AnyKind[] = [
@@ -46,7 +46,7 @@ export async function findTarget(cli: Cli, args: readonly string[]): Promise<Dia
   };
   const [argument = ""] = args;
   if (args.length > 1 || argument.includes("/")) {
-    const { kind, name } = parseOne(cli.kinds, args, "why");
+    const { kind, name } = parseObjectRef(cli.kinds, args, "why");
     if (!supportedKinds.includes(kind))
       throw new UsageError(`cannot diagnose a ${kind.kind}: wherry why supports workloads, pods, Services and nodes`);
     const found = await read(kind, name);

@@ -1,4 +1,4 @@
-import type { Diagnosis, Step } from "../../additions/diagnosis/diagnosis.ts";
+import type { Diagnosis, TimelineStep } from "../../additions/diagnosis/diagnosis.ts";
 import { humanDuration } from "../../lib/duration.ts";
 import { printable } from "../output/table.ts";
 import { wrapText } from "../output/word_wrap.ts";
@@ -24,7 +24,7 @@ export function whyText(diagnosis: Diagnosis, nowMs: number, width: number): str
     const shown = diagnosis.timeline.slice(-maxStepsShown);
     const omitted = diagnosis.timeline.length - shown.length;
     text.push("", `What happened${omitted === 0 ? "" : ` (${omitted} earlier steps are in -o json)`}`);
-    const age = (step: Step) => `${humanDuration(Math.max(0, nowMs - step.atMs))} ago`;
+    const age = (step: TimelineStep) => `${humanDuration(Math.max(0, nowMs - step.atMs))} ago`;
     const column = Math.max(...shown.map((step) => age(step).length)) + 4;
     for (const step of shown) {
       const times = step.count > 1 ? ` (${step.count} times)` : "";

@@ -20,24 +20,24 @@ interface Owner {
   readonly name: string;
   readonly uid: string;
 }
-interface Owned {
+interface OwnedMetadata {
   readonly ownerReferences?: readonly (Owner & { readonly controller?: boolean | undefined })[] | undefined;
 }
 
 /** Indexes objects by UID, to follow ownership chains such as pod -> ReplicaSet -> Deployment or Job -> CronJob. */
-export function ownersOf(objects: readonly AnyObject[]) {
+export function buildOwnerIndex(objects: readonly AnyObject[]) {
   const byUid = new Map(objects.map((ownerObject) => [ownerObject.metadata?.uid ?? "", ownerObject]));
-  const ancestors = (metadata: Owned): Owner[] => {
+  const ancestors = (metadata: OwnedMetadata): Owner[] => {
     const owner = metadata.ownerReferences?.find(({ controller }) => controller === true);
     if (owner === undefined) return [];
     // Safe cast: the server has validated the object's metadata.
-    const ownerMetadata = byUid.get(owner.uid)?.metadata as Owned | undefined;
+    const ownerMetadata = byUid.get(owner.uid)?.metadata as OwnedMetadata | undefined;
     return [owner, ...(ownerMetadata === undefined ? [] : ancestors(ownerMetadata))];
   };
   /** The names of the objects that an object owns, directly or indirectly. */
   const descendantNames = (uid: string): string[] =>
     objects
-      .filter(({ metadata }) => ancestors((metadata ?? {}) as Owned).some((owner) => owner.uid === uid))
+      .filter(({ metadata }) => ancestors((metadata ?? {}) as OwnedMetadata).some((owner) => owner.uid === uid))
       .flatMap(({ metadata }) => metadata?.name ?? []);
   return { ancestors, descendantNames };
 }
@@ -46,7 +46,7 @@ export async function workloadView(
   cli: Cli,
   kind: AnyKind,
   object: AnyObject,
-  owners: ReturnType<typeof ownersOf>,
+  owners: ReturnType<typeof buildOwnerIndex>,
   pods: readonly Observed<Pod>[],
 ): Promise<WorkloadView | undefined> {
   const spec = isRecord(object.spec) ? object.spec : {};
@@ -93,7 +93,7 @@ export async function workloadView(
     replicas: typeof replicas === "number" ? replicas : undefined,
     template: template.spec,
     labels: template.metadata?.labels ?? {},
-    parts: owners.descendantNames(uid),
+    dependentNames: owners.descendantNames(uid),
     revisions,
   };
 }

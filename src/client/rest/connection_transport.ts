@@ -5,7 +5,7 @@
 
 import { readStatus } from "../../kinds/meta/read_status.ts";
 import { parseJson } from "../../lib/json/text.ts";
-import { methods, pathOf } from "../http_transport.ts";
+import { httpMethodByVerb, pathOf } from "../http_transport.ts";
 import type { Transport, TransportEvent } from "../transport.ts";
 import type { RestClient } from "./api_connection.ts";
 
@@ -14,7 +14,7 @@ export function connectionTransport(api: RestClient): Transport {
     send: (call, signal) =>
       api.json(
         {
-          method: methods[call.verb],
+          method: httpMethodByVerb[call.verb],
           path: pathOf(call),
           query: Object.entries(call.query ?? {}),
           body: call.body,

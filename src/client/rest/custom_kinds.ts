@@ -31,7 +31,7 @@ export function customKinds(groups: readonly DiscoveredGroup[]): AnyKind[] {
           verbs: resource.verbs,
           schema: emptySchema,
           columns: [],
-          custom: { definition: `${resource.resource}.${group}`, openApi: () => ({}) },
+          custom: { crdName: `${resource.resource}.${group}`, openApi: () => ({}) },
           status: hasSubresource("status"),
           subresources: hasSubresource("scale")
             ? [{ name: "scale", group: "autoscaling", version: "v1", kind: "Scale", verbs: connectVerbs }]

@@ -97,7 +97,7 @@ export async function readAnyList(
 }
 
 /** Formats a name as "pod/nginx" or "deployment.apps/nginx". */
-export function shortName(kind: Pick<AnyKind, "singular" | "group">, name: string): string {
+export function kindSlashName(kind: Pick<AnyKind, "singular" | "group">, name: string): string {
   return `${kind.group === "" ? kind.singular : `${kind.singular}.${kind.group}`}/${name}`;
 }
 

@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
-import type { RequestedNames } from "../../env/pki.ts";
+import type { CsrIdentity } from "../../env/pki.ts";
 import { builtInSigners } from "../../kinds/certificates/certificate_signing_request.ts";
 import { signerProblem } from "./certificate_signing.ts";
 
-const user: RequestedNames = { commonName: "jane", organizations: [], dnsNames: [], ipAddresses: [], otherNames: [] };
-const node: RequestedNames = { ...user, commonName: "system:node:boat", organizations: ["system:nodes"] };
+const user: CsrIdentity = { commonName: "jane", organizations: [], dnsNames: [], ipAddresses: [], otherNames: [] };
+const node: CsrIdentity = { ...user, commonName: "system:node:boat", organizations: ["system:nodes"] };
 const { client, kubeletClient, kubeletServing } = builtInSigners;
 const clientUsages = ["digital signature", "client auth"];
 
@@ -16,7 +16,7 @@ test("each signer accepts a request with the right subject and usages", () => {
 });
 
 test("signers reject a request with a forbidden subject, usage or SAN", () => {
-  const problems: [signer: string, names: RequestedNames, usages: string[], why: string][] = [
+  const cases: [signer: string, names: CsrIdentity, usages: string[], expectedMessage: string][] = [
     [client, { ...user, organizations: ["system:masters"] }, clientUsages, "system:masters group is not allowed"],
     [client, user, ["server auth"], "invalid usages"],
     [client, user, [...clientUsages, "cert sign"], "invalid usages"],
@@ -32,5 +32,6 @@ test("signers reject a request with a forbidden subject, usage or SAN", () => {
     [kubeletServing, node, ["server auth"], "DNS or IP subjectAltName is required"],
     [kubeletServing, { ...node, dnsNames: ["boat"], otherNames: ["a@b.c"] }, ["server auth"], "email and URI"],
   ];
-  for (const [signer, names, usages, why] of problems) expect(signerProblem(signer, names, usages)).toContain(why);
+  for (const [signer, names, usages, expectedMessage] of cases)
+    expect(signerProblem(signer, names, usages)).toContain(expectedMessage);
 });

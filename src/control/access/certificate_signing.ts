@@ -1,21 +1,21 @@
 import { type ControllerOptions, runController } from "../../client/controller.ts";
 import { keyOf } from "../../client/object.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
-import type { RequestedNames, SigningOptions } from "../../env/pki.ts";
+import type { CsrIdentity, SigningOptions } from "../../env/pki.ts";
 import { subjectAccessReviewKind } from "../../kinds/authorization/subject_access_review.ts";
 import {
-  approvalTypes,
+  approvalConditionTypes,
   builtInSigners,
   type CertificateSigningRequest,
   certificateSigningRequestKind,
 } from "../../kinds/certificates/certificate_signing_request.ts";
-import { editable, type Observed } from "../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import type { ControlContext } from "../context.ts";
 
 /** Signs certificates with the cluster CA. The methods wrap those of the `Pki` interface in env/pki.ts. */
 export interface CertificateAuthority {
-  readRequest(requestPem: string): Promise<RequestedNames>;
-  certify(requestPem: string, certification: SigningOptions): Promise<string>;
+  readRequest(requestPem: string): Promise<CsrIdentity>;
+  signRequest(requestPem: string, options: SigningOptions): Promise<string>;
 }
 
 export interface CertificateSigningContext extends ControlContext {
@@ -36,7 +36,7 @@ const nodesGroup = "system:nodes";
  * still pending.
  */
 export function runCertificateSigning(context: CertificateSigningContext, signal: AbortSignal): Promise<void> {
-  const { client, informers, clock, certificateAuthority: authority } = context;
+  const { client, informers, clock, certificateAuthority } = context;
   const requests = informers.of(certificateSigningRequestKind);
   const queue = new WorkQueue(clock);
   const enqueue = (request: Csr) => queue.add(keyOf(request));
@@ -51,7 +51,7 @@ export function runCertificateSigning(context: CertificateSigningContext, signal
     const hasCondition = (type: string) => status.conditions?.some((condition) => condition.type === type) === true;
     const signer = Object.values<string>(builtInSigners).includes(spec.signerName) ? spec.signerName : undefined;
     if (
-      authority === undefined ||
+      certificateAuthority === undefined ||
       signer === undefined ||
       hasCondition("Denied") ||
       hasCondition("Failed") ||
@@ -60,15 +60,15 @@ export function runCertificateSigning(context: CertificateSigningContext, signal
       return { requeueAfterMs: remainingMs };
 
     const pem = atob(spec.request);
-    const names = await authority.readRequest(pem).catch(() => undefined);
+    const names = await certificateAuthority.readRequest(pem).catch(() => undefined);
     const problem =
       names === undefined
         ? "the certificate request cannot be parsed"
         : signerProblem(signer, names, spec.usages ?? []);
-    const updatedCsr = editable(request);
+    const updatedCsr = mutableCopy(request);
     if (hasCondition("Approved")) {
       if (problem === undefined)
-        updatedCsr.status.certificate = btoa(await authority.certify(pem, signingOptionsOf(spec)));
+        updatedCsr.status.certificate = btoa(await certificateAuthority.signRequest(pem, signingOptionsOf(spec)));
       else updatedCsr.status.conditions?.push(conditionOf("Failed", "SignerValidationFailure", problem));
       await client.updateStatus(certificateSigningRequestKind, updatedCsr);
     } else if (problem === undefined && signer === builtInSigners.kubeletClient) {
@@ -93,7 +93,7 @@ function conditionOf(type: string, reason: string, message: string) {
 }
 
 function deleteAtMs({ metadata, status }: Csr): number {
-  const decision = status.conditions?.find(({ type }) => approvalTypes.includes(type) || type === "Failed");
+  const decision = status.conditions?.find(({ type }) => approvalConditionTypes.includes(type) || type === "Failed");
   if (decision?.lastUpdateTime) return Date.parse(decision.lastUpdateTime) + hourMs;
   return Date.parse(metadata.creationTimestamp) + 24 * hourMs;
 }
@@ -110,7 +110,7 @@ function signingOptionsOf({ usages = [], expirationSeconds = maxValiditySeconds 
  * Checks a request against the signer's rules, which apply even to approved requests. Returns the reason for rejecting
  * the request, or undefined if it is valid. The rules and messages match Kubernetes.
  */
-export function signerProblem(signer: string, names: RequestedNames, usages: readonly string[]): string | undefined {
+export function signerProblem(signer: string, names: CsrIdentity, usages: readonly string[]): string | undefined {
   const requiredUsage = signer === builtInSigners.kubeletServing ? "server auth" : "client auth";
   const allowed = ["digital signature", "key encipherment", requiredUsage];
   if (!usages.includes(requiredUsage) || usages.some((usage) => !allowed.includes(usage)))
@@ -149,7 +149,7 @@ async function autoApprovalMessage(
       subresource,
     };
     const review = await client.create(subjectAccessReviewKind, {
-      spec: editable({ user, groups, uid, extra, resourceAttributes: attributes }),
+      spec: mutableCopy({ user, groups, uid, extra, resourceAttributes: attributes }),
     });
     if (review.status.allowed) return `Auto approving ${description} client certificate after SubjectAccessReview.`;
   }

@@ -1,12 +1,12 @@
 import { runController } from "../../client/controller.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
-import { editable, type Observed } from "../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { matchesSelector } from "../../kinds/meta/label_selector.ts";
 import { type ClusterRole, clusterRoleKind } from "../../kinds/rbac/cluster_role.ts";
 import type { PolicyRule } from "../../kinds/rbac/policy_rule.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { ControlContext } from "../context.ts";
-import { same } from "../same.ts";
+import { jsonEqual } from "../same.ts";
 
 /** Fills each ClusterRole that has an aggregationRule with the rules of the ClusterRoles that it selects. */
 export function runClusterRoleAggregation(context: ControlContext, signal: AbortSignal): Promise<void> {
@@ -23,8 +23,8 @@ export function runClusterRoleAggregation(context: ControlContext, signal: Abort
     const role = roles.get(undefined, name);
     if (role?.aggregationRule === undefined) return;
     const rules = aggregatedRules(role, roles.list());
-    if (same(rules, role.rules ?? [])) return;
-    await client.update(clusterRoleKind, { ...editable(role), rules: editable(rules) });
+    if (jsonEqual(rules, role.rules ?? [])) return;
+    await client.update(clusterRoleKind, { ...mutableCopy(role), rules: mutableCopy(rules) });
   };
   return runController(
     { ...context, name: "clusterrole-aggregation-controller", queue, synced: [roles.synced], reconcile },
@@ -42,6 +42,6 @@ function aggregatedRules(
   for (const selector of aggregationRule?.clusterRoleSelectors ?? [])
     for (const role of sorted)
       if (role.metadata.name !== metadata.name && matchesSelector(selector, role.metadata.labels))
-        for (const rule of role.rules ?? []) if (!rules.some((existing) => same(existing, rule))) rules.push(rule);
+        for (const rule of role.rules ?? []) if (!rules.some((existing) => jsonEqual(existing, rule))) rules.push(rule);
   return rules;
 }

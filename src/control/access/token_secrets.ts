@@ -4,9 +4,9 @@ import { keyOf, splitKey } from "../../client/object.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
 import { type Secret, secretKind } from "../../kinds/core/secret.ts";
 import { serviceAccountKind } from "../../kinds/core/service_account.ts";
-import { editable, type Observed } from "../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import type { ControlContext } from "../context.ts";
-import { same } from "../same.ts";
+import { jsonEqual } from "../same.ts";
 
 const tokenType = "kubernetes.io/service-account-token";
 /** Caps the requeue delay, because a timer of more than 24 days overflows and fires immediately. */
@@ -18,7 +18,7 @@ const accountUidAnnotation = "kubernetes.io/service-account.uid";
 export type IssueSecretToken = (
   namespace: string,
   account: { readonly name: string; readonly uid: string },
-  secret: string,
+  secretName: string,
 ) => Promise<string>;
 
 export interface TokenSecretsContext extends ControlContext {
@@ -31,7 +31,7 @@ export interface TokenSecretsContext extends ControlContext {
  * Populates Secrets of type kubernetes.io/service-account-token, for clients that need a token that does not expire.
  * Deletes such a Secret if its ServiceAccount was deleted or re-created. Also deletes expired bootstrap tokens.
  */
-export function runTokenSecrets(context: TokenSecretsContext, signal: AbortSignal): Promise<void> {
+export function runTokenSecretController(context: TokenSecretsContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock, issueSecretToken, clusterCaPem = "" } = context;
   const secrets = informers.of(secretKind);
   const accounts = informers.of(serviceAccountKind);
@@ -67,8 +67,8 @@ export function runTokenSecrets(context: TokenSecretsContext, signal: AbortSigna
       namespace: base64(namespace),
       token: secret.data?.token || base64(await issueSecretToken(namespace, account, name)),
     };
-    if (annotatedUid === account.uid && same(data, secret.data)) return;
-    const updatedSecret = editable(secret);
+    if (annotatedUid === account.uid && jsonEqual(data, secret.data)) return;
+    const updatedSecret = mutableCopy(secret);
     updatedSecret.data = data;
     updatedSecret.metadata.annotations = { ...annotations, [accountUidAnnotation]: account.uid };
     await client.update(secretKind, updatedSecret);

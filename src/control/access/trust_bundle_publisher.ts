@@ -4,13 +4,13 @@ import { type ControllerOptions, runController } from "../../client/controller.t
 import { WorkQueue } from "../../client/workqueue.ts";
 import { clusterTrustBundleKind } from "../../kinds/certificates/cluster_trust_bundle.ts";
 import { apiServerSigner, bundlePrefixOf } from "../../kinds/certificates/signer_name.ts";
-import { editable } from "../../kinds/kind.ts";
+import { mutableCopy } from "../../kinds/kind.ts";
 import { readPem } from "../../lib/pem.ts";
 import type { ControlContext } from "../context.ts";
 
 const prefix = bundlePrefixOf(apiServerSigner);
 /** Whether a bundle name has the form that this controller generates: the signer's prefix followed by a hash. */
-const isPublishedName = (name: string): boolean =>
+const isGeneratedName = (name: string): boolean =>
   name.startsWith(prefix) && /^[0-9a-f]{24}$/.test(name.slice(prefix.length));
 
 /**
@@ -35,9 +35,9 @@ export async function runTrustBundlePublisher(
     const current = bundles.get(undefined, name);
     if (current === undefined) await client.create(clusterTrustBundleKind, { metadata: { name }, spec });
     else if (current.spec.trustBundle !== trustBundle)
-      await client.update(clusterTrustBundleKind, { ...editable(current), spec });
+      await client.update(clusterTrustBundleKind, { ...mutableCopy(current), spec });
     for (const { metadata } of bundles.list())
-      if (metadata.name !== name && isPublishedName(metadata.name) && !metadata.deletionTimestamp)
+      if (metadata.name !== name && isGeneratedName(metadata.name) && !metadata.deletionTimestamp)
         await client.delete(clusterTrustBundleKind, { name: metadata.name });
   };
   const options = { name: "clustertrustbundle-publisher", queue, synced: [bundles.synced], reconcile };

@@ -5,7 +5,7 @@ import type {
   HorizontalPodAutoscalerSpec,
   MetricStatus,
 } from "../../kinds/autoscaling/autoscaler.ts";
-import { editable, type Observed } from "../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { milliValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { Proposal } from "./metric_proposal.ts";
@@ -13,7 +13,7 @@ import type { Tolerance } from "./pod_load.ts";
 import { limitReplicas, type ScalingHistory } from "./scaling_limits.ts";
 
 /** The inputs of one scaling decision for a HorizontalPodAutoscaler. */
-export interface AutoscalerView {
+export interface AutoscalerInputs {
   readonly autoscaler: Observed<HorizontalPodAutoscaler>;
   /** The target's `spec.replicas` before this decision. */
   readonly currentReplicas: number;
@@ -51,7 +51,7 @@ export interface AutoscalerPlan {
    * The highest replica count that any metric proposed, before limits were applied. It is recorded in the scaling
    * history. Undefined if the metrics were unavailable or not needed.
    */
-  readonly proposal: number | undefined;
+  readonly proposedReplicas: number | undefined;
   readonly metrics: MetricStatus[] | undefined;
   readonly events: readonly AutoscalerEvent[];
 }
@@ -81,10 +81,10 @@ export function toleranceOf({ behavior }: DeepReadonly<HorizontalPodAutoscalerSp
   return { up: parseTolerance(behavior?.scaleUp?.tolerance), down: parseTolerance(behavior?.scaleDown?.tolerance) };
 }
 
-export function planAutoscaler(view: AutoscalerView): AutoscalerPlan {
-  const { autoscaler, currentReplicas, proposals, problem, history, nowMs } = view;
+export function planAutoscaler(inputs: AutoscalerInputs): AutoscalerPlan {
+  const { autoscaler, currentReplicas, proposals, problem, history, nowMs } = inputs;
   const { spec } = autoscaler;
-  const conditions = editable(autoscaler.status.conditions ?? []);
+  const conditions = mutableCopy(autoscaler.status.conditions ?? []);
   const recordCondition = (
     type: string,
     status: "True" | "False",
@@ -95,7 +95,7 @@ export function planAutoscaler(view: AutoscalerView): AutoscalerPlan {
     message: "the HPA controller was able to get the target's current scale",
   });
   const events: AutoscalerEvent[] = [];
-  const plan = { conditions, events, proposal: undefined, metrics: undefined };
+  const plan = { conditions, events, proposedReplicas: undefined, metrics: undefined };
 
   const decisionWithoutMetrics = replicasWithoutMetrics(autoscaler, currentReplicas);
   if (decisionWithoutMetrics !== undefined) {
@@ -106,9 +106,9 @@ export function planAutoscaler(view: AutoscalerView): AutoscalerPlan {
   }
   const failedPlan = (message: string): AutoscalerPlan => {
     events.push({ type: "Warning", reason: "FailedComputeMetricsReplicas", message });
-    return { ...plan, replicas: undefined, reason: "", metrics: problem === undefined ? statuses : undefined };
+    return { ...plan, replicas: undefined, reason: "", metrics: problem === undefined ? metricStatuses : undefined };
   };
-  const statuses = proposals.map((proposal) => ("failure" in proposal ? { type: "" } : proposal.status));
+  const metricStatuses = proposals.map((proposal) => ("failure" in proposal ? { type: "" } : proposal.status));
   if (problem !== undefined) {
     events.push({ type: "Warning", reason: problem.reason, message: problem.message });
     const reason = problem.reason === "SelectorRequired" ? "InvalidSelector" : problem.reason;
@@ -135,22 +135,22 @@ export function planAutoscaler(view: AutoscalerView): AutoscalerPlan {
     reason: "ValidMetricFound",
     message: `the HPA was able to successfully calculate a replica count from ${highestProposal.name}`,
   });
-  const { replicas, stabilized, limited } = limitReplicas(
+  const { replicas, ableToScale, scalingLimited } = limitReplicas(
     spec,
     currentReplicas,
     highestProposal.replicas,
     history,
     nowMs,
   );
-  recordCondition("AbleToScale", "True", stabilized);
-  recordCondition("ScalingLimited", limited.status, limited);
+  recordCondition("AbleToScale", "True", ableToScale);
+  recordCondition("ScalingLimited", scalingLimited.status, scalingLimited);
   const reason =
     highestProposal.replicas > currentReplicas
       ? `${highestProposal.name} above target`
       : highestProposal.replicas < currentReplicas
         ? "All metrics below target"
         : "";
-  return { ...plan, replicas, reason, proposal: highestProposal.replicas, metrics: statuses };
+  return { ...plan, replicas, reason, proposedReplicas: highestProposal.replicas, metrics: metricStatuses };
 }
 
 export function isScaledToZero(conditions: DeepReadonly<HorizontalPodAutoscalerCondition[]> = []): boolean {

@@ -27,7 +27,7 @@ async function withAutoscaler(
   spec: Partial<HorizontalPodAutoscalerSpec>,
   readExtension: ReadExtension | undefined,
   check: (cluster: TestCluster, replicas: () => number | undefined) => Promise<void>,
-  size = 2,
+  initialReplicas = 2,
 ): Promise<void> {
   await simulate(1, async (sim) => {
     const cluster = testCluster(sim);
@@ -37,7 +37,7 @@ async function withAutoscaler(
     cluster.run(runDeploymentController, runReplicaSetController, (context, signal) =>
       runAutoscalerController({ ...context, kinds, readExtension }, signal),
     );
-    await client.create(deploymentKind, deploymentOf("web", { replicas: size }));
+    await client.create(deploymentKind, deploymentOf("web", { replicas: initialReplicas }));
     const fullSpec = { minReplicas: 1, maxReplicas: 8, scaleTargetRef, metrics: [cpu], ...spec };
     await client.create(horizontalPodAutoscalerKind, { metadata: { ...webRef, generation: 1 }, spec: fullSpec });
     await check(cluster, () => api.stored(deploymentKind)[0]?.spec.replicas);
@@ -74,7 +74,7 @@ describe("an autoscaler", () => {
       api.afterCommit = () => {
         pods = api.stored(podKind).map(({ metadata }) => metadata.name);
       };
-      await clock.runUntil(() => replicas() === 4, 60_000, "twice as many");
+      await clock.runUntil(() => replicas() === 4, 60_000, "four replicas");
       expect(eventsOf(cluster)).toContain("SuccessfulRescale: New size: 4; reason: pods metric requests above target");
       load = "10";
       await clock.advance(30_000);
@@ -90,7 +90,7 @@ describe("an autoscaler", () => {
         "ScalingLimited False DesiredWithinRange",
         "ScaledToZero False NotScaledToZero",
       ]);
-      await clock.runUntil(() => replicas() === 1, 120_000, "one that is left");
+      await clock.runUntil(() => replicas() === 1, 120_000, "one replica");
       const query = "?labelSelector=app%3Dweb&metricLabelSelector=verb%3DGET";
       const metricPath = "namespaces/default/pods/*/requests";
       expect([...requestedPaths].at(-1)).toBe(`/apis/custom.metrics.k8s.io/v1beta1/${metricPath}${query}`);
@@ -151,7 +151,7 @@ describe("an autoscaler", () => {
           });
         },
       });
-      await clock.runUntil(() => replicas() === 4, 60_000, "the first step");
+      await clock.runUntil(() => replicas() === 4, 60_000, "the first scale-up");
       expect(statusOf(cluster)?.currentMetrics).toEqual([
         { type: "Resource", resource: { name: "memory", current: { averageValue: "3Mi" } } },
       ]);
@@ -176,7 +176,7 @@ describe("an autoscaler", () => {
           });
         },
       });
-      await clock.runUntil(() => replicas() !== 2, 60_000, "the first step");
+      await clock.runUntil(() => replicas() !== 2, 60_000, "the first scale-up");
       expect(replicas()).toBe(3);
       const containerResource = { name: "memory", container: "main", current: { averageValue: "3Mi" } };
       expect(statusOf(cluster)?.currentMetrics).toEqual([{ type: "ContainerResource", containerResource }]);
@@ -193,7 +193,7 @@ describe("an autoscaler", () => {
       const metrics = [{ type: "Object", object: { describedObject, metric, target } }];
       const read: ReadExtension = async () => valueList(["gate"], "30");
       await withAutoscaler({ metrics }, read, async (cluster, replicas) => {
-        await cluster.clock.runUntil(() => replicas() !== 2, 60_000, "the first step");
+        await cluster.clock.runUntil(() => replicas() !== 2, 60_000, "the first scale-up");
         expect(replicas()).toBe(3);
         expect(statusOf(cluster)?.currentMetrics).toEqual([
           { type: "Object", object: { describedObject, metric, current } },
@@ -248,13 +248,13 @@ describe("an autoscaler", () => {
       scaleDown: { selectPolicy: "Max", policies: [{ type: "Percent", value: 100, periodSeconds: 15 }] },
     };
     await withAutoscaler({ metrics, behavior }, read, async ({ clock }, replicas) => {
-      await clock.runUntil(() => replicas() === 7, 60_000, "seven for a queue of seventy");
+      await clock.runUntil(() => replicas() === 7, 60_000, "7 replicas for a queue length of 70");
     });
   });
 
-  test("enforces its bounds without metrics, and does not scale a target that is at zero", async () => {
+  test("enforces minReplicas even without metrics, but does not scale up a target that has zero replicas", async () => {
     await withAutoscaler({ minReplicas: 3 }, undefined, async (cluster, replicas) => {
-      await cluster.clock.runUntil(() => replicas() === 3, 60_000, "the fewest");
+      await cluster.clock.runUntil(() => replicas() === 3, 60_000, "the scale-up to minReplicas");
       expect(eventsOf(cluster)[0]).toBe(
         "SuccessfulRescale: New size: 3; reason: Current number of replicas below Spec.MinReplicas",
       );
@@ -269,7 +269,7 @@ describe("an autoscaler", () => {
     await withAutoscaler({}, undefined, expectStaysAtZero, 0);
   });
 
-  test("reports an unavailable metric, and does not scale down without it", async () => {
+  test("reports an unavailable metric, and does not scale down while the metric is unavailable", async () => {
     const metric = { name: "qps" };
     const unavailable = { type: "External", external: { metric, target: { type: "Value", value: "1" } } };
     const idle = { type: "External", external: { metric: { name: "idle" }, target: { type: "Value", value: "100" } } };

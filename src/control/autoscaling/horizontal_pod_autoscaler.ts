@@ -7,13 +7,13 @@ import type { HorizontalPodAutoscaler, HorizontalPodAutoscalerStatus } from "../
 import { horizontalPodAutoscalerKind } from "../../kinds/autoscaling/horizontal_pod_autoscaler.ts";
 import type { Scale } from "../../kinds/autoscaling/scale.ts";
 import { podKind } from "../../kinds/core/pod.ts";
-import { type AnyKind, editable, type Observed } from "../../kinds/kind.ts";
+import { type AnyKind, mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { matchesLabels, parseLabelSelector, SelectorError } from "../../kinds/meta/label_selector.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import type { ObservedPod } from "../pod_state.ts";
-import { same } from "../same.ts";
+import { jsonEqual } from "../same.ts";
 import {
   type AutoscalerProblem,
   isScaledToZero,
@@ -24,7 +24,7 @@ import {
   toleranceOf,
 } from "./autoscaler_plan.ts";
 import { type Proposal, proposeByMetric } from "./metric_proposal.ts";
-import { Metrics, type MetricsContext, noMatchMessage } from "./metrics.ts";
+import { MetricsClient, type MetricsContext, noMatchMessage } from "./metrics.ts";
 import { recordInHistory, type ScalingHistory } from "./scaling_limits.ts";
 
 const syncPeriodMs = 15_000;
@@ -42,7 +42,7 @@ export function runAutoscalerController(
   const pods = informers.of(podKind);
   const events = eventRecorder(context, "horizontal-pod-autoscaler");
   const queue = new WorkQueue(clock);
-  const metrics = new Metrics(context);
+  const metrics = new MetricsClient(context);
   const histories = new Map<string, ScalingHistory>();
   /** The last known selector of each autoscaler's target. */
   const selectors = new Map<string, string>();
@@ -56,7 +56,7 @@ export function runAutoscalerController(
     },
     // Ignore status updates. Each reconcile can write the status, so reacting to them could cause a loop.
     update: (autoscaler, old) => {
-      if (!same(autoscaler.spec, old.spec) || autoscaler.metadata.uid !== old.metadata.uid) enqueue(autoscaler);
+      if (!jsonEqual(autoscaler.spec, old.spec) || autoscaler.metadata.uid !== old.metadata.uid) enqueue(autoscaler);
     },
     delete: enqueue,
   });
@@ -85,27 +85,31 @@ export function runAutoscalerController(
       await reportGetScaleFailure(autoscaler, error);
       return;
     }
-    const current = scale.spec?.replicas ?? 0;
+    const currentReplicas = scale.spec?.replicas ?? 0;
     const selector = scale.status?.selector ?? "";
     selectors.set(key, selector);
     const nowMs = clock.now();
-    const history = histories.get(key) ?? { proposals: [{ atMs: nowMs, replicas: current }], changes: [] };
-    const canSkipMetrics = replicasWithoutMetrics(autoscaler, current) !== undefined;
-    const { found, problem } = canSkipMetrics ? { found: [] } : findPods(metadata.namespace ?? "", selector);
-    const proposals = canSkipMetrics || problem ? [] : await proposeReplicas(autoscaler, scale, found);
-    const plan = planAutoscaler({ autoscaler, currentReplicas: current, proposals, problem, history, nowMs });
+    const history = histories.get(key) ?? { proposals: [{ atMs: nowMs, replicas: currentReplicas }], changes: [] };
+    const canSkipMetrics = replicasWithoutMetrics(autoscaler, currentReplicas) !== undefined;
+    const { targetPods, problem } = canSkipMetrics ? { targetPods: [] } : findPods(metadata.namespace ?? "", selector);
+    const proposals = canSkipMetrics || problem ? [] : await proposeReplicas(autoscaler, scale, targetPods);
+    const plan = planAutoscaler({ autoscaler, currentReplicas, proposals, problem, history, nowMs });
     for (const { type, reason, message } of plan.events) events.report(autoscaler, type, reason, message);
 
-    const { conditions, replicas = current, reason } = plan;
-    const shouldRescale = replicas !== current;
+    const { conditions, replicas = currentReplicas, reason } = plan;
+    const shouldRescale = replicas !== currentReplicas;
     // Clear the ScaledToZero condition if a user has scaled the target up from zero. Otherwise, if the user later set
     // the replicas to zero, the autoscaler would mistake that for its own action and would not pause.
-    if (current > 0 && replicas > 0 && isScaledToZero(conditions)) setScaledToZero(conditions, current, nowMs);
+    if (currentReplicas > 0 && replicas > 0 && isScaledToZero(conditions))
+      setScaledToZero(conditions, currentReplicas, nowMs);
     if (shouldRescale && replicas === 0) {
       // Write the ScaledToZero condition before scaling, because a target that is at zero without this condition is
       // never scaled up again.
       setScaledToZero(conditions, 0, nowMs);
-      autoscaler = await writeStatus(autoscaler, { ...editable(autoscaler.status), conditions: editable(conditions) });
+      autoscaler = await writeStatus(autoscaler, {
+        ...mutableCopy(autoscaler.status),
+        conditions: mutableCopy(conditions),
+      });
     }
     if (shouldRescale) {
       try {
@@ -120,7 +124,7 @@ export function runAutoscalerController(
         );
         const message = `the HPA controller was unable to update the target scale: ${errorText}`;
         setCondition(conditions, { type: "AbleToScale", status: "False", reason: "FailedUpdateScale", message }, nowMs);
-        await writeStatus(autoscaler, { ...editable(autoscaler.status), currentReplicas: current, conditions });
+        await writeStatus(autoscaler, { ...mutableCopy(autoscaler.status), currentReplicas, conditions });
         return;
       }
       const message = `the HPA controller was able to update the target scale to ${replicas}`;
@@ -128,11 +132,11 @@ export function runAutoscalerController(
       setScaledToZero(conditions, replicas, nowMs);
       events.report(autoscaler, "Normal", "SuccessfulRescale", `New size: ${replicas}; reason: ${reason}`);
     }
-    histories.set(key, recordInHistory(history, nowMs, plan.proposal, replicas - current));
+    histories.set(key, recordInHistory(history, nowMs, plan.proposedReplicas, replicas - currentReplicas));
     const { lastScaleTime, desiredReplicas } = autoscaler.status;
     await writeStatus(autoscaler, {
       ...(shouldRescale ? { lastScaleTime: rfc3339(nowMs) } : lastScaleTime === undefined ? {} : { lastScaleTime }),
-      currentReplicas: current,
+      currentReplicas,
       desiredReplicas: plan.replicas ?? desiredReplicas,
       ...(plan.metrics === undefined ? {} : { currentMetrics: plan.metrics }),
       conditions,
@@ -152,23 +156,23 @@ export function runAutoscalerController(
   const findPods = (
     namespace: string,
     selector: string,
-  ): { readonly found: readonly ObservedPod[]; readonly problem?: AutoscalerProblem } => {
-    const fail = (reason: string, message: string, condition = message) => ({
-      found: [],
-      problem: { reason, message, conditionMessage: condition },
+  ): { readonly targetPods: readonly ObservedPod[]; readonly problem?: AutoscalerProblem } => {
+    const fail = (reason: string, message: string, conditionMessage = message) => ({
+      targetPods: [],
+      problem: { reason, message, conditionMessage },
     });
     if (selector === "")
       return fail("SelectorRequired", "selector is required", "the HPA target's scale is missing a selector");
     try {
       const requirements = parseLabelSelector(selector);
-      const found = pods.list(namespace).filter(({ metadata }) => matchesLabels(requirements, metadata.labels));
-      const matchingKeys = [...selectors].flatMap(([key, other]) => {
+      const targetPods = pods.list(namespace).filter(({ metadata }) => matchesLabels(requirements, metadata.labels));
+      const matchingAutoscalerKeys = [...selectors].flatMap(([key, other]) => {
         if (other === "" || splitKey(key).namespace !== namespace) return [];
         const otherRequirements = parseLabelSelector(other);
-        return found.some(({ metadata }) => matchesLabels(otherRequirements, metadata.labels)) ? [key] : [];
+        return targetPods.some(({ metadata }) => matchesLabels(otherRequirements, metadata.labels)) ? [key] : [];
       });
-      if (matchingKeys.length < 2) return { found };
-      const message = `pods by selector ${selector} are controlled by multiple HPAs: [${matchingKeys.sort().join(" ")}]`;
+      if (matchingAutoscalerKeys.length < 2) return { targetPods };
+      const message = `pods by selector ${selector} are controlled by multiple HPAs: [${matchingAutoscalerKeys.sort().join(" ")}]`;
       return fail("AmbiguousSelector", message);
     } catch (error) {
       if (!(error instanceof SelectorError)) throw error;
@@ -197,7 +201,7 @@ export function runAutoscalerController(
   const reportGetScaleFailure = async (autoscaler: Observed<HorizontalPodAutoscaler>, error: unknown) => {
     const errorText = describeError(error);
     events.report(autoscaler, "Warning", "FailedGetScale", errorText);
-    const status = editable(autoscaler.status);
+    const status = mutableCopy(autoscaler.status);
     const conditions = status.conditions ?? [];
     const message = `the HPA controller was unable to get the target's current scale: ${errorText}`;
     setCondition(conditions, { type: "AbleToScale", status: "False", reason: "FailedGetScale", message }, clock.now());
@@ -205,10 +209,10 @@ export function runAutoscalerController(
   };
 
   const writeStatus = async (autoscaler: Observed<HorizontalPodAutoscaler>, status: HorizontalPodAutoscalerStatus) => {
-    const copy = editable(autoscaler);
+    const copy = mutableCopy(autoscaler);
     const { generation } = autoscaler.metadata;
     copy.status = generation === undefined ? status : { ...status, observedGeneration: generation };
-    if (same(copy.status, autoscaler.status)) return autoscaler;
+    if (jsonEqual(copy.status, autoscaler.status)) return autoscaler;
     return await client.updateStatus(horizontalPodAutoscalerKind, copy);
   };
 

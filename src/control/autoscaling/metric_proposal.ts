@@ -1,15 +1,15 @@
 import { describeError } from "../../env/log.ts";
 import type { MetricSpec, MetricStatus, MetricTarget, MetricValueStatus } from "../../kinds/autoscaling/autoscaler.ts";
-import { editable } from "../../kinds/kind.ts";
+import { mutableCopy } from "../../kinds/kind.ts";
 import { formatQuantity, milliValue, parseQuantity, type QuantityFormat } from "../../kinds/machinery/quantity.ts";
 import type { LabelSelector } from "../../kinds/meta/meta.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { ObservedPod } from "../pod_state.ts";
-import type { Metrics } from "./metrics.ts";
-import { isWithinTolerance, replicasByPods, replicasByRatio, type Tolerance } from "./pod_load.ts";
+import type { MetricsClient } from "./metrics.ts";
+import { isWithinTolerance, replicasByRatio, replicasForPodMetrics, type Tolerance } from "./pod_load.ts";
 
 /** The current state of an autoscaler's target and its pods. */
-export interface ScaledPods {
+export interface WorkloadState {
   readonly namespace: string;
   /** The label selector from the target's scale subresource. */
   readonly selector: string;
@@ -34,8 +34,8 @@ export type Proposal =
  */
 export async function proposeByMetric(
   spec: DeepReadonly<MetricSpec>,
-  scaled: ScaledPods,
-  metrics: Metrics,
+  workload: WorkloadState,
+  metrics: MetricsClient,
 ): Promise<Proposal> {
   const { resource, containerResource, pods, object, external } = spec;
   const resourceMetric = resource ?? containerResource;
@@ -43,20 +43,20 @@ export async function proposeByMetric(
     const container = containerResource?.container;
     const measure = resourceMetric.target.averageValue === undefined ? "utilization" : "usage";
     const kind = container === undefined ? "resource" : "container resource";
-    const unit = measure === "utilization" ? `${kind} utilization (percentage of request)` : "resource";
+    const metricDescription = measure === "utilization" ? `${kind} utilization (percentage of request)` : "resource";
     try {
       const { replicas, current } = await replicasForResourceMetric(
         resourceMetric.name,
         resourceMetric.target,
         container,
-        scaled,
+        workload,
         metrics,
       );
       const status: MetricStatus =
         container === undefined
           ? { type: "Resource", resource: { name: resourceMetric.name, current } }
           : { type: "ContainerResource", containerResource: { name: resourceMetric.name, container, current } };
-      return { replicas, name: `${resourceMetric.name} ${unit}`, status };
+      return { replicas, name: `${resourceMetric.name} ${metricDescription}`, status };
     } catch (error) {
       const message = `failed to get ${resourceMetric.name} ${measure}: ${describeError(error)}`;
       return container === undefined
@@ -76,15 +76,15 @@ export async function proposeByMetric(
     const { metric, target } = pods;
     try {
       const readings = await metrics
-        .readPodsMetric(metric, scaled.namespace, scaled.selector)
+        .readPodsMetric(metric, workload.namespace, workload.selector)
         .catch((error: unknown) => {
           throw new Error(`unable to get metric ${metric.name}: ${describeError(error)}`);
         });
       const average = { milli: milliOf(target.averageValue) };
-      const { tolerance, desiredReplicas, nowMs } = scaled;
-      const load = replicasByPods({ average, tolerance }, desiredReplicas, scaled.pods, readings, nowMs);
+      const { tolerance, desiredReplicas, nowMs } = workload;
+      const load = replicasForPodMetrics({ average, tolerance }, desiredReplicas, workload.pods, readings, nowMs);
       const current = { averageValue: formatMilli(load.averageMilli) };
-      const status = { type: "Pods", pods: { metric: editable(metric), current } };
+      const status = { type: "Pods", pods: { metric: mutableCopy(metric), current } };
       return { replicas: load.replicas, name: `pods metric ${metric.name}`, status };
     } catch (error) {
       return failureProposal("FailedGetPodsMetric", describeError(error), "failed to get pods metric value");
@@ -96,15 +96,15 @@ export async function proposeByMetric(
     const errorDetail = target.averageValue === undefined ? "" : `: failed to get ${metric.name} object metric`;
     try {
       const milli = await metrics
-        .readObjectMetric(metric, scaled.namespace, describedObject)
+        .readObjectMetric(metric, workload.namespace, describedObject)
         .catch((error: unknown) => {
-          const source = `${kind} on ${scaled.namespace} ${name}/`;
+          const source = `${kind} on ${workload.namespace} ${name}/`;
           throw new Error(`unable to get metric ${metric.name}: ${source}${describeError(error)}`);
         });
-      const { replicas, current } = replicasForSingleValue(milli, target, scaled);
+      const { replicas, current } = replicasForSingleValue(milli, target, workload);
       const status = {
         type: "Object",
-        object: { metric: editable(metric), current, describedObject: editable(describedObject) },
+        object: { metric: mutableCopy(metric), current, describedObject: mutableCopy(describedObject) },
       };
       // Kubernetes describes an Object metric with an AverageValue target as an "external metric". `errorDetail` is
       // non-empty for exactly that target type.
@@ -126,12 +126,12 @@ export async function proposeByMetric(
         ? `failed to get external metric ${name}`
         : `failed to get ${name} external metric`;
     try {
-      const milli = await metrics.readExternalMetric(metric, scaled.namespace).catch((error: unknown) => {
-        const source = `${scaled.namespace}/${name}/${formatSelectorAsGo(selector)}`;
+      const milli = await metrics.readExternalMetric(metric, workload.namespace).catch((error: unknown) => {
+        const source = `${workload.namespace}/${name}/${formatSelectorAsGo(selector)}`;
         throw new Error(`unable to get external metric ${source}: ${describeError(error)}`);
       });
-      const { replicas, current } = replicasForSingleValue(milli, target, scaled);
-      const status = { type: "External", external: { metric: editable(metric), current } };
+      const { replicas, current } = replicasForSingleValue(milli, target, workload);
+      const status = { type: "External", external: { metric: mutableCopy(metric), current } };
       return { replicas, name: externalMetricName(metric), status };
     } catch (error) {
       const summary = `failed to get ${name} external metric value: ${errorDetail}`;
@@ -150,8 +150,8 @@ async function replicasForResourceMetric(
   resource: string,
   { averageValue, averageUtilization = 0 }: DeepReadonly<MetricTarget>,
   container: string | undefined,
-  { namespace, selector, pods, desiredReplicas, tolerance, nowMs }: ScaledPods,
-  metrics: Metrics,
+  { namespace, selector, pods, desiredReplicas, tolerance, nowMs }: WorkloadState,
+  metrics: MetricsClient,
 ): Promise<{ readonly replicas: number; readonly current: MetricValueStatus }> {
   const readings = await metrics
     .readResourceMetric(resource, namespace, selector, container)
@@ -160,7 +160,7 @@ async function replicasForResourceMetric(
     });
   const average = averageValue === undefined ? { percent: averageUtilization } : { milli: milliOf(averageValue) };
   const target = { resource, average, tolerance, ...(container === undefined ? {} : { container }) };
-  const { replicas, averageMilli, percent } = replicasByPods(target, desiredReplicas, pods, readings, nowMs);
+  const { replicas, averageMilli, percent } = replicasForPodMetrics(target, desiredReplicas, pods, readings, nowMs);
   const format = resource === "memory" ? "BinarySI" : "DecimalSI";
   return {
     replicas,
@@ -179,7 +179,7 @@ async function replicasForResourceMetric(
 function replicasForSingleValue(
   milli: number,
   { value, averageValue }: DeepReadonly<MetricTarget>,
-  { desiredReplicas, actualReplicas, pods, tolerance }: ScaledPods,
+  { desiredReplicas, actualReplicas, pods, tolerance }: WorkloadState,
 ): { readonly replicas: number; readonly current: MetricValueStatus } {
   if (averageValue === undefined) {
     const replicas = replicasByRatio(milli / milliOf(value), desiredReplicas, pods, tolerance);
@@ -200,10 +200,10 @@ function formatMilli(milli: number, format: QuantityFormat = "DecimalSI"): strin
   return formatQuantity({ nanos: BigInt(Math.trunc(milli)) * 1_000_000n, format });
 }
 
-function externalMetricName({ name, selector }: MetricSpecMetric): string {
+function externalMetricName({ name, selector }: MetricIdentifier): string {
   return `external metric ${name}(${formatSelectorAsGo(selector)})`;
 }
-type MetricSpecMetric = { readonly name: string; readonly selector?: DeepReadonly<LabelSelector> | undefined };
+type MetricIdentifier = { readonly name: string; readonly selector?: DeepReadonly<LabelSelector> | undefined };
 
 /** Formats a selector as Go prints it, so that messages match Kubernetes' text when users search for them. */
 function formatSelectorAsGo(selector: DeepReadonly<LabelSelector> | undefined): string {

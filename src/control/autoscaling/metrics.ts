@@ -23,7 +23,7 @@ export interface MetricsContext {
 }
 
 /** A client of the metrics APIs. All values are in milli-units. Error messages match Kubernetes. */
-export class Metrics {
+export class MetricsClient {
   readonly #context: MetricsContext;
 
   constructor(context: MetricsContext) {

@@ -1,9 +1,9 @@
 import { describe, expect, test } from "bun:test";
 import type { ObservedPod } from "../pod_state.ts";
-import { type PodTarget, type Reading, replicasByPods, replicasByRatio } from "./pod_load.ts";
+import { type PerPodMetricTarget, type Reading, replicasByRatio, replicasForPodMetrics } from "./pod_load.ts";
 
 const nowMs = Date.UTC(2026, 0, 1, 12);
-const at = (secondsAgo: number) => new Date(nowMs - secondsAgo * 1000).toISOString().replace(".000Z", "Z");
+const timestampAgo = (secondsAgo: number) => new Date(nowMs - secondsAgo * 1000).toISOString().replace(".000Z", "Z");
 
 /**
  * Builds pods and their readings from descriptions. For example, "ready 300" is a ready pod that uses 300m of CPU. The
@@ -19,12 +19,12 @@ function podsOf(states: readonly string[]): { readonly pods: ObservedPod[]; read
     return {
       apiVersion: "v1",
       kind: "Pod",
-      metadata: { name, uid: name, resourceVersion: "1", creationTimestamp: at(9999) },
+      metadata: { name, uid: name, resourceVersion: "1", creationTimestamp: timestampAgo(9999) },
       spec: { containers: [{ name: "main", resources: { requests: { cpu: "100m" } } }] },
       status: {
         phase: state === "pending" ? "Pending" : state === "failed" ? "Failed" : "Running",
-        startTime: at(1000),
-        conditions: [{ type: "Ready", status: isReady ? "True" : "False", lastTransitionTime: at(990) }],
+        startTime: timestampAgo(1000),
+        conditions: [{ type: "Ready", status: isReady ? "True" : "False", lastTransitionTime: timestampAgo(990) }],
       },
     };
   });
@@ -32,8 +32,8 @@ function podsOf(states: readonly string[]): { readonly pods: ObservedPod[]; read
 }
 
 const tolerance = { up: 0.1, down: 0.1 };
-const halfCpuTarget: PodTarget = { resource: "cpu", average: { percent: 50 }, tolerance };
-const cases: readonly [name: string, states: string[], want: number, percent?: number][] = [
+const fiftyPercentCpuTarget: PerPodMetricTarget = { resource: "cpu", average: { percent: 50 }, tolerance };
+const cases: readonly [name: string, states: string[], expectedReplicas: number, percent?: number][] = [
   ["twice the target load doubles the replicas", ["ready 100", "ready 100"], 4, 100],
   ["half the target load halves the replicas", ["ready 25", "ready 25"], 1, 25],
   ["a load within the tolerance changes nothing", ["ready 54", "ready 54"], 2, 54],
@@ -47,29 +47,31 @@ describe("with a target utilization of 50%", () => {
   for (const [name, states, replicas, percent] of cases)
     test(name, () => {
       const { pods, readings } = podsOf(states);
-      expect(replicasByPods(halfCpuTarget, pods.length, pods, readings, nowMs)).toMatchObject({
+      expect(replicasForPodMetrics(fiftyPercentCpuTarget, pods.length, pods, readings, nowMs)).toMatchObject({
         replicas,
         ...(percent === undefined ? {} : { percent }),
       });
     });
 
   test("error messages match Kubernetes", () => {
-    const compute = (states: string[], target = halfCpuTarget) => {
+    const compute = (states: string[], target = fiftyPercentCpuTarget) => {
       const { pods, readings } = podsOf(states);
-      return () => replicasByPods(target, 1, pods, readings, nowMs);
+      return () => replicasForPodMetrics(target, 1, pods, readings, nowMs);
     };
     expect(compute([])).toThrow("no pods returned by selector while calculating replica count");
     expect(compute(["pending"])).toThrow("did not receive metrics for targeted pods (pods might be unready)");
-    const memory = { ...halfCpuTarget, resource: "memory" };
+    const memory = { ...fiftyPercentCpuTarget, resource: "memory" };
     expect(compute(["ready 5"], memory)).toThrow("missing request for memory in container main of Pod web-0");
-    expect(compute(["ready 5"], { ...halfCpuTarget, container: "x" })).toThrow("container x not found in Pod web-0");
+    expect(compute(["ready 5"], { ...fiftyPercentCpuTarget, container: "x" })).toThrow(
+      "container x not found in Pod web-0",
+    );
   });
 });
 
 test("an average value target needs no resource requests", () => {
   const { pods, readings } = podsOf(["ready 3000", "ready 5000"]);
   const target = { average: { milli: 2000 }, tolerance };
-  expect(replicasByPods(target, 2, pods, readings, nowMs)).toEqual({ replicas: 4, averageMilli: 4000 });
+  expect(replicasForPodMetrics(target, 2, pods, readings, nowMs)).toEqual({ replicas: 4, averageMilli: 4000 });
 });
 
 test("CPU usage is ignored until the pod has been ready for a full sampling window", () => {
@@ -81,12 +83,12 @@ test("CPU usage is ignored until the pod has been ready for a full sampling wind
           ...pod,
           status: {
             ...pod.status,
-            startTime: at(20),
-            conditions: [{ type: "Ready", status: "True", lastTransitionTime: at(5) }],
+            startTime: timestampAgo(20),
+            conditions: [{ type: "Ready", status: "True", lastTransitionTime: timestampAgo(5) }],
           },
         },
   );
-  expect(replicasByPods(halfCpuTarget, 2, withNewlyReadyPod, readings, nowMs)).toMatchObject({
+  expect(replicasForPodMetrics(fiftyPercentCpuTarget, 2, withNewlyReadyPod, readings, nowMs)).toMatchObject({
     replicas: 2,
     percent: 100,
   });

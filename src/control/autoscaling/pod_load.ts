@@ -21,7 +21,7 @@ export interface Tolerance {
   readonly down: number;
 }
 
-export interface PodTarget {
+export interface PerPodMetricTarget {
   /** The resource name, such as "cpu". Absent for custom metrics. */
   readonly resource?: string;
   /** The target per pod: a value in milli-units, or a percentage of its requests. */
@@ -31,7 +31,7 @@ export interface PodTarget {
   readonly tolerance: Tolerance;
 }
 
-export interface PodLoad {
+export interface ReplicaCalculation {
   readonly replicas: number;
   /** The average per pod, in milli-units. */
   readonly averageMilli: number;
@@ -50,37 +50,39 @@ const initialReadinessDelayMs = 30_000;
  * - When scaling down, pods without metrics count as fully loaded.
  * Throws with Kubernetes' message if there are no usable metrics.
  */
-export function replicasByPods(
-  target: PodTarget,
-  current: number,
+export function replicasForPodMetrics(
+  target: PerPodMetricTarget,
+  currentReplicas: number,
   pods: readonly ObservedPod[],
   readings: Readings,
   nowMs: number,
-): PodLoad {
+): ReplicaCalculation {
   if (pods.length === 0) throw new Error("no pods returned by selector while calculating replica count");
   const usageByPod = new Map([...readings].map(([name, { milli }]) => [name, milli]));
-  const { ready, unready, missing, ignored } = groupPods(target, pods, readings, nowMs);
+  const { readyCount, unready, missing, ignored } = groupPods(target, pods, readings, nowMs);
   for (const { metadata } of [...ignored, ...unready]) usageByPod.delete(metadata.name);
   if (usageByPod.size === 0) throw new Error("did not receive metrics for targeted pods (pods might be unready)");
   const requests = "percent" in target.average ? requestsOf(target, pods) : undefined;
   const { ratio, ...measured } = compareWithTarget(target, usageByPod, requests);
 
-  const idlePods = ratio > 1 ? unready : [];
-  const result = (replicas: number): PodLoad => ({ replicas, ...measured });
-  if (idlePods.length === 0 && missing.length === 0)
-    return result(isWithinTolerance(target.tolerance, ratio) ? current : Math.ceil(ratio * ready));
+  const podsAssumedIdle = ratio > 1 ? unready : [];
+  const result = (replicas: number): ReplicaCalculation => ({ replicas, ...measured });
+  if (podsAssumedIdle.length === 0 && missing.length === 0)
+    return result(isWithinTolerance(target.tolerance, ratio) ? currentReplicas : Math.ceil(ratio * readyCount));
 
   for (const { metadata } of missing) {
     if (ratio < 1) usageByPod.set(metadata.name, fullLoad(target, requests?.get(metadata.name) ?? 0));
     else if (ratio > 1) usageByPod.set(metadata.name, 0);
   }
-  for (const { metadata } of idlePods) usageByPod.set(metadata.name, 0);
+  for (const { metadata } of podsAssumedIdle) usageByPod.set(metadata.name, 0);
   const { ratio: adjustedRatio } = compareWithTarget(target, usageByPod, requests);
   const changesDirection = (ratio < 1 && adjustedRatio > 1) || (ratio > 1 && adjustedRatio < 1);
-  if (isWithinTolerance(target.tolerance, adjustedRatio) || changesDirection) return result(current);
+  if (isWithinTolerance(target.tolerance, adjustedRatio) || changesDirection) return result(currentReplicas);
   const replicas = Math.ceil(adjustedRatio * usageByPod.size);
   return result(
-    (adjustedRatio < 1 && replicas > current) || (adjustedRatio > 1 && replicas < current) ? current : replicas,
+    (adjustedRatio < 1 && replicas > currentReplicas) || (adjustedRatio > 1 && replicas < currentReplicas)
+      ? currentReplicas
+      : replicas,
   );
 }
 
@@ -91,29 +93,29 @@ export function isWithinTolerance({ up, down }: Tolerance, ratio: number): boole
 /** The replica count for an object or external metric: the number of ready pods times the ratio of value to target. */
 export function replicasByRatio(
   ratio: number,
-  current: number,
+  currentReplicas: number,
   pods: readonly ObservedPod[],
   tolerance: Tolerance,
 ): number {
-  if (current === 0) return Math.ceil(ratio);
-  if (isWithinTolerance(tolerance, ratio)) return current;
+  if (currentReplicas === 0) return Math.ceil(ratio);
+  if (isWithinTolerance(tolerance, ratio)) return currentReplicas;
   if (pods.length === 0)
     throw new Error("unable to calculate ready pods: no pods returned by selector while calculating replica count");
   return Math.ceil(ratio * pods.filter((pod) => pod.status.phase === "Running" && isPodReady(pod)).length);
 }
 
-function groupPods({ resource }: PodTarget, pods: readonly ObservedPod[], readings: Readings, nowMs: number) {
+function groupPods({ resource }: PerPodMetricTarget, pods: readonly ObservedPod[], readings: Readings, nowMs: number) {
   const [unready, missing, ignored]: [ObservedPod[], ObservedPod[], ObservedPod[]] = [[], [], []];
-  let ready = 0;
+  let readyCount = 0;
   for (const pod of pods) {
     const reading = readings.get(pod.metadata.name);
     if (pod.metadata.deletionTimestamp !== undefined || pod.status.phase === "Failed") ignored.push(pod);
     else if (pod.status.phase === "Pending") unready.push(pod);
     else if (reading === undefined) missing.push(pod);
     else if (resource === "cpu" && isStarting(pod, reading, nowMs)) unready.push(pod);
-    else ready++;
+    else readyCount++;
   }
-  return { ready, unready, missing, ignored };
+  return { readyCount, unready, missing, ignored };
 }
 
 function isStarting(pod: ObservedPod, { atMs, windowMs }: Reading, nowMs: number): boolean {
@@ -129,7 +131,7 @@ function isStarting(pod: ObservedPod, { atMs, windowMs }: Reading, nowMs: number
 }
 
 function compareWithTarget(
-  { average }: PodTarget,
+  { average }: PerPodMetricTarget,
   usageByPod: ReadonlyMap<string, number>,
   requests: ReadonlyMap<string, number> | undefined,
 ): { readonly ratio: number; readonly averageMilli: number; readonly percent?: number } {
@@ -143,12 +145,15 @@ function compareWithTarget(
   return { ratio: percent / average.percent, averageMilli, percent };
 }
 
-function fullLoad({ average }: PodTarget, requested: number): number {
+function fullLoad({ average }: PerPodMetricTarget, requested: number): number {
   return "milli" in average ? average.milli : Math.trunc((requested * Math.max(100, average.percent)) / 100);
 }
 
 /** The requests in milli-units, by pod name. */
-function requestsOf({ resource = "", container }: PodTarget, pods: readonly ObservedPod[]): Map<string, number> {
+function requestsOf(
+  { resource = "", container }: PerPodMetricTarget,
+  pods: readonly ObservedPod[],
+): Map<string, number> {
   const requests = new Map<string, number>();
   for (const pod of pods) {
     const { name } = pod.metadata;

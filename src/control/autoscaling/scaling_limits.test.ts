@@ -10,9 +10,9 @@ const historyOfProposals = (...all: [secondsAgo: number, replicas: number][]): S
   proposals: all.map(([seconds, replicas]) => ({ atMs: timeAgo(seconds), replicas })),
   changes: [],
 });
-const historyOfChanges = (...all: [secondsAgo: number, by: number][]): ScalingHistory => ({
+const historyOfChanges = (...all: [secondsAgo: number, replicaDelta: number][]): ScalingHistory => ({
   proposals: [],
-  changes: all.map(([seconds, by]) => ({ atMs: timeAgo(seconds), replicaDelta: by })),
+  changes: all.map(([seconds, replicaDelta]) => ({ atMs: timeAgo(seconds), replicaDelta })),
 });
 
 /** Builds a `spec.behavior` from the API server's defaults and the given overrides. */
@@ -33,10 +33,10 @@ type Case = [
   name: string,
   behavior: HorizontalPodAutoscalerBehavior | undefined,
   current: number,
-  wanted: number,
+  proposedReplicas: number,
   history: ScalingHistory,
-  replicas: number,
-  reasons: string,
+  expectedReplicas: number,
+  expectedReasons: string,
 ];
 const onePodPerMinute = [{ type: "Pods", value: 1, periodSeconds: 60 }];
 const cases: Case[] = [
@@ -71,7 +71,7 @@ const cases: Case[] = [
     "ReadyForNewScale DesiredWithinRange",
   ],
   [
-    "uses the same window with the default behavior",
+    "applies the five-minute scale-down window if spec.behavior has its default values",
     withDefaults(),
     5,
     2,
@@ -80,7 +80,7 @@ const cases: Case[] = [
     "ScaleDownStabilized DesiredWithinRange",
   ],
   [
-    "a scale-up window waits for sustained load",
+    "scales up only to the lowest proposal in the stabilization window",
     withDefaults({ scaleUp: { stabilizationWindowSeconds: 60 } }),
     2,
     6,
@@ -89,7 +89,7 @@ const cases: Case[] = [
     "ScaleUpStabilized DesiredWithinRange",
   ],
   [
-    "adds four pods or doubles, whichever is more",
+    "limits a scale-up to four pods or 100%, whichever is more",
     withDefaults(),
     2,
     10,
@@ -148,7 +148,10 @@ describe("limiting replicas to between 2 and 10", () => {
     test(name, () => {
       const spec = { minReplicas: 2, maxReplicas: 10, scaleTargetRef, ...(behavior ? { behavior } : {}) };
       const result = limitReplicas(spec, current, desired, history, nowMs);
-      expect([result.replicas, `${result.stabilized.reason} ${result.limited.reason}`]).toEqual([replicas, reasons]);
+      expect([result.replicas, `${result.ableToScale.reason} ${result.scalingLimited.reason}`]).toEqual([
+        replicas,
+        reasons,
+      ]);
     });
 });
 

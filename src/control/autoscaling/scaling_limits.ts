@@ -16,9 +16,9 @@ export interface LimitResult {
   /**
    * The reason and message for the AbleToScale condition. They say whether a stabilization window changed the proposal.
    */
-  readonly stabilized: Explanation;
+  readonly ableToScale: Explanation;
   /** The ScalingLimited condition, which says whether a replica bound or a rate limit changed the proposal. */
-  readonly limited: Explanation & { readonly status: "True" | "False" };
+  readonly scalingLimited: Explanation & { readonly status: "True" | "False" };
 }
 
 interface Explanation {
@@ -64,7 +64,7 @@ const scaleDownStabilized = {
 export function limitReplicas(
   { behavior, minReplicas = 1, maxReplicas }: DeepReadonly<HorizontalPodAutoscalerSpec>,
   current: number,
-  desired: number,
+  proposed: number,
   { proposals, changes }: ScalingHistory,
   nowMs: number,
 ): LimitResult {
@@ -72,7 +72,7 @@ export function limitReplicas(
     proposals.filter(({ atMs }) => atMs > nowMs - seconds * 1000).map(({ replicas }) => replicas);
   const { scaleUp, scaleDown } = behavior ?? {};
   if (scaleUp === undefined || scaleDown === undefined) {
-    const replicas = Math.max(desired, ...proposalsWithin(defaultWindowSeconds));
+    const replicas = Math.max(proposed, ...proposalsWithin(defaultWindowSeconds));
     const rateBound = Math.max(2 * current, 4);
     return {
       ...clampReplicas(
@@ -82,53 +82,53 @@ export function limitReplicas(
         tooFewReplicas,
         maxReplicas > rateBound ? scaleUpLimit : tooManyReplicas,
       ),
-      stabilized: replicas === desired ? readyForNewScale : scaleDownStabilized,
+      ableToScale: replicas === proposed ? readyForNewScale : scaleDownStabilized,
     };
   }
-  const lowerBound = Math.min(desired, ...proposalsWithin(scaleUp.stabilizationWindowSeconds ?? 0));
+  const lowerBound = Math.min(proposed, ...proposalsWithin(scaleUp.stabilizationWindowSeconds ?? 0));
   const upperBound = Math.max(
-    desired,
+    proposed,
     ...proposalsWithin(scaleDown.stabilizationWindowSeconds ?? defaultWindowSeconds),
   );
   const replicas = Math.min(Math.max(current, lowerBound), upperBound);
-  const stabilized =
-    replicas === desired ? readyForNewScale : desired >= current ? scaleUpStabilized : scaleDownStabilized;
+  const ableToScale =
+    replicas === proposed ? readyForNewScale : proposed >= current ? scaleUpStabilized : scaleDownStabilized;
   const netChangeWithin = (seconds: number) =>
     changes
       .filter(({ atMs }) => atMs > nowMs - seconds * 1000)
       .reduce((sum, { replicaDelta }) => sum + replicaDelta, 0);
   if (replicas > current) {
-    const rateBound = Math.max(current, rateLimit(scaleUp, current, netChangeWithin, 1));
+    const rateBound = Math.max(current, rateLimitedReplicas(scaleUp, current, netChangeWithin, 1));
     const reason = maxReplicas > rateBound ? scaleUpLimit : tooManyReplicas;
-    return { ...clampReplicas(replicas, 0, Math.min(maxReplicas, rateBound), tooFewReplicas, reason), stabilized };
+    return { ...clampReplicas(replicas, 0, Math.min(maxReplicas, rateBound), tooFewReplicas, reason), ableToScale };
   }
   if (replicas < current) {
-    const rateBound = Math.min(current, rateLimit(scaleDown, current, netChangeWithin, -1));
+    const rateBound = Math.min(current, rateLimitedReplicas(scaleDown, current, netChangeWithin, -1));
     const reason = minReplicas < rateBound ? scaleDownLimit : tooFewReplicas;
     return {
       ...clampReplicas(replicas, Math.max(minReplicas, rateBound), current, reason, tooManyReplicas),
-      stabilized,
+      ableToScale,
     };
   }
-  return { replicas, limited: inRange, stabilized };
+  return { replicas, scalingLimited: inRange, ableToScale };
 }
 
 function clampReplicas(
   replicas: number,
   low: number,
   high: number,
-  reasonIfBelow: LimitResult["limited"],
-  reasonIfAbove: LimitResult["limited"],
-): Pick<LimitResult, "replicas" | "limited"> {
-  if (replicas < low) return { replicas: low, limited: reasonIfBelow };
-  return replicas > high ? { replicas: high, limited: reasonIfAbove } : { replicas, limited: inRange };
+  reasonIfBelow: LimitResult["scalingLimited"],
+  reasonIfAbove: LimitResult["scalingLimited"],
+): Pick<LimitResult, "replicas" | "scalingLimited"> {
+  if (replicas < low) return { replicas: low, scalingLimited: reasonIfBelow };
+  return replicas > high ? { replicas: high, scalingLimited: reasonIfAbove } : { replicas, scalingLimited: inRange };
 }
 
 /**
  * Returns the replica count after the largest change that the scaling policies allow now. `direction` is 1 for up and
  * -1 for down.
  */
-function rateLimit(
+function rateLimitedReplicas(
   { selectPolicy, policies = [] }: DeepReadonly<HPAScalingRules>,
   current: number,
   netChangeWithin: (seconds: number) => number,
@@ -136,9 +136,9 @@ function rateLimit(
 ): number {
   if (selectPolicy === "Disabled") return current;
   const limits = policies.map(({ type, value, periodSeconds }) => {
-    const start = current - netChangeWithin(periodSeconds);
-    if (type === "Pods") return start + direction * value;
-    const limit = start * (1 + (direction * value) / 100);
+    const replicasAtPeriodStart = current - netChangeWithin(periodSeconds);
+    if (type === "Pods") return replicasAtPeriodStart + direction * value;
+    const limit = replicasAtPeriodStart * (1 + (direction * value) / 100);
     // Round up when scaling up, because a small replica count could otherwise never grow.
     return direction > 0 ? Math.ceil(limit) : Math.trunc(limit);
   });

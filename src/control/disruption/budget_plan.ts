@@ -22,7 +22,7 @@ const evictionTimeoutMs = 120_000;
 /**
  * Whether the budget is relative to the workloads' desired replica count, rather than to the number of existing pods.
  */
-export function countsByWorkload({ spec }: Budget): boolean {
+export function isRelativeToDesiredReplicas({ spec }: Budget): boolean {
   return spec.maxUnavailable !== undefined || typeof spec.minAvailable === "string";
 }
 
@@ -38,7 +38,11 @@ export function planBudget(
 ): BudgetPlan {
   const { spec, metadata, status } = budget;
   const { maxUnavailable, minAvailable } = spec;
-  const expectedPods = countsByWorkload(budget) ? desiredReplicas : minAvailable === undefined ? 0 : pods.length;
+  const expectedPods = isRelativeToDesiredReplicas(budget)
+    ? desiredReplicas
+    : minAvailable === undefined
+      ? 0
+      : pods.length;
   const desiredHealthy =
     maxUnavailable === undefined
       ? resolveIntOrPercent(minAvailable ?? 0, expectedPods)

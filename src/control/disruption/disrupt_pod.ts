@@ -1,5 +1,5 @@
 import { rfc3339 } from "../../env/clock.ts";
-import { type Disruption, disruptionTargetCondition } from "../../kinds/core/pod/disruption_target.ts";
+import { type DisruptionReason, disruptionTargetCondition } from "../../kinds/core/pod/disruption_target.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import type { DeleteOptions } from "../../kinds/meta/meta.ts";
 import { isConflict, isNotFound } from "../../kinds/meta/status_error.ts";
@@ -7,7 +7,7 @@ import type { ControlContext } from "../context.ts";
 import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
 
 export interface DisruptionCause {
-  readonly reason: Disruption;
+  readonly reason: DisruptionReason;
   readonly message: string;
 }
 

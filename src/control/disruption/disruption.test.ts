@@ -3,7 +3,7 @@ import { allKinds } from "../../kinds/all.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
-import { editable } from "../../kinds/kind.ts";
+import { mutableCopy } from "../../kinds/kind.ts";
 import type { OwnerReference } from "../../kinds/meta/meta.ts";
 import { podDisruptionBudgetKind } from "../../kinds/policy/pod_disruption_budget.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
@@ -16,15 +16,15 @@ import { runDisruptionController } from "./disruption.ts";
 import { runStaleDisruptionController } from "./stale_disruption.ts";
 
 function startCluster(sim: Simulation): TestCluster {
-  const testbed = testCluster(sim);
+  const cluster = testCluster(sim);
   const kinds = new KindRegistry(allKinds);
-  testbed.run(
+  cluster.run(
     runDeploymentController,
     runReplicaSetController,
     (context, signal) => runDisruptionController({ ...context, kinds }, signal),
     runStaleDisruptionController,
   );
-  return testbed;
+  return cluster;
 }
 
 const labels = { app: "web" };
@@ -46,9 +46,9 @@ const eventsOf = async ({ client }: TestCluster) =>
 
 test("absolute and percentage budgets are computed from the desired replicas, rounded up", () =>
   simulate(1, async (sim) => {
-    const testbed = startCluster(sim);
-    runFakeNode(testbed, { readyAfterMs: () => 100 });
-    await testbed.client.create(deploymentKind, deploymentOf("web", { replicas: 5 }));
+    const cluster = startCluster(sim);
+    runFakeNode(cluster, { readyAfterMs: () => 100 });
+    await cluster.client.create(deploymentKind, deploymentOf("web", { replicas: 5 }));
     for (const [name, spec] of Object.entries({
       "min-2": { minAvailable: 2 },
       "min-50": { minAvailable: "50%" },
@@ -56,10 +56,10 @@ test("absolute and percentage budgets are computed from the desired replicas, ro
       "max-30": { maxUnavailable: "30%" },
       "max-0": { maxUnavailable: 0 },
     }))
-      await testbed.client.create(podDisruptionBudgetKind, budgetOf(name, spec));
+      await cluster.client.create(podDisruptionBudgetKind, budgetOf(name, spec));
     await sim.clock.advance(5000);
     const podCounts = async (name: string) => {
-      const { expectedPods, currentHealthy, desiredHealthy, disruptionsAllowed } = await statusOf(testbed, name);
+      const { expectedPods, currentHealthy, desiredHealthy, disruptionsAllowed } = await statusOf(cluster, name);
       return [expectedPods, currentHealthy, desiredHealthy, disruptionsAllowed];
     };
     expect(await podCounts("min-2")).toEqual([5, 5, 2, 3]);
@@ -67,33 +67,35 @@ test("absolute and percentage budgets are computed from the desired replicas, ro
     expect(await podCounts("max-1")).toEqual([5, 5, 4, 1]);
     expect(await podCounts("max-30")).toEqual([5, 5, 3, 2]);
     expect(await podCounts("max-0")).toEqual([5, 5, 5, 0]);
-    expect((await statusOf(testbed, "max-1")).conditions).toMatchObject([
+    expect((await statusOf(cluster, "max-1")).conditions).toMatchObject([
       { type: "DisruptionAllowed", status: "True", reason: "SufficientPods", observedGeneration: 1 },
     ]);
-    expect((await statusOf(testbed, "max-0")).conditions).toMatchObject([
+    expect((await statusOf(cluster, "max-0")).conditions).toMatchObject([
       { type: "DisruptionAllowed", status: "False", reason: "InsufficientPods" },
     ]);
   }));
 
 test("a pod in disruptedPods does not count as healthy until the entry expires after two minutes", () =>
   simulate(2, async (sim) => {
-    const testbed = startCluster(sim);
-    runFakeNode(testbed, { readyAfterMs: () => 100 });
-    for (const name of ["a", "b"]) await testbed.client.create(podKind, aPod(name));
-    await testbed.client.create(podDisruptionBudgetKind, budgetOf("guard", { minAvailable: 1 }));
+    const cluster = startCluster(sim);
+    runFakeNode(cluster, { readyAfterMs: () => 100 });
+    for (const name of ["a", "b"]) await cluster.client.create(podKind, aPod(name));
+    await cluster.client.create(podDisruptionBudgetKind, budgetOf("guard", { minAvailable: 1 }));
     await sim.clock.advance(5000);
-    const copy = editable(await testbed.client.get(podDisruptionBudgetKind, { namespace: "default", name: "guard" }));
+    const copy = mutableCopy(
+      await cluster.client.get(podDisruptionBudgetKind, { namespace: "default", name: "guard" }),
+    );
     expect(copy.status.disruptionsAllowed).toBe(1);
     const now = new Date(sim.clock.now()).toISOString().replace(/\.\d+/, "");
     copy.status = { ...copy.status, disruptionsAllowed: 0, disruptedPods: { a: now } };
-    await testbed.client.updateStatus(podDisruptionBudgetKind, copy);
+    await cluster.client.updateStatus(podDisruptionBudgetKind, copy);
     await sim.clock.advance(110_000);
-    expect(await statusOf(testbed, "guard")).toMatchObject({ disruptionsAllowed: 0, disruptedPods: { a: now } });
+    expect(await statusOf(cluster, "guard")).toMatchObject({ disruptionsAllowed: 0, disruptedPods: { a: now } });
     await sim.clock.advance(15_000);
-    const after = await statusOf(testbed, "guard");
+    const after = await statusOf(cluster, "guard");
     expect(after.disruptionsAllowed).toBe(1);
     expect(after.disruptedPods).toBeUndefined();
-    expect(await eventsOf(testbed)).toContainEqual([
+    expect(await eventsOf(cluster)).toContainEqual([
       "a NotDeleted",
       "Pod was expected by PDB default/guard to be deleted but it wasn't",
     ]);
@@ -101,56 +103,56 @@ test("a pod in disruptedPods does not count as healthy until the entry expires a
 
 test("a budget allows no disruptions if its expected pod count is unknown", () =>
   simulate(3, async (sim) => {
-    const testbed = startCluster(sim);
-    runFakeNode(testbed, { readyAfterMs: () => 100 });
+    const cluster = startCluster(sim);
+    runFakeNode(cluster, { readyAfterMs: () => 100 });
     const owner = { apiVersion: "v1", kind: "ConfigMap", name: "odd", uid: "odd", controller: true };
-    await testbed.client.create(podKind, aPod("odd", [owner]));
-    await testbed.client.create(podDisruptionBudgetKind, budgetOf("part", { maxUnavailable: 1 }));
-    await testbed.client.create(podDisruptionBudgetKind, budgetOf("number", { minAvailable: 0 }));
+    await cluster.client.create(podKind, aPod("odd", [owner]));
+    await cluster.client.create(podDisruptionBudgetKind, budgetOf("relative", { maxUnavailable: 1 }));
+    await cluster.client.create(podDisruptionBudgetKind, budgetOf("absolute", { minAvailable: 0 }));
     await sim.clock.advance(5000);
-    expect(await statusOf(testbed, "part")).toMatchObject({
+    expect(await statusOf(cluster, "relative")).toMatchObject({
       disruptionsAllowed: 0,
       conditions: [{ reason: "SyncFailed", message: "configmaps does not implement the scale subresource" }],
     });
-    expect((await statusOf(testbed, "number")).disruptionsAllowed).toBe(1);
-    const events = await eventsOf(testbed);
+    expect((await statusOf(cluster, "absolute")).disruptionsAllowed).toBe(1);
+    const events = await eventsOf(cluster);
     expect(events).toContainEqual([
-      "part CalculateExpectedPodCountFailed",
+      "relativeCalculateExpectedPodCountFailed",
       "Failed to calculate the number of expected pods: configmaps does not implement the scale subresource",
     ]);
     expect(events).toContainEqual([
       "odd MultiplePodDisruptionBudgets",
-      'Pod "default"/"odd" matches multiple PodDisruptionBudgets.  Chose "number" arbitrarily.',
+      'Pod "default"/"odd" matches multiple PodDisruptionBudgets.  Chose "absolute" arbitrarily.',
     ]);
   }));
 
 test("a budget emits an event if it matches no pods or only unmanaged pods", () =>
   simulate(4, async (sim) => {
-    const testbed = startCluster(sim);
-    runFakeNode(testbed, { readyAfterMs: () => 100 });
-    await testbed.client.create(podDisruptionBudgetKind, budgetOf("early", { maxUnavailable: 1 }));
+    const cluster = startCluster(sim);
+    runFakeNode(cluster, { readyAfterMs: () => 100 });
+    await cluster.client.create(podDisruptionBudgetKind, budgetOf("early", { maxUnavailable: 1 }));
     await sim.clock.advance(1000);
-    expect(await eventsOf(testbed)).toContainEqual(["early NoPods", "No matching pods found"]);
-    await testbed.client.create(podKind, aPod("alone"));
+    expect(await eventsOf(cluster)).toContainEqual(["early NoPods", "No matching pods found"]);
+    await cluster.client.create(podKind, aPod("alone"));
     await sim.clock.advance(5000);
-    expect(await eventsOf(testbed)).toContainEqual([
+    expect(await eventsOf(cluster)).toContainEqual([
       "early UnmanagedPods",
       expect.stringContaining("(selector: &LabelSelector{MatchLabels:map[string]string{app: web,},MatchExpressions:[]"),
     ]);
-    expect((await statusOf(testbed, "early")).disruptionsAllowed).toBe(0);
+    expect((await statusOf(cluster, "early")).disruptionsAllowed).toBe(0);
   }));
 
 test("DisruptionTarget is cleared after two minutes if the pod was not deleted", () =>
   simulate(5, async (sim) => {
-    const testbed = startCluster(sim);
+    const cluster = startCluster(sim);
     const lastTransitionTime = new Date(sim.clock.now()).toISOString().replace(/\.\d+/, "");
-    const target = (reason: string) => ({
+    const disruptedStatus = (reason: string) => ({
       conditions: [{ type: "DisruptionTarget", status: "True", reason, lastTransitionTime }],
     });
-    await testbed.client.create(podKind, { ...aPod("spared"), status: target("EvictionByEvictionAPI") });
-    await testbed.client.create(podKind, { ...aPod("kubelet"), status: target("TerminationByKubelet") });
+    await cluster.client.create(podKind, { ...aPod("spared"), status: disruptedStatus("EvictionByEvictionAPI") });
+    await cluster.client.create(podKind, { ...aPod("kubelet"), status: disruptedStatus("TerminationByKubelet") });
     const conditionStatus = async (name: string) => {
-      const pod = await testbed.client.get(podKind, { namespace: "default", name });
+      const pod = await cluster.client.get(podKind, { namespace: "default", name });
       return podCondition(pod, "DisruptionTarget")?.status;
     };
     await sim.clock.advance(115_000);

@@ -4,16 +4,16 @@ import { WorkQueue } from "../../client/workqueue.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { podKind } from "../../kinds/core/pod.ts";
-import { editable } from "../../kinds/kind.ts";
+import { mutableCopy } from "../../kinds/kind.ts";
 import type { LabelSelector } from "../../kinds/meta/meta.ts";
-import { protects, withDisruptionAllowed } from "../../kinds/policy/disruption.ts";
+import { budgetSelectsPod, withDisruptionAllowed } from "../../kinds/policy/disruption.ts";
 import { podDisruptionBudgetKind } from "../../kinds/policy/pod_disruption_budget.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import type { ObservedPod } from "../pod_state.ts";
-import { same } from "../same.ts";
-import { type Budget, countsByWorkload, planBudget } from "./budget_plan.ts";
+import { jsonEqual } from "../same.ts";
+import { type Budget, isRelativeToDesiredReplicas, planBudget } from "./budget_plan.ts";
 import { workloadSize } from "./workload_size.ts";
 
 /** How long to wait before retrying if a workload's replica count could not be read. */
@@ -40,7 +40,7 @@ export function runDisruptionController(
   budgets.on({ add: enqueue, update: enqueue });
   const enqueueMatchingBudgets = (pod: ObservedPod) => {
     const { namespace, name, uid } = pod.metadata;
-    const matchingBudgets = budgets.list(namespace).filter((budget) => protects(budget, pod));
+    const matchingBudgets = budgets.list(namespace).filter((budget) => budgetSelectsPod(budget, pod));
     for (const budget of matchingBudgets) enqueue(budget);
     if (matchingBudgets.length < 2 || reportedOverlaps.has(uid)) return;
     reportedOverlaps.add(uid);
@@ -54,7 +54,7 @@ export function runDisruptionController(
   pods.on({
     add: enqueueMatchingBudgets,
     update(pod, old) {
-      if (!same(pod.metadata.labels, old.metadata.labels)) enqueueMatchingBudgets(old);
+      if (!jsonEqual(pod.metadata.labels, old.metadata.labels)) enqueueMatchingBudgets(old);
       enqueueMatchingBudgets(pod);
     },
     delete(pod) {
@@ -67,25 +67,26 @@ export function runDisruptionController(
     const { namespace, name } = splitKey(key);
     const budget = budgets.get(namespace, name);
     if (budget === undefined) return;
-    const protectedPods = pods.list(namespace).filter((pod) => protects(budget, pod));
+    const protectedPods = pods.list(namespace).filter((pod) => budgetSelectsPod(budget, pod));
     if (protectedPods.length === 0) events.report(budget, "Normal", "NoPods", "No matching pods found");
     let desiredReplicas = 0;
-    if (countsByWorkload(budget)) {
+    if (isRelativeToDesiredReplicas(budget)) {
       try {
         const size = await workloadSize(client, kinds, protectedPods);
         desiredReplicas = size.desiredReplicas;
-        if (size.unmanagedPodNames.length > 0) events.report(budget, "Warning", "UnmanagedPods", unmanagedText(budget));
+        if (size.unmanagedPodNames.length > 0)
+          events.report(budget, "Warning", "UnmanagedPods", unmanagedPodsMessage(budget));
       } catch (error) {
-        const why = describeError(error);
+        const errorMessage = describeError(error);
         events.report(
           budget,
           "Warning",
           "CalculateExpectedPodCountFailed",
-          `Failed to calculate the number of expected pods: ${why}`,
+          `Failed to calculate the number of expected pods: ${errorMessage}`,
         );
-        await write(
+        await writeStatus(
           budget,
-          withDisruptionAllowed({ ...budget.status, disruptionsAllowed: 0 }, rfc3339(clock.now()), why),
+          withDisruptionAllowed({ ...budget.status, disruptionsAllowed: 0 }, rfc3339(clock.now()), errorMessage),
         );
         return { requeueAfterMs: retryMs };
       }
@@ -98,14 +99,14 @@ export function runDisruptionController(
         "NotDeleted",
         `Pod was expected by PDB ${namespace}/${name} to be deleted but it wasn't`,
       );
-    await write(budget, plan.status);
+    await writeStatus(budget, plan.status);
     return { requeueAfterMs: plan.requeueAfterMs };
   };
 
-  const write = async (budget: Budget, status: Budget["status"]) => {
-    if (same(status, budget.status)) return;
-    const copy = editable(budget);
-    copy.status = editable(status);
+  const writeStatus = async (budget: Budget, status: Budget["status"]) => {
+    if (jsonEqual(status, budget.status)) return;
+    const copy = mutableCopy(budget);
+    copy.status = mutableCopy(status);
     await client.updateStatus(podDisruptionBudgetKind, copy);
   };
 
@@ -113,7 +114,7 @@ export function runDisruptionController(
   return runController({ ...context, name: "disruption-controller", queue, synced, reconcile }, signal);
 }
 
-function unmanagedText({ spec }: Budget): string {
+function unmanagedPodsMessage({ spec }: Budget): string {
   return `Pods selected by this PodDisruptionBudget (selector: ${formatSelectorAsGo(spec.selector)}) were found to be unmanaged. As a result, the status of the PDB cannot be calculated correctly, which may result in undefined behavior. To account for these pods please set ".spec.minAvailable" field of the PDB to an integer value.`;
 }
 

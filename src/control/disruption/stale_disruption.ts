@@ -3,7 +3,7 @@ import { keyOf } from "../../client/object.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import { podKind } from "../../kinds/core/pod.ts";
-import { editable } from "../../kinds/kind.ts";
+import { mutableCopy } from "../../kinds/kind.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
 import type { ControlContext } from "../context.ts";
 import { isPodActive, type ObservedPod, podCondition } from "../pod_state.ts";
@@ -40,7 +40,7 @@ export function runStaleDisruptionController(context: ControlContext, signal: Ab
     const waitMs = pod && msUntilStale(pod, clock.now());
     if (pod === undefined || waitMs === undefined) return {};
     if (waitMs > 0) return { requeueAfterMs: waitMs };
-    const copy = editable(pod);
+    const copy = mutableCopy(pod);
     const type = "DisruptionTarget";
     const others = (copy.status.conditions ?? []).filter((condition) => condition.type !== type);
     copy.status.conditions = [...others, { type, status: "False", lastTransitionTime: rfc3339(clock.now()) }];

@@ -131,8 +131,8 @@ export function runApiServiceController(context: ApiServiceContext, signal: Abor
       const conditions = [{ type: "Available", ...availability, lastTransitionTime }];
       const patch = { metadata: { resourceVersion: apiService.metadata.resourceVersion }, status: { conditions } };
       // Conditions are merged by type, so other conditions are preserved.
-      const merge = "application/strategic-merge-patch+json";
-      await client.patch(apiServiceKind, { name }, merge, patch, { subresource: "status" });
+      const patchType = "application/strategic-merge-patch+json";
+      await client.patch(apiServiceKind, { name }, patchType, patch, { subresource: "status" });
     }
     if (!apiService.spec.service) return;
     return { requeueAfterMs: availability.status === "True" ? availableRecheckMs : unavailableRetryMs };

@@ -8,10 +8,10 @@ import {
 } from "../../kinds/apiextensions/custom_resource_definition.ts";
 import type { CustomResourceDefinition } from "../../kinds/apiextensions/definition_messages.ts";
 import { customKinds } from "../../kinds/custom/custom_kind.ts";
-import { editable, isStoredVersion, type Observed } from "../../kinds/kind.ts";
+import { isPrimaryVersion, mutableCopy, type Observed } from "../../kinds/kind.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 import type { ControlContext } from "../context.ts";
-import { same } from "../same.ts";
+import { jsonEqual } from "../same.ts";
 import { decideAcceptedNames } from "./custom_resource_names.ts";
 
 type Definition = Observed<CustomResourceDefinition>;
@@ -48,10 +48,10 @@ export function runCustomResourceDefinitions(
     if (definition === undefined) return;
     if (definition.metadata.deletionTimestamp !== undefined) return deleteInstances(definition);
     const { acceptedNames, conditions } = decideAcceptedNames(definition, items, builtInKinds);
-    const next = editable(definition);
+    const next = mutableCopy(definition);
     next.status.acceptedNames = acceptedNames;
     for (const condition of conditions) setCondition(next, condition, clock.now());
-    if (same(next.status, definition.status)) return;
+    if (jsonEqual(next.status, definition.status)) return;
     await client.updateStatus(customResourceDefinitionKind, next);
     for (const other of items)
       if (other.spec.group === definition.spec.group && !isConditionTrue(other, "NamesAccepted")) enqueue(other);
@@ -60,7 +60,7 @@ export function runCustomResourceDefinitions(
   const deleteInstances = async (definition: Definition): ReturnType<ControllerOptions["reconcile"]> => {
     if (!definition.metadata.finalizers?.includes(cleanupFinalizer)) return;
     // Use the storage version, which needs no conversion webhook.
-    const kind = customKinds(definition).find(isStoredVersion);
+    const kind = customKinds(definition).find(isPrimaryVersion);
     const { group, names } = definition.spec;
     const overlapsBuiltIn = builtInKinds.some((each) => each.group === group && each.plural === names.plural);
     if (kind !== undefined && !overlapsBuiltIn) {
@@ -80,7 +80,7 @@ export function runCustomResourceDefinitions(
       : kind === undefined
         ? { reason: "NeverEstablished", message: "resource was never established" }
         : { reason: "InstanceDeletionCompleted", message: "removed all instances" };
-    const finalized = editable(await setTerminating(definition, { status: "False", ...result }));
+    const finalized = mutableCopy(await setTerminating(definition, { status: "False", ...result }));
     finalized.metadata.finalizers = finalized.metadata.finalizers?.filter(
       (finalizer) => finalizer !== cleanupFinalizer,
     );
@@ -92,9 +92,11 @@ export function runCustomResourceDefinitions(
     definition: Definition,
     condition: { readonly status: string; readonly reason: string; readonly message: string },
   ): Promise<Definition> => {
-    const next = editable(definition);
+    const next = mutableCopy(definition);
     setCondition(next, { type: "Terminating", ...condition }, clock.now());
-    return same(next.status, definition.status) ? definition : client.updateStatus(customResourceDefinitionKind, next);
+    return jsonEqual(next.status, definition.status)
+      ? definition
+      : client.updateStatus(customResourceDefinitionKind, next);
   };
 
   return runController(

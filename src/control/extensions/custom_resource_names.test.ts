@@ -39,7 +39,7 @@ test("unused names are accepted, and the CRD is established", () => {
   ]);
 });
 
-test("a conflicting short name blocks a new CRD but not an established one", () => {
+test("a short name conflict keeps a new CRD from being established, but an established CRD stays established", () => {
   const boats = withAcceptedNames(definition("boats", { shortNames: ["bt"] }));
   const bots = definition("bots", { kind: "Bot", shortNames: ["bt"] });
   expect(conditionsOf(bots, [boats])).toEqual([

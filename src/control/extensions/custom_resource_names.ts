@@ -6,7 +6,7 @@ import type {
   CustomResourceDefinitionNames,
 } from "../../kinds/apiextensions/definition_messages.ts";
 import { type AnyKind, listKindOf, type Observed } from "../../kinds/kind.ts";
-import { same } from "../same.ts";
+import { jsonEqual } from "../same.ts";
 
 type Definition = Observed<CustomResourceDefinition>;
 type Names = Definition["spec"]["names"];
@@ -44,11 +44,11 @@ export function decideAcceptedNames(
   takenKindNames.delete("");
 
   let conflict: { readonly reason: string; readonly message: string } | undefined;
-  const acceptIfFree = <T>(reason: string, requested: T, before: T, inUse: readonly string[]): T => {
-    if (same(requested, before) || inUse.length === 0) return requested;
-    const texts = inUse.map((name) => `${JSON.stringify(name)} is already in use`);
+  const acceptIfFree = <T>(reason: string, requested: T, current: T, conflictingNames: readonly string[]): T => {
+    if (jsonEqual(requested, current) || conflictingNames.length === 0) return requested;
+    const texts = conflictingNames.map((name) => `${JSON.stringify(name)} is already in use`);
     conflict = { reason, message: texts.length === 1 ? texts.join("") : `[${texts.join(", ")}]` };
-    return before;
+    return current;
   };
   const conflictsIn = (used: ReadonlySet<string | undefined>, name: string | undefined) =>
     name !== undefined && used.has(name) ? [name] : [];

@@ -14,7 +14,7 @@ import {
   setCondition,
 } from "../../kinds/apiextensions/custom_resource_definition.ts";
 import type { CustomResourceDefinition } from "../../kinds/apiextensions/definition_messages.ts";
-import { type AnyKind, apiVersionOf, editable, isStoredVersion, type Observed } from "../../kinds/kind.ts";
+import { type AnyKind, apiVersionOf, isPrimaryVersion, mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 import {
@@ -25,7 +25,7 @@ import {
   storageVersionMigrationKind,
 } from "../../kinds/storagemigration/storage_version_migration.ts";
 import type { ControlContext } from "../context.ts";
-import { same } from "../same.ts";
+import { jsonEqual } from "../same.ts";
 
 type Context = ControlContext & { readonly kinds: KindRegistry };
 type Migration = Observed<StorageVersionMigration>;
@@ -194,7 +194,7 @@ async function rewrite({ client }: Context, kind: AnyKind, { namespace, name }: 
 
 function kindOf({ kinds }: Context, { spec: { resource } }: Migration): AnyKind | undefined {
   const versions = kinds.kinds.filter(({ group, plural }) => group === resource.group && plural === resource.resource);
-  return versions.find(isStoredVersion) ?? versions[0];
+  return versions.find(isPrimaryVersion) ?? versions[0];
 }
 
 const storageVersionOf = ({ spec }: Definition): string => spec.versions.find(({ storage }) => storage)?.name ?? "";
@@ -202,7 +202,7 @@ const storageVersionOf = ({ spec }: Definition): string => spec.versions.find(({
 async function findDefinition(context: Context, migration: Migration): Promise<Definition | undefined> {
   const { custom } = kindOf(context, migration) ?? {};
   if (custom === undefined || custom.builtIn !== undefined) return undefined;
-  return context.client.get(customResourceDefinitionKind, { name: custom.definition });
+  return context.client.get(customResourceDefinitionKind, { name: custom.crdName });
 }
 
 /**
@@ -215,11 +215,11 @@ async function setDefinitionMigrationState(
   state: MigrationState,
   message: string,
 ): Promise<void> {
-  const next = editable(definition);
+  const next = mutableCopy(definition);
   const status = state === "Running" ? "True" : "False";
   setCondition(next, { type: migratingCondition, status, reason: `Migration${state}`, message }, clock.now());
   if (state === "Succeeded") next.status.storedVersions = [storageVersionOf(definition)];
-  if (!same(next.status, definition.status)) await client.updateStatus(customResourceDefinitionKind, next);
+  if (!jsonEqual(next.status, definition.status)) await client.updateStatus(customResourceDefinitionKind, next);
 }
 
 async function markFailed(context: Context, migration: Migration, errorText: string): Promise<void> {
@@ -237,7 +237,7 @@ async function setMigrationState(
 ): Promise<void> {
   const current = await client.get(storageVersionMigrationKind, { name: metadata.name });
   if (current.metadata.uid !== metadata.uid || isFinished(current)) return;
-  const next = editable(current);
+  const next = mutableCopy(current);
   const [reason, message] = [reasons[state], text.slice(0, 4096)];
   const types = state === "Running" ? [state] : ["Running", state];
   const others = (next.status.conditions ?? []).filter(({ type }) => !types.includes(type));
@@ -248,5 +248,5 @@ async function setMigrationState(
   });
   next.status.conditions = [...others, ...updatedConditions];
   if (resourceVersion !== undefined) next.status.resourceVersion ||= resourceVersion;
-  if (!same(next.status, current.status)) await client.updateStatus(storageVersionMigrationKind, next);
+  if (!jsonEqual(next.status, current.status)) await client.updateStatus(storageVersionMigrationKind, next);
 }

@@ -1,5 +1,5 @@
-import { ownGatewayClass } from "../../ingress/gateway/gateway_objects.ts";
-import { ownIngressClass } from "../../ingress/ingress_classes.ts";
+import { builtInGatewayClass } from "../../ingress/gateway/gateway_objects.ts";
+import { builtInIngressClass } from "../../ingress/ingress_classes.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { gatewayClassKind } from "../../kinds/gateway/gateway_class.ts";
 import type { Observed } from "../../kinds/kind.ts";
@@ -19,7 +19,7 @@ const ignoreAlreadyExists = (error: unknown) => {
 };
 
 /** Creates the built-in IngressClass and GatewayClass. `existingClasses` lists the existing IngressClasses. */
-export async function ensureClasses(
+export async function ensureBuiltInClasses(
   { client }: Pick<ControlContext, "client">,
   existingClasses: readonly Observed<IngressClass>[],
 ): Promise<void> {
@@ -27,9 +27,9 @@ export async function ensureClasses(
   const wasCreated = (annotation: string) => metadata.annotations?.[annotation] !== undefined;
   if (wasCreated(markers.ingress) && wasCreated(markers.gateway)) return;
   if (!wasCreated(markers.ingress))
-    await client.create(ingressClassKind, ownIngressClass(existingClasses)).catch(ignoreAlreadyExists);
+    await client.create(ingressClassKind, builtInIngressClass(existingClasses)).catch(ignoreAlreadyExists);
   if (!wasCreated(markers.gateway))
-    await client.create(gatewayClassKind, structuredClone(ownGatewayClass)).catch(ignoreAlreadyExists);
+    await client.create(gatewayClassKind, structuredClone(builtInGatewayClass)).catch(ignoreAlreadyExists);
   const annotations = { [markers.ingress]: "made", [markers.gateway]: "made" };
   await client.patch(namespaceKind, kubeSystem, "application/merge-patch+json", { metadata: { annotations } });
 }

@@ -11,18 +11,18 @@ test("renewal is due after two thirds of the lifetime, or after half if the life
   expect(days).toEqual([60, 30, 3]);
 });
 
-test("renewal is postponed rather than dropping a reachable host that fails validation", () => {
+test("renewal is postponed if it would drop a reachable host whose validation is failing", () => {
   const current = { certificate: "", key: "", names: ["a", "b"], notBeforeMs: 0, notAfterMs: 90 * dayMs };
   // Returns the hosts that would be ordered on the given day of the certificate's 90-day lifetime. Renewal is due from
   // day 60. An unreachable host is one whose DNS records point elsewhere.
-  const order = (hosts: string[], failingHost: string, isUnreachable: boolean, day: number) =>
+  const orderedHosts = (hosts: string[], failingHost: string, isUnreachable: boolean, day: number) =>
     hostsToOrder(hosts, [{ host: failingHost, isUnreachable }], current, day >= 60, day * dayMs);
-  expect(order(["a", "b"], "b", false, 61)).toEqual([]);
-  expect(order(["a", "b"], "b", false, 68)).toEqual(["a"]);
-  expect(order(["a", "b"], "b", true, 61)).toEqual(["a"]);
-  expect(order(["a", "b"], "b", true, 10)).toEqual([]);
-  expect(order(["a", "b", "c"], "c", false, 10)).toEqual([]);
-  expect(order(["a", "b", "c", "d"], "c", false, 10)).toEqual(["a", "b", "d"]);
+  expect(orderedHosts(["a", "b"], "b", /* isUnreachable */ false, /* day */ 61)).toEqual([]);
+  expect(orderedHosts(["a", "b"], "b", false, 68)).toEqual(["a"]);
+  expect(orderedHosts(["a", "b"], "b", true, 61)).toEqual(["a"]);
+  expect(orderedHosts(["a", "b"], "b", true, 10)).toEqual([]);
+  expect(orderedHosts(["a", "b", "c"], "c", false, 10)).toEqual([]);
+  expect(orderedHosts(["a", "b", "c", "d"], "c", false, 10)).toEqual(["a", "b", "d"]);
 });
 
 test("the internal CA does not issue a wildcard that covers another namespace's host", () => {

@@ -2,7 +2,7 @@
 
 import { consoleHosts, isConsoleIngress } from "../../additions/wherry_api/networking/console_ingress.ts";
 import { type TlsMode, tlsAnnotation } from "../../additions/wherry_api/networking/tls_annotation.ts";
-import { certificateIn, matchesHost, type ServedCertificate } from "../../ingress/certificates.ts";
+import { matchesHost, parseTlsSecret, type ServedCertificate } from "../../ingress/certificates.ts";
 import { tlsModeOf, tlsOf, tlsRetryAnnotation } from "../../ingress/managed_tls.ts";
 import type { HostOwners } from "../../ingress/owners/host_owners.ts";
 import type { Secret } from "../../kinds/core/secret.ts";
@@ -111,7 +111,7 @@ export function secretState(
   if (secret === undefined) return { owner: "wherry", current: undefined, renewAtMs: 0 };
   if (secret.immutable === true) return { owner: "other", reason: "is immutable" };
   const { labels, annotations } = secret.metadata;
-  const found = certificateIn(secret);
+  const found = parseTlsSecret(secret);
   const current = "problem" in found ? undefined : found;
   const mode = labels?.[managedLabel];
   if (mode === undefined) {
@@ -178,16 +178,16 @@ export function hostsToOrder(
   hosts: readonly string[],
   problems: readonly HostProblem[],
   current: ServedCertificate | undefined,
-  isDue: boolean,
+  isRenewalDue: boolean,
   nowMs: number,
 ): string[] {
   const orderableHosts = hosts.filter((host) => !problems.some((problem) => problem.host === host));
-  if (!isDue && uncoveredHosts(current, orderableHosts).length === 0) return [];
+  if (!isRenewalDue && uncoveredHosts(current, orderableHosts).length === 0) return [];
   if (current === undefined) return orderableHosts;
-  const dropsWorkingHost = problems.some(
+  const dropsReachableHost = problems.some(
     ({ host, isUnreachable }) => !isUnreachable && matchesHost(current.names, host),
   );
-  return dropsWorkingHost && nowMs < partialRenewalTimeMs(current) ? [] : orderableHosts;
+  return dropsReachableHost && nowMs < partialRenewalTimeMs(current) ? [] : orderableHosts;
 }
 
 export const isIpv6 = (address: string): boolean => address.includes(":");
@@ -202,24 +202,24 @@ const isPrivate = (address: string) =>
  */
 export function dnsProblem(
   host: string,
-  found: readonly string[],
+  resolvedAddresses: readonly string[],
   nodeAddresses: readonly string[],
 ): string | undefined {
   const addressList = nodeAddresses.join(", ");
   if (host.startsWith("*."))
     return `${host} is a wildcard, which cannot be validated over HTTP: list each host, or provide your own certificate`;
-  if (found.length === 0)
+  if (resolvedAddresses.length === 0)
     return `${host} has no address in DNS yet: create an A record that points to this cluster (${addressList})`;
-  const [foundV4, nodeAddressesV4] = [
-    found.filter((entry) => !isIpv6(entry)),
+  const [resolvedV4, nodeAddressesV4] = [
+    resolvedAddresses.filter((entry) => !isIpv6(entry)),
     nodeAddresses.filter((entry) => !isIpv6(entry)),
   ];
   // Skip the check if all node addresses are private: behind NAT, the cluster does not know its public address.
   if (
-    foundV4.length === 0 ||
-    foundV4.some((entry) => nodeAddresses.includes(entry)) ||
+    resolvedV4.length === 0 ||
+    resolvedV4.some((entry) => nodeAddresses.includes(entry)) ||
     nodeAddressesV4.every(isPrivate)
   )
     return undefined;
-  return `${host} resolves to ${foundV4.join(", ")}, but this cluster is at ${addressList}: change its A record`;
+  return `${host} resolves to ${resolvedV4.join(", ")}, but this cluster is at ${addressList}: change its A record`;
 }

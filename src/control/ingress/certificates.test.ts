@@ -7,7 +7,7 @@ import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { startTestCa } from "./acme/ca.test_support.ts";
 import { certificateId } from "./acme/renewal_info.ts";
 import { CertificateCluster, certificateFor, nodeAddress, pki } from "./certificates.test_support.ts";
-import { issueInternally } from "./internal_ca.ts";
+import { issueFromInternalCa } from "./internal_ca.ts";
 import { mergeIntoSecret, secretText } from "./secret_data.ts";
 
 setDefaultTimeout(60_000);
@@ -23,7 +23,7 @@ async function setUp({ hasNode = true } = {}) {
     startTestCa(async (name, token) => (failing.has(name) ? "" : cluster.responseTo(name, challengePath + token)));
   const ca = await startCa();
   if (hasNode) await cluster.addNode();
-  cluster.startLeader({ directoryUrl: ca.directoryUrl });
+  cluster.startController({ directoryUrl: ca.directoryUrl });
   return {
     cluster,
     ca,
@@ -41,7 +41,7 @@ test.concurrent("issues a certificate for an annotated Ingress, and reissues it 
   await using fixture = await setUp();
   const { cluster, ca } = fixture;
   await cluster.addIngress("web", [host]);
-  expect(await cluster.event("web")).toBe(`web CertificateMade: for ${host}`);
+  expect(await cluster.waitForEvent("web")).toBe(`web CertificateMade: for ${host}`);
   const { pem, names } = await cluster.waitForCertificate("web");
   expect([names, cluster.secret("web")?.type]).toEqual([[host], "kubernetes.io/tls"]);
   expect(ca.calls).toEqual(["newAccount 201", `newOrder ${host}`]);
@@ -56,38 +56,42 @@ test.concurrent("renews a certificate when a third of its lifetime remains", asy
   await fixture.cluster.addSecret("web", old, managedMetadata);
   await fixture.cluster.addIngress("web", [host]);
   const { pem } = await fixture.cluster.waitForCertificate("web", old.certificatePem);
-  await fixture.cluster.until(() => fixture.cluster.servedCertificate === pem.trim());
+  await fixture.cluster.waitUntil(() => fixture.cluster.servedCertificate === pem.trim());
   expect(fixture.orders()).toEqual([host]);
 });
 
-test.concurrent("checks the DNS records once a node serves Ingresses", async () => {
+test.concurrent("postpones the DNS check until a node is serving Ingresses", async () => {
   await using fixture = await setUp({ hasNode: false });
   const { cluster, ca } = fixture;
   cluster.dns.set(host, ["203.0.113.9"]);
   await cluster.addIngress("web", [host]);
   await cluster.addIngress("inner", ["inner.home.arpa"], "internal");
-  expect(await cluster.event("inner")).toContain("trust the CA in ConfigMap kube-public/wherry-internal-authority");
+  expect(await cluster.waitForEvent("inner")).toContain(
+    "trust the CA in ConfigMap kube-public/wherry-internal-authority",
+  );
   await cluster.addNode();
-  expect(await cluster.event("web")).toBe(
+  expect(await cluster.waitForEvent("web")).toBe(
     `web CertificateWaits: ${host} resolves to 203.0.113.9, but this cluster is at ${nodeAddress}: change its A record`,
   );
   expect(ca.calls).toEqual([]);
 });
 
-test.concurrent("a host's back-off survives a leader change until the retry annotation changes", async () => {
+test.concurrent("a failed host's back-off survives a leader change, and is reset by the retry annotation", async () => {
   await using fixture = await setUp();
   const { cluster, ca, failing } = fixture;
   failing.add(host);
   await cluster.addIngress("web", [host]);
-  expect(await cluster.event("web CertificateRefused")).toMatch(/validation of shop.* failed: .*wherry.io\/tls-retry/);
+  expect(await cluster.waitForEvent("web CertificateRefused")).toMatch(
+    /validation of shop.* failed: .*wherry.io\/tls-retry/,
+  );
   await cluster.client.delete(ingressKind, { namespace: "default", name: "web" });
   await cluster.addIngress("web", [otherHost]);
   expect((await cluster.waitForCertificate("web")).names).toEqual([otherHost]);
 
   failing.clear();
-  cluster.startLeader({ directoryUrl: ca.directoryUrl });
+  cluster.startController({ directoryUrl: ca.directoryUrl });
   await cluster.addIngress("renamed", [host]);
-  await cluster.event("renamed CertificateRefused");
+  await cluster.waitForEvent("renamed CertificateRefused");
   expect(fixture.orders()).toEqual([host, otherHost]);
   const patch = { metadata: { annotations: { "wherry.io/tls-retry": "1" } } };
   await cluster.client.patch(
@@ -104,12 +108,12 @@ test.concurrent("backs off until Retry-After on a rate limit, but only briefly o
   const { cluster, ca } = fixture;
   const minutesUntilRetry = (event: string) =>
     (Date.parse(/attempt at (\S+);/.exec(event)?.[1] ?? "") - Date.now()) / 60_000;
-  ca.busyOrders = 3;
+  ca.ordersToFailWith503 = 3;
   await cluster.addIngress("busy", [otherHost]);
-  expect(minutesUntilRetry(await cluster.event("busy CertificateFailed"))).toBeLessThan(1);
+  expect(minutesUntilRetry(await cluster.waitForEvent("busy CertificateFailed"))).toBeLessThan(1);
   ca.rejectWith = { type: "rateLimited", detail: "too many certificates", retryAfter: "7200" };
   await cluster.addIngress("web", [host]);
-  const event = await cluster.event("web CertificateRefused");
+  const event = await cluster.waitForEvent("web CertificateRefused");
   expect(event).toContain("too many certificates");
   expect(minutesUntilRetry(event)).toBeWithin(119, 121);
 });
@@ -118,7 +122,7 @@ test.concurrent("a stalled order does not delay other certificates", async () =>
   await using fixture = await setUp();
   fixture.ca.stalledHosts.add(host);
   await fixture.cluster.addIngress("lost", [host]);
-  await fixture.cluster.until(() => fixture.orders().length > 0);
+  await fixture.cluster.waitUntil(() => fixture.orders().length > 0);
   await fixture.cluster.addIngress("later", [otherHost]);
   await fixture.cluster.addIngress("inner", ["inner.home.arpa"], "internal");
   await Promise.all([fixture.cluster.waitForCertificate("later"), fixture.cluster.waitForCertificate("inner")]);
@@ -136,7 +140,7 @@ test.concurrent("a failing host does not block the other hosts of the same Secre
   await cluster.addIngress("web", hosts);
   expect((await cluster.waitForCertificate("web", old.certificatePem)).names).toEqual([host]);
   expect(fixture.orders()).toEqual([`${host},${otherHost}`, host]);
-  expect(await cluster.event("web CertificateWaits")).toContain("gone.example.com has no address in DNS");
+  expect(await cluster.waitForEvent("web CertificateWaits")).toContain("gone.example.com has no address in DNS");
 });
 
 test.concurrent("takes over a user's Secret only shortly before its certificate expires", async () => {
@@ -150,8 +154,10 @@ test.concurrent("takes over a user's Secret only shortly before its certificate 
   await cluster.waitForCertificate("expiring", expiring.certificatePem);
   const previous = ["previous.crt", "previous.key"].map((key) => secretText(cluster.secret("expiring"), key));
   expect(previous).toEqual([expiring.certificatePem, expiring.privateKeyPem]);
-  expect(await cluster.event("fresh")).toContain("CertificateKept: Secret fresh-tls was not issued by Wherry");
-  expect(await cluster.event("shared")).toContain("is also valid for *.example.com, so Wherry does not renew it");
+  expect(await cluster.waitForEvent("fresh")).toContain("CertificateKept: Secret fresh-tls was not issued by Wherry");
+  expect(await cluster.waitForEvent("shared")).toContain(
+    "is also valid for *.example.com, so Wherry does not renew it",
+  );
   expect(fixture.orders()).toEqual([host]);
 });
 
@@ -160,7 +166,7 @@ test.concurrent("certificates are reissued when the CA changes", async () => {
   await using production = await fixture.startCa();
   await fixture.cluster.addIngress("web", [host]);
   const staging = await fixture.cluster.waitForCertificate("web");
-  fixture.cluster.startLeader({ directoryUrl: production.directoryUrl });
+  fixture.cluster.startController({ directoryUrl: production.directoryUrl });
   const { pem } = await fixture.cluster.waitForCertificate("web", staging.pem);
   expect(await pki.isIssuedBy(pem, production.caPem)).toBe(true);
 });
@@ -175,7 +181,7 @@ test.concurrent("reissues a certificate from an older Wherry release only if the
   await cluster.addIngress("known", [host]);
   await cluster.addIngress("unknown", [otherHost]);
   await cluster.waitForCertificate("unknown", unknown.certificatePem);
-  await cluster.until(
+  await cluster.waitUntil(
     () => cluster.secret("known")?.metadata.annotations?.["wherry.io/acme-directory"] === ca.directoryUrl,
   );
   expect(fixture.orders()).toEqual([otherHost]);
@@ -208,39 +214,39 @@ test.concurrent("orders a certificate unless the host's AAAA record points to an
   cluster.dns.set("silent.example.com", [nodeAddress, "2001:db8::3"]);
   for (const name of ["only", "wrong", "silent"]) await cluster.addIngress(name, [`${name}.example.com`]);
   await Promise.all([cluster.waitForCertificate("only"), cluster.waitForCertificate("silent")]);
-  expect(await cluster.event("wrong")).toContain(
+  expect(await cluster.waitForEvent("wrong")).toContain(
     "the AAAA record of wrong.example.com (2001:db8::2) points to another server",
   );
-  expect(await cluster.event("silent CertificateCheckAAAA")).toContain("(2001:db8::3) is not reachable");
+  expect(await cluster.waitForEvent("silent CertificateCheckAAAA")).toContain("(2001:db8::3) is not reachable");
   expect(fixture.orders().sort()).toEqual(["only.example.com", "silent.example.com"]);
 });
 
 test.concurrent("publishes the new internal CA after its Secret is re-created", async () => {
   using cluster = new CertificateCluster();
   const { client } = cluster;
-  await issueInternally(client, pki, [host]);
+  await issueFromInternalCa(client, pki, [host]);
   await client.delete(secretKind, { namespace: "kube-system", name: "wherry-internal-authority" });
-  const { certificatePem } = await issueInternally(client, pki, [host]);
+  const { certificatePem } = await issueFromInternalCa(client, pki, [host]);
   expect(certificatePem).toEndWith((await client.get(configMapKind, internalCaConfigMap)).data?.["ca.crt"] ?? "no CA");
 });
 
 test.concurrent("keeps a published bundle that contains the internal CA", async () => {
   using cluster = new CertificateCluster();
   const { client } = cluster;
-  await issueInternally(client, pki, [host]);
+  await issueFromInternalCa(client, pki, [host]);
   const published = await client.get(configMapKind, internalCaConfigMap);
   const data = { "ca.crt": (await pki.createCa("Earlier", 1)).certificatePem + published.data?.["ca.crt"] };
   await client.patch(configMapKind, internalCaConfigMap, "application/merge-patch+json", { data });
-  await issueInternally(client, pki, [host]);
+  await issueFromInternalCa(client, pki, [host]);
   expect((await client.get(configMapKind, internalCaConfigMap)).data).toEqual(data);
 });
 
 test.concurrent("does not publish an internal CA that cannot issue certificates", async () => {
   using cluster = new CertificateCluster();
   const { client } = cluster;
-  await issueInternally(client, pki, [host]);
+  await issueFromInternalCa(client, pki, [host]);
   const { data } = await client.get(configMapKind, internalCaConfigMap);
   await mergeIntoSecret(client, { namespace: "kube-system", name: "wherry-internal-authority" }, { "tls.crt": "typo" });
-  await expect(issueInternally(client, pki, [host])).rejects.toThrow();
+  await expect(issueFromInternalCa(client, pki, [host])).rejects.toThrow();
   expect((await client.get(configMapKind, internalCaConfigMap)).data).toEqual(data);
 });

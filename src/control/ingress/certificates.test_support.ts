@@ -7,7 +7,7 @@ import { realClock } from "../../env/real/clock.ts";
 import { realHttpClient } from "../../env/real/http/client.ts";
 import { realPki } from "../../env/real/pki/pki.ts";
 import { realRandom } from "../../env/real/random.ts";
-import { certificateIn } from "../../ingress/certificates.ts";
+import { parseTlsSecret } from "../../ingress/certificates.ts";
 import { routeFor } from "../../ingress/objects.test_support.ts";
 import { ObservedRoutes } from "../../ingress/observed_routes.ts";
 import { eventKind } from "../../kinds/core/event.ts";
@@ -56,7 +56,7 @@ export class CertificateCluster implements Disposable {
   );
   readonly #http: HttpClient = {
     fetch: async (url, init) => {
-      if (init?.isOutside) return realHttpClient.fetch(url, init);
+      if (init?.isExternal) return realHttpClient.fetch(url, init);
       const { hostname, pathname } = new URL(url);
       const server = hostname === nodeAddress ? "node" : this.otherServers.get(hostname);
       if (server === undefined) throw new Error("unreachable");
@@ -91,7 +91,7 @@ export class CertificateCluster implements Disposable {
   }
 
   /** Starts the certificate controller as a newly elected leader would, and stops the previous instance. */
-  startLeader(settings: Pick<CertificateOptions, "directoryUrl"> & Partial<CertificateOptions>): void {
+  startController(settings: Pick<CertificateOptions, "directoryUrl"> & Partial<CertificateOptions>): void {
     this.#stopLeader.abort();
     this.#stopLeader = new AbortController();
     const certificates: CertificateOptions = {
@@ -133,9 +133,9 @@ export class CertificateCluster implements Disposable {
     name: string,
     previous?: string,
   ): Promise<{ readonly pem: string; readonly names: readonly string[] }> {
-    return this.until(() => {
+    return this.waitUntil(() => {
       const secret = this.secret(name);
-      const [pem, found] = [secretText(secret, "tls.crt"), secret && certificateIn(secret)];
+      const [pem, found] = [secretText(secret, "tls.crt"), secret && parseTlsSecret(secret)];
       return pem && pem !== previous && found && "names" in found ? { pem, names: found.names } : undefined;
     });
   }
@@ -146,11 +146,11 @@ export class CertificateCluster implements Disposable {
   }
 
   /** Waits for an event that starts with `prefix`, such as "web CertificateMade". */
-  event(prefix: string): Promise<string> {
-    return this.until(() => this.events.find((event) => event.startsWith(prefix)));
+  waitForEvent(prefix: string): Promise<string> {
+    return this.waitUntil(() => this.events.find((event) => event.startsWith(prefix)));
   }
 
-  async until<T>(find: () => T | undefined | false): Promise<T> {
+  async waitUntil<T>(find: () => T | undefined | false): Promise<T> {
     const deadlineMs = realClock.monotonicMs() + 50_000;
     for (;;) {
       const found = find();

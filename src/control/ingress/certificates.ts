@@ -4,20 +4,20 @@ import { internalCaConfigMap, type TlsMode } from "../../additions/wherry_api/ne
 import { type ControllerOptions, runController } from "../../client/controller.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
 import { createServingCheck } from "../../ingress/ingress_classes.ts";
-import { NamedSecrets } from "../../ingress/named_secrets.ts";
-import { oversizedIngresses } from "../../ingress/owners/namespace_limits.ts";
+import { OnDemandSecretWatcher } from "../../ingress/named_secrets.ts";
+import { ingressesOverRouteLimit } from "../../ingress/owners/namespace_limits.ts";
 import { ObservedHosts } from "../../ingress/owners/observed_hosts.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { ingressClassKind } from "../../kinds/networking/ingress_class.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
-import { same } from "../same.ts";
+import { jsonEqual } from "../same.ts";
 import { AcmeIssuer, type AcmeOptions } from "./acme/acme_issuer.ts";
 import { challengeNodes } from "./acme/http_challenges.ts";
 import { CertificateEvents, eventRepeatMs } from "./certificate_events.ts";
 import { type CertificateSpec, certificateSpecs, secretState, uncoveredHosts } from "./certificate_plan.ts";
 import { storeCertificate } from "./certificate_secrets.ts";
-import { issueInternally } from "./internal_ca.ts";
+import { issueFromInternalCa } from "./internal_ca.ts";
 import { readSecret } from "./secret_data.ts";
 
 export type CertificateOptions = AcmeOptions;
@@ -45,12 +45,12 @@ export async function runCertificates(
   const enqueueAll = () => {
     // Wait for the caches to sync. Until then, a hostname that belongs to another namespace could look unclaimed.
     if (!isSynced) return;
-    const servingOf = createServingCheck(classes.list());
-    const servedList = ingresses.list().filter((ingress) => servingOf(ingress) !== undefined);
-    const oversized = oversizedIngresses(servedList);
+    const servingModeOf = createServingCheck(classes.list());
+    const servedIngresses = ingresses.list().filter((ingress) => servingModeOf(ingress) !== undefined);
+    const oversized = ingressesOverRouteLimit(servedIngresses);
     specs = certificateSpecs(
-      servedList.filter((ingress) => !oversized.has(ingress)),
-      hosts.owners(),
+      servedIngresses.filter((ingress) => !oversized.has(ingress)),
+      hostOwnership.owners(),
     );
     for (const [key, { mode, namespace, secretName }] of specs) {
       // Calling `get` starts a watch on the Secret, so that a new certificate is issued as soon as it is deleted.
@@ -59,15 +59,15 @@ export async function runCertificates(
     }
     secrets.unwatchUnused();
   };
-  const secrets = new NamedSecrets(context, enqueueAll, signal);
-  const hosts = new ObservedHosts(informers, enqueueAll);
-  const hostsSynced = hosts.synced.then(() => {
+  const secrets = new OnDemandSecretWatcher(context, enqueueAll, signal);
+  const hostOwnership = new ObservedHosts(informers, enqueueAll);
+  const hostsSynced = hostOwnership.synced.then(() => {
     isSynced = true;
     enqueueAll();
   });
   nodes.on({
     add: enqueueAll,
-    update: (node, old) => !same(challengeNodes([node]), challengeNodes([old])) && enqueueAll(),
+    update: (node, old) => !jsonEqual(challengeNodes([node]), challengeNodes([old])) && enqueueAll(),
     delete: enqueueAll,
   });
 
@@ -81,19 +81,19 @@ export async function runCertificates(
       return eventRepeatMs;
     }
     const untilRenewalMs = state.renewAtMs - clock.now();
-    const isCurrent = untilRenewalMs > 0 && uncoveredHosts(state.current, spec.hosts).length === 0;
-    if (state.owner === "user" && isCurrent) {
+    const isUpToDate = untilRenewalMs > 0 && uncoveredHosts(state.current, spec.hosts).length === 0;
+    if (state.owner === "user" && isUpToDate) {
       const date = new Date(state.renewAtMs).toISOString().slice(0, 10);
       const message = `Secret ${spec.secretName} was not issued by Wherry. Its certificate is served until Wherry replaces it on ${date}. Delete the Secret to replace it now`;
       events.reportState(spec, "Normal", "CertificateKept", message);
       return Math.min(untilRenewalMs, eventRepeatMs);
     }
     if (spec.mode === "auto") return acme.sync(spec, secret, state);
-    if (isCurrent) return untilRenewalMs;
+    if (isUpToDate) return untilRenewalMs;
     await storeCertificate(
       client,
       spec,
-      await issueInternally(client, acmeOptions.pki, spec.hosts),
+      await issueFromInternalCa(client, acmeOptions.pki, spec.hosts),
       acmeOptions.directoryUrl,
     );
     const { namespace, name } = internalCaConfigMap;

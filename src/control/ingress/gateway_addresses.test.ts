@@ -58,13 +58,13 @@ test("deletes the leftover Services of Wherry's Gateways if the address pool has
     const { client, clock, informers } = cluster;
     await client.create(namespaceKind, { metadata: { name: "kube-system" } });
     const services = informers.of(serviceKind);
-    const gatewayOf = (name: string, gatewayClassName = "wherry") =>
+    const createGateway = (name: string, gatewayClassName = "wherry") =>
       client.create(gatewayKind, {
         metadata: { namespace: "default", name },
         spec: { gatewayClassName, listeners: [{ name: "http", port: 80, protocol: "HTTP" }] },
       });
-    const [wherryGateway, foreignGateway] = [await gatewayOf("own"), await gatewayOf("foreign", "other")];
-    const userServiceName = gatewayServiceName(await gatewayOf("unowned"));
+    const [wherryGateway, foreignGateway] = [await createGateway("own"), await createGateway("foreign", "other")];
+    const userServiceName = gatewayServiceName(await createGateway("unowned"));
     for (const metadata of [
       { name: gatewayServiceName(wherryGateway), ownerReferences: [controllerReference(wherryGateway)] },
       { name: gatewayServiceName(foreignGateway), ownerReferences: [controllerReference(foreignGateway)] },

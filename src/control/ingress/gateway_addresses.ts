@@ -1,4 +1,4 @@
-import { portName } from "../../additions/wherry_api/networking/held_ports.ts";
+import { formatPort } from "../../additions/wherry_api/networking/held_ports.ts";
 import type { Client } from "../../client/client.ts";
 import type { GatewayPort } from "../../ingress/gateway/gateway_objects.ts";
 import { gatewayServiceName, portServiceName } from "../../ingress/gateway/gateway_service.ts";
@@ -8,10 +8,10 @@ import { allAddressesAnnotation } from "../../kinds/core/service/annotations.ts"
 import { type Service, serviceKind } from "../../kinds/core/service.ts";
 import { type EndpointSlice, endpointSliceKind } from "../../kinds/discovery/endpoint_slice.ts";
 import type { Gateway } from "../../kinds/gateway/gateway.ts";
-import { editable, type Kind, type KubeObject, type Observed } from "../../kinds/kind.ts";
+import { type Kind, type KubeObject, mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { isAlreadyExists, isNotFound } from "../../kinds/meta/status_error.ts";
 import { controllerReference } from "../ownership.ts";
-import { same } from "../same.ts";
+import { jsonEqual } from "../same.ts";
 
 /** MetalLB's annotation for requesting an address, which the load balancer pool also honours. */
 const requestedAddressAnnotation = "metallb.io/loadBalancerIPs";
@@ -104,7 +104,7 @@ function gatewaySlice(
   nodes: readonly Observed<Node>[],
 ): EndpointSlice {
   const proxyPortNames = new Set(
-    ports.flatMap(({ port, nodePort }) => (nodePort === undefined ? [] : portName({ port }))),
+    ports.flatMap(({ port, proxyPort }) => (proxyPort === undefined ? [] : formatPort({ port }))),
   );
   const { namespace, name } = service.metadata;
   const endpoints = nodes.flatMap(({ metadata, status }) => {
@@ -124,7 +124,7 @@ function gatewaySlice(
     addressType: "IPv4",
     endpoints: endpoints.sort((a, b) => (a.nodeName < b.nodeName ? -1 : 1)),
     ports: (service.spec.ports ?? [])
-      .filter((entry) => proxyPortNames.has(portName(entry)))
+      .filter((entry) => proxyPortNames.has(formatPort(entry)))
       .map((entry) => ({
         ...(entry.name ? { name: entry.name } : {}),
         protocol: "TCP",
@@ -142,7 +142,7 @@ export async function reconcileGatewayService(
   const service = await ensureService(client, gatewayService(report));
   const slice = gatewaySlice(service, report.ports, nodes);
   await ensureObject(client, endpointSliceKind, slice, (existing) =>
-    same([existing.endpoints, existing.ports ?? []], [slice.endpoints, slice.ports])
+    jsonEqual([existing.endpoints, existing.ports ?? []], [slice.endpoints, slice.ports])
       ? undefined
       : { ...existing, endpoints: slice.endpoints, ports: slice.ports },
   );
@@ -175,7 +175,7 @@ export function unusedPortServices(
  * these Services must be deleted, or they would be assigned the nodes' addresses. That would expose private Gateways,
  * and let one Gateway monopolize a shared port.
  */
-export function poolServices(
+export function addressPoolServices(
   services: readonly Observed<Service>[],
   gateways: readonly GatewayReport[],
 ): Observed<Service>[] {
@@ -203,9 +203,9 @@ function ensureService(client: Client, desired: Service): Promise<Observed<Servi
     };
     // Existing ports keep their node ports.
     const ports = desired.spec?.ports?.map(
-      (entry) => existing.spec.ports?.find((old) => portName(old) === portName(entry)) ?? entry,
+      (entry) => existing.spec.ports?.find((old) => formatPort(old) === formatPort(entry)) ?? entry,
     );
-    if (same([metadata, ports], [{ labels, annotations }, existing.spec.ports])) return undefined;
+    if (jsonEqual([metadata, ports], [{ labels, annotations }, existing.spec.ports])) return undefined;
     return { ...existing, metadata: { ...existing.metadata, ...metadata }, spec: { ...existing.spec, ports } };
   });
 }
@@ -226,7 +226,7 @@ async function ensureObject<T extends KubeObject>(
     if (existing !== undefined) {
       const next = applyChanges(existing);
       // Safe cast: `applyChanges` returns a modified copy of the same object.
-      return next === undefined ? existing : client.update(kind, editable(next) as NoInfer<T>);
+      return next === undefined ? existing : client.update(kind, mutableCopy(next) as NoInfer<T>);
     }
     try {
       return await client.create(kind, desired as NoInfer<T>);

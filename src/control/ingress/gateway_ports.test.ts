@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { apiService } from "../../additions/wherry_api/networking/held_ports.ts";
-import { reportAnnotations } from "../../additions/wherry_api/node/host_report.ts";
+import { kubernetesService } from "../../additions/wherry_api/networking/held_ports.ts";
+import { hostReportAnnotations } from "../../additions/wherry_api/node/host_report.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
@@ -21,12 +21,12 @@ test("a listener is Programmed only if its port is not already in use", () =>
     const { client, clock, informers } = cluster;
     const [gateways, services] = [informers.of(gatewayKind), informers.of(serviceKind)];
     await client.create(namespaceKind, { metadata: { name: "kube-system" } });
-    await client.create(serviceKind, { metadata: { ...apiService }, spec: { ports: [{ port: 443 }] } });
+    await client.create(serviceKind, { metadata: { ...kubernetesService }, spec: { ports: [{ port: 443 }] } });
     const message = "port 8080 is in use by nginx (process 812)";
     await client.create(nodeKind, {
       metadata: {
         name: "a",
-        annotations: reportAnnotations({ ports: ["22/TCP", "53/UDP", "8080/TCP"], networks: [] }),
+        annotations: hostReportAnnotations({ ports: ["22/TCP", "53/UDP", "8080/TCP"], networks: [] }),
       },
       status: {
         addresses: [{ type: "InternalIP", address: "192.0.2.1" }],

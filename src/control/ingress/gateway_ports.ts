@@ -5,23 +5,23 @@
  */
 
 import {
-  frontendName,
+  formatPort,
+  heldPortEntry,
   heldPortsOf,
-  isApiService,
-  isHeldForHttp,
-  portName,
+  isKubernetesService,
+  isReservedForHttp,
   publishedPortsOf,
 } from "../../additions/wherry_api/networking/held_ports.ts";
 import type { GatewayPort, PortProblem } from "../../ingress/gateway/gateway_objects.ts";
 import { gatewayServiceName, portServiceName } from "../../ingress/gateway/gateway_service.ts";
 import type { GatewayReport } from "../../ingress/gateway/reports.ts";
-import { ingressReady, unavailablePorts } from "../../ingress/node_condition.ts";
+import { ingressReadyCondition, unavailablePorts } from "../../ingress/node_condition.ts";
 import type { Node } from "../../kinds/core/node.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
 import { hostPortsOf } from "../services/load_balancer_plan.ts";
-import { addressesOf, nodePortsOf } from "../services/port_owners.ts";
+import { loadBalancerIpsOf, nodePortsOf } from "../services/port_owners.ts";
 import { servingAddresses } from "./serving_nodes.ts";
 
 export interface GatewayPortsView {
@@ -29,7 +29,7 @@ export interface GatewayPortsView {
   readonly services: readonly Observed<Service>[];
   readonly nodes: readonly Observed<Node>[];
   /** The pods that have host ports. */
-  readonly hostPods: readonly ObservedPod[];
+  readonly hostPortPods: readonly ObservedPod[];
   /** Why a Gateway's Service could not be written, by "NAMESPACE/NAME". */
   readonly serviceErrors: ReadonlyMap<string, string>;
 }
@@ -42,10 +42,10 @@ const pendingProblem = (message: string): PortProblem => ({ state: "pending", me
  * directly.
  */
 export function serviceKeyOf(
-  { gateway, port, transport, nodePort }: GatewayPort,
+  { gateway, port, transport, proxyPort }: GatewayPort,
   hasAddressPool: boolean,
 ): string | undefined {
-  if (!hasAddressPool && nodePort !== undefined) return undefined;
+  if (!hasAddressPool && proxyPort !== undefined) return undefined;
   return `${gateway.metadata.namespace}/${hasAddressPool ? gatewayServiceName(gateway) : portServiceName(gateway, port, transport)}`;
 }
 
@@ -74,17 +74,17 @@ export class GatewayPorts {
     );
     this.#proxyNodes = view.nodes.filter(
       ({ status: { conditions = [] } }) =>
-        conditions.some(({ type }) => type === ingressReady) &&
+        conditions.some(({ type }) => type === ingressReadyCondition) &&
         conditions.some(({ type, status }) => type === "Ready" && status === "True"),
     );
-    this.#reservedPorts = heldPortsOf(view.services.find(isApiService));
+    this.#reservedPorts = heldPortsOf(view.services.find(isKubernetesService));
   }
 
   /** Returns the reason why clients cannot reach the port as configured, or undefined if they can. */
   problem(port: GatewayPort): PortProblem | undefined {
     if (this.#view.hasAddressPool || !needsAddressPool(port)) return this.#portProblem(port);
     const cause = "without --load-balancer-pool, spec.addresses cannot restrict a port to some of the nodes' addresses";
-    if (port.nodePort === undefined)
+    if (port.proxyPort === undefined)
       return unavailableProblem(`${cause}: remove spec.addresses to open the port on all`);
     // Earlier Wherry releases served HTTP listeners despite spec.addresses, so keep serving them and only report the
     // problem.
@@ -92,16 +92,16 @@ export class GatewayPorts {
   }
 
   #portProblem(port: GatewayPort): PortProblem | undefined {
-    const { nodePort } = port;
+    const { proxyPort } = port;
     const serviceProblem = this.#serviceProblem(port);
     if (serviceProblem !== undefined) return serviceProblem;
     if (this.#proxyNodes.length === 0) return pendingProblem("no ready node runs the ingress proxy");
-    if (nodePort === undefined) return this.#view.hasAddressPool ? undefined : this.#coverageProblem(port);
-    const portUser = this.#describePortUser(port, portName({ port: nodePort }));
-    if (portUser !== undefined)
-      return unavailableProblem(`port ${nodePort} of the nodes is taken by ${portUser}: choose another port`);
+    if (proxyPort === undefined) return this.#view.hasAddressPool ? undefined : this.#coverageProblem(port);
+    const conflictingOwner = this.#describeConflictingOwner(port, formatPort({ port: proxyPort }));
+    if (conflictingOwner !== undefined)
+      return unavailableProblem(`port ${proxyPort} of the nodes is taken by ${conflictingOwner}: choose another port`);
     const problems = this.#proxyNodes.flatMap((node) => {
-      const problem = unavailablePorts(node).get(nodePort) ?? this.#hostPortProblem(node, nodePort);
+      const problem = unavailablePorts(node).get(proxyPort) ?? this.#hostPortProblem(node, proxyPort);
       return problem === undefined ? [] : `on node ${node.metadata.name} ${problem}`;
     });
     if (problems.length === 0) return undefined;
@@ -115,9 +115,9 @@ export class GatewayPorts {
   addresses({ gateway, ports }: GatewayReport): string[] {
     if (this.#view.hasAddressPool) {
       const service = this.#services.get(`${gateway.metadata.namespace}/${gatewayServiceName(gateway)}`);
-      return service === undefined ? [] : addressesOf(service);
+      return service === undefined ? [] : loadBalancerIpsOf(service);
     }
-    const forwardedPorts = ports.filter(({ nodePort }) => nodePort === undefined);
+    const forwardedPorts = ports.filter(({ proxyPort }) => proxyPort === undefined);
     const proxyAddresses =
       forwardedPorts.length > 0 && forwardedPorts.length === ports.length ? [] : servingAddresses(this.#view.nodes);
     return [
@@ -129,8 +129,9 @@ export class GatewayPorts {
     const key = serviceKeyOf(port, this.#view.hasAddressPool);
     if (key === undefined) return undefined;
     const service = this.#services.get(key);
-    const name = portName({ port: port.port, protocol: port.transport });
-    if (service !== undefined && publishedPortsOf(service).some((entry) => portName(entry) === name)) return undefined;
+    const name = formatPort({ port: port.port, protocol: port.transport });
+    if (service !== undefined && publishedPortsOf(service).some((entry) => formatPort(entry) === name))
+      return undefined;
     const error = this.#view.serviceErrors.get(key);
     if (error !== undefined) return pendingProblem(`cannot write the Service ${key}: ${error}`);
     const condition = service?.status.conditions?.find(
@@ -142,11 +143,13 @@ export class GatewayPorts {
 
   /** The Service's addresses, except those of nodes that do not serve Gateways. */
   #forwardingAddresses(port: GatewayPort): string[] {
-    const service = this.#services.get(serviceKeyOf(port, false));
+    const service = this.#services.get(serviceKeyOf(port, /* hasAddressPool */ false));
     const excludedAddresses = this.#view.nodes
       .filter((node) => !this.#proxyNodes.includes(node))
       .flatMap(nodeAddresses);
-    return service === undefined ? [] : addressesOf(service).filter((address) => !excludedAddresses.includes(address));
+    return service === undefined
+      ? []
+      : loadBalancerIpsOf(service).filter((address) => !excludedAddresses.includes(address));
   }
 
   /** Returns a problem if a forwarded TCP or UDP port is not open on every node that serves Gateways. */
@@ -161,30 +164,33 @@ export class GatewayPorts {
    * Checks whether the Wherry server or another Service has claimed the port, so that its traffic would not reach the
    * ingress proxy. Returns a description of that owner, or undefined.
    */
-  #describePortUser({ gateway }: GatewayPort, port: string): string | undefined {
+  #describeConflictingOwner({ gateway }: GatewayPort, port: string): string | undefined {
     // A reservation of port 80 or 443 is not reported here. If the API server uses one of these ports, worker nodes can
     // still serve it, and control plane nodes report the conflict themselves.
     if (this.#reservedPorts?.has(port) && port !== "443/TCP" && port !== "80/TCP") return "the Wherry server";
-    const entries = [port, ...this.#proxyNodes.flatMap(nodeAddresses).map((address) => frontendName(address, port))];
-    const portUser = this.#view.services.find((service) => {
+    const entries = [port, ...this.#proxyNodes.flatMap(nodeAddresses).map((address) => heldPortEntry(address, port))];
+    const conflictingService = this.#view.services.find((service) => {
       const { namespace, name } = service.metadata;
-      if (isApiService(service) || (namespace === gateway.metadata.namespace && name === gatewayServiceName(gateway)))
+      if (
+        isKubernetesService(service) ||
+        (namespace === gateway.metadata.namespace && name === gatewayServiceName(gateway))
+      )
         return false;
       const heldPorts = heldPortsOf(service);
       if (entries.some((entry) => heldPorts?.has(entry))) return true;
-      return nodePortsOf(service).includes(port) && !isHeldForHttp(this.#reservedPorts, port, namespace);
+      return nodePortsOf(service).includes(port) && !isReservedForHttp(this.#reservedPorts, port, namespace);
     });
-    return portUser && `a Service in namespace "${portUser.metadata.namespace}"`;
+    return conflictingService && `a Service in namespace "${conflictingService.metadata.namespace}"`;
   }
 
   #hostPortProblem(node: Observed<Node>, port: number): string | undefined {
-    const name = portName({ port });
-    const pod = this.#view.hostPods.find(
+    const name = formatPort({ port });
+    const pod = this.#view.hostPortPods.find(
       (entry) =>
         entry.spec.nodeName === node.metadata.name &&
         !isPodTerminal(entry) &&
         hostPortsOf(entry).includes(name) &&
-        !isHeldForHttp(this.#reservedPorts, name, entry.metadata.namespace),
+        !isReservedForHttp(this.#reservedPorts, name, entry.metadata.namespace),
     );
     return pod && `port ${port} is a host port of a pod in namespace "${pod.metadata.namespace}"`;
   }

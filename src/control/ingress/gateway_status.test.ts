@@ -8,7 +8,7 @@ import { simulate } from "../../sim/simulation.ts";
 import { testCluster } from "../cluster.test_support.ts";
 import { runIngressController } from "./ingress_controller.ts";
 
-const merge = "application/merge-patch+json";
+const mergePatch = "application/merge-patch+json";
 
 test("writes Gateway and route statuses without removing other controllers' entries", () =>
   simulate(1, async (sim) => {
@@ -30,17 +30,17 @@ test("writes Gateway and route statuses without removing other controllers' entr
     await client.patch(
       httpRouteKind,
       objectRef,
-      merge,
+      mergePatch,
       { status: { parents: [foreignEntry] } },
       { subresource: "status" },
     );
 
-    const gateway = async () => (await client.get(gatewayKind, objectRef)).status;
-    const route = async () => (await client.get(httpRouteKind, objectRef)).status;
+    const getGatewayStatus = async () => (await client.get(gatewayKind, objectRef)).status;
+    const getRouteStatus = async () => (await client.get(httpRouteKind, objectRef)).status;
     await clock.advance(2000);
     const summarize = (found: readonly { type: string; status: string }[] = []) =>
       found.map((condition) => `${condition.type} ${condition.status}`);
-    const before = await clock.complete(gateway(), 100);
+    const before = await clock.complete(getGatewayStatus(), 100);
     expect(summarize(before?.conditions)).toEqual(["Accepted True", "Programmed False", "ResolvedRefs True"]);
     expect(before?.listeners?.map(({ attachedRoutes }) => attachedRoutes)).toEqual([1]);
     await client.create(nodeKind, {
@@ -51,10 +51,10 @@ test("writes Gateway and route statuses without removing other controllers' entr
       },
     });
     await clock.advance(2000);
-    const after = await clock.complete(gateway(), 100);
+    const after = await clock.complete(getGatewayStatus(), 100);
     expect(summarize(after?.conditions)).toEqual(["Accepted True", "Programmed True", "ResolvedRefs True"]);
     expect(after?.addresses).toEqual([{ type: "IPAddress", value: "192.0.2.1" }]);
-    const parents = (await clock.complete(route(), 100))?.parents ?? [];
+    const parents = (await clock.complete(getRouteStatus(), 100))?.parents ?? [];
     expect(parents.map(({ controllerName }) => controllerName)).toEqual([
       "other.example/controller",
       "wherry.io/gateway-controller",
@@ -62,5 +62,5 @@ test("writes Gateway and route statuses without removing other controllers' entr
 
     await client.delete(gatewayKind, objectRef);
     await clock.advance(2000);
-    expect((await clock.complete(route(), 100))?.parents).toHaveLength(1);
+    expect((await clock.complete(getRouteStatus(), 100))?.parents).toHaveLength(1);
   }));

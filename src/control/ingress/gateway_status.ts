@@ -4,18 +4,18 @@ import {
   falseCondition,
   type GatewayCondition,
   trueCondition,
-  withRemark,
+  withAppendedMessage,
 } from "../../ingress/gateway/gateway_objects.ts";
 import type { RouteReport } from "../../ingress/gateway/placement.ts";
 import {
   type GatewayReport,
+  hasTrueCondition,
   insecureValidationType,
-  isTrue,
   type ListenerReport,
 } from "../../ingress/gateway/reports.ts";
 import type { BackendTLSPolicy } from "../../kinds/gateway/backend_tls_policy.ts";
 import type { Gateway, GatewayListenerStatus } from "../../kinds/gateway/gateway.ts";
-import { type GatewayClass, gatewayController } from "../../kinds/gateway/gateway_class.ts";
+import { type GatewayClass, gatewayControllerName } from "../../kinds/gateway/gateway_class.ts";
 import { type Condition, gatewayGroup } from "../../kinds/gateway/gateway_kind.ts";
 import type { ListenerSet } from "../../kinds/gateway/listener_set.ts";
 import type { ParentRef, Route } from "../../kinds/gateway/route.ts";
@@ -103,7 +103,9 @@ export function classStatus(
   nowMs: number,
 ): DeepReadonly<GatewayClass["status"]> {
   const remark = spec.parametersRef && "parametersRef is not supported and has no effect";
-  const desired = [withRemark(trueCondition("Accepted", "Accepted", "Wherry serves Gateways of this class"), remark)];
+  const desired = [
+    withAppendedMessage(trueCondition("Accepted", "Accepted", "Wherry serves Gateways of this class"), remark),
+  ];
   return {
     ...status,
     conditions: conditionsOf(desired, status?.conditions ?? [], metadata.generation ?? 0, nowMs),
@@ -138,7 +140,7 @@ function listenerStatuses(
 }
 
 export function gatewayStatus(
-  { gateway, conditions: desired, listeners, sets }: GatewayReport,
+  { gateway, conditions: desired, listeners, listenerSets }: GatewayReport,
   addresses: readonly string[],
   nowMs: number,
 ): DeepReadonly<Gateway["status"]> {
@@ -149,7 +151,7 @@ export function gatewayStatus(
     entry.type === "Programmed" && entry.reason !== "Invalid" ? (problem ?? entry) : entry,
   );
   const stillApplies = ({ type }: DeepReadonly<Condition>) =>
-    type !== insecureValidationType || isTrue({ conditions: desired }, type);
+    type !== insecureValidationType || hasTrueCondition({ conditions: desired }, type);
   return {
     ...status,
     // The CRD allows at most 16 addresses.
@@ -158,17 +160,17 @@ export function gatewayStatus(
     listeners: listenerStatuses(listeners, status?.listeners, generation, nowMs),
     // Omit attachedListenerSets if the Gateway does not use ListenerSets. An older CRD would prune the field, and the
     // status would then be rewritten forever.
-    ...((sets.length > 0 || gateway.spec.allowedListeners || status?.attachedListenerSets) && {
-      attachedListenerSets: sets.filter((set) => isTrue(set, "Accepted")).length,
+    ...((listenerSets.length > 0 || gateway.spec.allowedListeners || status?.attachedListenerSets) && {
+      attachedListenerSets: listenerSets.filter((set) => hasTrueCondition(set, "Accepted")).length,
     }),
   };
 }
 
 export function listenerSetStatus(
-  { set, conditions: desired, listeners }: GatewayReport["sets"][number],
+  { listenerSet, conditions: desired, listeners }: GatewayReport["listenerSets"][number],
   nowMs: number,
 ): DeepReadonly<ListenerSet["status"]> {
-  const { metadata, status } = set;
+  const { metadata, status } = listenerSet;
   const generation = metadata.generation ?? 0;
   return {
     ...status,
@@ -177,7 +179,8 @@ export function listenerSetStatus(
   };
 }
 
-const isWherryEntry = ({ controllerName }: { readonly controllerName: string }) => controllerName === gatewayController;
+const isWherryEntry = ({ controllerName }: { readonly controllerName: string }) =>
+  controllerName === gatewayControllerName;
 
 /** Returns the route's new status, or undefined if Wherry has no entries to add or remove. */
 export function routeStatus(
@@ -190,7 +193,7 @@ export function routeStatus(
     const key = keyOf(parentRef);
     const old = existing.find((entry) => isWherryEntry(entry) && keyOf(entry.parentRef) === key);
     const conditions = conditionsOf(desired, old?.conditions ?? [], route.metadata.generation ?? 0, nowMs);
-    return { parentRef, controllerName: gatewayController, conditions };
+    return { parentRef, controllerName: gatewayControllerName, conditions };
   });
   return { ...route.status, parents: [...existing.filter((entry) => !isWherryEntry(entry)), ...updated] };
 }
@@ -211,7 +214,7 @@ export function policyStatus(
     };
     const old = existing.find((entry) => isWherryEntry(entry) && keyOf(entry.ancestorRef) === keyOf(ancestorRef));
     const conditions = conditionsOf(desired, old?.conditions ?? [], policy.metadata.generation ?? 0, nowMs);
-    return { ancestorRef, controllerName: gatewayController, conditions };
+    return { ancestorRef, controllerName: gatewayControllerName, conditions };
   });
   return { ...policy.status, ancestors: [...existing.filter((entry) => !isWherryEntry(entry)), ...updated] };
 }

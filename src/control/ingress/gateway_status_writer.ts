@@ -7,10 +7,10 @@ import { grpcRouteKind } from "../../kinds/gateway/grpc_route.ts";
 import { httpRouteKind } from "../../kinds/gateway/http_route.ts";
 import { listenerSetKind } from "../../kinds/gateway/listener_set.ts";
 import { tcpRouteKind, tlsRouteKind, udpRouteKind } from "../../kinds/gateway/stream_routes.ts";
-import { editable, type Kind, type KubeObject, type Observed } from "../../kinds/kind.ts";
+import { type Kind, type KubeObject, mutableCopy, type Observed } from "../../kinds/kind.ts";
 import type { ControlContext } from "../context.ts";
-import type { Failures } from "../failures.ts";
-import { same } from "../same.ts";
+import type { ErrorCollector } from "../failures.ts";
+import { jsonEqual } from "../same.ts";
 import { classStatus, gatewayStatus, listenerSetStatus, policyStatus, routeStatus } from "./gateway_status.ts";
 
 const routeKinds = {
@@ -26,19 +26,20 @@ export async function writeGatewayStatuses(
   { client, clock }: Pick<ControlContext, "client" | "clock">,
   { classes, gateways, routes, policies }: GatewayRoutes,
   addressesOf: (report: GatewayReport) => readonly string[],
-  failures: Failures,
+  failures: ErrorCollector,
 ): Promise<void> {
   const write = async <T extends KubeObject>(kind: Kind<T>, object: Observed<T>, status: unknown) => {
-    if (status === undefined || same((object as { readonly status?: unknown }).status, status)) return;
+    if (status === undefined || jsonEqual((object as { readonly status?: unknown }).status, status)) return;
     // Safe cast: this is the observed object with a new status.
-    const changed = { ...editable(object), status } as unknown as T;
+    const changed = { ...mutableCopy(object), status } as unknown as T;
     await failures.attempt(() => client.updateStatus(kind, changed));
   };
   const nowMs = clock.now();
   for (const entry of classes) await write(gatewayClassKind, entry, classStatus(entry, nowMs));
   for (const entry of gateways) {
     await write(gatewayKind, entry.gateway, gatewayStatus(entry, addressesOf(entry), nowMs));
-    for (const set of entry.sets) await write(listenerSetKind, set.set, listenerSetStatus(set, nowMs));
+    for (const setReport of entry.listenerSets)
+      await write(listenerSetKind, setReport.listenerSet, listenerSetStatus(setReport, nowMs));
   }
   for (const entry of routes) await write<KubeObject>(routeKinds[entry.kind], entry.route, routeStatus(entry, nowMs));
   for (const entry of policies) await write(backendTlsPolicyKind, entry.policy, policyStatus(entry, nowMs));

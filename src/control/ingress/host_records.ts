@@ -9,13 +9,13 @@ import type { Client } from "../../client/client.ts";
 import { type HostOwners, markerNamespace } from "../../ingress/owners/host_owners.ts";
 import { type Namespace, namespaceKind } from "../../kinds/core/namespace.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { Failures } from "../failures.ts";
+import { ErrorCollector } from "../failures.ts";
 
 /**
  * A hostname belongs to one namespace, and is released some time after that namespace stops using it. This class tracks
  * those delays. A new leader restarts the timers, which is safe because hostnames are only released later.
  */
-export class HostReleases {
+export class HostReleaseTimers {
   #releaseAtMsByHost = new Map<string, number>();
 
   /** The hosts to release now, and the time until the next one is due. */
@@ -53,7 +53,7 @@ export async function writeHostRecords(
     const gainsHost = [...roles].some(([host, role]) => role === "owner" && before?.get(host) !== "owner");
     return { name, text, isMarker, order: isMarker ? 2 : Number(gainsHost) };
   });
-  const failures = new Failures();
+  const failures = new ErrorCollector();
   for (const { name, text, isMarker } of changes.sort((a, b) => a.order - b.order)) {
     if (isMarker && !failures.isEmpty) break;
     const patch = { metadata: { annotations: { [hostRecordAnnotation]: text ?? null } } };

@@ -25,7 +25,7 @@ function nodeOf(name: string, address: string, isReady: boolean) {
   };
 }
 
-test("an Ingress lists the ready nodes' addresses until its class changes", () =>
+test("an Ingress lists the ready nodes' addresses until another controller takes over its class", () =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     const { client, clock, informers } = cluster;
@@ -47,7 +47,7 @@ test("an Ingress lists the ready nodes' addresses until its class changes", () =
     };
     await client.create(ingressKind, { metadata: { namespace: "default", name: "web" }, spec });
     await clock.runUntil(() => addresses() === "192.0.2.1", 1000, "the ready node's address");
-    const setReady = async (name: string, address: string, isReady: boolean) => {
+    const addressesAfterSettingReady = async (name: string, address: string, isReady: boolean) => {
       const { status } = nodeOf(name, address, isReady);
       await client.patch(nodeKind, { name }, mergePatch, { status }, { subresource: "status" });
       await clock.advance(1000);
@@ -58,10 +58,10 @@ test("an Ingress lists the ready nodes' addresses until its class changes", () =
         metadata: { annotations: { "wherry.io/addresses": value } },
       });
     const both = "192.0.2.1,192.0.2.2";
-    expect(await setReady("b", "192.0.2.2", true)).toBe(both);
-    expect(await setReady("a", "192.0.2.1", false)).toBe("192.0.2.2");
+    expect(await addressesAfterSettingReady("b", "192.0.2.2", true)).toBe(both);
+    expect(await addressesAfterSettingReady("a", "192.0.2.1", false)).toBe("192.0.2.2");
     await annotate("one");
-    expect(await setReady("a", "192.0.2.1", true)).toBe("192.0.2.2");
+    expect(await addressesAfterSettingReady("a", "192.0.2.1", true)).toBe("192.0.2.2");
     await annotate("all");
     await clock.runUntil(() => addresses() === both, 1000, "every node's address");
     await annotate("one");
@@ -83,7 +83,7 @@ test("an Ingress lists the ready nodes' addresses until its class changes", () =
       metadata: { name: "nginx" },
       spec: { controller: "k8s.io/ingress-nginx" },
     });
-    await clock.runUntil(() => addresses() === "", 1000, "no address of ours");
+    await clock.runUntil(() => addresses() === "", 1000, "the addresses to be removed");
   }));
 
 test("the built-in class neither overrides an existing default nor is re-created after deletion", () =>
@@ -110,7 +110,7 @@ test("the built-in class neither overrides an existing default nor is re-created
     expect(classes.get(undefined, "wherry")).toBeUndefined();
   }));
 
-test("reports an event when a change to the backend Service makes it invalid", () =>
+test("reports an event when an Ingress's backend Service becomes invalid", () =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     const { client, clock, informers } = cluster;
@@ -133,14 +133,14 @@ test("a namespace loses ownership of a host two minutes after its last Ingress f
     const { client, clock } = cluster;
     for (const name of ["kube-system", "shop"]) await client.create(namespaceKind, { metadata: { name } });
     cluster.run(runIngressController);
-    const recordAfter = async (ms: number) => {
+    const ownedHostsAfter = async (ms: number) => {
       await clock.advance(ms);
       return (await client.get(namespaceKind, { name: "shop" })).metadata.annotations?.[hostRecordAnnotation];
     };
     const metadata = { namespace: "shop", name: "web" };
     await client.create(ingressKind, { metadata, spec: { rules: [{ host: "shop.test" }] } });
-    expect(await recordAfter(1000)).toContain("shop.test");
+    expect(await ownedHostsAfter(1000)).toContain("shop.test");
     await client.delete(ingressKind, metadata);
-    expect(await recordAfter(115_000)).toContain("shop.test");
-    expect(await recordAfter(10_000)).toBeUndefined();
+    expect(await ownedHostsAfter(115_000)).toContain("shop.test");
+    expect(await ownedHostsAfter(10_000)).toBeUndefined();
   }));

@@ -4,7 +4,7 @@ import { WorkQueue } from "../../client/workqueue.ts";
 import { describeError } from "../../env/log.ts";
 import type { GatewayPort } from "../../ingress/gateway/gateway_objects.ts";
 import type { GatewayReport } from "../../ingress/gateway/reports.ts";
-import { ingressReady, portProblem } from "../../ingress/node_condition.ts";
+import { ingressReadyCondition, portProblem } from "../../ingress/node_condition.ts";
 import { ObservedRoutes } from "../../ingress/observed_routes.ts";
 import { type Node, nodeKind } from "../../kinds/core/node.ts";
 import { podKind } from "../../kinds/core/pod.ts";
@@ -14,23 +14,23 @@ import type { Observed } from "../../kinds/kind.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { ingressClassKind } from "../../kinds/networking/ingress_class.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
-import { Failures } from "../failures.ts";
+import { ErrorCollector } from "../failures.ts";
 import type { ObservedPod } from "../pod_state.ts";
-import { same } from "../same.ts";
+import { jsonEqual } from "../same.ts";
 import { hostPortsOf } from "../services/load_balancer_plan.ts";
-import { ensureClasses } from "./built_in_classes.ts";
+import { ensureBuiltInClasses } from "./built_in_classes.ts";
 import {
-  poolServices,
+  addressPoolServices,
   reconcileGatewayService,
   reconcilePortService,
   unusedPortServices,
 } from "./gateway_addresses.ts";
 import { GatewayPorts, needsAddressPool, serviceKeyOf } from "./gateway_ports.ts";
 import { writeGatewayStatuses } from "./gateway_status_writer.ts";
-import { HostReleases, writeHostRecords } from "./host_records.ts";
+import { HostReleaseTimers, writeHostRecords } from "./host_records.ts";
 import type { HttpPorts } from "./http_ports.ts";
 import { IngressStatusWriter } from "./ingress_status_writer.ts";
-import { outdatedNodes, servingAddresses, shadowedPorts } from "./serving_nodes.ts";
+import { outdatedNodes, servingAddresses, shadowedPortMessages } from "./serving_nodes.ts";
 
 /** The only queue key. All objects are reconciled together, because they can conflict with each other. */
 const singletonKey = "all";
@@ -70,13 +70,13 @@ export async function runIngressController(context: IngressContext, signal: Abor
     recordQueue.addAfter(singletonKey, coalesceMs);
     enqueue();
   };
-  let ports: GatewayPorts | undefined;
+  let latestGatewayPorts: GatewayPorts | undefined;
   const routes = new ObservedRoutes(
     {
       ...context,
       services,
       slices,
-      portProblem: (port) => ports?.problem(port),
+      portProblem: (port) => latestGatewayPorts?.problem(port),
       outdatedNodes: () => outdatedNodes(nodes.list()),
     },
     enqueueBoth,
@@ -84,7 +84,7 @@ export async function runIngressController(context: IngressContext, signal: Abor
   );
   let serviceErrors = new Map<string, string>();
   const events = eventRecorder(context, "ingress-controller");
-  const statuses = new IngressStatusWriter(context, events);
+  const statusWriter = new IngressStatusWriter(context, events);
   /** The UIDs of the Gateway API objects that have already been reported as too large for the proxy's configuration. */
   let warnedUids = new Set<string>();
   let hasEnsuredClasses = false;
@@ -94,14 +94,14 @@ export async function runIngressController(context: IngressContext, signal: Abor
 
   services.on({
     add: enqueue,
-    update: (service, old) => !same(routingFields(service), routingFields(old)) && enqueue(),
+    update: (service, old) => !jsonEqual(routingFields(service), routingFields(old)) && enqueue(),
     delete: enqueue,
   });
   const enqueueLater = () => hasRoutes && queue.addAfter(singletonKey, endpointsDelayMs);
   slices.on({ add: enqueueLater, update: enqueueLater, delete: enqueueLater });
   nodes.on({
     add: enqueue,
-    update: (node, old) => !same(servingStateOf(node), servingStateOf(old)) && enqueue(),
+    update: (node, old) => !jsonEqual(servingStateOf(node), servingStateOf(old)) && enqueue(),
     delete: enqueue,
   });
 
@@ -109,7 +109,7 @@ export async function runIngressController(context: IngressContext, signal: Abor
   const enqueueIfHostPorts = (pod: ObservedPod) => hasHostPorts(pod) && enqueue();
   pods.on({ add: enqueueIfHostPorts, update: enqueueIfHostPorts, delete: enqueueIfHostPorts });
 
-  const reconcileServices = async (gateways: readonly GatewayReport[], failures: Failures) => {
+  const reconcileServices = async (gateways: readonly GatewayReport[], failures: ErrorCollector) => {
     const errors = new Map<string, string>();
     const writeService = (port: GatewayPort | undefined, work: () => Promise<void>) =>
       failures.attempt(() =>
@@ -122,8 +122,8 @@ export async function runIngressController(context: IngressContext, signal: Abor
       ? []
       : gateways
           .flatMap((report) => report.ports)
-          .filter((port) => port.nodePort === undefined && !needsAddressPool(port));
-    const formerPoolServices = hasAddressPool ? [] : poolServices(services.list(), gateways);
+          .filter((port) => port.proxyPort === undefined && !needsAddressPool(port));
+    const formerPoolServices = hasAddressPool ? [] : addressPoolServices(services.list(), gateways);
     for (const { metadata } of [...formerPoolServices, ...unusedPortServices(services.list(), forwardedPorts)])
       await failures.attempt(() => client.delete(serviceKind, metadata));
     for (const port of forwardedPorts) await writeService(port, () => reconcilePortService(client, port));
@@ -133,17 +133,17 @@ export async function runIngressController(context: IngressContext, signal: Abor
   };
 
   const reconcile: ControllerOptions["reconcile"] = async () => {
-    if (!hasEnsuredClasses) await ensureClasses(context, classes.list());
+    if (!hasEnsuredClasses) await ensureBuiltInClasses(context, classes.list());
     hasEnsuredClasses = true;
     const hostPortPods = pods.list().filter(hasHostPorts);
     const gatewayPorts = new GatewayPorts({
       hasAddressPool,
       services: services.list(),
       nodes: nodes.list(),
-      hostPods: hostPortPods,
+      hostPortPods,
       serviceErrors,
     });
-    ports = gatewayPorts;
+    latestGatewayPorts = gatewayPorts;
     const observed = routes.reports();
     for (const { object, message } of observed.warnings)
       if (!warnedUids.has(object.metadata.uid)) events.report(object, "Warning", tooLargeReason, message);
@@ -154,21 +154,21 @@ export async function runIngressController(context: IngressContext, signal: Abor
     const addresses = servingAddresses(nodes.list());
     const portProblems = [
       ...nodes.list().flatMap((node) => portProblem(node) ?? []),
-      ...shadowedPorts(services.list(), addresses),
+      ...shadowedPortMessages(services.list(), addresses),
     ];
-    const failures = new Failures();
+    const failures = new ErrorCollector();
     const nodeState = { addresses, portProblems };
-    const statusRetryMs = await statuses.update(observed.ingresses, ingresses.list(), nodeState, failures);
+    const statusRetryMs = await statusWriter.update(observed.ingresses, ingresses.list(), nodeState, failures);
     await reconcileServices(observed.gateways.gateways, failures);
     await writeGatewayStatuses(context, observed.gateways, (report) => gatewayPorts.addresses(report), failures);
     failures.throwFirst();
     return { requeueAfterMs: statusRetryMs ?? resyncMs };
   };
 
-  const releases = new HostReleases();
+  const releaseTimers = new HostReleaseTimers();
   const reconcileHostRecords: ControllerOptions["reconcile"] = async () => {
     const owners = routes.owners();
-    const { released, nextInMs } = releases.update(owners.unusedHosts(), clock.now());
+    const { released, nextInMs } = releaseTimers.update(owners.unusedHosts(), clock.now());
     await writeHostRecords(context.client, owners, routes.hosts.namespaces.list(), released);
     return nextInMs === undefined ? undefined : { requeueAfterMs: nextInMs };
   };
@@ -195,7 +195,9 @@ const servingStateOf = (node: Observed<Node>) => [
   servingAddresses([node]),
   portProblem(node),
   outdatedNodes([node]),
-  node.status.conditions?.filter(({ type }) => type === "Ready" || type === ingressReady).map(({ status }) => status),
+  node.status.conditions
+    ?.filter(({ type }) => type === "Ready" || type === ingressReadyCondition)
+    .map(({ status }) => status),
 ];
 const routingFields = ({ metadata, spec, status }: Observed<Service>) => [
   metadata.annotations,

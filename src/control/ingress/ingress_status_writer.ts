@@ -1,12 +1,12 @@
-import { rejectionEndedReason, rejectionReasons } from "../../additions/wherry_api/networking/host_record.ts";
+import { rejectionReasons, rulesAcceptedReason } from "../../additions/wherry_api/networking/host_record.ts";
 import type { EventRecorder } from "../../client/events.ts";
 import type { IngressFinding, IngressRoutes } from "../../ingress/ingress_routes.ts";
-import { editable, type Observed } from "../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { type Ingress, ingressKind } from "../../kinds/networking/ingress.ts";
 import type { ControlContext } from "../context.ts";
-import type { Failures } from "../failures.ts";
-import { same } from "../same.ts";
-import { StableFindings } from "./stable_findings.ts";
+import type { ErrorCollector } from "../failures.ts";
+import { jsonEqual } from "../same.ts";
+import { FindingDebouncer } from "./stable_findings.ts";
 
 /**
  * Selects the node addresses to list in an Ingress's status: "all" (the default) for every node that serves the
@@ -26,7 +26,7 @@ function listedAddresses({ metadata, status }: Observed<Ingress>, nodeAddresses:
   return currentAddress === undefined ? nodeAddresses.slice(0, 1) : [currentAddress];
 }
 
-function addressesProblem(ingress: Observed<Ingress>): IngressFinding[] {
+function invalidAnnotationFindings(ingress: Observed<Ingress>): IngressFinding[] {
   const value = ingress.metadata.annotations?.[addressesAnnotation] ?? "all";
   if (value === "one" || value === "all") return [];
   const message = `the annotation ${addressesAnnotation} is ${JSON.stringify(value)}, so all addresses are listed: use "one" or "all"`;
@@ -37,7 +37,7 @@ function addressesProblem(ingress: Observed<Ingress>): IngressFinding[] {
 export class IngressStatusWriter {
   readonly #context: Pick<ControlContext, "client" | "clock">;
   readonly #events: EventRecorder;
-  readonly #findings = new StableFindings();
+  readonly #debouncer = new FindingDebouncer();
   /** The UIDs of the Ingresses whose addresses this controller has written. */
   readonly #managedUids = new Set<string>();
   /** The UIDs of the Ingresses for which a rejection has been reported. */
@@ -53,20 +53,20 @@ export class IngressStatusWriter {
     { served, rejectedUids, findings }: IngressRoutes,
     allIngresses: readonly Observed<Ingress>[],
     { addresses, portProblems }: { readonly addresses: readonly string[]; readonly portProblems: readonly string[] },
-    failures: Failures,
+    failures: ErrorCollector,
   ): Promise<number | undefined> {
     const portFindings = served.flatMap((ingress) =>
       portProblems.map((message): IngressFinding => ({ ingress, type: "Warning", reason: "PortTaken", message })),
     );
-    const problems = [...findings, ...portFindings, ...served.flatMap(addressesProblem)];
-    const { ready, requeueAfterMs } = this.#findings.update(problems, this.#context.clock.monotonicMs());
-    for (const { ingress, type, reason, message } of ready) this.#events.report(ingress, type, reason, message);
+    const problems = [...findings, ...portFindings, ...served.flatMap(invalidAnnotationFindings)];
+    const { toReport, requeueAfterMs } = this.#debouncer.update(problems, this.#context.clock.monotonicMs());
+    for (const { ingress, type, reason, message } of toReport) this.#events.report(ingress, type, reason, message);
     const isRejection = ({ reason }: IngressFinding) => rejectionReasons.includes(reason);
-    for (const { ingress } of ready.filter(isRejection)) this.#reportedRejections.add(ingress.metadata.uid);
+    for (const { ingress } of toReport.filter(isRejection)) this.#reportedRejections.add(ingress.metadata.uid);
     const stillRejected = new Set(findings.filter(isRejection).map(({ ingress }) => ingress.metadata.uid));
     for (const ingress of served)
       if (this.#reportedRejections.has(ingress.metadata.uid) && !stillRejected.has(ingress.metadata.uid))
-        this.#events.report(ingress, "Normal", rejectionEndedReason, "all hosts of this Ingress are served now");
+        this.#events.report(ingress, "Normal", rulesAcceptedReason, "all hosts of this Ingress are served now");
     this.#reportedRejections = this.#reportedRejections.intersection(stillRejected);
     const servedUids = new Set(served.map(({ metadata }) => metadata.uid));
     for (const ingress of served) {
@@ -83,8 +83,8 @@ export class IngressStatusWriter {
 
   async #write(ingress: Observed<Ingress>, addresses: readonly string[]): Promise<void> {
     const loadBalancer = addresses.length === 0 ? {} : { ingress: addresses.map((ip) => ({ ip })) };
-    if (same(ingress.status?.loadBalancer ?? {}, loadBalancer)) return;
-    const changed = { ...editable(ingress), status: { loadBalancer } };
+    if (jsonEqual(ingress.status?.loadBalancer ?? {}, loadBalancer)) return;
+    const changed = { ...mutableCopy(ingress), status: { loadBalancer } };
     await this.#context.client.updateStatus(ingressKind, changed);
   }
 }

@@ -10,7 +10,7 @@ const caValidityDays = 3650;
 const certificateDays = 90;
 
 /** Issues a certificate from the cluster's internal CA. The CA is created on first use and stored in a Secret. */
-export async function issueInternally(
+export async function issueFromInternalCa(
   client: Client,
   pki: Pick<Pki, "createCa" | "issue">,
   hosts: readonly string[],

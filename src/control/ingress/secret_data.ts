@@ -21,12 +21,12 @@ export async function readSecret(client: Client, secretRef: SecretRef): Promise<
 export async function mergeIntoSecret(
   client: Client,
   secretRef: SecretRef,
-  texts: Readonly<Record<string, string | null>>,
+  values: Readonly<Record<string, string | null>>,
   options: Pick<Secret, "type"> & { readonly labels?: Readonly<Record<string, string>> } = {},
 ): Promise<Observed<Secret>> {
   const { type, labels } = options;
   const data = Object.fromEntries(
-    Object.entries(texts).map(([key, text]) => [key, text === null ? null : Buffer.from(text).toString("base64")]),
+    Object.entries(values).map(([key, text]) => [key, text === null ? null : Buffer.from(text).toString("base64")]),
   );
   const labelMetadata = labels ? { labels: { ...labels } } : {};
   for (;;) {

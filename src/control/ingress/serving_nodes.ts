@@ -1,5 +1,5 @@
 import { publishedPortsOf } from "../../additions/wherry_api/networking/held_ports.ts";
-import { ingressReady } from "../../ingress/node_condition.ts";
+import { ingressReadyCondition } from "../../ingress/node_condition.ts";
 import type { Node } from "../../kinds/core/node.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
@@ -14,7 +14,7 @@ export function servingAddresses(nodes: readonly Observed<Node>[]): string[] {
     const isTrue = (type: string) => status.conditions?.some((entry) => entry.type === type && entry.status === "True");
     if (
       !isTrue("Ready") ||
-      !isTrue(ingressReady) ||
+      !isTrue(ingressReadyCondition) ||
       metadata.deletionTimestamp !== undefined ||
       metadata.labels?.[excludedLabel] !== undefined
     )
@@ -32,7 +32,7 @@ export function servingAddresses(nodes: readonly Observed<Node>[]): string[] {
  */
 export function outdatedNodes(nodes: readonly Observed<Node>[]): string[] {
   const isOutdated = ({ status: { nodeInfo, conditions } }: Observed<Node>) =>
-    conditions?.some(({ type }) => type === ingressReady) &&
+    conditions?.some(({ type }) => type === ingressReadyCondition) &&
     isOlderRelease(nodeInfo?.kubeletVersion?.replace(/^v/, "") ?? "", "1.37.0");
   return nodes.flatMap((node) => (isOutdated(node) ? node.metadata.name : [])).sort();
 }
@@ -41,7 +41,7 @@ export function outdatedNodes(nodes: readonly Observed<Node>[]): string[] {
  * Returns a message for each Ingress port (80 or 443) whose traffic goes to a LoadBalancer Service instead, because the
  * Service claimed the port first.
  */
-export function shadowedPorts(services: readonly Observed<Service>[], addresses: readonly string[]): string[] {
+export function shadowedPortMessages(services: readonly Observed<Service>[], addresses: readonly string[]): string[] {
   return services.flatMap((service) => {
     const { metadata, status } = service;
     if (!status.loadBalancer?.ingress?.some(({ ip }) => ip !== undefined && addresses.includes(ip))) return [];

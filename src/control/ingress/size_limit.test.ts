@@ -12,7 +12,7 @@ import { testCluster } from "../cluster.test_support.ts";
 import { runIngressController } from "./ingress_controller.ts";
 
 test(
-  "the leader records events on the Ingresses that nodes drop for exceeding the size limit",
+  "an Ingress gets a warning event if it does not fit in the proxy's configuration",
   () =>
     simulate(1, async (sim) => {
       const cluster = testCluster(sim);

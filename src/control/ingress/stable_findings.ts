@@ -11,7 +11,7 @@ const settleMs = 5_000;
  * Debounces the findings (problems) of Ingresses, and reports each finding once. The exception is a rejected Ingress or
  * host, which is reported periodically. The `wherry why` command needs that event, and events expire.
  */
-export class StableFindings {
+export class FindingDebouncer {
   /** When each finding is reported next. */
   readonly #dueMs = new Map<string, number>();
 
@@ -19,9 +19,9 @@ export class StableFindings {
   update(
     findings: readonly IngressFinding[],
     nowMs: number,
-  ): { readonly ready: readonly IngressFinding[]; readonly requeueAfterMs: number | undefined } {
+  ): { readonly toReport: readonly IngressFinding[]; readonly requeueAfterMs: number | undefined } {
     const currentKeys = new Set<string>();
-    const ready: IngressFinding[] = [];
+    const toReport: IngressFinding[] = [];
     let requeueAfterMs: number | undefined;
     for (const finding of findings) {
       const key = JSON.stringify([finding.ingress.metadata.uid, finding.reason, finding.message]);
@@ -29,13 +29,13 @@ export class StableFindings {
       currentKeys.add(key);
       let dueMs = this.#dueMs.get(key) ?? nowMs + settleMs;
       if (dueMs <= nowMs) {
-        ready.push(finding);
+        toReport.push(finding);
         dueMs = rejectionReasons.includes(finding.reason) ? nowMs + rejectionRepeatMs : Number.POSITIVE_INFINITY;
       }
       this.#dueMs.set(key, dueMs);
       if (Number.isFinite(dueMs)) requeueAfterMs = Math.min(requeueAfterMs ?? dueMs - nowMs, dueMs - nowMs);
     }
     for (const key of this.#dueMs.keys()) if (!currentKeys.has(key)) this.#dueMs.delete(key);
-    return { ready, requeueAfterMs };
+    return { toReport, requeueAfterMs };
   }
 }

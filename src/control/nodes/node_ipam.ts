@@ -12,7 +12,7 @@ const nodePrefixLength = 24;
  * Returns the first /24 of `clusterCidr` (such as "10.42.0.0/16") that is not in `taken`, or undefined if all are
  * taken.
  */
-export function freePodCidr(clusterCidr: string, taken: ReadonlySet<string>): string | undefined {
+export function findFreePodCidr(clusterCidr: string, taken: ReadonlySet<string>): string | undefined {
   const [address = "", length = ""] = clusterCidr.split("/");
   const prefix = Number(length);
   const base = ipv4ToNumber(address);

@@ -51,8 +51,8 @@ const secondsUntilUnready = (isUnresponsive: boolean) =>
   });
 
 test("a lost server's pods become unready after a grace period, or immediately if its host is unresponsive", async () => {
-  expect((await secondsUntilUnready(true)).value).toBeLessThanOrEqual(2);
-  const { value } = await secondsUntilUnready(false);
+  expect((await secondsUntilUnready(/* isUnresponsive */ true)).value).toBeLessThanOrEqual(2);
+  const { value } = await secondsUntilUnready(/* isUnresponsive */ false);
   expect(value).toBeGreaterThanOrEqual(6);
   expect(value).toBeLessThanOrEqual(9);
 });

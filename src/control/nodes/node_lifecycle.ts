@@ -6,15 +6,15 @@ import { leaseKind } from "../../kinds/coordination/lease.ts";
 import { type Node, type NodeCondition, nodeKind, type Taint } from "../../kinds/core/node.ts";
 import { controlPlaneLabel } from "../../kinds/core/node_labels.ts";
 import { podKind } from "../../kinds/core/pod.ts";
-import { editable, type Observed } from "../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { isConflict, isNotFound } from "../../kinds/meta/status_error.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { isPodReady } from "../pod_state.ts";
-import { same } from "../same.ts";
+import { jsonEqual } from "../same.ts";
 
 /** A node is considered unreachable if its Lease has not been renewed for this long. */
-const graceMs = 50_000;
+const leaseGraceMs = 50_000;
 /**
  * The grace period for a disconnected server (a control plane node) whose host still responds. This usually means that
  * the Wherry process is restarting while its pods keep running.
@@ -64,7 +64,7 @@ export function desiredTaints(node: Observed<Node>, nowMs: number): DeepReadonly
   const add = (key: string, ...effects: string[]) => {
     for (const effect of effects) {
       const existingTaint = existing.find((taint) => taint.key === key && taint.effect === effect);
-      desired.push(editable(existingTaint ?? { key, effect, timeAdded: rfc3339(nowMs) }));
+      desired.push(mutableCopy(existingTaint ?? { key, effect, timeAdded: rfc3339(nowMs) }));
     }
   };
   const ready = conditionOf(node, "Ready")?.status;
@@ -165,32 +165,39 @@ export function runNodeLifecycleController(
     const serverReachable = agentConnected === undefined ? isServerReachable(name) : undefined;
     if (agentConnected ?? serverReachable) recordHeartbeat(name);
     else if (agentConnected === undefined) await pollLease(name);
-    const wasServer = node.metadata.labels?.[controlPlaneLabel] !== undefined;
+    const hasControlPlaneLabel = node.metadata.labels?.[controlPlaneLabel] !== undefined;
     // A node is a removed server if it still has the label, but is no longer known as a server or an agent.
-    if (!wasServer || context.isMember?.(name) !== false || (agentConnected ?? serverReachable) !== undefined)
+    if (
+      !hasControlPlaneLabel ||
+      context.isMember?.(name) !== false ||
+      (agentConnected ?? serverReachable) !== undefined
+    )
       removedServers.delete(name);
     else if (!removedServers.has(name)) {
       // A removed server cannot renew its Lease, so skip the grace period.
       removedServers.add(name);
       lastHeartbeatMs.set(name, Number.NEGATIVE_INFINITY);
     }
-    const silentMs = clock.monotonicMs() - (lastHeartbeatMs.get(name) ?? 0);
+    const msSinceHeartbeat = clock.monotonicMs() - (lastHeartbeatMs.get(name) ?? 0);
     const address = node.status.addresses?.find(({ type }) => type === "InternalIP")?.address;
     const isHostDown = async () => address !== undefined && (await isHostUnresponsive?.(address)) === true;
-    const limitMs = agentConnected === undefined ? graceMs : agentGraceMs;
-    const isLost = serverReachable === false ? silentMs >= serverGraceMs || (await isHostDown()) : silentMs >= limitMs;
+    const limitMs = agentConnected === undefined ? leaseGraceMs : agentGraceMs;
+    const isLost =
+      serverReachable === false
+        ? msSinceHeartbeat >= serverGraceMs || (await isHostDown())
+        : msSinceHeartbeat >= limitMs;
     if (isLost) {
       const conditions = unknownConditions(node, clock.now());
-      if (!same(conditions, node.status.conditions ?? [])) {
+      if (!jsonEqual(conditions, node.status.conditions ?? [])) {
         const wasReady = conditionOf(node, "Ready")?.status === "True";
-        const copy = editable(node);
-        copy.status.conditions = editable(conditions);
+        const copy = mutableCopy(node);
+        copy.status.conditions = mutableCopy(conditions);
         node = await client.updateStatus(nodeKind, copy);
         if (wasReady) events.report(node, "Normal", "NodeNotReady", `Node ${name} status is now: NodeNotReady`);
       }
     }
     const taints = desiredTaints(node, clock.now());
-    if (!same(taints, node.spec.taints ?? [])) {
+    if (!jsonEqual(taints, node.spec.taints ?? [])) {
       const { uid, resourceVersion } = node.metadata;
       const body = { metadata: { uid, resourceVersion }, spec: { taints: taints.length > 0 ? taints : null } };
       await client.patch(nodeKind, { name }, "application/merge-patch+json", body);
@@ -206,7 +213,7 @@ export function runNodeLifecycleController(
   const markPodsNotReady = async (nodeName: string) => {
     for (const pod of pods.byIndex(nodeIndexName, nodeName)) {
       if (!isPodReady(pod)) continue;
-      const copy = editable(pod);
+      const copy = mutableCopy(pod);
       for (const condition of copy.status.conditions ?? []) {
         if (condition.type !== "Ready") continue;
         condition.status = "False";

@@ -10,7 +10,7 @@ import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
 
 const intervalMs = 20_000;
 /** How long a Node must be absent before its pods are deleted. The delay allows the node to register again. */
-const quarantineMs = 40_000;
+const missingNodeGraceMs = 40_000;
 /**
  * The age at which an image pull pod counts as abandoned. "Active" means that it is still pulling. See
  * `isAbandonedPull`.
@@ -90,7 +90,7 @@ export async function runPodGarbageCollector(context: ControlContext, signal: Ab
     for (const name of goneSince.keys()) if (!missingNodes.has(name)) goneSince.delete(name);
     for (const name of missingNodes) if (!goneSince.has(name)) goneSince.set(name, now);
     const nodeState: NodeState = {
-      isGone: (name) => now - (goneSince.get(name) ?? now) >= quarantineMs,
+      isGone: (name) => now - (goneSince.get(name) ?? now) >= missingNodeGraceMs,
       isOutOfService(name) {
         const { spec, status } = nodes.get(undefined, name) ?? {};
         const ready = status?.conditions?.some((each) => each.type === "Ready" && each.status === "True");

@@ -46,7 +46,7 @@ export function runTaintEvictionController(context: ControlContext, signal: Abor
   const taintFirstSeenMs = new Map<string, Map<string, number>>();
   /** The pods that are waiting to be evicted, by UID. The value is when the pod was first seen on the tainted node. */
   const pendingEvictions = new Map<string, number>();
-  const nameOf = ({ key, value = "" }: DeepReadonly<Taint>) => `${key}=${value}`;
+  const taintId = ({ key, value = "" }: DeepReadonly<Taint>) => `${key}=${value}`;
 
   const noExecuteTaints = (node: Observed<Node>) =>
     (node.spec.taints ?? []).filter(({ effect }) => effect === "NoExecute");
@@ -56,7 +56,7 @@ export function runTaintEvictionController(context: ControlContext, signal: Abor
     const taints = noExecuteTaints(node);
     if (taints.length === 0 && previouslySeen === undefined) return;
     const firstSeenByTaint = new Map(
-      taints.map((taint) => [nameOf(taint), previouslySeen?.get(nameOf(taint)) ?? clock.monotonicMs()]),
+      taints.map((taint) => [taintId(taint), previouslySeen?.get(taintId(taint)) ?? clock.monotonicMs()]),
     );
     if (taints.length > 0) taintFirstSeenMs.set(name, firstSeenByTaint);
     else taintFirstSeenMs.delete(name);
@@ -83,18 +83,18 @@ export function runTaintEvictionController(context: ControlContext, signal: Abor
     const podFirstSeenMs = pendingEvictions.get(uid) ?? nowMs;
     const isAnyNodeReady = anyReady();
     let waitMs: number | undefined;
-    let isSuspended = false;
+    let isEvictionSuspended = false;
     for (const taint of noExecuteTaints(node)) {
       const allowedMs = toleratedMs(pod, taint);
       if (allowedMs === undefined) continue;
       if (nodeLostTaintKeys.has(taint.key) && !isAnyNodeReady) {
-        isSuspended = true;
+        isEvictionSuspended = true;
         continue;
       }
-      const sinceMs = Math.max(podFirstSeenMs, taintFirstSeenMs.get(node.metadata.name)?.get(nameOf(taint)) ?? nowMs);
+      const sinceMs = Math.max(podFirstSeenMs, taintFirstSeenMs.get(node.metadata.name)?.get(taintId(taint)) ?? nowMs);
       waitMs = Math.min(waitMs ?? Number.POSITIVE_INFINITY, sinceMs + allowedMs - nowMs);
     }
-    if (waitMs === undefined && !isSuspended) {
+    if (waitMs === undefined && !isEvictionSuspended) {
       if (pendingEvictions.delete(uid))
         events.report(pod, "Normal", "TaintManagerEviction", `Cancelling deletion of Pod ${namespace}/${name}`);
       return {};

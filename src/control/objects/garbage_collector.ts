@@ -2,7 +2,7 @@ import { type ControllerOptions, runController } from "../../client/controller.t
 import type { Informer } from "../../client/informer.ts";
 import { type AnyObserved, keyOf } from "../../client/object.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
-import { type AnyKind, isStoredVersion, type KubeObject } from "../../kinds/kind.ts";
+import { type AnyKind, isPrimaryVersion, type KubeObject } from "../../kinds/kind.ts";
 import { isConflict, isNotFound } from "../../kinds/meta/status_error.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 import type { ControlContext } from "../context.ts";
@@ -102,7 +102,7 @@ export function runGarbageCollector(
   const syncKinds = () => {
     const served = new Map(
       context.kinds.kinds
-        .filter((kind) => isCollected(kind) && isStoredVersion(kind))
+        .filter((kind) => isCollectableKind(kind) && isPrimaryVersion(kind))
         .map((kind) => [kindKey(kind), kind]),
     );
     for (const [name, { kind }] of watched) {
@@ -258,6 +258,6 @@ function isDeletingDependents({ metadata }: AnyObserved): boolean {
  * Whether the garbage collector watches a kind. The kind must support list and watch. Events are skipped because they
  * are numerous and have no owners or dependents.
  */
-function isCollected({ kind, verbs }: AnyKind): boolean {
+function isCollectableKind({ kind, verbs }: AnyKind): boolean {
   return kind !== "Event" && (verbs === undefined || (verbs.includes("list") && verbs.includes("watch")));
 }

@@ -5,11 +5,11 @@ import { rfc3339 } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { type Namespace, type NamespaceCondition, namespaceKind } from "../../kinds/core/namespace.ts";
 import { podKind } from "../../kinds/core/pod.ts";
-import { type AnyKind, editable, isStoredVersion, type Observed } from "../../kinds/kind.ts";
+import { type AnyKind, isPrimaryVersion, mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { isConflict, StatusError } from "../../kinds/meta/status_error.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 import type { ControlContext } from "../context.ts";
-import { same } from "../same.ts";
+import { jsonEqual } from "../same.ts";
 
 const finalizer = "kubernetes";
 
@@ -26,11 +26,11 @@ export interface RemainingObjects {
 /** The conditions of a terminating namespace, with Kubernetes' reasons and messages. */
 export function namespaceConditions(
   oldConditions: Observed<Namespace>["status"]["conditions"],
-  remainders: readonly RemainingObjects[],
+  remainingByKind: readonly RemainingObjects[],
   nowMs: number,
 ): NamespaceCondition[] {
-  const errors = remainders.flatMap(({ error }) => error ?? []);
-  const remaining = remainders.filter(({ count }) => count > 0);
+  const errors = remainingByKind.flatMap(({ error }) => error ?? []);
+  const remaining = remainingByKind.filter(({ count }) => count > 0);
   const finalizers = new Map<string, number>();
   for (const each of remaining)
     for (const [name, count] of each.finalizers) finalizers.set(name, (finalizers.get(name) ?? 0) + count);
@@ -125,21 +125,24 @@ export function runNamespaceController(
     const namespace = namespaces.get(undefined, name);
     if (namespace?.metadata.deletionTimestamp === undefined) return;
     if (!namespace.spec.finalizers?.includes(finalizer)) return;
-    const kinds = context.kinds.kinds.filter((kind) => kind.namespaced && isStoredVersion(kind) && canBeEmptied(kind));
+    const kinds = context.kinds.kinds.filter(
+      (kind) => kind.namespaced && isPrimaryVersion(kind) && supportsListAndDelete(kind),
+    );
     // Save the objects for `wherry undelete` before deleting any. Skip this if the namespace has status conditions,
     // because they show that an earlier reconcile has already started deleting.
     if (!uidsSavedForUndelete.has(namespace.metadata.uid) && !namespace.status.conditions?.length) {
-      await context.deletions?.saveNamespace(namespace, kinds);
+      await context.deletionHooks?.saveNamespace(namespace, kinds);
       uidsSavedForUndelete.add(namespace.metadata.uid);
     }
     // Delete pods first, because a terminating pod still needs its ServiceAccount, policies and claims.
-    let remainders = [await deleteAllOf(podKind, name)];
-    if (!hasRemainingContent(remainders)) remainders = await Promise.all(kinds.map((kind) => deleteAllOf(kind, name)));
-    const hasContent = hasRemainingContent(remainders);
-    const conditions = namespaceConditions(namespace.status.conditions, remainders, clock.now());
+    let remainingByKind = [await deleteAllOf(podKind, name)];
+    if (!hasRemainingContent(remainingByKind))
+      remainingByKind = await Promise.all(kinds.map((kind) => deleteAllOf(kind, name)));
+    const hasContent = hasRemainingContent(remainingByKind);
+    const conditions = namespaceConditions(namespace.status.conditions, remainingByKind, clock.now());
     let latest = namespace;
-    if (hasContent && !same(conditions, namespace.status.conditions ?? [])) {
-      const copy = editable(namespace);
+    if (hasContent && !jsonEqual(conditions, namespace.status.conditions ?? [])) {
+      const copy = mutableCopy(namespace);
       copy.status.conditions = conditions;
       try {
         latest = await client.updateStatus(namespaceKind, copy);
@@ -148,7 +151,7 @@ export function runNamespaceController(
       }
     }
     if (hasContent) return { requeueAfterMs: 1000 };
-    const copy = editable(latest);
+    const copy = mutableCopy(latest);
     copy.spec.finalizers = copy.spec.finalizers?.filter((each) => each !== finalizer);
     await client.updateSubresource(namespaceKind, "finalize", copy);
     return undefined;
@@ -160,11 +163,11 @@ export function runNamespaceController(
   );
 }
 
-function hasRemainingContent(remainders: readonly RemainingObjects[]): boolean {
-  return remainders.some(({ count, error }) => count > 0 || error !== undefined);
+function hasRemainingContent(remainingByKind: readonly RemainingObjects[]): boolean {
+  return remainingByKind.some(({ count, error }) => count > 0 || error !== undefined);
 }
 
-function canBeEmptied({ verbs }: AnyKind): boolean {
+function supportsListAndDelete({ verbs }: AnyKind): boolean {
   return (
     verbs === undefined || (verbs.includes("list") && (verbs.includes("deletecollection") || verbs.includes("delete")))
   );

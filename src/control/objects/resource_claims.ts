@@ -3,7 +3,7 @@ import { keyOf } from "../../client/object.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
 import { describeError } from "../../env/log.ts";
 import { podKind } from "../../kinds/core/pod.ts";
-import { editable } from "../../kinds/kind.ts";
+import { mutableCopy } from "../../kinds/kind.ts";
 import { resourceClaimKind } from "../../kinds/resource/resource_claim.ts";
 import { resourceClaimTemplateKind } from "../../kinds/resource/resource_claim_template.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
@@ -53,7 +53,7 @@ export function runResourceClaims(context: ControlContext, signal: AbortSignal):
       annotations: { ...spec.metadata?.annotations, [claimAnnotation]: name },
       ownerReferences: [controllerReference(pod)],
     };
-    return (await client.create(resourceClaimKind, editable({ metadata, spec: spec.spec }))).metadata.name;
+    return (await client.create(resourceClaimKind, mutableCopy({ metadata, spec: spec.spec }))).metadata.name;
   };
 
   const reconcile: ControllerOptions["reconcile"] = async (key) => {

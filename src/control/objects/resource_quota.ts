@@ -2,14 +2,19 @@ import { type ControllerOptions, runController } from "../../client/controller.t
 import { keyOf } from "../../client/object.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
 import { podKind } from "../../kinds/core/pod.ts";
-import { type CountedObject, countedResources, countQuota, quotaReleaseTimeMs } from "../../kinds/core/quota/usage.ts";
+import {
+  type CountedObject,
+  computeQuotaStatus,
+  countedResources,
+  quotaReleaseTimeMs,
+} from "../../kinds/core/quota/usage.ts";
 import { type ResourceQuota, resourceQuotaKind } from "../../kinds/core/resource_quota.ts";
-import { editable, type Observed } from "../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import type { ResourceName } from "../../kinds/meta/status_error.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 import type { ControlContext } from "../context.ts";
 import type { ObservedPod } from "../pod_state.ts";
-import { same } from "../same.ts";
+import { jsonEqual } from "../same.ts";
 
 /** The interval of a full recount, which corrects any wrong usage. */
 const recountIntervalMs = 300_000;
@@ -31,7 +36,7 @@ export function runResourceQuotaController(
   const queue = new WorkQueue(clock);
   const enqueueIfLimitsChanged = (quota: Observed<ResourceQuota>) => {
     const { spec, status } = quota;
-    if (!same(spec.hard ?? {}, status.hard ?? {})) queue.add(keyOf(quota));
+    if (!jsonEqual(spec.hard ?? {}, status.hard ?? {})) queue.add(keyOf(quota));
   };
   quotas.on({ add: (quota) => queue.add(keyOf(quota)), update: enqueueIfLimitsChanged });
   const recountAfter = ({ metadata }: ObservedPod, delayMs: number) => {
@@ -66,8 +71,9 @@ export function runResourceQuotaController(
           nextRecountMs = Math.min(nextRecountMs, msUntilRelease);
       }
     }
-    const status = countQuota(quota.spec, objects, clock.now());
-    if (!same(status, quota.status)) await client.updateStatus(resourceQuotaKind, { ...editable(quota), status });
+    const status = computeQuotaStatus(quota.spec, objects, clock.now());
+    if (!jsonEqual(status, quota.status))
+      await client.updateStatus(resourceQuotaKind, { ...mutableCopy(quota), status });
     return { requeueAfterMs: nextRecountMs };
   };
 

@@ -7,17 +7,17 @@ import { type Claim, hasAnnotation } from "../storage/volume_match.ts";
 /** How long to wait for claims to be bound. Matches kube-scheduler. */
 const timeoutMs = 600_000;
 
-export interface ClaimsToBindOptions {
+export interface ClaimBindingWaiterOptions {
   readonly claims: Informer<PersistentVolumeClaim>;
   readonly clock: Clock;
 }
 
 /** Waits for the provisioner and the volume binder to bind PersistentVolumeClaims. */
-export class ClaimsToBind {
-  readonly #options: ClaimsToBindOptions;
+export class ClaimBindingWaiter {
+  readonly #options: ClaimBindingWaiterOptions;
   readonly #checks = new Set<() => void>();
 
-  constructor(options: ClaimsToBindOptions) {
+  constructor(options: ClaimBindingWaiterOptions) {
     this.#options = options;
     const runChecks = () => {
       for (const each of [...this.#checks]) each();
@@ -33,14 +33,14 @@ export class ClaimsToBind {
   waitUntilBound(claims: readonly Claim[], signal: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
       const settle = (finish: () => void) => {
-        this.#checks.delete(runChecks);
+        this.#checks.delete(checkClaims);
         signal.removeEventListener("abort", onAbort);
         timer.cancel();
         finish();
       };
       const fail = (message: string) => settle(() => reject(new Error(message)));
       const onAbort = () => fail("the scheduler is shutting down");
-      const runChecks = () => {
+      const checkClaims = () => {
         let isDone = true;
         for (const writtenClaim of claims) {
           const { namespace, name, uid } = writtenClaim.metadata;
@@ -50,9 +50,9 @@ export class ClaimsToBind {
           isDone = false;
           // A missing selected-node annotation means failure only if the cached claim is newer than the scheduler's
           // write. An older version never had the annotation.
-          const hadSelectedNode =
+          const shouldHaveSelectedNode =
             hasAnnotation(writtenClaim, volumeAnnotations.selectedNode) && isNewer(claim, writtenClaim);
-          if (hadSelectedNode && !hasAnnotation(claim, volumeAnnotations.selectedNode))
+          if (shouldHaveSelectedNode && !hasAnnotation(claim, volumeAnnotations.selectedNode))
             return fail(`provisioning failed for PVC "${name}"`);
         }
         if (isDone) settle(resolve);
@@ -60,8 +60,8 @@ export class ClaimsToBind {
       const timer = this.#options.clock.schedule(timeoutMs, () => fail("binding volumes: context deadline exceeded"));
       if (signal.aborted) return onAbort();
       signal.addEventListener("abort", onAbort, { once: true });
-      this.#checks.add(runChecks);
-      runChecks();
+      this.#checks.add(checkClaims);
+      checkClaims();
     });
   }
 }

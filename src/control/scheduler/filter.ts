@@ -34,27 +34,28 @@ export function findFeasibleNodes(
 ): FilterResult {
   const emptyRejection = { rejectedBy: new Set<string>(), filterFailures: new Map<string, FilterFailure>() };
   if (nodes.length === 0) return { rejection: { ...emptyRejection, message: "no nodes available to schedule pods" } };
-  const rules = prepareFilters(pod, nodes, plugins);
-  if ("rejection" in rules) {
-    const message = `${unavailablePrefix(nodes)}: ${rules.rejection}. not found`;
-    return { rejection: { ...emptyRejection, message, rejectedBy: new Set([rules.name]) } };
+  const filters = prepareFilters(pod, nodes, plugins);
+  if ("rejection" in filters) {
+    const message = `${unavailablePrefix(nodes)}: ${filters.rejection}. not found`;
+    return { rejection: { ...emptyRejection, message, rejectedBy: new Set([filters.name]) } };
   }
   // The pod must fit both with and without the nominated pods, because those pods may never be bound to their nominated
   // nodes.
   const viewsWithNominatedPods = nodes.map((view) =>
     (nominated.get(view.node.metadata.name) ?? []).reduce(withPod, view),
   );
-  const nominatedRules = nominated.size > 0 ? prepareFilters(pod, viewsWithNominatedPods, plugins) : undefined;
+  const filtersWithNominatedPods =
+    nominated.size > 0 ? prepareFilters(pod, viewsWithNominatedPods, plugins) : undefined;
   const feasibleNodes: NodeView[] = [];
   const filterFailures = new Map<string, FilterFailure>();
   const rejectingPlugins = new Set<string>();
   for (const [at, view] of nodes.entries()) {
     const nominatedView = viewsWithNominatedPods[at];
     const nominatedFailure =
-      nominatedRules && !("rejection" in nominatedRules) && nominatedView
-        ? filterFailureOf(nominatedRules, nominatedView)
+      filtersWithNominatedPods && !("rejection" in filtersWithNominatedPods) && nominatedView
+        ? firstFailingFilter(filtersWithNominatedPods, nominatedView)
         : undefined;
-    const failure = nominatedFailure ?? filterFailureOf(rules, view);
+    const failure = nominatedFailure ?? firstFailingFilter(filters, view);
     if (failure === undefined) {
       feasibleNodes.push(view);
       continue;
@@ -66,7 +67,7 @@ export function findFeasibleNodes(
   const reasons = [...filterFailures.values()].flatMap((filterFailure) => filterFailure.reasons);
   return {
     rejection: {
-      message: `${unavailablePrefix(nodes)}: ${reasonCounts(reasons)}.`,
+      message: `${unavailablePrefix(nodes)}: ${formatReasonCounts(reasons)}.`,
       rejectedBy: rejectingPlugins,
       filterFailures,
     },
@@ -80,21 +81,21 @@ function prepareFilters(
   nodes: readonly NodeView[],
   plugins: readonly SchedulerPlugin[],
 ): PreparedFilters | { readonly name: string; readonly rejection: string } {
-  const rules: { name: string; check: NodeCheck }[] = [];
+  const filters: { name: string; check: NodeCheck }[] = [];
   for (const plugin of plugins) {
     const check = plugin.prepare(pod, nodes);
     const { name } = plugin;
-    if (typeof check === "function") rules.push({ name, check });
+    if (typeof check === "function") filters.push({ name, check });
     else if (check !== undefined) return { name, rejection: check.rejection };
   }
-  return rules;
+  return filters;
 }
 
-function filterFailureOf(
-  rules: PreparedFilters,
+function firstFailingFilter(
+  filters: PreparedFilters,
   view: NodeView,
 ): { readonly name: string; readonly filterFailure: FilterFailure } | undefined {
-  for (const { name, check } of rules) {
+  for (const { name, check } of filters) {
     const filterFailure = check(view);
     if (filterFailure !== undefined) return { name, filterFailure };
   }
@@ -102,16 +103,16 @@ function filterFailureOf(
 }
 
 /** Runs the filters on one node. Returns undefined if the pod fits. */
-export function filterFailureOn(
+export function runFiltersOnNode(
   pod: ObservedPod,
   view: NodeView,
   nodes: readonly NodeView[],
   plugins: readonly SchedulerPlugin[],
 ): FilterFailure | undefined {
-  const rules = prepareFilters(pod, nodes, plugins);
-  return "rejection" in rules
-    ? { reasons: [rules.rejection], resolvable: false }
-    : filterFailureOf(rules, view)?.filterFailure;
+  const filters = prepareFilters(pod, nodes, plugins);
+  return "rejection" in filters
+    ? { reasons: [filters.rejection], isResolvableByPreemption: false }
+    : firstFailingFilter(filters, view)?.filterFailure;
 }
 
 /** Returns the start of the unschedulable message, such as "0/3 nodes are available". */
@@ -120,7 +121,7 @@ export function unavailablePrefix(nodes: readonly unknown[]): string {
 }
 
 /** Counts identical reasons and formats them, as in "1 Insufficient cpu, 2 node(s) were unschedulable". */
-export function reasonCounts(texts: readonly string[]): string {
+export function formatReasonCounts(texts: readonly string[]): string {
   const counts = new Map<string, number>();
   for (const text of texts) counts.set(text, (counts.get(text) ?? 0) + 1);
   return [...counts]

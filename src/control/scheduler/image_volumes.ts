@@ -51,7 +51,9 @@ export function composeImageVolumes(host: PluginHost): SchedulerPlugin {
         `node(s) didn't have the service's image volumes (delete the claims to start empty: ${claimLocations})`,
       ];
       return (view) =>
-        unusedVolumes.some(({ node }) => node === view.node.metadata.name) ? undefined : { reasons, resolvable: false };
+        unusedVolumes.some(({ node }) => node === view.node.metadata.name)
+          ? undefined
+          : { reasons, isResolvableByPreemption: false };
     },
   };
 }

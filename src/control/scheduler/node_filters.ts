@@ -1,5 +1,5 @@
 import type { Node } from "../../kinds/core/node.ts";
-import { hostPortTaken, matchesNodeSelection, tolerates } from "../../kinds/core/pod/node_fit.ts";
+import { hasHostPortConflict, matchesNodeSelection, tolerates } from "../../kinds/core/pod/node_fit.ts";
 import type { NodeSelectorTerm } from "../../kinds/core/pod/node_selector.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
@@ -18,15 +18,15 @@ function nodePropertyFilter(
   reason: string,
   isSuitable: (pod: ObservedPod, node: ObservedNode) => boolean,
 ): SchedulerPlugin {
-  const filterFailure: FilterFailure = { reasons: [reason], resolvable: false };
+  const filterFailure: FilterFailure = { reasons: [reason], isResolvableByPreemption: false };
   return {
     name,
     prepare:
       (pod) =>
       ({ node }) =>
         isSuitable(pod, node) ? undefined : filterFailure,
-    mayHelp: (pod, { what, after, before }) =>
-      what === "node" &&
+    mayMakeSchedulable: (pod, { kind, after, before }) =>
+      kind === "node" &&
       after !== undefined &&
       isSuitable(pod, after) &&
       (before === undefined || !isSuitable(pod, before)),
@@ -48,14 +48,14 @@ function allowedNodeNames({ spec }: ObservedPod): ReadonlySet<string> | undefine
   const terms = spec.affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution?.nodeSelectorTerms ?? [];
   const names = new Set<string>();
   for (const term of terms) {
-    const termNames = namesOf(term);
+    const termNames = nodeNamesInTerm(term);
     if (termNames === undefined) return undefined;
     for (const name of termNames) names.add(name);
   }
   return terms.length === 0 ? undefined : names;
 }
 
-function namesOf({ matchFields = [] }: DeepReadonly<NodeSelectorTerm>): readonly string[] | undefined {
+function nodeNamesInTerm({ matchFields = [] }: DeepReadonly<NodeSelectorTerm>): readonly string[] | undefined {
   const [first, ...others] = matchFields
     .filter(({ key, operator }) => key === "metadata.name" && operator === "In")
     .map(({ values = [] }) => values);
@@ -72,11 +72,11 @@ const nodeNameFilter: SchedulerPlugin = {
     const names = allowedNodeNames(pod);
     const filterFailure: FilterFailure = {
       reasons: ["node(s) didn't satisfy plugin(s) [NodeAffinity]"],
-      resolvable: false,
+      isResolvableByPreemption: false,
     };
     return names && (({ node }) => (names.has(node.metadata.name) ? undefined : filterFailure));
   },
-  mayHelp: (_, { what, before }) => what === "node" && before === undefined,
+  mayMakeSchedulable: (_, { kind, before }) => kind === "node" && before === undefined,
 };
 
 const hostPortFilter: SchedulerPlugin = {
@@ -85,12 +85,12 @@ const hostPortFilter: SchedulerPlugin = {
     if (!hasPorts(pod)) return undefined;
     const filterFailure: FilterFailure = {
       reasons: ["node(s) didn't have free ports for the requested pod ports"],
-      resolvable: true,
+      isResolvableByPreemption: true,
     };
     return ({ pods }) => (hasPortConflict(pod, pods) ? filterFailure : undefined);
   },
-  mayHelp: (pod, change) =>
-    change.what === "node"
+  mayMakeSchedulable: (pod, change) =>
+    change.kind === "node"
       ? change.before === undefined
       : change.before !== undefined &&
         hasPortConflict(pod, [change.before]) &&
@@ -102,7 +102,7 @@ function hasPorts({ spec }: ObservedPod): boolean {
 }
 
 function hasPortConflict({ spec }: ObservedPod, others: readonly ObservedPod[]): boolean {
-  return hostPortTaken(
+  return hasHostPortConflict(
     spec,
     others.map((other) => other.spec),
   );
@@ -111,8 +111,8 @@ function hasPortConflict({ spec }: ObservedPod, others: readonly ObservedPod[]):
 const resourceFilter: SchedulerPlugin = {
   name: "NodeResourcesFit",
   prepare: (pod) => (view) => insufficientResources(pod, view),
-  mayHelp(pod, change) {
-    if (change.what === "node") return change.after !== undefined && hasAllocatableChanged(change);
+  mayMakeSchedulable(pod, change) {
+    if (change.kind === "node") return change.after !== undefined && hasAllocatableChanged(change);
     const { before, after } = change;
     if (before === undefined) return false;
     if (after === undefined) return true;
@@ -121,7 +121,7 @@ const resourceFilter: SchedulerPlugin = {
   },
 };
 
-function hasAllocatableChanged({ before, after }: Extract<ClusterChange, { what: "node" }>): boolean {
+function hasAllocatableChanged({ before, after }: Extract<ClusterChange, { kind: "node" }>): boolean {
   const previous = before?.status.allocatable ?? {};
   return Object.entries(after?.status.allocatable ?? {}).some(([name, amount]) => previous[name] !== amount);
 }
@@ -130,14 +130,14 @@ function insufficientResources(pod: ObservedPod, view: NodeView): FilterFailure 
   const reasons: string[] = [];
   const podsAllowed = view.allocatable.get("pods");
   if (podsAllowed !== undefined && view.pods.length + 1 > podsAllowed) reasons.push("Too many pods");
-  let resolvable = true;
+  let isResolvableByPreemption = true;
   for (const [name, amount] of podRequests(pod)) {
     const allocatable = view.allocatable.get(name) ?? 0;
     if (amount === 0 || amount <= allocatable - (view.requested.get(name) ?? 0)) continue;
     reasons.push(`Insufficient ${name}`);
-    if (amount > allocatable) resolvable = false;
+    if (amount > allocatable) isResolvableByPreemption = false;
   }
-  return reasons.length > 0 ? { reasons, resolvable } : undefined;
+  return reasons.length > 0 ? { reasons, isResolvableByPreemption } : undefined;
 }
 
 /**

@@ -1,7 +1,7 @@
 import type { Node } from "../../kinds/core/node.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { ObservedPod } from "../pod_state.ts";
-import { type Amounts, add, amountsOf, podRequests, podScoringRequests } from "./requests.ts";
+import { type Amounts, addAmounts, amountsOf, podRequests, podScoringRequests } from "./requests.ts";
 
 /** Pods that are equivalent for scheduling: same namespace, labels and pod affinity terms. */
 export interface EquivalentPods {
@@ -58,23 +58,23 @@ export function withoutPods(view: NodeView, shouldRemove: (pod: ObservedPod) => 
 function changedView(
   view: NodeView,
   pods: readonly ObservedPod[],
-  difference: readonly ObservedPod[],
+  changedPods: readonly ObservedPod[],
   sign: 1 | -1,
 ): NodeView {
   const requested = new Map(view.requested);
-  const load = new Map(view.scoringRequests);
-  const equivalent = new Map(view.equivalentPods);
+  const scoringRequests = new Map(view.scoringRequests);
+  const equivalentPods = new Map(view.equivalentPods);
   let { podsWithAffinity } = view;
-  for (const pod of difference) {
-    add(requested, podRequests(pod), sign);
-    add(load, podScoringRequests(pod), sign);
+  for (const pod of changedPods) {
+    addAmounts(requested, podRequests(pod), sign);
+    addAmounts(scoringRequests, podScoringRequests(pod), sign);
     if (hasPodAffinity(pod)) podsWithAffinity += sign;
     const key = equivalenceKeyOf(pod);
-    const { sample = pod, count = 0 } = equivalent.get(key) ?? {};
-    if (count + sign === 0) equivalent.delete(key);
-    else equivalent.set(key, { sample, count: count + sign });
+    const { sample = pod, count = 0 } = equivalentPods.get(key) ?? {};
+    if (count + sign === 0) equivalentPods.delete(key);
+    else equivalentPods.set(key, { sample, count: count + sign });
   }
-  return { ...view, pods, equivalentPods: equivalent, podsWithAffinity, requested, scoringRequests: load };
+  return { ...view, pods, equivalentPods, podsWithAffinity, requested, scoringRequests };
 }
 
 function hasPodAffinity({ spec }: ObservedPod): boolean {

@@ -30,13 +30,13 @@ export function schedulingActions(context: ControlContext, signal: AbortSignal) 
     reservations: readonly PluginReservation[],
   ): Promise<boolean> => {
     const { namespace = "", name, uid } = pod.metadata;
-    let step = "";
+    let errorPrefix = "";
     try {
       for (const { pluginName, reservation } of reservations) {
-        step = `running PreBind plugin "${pluginName}"`;
+        errorPrefix = `running PreBind plugin "${pluginName}"`;
         await reservation.preBind?.(signal);
       }
-      step = "binding rejected";
+      errorPrefix = "binding rejected";
       await client.bind({ namespace, name, uid }, nodeName);
       events.report(pod, "Normal", "Scheduled", `Successfully assigned ${namespace}/${name} to ${nodeName}`);
       return true;
@@ -48,7 +48,7 @@ export function schedulingActions(context: ControlContext, signal: AbortSignal) 
         node: nodeName,
         error: describeError(error),
       });
-      events.report(pod, "Warning", "FailedScheduling", `${step}: ${describeError(error)}`);
+      events.report(pod, "Warning", "FailedScheduling", `${errorPrefix}: ${describeError(error)}`);
       return false;
     }
   };
@@ -112,5 +112,5 @@ export function schedulingActions(context: ControlContext, signal: AbortSignal) 
     return failed === undefined;
   };
 
-  return { bind, refuse: reportUnschedulable, withdraw: clearNomination, preempt };
+  return { bind, reportUnschedulable, clearNomination, preempt };
 }

@@ -8,7 +8,7 @@ export interface FilterFailure {
   /** The reasons, worded as in Kubernetes. The FailedScheduling message shows how many nodes failed for each reason. */
   readonly reasons: readonly string[];
   /** Whether removing pods from the node could resolve the failure. */
-  readonly resolvable: boolean;
+  readonly isResolvableByPreemption: boolean;
 }
 
 /** Checks one node for the pod that was passed to `prepare`. Returns the failure, or undefined if the node passes. */
@@ -19,8 +19,8 @@ export type NodeCheck = (view: NodeView) => FilterFailure | undefined;
  * removal.
  */
 export type ClusterChange =
-  | { readonly what: "node"; readonly before: Observed<Node> | undefined; readonly after: Observed<Node> | undefined }
-  | { readonly what: "pod"; readonly before: ObservedPod | undefined; readonly after: ObservedPod | undefined };
+  | { readonly kind: "node"; readonly before: Observed<Node> | undefined; readonly after: Observed<Node> | undefined }
+  | { readonly kind: "pod"; readonly before: ObservedPod | undefined; readonly after: ObservedPod | undefined };
 
 /**
  * A scheduling constraint, and any work that is needed before a pod is bound.
@@ -42,7 +42,7 @@ export interface SchedulerPlugin {
    * costs one attempt, but a false negative leaves the pod pending for five minutes. Without this method, the pod is
    * retried after every node change and every pod removal. To react to other kinds of objects, call `PluginHost.retry`.
    */
-  mayHelp?(pod: ObservedPod, change: ClusterChange): boolean;
+  mayMakeSchedulable?(pod: ObservedPod, change: ClusterChange): boolean;
   /**
    * Reserves resources on the chosen node. It is synchronous, so that the next pod sees the reservation. Returns
    * undefined if there is nothing to reserve.

@@ -6,7 +6,7 @@ import type { Live, Observed } from "../../kinds/kind.ts";
 import { nodeView } from "./node_view.ts";
 import { chooseNode } from "./plugins.test_support.ts";
 
-const identity = (name: string) => ({
+const baseMetadata = (name: string) => ({
   name,
   uid: name,
   resourceVersion: "1",
@@ -24,7 +24,7 @@ function aPod(
   return {
     apiVersion,
     kind,
-    metadata: { ...identity(name), namespace, labels },
+    metadata: { ...baseMetadata(name), namespace, labels },
     spec: { containers: [{ name: "m" }], ...spec },
     status: {},
   };
@@ -45,7 +45,7 @@ function scheduleOrExplain(
     const node: Observed<Node> = {
       apiVersion: nodeKind.apiVersion,
       kind: nodeKind.kind,
-      metadata: { ...identity(name), labels: { host: name, zone } },
+      metadata: { ...baseMetadata(name), labels: { host: name, zone } },
       spec: specs[name] ?? {},
       status: {
         allocatable: { cpu: "4", memory: "8Gi", pods: "110" },
@@ -133,7 +133,7 @@ test("a pod prefers a node that already has its large image", () => {
   expect(scheduleOrExplain(pod, {}, {}, { b: "big:2" })).toBe("a");
 });
 
-test("a pod that is pinned to nodes by name gets no taint reasons for other nodes", () => {
+test("if a pod selects its node by name, the unschedulable message omits the taints of other nodes", () => {
   const terms = [{ matchFields: [{ key: "metadata.name", operator: "In", values: ["b"] }] }];
   const nodeAffinity = { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms: terms } };
   const taints = { taints: [{ key: "own", effect: "NoSchedule" }] };

@@ -4,7 +4,7 @@ import type { ObservedPod } from "../pod_state.ts";
 import { findFeasibleNodes } from "./filter.ts";
 import { nodeFilters } from "./node_filters.ts";
 import type { NodeView } from "./node_view.ts";
-import { type NamespaceLabels, podAffinityRule } from "./pod_affinity.ts";
+import { createPodAffinityPlugin, type NamespaceLabels } from "./pod_affinity.ts";
 import { type Preemption, planPreemption, unschedulableMessage } from "./preemption.ts";
 import { bestNode } from "./score.ts";
 import { topologySpread } from "./topology_spread.ts";
@@ -25,7 +25,7 @@ export function chooseNode(
   budgets: readonly Observed<PodDisruptionBudget>[] = [],
   labelsOf: NamespaceLabels = () => undefined,
 ): SchedulingDecision {
-  const plugins = [...nodeFilters, topologySpread, podAffinityRule(labelsOf)];
+  const plugins = [...nodeFilters, topologySpread, createPodAffinityPlugin(labelsOf)];
   const { feasibleNodes, rejection } = findFeasibleNodes(pod, nodes, plugins);
   if (rejection === undefined)
     return { nodeName: bestNode(pod, feasibleNodes, nodes, labelsOf)?.node.metadata.name ?? "" };

@@ -4,7 +4,7 @@ import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { ObservedPod } from "../pod_state.ts";
 import type { NodeView } from "./node_view.ts";
 import type { FilterFailure, PluginHost, SchedulerPlugin } from "./plugin.ts";
-import { selects } from "./selector_cache.ts";
+import { matchesSelectorCached } from "./selector_cache.ts";
 import { changesDomain, domainOf } from "./topology_spread.ts";
 
 type Term = DeepReadonly<PodAffinityTerm>;
@@ -12,14 +12,17 @@ type Term = DeepReadonly<PodAffinityTerm>;
 /** Returns a namespace's labels, for terms with a namespaceSelector. */
 export type NamespaceLabels = (name: string) => Readonly<Record<string, string>> | undefined;
 
-const affinityFailure: FilterFailure = { reasons: ["node(s) didn't match pod affinity rules"], resolvable: false };
+const affinityFailure: FilterFailure = {
+  reasons: ["node(s) didn't match pod affinity rules"],
+  isResolvableByPreemption: false,
+};
 const antiAffinityFailure: FilterFailure = {
   reasons: ["node(s) didn't match pod anti-affinity rules"],
-  resolvable: true,
+  isResolvableByPreemption: true,
 };
 const existingAntiAffinityFailure: FilterFailure = {
   reasons: ["node(s) didn't satisfy existing pods anti-affinity rules"],
-  resolvable: true,
+  isResolvableByPreemption: true,
 };
 
 const affinityTerms = ({ spec }: ObservedPod): readonly Term[] =>
@@ -38,10 +41,10 @@ export function podAffinity({ informers, retry }: PluginHost): SchedulerPlugin {
       if (JSON.stringify(metadata.labels) !== JSON.stringify(old.metadata.labels)) retry(hasNamespaceSelector);
     },
   });
-  return podAffinityRule((name) => namespaces.get(undefined, name)?.metadata.labels);
+  return createPodAffinityPlugin((name) => namespaces.get(undefined, name)?.metadata.labels);
 }
 
-export function podAffinityRule(labelsOf: NamespaceLabels): SchedulerPlugin {
+export function createPodAffinityPlugin(labelsOf: NamespaceLabels): SchedulerPlugin {
   const matches = termMatcher(labelsOf);
   return {
     name: "InterPodAffinity",
@@ -50,13 +53,13 @@ export function podAffinityRule(labelsOf: NamespaceLabels): SchedulerPlugin {
       const antiAffinity = antiAffinityTerms(pod);
       const noTerms: readonly Term[] = [];
       // An existing pod satisfies the affinity only if it matches all terms.
-      const affinityDomains = domainsOf(affinity.length > 0 ? nodes : noNodes, (other) =>
+      const affinityDomains = countMatchesByDomain(affinity.length > 0 ? nodes : noNodes, (other) =>
         affinity.every((term) => matches(term, pod, other)) ? affinity : noTerms,
       );
-      const antiAffinityDomains = domainsOf(antiAffinity.length > 0 ? nodes : noNodes, (other) =>
+      const antiAffinityDomains = countMatchesByDomain(antiAffinity.length > 0 ? nodes : noNodes, (other) =>
         antiAffinity.filter((term) => matches(term, pod, other)),
       );
-      const existingAntiAffinityDomains = domainsOf(nodes.some(hasAffinityPods) ? nodes : noNodes, (other) =>
+      const existingAntiAffinityDomains = countMatchesByDomain(nodes.some(hasAffinityPods) ? nodes : noNodes, (other) =>
         antiAffinityTerms(other).filter((term) => matches(term, other, pod)),
       );
       if (affinity.length === 0 && antiAffinityDomains.isEmpty && existingAntiAffinityDomains.isEmpty) return undefined;
@@ -65,15 +68,16 @@ export function podAffinityRule(labelsOf: NamespaceLabels): SchedulerPlugin {
       const isFirstOfGroup = affinityDomains.isEmpty && affinity.every((term) => matches(term, pod, pod));
       return (view) => {
         if (affinity.some(({ topologyKey }) => domainOf(view, topologyKey) === undefined)) return affinityFailure;
-        if (!isFirstOfGroup && !affinity.every((term) => affinityDomains.sumAt(view, term) > 0)) return affinityFailure;
-        if (antiAffinity.some((term) => antiAffinityDomains.sumAt(view, term) > 0)) return antiAffinityFailure;
-        return existingAntiAffinityDomains.hasPositiveSum(view) ? existingAntiAffinityFailure : undefined;
+        if (!isFirstOfGroup && !affinity.every((term) => affinityDomains.totalForTerm(view, term) > 0))
+          return affinityFailure;
+        if (antiAffinity.some((term) => antiAffinityDomains.totalForTerm(view, term) > 0)) return antiAffinityFailure;
+        return existingAntiAffinityDomains.hasPositiveTotal(view) ? existingAntiAffinityFailure : undefined;
       };
     },
-    mayHelp(pod, change) {
+    mayMakeSchedulable(pod, change) {
       const terms = [...affinityTerms(pod), ...antiAffinityTerms(pod)];
       // Always retry for a new node, because the pod may have been rejected only by other pods' anti-affinity.
-      if (change.what === "node")
+      if (change.kind === "node")
         return change.before === undefined || terms.some(({ topologyKey }) => changesDomain(change, topologyKey));
       const { before, after } = change;
       const isMatched = (term: Term, other: ObservedPod | undefined) =>
@@ -96,7 +100,7 @@ export function affinityScores(
 ): ((view: NodeView) => number) | undefined {
   const matches = termMatcher(labelsOf);
   const podPreferences = preferencesOf(pod);
-  const scores = new Domains();
+  const scores = new DomainTotals();
   const nodesToScan = podPreferences.length > 0 || nodes.some(hasAffinityPods) ? nodes : noNodes;
   forEachGroup(
     nodesToScan,
@@ -109,7 +113,7 @@ export function affinityScores(
     ],
     (view, { term, weight }, count) => scores.add(view, term, weight * count),
   );
-  return scores.isEmpty ? undefined : (view) => scores.sumOf(view);
+  return scores.isEmpty ? undefined : (view) => scores.totalForNode(view);
 }
 
 const hasAffinityPods = ({ podsWithAffinity }: NodeView) => podsWithAffinity > 0;
@@ -160,8 +164,11 @@ function forEachGroup<T>(
 const noNodes: readonly NodeView[] = [];
 
 /** Counts, per topology domain, the pods that the terms match. */
-function domainsOf(nodes: readonly NodeView[], termsMatching: (other: ObservedPod) => readonly Term[]): Domains {
-  const domains = new Domains();
+function countMatchesByDomain(
+  nodes: readonly NodeView[],
+  termsMatching: (other: ObservedPod) => readonly Term[],
+): DomainTotals {
+  const domains = new DomainTotals();
   forEachGroup(nodes, termsMatching, (view, term, count) => domains.add(view, term, count));
   return domains;
 }
@@ -184,39 +191,42 @@ function termMatcher(labelsOf: NamespaceLabels) {
     const isInNamespace = usesTermPodNamespace
       ? namespace === termPod.metadata.namespace
       : namespaces.includes(namespace);
-    return (isInNamespace || selects(namespaceSelector, labelsOf(namespace))) && selects(labelSelector, labels);
+    return (
+      (isInNamespace || matchesSelectorCached(namespaceSelector, labelsOf(namespace))) &&
+      matchesSelectorCached(labelSelector, labels)
+    );
   };
 }
 
 /** Accumulates a sum for each topology domain. A domain is a topology key and one of its values. */
-class Domains {
-  readonly #sums = new Map<string, Map<string, number>>();
+class DomainTotals {
+  readonly #totals = new Map<string, Map<string, number>>();
 
   get isEmpty(): boolean {
-    return this.#sums.size === 0;
+    return this.#totals.size === 0;
   }
 
   /** Adds to the node's domain. A node without the topology key has no domain. */
   add(view: NodeView, { topologyKey }: Term, amount: number): void {
     const domain = domainOf(view, topologyKey);
     if (domain === undefined) return;
-    const sums = this.#sums.get(topologyKey) ?? new Map<string, number>();
+    const sums = this.#totals.get(topologyKey) ?? new Map<string, number>();
     sums.set(domain, (sums.get(domain) ?? 0) + amount);
-    this.#sums.set(topologyKey, sums);
+    this.#totals.set(topologyKey, sums);
   }
 
-  sumAt(view: NodeView, { topologyKey }: Pick<Term, "topologyKey">): number {
-    return this.#sums.get(topologyKey)?.get(domainOf(view, topologyKey) ?? "") ?? 0;
+  totalForTerm(view: NodeView, { topologyKey }: Pick<Term, "topologyKey">): number {
+    return this.#totals.get(topologyKey)?.get(domainOf(view, topologyKey) ?? "") ?? 0;
   }
 
   /** The sum over all of the node's domains. */
-  sumOf(view: NodeView): number {
+  totalForNode(view: NodeView): number {
     let sum = 0;
-    for (const topologyKey of this.#sums.keys()) sum += this.sumAt(view, { topologyKey });
+    for (const topologyKey of this.#totals.keys()) sum += this.totalForTerm(view, { topologyKey });
     return sum;
   }
 
-  hasPositiveSum(view: NodeView): boolean {
-    return this.sumOf(view) > 0;
+  hasPositiveTotal(view: NodeView): boolean {
+    return this.totalForNode(view) > 0;
   }
 }

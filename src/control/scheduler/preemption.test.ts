@@ -6,7 +6,7 @@ import type { ObservedPod } from "../pod_state.ts";
 import { nodeView } from "./node_view.ts";
 import { chooseNode } from "./plugins.test_support.ts";
 
-const identity = (name: string) => ({
+const baseMetadata = (name: string) => ({
   name,
   uid: name,
   resourceVersion: "1",
@@ -23,7 +23,7 @@ function aPod(
   return {
     apiVersion: "v1",
     kind: "Pod",
-    metadata: { ...identity(name), namespace: "default", labels: { app: options.app ?? name } },
+    metadata: { ...baseMetadata(name), namespace: "default", labels: { app: options.app ?? name } },
     spec: { priority, containers: [{ name: "m", resources: { requests: { cpu: String(cpu) } } }] },
     status: { startTime: options.started ?? "2026-01-01T00:00:00Z" },
   };
@@ -33,7 +33,7 @@ function budget(app: string, disruptionsAllowed: number): Observed<PodDisruption
   return {
     apiVersion: podDisruptionBudgetKind.apiVersion,
     kind: podDisruptionBudgetKind.kind,
-    metadata: { ...identity(app), namespace: "default" },
+    metadata: { ...baseMetadata(app), namespace: "default" },
     spec: { selector: { matchLabels: { app } } },
     status: { disruptionsAllowed, currentHealthy: 1, desiredHealthy: 1, expectedPods: 1 },
   };
@@ -50,7 +50,7 @@ function preempt(
       {
         apiVersion: nodeKind.apiVersion,
         kind: nodeKind.kind,
-        metadata: identity(name),
+        metadata: baseMetadata(name),
         spec: {},
         status: { allocatable: { cpu: "4", memory: "8Gi", pods: "110" } },
       },

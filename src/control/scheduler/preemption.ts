@@ -1,8 +1,8 @@
 import type { Observed } from "../../kinds/kind.ts";
-import { protects } from "../../kinds/policy/disruption.ts";
+import { budgetSelectsPod } from "../../kinds/policy/disruption.ts";
 import type { PodDisruptionBudget } from "../../kinds/policy/pod_disruption_budget.ts";
 import { type ObservedPod, podCondition } from "../pod_state.ts";
-import { filterFailureOn, reasonCounts, type Unschedulable, unavailablePrefix } from "./filter.ts";
+import { formatReasonCounts, runFiltersOnNode, type Unschedulable, unavailablePrefix } from "./filter.ts";
 import { type NodeView, withoutPods, withPod } from "./node_view.ts";
 import type { SchedulerPlugin } from "./plugin.ts";
 
@@ -52,18 +52,18 @@ export function planPreemption(pod: ObservedPod, rejection: Unschedulable, conte
   const nominatedView = nodes.find(({ node }) => node.metadata.name === nominatedNodeName);
   if (
     nominatedView &&
-    rejection.filterFailures.get(nominatedView.node.metadata.name)?.resolvable !== false &&
+    rejection.filterFailures.get(nominatedView.node.metadata.name)?.isResolvableByPreemption !== false &&
     nominatedView.pods.some(isTerminatingVictimOf(pod))
   )
     return { message: "not eligible due to a terminating pod on the nominated node.", isWaitingForVictims: true };
   const reasons: string[] = [];
   const candidates: Candidate[] = [];
   for (const view of nodes) {
-    if (rejection.filterFailures.get(view.node.metadata.name)?.resolvable !== true) {
+    if (rejection.filterFailures.get(view.node.metadata.name)?.isResolvableByPreemption !== true) {
       reasons.push("Preemption is not helpful for scheduling");
       continue;
     }
-    const found = candidateOn(view, pod, context);
+    const found = selectVictimsOnNode(view, pod, context);
     if ("victims" in found) candidates.push(found);
     else reasons.push(...found.reasons);
   }
@@ -71,7 +71,9 @@ export function planPreemption(pod: ObservedPod, rejection: Unschedulable, conte
     (current, each) => (current === undefined || isLessDisruptive(each, current) ? each : current),
     undefined,
   );
-  return best ?? { message: `${unavailablePrefix(nodes)}: ${reasonCounts(reasons)}.`, isWaitingForVictims: false };
+  return (
+    best ?? { message: `${unavailablePrefix(nodes)}: ${formatReasonCounts(reasons)}.`, isWaitingForVictims: false }
+  );
 }
 
 const priorityOf = ({ spec }: ObservedPod) => spec.priority ?? 0;
@@ -88,7 +90,7 @@ function isTerminatingVictimOf(pod: ObservedPod): (other: ObservedPod) => boolea
  * leaves room for the preemptor. Pods that a disruption budget protects are tried first, then the rest, both from
  * highest to lowest priority.
  */
-function candidateOn(
+function selectVictimsOnNode(
   view: NodeView,
   pod: ObservedPod,
   { nodes, plugins, budgets }: PreemptionContext,
@@ -96,7 +98,7 @@ function candidateOn(
   const lowerPriority = view.pods.filter((other) => priorityOf(other) < priorityOf(pod));
   if (lowerPriority.length === 0) return { reasons: ["No preemption victims found for incoming pod"] };
   const failureOn = (modifiedView: NodeView) =>
-    filterFailureOn(
+    runFiltersOnNode(
       pod,
       modifiedView,
       nodes.map((each) => (each === view ? modifiedView : each)),
@@ -108,7 +110,7 @@ function candidateOn(
   if (filterFailure !== undefined) return { reasons: filterFailure.reasons };
   const { violating, others } = splitByBudget([...lowerPriority].sort(byImportance), budgets);
   const victims: ObservedPod[] = [];
-  let violations = 0;
+  let budgetViolations = 0;
   for (const other of [...violating, ...others]) {
     const withPodRestored = withPod(remaining, other);
     if (failureOn(withPodRestored) === undefined) {
@@ -116,9 +118,9 @@ function candidateOn(
       continue;
     }
     victims.push(other);
-    if (violating.includes(other)) violations++;
+    if (violating.includes(other)) budgetViolations++;
   }
-  return { nodeName: view.node.metadata.name, victims: victims.sort(byImportance), budgetViolations: violations };
+  return { nodeName: view.node.metadata.name, victims: victims.sort(byImportance), budgetViolations };
 }
 
 /** A pod that has not started sorts after all others. */
@@ -140,13 +142,13 @@ function splitByBudget(pods: readonly ObservedPod[], budgets: PreemptionContext[
   const violating: ObservedPod[] = [];
   const others: ObservedPod[] = [];
   for (const pod of pods) {
-    let isGuarded = false;
+    let violatesBudget = false;
     for (const [budget, allowed] of remaining) {
-      if (!protects(budget, pod) || budget.status.disruptedPods?.[pod.metadata.name] !== undefined) continue;
+      if (!budgetSelectsPod(budget, pod) || budget.status.disruptedPods?.[pod.metadata.name] !== undefined) continue;
       remaining.set(budget, allowed - 1);
-      if (allowed <= 0) isGuarded = true;
+      if (allowed <= 0) violatesBudget = true;
     }
-    (isGuarded ? violating : others).push(pod);
+    (violatesBudget ? violating : others).push(pod);
   }
   return { violating, others };
 }

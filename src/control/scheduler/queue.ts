@@ -82,14 +82,14 @@ export class SchedulingQueue {
     entry.attempts++;
     entry.rejectedBy = rejectedBy;
     entry.notBeforeMs = this.#clock.monotonicMs() + backoffDelayMs(entry.attempts - 1, initialBackoffMs, maxBackoffMs);
-    const timer = this.#clock.schedule(maxUnschedulableMs, () => this.#wake(entry, false));
+    const timer = this.#clock.schedule(maxUnschedulableMs, () => this.#wake(entry, /* skipBackoff */ false));
     this.#unschedulable.set(key, { entry, timer });
   }
 
   /** Requeues a pod because the pod itself changed, and may fit now. */
   onPodChanged(key: string): void {
     const parked = this.#unschedulable.get(key);
-    if (parked !== undefined) this.#wake(parked.entry, false);
+    if (parked !== undefined) this.#wake(parked.entry, /* skipBackoff */ false);
   }
 
   /** Requeues the unschedulable pods that a change may have made schedulable. */
@@ -113,8 +113,8 @@ export class SchedulingQueue {
       const entry = entries.get(key);
       if (entry !== undefined) return entry;
     }
-    const taken = this.#inProgress?.key === key ? this.#inProgress : undefined;
-    return taken ?? this.#unschedulable.get(key)?.entry ?? this.#backingOff.get(key)?.entry;
+    const inProgress = this.#inProgress?.key === key ? this.#inProgress : undefined;
+    return inProgress ?? this.#unschedulable.get(key)?.entry ?? this.#backingOff.get(key)?.entry;
   }
 
   #wake(entry: Entry, skipBackoff: boolean): void {

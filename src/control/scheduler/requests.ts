@@ -28,25 +28,25 @@ export function podRequests(pod: ObservedPod): Amounts {
   const { overhead, resources, containers, initContainers = [] } = pod.spec;
   const effectiveRequestsOf = containerRequestsOf(pod);
   const total = new Map<string, number>();
-  for (const container of containers) add(total, effectiveRequestsOf(container));
+  for (const container of containers) addAmounts(total, effectiveRequestsOf(container));
   const sidecars = new Map<string, number>();
   const peak = new Map<string, number>();
   for (const container of initContainers) {
     const containerRequests = effectiveRequestsOf(container);
     if (container.restartPolicy === "Always") {
-      add(sidecars, containerRequests);
+      addAmounts(sidecars, containerRequests);
       raiseTo(peak, sidecars);
     } else {
       const withSidecars = new Map(sidecars);
-      add(withSidecars, containerRequests);
+      addAmounts(withSidecars, containerRequests);
       raiseTo(peak, withSidecars);
     }
   }
-  add(total, sidecars);
+  addAmounts(total, sidecars);
   raiseTo(total, peak);
   // Pod-level requests override those of the containers.
   for (const [name, amount] of amountsOf(resources?.requests)) total.set(name, amount);
-  add(total, amountsOf(overhead));
+  addAmounts(total, amountsOf(overhead));
   requestsCache.set(pod, total);
   return total;
 }
@@ -87,16 +87,16 @@ const scoringRequestsCache = new WeakMap<ObservedPod, Amounts>();
 
 /** The CPU and memory requests used for scoring. */
 export function podScoringRequests(pod: ObservedPod): Amounts {
-  let load = scoringRequestsCache.get(pod);
-  if (load === undefined) {
+  let scoringRequests = scoringRequestsCache.get(pod);
+  if (scoringRequests === undefined) {
     const requests = podRequests(pod);
-    load = new Map([...defaultRequests].map(([name, amount]) => [name, requests.get(name) || amount]));
-    scoringRequestsCache.set(pod, load);
+    scoringRequests = new Map([...defaultRequests].map(([name, amount]) => [name, requests.get(name) || amount]));
+    scoringRequestsCache.set(pod, scoringRequests);
   }
-  return load;
+  return scoringRequests;
 }
 
-export function add(sum: Map<string, number>, amounts: Amounts, times = 1): void {
+export function addAmounts(sum: Map<string, number>, amounts: Amounts, times = 1): void {
   for (const [name, amount] of amounts) sum.set(name, (sum.get(name) ?? 0) + times * amount);
 }
 

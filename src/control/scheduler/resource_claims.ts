@@ -9,6 +9,7 @@ const reason =
  */
 export const resourceClaims: SchedulerPlugin = {
   name: "DynamicResources",
-  prepare: ({ spec }) => (spec.resourceClaims?.length ? () => ({ reasons: [reason], resolvable: false }) : undefined),
-  mayHelp: () => false,
+  prepare: ({ spec }) =>
+    spec.resourceClaims?.length ? () => ({ reasons: [reason], isResolvableByPreemption: false }) : undefined,
+  mayMakeSchedulable: () => false,
 };

@@ -14,7 +14,7 @@ import { SchedulingQueue } from "./queue.ts";
 import { podRequests } from "./requests.ts";
 import { runScheduler } from "./scheduler.ts";
 
-const identity = (name: string) => ({
+const baseMetadata = (name: string) => ({
   name,
   uid: name,
   resourceVersion: "1",
@@ -29,7 +29,7 @@ function aPod(
   return {
     apiVersion: "v1",
     kind: "Pod",
-    metadata: { ...identity(name), namespace: "default", ...metadata },
+    metadata: { ...baseMetadata(name), namespace: "default", ...metadata },
     spec: { containers: [{ name: "main" }], ...spec },
     status: {},
   };
@@ -39,7 +39,7 @@ function aNode(name: string, spec: Live<Node>["spec"] = {}, labels: Record<strin
   return {
     apiVersion: "v1",
     kind: "Node",
-    metadata: { ...identity(name), labels: { "kubernetes.io/hostname": name, ...labels } },
+    metadata: { ...baseMetadata(name), labels: { "kubernetes.io/hostname": name, ...labels } },
     spec,
     status: { allocatable: { cpu: "2", memory: "4Gi", pods: "3" } },
   };
@@ -90,8 +90,8 @@ const affinity = (operator: string, values: string[]) => ({
     },
   },
 });
-const selectorText = "node(s) didn't match Pod's node affinity/selector";
-const notHelpful = "Preemption is not helpful for scheduling";
+const selectorMismatchReason = "node(s) didn't match Pod's node affinity/selector";
+const preemptionNotHelpful = "Preemption is not helpful for scheduling";
 const noVictims = "No preemption victims found for incoming pod";
 const taint = { key: "dedicated", value: "db", effect: "NoSchedule" };
 const toleration = { key: "dedicated", operator: "Equal", value: "db", effect: "NoSchedule" };
@@ -103,9 +103,9 @@ const cases: readonly [
   name: string,
   pod: Observed<Pod>,
   node: Observed<Node>,
-  there: Observed<Pod>[],
-  why: string | undefined,
-  hint?: string,
+  existingPods: Observed<Pod>[],
+  reason: string | undefined,
+  preemptionReason?: string,
 ][] = [
   ["an empty node takes a pod", aPod("p"), aNode("n"), [], undefined],
   [
@@ -117,12 +117,12 @@ const cases: readonly [
     noVictims,
   ],
   [
-    "more than the node has",
+    "requests that exceed the node's capacity",
     aPod("p", specWithRequests("3", "5Gi")),
     aNode("n"),
     [],
     "Insufficient cpu, 1 Insufficient memory",
-    notHelpful,
+    preemptionNotHelpful,
   ],
   [
     "a resource that no node has",
@@ -130,9 +130,15 @@ const cases: readonly [
     aNode("n"),
     [],
     "Insufficient example.com/gpu",
-    notHelpful,
+    preemptionNotHelpful,
   ],
-  ["exactly what is left", aPod("p", specWithRequests("1")), aNode("n"), [aPod("q", specWithRequests("1"))], undefined],
+  [
+    "requests that fit exactly",
+    aPod("p", specWithRequests("1")),
+    aNode("n"),
+    [aPod("q", specWithRequests("1"))],
+    undefined,
+  ],
   ["a full node", aPod("p"), aNode("n"), [aPod("a"), aPod("b"), aPod("c")], "Too many pods", noVictims],
   [
     "a node selector that matches",
@@ -146,8 +152,8 @@ const cases: readonly [
     aPod("p", { nodeSelector: { disk: "ssd" } }),
     aNode("n"),
     [],
-    selectorText,
-    notHelpful,
+    selectorMismatchReason,
+    preemptionNotHelpful,
   ],
   ["affinity In", aPod("p", affinity("In", ["ssd", "nvme"])), aNode("n", {}, { disk: "nvme" }), [], undefined],
   [
@@ -155,11 +161,18 @@ const cases: readonly [
     aPod("p", affinity("NotIn", ["ssd"])),
     aNode("n", {}, { disk: "ssd" }),
     [],
-    selectorText,
-    notHelpful,
+    selectorMismatchReason,
+    preemptionNotHelpful,
   ],
-  ["affinity Gt", aPod("p", affinity("Gt", ["10"])), aNode("n", {}, { disk: "9" }), [], selectorText, notHelpful],
-  ["a taint", aPod("p"), aNode("n", { taints: [taint] }), [], "node(s) had untolerated taint(s)", notHelpful],
+  [
+    "affinity Gt",
+    aPod("p", affinity("Gt", ["10"])),
+    aNode("n", {}, { disk: "9" }),
+    [],
+    selectorMismatchReason,
+    preemptionNotHelpful,
+  ],
+  ["a taint", aPod("p"), aNode("n", { taints: [taint] }), [], "node(s) had untolerated taint(s)", preemptionNotHelpful],
   [
     "a taint that is tolerated",
     aPod("p", { tolerations: [toleration] }),
@@ -174,7 +187,14 @@ const cases: readonly [
     [],
     undefined,
   ],
-  ["a cordoned node", aPod("p"), aNode("n", { unschedulable: true }), [], "node(s) were unschedulable", notHelpful],
+  [
+    "a cordoned node",
+    aPod("p"),
+    aNode("n", { unschedulable: true }),
+    [],
+    "node(s) were unschedulable",
+    preemptionNotHelpful,
+  ],
   [
     "a cordoned node, for a pod that tolerates all taints",
     aPod("p", { tolerations: [{ operator: "Exists" }] }),
@@ -199,13 +219,13 @@ const cases: readonly [
   ],
 ];
 
-for (const [name, pod, node, existing, reason, hint] of cases) {
-  test(`filters a node with the expected result for: ${name}`, () => {
+for (const [name, pod, node, existing, reason, preemptionReason] of cases) {
+  test(`node filtering: ${name}`, () => {
     const choice = chooseNode(pod, [nodeView(node, existing)]);
     if (reason === undefined) expect(choice).toEqual({ nodeName: "n" });
     else
       expect(choice.message).toBe(
-        `0/1 nodes are available: 1 ${reason}. no new claims to deallocate, preemption: 0/1 nodes are available: 1 ${hint}.`,
+        `0/1 nodes are available: 1 ${reason}. no new claims to deallocate, preemption: 0/1 nodes are available: 1 ${preemptionReason}.`,
       );
   });
 }
@@ -249,7 +269,7 @@ test("no node is ever overcommitted, for any mix of pods", () => {
   }
 });
 
-const resourcesFilter: ReadonlySet<string> = new Set(["NodeResourcesFit"]);
+const rejectedByResourceFit: ReadonlySet<string> = new Set(["NodeResourcesFit"]);
 const matchAll = () => true;
 
 test("the queue orders pods by priority and retries unschedulable pods after a back-off", () =>
@@ -259,7 +279,7 @@ test("the queue orders pods by priority and retries unschedulable pods after a b
     queue.add("high", "2", 10);
     expect(await queue.next()).toBe("high");
     expect(await queue.next()).toBe("low");
-    queue.markUnschedulable("low", resourcesFilter);
+    queue.markUnschedulable("low", rejectedByResourceFit);
     let dequeued: string | undefined;
     queue.next().then((key) => {
       dequeued = key;
@@ -268,16 +288,16 @@ test("the queue orders pods by priority and retries unschedulable pods after a b
     queue.wake((_, rejectedBy) => rejectedBy.has("VolumeBinding"));
     await clock.advance(5000);
     expect(dequeued).toBeUndefined();
-    queue.wake((key, rejectedBy) => key === "low" && rejectedBy === resourcesFilter);
+    queue.wake((key, rejectedBy) => key === "low" && rejectedBy === rejectedByResourceFit);
     await clock.advance(0);
     expect(dequeued).toBe("low");
-    queue.markUnschedulable("low", resourcesFilter);
+    queue.markUnschedulable("low", rejectedByResourceFit);
     queue.wake(matchAll);
     // The back-off doubles after the second failed attempt.
     const startMs = clock.monotonicMs();
     expect(await clock.complete(queue.next(), 5000)).toBe("low");
     expect(clock.monotonicMs() - startMs).toBe(2000);
-    queue.markUnschedulable("low", resourcesFilter);
+    queue.markUnschedulable("low", rejectedByResourceFit);
     expect(await clock.complete(queue.next(), 400_000)).toBe("low");
     expect(clock.monotonicMs() - startMs).toBe(302_000);
     queue.close();
@@ -291,7 +311,7 @@ test("waking with skipBackoff skips the back-off", () =>
     queue.add("high", "2", 10);
     for (const key of ["high", "low"]) {
       expect(await queue.next()).toBe(key);
-      queue.markUnschedulable(key, resourcesFilter);
+      queue.markUnschedulable(key, rejectedByResourceFit);
     }
     queue.wake(matchAll);
     queue.wake(matchAll, true);
@@ -304,12 +324,12 @@ function startCluster(sim: Simulation) {
   base.run(runScheduler);
   return { ...base, pods: base.informers.of(podKind) };
 }
-const node = (name: string, spec: Node["spec"] = {}): Node => ({
+const nodeManifest = (name: string, spec: Node["spec"] = {}): Node => ({
   metadata: { name },
   spec,
   status: { allocatable: { cpu: "1", memory: "1Gi", pods: "110" } },
 });
-const pod = (name: string, cpu = "100m"): Pod => ({
+const podManifest = (name: string, cpu = "100m"): Pod => ({
   metadata: { namespace: "default", name },
   spec: { containers: [{ name: "main", resources: { requests: { cpu } } }] },
 });
@@ -317,8 +337,8 @@ const pod = (name: string, cpu = "100m"): Pod => ({
 test("binding a pod reports the Scheduled event", () =>
   simulate(2, async (sim) => {
     const { client, clock, pods } = startCluster(sim);
-    await client.create(nodeKind, node("one"));
-    await client.create(podKind, pod("p"));
+    await client.create(nodeKind, nodeManifest("one"));
+    await client.create(podKind, podManifest("p"));
     await clock.runUntil(() => pods.get("default", "p")?.spec.nodeName === "one", 1000);
     await clock.advance(10);
     const { items } = await client.list(eventKind);
@@ -335,10 +355,10 @@ test("binding a pod reports the Scheduled event", () =>
 test("an unschedulable pod gets the reason in its condition, and is bound when resources are freed", () =>
   simulate(3, async (sim) => {
     const { client, clock, pods, api } = startCluster(sim);
-    await client.create(nodeKind, node("one"));
-    await client.create(podKind, pod("first", "700m"));
+    await client.create(nodeKind, nodeManifest("one"));
+    await client.create(podKind, podManifest("first", "700m"));
     await clock.advance(100);
-    await client.create(podKind, pod("second", "700m"));
+    await client.create(podKind, podManifest("second", "700m"));
     await clock.advance(100);
     const second = pods.get("default", "second");
     expect(second && podCondition(second, "PodScheduled")).toMatchObject({
@@ -359,8 +379,8 @@ test("an unschedulable pod gets the reason in its condition, and is bound when r
 test("a burst of a hundred pods fills three nodes without overcommitting them", () =>
   simulate(4, async (sim) => {
     const { client, clock, pods } = startCluster(sim);
-    for (const name of ["a", "b", "c"]) await client.create(nodeKind, node(name));
-    for (let n = 0; n < 100; n++) await client.create(podKind, pod(`p${n}`));
+    for (const name of ["a", "b", "c"]) await client.create(nodeKind, nodeManifest(name));
+    for (let n = 0; n < 100; n++) await client.create(podKind, podManifest(`p${n}`));
     await clock.advance(30_000);
     const counts = new Map<string, number>();
     for (const { spec } of pods.list())
@@ -368,18 +388,18 @@ test("a burst of a hundred pods fills three nodes without overcommitting them", 
     expect(Object.fromEntries(counts)).toEqual({ a: 10, b: 10, c: 10, none: 70 });
   }));
 
-test("a pod with pod affinity is bound after its peer is", () =>
+test("a pod with pod affinity stays pending until a matching pod is bound", () =>
   simulate(6, async (sim) => {
     const { client, clock, pods } = startCluster(sim);
-    await client.create(nodeKind, { ...node("one"), metadata: { name: "one", labels: { zone: "z" } } });
+    await client.create(nodeKind, { ...nodeManifest("one"), metadata: { name: "one", labels: { zone: "z" } } });
     const terms = [{ topologyKey: "zone", labelSelector: { matchLabels: { app: "db" } } }];
     const affinity = { podAffinity: { requiredDuringSchedulingIgnoredDuringExecution: terms } };
-    const base = pod("follower");
+    const base = podManifest("follower");
     await client.create(podKind, { ...base, spec: { containers: [{ name: "main" }], affinity } });
     await clock.advance(20_000);
     expect(pods.get("default", "follower")?.spec.nodeName).toBeUndefined();
     await client.create(podKind, {
-      ...pod("leader"),
+      ...podManifest("leader"),
       metadata: { namespace: "default", name: "leader", labels: { app: "db" } },
     });
     await clock.runUntil(() => pods.get("default", "follower")?.spec.nodeName === "one", 12_000);
@@ -388,10 +408,10 @@ test("a pod with pod affinity is bound after its peer is", () =>
 test("a pod that arrives before any node is bound when the node becomes schedulable", () =>
   simulate(5, async (sim) => {
     const { client, clock, pods } = startCluster(sim);
-    await client.create(podKind, pod("p"));
+    await client.create(podKind, podManifest("p"));
     await clock.advance(5000);
     const notReady = { key: "node.kubernetes.io/not-ready", effect: "NoSchedule" };
-    await client.create(nodeKind, node("one", { taints: [notReady] }));
+    await client.create(nodeKind, nodeManifest("one", { taints: [notReady] }));
     await clock.advance(20_000);
     expect(podCondition(pods.list()[0] ?? aPod("none"), "PodScheduled")?.message).toStartWith(
       "0/1 nodes are available: 1 node(s) had untolerated taint(s)",
@@ -405,24 +425,24 @@ test("a pod that was rejected just before the node became schedulable skips its 
   simulate(7, async (sim) => {
     const { client, clock, pods } = startCluster(sim);
     const notReady = { key: "node.kubernetes.io/not-ready", effect: "NoSchedule" };
-    await client.create(nodeKind, node("one", { taints: [notReady] }));
+    await client.create(nodeKind, nodeManifest("one", { taints: [notReady] }));
     await clock.advance(1000);
-    await client.create(podKind, pod("p"));
+    await client.create(podKind, podManifest("p"));
     await clock.runUntil(() => podCondition(pods.list()[0] ?? aPod("none"), "PodScheduled")?.status === "False", 100);
     await client.patch(nodeKind, { name: "one" }, "application/merge-patch+json", { spec: { taints: null } });
     await clock.runUntil(() => pods.list()[0]?.spec.nodeName === "one", 100);
   }));
 
 const highPriorityPod = (name: string, cpu: string, spec: Partial<NonNullable<Pod["spec"]>> = {}): Pod => {
-  const base = pod(name, cpu);
+  const base = podManifest(name, cpu);
   return { ...base, spec: { containers: [], ...base.spec, priority: 1000, ...spec } };
 };
 
-test("a higher-priority pod preempts a lower-priority one, and waits until it has terminated", () =>
+test("a higher-priority pod preempts a lower-priority pod, and waits for the victim to terminate", () =>
   simulate(8, async (sim) => {
     const { client, clock, pods } = startCluster(sim);
-    await client.create(nodeKind, node("one"));
-    await client.create(podKind, pod("low", "700m"));
+    await client.create(nodeKind, nodeManifest("one"));
+    await client.create(podKind, podManifest("low", "700m"));
     await clock.runUntil(() => pods.get("default", "low")?.spec.nodeName === "one", 1000);
     await client.create(podKind, highPriorityPod("high", "700m"));
     await clock.runUntil(() => pods.get("default", "low")?.metadata.deletionTimestamp !== undefined, 1000);
@@ -437,7 +457,7 @@ test("a higher-priority pod preempts a lower-priority one, and waits until it ha
       conditions: [{ message: "0/1 nodes are available: 1 Insufficient cpu." }],
     });
     // A lower-priority pod cannot use the resources that are reserved for the nominated pod.
-    await client.create(podKind, pod("small", "400m"));
+    await client.create(podKind, podManifest("small", "400m"));
     await clock.advance(20_000);
     expect(pods.get("default", "small")?.spec.nodeName).toBeUndefined();
     expect(pods.get("default", "high")?.spec.nodeName).toBeUndefined();
@@ -454,9 +474,9 @@ test("a pending pod is retried only after a relevant change", () =>
   simulate(9, async (sim) => {
     const { client, clock, pods } = startCluster(sim);
     const merge = "application/merge-patch+json";
-    await client.create(nodeKind, { ...node("one"), metadata: { name: "one", labels: { host: "one" } } });
+    await client.create(nodeKind, { ...nodeManifest("one"), metadata: { name: "one", labels: { host: "one" } } });
     await client.create(podKind, {
-      ...pod("there"),
+      ...podManifest("there"),
       metadata: { namespace: "default", name: "there", labels: { app: "a" } },
     });
     const antiAffinityTerms = [{ topologyKey: "host", labelSelector: { matchLabels: { app: "a" } } }];
@@ -464,7 +484,7 @@ test("a pending pod is retried only after a relevant change", () =>
     await clock.advance(100);
     await client.create(podKind, highPriorityPod("apart", "100m", { affinity, preemptionPolicy: "Never" }));
     await client.create(podKind, highPriorityPod("fast", "100m", { nodeSelector: { disk: "fast" } }));
-    await client.create(podKind, pod("large", "950m"));
+    await client.create(podKind, podManifest("large", "950m"));
     const attemptsOf = async (name: string) =>
       (await client.list(eventKind)).items
         .filter(({ involvedObject, reason }) => involvedObject.name === name && reason === "FailedScheduling")
@@ -485,7 +505,7 @@ test("a pending pod is retried only after a relevant change", () =>
 test("pods with another scheduler or with scheduling gates are ignored", () =>
   simulate(10, async (sim) => {
     const { client, clock, pods, api } = startCluster(sim);
-    await client.create(nodeKind, node("one"));
+    await client.create(nodeKind, nodeManifest("one"));
     await client.create(podKind, highPriorityPod("strange", "100m", { schedulerName: "mine" }));
     await client.create(podKind, highPriorityPod("gated", "100m", { schedulingGates: [{ name: "example.com/wait" }] }));
     await clock.advance(1000);

@@ -11,7 +11,7 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { podDisruptionBudgetKind } from "../../kinds/policy/pod_disruption_budget.ts";
 import type { ControlContext } from "../context.ts";
 import { isPodTerminal, type ObservedPod, podCondition } from "../pod_state.ts";
-import { same } from "../same.ts";
+import { jsonEqual } from "../same.ts";
 import { ClusterState } from "./cluster_state.ts";
 import { findFeasibleNodes, type Unschedulable } from "./filter.ts";
 import { Nominations } from "./nominations.ts";
@@ -77,9 +77,9 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
       const pod = pods.byKey(key);
       if (pod === undefined) return false;
       // An empty `rejectedBy` means that the cluster had no nodes.
-      if (rejectedBy.size === 0) return change.what === "node";
-      return plugins.some((plugin) => rejectedBy.has(plugin.name) && mayHelp(plugin, pod, change));
-    }, change.what === "node");
+      if (rejectedBy.size === 0) return change.kind === "node";
+      return plugins.some((plugin) => rejectedBy.has(plugin.name) && mayMakeSchedulable(plugin, pod, change));
+    }, /* skipBackoff */ change.kind === "node");
 
   const trackPod = (pod: ObservedPod) => {
     const { uid } = pod.metadata;
@@ -97,14 +97,15 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
       trackPod(pod);
       const { nominatedNodeName } = pod.status;
       if (awaitsScheduling(pod) && nominatedNodeName) nominations.set(pod, nominatedNodeName);
-      if (ifOccupyingNode(pod)) onClusterChange({ what: "pod", before: undefined, after: pod });
+      if (ifOccupyingNode(pod)) onClusterChange({ kind: "pod", before: undefined, after: pod });
     },
     update: (pod, old) => {
       trackPod(pod);
-      if (awaitsScheduling(pod) && !same(pendingPodFields(pod), pendingPodFields(old))) queue.onPodChanged(keyOf(pod));
-      const [before, now] = [ifOccupyingNode(old), ifOccupyingNode(pod)];
-      if (!same(before && boundPodFields(before), now && boundPodFields(now)))
-        onClusterChange({ what: "pod", before, after: now });
+      if (awaitsScheduling(pod) && !jsonEqual(pendingPodFields(pod), pendingPodFields(old)))
+        queue.onPodChanged(keyOf(pod));
+      const [before, after] = [ifOccupyingNode(old), ifOccupyingNode(pod)];
+      if (!jsonEqual(before && boundPodFields(before), after && boundPodFields(after)))
+        onClusterChange({ kind: "pod", before, after });
     },
     delete: (pod) => {
       const { uid } = pod.metadata;
@@ -112,13 +113,13 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
       assumed.delete(uid);
       state.removePod(uid);
       queue.remove(keyOf(pod));
-      if (podThatFreedResources) onClusterChange({ what: "pod", before: podThatFreedResources, after: undefined });
+      if (podThatFreedResources) onClusterChange({ kind: "pod", before: podThatFreedResources, after: undefined });
     },
   });
   nodes.on({
     add: (node) => {
       state.setNode(node);
-      onClusterChange({ what: "node", before: undefined, after: node });
+      onClusterChange({ kind: "node", before: undefined, after: node });
     },
     update: (node, old) => {
       state.setNode(node);
@@ -128,11 +129,12 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
         metadata.labels,
         metadata.deletionTimestamp,
       ];
-      if (!same(relevantFields(node), relevantFields(old))) onClusterChange({ what: "node", before: old, after: node });
+      if (!jsonEqual(relevantFields(node), relevantFields(old)))
+        onClusterChange({ kind: "node", before: old, after: node });
     },
     delete: (node) => {
       state.removeNode(node.metadata.name);
-      onClusterChange({ what: "node", before: node, after: undefined });
+      onClusterChange({ kind: "node", before: node, after: undefined });
     },
   });
 
@@ -150,7 +152,7 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
     // nothing to undo.
     if (!assumed.delete(uid)) return;
     state.removePod(uid);
-    onClusterChange({ what: "pod", before: pod, after: undefined });
+    onClusterChange({ kind: "pod", before: pod, after: undefined });
     clock.schedule(bindRetryMs, () => {
       const latest = pods.byKey(keyOf(pod));
       if (latest !== undefined) trackPod(latest);
@@ -171,7 +173,7 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
     if (plan?.nodeName === undefined) {
       const nominatedNode = plan?.isWaitingForVictims ? previousNomination : undefined;
       if (nominatedNode === undefined) nominations.remove(pod.metadata.uid);
-      await actions.refuse(pod, unschedulableMessage(rejection, plan), nominatedNode);
+      await actions.reportUnschedulable(pod, unschedulableMessage(rejection, plan), nominatedNode);
       return;
     }
     const outrankedPods = nominations.outrankedBy(pod, plan.nodeName);
@@ -180,10 +182,10 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
       outrankedPods.map((other) => {
         nominations.remove(other.metadata.uid);
         queue.onPodChanged(keyOf(other));
-        return actions.withdraw(other);
+        return actions.clearNomination(other);
       }),
     );
-    await actions.refuse(pod, unschedulableMessage(rejection, plan), plan.nodeName);
+    await actions.reportUnschedulable(pod, unschedulableMessage(rejection, plan), plan.nodeName);
     if (!(await actions.preempt(pod, plan))) queue.onPodChanged(keyOf(pod));
   };
 
@@ -213,9 +215,9 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
   }
 }
 
-function mayHelp(plugin: SchedulerPlugin, pod: ObservedPod, change: ClusterChange): boolean {
-  if (plugin.mayHelp) return plugin.mayHelp(pod, change);
-  return change.what === "node" || change.after === undefined;
+function mayMakeSchedulable(plugin: SchedulerPlugin, pod: ObservedPod, change: ClusterChange): boolean {
+  if (plugin.mayMakeSchedulable) return plugin.mayMakeSchedulable(pod, change);
+  return change.kind === "node" || change.after === undefined;
 }
 
 /** The fields of a pending pod that affect where it can be scheduled. */

@@ -6,7 +6,7 @@ import type { ObservedPod } from "../pod_state.ts";
 import type { NodeView } from "./node_view.ts";
 import { affinityScores, type NamespaceLabels } from "./pod_affinity.ts";
 import { podScoringRequests } from "./requests.ts";
-import { spreadSkew } from "./topology_spread.ts";
+import { topologySpreadScorer } from "./topology_spread.ts";
 
 /**
  * Returns the best of the feasible nodes, or undefined if there is none. The weights match Kubernetes: 3 for taints, 2
@@ -19,15 +19,15 @@ export function bestNode(
   labelsOf: NamespaceLabels = () => undefined,
 ): NodeView | undefined {
   if (feasibleNodes.length < 2) return feasibleNodes[0];
-  const skewOf = spreadSkew(pod, allNodes) ?? ((view: NodeView) => siblingCount(pod, view));
-  const preferences = affinityScores(pod, allNodes, labelsOf);
+  const skewOf = topologySpreadScorer(pod, allNodes) ?? ((view: NodeView) => siblingCount(pod, view));
+  const podAffinityScoreOf = affinityScores(pod, allNodes, labelsOf);
   const components: readonly [weight: number, values: readonly number[]][] = [
     [1, feasibleNodes.map((view) => resourceScore(pod, view))],
     [1, imageLocalityScores(pod, feasibleNodes, allNodes)],
     [2, scaleAndInvert(feasibleNodes.map(skewOf))],
     [3, scaleAndInvert(feasibleNodes.map((view) => untoleratedSoftTaintCount(pod, view)))],
-    [2, scaleTo100(feasibleNodes.map((view) => preferredAffinity(pod, view)))],
-    [2, preferences ? minMaxScaled(feasibleNodes.map(preferences)) : []],
+    [2, scaleTo100(feasibleNodes.map((view) => nodeAffinityScore(pod, view)))],
+    [2, podAffinityScoreOf ? minMaxScaled(feasibleNodes.map(podAffinityScoreOf)) : []],
   ];
   let best: NodeView | undefined;
   let bestScore = -1;
@@ -76,12 +76,15 @@ function imageLocalityScores(
   const containers = [...spec.containers, ...(spec.initContainers ?? [])];
   const names = containers.map(({ image = "" }) => normalizeImageName(image));
   const nodeFractions = names.map(
-    (name) => allNodes.filter(({ node }) => imagesOf(node).has(name)).length / allNodes.length,
+    (name) => allNodes.filter(({ node }) => imageSizesOf(node).has(name)).length / allNodes.length,
   );
   if (nodeFractions.every((part) => part === 0)) return [];
   const maxBytes = largeImageBytes * containers.length;
   return feasibleNodes.map(({ node }) => {
-    const bytes = names.reduce((sum, name, at) => sum + (imagesOf(node).get(name) ?? 0) * (nodeFractions[at] ?? 0), 0);
+    const bytes = names.reduce(
+      (sum, name, at) => sum + (imageSizesOf(node).get(name) ?? 0) * (nodeFractions[at] ?? 0),
+      0,
+    );
     return (
       ((Math.min(Math.max(bytes, smallImageBytes), maxBytes) - smallImageBytes) * 100) / (maxBytes - smallImageBytes)
     );
@@ -90,7 +93,7 @@ function imageLocalityScores(
 
 const imageSizeCache = new WeakMap<Observed<Node>, ReadonlyMap<string, number>>();
 
-function imagesOf(node: Observed<Node>): ReadonlyMap<string, number> {
+function imageSizesOf(node: Observed<Node>): ReadonlyMap<string, number> {
   let cached = imageSizeCache.get(node);
   if (cached === undefined) {
     const entries = (node.status.images ?? []).flatMap(({ names = [], sizeBytes = 0 }) =>
@@ -122,7 +125,7 @@ function untoleratedSoftTaintCount(pod: ObservedPod, view: NodeView): number {
   ).length;
 }
 
-function preferredAffinity(pod: ObservedPod, view: NodeView): number {
+function nodeAffinityScore(pod: ObservedPod, view: NodeView): number {
   const terms = pod.spec.affinity?.nodeAffinity?.preferredDuringSchedulingIgnoredDuringExecution ?? [];
   return terms.reduce((sum, { preference, weight }) => sum + (matchesNodeTerm(preference, view.node) ? weight : 0), 0);
 }

@@ -8,7 +8,7 @@ type Labels = Readonly<Record<string, string>> | undefined;
 const requirementsCache = new WeakMap<DeepReadonly<LabelSelector>, LabelRequirements>();
 
 /** Like `matchesSelector`, but cached. The selector must be immutable, as in an informer's objects. */
-export function selects(selector: DeepReadonly<LabelSelector> | undefined, labels: Labels): boolean {
+export function matchesSelectorCached(selector: DeepReadonly<LabelSelector> | undefined, labels: Labels): boolean {
   if (selector === undefined) return false;
   let requirements = requirementsCache.get(selector);
   if (requirements === undefined) {

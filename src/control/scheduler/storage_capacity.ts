@@ -5,7 +5,7 @@ import type { DeepReadonly } from "../../kinds/schema.ts";
 import { csiDriverKind } from "../../kinds/storage/csi_driver.ts";
 import { csiStorageCapacityKind } from "../../kinds/storage/csi_storage_capacity.ts";
 import type { StorageClass } from "../../kinds/storage/storage_class.ts";
-import { type Claim, requestOf } from "../storage/volume_match.ts";
+import { type Claim, requestedStorageOf } from "../storage/volume_match.ts";
 import type { NodeView } from "./node_view.ts";
 
 /**
@@ -34,7 +34,7 @@ export class StorageCapacity {
           available !== undefined &&
           nodeTopology !== undefined &&
           matchesSelector(nodeTopology, node.metadata.labels ?? {}) &&
-          compareQuantities(parseQuantity(available), requestOf(claim)) >= 0
+          compareQuantities(parseQuantity(available), requestedStorageOf(claim)) >= 0
         );
       });
   }

@@ -5,17 +5,17 @@ import type { ObservedPod } from "../pod_state.ts";
 import { toleratesTaints } from "./node_filters.ts";
 import type { NodeView } from "./node_view.ts";
 import type { ClusterChange, FilterFailure, SchedulerPlugin } from "./plugin.ts";
-import { selects } from "./selector_cache.ts";
+import { matchesSelectorCached } from "./selector_cache.ts";
 
 type Constraint = DeepReadonly<TopologySpreadConstraint>;
 
 const missingLabelFailure: FilterFailure = {
   reasons: ["node(s) didn't match pod topology spread constraints (missing required label)"],
-  resolvable: false,
+  isResolvableByPreemption: false,
 };
 const skewFailure: FilterFailure = {
   reasons: ["node(s) didn't match pod topology spread constraints"],
-  resolvable: true,
+  isResolvableByPreemption: true,
 };
 
 /** Spreads matching pods evenly over topology domains, such as zones or nodes. */
@@ -25,7 +25,7 @@ export const topologySpread: SchedulerPlugin = {
     const constraints = constraintsOf(pod, "DoNotSchedule");
     if (constraints.length === 0) return undefined;
     const rules = constraints.map((constraint) => {
-      const counts = countDomains(pod, constraint, constraints, nodes);
+      const counts = countPodsByDomain(pod, constraint, constraints, nodes);
       const minCount = counts.size < (constraint.minDomains ?? 1) ? 0 : Math.min(...counts.values());
       const maxCount = constraint.maxSkew + minCount - (isCounted(constraint, pod, pod) ? 1 : 0);
       return { topologyKey: constraint.topologyKey, counts, maxCount };
@@ -39,9 +39,9 @@ export const topologySpread: SchedulerPlugin = {
       return undefined;
     };
   },
-  mayHelp(pod, change) {
+  mayMakeSchedulable(pod, change) {
     const constraints = constraintsOf(pod, "DoNotSchedule");
-    if (change.what === "node") return constraints.some(({ topologyKey }) => changesDomain(change, topologyKey));
+    if (change.kind === "node") return constraints.some(({ topologyKey }) => changesDomain(change, topologyKey));
     const isCountedPod = (other: ObservedPod | undefined, constraint: Constraint) =>
       other !== undefined && isCounted(constraint, pod, other);
     return constraints.some(
@@ -51,11 +51,14 @@ export const topologySpread: SchedulerPlugin = {
 };
 
 /** Scores nodes for ScheduleAnyway constraints, by the number of matching pods in their domains. Lower is better. */
-export function spreadSkew(pod: ObservedPod, nodes: readonly NodeView[]): ((view: NodeView) => number) | undefined {
+export function topologySpreadScorer(
+  pod: ObservedPod,
+  nodes: readonly NodeView[],
+): ((view: NodeView) => number) | undefined {
   const constraints = constraintsOf(pod, "ScheduleAnyway");
   if (constraints.length === 0) return undefined;
   const rules = constraints.map((constraint) => {
-    const counts = countDomains(pod, constraint, constraints, nodes);
+    const counts = countPodsByDomain(pod, constraint, constraints, nodes);
     // As in Kubernetes, each pod weighs more if there are many domains.
     return { ...constraint, counts, weight: Math.log(counts.size + 2) };
   });
@@ -76,14 +79,14 @@ export function domainOf({ node }: Pick<NodeView, "node">, topologyKey: string):
 
 /** Whether the node was added, was removed, or moved to another domain. */
 export function changesDomain(
-  { before, after }: Extract<ClusterChange, { what: "node" }>,
+  { before, after }: Extract<ClusterChange, { kind: "node" }>,
   topologyKey: string,
 ): boolean {
   return before?.metadata.labels?.[topologyKey] !== after?.metadata.labels?.[topologyKey];
 }
 
 /** Counts the matching pods in each domain that is eligible for the pod. */
-function countDomains(
+function countPodsByDomain(
   pod: ObservedPod,
   constraint: Constraint,
   constraints: readonly Constraint[],
@@ -121,7 +124,7 @@ function isCounted({ labelSelector, matchLabelKeys = [] }: Constraint, pod: Obse
   return (
     deletionTimestamp === undefined &&
     namespace === pod.metadata.namespace &&
-    selects(labelSelector, labels) &&
+    matchesSelectorCached(labelSelector, labels) &&
     matchLabelKeys.every((key) => {
       const podValue = pod.metadata.labels?.[key];
       return podValue === undefined || labels?.[key] === podValue;

@@ -3,7 +3,7 @@ import { type Node, nodeKind } from "../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { matchesNodeTerm } from "../../kinds/core/pod/node_fit.ts";
-import { editable, type Observed } from "../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { compareQuantities } from "../../kinds/machinery/quantity.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { isReplicated, replicaAnnotation, replicaRecordOf, whyNotMountable } from "../../kinds/storage/replicated.ts";
@@ -11,16 +11,16 @@ import { type StorageClass, storageClassKind, type TopologySelectorTerm } from "
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { isRelocating } from "../../kinds/storage/volume_hold.ts";
 import type { ObservedPod } from "../pod_state.ts";
-import { claimOf, claimsOf } from "../storage/pod_claims.ts";
+import { claimNameOf, claimNamesOf } from "../storage/pod_claims.ts";
 import {
   bestVolume,
   type Claim,
-  classOf,
   hasAnnotation,
-  requestOf,
+  requestedStorageOf,
   type StoredVolume,
+  storageClassNameOf,
 } from "../storage/volume_match.ts";
-import { ClaimsToBind } from "./claims_to_bind.ts";
+import { ClaimBindingWaiter } from "./claims_to_bind.ts";
 import type { NodeView } from "./node_view.ts";
 import type { FilterFailure, PluginHost, Reservation, SchedulerPlugin } from "./plugin.ts";
 import { StorageCapacity } from "./storage_capacity.ts";
@@ -31,7 +31,7 @@ interface Plan {
   readonly provision: readonly Claim[];
 }
 
-const filterFailure = (reason: string): FilterFailure => ({ reasons: [reason], resolvable: false });
+const filterFailure = (reason: string): FilterFailure => ({ reasons: [reason], isResolvableByPreemption: false });
 
 /**
  * Restricts a pod to nodes that can access its volumes. Each WaitForFirstConsumer claim is matched to an available
@@ -42,7 +42,7 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
   const claims = informers.of(persistentVolumeClaimKind);
   const volumes = informers.of(persistentVolumeKind);
   const classes = informers.of(storageClassKind);
-  const claimsToBind = new ClaimsToBind({ claims, clock });
+  const claimsToBind = new ClaimBindingWaiter({ claims, clock });
   const capacity = new StorageCapacity(informers, () => host.retry(usesClaims));
   /**
    * Maps each reserved volume's name to the UID of the pod that reserved it. A volume is reserved while its binding is
@@ -52,22 +52,22 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
   /** The pod that was last passed to `prepare`, with a function that returns its plan for a node. Used by `reserve`. */
   let preparedPod: { readonly uid: string; readonly planForNode: (nodeName: string) => Plan | undefined } | undefined;
 
-  const usesClaims = (pod: ObservedPod) => claimsOf(pod).length > 0;
-  const claimChanged = ({ metadata }: Claim) =>
-    host.retry((pod) => pod.metadata.namespace === metadata.namespace && claimsOf(pod).includes(metadata.name));
+  const usesClaims = (pod: ObservedPod) => claimNamesOf(pod).length > 0;
+  const retryPodsUsingClaim = ({ metadata }: Claim) =>
+    host.retry((pod) => pod.metadata.namespace === metadata.namespace && claimNamesOf(pod).includes(metadata.name));
   claims.on({
-    add: claimChanged,
+    add: retryPodsUsingClaim,
     update: (claim, old) => {
       if (isBound(claim) !== isBound(old) || claim.spec.storageClassName !== old.spec.storageClassName)
-        claimChanged(claim);
+        retryPodsUsingClaim(claim);
     },
   });
   volumes.on({
     add: () => host.retry(usesClaims),
     update: (volume, old) => {
       if (isRelocating(old) && !isRelocating(volume)) host.retry(usesClaims);
-      const recordOf = ({ metadata }: StoredVolume) => metadata.annotations?.[replicaAnnotation];
-      if (volume.status.phase === old.status.phase && recordOf(volume) === recordOf(old)) return;
+      const replicationStateOf = ({ metadata }: StoredVolume) => metadata.annotations?.[replicaAnnotation];
+      if (volume.status.phase === old.status.phase && replicationStateOf(volume) === replicationStateOf(old)) return;
       // Skip the scheduling back-off when a replicated volume becomes usable after a failover to another node. Pods
       // that use the volume failed to schedule at each step of the failover, so their back-off has grown and would
       // prolong the outage.
@@ -93,7 +93,7 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
               isAccessible: (each) => isAccessibleFrom(each, view.node),
             })
           : undefined;
-      const storageClass = classes.get(undefined, classOf(claim));
+      const storageClass = classes.get(undefined, storageClassNameOf(claim));
       if (volume !== undefined) {
         taken.add(volume.metadata.name);
         bind.push({ claim, volume });
@@ -112,7 +112,7 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
     const bound: Claim[] = [];
     const unbound: Claim[] = [];
     for (const volume of pod.spec.volumes ?? []) {
-      const claimName = claimOf(pod.metadata.name, volume);
+      const claimName = claimNameOf(pod.metadata.name, volume);
       if (claimName === undefined) continue;
       const claim = claims.get(namespace, claimName);
       const rejection = rejectionOf(claim, claimName, pod, volume.ephemeral !== undefined);
@@ -120,13 +120,13 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
       if (isBound(claim)) bound.push(claim);
       else if (
         claim.spec.volumeName ||
-        classes.get(undefined, classOf(claim))?.volumeBindingMode !== "WaitForFirstConsumer"
+        classes.get(undefined, storageClassNameOf(claim))?.volumeBindingMode !== "WaitForFirstConsumer"
       )
         return { rejection: "pod has unbound immediate PersistentVolumeClaims" };
       else unbound.push(claim);
     }
     if (bound.length + unbound.length === 0) return undefined;
-    unbound.sort((a, b) => compareQuantities(requestOf(a), requestOf(b)));
+    unbound.sort((a, b) => compareQuantities(requestedStorageOf(a), requestedStorageOf(b)));
     preparedPod = {
       uid: pod.metadata.uid,
       planForNode: (nodeName) => {
@@ -186,7 +186,7 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
     const { namespace = "", name, uid, resourceVersion } = claim.metadata;
     if (volume.spec.claimRef?.uid === uid) return;
     const { apiVersion, kind } = persistentVolumeClaimKind;
-    const copy = editable(volume);
+    const copy = mutableCopy(volume);
     if (volume.spec.claimRef === undefined)
       copy.metadata.annotations = { ...copy.metadata.annotations, [volumeAnnotations.boundByController]: "yes" };
     copy.spec.claimRef = { apiVersion, kind, namespace, name, uid, resourceVersion };
@@ -196,7 +196,7 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
   /** Sets the selected-node annotation, which tells the provisioner where to create the volume. */
   const selectNode = async (claim: Claim, nodeName: string): Promise<Claim> => {
     if (claim.metadata.annotations?.[volumeAnnotations.selectedNode] === nodeName) return claim;
-    const copy = editable(claim);
+    const copy = mutableCopy(claim);
     copy.metadata.annotations = { ...copy.metadata.annotations, [volumeAnnotations.selectedNode]: nodeName };
     return client.update(persistentVolumeClaimKind, copy);
   };

@@ -6,8 +6,8 @@ import { csiNodeKind } from "../../kinds/storage/csi_node.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
 import { volumeAttachmentKind } from "../../kinds/storage/volume_attachment.ts";
 import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
-import { claimsOf } from "../storage/pod_claims.ts";
-import { classOf } from "../storage/volume_match.ts";
+import { claimNamesOf } from "../storage/pod_claims.ts";
+import { storageClassNameOf } from "../storage/volume_match.ts";
 import type { PluginHost, SchedulerPlugin } from "./plugin.ts";
 
 /**
@@ -22,7 +22,7 @@ export function volumeLimits({ informers, retry }: PluginHost): SchedulerPlugin 
   const csiNodes = informers.of(csiNodeKind);
   const drivers = informers.of(csiDriverKind);
   const attachments = informers.of(volumeAttachmentKind);
-  const usesClaims = (pod: ObservedPod) => claimsOf(pod).length > 0;
+  const usesClaims = (pod: ObservedPod) => claimNamesOf(pod).length > 0;
   csiNodes.on({ add: () => retry(usesClaims), update: () => retry(usesClaims) });
   drivers.on({ update: () => retry(usesClaims), delete: () => retry(usesClaims) });
   attachments.on({ delete: () => retry(usesClaims) });
@@ -31,13 +31,13 @@ export function volumeLimits({ informers, retry }: PluginHost): SchedulerPlugin 
    * Adds the pod's volumes to `driverByVolume`, including those that are not provisioned yet, and returns the map. A
    * volume that several pods share gets a single entry.
    */
-  const volumesOf = (pod: ObservedPod, driverByVolume = new Map<string, string>()) => {
+  const collectVolumeDrivers = (pod: ObservedPod, driverByVolume = new Map<string, string>()) => {
     const { namespace } = pod.metadata;
-    for (const name of claimsOf(pod)) {
+    for (const name of claimNamesOf(pod)) {
       const claim = claims.get(namespace, name);
       if (claim === undefined) continue;
       const csi = volumes.byKey(claim.spec.volumeName ?? "")?.spec.csi;
-      const driver = csi?.driver ?? classes.byKey(classOf(claim))?.provisioner;
+      const driver = csi?.driver ?? classes.byKey(storageClassNameOf(claim))?.provisioner;
       if (driver === undefined) continue;
       driverByVolume.set(csi ? attachedVolumeName(driver, csi.volumeHandle) : `${driver} ${namespace}/${name}`, driver);
     }
@@ -47,7 +47,7 @@ export function volumeLimits({ informers, retry }: PluginHost): SchedulerPlugin 
   return {
     name: "NodeVolumeLimits",
     prepare(pod) {
-      const podVolumes = volumesOf(pod);
+      const podVolumes = collectVolumeDrivers(pod);
       if (podVolumes.size === 0) return undefined;
       const requiredDrivers = [...podVolumes.values()].filter(
         (name) => drivers.byKey(name)?.spec.preventPodSchedulingIfMissing,
@@ -58,7 +58,10 @@ export function volumeLimits({ informers, retry }: PluginHost): SchedulerPlugin 
           (driver) => !csiNodes.byKey(nodeName)?.spec.drivers?.some(({ name }) => name === driver),
         );
         if (missingDriver !== undefined)
-          return { reasons: [`${missingDriver} CSI driver is not installed on the node`], resolvable: true };
+          return {
+            reasons: [`${missingDriver} CSI driver is not installed on the node`],
+            isResolvableByPreemption: true,
+          };
         const limits = new Map(
           csiNodes
             .byKey(nodeName)
@@ -68,7 +71,7 @@ export function volumeLimits({ informers, retry }: PluginHost): SchedulerPlugin 
         );
         if (![...podVolumes.values()].some((driver) => limits.has(driver))) return undefined;
         const nodeVolumes = new Map<string, string>();
-        for (const other of pods) if (!isPodTerminal(other)) volumesOf(other, nodeVolumes);
+        for (const other of pods) if (!isPodTerminal(other)) collectVolumeDrivers(other, nodeVolumes);
         for (const { spec } of attachments.list()) {
           const csi = volumes.byKey(spec.source.persistentVolumeName ?? "")?.spec.csi;
           if (spec.nodeName === nodeName && csi)
@@ -82,7 +85,9 @@ export function volumeLimits({ informers, retry }: PluginHost): SchedulerPlugin 
           );
           return newVolumes.length > 0 && newVolumes.length + countOf(driver, nodeVolumes.values()) > limit;
         });
-        return exceedsLimit ? { reasons: ["node(s) exceed max volume count"], resolvable: true } : undefined;
+        return exceedsLimit
+          ? { reasons: ["node(s) exceed max volume count"], isResolvableByPreemption: true }
+          : undefined;
       };
     },
   };

@@ -1,6 +1,6 @@
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { isPodTerminal } from "../pod_state.ts";
-import { claimsOf } from "../storage/pod_claims.ts";
+import { claimNamesOf } from "../storage/pod_claims.ts";
 import type { PluginHost, SchedulerPlugin } from "./plugin.ts";
 
 /** Enforces ReadWriteOncePod: while one pod uses such a claim, other pods that use it are unschedulable. */
@@ -10,7 +10,7 @@ export function volumeRestrictions({ informers }: PluginHost): SchedulerPlugin {
     name: "VolumeRestrictions",
     prepare(pod, nodes) {
       const { namespace, uid } = pod.metadata;
-      const exclusiveClaims = claimsOf(pod).filter((name) =>
+      const exclusiveClaims = claimNamesOf(pod).filter((name) =>
         claims.get(namespace, name)?.spec.accessModes?.includes("ReadWriteOncePod"),
       );
       if (exclusiveClaims.length === 0) return undefined;
@@ -20,13 +20,13 @@ export function volumeRestrictions({ informers }: PluginHost): SchedulerPlugin {
             other.metadata.namespace === namespace &&
             other.metadata.uid !== uid &&
             !isPodTerminal(other) &&
-            claimsOf(other).some((name) => exclusiveClaims.includes(name)),
+            claimNamesOf(other).some((name) => exclusiveClaims.includes(name)),
         ),
       );
       if (!isTaken) return undefined;
       const reason =
         "node(s) unavailable due to PersistentVolumeClaim with ReadWriteOncePod access mode already in-use by another pod";
-      return () => ({ reasons: [reason], resolvable: true });
+      return () => ({ reasons: [reason], isResolvableByPreemption: true });
     },
   };
 }

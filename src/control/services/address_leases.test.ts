@@ -24,18 +24,14 @@ const plan = (view: Partial<AddressLeasesView>) =>
 
 test("addresses are spread over the nodes, and stay with their current holder", () => {
   expect(plan({ addresses: unrestrictedAddresses("1", "2", "3") })).toEqual(["1 a b", "2 b c", "3 c a"]);
-  const present = [{ address: "1", holder: "c", standby: "a" }];
-  expect(plan({ addresses: unrestrictedAddresses("1"), currentLeases: present })).toEqual(["1 c a"]);
-  expect(plan({ addresses: unrestrictedAddresses("1"), currentLeases: present, nodes: nodesNamed("ab") })).toEqual([
-    "1 a b",
-  ]);
-  expect(plan({ addresses: unrestrictedAddresses("1"), currentLeases: present, nodes: nodesNamed("b") })).toEqual([
-    "1 b -",
-  ]);
-  expect(plan({ addresses: unrestrictedAddresses("1"), currentLeases: present, nodes: [] })).toEqual([]);
+  const currentLeases = [{ address: "1", holder: "c", standby: "a" }];
+  expect(plan({ addresses: unrestrictedAddresses("1"), currentLeases })).toEqual(["1 c a"]);
+  expect(plan({ addresses: unrestrictedAddresses("1"), currentLeases, nodes: nodesNamed("ab") })).toEqual(["1 a b"]);
+  expect(plan({ addresses: unrestrictedAddresses("1"), currentLeases, nodes: nodesNamed("b") })).toEqual(["1 b -"]);
+  expect(plan({ addresses: unrestrictedAddresses("1"), currentLeases, nodes: [] })).toEqual([]);
 });
 
-test("an address is assigned to a node on its network, if there is one", () => {
+test("an address is preferably assigned to a node in the same subnet", () => {
   const nodes = [...nodesNamed("a", "198.51.100.0/24"), ...nodesNamed("b", "192.0.2.0/24", "10.0.0.0/8")];
   const addresses = unrestrictedAddresses("192.0.2.100", "203.0.113.1");
   expect(plan({ addresses, nodes })).toEqual(["192.0.2.100 b -", "203.0.113.1 a b"]);
@@ -46,9 +42,8 @@ test("an address is assigned to a node on its network, if there is one", () => {
 });
 
 test("with externalTrafficPolicy Local, an address is assigned to a node with a pod", () => {
-  const present = [{ address: "1", holder: "a", standby: "b" }];
-  const planWithPodsOn = (...nodes: string[]) =>
-    plan({ addresses: new Map([["1", new Set(nodes)]]), currentLeases: present });
+  const currentLeases = [{ address: "1", holder: "a", standby: "b" }];
+  const planWithPodsOn = (...nodes: string[]) => plan({ addresses: new Map([["1", new Set(nodes)]]), currentLeases });
   expect([planWithPodsOn("b", "c"), planWithPodsOn("c"), planWithPodsOn()]).toEqual([["1 b c"], ["1 c -"], ["1 a b"]]);
 });
 
@@ -74,24 +69,24 @@ test("a lost node's address moves to the standby node", () =>
       { status },
       { subresource: "status" },
     );
-    const holders = async () => {
+    const holdersAndTransitions = async () => {
       const { items } = await client.list(leaseKind);
       return items.map((lease) => `${addressLeaseOf(lease)?.holder} ${lease.spec.leaseTransitions}`).join();
     };
     await clock.advance(1000);
-    expect(await holders()).toBe("a 0");
+    expect(await holdersAndTransitions()).toBe("a 0");
     unreachable.add("a");
     await clock.advance(1000);
     unreachable.delete("a");
     await clock.advance(5000);
-    expect(await holders()).toBe("a 0");
+    expect(await holdersAndTransitions()).toBe("a 0");
     unreachable.add("a");
     await clock.advance(3000);
-    expect(await holders()).toBe("b 1");
+    expect(await holdersAndTransitions()).toBe("b 1");
     unreachable.delete("a");
     await clock.advance(5000);
-    expect(await holders()).toBe("b 1");
+    expect(await holdersAndTransitions()).toBe("b 1");
     await client.delete(serviceKind, metadata);
     await clock.advance(1000);
-    expect(await holders()).toBe("");
+    expect(await holdersAndTransitions()).toBe("");
   }));

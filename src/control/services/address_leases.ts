@@ -11,15 +11,15 @@ import { Informer } from "../../client/informer.ts";
 import { rfc3339Micro } from "../../env/clock.ts";
 import { type Lease, leaseKind } from "../../kinds/coordination/lease.ts";
 import type { Node } from "../../kinds/core/node.ts";
-import { editable, type Observed } from "../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { isAlreadyExists, isConflict, isNotFound } from "../../kinds/meta/status_error.ts";
 import { isStrictSubnet, parseCidr } from "../../lib/ip.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
-import { same } from "../same.ts";
+import { jsonEqual } from "../same.ts";
 import { isManagedLoadBalancer } from "./load_balancer_plan.ts";
 import type { AddressPool } from "./load_balancer_pool.ts";
 import { watchLoadBalancers } from "./load_balancer_watch.ts";
-import { addressesOf } from "./port_owners.ts";
+import { loadBalancerIpsOf } from "./port_owners.ts";
 
 export interface AddressLeasesView {
   /** The addresses assigned to Services, each with the nodes that may announce it; undefined means any node. */
@@ -38,7 +38,7 @@ export interface AddressLeasesView {
  */
 export function planAddressLeases({ addresses, nodes, currentLeases }: AddressLeasesView): AddressLease[] {
   const before = new Map(currentLeases.map((assignment) => [assignment.address, assignment]));
-  const load = new Map<string, number>();
+  const addressCountByNode = new Map<string, number>();
   const assignments: AddressLease[] = [];
   for (const address of [...addresses.keys()].sort()) {
     const allowedNodes = addresses.get(address);
@@ -51,11 +51,13 @@ export function planAddressLeases({ addresses, nodes, currentLeases }: AddressLe
     const eligible = withEndpoints.length > 0 ? withEndpoints : reachable;
     const choose = (candidates: readonly string[], ...preferred: (string | undefined)[]) =>
       preferred.find((node) => node !== undefined && candidates.includes(node)) ??
-      [...candidates].sort((a, b) => (load.get(a) ?? 0) - (load.get(b) ?? 0) || (a < b ? -1 : 1))[0];
+      [...candidates].sort(
+        (a, b) => (addressCountByNode.get(a) ?? 0) - (addressCountByNode.get(b) ?? 0) || (a < b ? -1 : 1),
+      )[0];
     const old = before.get(address);
     const holder = choose(eligible, old?.holder, old?.standby);
     if (holder === undefined) continue;
-    load.set(holder, (load.get(holder) ?? 0) + 1);
+    addressCountByNode.set(holder, (addressCountByNode.get(holder) ?? 0) + 1);
     const candidates = eligible.filter((node) => node !== holder);
     assignments.push({ address, holder, standby: choose(candidates, old?.standby) });
   }
@@ -114,7 +116,7 @@ export async function runAddressLeases(
   const assignedAddresses = () => {
     const found = new Map<string, ReadonlySet<string> | undefined>();
     for (const service of services.list())
-      for (const address of isManagedLoadBalancer(service) ? addressesOf(service) : []) {
+      for (const address of isManagedLoadBalancer(service) ? loadBalancerIpsOf(service) : []) {
         if (!pool?.has(address)) continue;
         const withEndpoints =
           service.spec.externalTrafficPolicy === "Local" ? endpointNodes.nodesOf(service) : undefined;
@@ -144,8 +146,8 @@ export async function runAddressLeases(
     for (const assignment of assignments) {
       const lease = existingLeases.find(({ metadata }) => metadata.labels?.[addressLabel] === assignment.address);
       const before = lease && addressLeaseOf(lease);
-      if (lease !== undefined && same(before, assignment)) continue;
-      const copy: Lease = lease === undefined ? {} : editable(lease);
+      if (lease !== undefined && jsonEqual(before, assignment)) continue;
+      const copy: Lease = lease === undefined ? {} : mutableCopy(lease);
       setAddressLease(copy, assignment);
       if (before?.holder !== assignment.holder) {
         const leaseTransitions = (lease?.spec.leaseTransitions ?? -1) + 1;
@@ -155,7 +157,7 @@ export async function runAddressLeases(
       if (before?.holder === assignment.holder) continue;
       const servicesWithAddress = services
         .list()
-        .filter((service) => isManagedLoadBalancer(service) && addressesOf(service).includes(assignment.address));
+        .filter((service) => isManagedLoadBalancer(service) && loadBalancerIpsOf(service).includes(assignment.address));
       for (const service of servicesWithAddress)
         events.report(
           service,

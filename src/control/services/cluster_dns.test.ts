@@ -6,9 +6,9 @@ import { simulate } from "../../sim/simulation.ts";
 import { testCluster } from "../cluster.test_support.ts";
 import { runClusterDnsController } from "./cluster_dns.ts";
 
-const target = { namespace: "kube-system", name: "kube-dns" };
+const dnsServiceRef = { namespace: "kube-system", name: "kube-dns" };
 
-test("the DNS Service has each ready node as an endpoint, unless it is given a selector", () =>
+test("the DNS Service has each ready node as an endpoint, unless the user adds a selector", () =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     cluster.run((context, signal) => runClusterDnsController({ ...context, clusterDns: "10.43.0.10" }, signal));
@@ -35,9 +35,9 @@ test("the DNS Service has each ready node as an endpoint, unless it is given a s
     await clock.runUntil(() => addresses() === "a 10.42.0.1,b 10.42.1.1", 1000, "the other node");
 
     const selector = { "k8s-app": "kube-dns" };
-    await client.patch(serviceKind, target, mergePatch, { spec: { selector } });
+    await client.patch(serviceKind, dnsServiceRef, mergePatch, { spec: { selector } });
     await clock.advance(100);
-    await client.delete(endpointsKind, target);
+    await client.delete(endpointsKind, dnsServiceRef);
     await clock.advance(1000);
     expect(addresses()).toBeUndefined();
   }));
@@ -50,12 +50,12 @@ test("the DNS Service is re-created a minute after deletion, unless another Serv
     const services = informers.of(serviceKind);
     const exists = () => services.get("kube-system", "kube-dns") !== undefined;
     await clock.runUntil(exists, 1000, "the Service");
-    await client.delete(serviceKind, target);
+    await client.delete(serviceKind, dnsServiceRef);
     await clock.advance(59_000);
     expect(exists()).toBe(false);
     await clock.runUntil(exists, 2000, "the Service again");
 
-    await client.delete(serviceKind, target);
+    await client.delete(serviceKind, dnsServiceRef);
     const customDns = { metadata: { namespace: "kube-system", name: "coredns" }, spec: { clusterIP: "10.43.0.10" } };
     await client.create(serviceKind, customDns);
     await clock.advance(120_000);

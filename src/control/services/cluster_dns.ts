@@ -3,11 +3,11 @@ import { WorkQueue } from "../../client/workqueue.ts";
 import { type EndpointAddress, type Endpoints, endpointsKind } from "../../kinds/core/endpoints.ts";
 import { type Node, nodeKind } from "../../kinds/core/node.ts";
 import { type Service, serviceKind } from "../../kinds/core/service.ts";
-import { editable, type Observed } from "../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { isAlreadyExists } from "../../kinds/meta/status_error.ts";
 import type { ControlContext } from "../context.ts";
 import { controllerReference } from "../ownership.ts";
-import { same } from "../same.ts";
+import { jsonEqual } from "../same.ts";
 import { hasManagedEndpoints, type ObservedService } from "./service_pods.ts";
 
 const namespace = "kube-system";
@@ -100,9 +100,12 @@ export function runClusterDnsController(
       await ignoreAlreadyExists(client.create(endpointsKind, desired));
       return undefined;
     }
-    if (same(existing.subsets ?? [], desired.subsets) && same(existing.metadata.labels, desired.metadata?.labels))
+    if (
+      jsonEqual(existing.subsets ?? [], desired.subsets) &&
+      jsonEqual(existing.metadata.labels, desired.metadata?.labels)
+    )
       return undefined;
-    const copy = editable(existing);
+    const copy = mutableCopy(existing);
     copy.metadata.labels = desired.metadata?.labels;
     copy.metadata.ownerReferences = desired.metadata?.ownerReferences;
     copy.subsets = desired.subsets;

@@ -23,7 +23,7 @@ function startCluster(sim: Simulation, readyAfterMs: () => number | undefined = 
     slices,
     endpoints,
     conditions,
-    ready: () => conditions().filter((each) => each?.ready).length,
+    readyEndpointCount: () => conditions().filter((each) => each?.ready).length,
   };
 }
 
@@ -39,12 +39,12 @@ const service = (spec: Service["spec"] = {}): Service => ({
 
 test("a Service's slice and Endpoints list its ready pods with names, nodes and ports", () =>
   simulate(1, async (sim) => {
-    const { client, clock, slices, endpoints, ready } = startCluster(sim);
+    const { client, clock, slices, endpoints, readyEndpointCount } = startCluster(sim);
     await client.create(serviceKind, service());
     await clock.runUntil(() => slices.list().length === 1, 1000, "the empty slice");
     expect(slices.list()[0]).toMatchObject({ endpoints: [], ports: [], addressType: "IPv4" });
     await client.create(deploymentKind, deploymentOf("web", { replicas: 2 }));
-    await clock.runUntil(() => ready() === 2, 10_000, "two ready endpoints");
+    await clock.runUntil(() => readyEndpointCount() === 2, 10_000, "two ready endpoints");
     await clock.advance(100);
     const [slice] = slices.list();
     expect(slices.list()).toHaveLength(1);
@@ -68,16 +68,16 @@ test("a Service's slice and Endpoints list its ready pods with names, nodes and 
 
 test("a terminating pod is immediately marked not ready in the slice, but still serving", () =>
   simulate(2, async (sim) => {
-    const { client, clock, slices, endpoints, ready, conditions } = startCluster(sim);
+    const { client, clock, slices, endpoints, readyEndpointCount, conditions } = startCluster(sim);
     await client.create(serviceKind, service());
     await client.create(podKind, {
       metadata: { namespace: "default", name: "one", labels: { app: "web" } },
       spec: { containers: [{ name: "main" }] },
     });
-    await clock.runUntil(() => ready() === 1, 10_000);
+    await clock.runUntil(() => readyEndpointCount() === 1, 10_000);
     const atMs = clock.monotonicMs();
     await client.delete(podKind, { namespace: "default", name: "one" });
-    await clock.runUntil(() => ready() === 0, 10_000);
+    await clock.runUntil(() => readyEndpointCount() === 0, 10_000);
     expect(clock.monotonicMs() - atMs).toBeLessThan(5);
     expect(conditions()).toEqual([{ ready: false, serving: true, terminating: true }]);
     await clock.advance(5000);
@@ -116,9 +116,9 @@ test("an unready pod is not a ready endpoint, unless publishNotReadyAddresses is
     expect(webEndpoints?.subsets?.[0]?.addresses).toBeUndefined();
   }));
 
-test("named target ports with different numbers are in different slices", () =>
+test("pods are in different slices if a named target port resolves to different numbers", () =>
   simulate(4, async (sim) => {
-    const { client, clock, slices, endpoints, ready } = startCluster(sim);
+    const { client, clock, slices, endpoints, readyEndpointCount } = startCluster(sim);
     await client.create(
       serviceKind,
       service({ ports: [{ name: "web", port: 80, targetPort: "http", protocol: "TCP" }] }),
@@ -132,7 +132,7 @@ test("named target ports with different numbers are in different slices", () =>
         spec: { containers: [{ name: "main", ports: [{ name: "http", containerPort }] }] },
       });
     }
-    await clock.runUntil(() => ready() === 2, 10_000);
+    await clock.runUntil(() => readyEndpointCount() === 2, 10_000);
     await clock.advance(100);
     expect(
       slices
@@ -153,10 +153,10 @@ test(
   "250 pods fill three slices, and a change updates only the affected slice",
   () =>
     simulate(5, async (sim) => {
-      const { client, clock, slices, ready, api } = startCluster(sim);
+      const { client, clock, slices, readyEndpointCount, api } = startCluster(sim);
       await client.create(serviceKind, service());
       await client.create(deploymentKind, deploymentOf("web", { replicas: 250 }));
-      await clock.runUntil(() => ready() === 250, 60_000);
+      await clock.runUntil(() => readyEndpointCount() === 250, 60_000);
       expect(
         slices
           .list()
@@ -177,10 +177,10 @@ test(
 
 test("ready endpoints have topology hints while trafficDistribution is set", () =>
   simulate(5, async (sim) => {
-    const { client, clock, slices, ready } = startCluster(sim);
+    const { client, clock, slices, readyEndpointCount } = startCluster(sim);
     await client.create(serviceKind, service({ trafficDistribution: "PreferSameNode" }));
     await client.create(deploymentKind, deploymentOf("web", { replicas: 1 }));
-    await clock.runUntil(() => ready() === 1, 10_000, "a ready endpoint");
+    await clock.runUntil(() => readyEndpointCount() === 1, 10_000, "a ready endpoint");
     const hints = () => slices.list()[0]?.endpoints[0]?.hints;
     expect(hints()?.forNodes).toEqual([{ name: "node-1" }]);
     await client.patch(serviceKind, { namespace: "default", name: "web" }, "application/merge-patch+json", {

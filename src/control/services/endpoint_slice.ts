@@ -17,7 +17,7 @@ import {
   planEndpointSlices,
   serviceNameLabel,
 } from "./endpoint_slice_plan.ts";
-import { hasManagedEndpoints, type ObservedService, podsOf, queueServicesOfPods } from "./service_pods.ts";
+import { enqueueServicesOnPodChange, hasManagedEndpoints, type ObservedService, podsOf } from "./service_pods.ts";
 
 /** Reconciles the EndpointSlices of Services with a selector. The decisions are in endpoint_slice_plan.ts. */
 export function runEndpointSliceController(context: ControlContext, signal: AbortSignal): Promise<void> {
@@ -27,15 +27,15 @@ export function runEndpointSliceController(context: ControlContext, signal: Abor
   const slices = informers.of(endpointSliceKind);
   const nodes = informers.of(nodeKind);
   const byService = "service";
-  slices.addIndex(byService, ownServiceKeys);
+  slices.addIndex(byService, serviceKeysOfManagedSlice);
   const queue = new WorkQueue(clock);
   const expectations = new Expectations(slices);
 
   const enqueue = (service: ObservedService) => queue.add(keyOf(service));
   services.on({ add: enqueue, update: enqueue, delete: enqueue });
-  queueServicesOfPods(pods, services, queue);
+  enqueueServicesOnPodChange(pods, services, queue);
   const enqueueService = (slice: Observed<EndpointSlice>) => {
-    for (const key of ownServiceKeys(slice)) queue.add(key);
+    for (const key of serviceKeysOfManagedSlice(slice)) queue.add(key);
   };
   slices.on({
     add: enqueueService,
@@ -95,10 +95,10 @@ export async function writeSlices(
   }
 }
 
-const ownServiceKeys = serviceKeysOf(managedBy);
+const serviceKeysOfManagedSlice = serviceKeyIndexer(managedBy);
 
 /** Returns an index function that maps a slice managed by `manager` to the key of its Service. */
-export function serviceKeysOf(manager: string): (slice: Observed<EndpointSlice>) => string[] {
+export function serviceKeyIndexer(manager: string): (slice: Observed<EndpointSlice>) => string[] {
   return ({ metadata: { namespace, labels = {} } }) => {
     const service = labels[serviceNameLabel];
     return service !== undefined && labels[managedByLabel] === manager ? [`${namespace}/${service}`] : [];

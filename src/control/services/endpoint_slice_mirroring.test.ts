@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { type Endpoints, endpointsKind } from "../../kinds/core/endpoints.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import { endpointSliceKind } from "../../kinds/discovery/endpoint_slice.ts";
-import { editable } from "../../kinds/kind.ts";
+import { mutableCopy } from "../../kinds/kind.ts";
 import { simulate } from "../../sim/simulation.ts";
 import { testCluster } from "../cluster.test_support.ts";
 import { runEndpointSliceMirroring } from "./endpoint_slice_mirroring.ts";
@@ -50,12 +50,12 @@ test("user-managed Endpoints are mirrored, and the slices follow their updates a
       ports: [{ name: "", port: 5432, protocol: "TCP" }],
     });
 
-    const copy = editable(await client.get(endpointsKind, db));
+    const copy = mutableCopy(await client.get(endpointsKind, db));
     copy.subsets = [{ addresses: [{ ip: "192.0.2.2" }], ports: [{ port: 5432 }] }];
     await client.update(endpointsKind, copy);
     await clock.runUntil(() => addresses() === "192.0.2.2 true", 1000, "the change");
     await client.delete(endpointsKind, db);
-    await clock.runUntil(() => slices.list().length === 0, 1000, "their end");
+    await clock.runUntil(() => slices.list().length === 0, 1000, "the deletion of the slices");
   }));
 
 test("Endpoints are not mirrored if the Service has a selector or they have the skip-mirror label", () =>
@@ -69,12 +69,12 @@ test("Endpoints are not mirrored if the Service has a selector or they have the 
     await clock.advance(1000);
     expect(slices.list()).toEqual([]);
 
-    const withoutSelector = editable(await client.get(serviceKind, db));
+    const withoutSelector = mutableCopy(await client.get(serviceKind, db));
     withoutSelector.spec.selector = undefined;
     await client.update(serviceKind, withoutSelector);
-    await clock.runUntil(() => slices.list().length === 1, 1000, "the copy of a Service that lost its selector");
-    const withSkipLabel = editable(await client.get(endpointsKind, db));
+    await clock.runUntil(() => slices.list().length === 1, 1000, "a mirrored slice after the selector is removed");
+    const withSkipLabel = mutableCopy(await client.get(endpointsKind, db));
     withSkipLabel.metadata.labels = { "endpointslice.kubernetes.io/skip-mirror": "true" };
     await client.update(endpointsKind, withSkipLabel);
-    await clock.runUntil(() => slices.list().length === 0, 1000, "its end");
+    await clock.runUntil(() => slices.list().length === 0, 1000, "the deletion of the slice");
   }));

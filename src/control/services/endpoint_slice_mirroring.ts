@@ -10,12 +10,12 @@ import { ipFamily } from "../../lib/ip.ts";
 import type { ControlContext } from "../context.ts";
 import { Expectations } from "../expectations.ts";
 import { controllerReference } from "../ownership.ts";
-import { serviceKeysOf, writeSlices } from "./endpoint_slice.ts";
+import { serviceKeyIndexer, writeSlices } from "./endpoint_slice.ts";
 import {
   arrangeEndpoints,
   type EndpointGroup,
   type EndpointSlicePlan,
-  identityOf,
+  endpointKeyOf,
   managedByLabel,
   serviceNameLabel,
 } from "./endpoint_slice_plan.ts";
@@ -34,8 +34,8 @@ export function runEndpointSliceMirroring(context: ControlContext, signal: Abort
   const endpoints = informers.of(endpointsKind);
   const slices = informers.of(endpointSliceKind);
   const byService = "mirroredService";
-  const mirroredKeys = serviceKeysOf(managedBy);
-  slices.addIndex(byService, mirroredKeys);
+  const serviceKeysOfMirroredSlice = serviceKeyIndexer(managedBy);
+  slices.addIndex(byService, serviceKeysOfMirroredSlice);
   const queue = new WorkQueue(clock);
   const expectations = new Expectations(slices);
 
@@ -43,7 +43,7 @@ export function runEndpointSliceMirroring(context: ControlContext, signal: Abort
   services.on({ add: enqueue, update: enqueue, delete: enqueue });
   endpoints.on({ add: enqueue, update: enqueue, delete: enqueue });
   const enqueueService = (slice: Observed<EndpointSlice>) => {
-    for (const key of mirroredKeys(slice)) queue.add(key);
+    for (const key of serviceKeysOfMirroredSlice(slice)) queue.add(key);
   };
   slices.on({ add: enqueueService, update: enqueueService, delete: enqueueService });
 
@@ -108,7 +108,7 @@ function groupsOf({ subsets = [] }: Observed<Endpoints>): EndpointGroup[] {
       const group = groups.get(key) ?? { family, ports, endpoints: new Map() };
       groups.set(key, group);
       const endpoint = endpointOf(address, ready);
-      group.endpoints.set(identityOf(endpoint), endpoint);
+      group.endpoints.set(endpointKeyOf(endpoint), endpoint);
     };
     for (const address of subset.notReadyAddresses ?? []) add(address, false);
     for (const address of subset.addresses ?? []) add(address, true);

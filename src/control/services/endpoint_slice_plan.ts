@@ -1,13 +1,13 @@
 import type { Node } from "../../kinds/core/node.ts";
 import { servesUnready } from "../../kinds/core/service/annotations.ts";
 import type { Endpoint, EndpointPort, EndpointSlice } from "../../kinds/discovery/endpoint_slice.ts";
-import { editable, type Observed } from "../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { ipFamily } from "../../lib/ip.ts";
 import { controllerReference } from "../ownership.ts";
 import { isPodReady, isPodTerminal, type ObservedPod } from "../pod_state.ts";
-import { same } from "../same.ts";
-import { hostnameIn, isHeadless, type ObservedService, portsKey, targetPort } from "./service_pods.ts";
+import { jsonEqual } from "../same.ts";
+import { endpointHostnameOf, isHeadless, type ObservedService, portsKey, targetPort } from "./service_pods.ts";
 
 export const managedBy = "endpointslice-controller.k8s.io";
 export const serviceNameLabel = "kubernetes.io/service-name";
@@ -66,7 +66,7 @@ export function arrangeEndpoints(
       if (!unusedSlices.has(slice) || slice.addressType !== group.family || !samePorts(slice.ports, group.ports))
         continue;
       const endpoints = slice.endpoints.flatMap((endpoint) => {
-        const key = identityOf(endpoint);
+        const key = endpointKeyOf(endpoint);
         const desired = missing.get(key);
         missing.delete(key);
         return desired === undefined ? [] : [desired];
@@ -92,7 +92,7 @@ export function arrangeEndpoints(
       if (endpoints.length === 0) needsPlaceholder = false;
       const desired = sliceOf(group, endpoints);
       if (isUpToDate(slice, desired)) continue;
-      const copy = editable(slice);
+      const copy = mutableCopy(slice);
       copy.endpoints = endpoints;
       copy.metadata.labels = desired.metadata?.labels;
       copy.metadata.ownerReferences = desired.metadata?.ownerReferences;
@@ -126,7 +126,7 @@ function groupsOf({ service, pods, node }: EndpointSliceView): EndpointGroup[] {
       const group = byPorts.get(key) ?? { family, ports, endpoints: new Map() };
       byPorts.set(key, group);
       const endpoint = endpointOf(service, pod, address, node, usesUnreadyPods);
-      group.endpoints.set(identityOf(endpoint), endpoint);
+      group.endpoints.set(endpointKeyOf(endpoint), endpoint);
     }
     if (byPorts.size === 0) groups.push({ family, ports: [], endpoints: new Map() });
     else groups.push(...byPorts.values());
@@ -160,7 +160,7 @@ function endpointOf(
   const { namespace, name, uid } = pod.metadata;
   const serving = isPodReady(pod) || (usesUnreadyPods && isRunning(pod));
   const terminating = pod.metadata.deletionTimestamp !== undefined;
-  const hostname = hostnameIn(service, pod);
+  const hostname = endpointHostnameOf(service, pod);
   const { nodeName } = pod.spec;
   const zone = nodeName ? node(nodeName)?.metadata.labels?.[zoneLabel] : undefined;
   // A terminating pod gets no new connections, even if its readiness probe still passes.
@@ -192,10 +192,11 @@ function hintsOf(
 }
 
 /** Returns a key that identifies an endpoint: the UID of its pod, or else its addresses. */
-export const identityOf = (endpoint: DeepReadonly<Endpoint>) => endpoint.targetRef?.uid ?? endpoint.addresses.join(",");
+export const endpointKeyOf = (endpoint: DeepReadonly<Endpoint>) =>
+  endpoint.targetRef?.uid ?? endpoint.addresses.join(",");
 
 function samePorts(a: DeepReadonly<EndpointPort[]> | undefined, b: readonly EndpointPort[]): boolean {
-  return same(a ?? [], b);
+  return jsonEqual(a ?? [], b);
 }
 
 function sliceOf(service: ObservedService, group: EndpointGroup, endpoints: Endpoint[]): EndpointSlice {
@@ -222,8 +223,8 @@ function isUpToDate(slice: Observed<EndpointSlice>, desired: EndpointSlice): boo
   const labels = slice.metadata.labels ?? {};
   const owners = slice.metadata.ownerReferences ?? [];
   return (
-    same(labels, desired.metadata?.labels) &&
-    same(owners, desired.metadata?.ownerReferences) &&
-    same(slice.endpoints, desired.endpoints)
+    jsonEqual(labels, desired.metadata?.labels) &&
+    jsonEqual(owners, desired.metadata?.ownerReferences) &&
+    jsonEqual(slice.endpoints, desired.endpoints)
   );
 }

@@ -10,20 +10,20 @@ import {
 } from "../../kinds/core/endpoints.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
-import { editable } from "../../kinds/kind.ts";
+import { mutableCopy } from "../../kinds/kind.ts";
 import { isAlreadyExists } from "../../kinds/meta/status_error.ts";
 import type { ControlContext } from "../context.ts";
 import { isPodReady, isPodTerminal, type ObservedPod } from "../pod_state.ts";
-import { same } from "../same.ts";
+import { jsonEqual } from "../same.ts";
 import { headlessLabel } from "./endpoint_slice_plan.ts";
 import {
+  endpointHostnameOf,
+  enqueueServicesOnPodChange,
   hasManagedEndpoints,
-  hostnameIn,
   isHeadless,
   type ObservedService,
   podsOf,
   portsKey,
-  queueServicesOfPods,
   targetPort,
 } from "./service_pods.ts";
 
@@ -88,7 +88,7 @@ function subsetOf(
 
 function addressOf(service: ObservedService, pod: ObservedPod): EndpointAddress {
   const { namespace, name, uid } = pod.metadata;
-  const hostname = hostnameIn(service, pod);
+  const hostname = endpointHostnameOf(service, pod);
   return {
     ip: pod.status.podIP ?? "",
     ...(hostname === undefined ? {} : { hostname }),
@@ -107,7 +107,7 @@ export function runEndpointsController(context: ControlContext, signal: AbortSig
   const enqueue = (object: Parameters<typeof keyOf>[0]) => queue.add(keyOf(object));
   services.on({ add: enqueue, update: enqueue, delete: enqueue });
   endpoints.on({ add: enqueue, update: enqueue, delete: enqueue });
-  queueServicesOfPods(pods, services, queue);
+  enqueueServicesOnPodChange(pods, services, queue);
 
   const reconcile: ControllerOptions["reconcile"] = async (key) => {
     const { namespace, name } = splitKey(key);
@@ -131,8 +131,8 @@ export function runEndpointsController(context: ControlContext, signal: AbortSig
       return;
     }
     const labels = desired.metadata?.labels;
-    if (same(existing.subsets ?? [], desired.subsets) && same(existing.metadata.labels, labels)) return;
-    const copy = editable(existing);
+    if (jsonEqual(existing.subsets ?? [], desired.subsets) && jsonEqual(existing.metadata.labels, labels)) return;
+    const copy = mutableCopy(existing);
     copy.metadata.labels = labels;
     copy.subsets = desired.subsets;
     await client.update(endpointsKind, copy);

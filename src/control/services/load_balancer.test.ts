@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { reportAnnotations } from "../../additions/wherry_api/node/host_report.ts";
+import { hostReportAnnotations } from "../../additions/wherry_api/node/host_report.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { type Service, serviceKind } from "../../kinds/core/service.ts";
@@ -10,7 +10,7 @@ import { AddressPool } from "./load_balancer_pool.ts";
 
 const mergePatch = "application/merge-patch+json";
 const node = (name: string, address: string) => ({
-  metadata: { name, annotations: reportAnnotations({ ports: [], networks: [] }) },
+  metadata: { name, annotations: hostReportAnnotations({ ports: [], networks: [] }) },
   status: {
     addresses: [{ type: "InternalIP", address }],
     conditions: [{ type: "Ready", status: "True" }],
@@ -62,7 +62,7 @@ test("a Service waits for a pool address until another Service releases it", () 
     );
   }));
 
-test("removes its condition when a Service stops being a LoadBalancer", () =>
+test("the controller removes its status condition when a Service stops being a LoadBalancer", () =>
   simulate(2, async (sim) => {
     const cluster = testCluster(sim);
     cluster.run((context, signal) =>
@@ -102,7 +102,7 @@ test("no two Services get the same address, even if requests fail", async () => 
       await clock.runUntil(
         () => assignedAddresses().length === Math.min(5, services.list().length),
         60_000,
-        "all addresses given",
+        "all addresses to be assigned",
       );
       expect(new Set(assignedAddresses()).size).toBe(assignedAddresses().length);
     });
@@ -118,8 +118,8 @@ test("a Service cannot switch to a port that the host already uses", () =>
     const services = informers.of(serviceKind);
     // Sets the Service's port and the ports that host processes use. Returns the Service's failure reason, or else its
     // address.
-    const stateAfter = async (port: number, hostPorts: string[]) => {
-      const annotations = reportAnnotations({ ports: hostPorts, networks: [] });
+    const setPortsAndGetResult = async (port: number, hostPorts: string[]) => {
+      const annotations = hostReportAnnotations({ ports: hostPorts, networks: [] });
       await client.patch(nodeKind, { name: "a" }, mergePatch, { metadata: { annotations } });
       await client.patch(serviceKind, { namespace: "default", name: "git" }, mergePatch, {
         spec: { ports: [{ port }] },
@@ -130,8 +130,8 @@ test("a Service cannot switch to a port that the host already uses", () =>
     };
     await client.create(nodeKind, node("a", "192.0.2.11"));
     await client.create(serviceKind, service("git", { ports: [{ port: 2222 }] }));
-    expect(await stateAfter(2222, ["22/TCP"])).toBe("192.0.2.11");
-    expect(await stateAfter(2222, ["22/TCP", "2222/TCP"])).toBe("192.0.2.11");
-    expect(await stateAfter(22, ["22/TCP"])).toBe("PortTaken");
-    expect(await stateAfter(2223, ["22/TCP"])).toBe("192.0.2.11");
+    expect(await setPortsAndGetResult(2222, ["22/TCP"])).toBe("192.0.2.11");
+    expect(await setPortsAndGetResult(2222, ["22/TCP", "2222/TCP"])).toBe("192.0.2.11");
+    expect(await setPortsAndGetResult(22, ["22/TCP"])).toBe("PortTaken");
+    expect(await setPortsAndGetResult(2223, ["22/TCP"])).toBe("192.0.2.11");
   }));

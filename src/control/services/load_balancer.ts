@@ -1,25 +1,25 @@
 import {
   formatHeldPorts,
   heldPortsCondition,
-  isApiService,
-  portConflictCondition,
+  isKubernetesService,
+  portsAvailableCondition,
 } from "../../additions/wherry_api/networking/held_ports.ts";
 import { type ControllerOptions, runController } from "../../client/controller.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { type ServiceStatus, serviceKind } from "../../kinds/core/service.ts";
-import { editable } from "../../kinds/kind.ts";
+import { mutableCopy } from "../../kinds/kind.ts";
 import { isConflict } from "../../kinds/meta/status_error.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
-import { Failures } from "../failures.ts";
+import { ErrorCollector } from "../failures.ts";
 import type { HttpPorts } from "../ingress/http_ports.ts";
 import type { ObservedPod } from "../pod_state.ts";
-import { same } from "../same.ts";
+import { jsonEqual } from "../same.ts";
 import { usesHostAddress } from "./load_balancer_plan.ts";
 import type { AddressPool } from "./load_balancer_pool.ts";
 import { watchLoadBalancers } from "./load_balancer_watch.ts";
-import { addressesOf } from "./port_owners.ts";
+import { loadBalancerIpsOf } from "./port_owners.ts";
 import { planPorts, type ServicePlan } from "./port_plan.ts";
 
 export interface LoadBalancerOptions {
@@ -42,7 +42,7 @@ interface LoadBalancerContext extends ControlContext {
 /** A Service has this condition, set to False, while it has no address or lacks the address that it requested. */
 const addressAssignedCondition = "AddressAssigned";
 
-const managedConditionTypes = [addressAssignedCondition, heldPortsCondition, portConflictCondition];
+const managedConditionTypes = [addressAssignedCondition, heldPortsCondition, portsAvailableCondition];
 /** The maximum number of conflicts to list in a message, because a Service can have thousands of ports. */
 const maxReportedConflicts = 3;
 /**
@@ -63,20 +63,20 @@ function desiredStatus(plan: ServicePlan, nowMs: number): ServiceStatus | undefi
   const conflict = conflictMessage(plan);
   // The PortsHeld condition lists the ports that the Service "holds", meaning that nodes may forward them to it. A load
   // balancer with addresses gets the condition even if the list is empty, which tells nodes to forward nothing.
-  const needsPortsHeldCondition = heldPorts.size > 0 || addresses.length > 0 || isApiService(service);
+  const needsPortsHeldCondition = heldPorts.size > 0 || addresses.length > 0 || isKubernetesService(service);
   const desired = [
     ...(problem ? [{ type: addressAssignedCondition, status: "False", ...problem }] : []),
-    ...(conflict ? [{ type: portConflictCondition, status: "False", reason: "PortTaken", message: conflict }] : []),
+    ...(conflict ? [{ type: portsAvailableCondition, status: "False", reason: "PortTaken", message: conflict }] : []),
     ...(needsPortsHeldCondition
       ? [{ type: heldPortsCondition, status: "True", reason: "Held", message: formatHeldPorts(heldPorts) }]
       : []),
   ];
   const current = (status.conditions ?? []).filter(({ type }) => managedConditionTypes.includes(type));
-  const texts = (conditions: readonly { readonly reason?: string; readonly message?: string }[]) =>
+  const comparisonKeys = (conditions: readonly { readonly reason?: string; readonly message?: string }[]) =>
     conditions.map(({ reason, message = "" }) => `${reason} ${message}`).sort();
-  const areAddressesCurrent = same(addressesOf(service), addresses);
-  if (areAddressesCurrent && same(texts(current), texts(desired))) return undefined;
-  const newStatus = editable(status);
+  const areAddressesCurrent = jsonEqual(loadBalancerIpsOf(service), addresses);
+  if (areAddressesCurrent && jsonEqual(comparisonKeys(current), comparisonKeys(desired))) return undefined;
+  const newStatus = mutableCopy(status);
   if (!areAddressesCurrent)
     newStatus.loadBalancer = addresses.length === 0 ? {} : { ingress: addresses.map((ip) => ({ ip, ipMode: "VIP" })) };
   newStatus.conditions = [
@@ -109,7 +109,7 @@ export function runLoadBalancerController(context: LoadBalancerContext, signal: 
   const report = (plan: ServicePlan) => {
     const { service, addresses, problem } = plan;
     const isNew = (message: string) => !service.status.conditions?.some((condition) => condition.message === message);
-    const newAddresses = addresses.filter((address) => !addressesOf(service).includes(address));
+    const newAddresses = addresses.filter((address) => !loadBalancerIpsOf(service).includes(address));
     const conflict = conflictMessage(plan);
     if (conflict !== undefined && isNew(conflict)) events.report(service, "Warning", "PortConflict", conflict);
     if (problem !== undefined)
@@ -130,17 +130,17 @@ export function runLoadBalancerController(context: LoadBalancerContext, signal: 
       assignsAddresses: !loadBalancer.isDisabled,
       httpPorts: httpPorts?.inUse ?? [],
     });
-    const failures = new Failures();
+    const failures = new ErrorCollector();
     let isStale = false;
     for (const plan of plans) {
       const status = desiredStatus(plan, clock.now());
       // Write the PortsHeld condition of the Service default/kubernetes last, because it signals to the nodes that the
       // conditions of all other Services have been written. Its plan comes last, so skip it if any earlier write
       // failed.
-      if (status === undefined || (isApiService(plan.service) && (isStale || !failures.isEmpty))) continue;
+      if (status === undefined || (isKubernetesService(plan.service) && (isStale || !failures.isEmpty))) continue;
       await failures.attempt(async () => {
         try {
-          await client.updateStatus(serviceKind, { ...editable(plan.service), status });
+          await client.updateStatus(serviceKind, { ...mutableCopy(plan.service), status });
           report(plan);
         } catch (error) {
           if (!isConflict(error)) throw error;

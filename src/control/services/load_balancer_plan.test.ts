@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { reportAnnotations } from "../../additions/wherry_api/node/host_report.ts";
+import { hostReportAnnotations } from "../../additions/wherry_api/node/host_report.ts";
 import type { Node } from "../../kinds/core/node.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Service } from "../../kinds/core/service.ts";
@@ -34,7 +34,7 @@ function service(name: string, { ports = [80], currentIp, annotations, spec }: S
   };
 }
 
-const portReportAnnotations = (...ports: string[]) => reportAnnotations({ ports, networks: [] });
+const portReportAnnotations = (...ports: string[]) => hostReportAnnotations({ ports, networks: [] });
 
 function node(name: string, address: string, ready = true, labels: Record<string, string> = {}): Observed<Node> {
   return {
@@ -70,7 +70,7 @@ function plan(services: Observed<Service>[], view: Partial<LoadBalancerView> = {
 describe("without a pool", () => {
   test("a Service gets the addresses of all ready nodes", () => {
     const others = [
-      node("c", "192.0.2.13", false),
+      node("c", "192.0.2.13", /* ready */ false),
       node("d", "192.0.2.14", true, { "node.kubernetes.io/exclude-from-external-load-balancers": "" }),
     ];
     expect(plan([service("web")], { nodes: [...nodes, ...others] })).toEqual(["web 192.0.2.11 192.0.2.12"]);
@@ -126,7 +126,7 @@ describe("without a pool", () => {
     ]);
   });
 
-  test("a Service cannot take a host process's port, unless the process is one of its pods", () => {
+  test("a Service cannot take a host process's port, unless the process belongs to one of the Service's pods", () => {
     const selector = { app: "git" };
     const git = (currentIp?: string) =>
       service("git", { ...(currentIp ? { currentIp } : {}), spec: { selector, ports: [{ port: 22 }] } });
@@ -172,7 +172,7 @@ describe("with a pool", () => {
     expect(plan([service("old", { annotations: legacyAnnotation })], { pool })).toEqual(["old 192.0.2.101"]);
   });
 
-  test("reports a request for an unavailable address without changing any assignment", () => {
+  test("a request for an unavailable address is reported, and changes no assignment", () => {
     const outsidePool = service("far", {
       currentIp: "192.0.2.100",
       spec: { loadBalancerIP: "198.51.100.1", ports: [{ port: 80 }] },

@@ -9,9 +9,9 @@ import type { Node } from "../../kinds/core/node.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { matchesMap } from "../../kinds/meta/label_selector.ts";
 import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
-import { same } from "../same.ts";
+import { jsonEqual } from "../same.ts";
 import type { AddressPool } from "./load_balancer_pool.ts";
-import { addressesOf, describeHolder, olderFirst, PortOwners, portsOf } from "./port_owners.ts";
+import { describeHolder, loadBalancerIpsOf, olderFirst, PortOwners, portsOf } from "./port_owners.ts";
 import type { ObservedService } from "./service_pods.ts";
 
 /** The class that selects this controller. Services without a class are handled too. */
@@ -66,9 +66,11 @@ export function planAddresses(
   const managedServices = view.services.filter(
     (service) => isManagedLoadBalancer(service) && service.metadata.deletionTimestamp === undefined,
   );
-  const hasAddress = (service: ObservedService) => addressesOf(service).length > 0;
+  const hasAddress = (service: ObservedService) => loadBalancerIpsOf(service).length > 0;
   const holdsAllPorts = (service: ObservedService) =>
-    addressesOf(service).some((address) => portsOf(service).every((port) => owners.holds(service, address, port)));
+    loadBalancerIpsOf(service).some((address) =>
+      portsOf(service).every((port) => owners.holds(service, address, port)),
+    );
   // Services that already hold all of their ports are planned first. Otherwise a Service that shares their pool address
   // could displace them.
   const ranks = new Map(
@@ -90,11 +92,11 @@ function planNodeAddresses(
   // If no node is ready, as during a cluster restart, use all nodes so that Services do not lose their addresses.
   const nodes = readyNodes.length > 0 ? readyNodes : usableNodes;
   const decide = (service: ObservedService, ports: readonly string[]): AddressResult => {
-    const currentAddresses = addressesOf(service);
+    const currentAddresses = loadBalancerIpsOf(service);
     // In calls to `owners`, an undefined address stands for the addresses of all nodes.
     const newPorts = ports.filter((port) => !owners.holds(service, undefined, port));
     for (const port of ports) {
-      const holder = owners.holderOf(service, undefined, port);
+      const holder = owners.describeOtherHolder(service, undefined, port);
       if (holder !== undefined)
         return rejectionResult(service, "PortTaken", `port ${port} of the nodes is taken by ${holder}`);
     }
@@ -127,7 +129,7 @@ function planNodeAddresses(
       const report = hostReportOf(node);
       const port = portsToCheck.find((entry) => report?.ports.includes(entry));
       // The process that uses the port may be one of the Service's own host-network pods.
-      const isTaken = port !== undefined && !pods.some((entry) => entry.spec.hostNetwork && selects(service, entry));
+      const isTaken = port !== undefined && !pods.some((entry) => entry.spec.hostNetwork && selectsPod(service, entry));
       if (isTaken) conflicts.push(`a process on ${name} (${port})`);
       return report !== undefined && !isTaken;
     });
@@ -176,10 +178,10 @@ function nodeAddress({ status }: Observed<Node>): string | undefined {
  */
 export function hasPortConflict(pod: ObservedPod, service: ObservedService, ports: readonly string[]): boolean {
   if (isPodTerminal(pod)) return false;
-  return !selects(service, pod) && hostPortsOf(pod).some((port) => ports.includes(port));
+  return !selectsPod(service, pod) && hostPortsOf(pod).some((port) => ports.includes(port));
 }
 
-export function selects({ metadata, spec: { selector = {} } }: ObservedService, pod: ObservedPod): boolean {
+export function selectsPod({ metadata, spec: { selector = {} } }: ObservedService, pod: ObservedPod): boolean {
   const canMatch = pod.metadata.namespace === metadata.namespace && Object.keys(selector).length > 0;
   return canMatch && matchesMap(selector, pod.metadata.labels);
 }
@@ -222,7 +224,7 @@ function planPool(
     if (other !== undefined)
       return `${describeHolder("Service", other.metadata, service)} has ${address}${sharingAdvice(other, service)}`;
     for (const port of portsOf(service)) {
-      const holder = owners.holderOf(service, address, port);
+      const holder = owners.describeOtherHolder(service, address, port);
       if (holder !== undefined) return `port ${port} of ${address} is taken by ${holder}`;
     }
     return undefined;
@@ -255,7 +257,7 @@ function planPool(
   // Reserve the current addresses first, so that neither an explicit request nor a new Service takes them.
   const currentAddresses = new Map<ObservedService, string>();
   for (const service of managedServices) {
-    const keptAddress = addressesOf(service).find((address) => whyUnavailable(service, address) === undefined);
+    const keptAddress = loadBalancerIpsOf(service).find((address) => whyUnavailable(service, address) === undefined);
     if (keptAddress === undefined) continue;
     currentAddresses.set(service, keptAddress);
     assign(service, keptAddress);
@@ -301,7 +303,8 @@ function mayShare(candidate: ObservedService, other: ObservedService): boolean {
   if (portsOf(candidate).some((port) => portsOf(other).includes(port))) return false;
   const usesClusterPolicy = (service: ObservedService) => service.spec.externalTrafficPolicy !== "Local";
   return (
-    (usesClusterPolicy(candidate) && usesClusterPolicy(other)) || same(candidate.spec.selector, other.spec.selector)
+    (usesClusterPolicy(candidate) && usesClusterPolicy(other)) ||
+    jsonEqual(candidate.spec.selector, other.spec.selector)
   );
 }
 

@@ -4,7 +4,12 @@
  * DESIGN.md has the rules.
  */
 
-import { frontendName, heldPortsOf, isApiService, portName } from "../../additions/wherry_api/networking/held_ports.ts";
+import {
+  formatPort,
+  heldPortEntry,
+  heldPortsOf,
+  isKubernetesService,
+} from "../../additions/wherry_api/networking/held_ports.ts";
 import type { Node } from "../../kinds/core/node.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { ObservedService } from "./service_pods.ts";
@@ -26,16 +31,16 @@ interface PortHolding {
   readonly isNodePort?: true;
 }
 
-export const portsOf = ({ spec }: ObservedService): string[] => (spec.ports ?? []).map(portName);
+export const portsOf = ({ spec }: ObservedService): string[] => (spec.ports ?? []).map(formatPort);
 
-export function addressesOf({ status }: ObservedService): string[] {
+export function loadBalancerIpsOf({ status }: ObservedService): string[] {
   return (status.loadBalancer?.ingress ?? []).flatMap(({ ip }) => (ip ? [ip] : []));
 }
 
 export function nodePortsOf({ spec: { ports = [], healthCheckNodePort } }: ObservedService): string[] {
   return [
-    ...ports.flatMap(({ nodePort, protocol }) => (nodePort ? portName({ port: nodePort, protocol }) : [])),
-    ...(healthCheckNodePort ? [portName({ port: healthCheckNodePort })] : []),
+    ...ports.flatMap(({ nodePort, protocol }) => (nodePort ? formatPort({ port: nodePort, protocol }) : [])),
+    ...(healthCheckNodePort ? [formatPort({ port: healthCheckNodePort })] : []),
   ];
 }
 
@@ -51,9 +56,9 @@ export function olderFirst({ metadata: a }: ObservedService, { metadata: b }: Ob
 export function describeHolder(
   kind: "Service" | "pod",
   { namespace, name }: { readonly namespace?: string | undefined; readonly name: string },
-  reader: ObservedService,
+  messageTarget: ObservedService,
 ): string {
-  return namespace === reader.metadata.namespace
+  return namespace === messageTarget.metadata.namespace
     ? `${kind} ${namespace}/${name}`
     : `a ${kind} in namespace "${namespace}"`;
 }
@@ -70,10 +75,10 @@ export class PortOwners {
 
   constructor({ services, nodes, serverPorts, usesNodeAddresses }: PortView) {
     this.#nodeAddresses = new Set(nodes.flatMap(({ status }) => status.addresses?.map(({ address }) => address) ?? []));
-    this.#serverPorts = new Set(serverPorts.map((port) => portName({ port })));
-    const oldestFirst = services.filter((service) => !isApiService(service)).sort(olderFirst);
+    this.#serverPorts = new Set(serverPorts.map((port) => formatPort({ port })));
+    const oldestFirst = services.filter((service) => !isKubernetesService(service)).sort(olderFirst);
     const balancerAddresses = (service: ObservedService) =>
-      usesNodeAddresses(service) ? [undefined] : addressesOf(service);
+      usesNodeAddresses(service) ? [undefined] : loadBalancerIpsOf(service);
     for (const service of oldestFirst) {
       const recordedPorts = heldPortsOf(service);
       if (recordedPorts === undefined) continue;
@@ -88,7 +93,7 @@ export class PortOwners {
       for (const port of nodePortsOf(service)) this.#add(port, { service, address: undefined, isNodePort: true });
     // Earlier releases assigned addresses without writing a PortsHeld condition. Grant such a Service all of its ports.
     for (const service of oldestFirst)
-      if (heldPortsOf(service) === undefined && addressesOf(service).length > 0)
+      if (heldPortsOf(service) === undefined && loadBalancerIpsOf(service).length > 0)
         for (const address of balancerAddresses(service))
           for (const port of portsOf(service)) this.grantIfFree(service, address, port);
   }
@@ -105,7 +110,7 @@ export class PortOwners {
    * Returns a description of the port's holder, for a message about `service`. Returns undefined if the port is free or
    * `service` holds it.
    */
-  holderOf(service: ObservedService, address: string | undefined, port: string): string | undefined {
+  describeOtherHolder(service: ObservedService, address: string | undefined, port: string): string | undefined {
     if (this.isNodeAddress(address) && this.isServerPort(port)) return "the Wherry server";
     const overlaps = (other: string | undefined) =>
       other === address ||
@@ -120,13 +125,13 @@ export class PortOwners {
 
   /** Grants the port to the Service. Does nothing if the port has another holder. */
   grantIfFree(service: ObservedService, address: string | undefined, port: string): void {
-    if (this.holds(service, address, port) || this.holderOf(service, address, port) !== undefined) return;
+    if (this.holds(service, address, port) || this.describeOtherHolder(service, address, port) !== undefined) return;
     this.#add(port, { service, address });
-    this.#held.set(service, (this.#held.get(service) ?? new Set<string>()).add(frontendName(address, port)));
+    this.#held.set(service, (this.#held.get(service) ?? new Set<string>()).add(heldPortEntry(address, port)));
   }
 
   holds(service: ObservedService, address: string | undefined, port: string): boolean {
-    return this.#held.get(service)?.has(frontendName(address, port)) === true;
+    return this.#held.get(service)?.has(heldPortEntry(address, port)) === true;
   }
 
   release(service: ObservedService, address: string, port: string): void {
@@ -134,7 +139,7 @@ export class PortOwners {
       .get(port)
       ?.filter((holding) => holding.service !== service || holding.address !== address);
     this.#byPort.set(port, others ?? []);
-    this.#held.get(service)?.delete(frontendName(address, port));
+    this.#held.get(service)?.delete(heldPortEntry(address, port));
   }
 
   /** The entries of the Service's PortsHeld condition. */

@@ -4,8 +4,8 @@ import {
   formatHeldPorts,
   heldPortsCondition,
 } from "../../additions/wherry_api/networking/held_ports.ts";
-import { reportAnnotations } from "../../additions/wherry_api/node/host_report.ts";
-import { ingressReady } from "../../ingress/node_condition.ts";
+import { hostReportAnnotations } from "../../additions/wherry_api/node/host_report.ts";
+import { ingressReadyCondition } from "../../ingress/node_condition.ts";
 import type { Node } from "../../kinds/core/node.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Service } from "../../kinds/core/service.ts";
@@ -13,7 +13,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import { AddressPool } from "./load_balancer_pool.ts";
 import { type PortPlanView, planPorts } from "./port_plan.ts";
 
-const [a, b, outside] = ["192.0.2.1", "192.0.2.2", "198.51.100.1"];
+const [nodeIpA, nodeIpB, nonNodeIp] = ["192.0.2.1", "192.0.2.2", "198.51.100.1"];
 /** A second address of the host with `nodeIpB`. */
 const secondaryAddress = "203.0.113.2";
 const metadataOf = (namespace: string, name: string, year = 2026) => ({
@@ -23,16 +23,16 @@ const metadataOf = (namespace: string, name: string, year = 2026) => ({
   resourceVersion: "1",
   creationTimestamp: `${year}-01-01T00:00:00Z`,
 });
-const nodes = [a, b].map(
+const nodes = [nodeIpA, nodeIpB].map(
   (address): Observed<Node> => ({
     apiVersion: "v1",
     kind: "Node",
     metadata: {
       ...metadataOf("", address),
-      annotations: reportAnnotations({
+      annotations: hostReportAnnotations({
         ports: ["22/TCP"],
         networks: [],
-        otherAddresses: address === b ? [secondaryAddress] : [],
+        otherAddresses: address === nodeIpB ? [secondaryAddress] : [],
       }),
     },
     spec: { podCIDR: "10.42.0.0/24" },
@@ -41,9 +41,12 @@ const nodes = [a, b].map(
 );
 
 type Spec = NonNullable<Service["spec"]>;
-const balancer = (...ports: number[]): Spec => ({ type: "LoadBalancer", ports: ports.map((port) => ({ port })) });
-const external = (address: string, port: number): Spec => ({ externalIPs: [address], ports: [{ port }] });
-const nodePort = (port: number): Spec => ({ type: "NodePort", ports: [{ port: 1, nodePort: port }] });
+const loadBalancerSpec = (...ports: number[]): Spec => ({
+  type: "LoadBalancer",
+  ports: ports.map((port) => ({ port })),
+});
+const externalIpSpec = (address: string, port: number): Spec => ({ externalIPs: [address], ports: [{ port }] });
+const nodePortSpec = (port: number): Spec => ({ type: "NodePort", ports: [{ port: 1, nodePort: port }] });
 
 /**
  * A fake cluster with one Service per namespace. Only the statuses carry over between planning passes, as after a
@@ -87,13 +90,17 @@ class Cluster {
 }
 
 describe("an older Service cannot take a port that a newer Service already uses", () => {
-  const exposures = { balancer: balancer(30080), "external IP": external(a, 30080), "node port": nodePort(30080) };
+  const exposures = {
+    balancer: loadBalancerSpec(30080),
+    "external IP": externalIpSpec(nodeIpA, 30080),
+    "node port": nodePortSpec(30080),
+  };
   // The API server itself rejects a node port that is already allocated.
   for (const [holderKind, holderSpec] of Object.entries(exposures))
     for (const [requestKind, requestedSpec] of Object.entries(exposures))
       if (holderKind !== "node port" || requestKind !== "node port")
         test(`the port is in use as ${holderKind} and is requested as ${requestKind}`, () => {
-          const cluster = new Cluster().put("thief", balancer(7101)).put("shop", holderSpec);
+          const cluster = new Cluster().put("thief", loadBalancerSpec(7101)).put("shop", holderSpec);
           const { shop } = cluster.plan();
           expect(shop?.rejection).toBeUndefined();
           cluster.put("thief", { ...requestedSpec, ports: [{ port: 7101 }, ...(requestedSpec.ports ?? [])] });
@@ -107,16 +114,16 @@ describe("an older Service cannot take a port that a newer Service already uses"
 });
 
 test.each([
-  [b, 6443, "the Wherry server"],
-  [outside, 6443, "the Wherry server"],
-  [b, 80, "Ingresses or Gateways"],
-  [b, 22, `a process on ${b}`],
+  [nodeIpB, 6443, "the Wherry server"],
+  [nonNodeIp, 6443, "the Wherry server"],
+  [nodeIpB, 80, "Ingresses or Gateways"],
+  [nodeIpB, 22, `a process on ${nodeIpB}`],
   [secondaryAddress, 80, "Ingresses or Gateways"],
-  [secondaryAddress, 22, `a process on ${b}`],
+  [secondaryAddress, 22, `a process on ${nodeIpB}`],
   ["10.43.0.1", 443, "a Service's cluster IP"],
   ["10.42.0.7", 443, "the pod network"],
 ])("an external IP cannot have %s:%d", (address, port, holder) => {
-  const { thief } = new Cluster().put("thief", external(address, port)).plan();
+  const { thief } = new Cluster().put("thief", externalIpSpec(address, port)).plan();
   expect([thief?.held, thief?.rejection]).toEqual([
     [],
     `port ${port}/TCP of the external IP ${address} is taken by ${holder}`,
@@ -125,8 +132,10 @@ test.each([
 
 test("a load balancer holds its port on a host's secondary address only with wherry.io/all-addresses", () => {
   const portsHeldByThief = (annotations: Record<string, string>) =>
-    new Cluster().put("shop", balancer(81), annotations).put("thief", external(secondaryAddress, 81)).plan().thief
-      ?.held;
+    new Cluster()
+      .put("shop", loadBalancerSpec(81), annotations)
+      .put("thief", externalIpSpec(secondaryAddress, 81))
+      .plan().thief?.held;
   expect([portsHeldByThief({}), portsHeldByThief({ "wherry.io/all-addresses": "true" })]).toEqual([
     [`${secondaryAddress}:81/TCP`],
     [],
@@ -134,55 +143,68 @@ test("a load balancer holds its port on a host's secondary address only with whe
 });
 
 test.each([82, 80, 22, 6443])("a load balancer that adds the taken port %d keeps serving its existing port", (port) => {
-  const cluster = new Cluster().put("shop", balancer(81)).put("thief", balancer(82));
+  const cluster = new Cluster().put("shop", loadBalancerSpec(81)).put("thief", loadBalancerSpec(82));
   cluster.plan();
-  cluster.put("shop", balancer(81, port));
+  cluster.put("shop", loadBalancerSpec(81, port));
   for (const { shop } of [cluster.plan(), cluster.plan()])
-    expect(shop).toEqual({ addresses: [a, b], held: ["81/TCP"], rejection: expect.stringContaining(`${port}/TCP`) });
+    expect(shop).toEqual({
+      addresses: [nodeIpA, nodeIpB],
+      held: ["81/TCP"],
+      rejection: expect.stringContaining(`${port}/TCP`),
+    });
 });
 
 test("an upgrade keeps existing external IPs, except on the servers' ports", () => {
-  const cluster = new Cluster(true).put("shop", external(a, 80)).put("thief", external(b, 6443));
+  const cluster = new Cluster(/* isUpgrade */ true)
+    .put("shop", externalIpSpec(nodeIpA, 80))
+    .put("thief", externalIpSpec(nodeIpB, 6443));
   for (const plan of [cluster.plan(), cluster.plan()])
-    expect([plan.shop?.held, plan.thief?.held]).toEqual([[`${a}:80/TCP`], []]);
+    expect([plan.shop?.held, plan.thief?.held]).toEqual([[`${nodeIpA}:80/TCP`], []]);
 });
 
 test("a Service cannot take a port on all nodes if another Service holds it on one node", () => {
   const cluster = new Cluster()
-    .put("shop", external(a, 81))
-    .put("thief", external(b, 81))
-    .put("blog", external(outside, 81));
+    .put("shop", externalIpSpec(nodeIpA, 81))
+    .put("thief", externalIpSpec(nodeIpB, 81))
+    .put("blog", externalIpSpec(nonNodeIp, 81));
   expect(Object.values(cluster.plan()).flatMap(({ rejection }) => rejection ?? [])).toEqual([]);
-  expect(cluster.put("thief", { ...balancer(81), externalIPs: [b] }).plan().thief?.addresses).toEqual([]);
+  expect(cluster.put("thief", { ...loadBalancerSpec(81), externalIPs: [nodeIpB] }).plan().thief?.addresses).toEqual([]);
 });
 
 test("a load balancer keeps its port despite a conflicting host port or a lack of ready pods", () => {
-  const cluster = new Cluster().put("shop", balancer(81));
+  const cluster = new Cluster().put("shop", loadBalancerSpec(81));
   cluster.plan();
-  const spec = { nodeName: a, containers: [{ name: "c", image: "x", ports: [{ containerPort: 1, hostPort: 81 }] }] };
+  const spec = {
+    nodeName: nodeIpA,
+    containers: [{ name: "c", image: "x", ports: [{ containerPort: 1, hostPort: 81 }] }],
+  };
   const pod: Observed<Pod> = { apiVersion: "v1", kind: "Pod", metadata: metadataOf("thief", "p"), spec, status: {} };
   cluster.view = { hostPods: [pod] };
-  expect(cluster.plan().shop?.addresses).toEqual([a, b]);
-  cluster.put("shop", { ...balancer(81), externalTrafficPolicy: "Local" }).put("thief", balancer(81));
+  expect(cluster.plan().shop?.addresses).toEqual([nodeIpA, nodeIpB]);
+  cluster.put("shop", { ...loadBalancerSpec(81), externalTrafficPolicy: "Local" }).put("thief", loadBalancerSpec(81));
   for (const plan of [cluster.plan(), cluster.plan()])
     expect([plan.shop?.held, plan.thief?.held]).toEqual([["81/TCP"], []]);
 });
 
-test("another Service cannot take a port on a pool address by sharing it or through an external IP", () => {
+test("a Service cannot take another Service's port on a pool address, either by address sharing or with an external IP", () => {
   const cluster = new Cluster();
-  cluster.view = { pool: AddressPool.parse([outside]) };
+  cluster.view = { pool: AddressPool.parse([nonNodeIp]) };
   const sharing = { "metallb.io/allow-shared-ip": "key" };
-  const { shop, thief } = cluster.put("thief", balancer(81), sharing).put("shop", balancer(82), sharing).plan();
-  expect([shop?.addresses, thief?.addresses]).toEqual([[outside], [outside]]);
-  expect(cluster.put("thief", balancer(81, 82), sharing).plan().shop).toEqual(shop);
-  for (const port of [82, 83]) expect(cluster.put("thief", external(outside, port)).plan().thief?.held).toEqual([]);
+  const { shop, thief } = cluster
+    .put("thief", loadBalancerSpec(81), sharing)
+    .put("shop", loadBalancerSpec(82), sharing)
+    .plan();
+  expect([shop?.addresses, thief?.addresses]).toEqual([[nonNodeIp], [nonNodeIp]]);
+  expect(cluster.put("thief", loadBalancerSpec(81, 82), sharing).plan().shop).toEqual(shop);
+  for (const port of [82, 83])
+    expect(cluster.put("thief", externalIpSpec(nonNodeIp, port)).plan().thief?.held).toEqual([]);
 });
 
-test("Ingresses and Gateways take precedence only over node ports that are allocated later", () => {
-  const cluster = new Cluster().put("shop", nodePort(30081));
+test("Ingresses and Gateways block new node ports on their ports, but existing node ports keep working", () => {
+  const cluster = new Cluster().put("shop", nodePortSpec(30081));
   cluster.view = { httpPorts: [30080, 30081] };
   cluster.plan();
-  const { shop, thief, default: api } = cluster.put("thief", nodePort(30080)).plan();
+  const { shop, thief, default: api } = cluster.put("thief", nodePortSpec(30080)).plan();
   expect([shop?.rejection, thief?.rejection]).toEqual([
     undefined,
     "node port 30080/TCP is taken by Ingresses or Gateways",
@@ -193,35 +215,40 @@ test("Ingresses and Gateways take precedence only over node ports that are alloc
 });
 
 test("an external IP cannot use the port on which a Raft peer listens", () => {
-  const cluster = new Cluster().put("thief", external(outside, 7000)).put("shop", external(a, 7000));
+  const cluster = new Cluster()
+    .put("thief", externalIpSpec(nonNodeIp, 7000))
+    .put("shop", externalIpSpec(nodeIpA, 7000));
   cluster.plan();
-  cluster.view = { peerAddresses: [`${outside}:7000`] };
+  cluster.view = { peerAddresses: [`${nonNodeIp}:7000`] };
   const { shop, thief } = cluster.plan();
   expect(thief).toMatchObject({ held: [], rejection: expect.stringContaining("witness") });
-  expect(shop?.held).toEqual([`${a}:7000/TCP`]);
+  expect(shop?.held).toEqual([`${nodeIpA}:7000/TCP`]);
 });
 
-test.each([4789, 51_820])("a Service loses the UDP port %d of a node when a tunnel starts there", (port) => {
-  const udp = (port: number) => ({ ports: [{ port, protocol: "UDP" }] });
-  for (const spec of [{ type: "LoadBalancer" }, { externalIPs: [a] }]) {
-    const cluster = new Cluster().put("shop", { ...spec, ...udp(port) }).put("other", { ...spec, ...udp(53) });
-    const before = cluster.plan();
-    expect(before.shop?.rejection).toBeUndefined();
-    const annotations = reportAnnotations({ ports: [`${port}/UDP`, "53/UDP"], networks: [] });
-    cluster.view = { nodes: nodes.map((node) => ({ ...node, metadata: { ...node.metadata, annotations } })) };
-    for (const { shop, other } of [cluster.plan(), cluster.plan()]) {
-      expect(shop).toMatchObject({ addresses: [], rejection: expect.stringContaining(`${port}/UDP`) });
-      expect(shop?.held).not.toContain(`${a}:${port}/UDP`);
-      expect(other).toEqual(before.other);
+test.each([4789, 51_820])(
+  "a Service loses UDP port %d on a node when the pod network's tunnel starts to use that port",
+  (port) => {
+    const udp = (port: number) => ({ ports: [{ port, protocol: "UDP" }] });
+    for (const spec of [{ type: "LoadBalancer" }, { externalIPs: [nodeIpA] }]) {
+      const cluster = new Cluster().put("shop", { ...spec, ...udp(port) }).put("other", { ...spec, ...udp(53) });
+      const before = cluster.plan();
+      expect(before.shop?.rejection).toBeUndefined();
+      const annotations = hostReportAnnotations({ ports: [`${port}/UDP`, "53/UDP"], networks: [] });
+      cluster.view = { nodes: nodes.map((node) => ({ ...node, metadata: { ...node.metadata, annotations } })) };
+      for (const { shop, other } of [cluster.plan(), cluster.plan()]) {
+        expect(shop).toMatchObject({ addresses: [], rejection: expect.stringContaining(`${port}/UDP`) });
+        expect(shop?.held).not.toContain(`${nodeIpA}:${port}/UDP`);
+        expect(other).toEqual(before.other);
+      }
     }
-  }
-});
+  },
+);
 
 test("a conflict message names the port's actual user instead of a Gateway listener that requested the port", () => {
-  const cluster = new Cluster().put("shop", balancer(7000));
+  const cluster = new Cluster().put("shop", loadBalancerSpec(7000));
   cluster.plan();
   const portTakenCondition = {
-    type: ingressReady,
+    type: ingressReadyCondition,
     status: "True",
     reason: "PortTaken",
     message: "port 22 is in use by sshd",
@@ -234,7 +261,9 @@ test("a conflict message names the port's actual user instead of a Gateway liste
     })),
   };
   const holderOf = (spec: Spec) => cluster.put("late", spec).plan().late?.rejection?.split("taken by ")[1];
-  expect([balancer(22), balancer(6443), balancer(7000), nodePort(7000)].map(holderOf)).toEqual([
+  expect(
+    [loadBalancerSpec(22), loadBalancerSpec(6443), loadBalancerSpec(7000), nodePortSpec(7000)].map(holderOf),
+  ).toEqual([
     "a process on each host",
     "the Wherry server",
     'a Service in namespace "shop"',
@@ -245,6 +274,6 @@ test("a conflict message names the port's actual user instead of a Gateway liste
 test("the status of the kubernetes Service records whether there is an address pool", () => {
   const cluster = new Cluster();
   expect(cluster.plan().default?.held).not.toContain(addressPoolEntry);
-  cluster.view = { pool: AddressPool.parse([outside]) };
+  cluster.view = { pool: AddressPool.parse([nonNodeIp]) };
   expect(cluster.plan().default?.held).toContain(addressPoolEntry);
 });

@@ -6,15 +6,15 @@
 
 import {
   addressPoolEntry,
+  formatPort,
   heldPortsOf,
   httpPortEntry,
-  isApiService,
-  isHeldForHttp,
-  portName,
+  isKubernetesService,
+  isReservedForHttp,
 } from "../../additions/wherry_api/networking/held_ports.ts";
 import { hostReportOf, isTunnelPort } from "../../additions/wherry_api/node/host_report.ts";
 import type { Node } from "../../kinds/core/node.ts";
-import { hasAllAddresses } from "../../kinds/core/service/annotations.ts";
+import { usesAllNodeAddresses } from "../../kinds/core/service/annotations.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { cidrsOverlap, parseIpv4 } from "../../lib/ipv4.ts";
 import {
@@ -23,9 +23,9 @@ import {
   isManagedLoadBalancer,
   type LoadBalancerView,
   planAddresses,
-  selects,
+  selectsPod,
 } from "./load_balancer_plan.ts";
-import { addressesOf, describeHolder, nodePortsOf, olderFirst, PortOwners, portsOf } from "./port_owners.ts";
+import { describeHolder, loadBalancerIpsOf, nodePortsOf, olderFirst, PortOwners, portsOf } from "./port_owners.ts";
 import type { ObservedService } from "./service_pods.ts";
 
 export interface PortPlanView extends LoadBalancerView {
@@ -47,7 +47,7 @@ export interface ServicePlan extends AddressResult {
 /** The limit on a Service's external IPs multiplied by its ports. Each pair needs a kernel rule on every node. */
 const maxExternalPorts = 10_000;
 
-const isExposed = ({ spec: { type, externalIPs }, status }: ObservedService) =>
+const isOrWasExposed = ({ spec: { type, externalIPs }, status }: ObservedService) =>
   type === "LoadBalancer" || type === "NodePort" || Boolean(externalIPs?.length || status.conditions?.length);
 
 /**
@@ -58,34 +58,37 @@ export function planPorts(view: PortPlanView): ServicePlan[] {
   const { pool, assignsAddresses, serverPorts } = view;
   const usesNodeAddresses = (service: ObservedService) =>
     assignsAddresses && pool === undefined && isManagedLoadBalancer(service);
-  const services = view.services.filter((service) => isExposed(service) && !isApiService(service)).sort(olderFirst);
+  const services = view.services
+    .filter((service) => isOrWasExposed(service) && !isKubernetesService(service))
+    .sort(olderFirst);
   const owners = new PortOwners({ ...view, services, usesNodeAddresses });
   const results = new Map((assignsAddresses ? planAddresses(view, owners) : []).map((entry) => [entry.service, entry]));
-  const resultOf = (service: ObservedService) => results.get(service) ?? { service, addresses: addressesOf(service) };
+  const resultOf = (service: ObservedService) =>
+    results.get(service) ?? { service, addresses: loadBalancerIpsOf(service) };
   for (const service of services) {
     if (usesNodeAddresses(service) || service.spec.type !== "LoadBalancer") continue;
     const { addresses } = resultOf(service);
     for (const port of portsOf(service)) {
-      for (const address of addressesOf(service))
+      for (const address of loadBalancerIpsOf(service))
         if (!addresses.includes(address)) owners.release(service, address, port);
       for (const address of addresses) owners.grantIfFree(service, address, port);
     }
   }
-  const kubernetesService = view.services.find(isApiService);
-  const externalIps = new ExternalIps(view, owners, heldPortsOf(kubernetesService) !== undefined);
+  const kubernetesService = view.services.find(isKubernetesService);
+  const externalIps = new ExternalIpPlanner(view, owners, heldPortsOf(kubernetesService) !== undefined);
   const httpEntries = httpPortEntries(view, services, heldPortsOf(kubernetesService));
   const plans = services.map((service): ServicePlan => {
     const nodePortConflicts = nodePortsOf(service).flatMap((port) => {
       const holder =
-        owners.holderOf(service, undefined, port) ??
-        (isHeldForHttp(httpEntries, port, service.metadata.namespace) ? "Ingresses or Gateways" : undefined);
+        owners.describeOtherHolder(service, undefined, port) ??
+        (isReservedForHttp(httpEntries, port, service.metadata.namespace) ? "Ingresses or Gateways" : undefined);
       return holder === undefined ? [] : `node port ${port} is taken by ${holder}`;
     });
     const conflicts = [...nodePortConflicts, ...externalIps.grant(service)];
     return { ...resultOf(service), heldPorts: owners.heldBy(service), conflicts };
   });
   if (kubernetesService === undefined) return plans;
-  const held = new Set([...serverPorts.map((port) => portName({ port })), ...httpEntries]);
+  const held = new Set([...serverPorts.map((port) => formatPort({ port })), ...httpEntries]);
   if (pool !== undefined) held.add(addressPoolEntry);
   return [...plans, { ...resultOf(kubernetesService), heldPorts: held, conflicts: [] }];
 }
@@ -99,24 +102,24 @@ function httpPortEntries(
   services: readonly ObservedService[],
   oldEntries: ReadonlySet<string> = new Set(),
 ): Set<string> {
-  const usersOf = (port: string): string[] => {
+  const exemptNamespacesOf = (port: string): string[] => {
     const prefix = httpPortEntry(port, "");
     if (oldEntries.has(httpPortEntry(port)))
       return [...oldEntries].flatMap((entry) => (entry.startsWith(prefix) ? entry.slice(prefix.length) : []));
     const pods = hostPods.filter(({ spec }) =>
       [...spec.containers, ...(spec.initContainers ?? [])].some(({ ports }) =>
-        ports?.some(({ hostPort = 0, protocol }) => portName({ port: hostPort, protocol }) === port),
+        ports?.some(({ hostPort = 0, protocol }) => formatPort({ port: hostPort, protocol }) === port),
       ),
     );
     const users = [...pods, ...services.filter((service) => nodePortsOf(service).includes(port))];
     return users.map(({ metadata }) => metadata.namespace ?? "");
   };
   const entriesOf = (port: string) =>
-    [undefined, ...usersOf(port).filter(hasNamespace)].map((namespace) => httpPortEntry(port, namespace));
-  return new Set(httpPorts.flatMap((port) => entriesOf(portName({ port }))));
+    [undefined, ...exemptNamespacesOf(port).filter(hasNamespace)].map((namespace) => httpPortEntry(port, namespace));
+  return new Set(httpPorts.flatMap((port) => entriesOf(formatPort({ port }))));
 }
 
-class ExternalIps {
+class ExternalIpPlanner {
   readonly #view: PortPlanView;
   readonly #owners: PortOwners;
   readonly #hasPortsHeldConditions: boolean;
@@ -127,7 +130,7 @@ class ExternalIps {
     this.#view = view;
     this.#owners = owners;
     this.#hasPortsHeldConditions = hasPortsHeldConditions;
-    this.#servicesOnAllAddresses = view.services.filter(hasAllAddresses);
+    this.#servicesOnAllAddresses = view.services.filter(usesAllNodeAddresses);
     this.#clusterIps = new Set(view.services.map(({ spec }) => spec.clusterIP));
   }
 
@@ -139,7 +142,7 @@ class ExternalIps {
       return [`the external IPs times the ports of a Service may not exceed ${maxExternalPorts}`];
     return addresses.flatMap((address) =>
       ports.flatMap((port) => {
-        const holder = this.#reservation(service, address, port) ?? this.#describeHolder(service, address, port);
+        const holder = this.#reservedFor(service, address, port) ?? this.#describeHolder(service, address, port);
         if (holder === undefined) this.#owners.grantIfFree(service, address, port);
         else this.#owners.release(service, address, port);
         return holder === undefined ? [] : `port ${port} of the external IP ${address} is taken by ${holder}`;
@@ -151,15 +154,15 @@ class ExternalIps {
    * Returns what the port is reserved for, or undefined if it is not reserved. A Service loses a reserved port even if
    * it currently holds the port.
    */
-  #reservation(service: ObservedService, address: string, port: string): string | undefined {
-    if (addressesOf(service).includes(address) && this.#owners.holds(service, address, port)) return undefined;
+  #reservedFor(service: ObservedService, address: string, port: string): string | undefined {
+    if (loadBalancerIpsOf(service).includes(address) && this.#owners.holds(service, address, port)) return undefined;
     // Reserve the server ports on every address, not only on Node addresses. They are also used on witnesses, on
     // joining nodes and on the floating API address, which no Node object lists.
     if (this.#owners.isServerPort(port)) return "the Wherry server";
     const isPeer = this.#view.peerAddresses?.some((peer) => {
       const [, host = "", peerPort] = /^(.*):(\d+)$/.exec(peer) ?? [];
       // If the peer's host is a DNS name, treat it as a match, because it could resolve to this address.
-      return portName({ port: Number(peerPort) }) === port && (host === address || parseIpv4(host) === undefined);
+      return formatPort({ port: Number(peerPort) }) === port && (host === address || parseIpv4(host) === undefined);
     });
     if (isPeer) return "a Wherry server or witness";
     const isTunnel = (node: Observed<Node>) =>
@@ -174,7 +177,7 @@ class ExternalIps {
 
   #describeHolder(service: ObservedService, address: string, port: string): string | undefined {
     const { nodes, hostPods, httpPorts = [], pool } = this.#view;
-    const holder = this.#owners.holderOf(service, address, port);
+    const holder = this.#owners.describeOtherHolder(service, address, port);
     // Skip the remaining checks right after an upgrade, while no PortsHeld conditions exist. This lets a Service keep
     // the ports that the earlier release forwarded to it.
     if (holder !== undefined || !this.#hasPortsHeldConditions || this.#owners.holds(service, address, port))
@@ -187,11 +190,11 @@ class ExternalIps {
     // Only load balancers with the wherry.io/all-addresses annotation also listen on a host's secondary addresses.
     const balancer = this.#servicesOnAllAddresses.find((entry) => this.#owners.holds(entry, undefined, port));
     if (balancer !== undefined) return describeHolder("Service", balancer.metadata, service);
-    if (httpPorts.some((entry) => portName({ port: entry }) === port)) return "Ingresses or Gateways";
+    if (httpPorts.some((entry) => formatPort({ port: entry }) === port)) return "Ingresses or Gateways";
     const pods = hostPods.filter(({ spec }) => spec.nodeName === node.metadata.name);
     const pod = pods.find((entry) => hasPortConflict(entry, service, [port]));
     if (pod !== undefined) return describeHolder("pod", pod.metadata, service);
-    const isOwnProcess = pods.some((entry) => entry.spec.hostNetwork && selects(service, entry));
+    const isOwnProcess = pods.some((entry) => entry.spec.hostNetwork && selectsPod(service, entry));
     return hostReportOf(node)?.ports.includes(port) && !isOwnProcess ? `a process on ${node.metadata.name}` : undefined;
   }
 }

@@ -2,7 +2,7 @@
 import { type ControllerOptions, runController } from "../../client/controller.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
 import { rfc3339 } from "../../env/clock.ts";
-import { editable, type Observed } from "../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { ipAddressKind } from "../../kinds/networking/ip_address.ts";
 import { type ServiceCIDR, serviceCidrKind } from "../../kinds/networking/service_cidr.ts";
 import { cidrsOverlap } from "../../lib/ipv4.ts";
@@ -31,13 +31,13 @@ export function runServiceCidrController(
     const conditions = range.status?.conditions ?? [];
     if (conditions.some((entry) => entry.type === "Ready" && entry.status === status && entry.message === message))
       return;
-    const copy = editable(range);
+    const copy = mutableCopy(range);
     const ready = { type: "Ready", status, reason, message, lastTransitionTime: rfc3339(clock.now()) };
     copy.status = { conditions: [...conditions.filter(({ type }) => type !== "Ready"), ready] };
     await client.updateStatus(serviceCidrKind, copy);
   };
   const setFinalizers = (range: Observed<ServiceCIDR>, finalizers: string[]) => {
-    const copy = editable(range);
+    const copy = mutableCopy(range);
     copy.metadata.finalizers = finalizers;
     return client.update(serviceCidrKind, copy);
   };

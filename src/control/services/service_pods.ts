@@ -44,7 +44,7 @@ export function podsOf(service: ObservedService, pods: Informer<Pod>): ObservedP
 }
 
 /** Enqueues every Service whose endpoints may be affected when a pod changes. */
-export function queueServicesOfPods(pods: Informer<Pod>, services: Informer<Service>, queue: WorkQueue): void {
+export function enqueueServicesOnPodChange(pods: Informer<Pod>, services: Informer<Service>, queue: WorkQueue): void {
   pods.addIndex(labelIndex, podKeys);
   services.addIndex(labelIndex, serviceKeys);
   const enqueue = (pod: ObservedPod) => {
@@ -81,7 +81,7 @@ export function targetPort(pod: ObservedPod, port: DeepReadonly<ServicePort>): n
  * Returns the pod's hostname if its `subdomain` is the Service's name, and undefined otherwise. With a headless
  * Service, this hostname becomes part of the pod's DNS name.
  */
-export function hostnameIn(service: ObservedService, pod: ObservedPod): string | undefined {
+export function endpointHostnameOf(service: ObservedService, pod: ObservedPod): string | undefined {
   return pod.spec.hostname && pod.spec.subdomain === service.metadata.name ? pod.spec.hostname : undefined;
 }
 

@@ -3,12 +3,12 @@ import { eventKind } from "../../kinds/core/event.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import { simulate } from "../../sim/simulation.ts";
 import { testCluster } from "../cluster.test_support.ts";
-import { runUnservedPorts } from "./unserved_ports.ts";
+import { runUnsupportedPortReporter } from "./unserved_ports.ts";
 
 test("a Service reports ports with an unsupported protocol until they are removed", () =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
-    cluster.run(runUnservedPorts);
+    cluster.run(runUnsupportedPortReporter);
     const { client, clock, informers } = cluster;
     const services = informers.of(serviceKind);
     const ports = [

@@ -2,7 +2,7 @@ import { type ControllerOptions, runController } from "../../client/controller.t
 import { WorkQueue } from "../../client/workqueue.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import { type Service, serviceKind } from "../../kinds/core/service.ts";
-import { editable, type Observed } from "../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { isConflict, isNotFound } from "../../kinds/meta/status_error.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 
@@ -23,7 +23,7 @@ function unservedPortsMessage({ spec }: Observed<Service>): string | undefined {
 }
 
 /** Reports Service ports whose protocol the proxy does not support, in an event and a condition. */
-export function runUnservedPorts(context: ControlContext, signal: AbortSignal): Promise<void> {
+export function runUnsupportedPortReporter(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock } = context;
   const services = informers.of(serviceKind);
   const events = eventRecorder(context, "service-ports");
@@ -41,7 +41,7 @@ export function runUnservedPorts(context: ControlContext, signal: AbortSignal): 
     const message = unservedPortsMessage(service);
     const before = service.status.conditions?.find(({ type }) => type === conditionType);
     if (before?.message === message) return;
-    const copy = editable(service);
+    const copy = mutableCopy(service);
     const others = (copy.status.conditions ?? []).filter(({ type }) => type !== conditionType);
     const condition = message && {
       type: conditionType,

@@ -17,12 +17,12 @@ export interface DesiredVolume {
   readonly pods: readonly ObservedPod[];
 }
 
-export interface AttachmentsOfNode {
+export interface NodeAttachmentState {
   readonly nodeName: string;
   /** Undefined if the Node was deleted. */
   readonly node: Observed<Node> | undefined;
   /** The volumes that the node's pods need. */
-  readonly wanted: readonly DesiredVolume[];
+  readonly desiredVolumes: readonly DesiredVolume[];
   /** The attachments to this node. */
   readonly attachments: readonly Attachment[];
   /** Returns the volume's attachments to other nodes. */
@@ -35,12 +35,12 @@ export interface AttachmentPlan {
   readonly attach: readonly DesiredVolume[];
   /** Volumes that are needed here, but are exclusively attached to another node. */
   readonly attachedElsewhere: readonly {
-    readonly wanted: DesiredVolume;
+    readonly desiredVolume: DesiredVolume;
     readonly attachments: readonly Attachment[];
   }[];
   readonly detach: readonly Attachment[];
   /** The new `status.volumesAttached` of the Node. It must be written before anything is detached. */
-  readonly attached: readonly string[];
+  readonly volumesAttached: readonly string[];
   readonly requeueAfterMs: number | undefined;
 }
 
@@ -48,8 +48,8 @@ export interface AttachmentPlan {
 const forceDetachAfterMs = 360_000;
 const outOfServiceTaint = "node.kubernetes.io/out-of-service";
 
-export function planAttachments(observed: AttachmentsOfNode): AttachmentPlan {
-  const { nodeName, node, wanted, attachments } = observed;
+export function planAttachments(observed: NodeAttachmentState): AttachmentPlan {
+  const { nodeName, node, desiredVolumes, attachments } = observed;
   const byName = new Map(attachments.map((attachment) => [attachment.metadata.name, attachment]));
   const wantedNames = new Set<string>();
   /**
@@ -66,7 +66,7 @@ export function planAttachments(observed: AttachmentsOfNode): AttachmentPlan {
   }
   const attach: DesiredVolume[] = [];
   const attachedElsewhere: AttachmentPlan["attachedElsewhere"][number][] = [];
-  for (const desiredVolume of wanted) {
+  for (const desiredVolume of desiredVolumes) {
     const name = attachmentName(desiredVolume.driver, desiredVolume.handle, nodeName);
     wantedNames.add(name);
     volumeNamesByAttachment.set(name, attachedVolumeName(desiredVolume.driver, desiredVolume.handle));
@@ -75,7 +75,7 @@ export function planAttachments(observed: AttachmentsOfNode): AttachmentPlan {
       ? observed.attachmentsOnOtherNodes(desiredVolume.volume.metadata.name)
       : [];
     if (otherAttachments.length === 0) attach.push(desiredVolume);
-    else attachedElsewhere.push({ wanted: desiredVolume, attachments: otherAttachments });
+    else attachedElsewhere.push({ desiredVolume, attachments: otherAttachments });
   }
 
   const isOutOfService = node?.spec.taints?.some(({ key }) => key === outOfServiceTaint) ?? false;
@@ -101,7 +101,7 @@ export function planAttachments(observed: AttachmentsOfNode): AttachmentPlan {
     }
     if (attachment.status.attached && name !== undefined) attached.push(name);
   }
-  return { attach, attachedElsewhere, detach, attached: attached.sort(), requeueAfterMs };
+  return { attach, attachedElsewhere, detach, volumesAttached: attached.sort(), requeueAfterMs };
 }
 
 /** Whether the volume can be attached to only one node at a time. */

@@ -4,7 +4,7 @@ import { nodeKind } from "../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { podKind } from "../../kinds/core/pod.ts";
-import { editable } from "../../kinds/kind.ts";
+import { mutableCopy } from "../../kinds/kind.ts";
 import { csiDriverKind } from "../../kinds/storage/csi_driver.ts";
 import { attachedVolumeName, attachmentName } from "../../kinds/storage/csi_names.ts";
 import { volumeAttachmentKind } from "../../kinds/storage/volume_attachment.ts";
@@ -65,15 +65,18 @@ class Fixture {
 
   /** Sets `volumesInUse`, as the kubelet does. */
   async setVolumesInUse(node: string, volumesInUse: string[]): Promise<void> {
-    const found = editable(await this.complete(this.cluster.client.get(nodeKind, { name: node })));
+    const found = mutableCopy(await this.complete(this.cluster.client.get(nodeKind, { name: node })));
     found.status = { ...found.status, volumesInUse };
     await this.complete(this.cluster.client.updateStatus(nodeKind, found));
   }
 
   /** Sets the attachment's status, as the external-attacher does. */
-  async attached(node: string, status: { attached: boolean; attachError?: { message: string } }): Promise<void> {
-    await this.until(() => this.attachmentNodes().includes(node), `the wish of ${node}`);
-    const found = editable(await this.complete(this.cluster.client.get(volumeAttachmentKind, attachmentRef(node))));
+  async setAttachmentStatus(
+    node: string,
+    status: { attached: boolean; attachError?: { message: string } },
+  ): Promise<void> {
+    await this.until(() => this.attachmentNodes().includes(node), `the VolumeAttachment for ${node}`);
+    const found = mutableCopy(await this.complete(this.cluster.client.get(volumeAttachmentKind, attachmentRef(node))));
     await this.complete(this.cluster.client.updateStatus(volumeAttachmentKind, { ...found, status }));
   }
 
@@ -95,8 +98,8 @@ class Fixture {
       .map(({ type, reason, message }) => `${type} ${reason}: ${message}`);
   }
 
-  until(condition: () => boolean, what: string, limitMs = 10_000): Promise<void> {
-    return this.cluster.clock.runUntil(condition, limitMs, what);
+  until(condition: () => boolean, description: string, limitMs = 10_000): Promise<void> {
+    return this.cluster.clock.runUntil(condition, limitMs, description);
   }
 }
 
@@ -117,7 +120,7 @@ test("a volume is attached for a pod, and detached when the node has stopped usi
       spec: { attacher: driver, nodeName: "east", source: { persistentVolumeName: "pv" } },
     });
     expect(fixture.reportedVolumes("east")).toEqual([]);
-    await fixture.attached("east", { attached: true });
+    await fixture.setAttachmentStatus("east", { attached: true });
     await fixture.until(() => fixture.reportedVolumes("east").length === 1, "the Node's status");
     expect(fixture.reportedVolumes("east")).toEqual([volumeName]);
     const expected = 'Normal SuccessfulAttachVolume: AttachVolume.Attach succeeded for volume "pv" ';
@@ -136,7 +139,7 @@ test("a volume is detached even if its PersistentVolume was deleted while the no
   withFixture(7, async (fixture) => {
     await fixture.createNodesAndVolume();
     await fixture.createPod("one", "east");
-    await fixture.attached("east", { attached: true });
+    await fixture.setAttachmentStatus("east", { attached: true });
     await fixture.setVolumesInUse("east", [volumeName]);
     await fixture.deletePod("one");
     await fixture.complete(fixture.cluster.client.delete(persistentVolumeKind, { name: "pv" }));
@@ -150,7 +153,7 @@ test("a ReadWriteOnce volume moves to another node only after the first node rel
   withFixture(2, async (fixture) => {
     await fixture.createNodesAndVolume();
     await fixture.createPod("one", "east");
-    await fixture.attached("east", { attached: true });
+    await fixture.setAttachmentStatus("east", { attached: true });
     await fixture.setVolumesInUse("east", [volumeName]);
     await fixture.createPod("two", "west");
     const expected =
@@ -167,7 +170,7 @@ test("a ReadWriteMany volume is attached to several nodes at once", () =>
     await fixture.createNodesAndVolume(["ReadWriteMany"]);
     await fixture.createPod("one", "east");
     await fixture.createPod("two", "west");
-    await fixture.until(() => fixture.attachmentNodes().length === 2, "both");
+    await fixture.until(() => fixture.attachmentNodes().length === 2, "both attachments");
   }));
 
 test("no VolumeAttachment is created for a driver with attachRequired false", () =>
@@ -189,7 +192,7 @@ test("an attach error or timeout is reported on the pod", () =>
     const timeoutMessage = `timed out waiting for external-attacher of ${driver} CSI driver to attach volume handle-data`;
     const failurePrefix = 'Warning FailedAttachVolume: AttachVolume.Attach failed for volume "pv" : ';
     await fixture.until(() => fixture.events("one").includes(failurePrefix + timeoutMessage), "the time-out", 150_000);
-    await fixture.attached("east", { attached: false, attachError: { message: "no such quay" } });
+    await fixture.setAttachmentStatus("east", { attached: false, attachError: { message: "no such quay" } });
     await fixture.until(() => fixture.events("one").includes(`${failurePrefix}no such quay`), "the driver's error");
   }));
 
@@ -199,17 +202,17 @@ test("a volume is force-detached from an unreachable or out-of-service node", ()
     await fixture.createNodesAndVolume();
     const makeUnreachable = async (node: string, taints: { key: string; effect: string }[]) => {
       await fixture.setVolumesInUse(node, [volumeName]);
-      const found = editable(await fixture.complete(client.get(nodeKind, { name: node })));
+      const found = mutableCopy(await fixture.complete(client.get(nodeKind, { name: node })));
       const conditions = [{ type: "Ready", status: "Unknown" }];
       const unreachableNode = await fixture.complete(
         client.updateStatus(nodeKind, { ...found, status: { ...found.status, conditions } }),
       );
       await fixture.complete(
-        client.update(nodeKind, editable({ ...unreachableNode, spec: { ...unreachableNode.spec, taints } })),
+        client.update(nodeKind, mutableCopy({ ...unreachableNode, spec: { ...unreachableNode.spec, taints } })),
       );
     };
     await fixture.createPod("one", "east");
-    await fixture.attached("east", { attached: true });
+    await fixture.setAttachmentStatus("east", { attached: true });
     await makeUnreachable("east", []);
     await fixture.deletePod("one");
     await clock.advance(350_000);
@@ -217,7 +220,7 @@ test("a volume is force-detached from an unreachable or out-of-service node", ()
     await fixture.until(() => fixture.attachmentNodes().length === 0, "the detachment", 20_000);
 
     await fixture.createPod("two", "west");
-    await fixture.attached("west", { attached: true });
+    await fixture.setAttachmentStatus("west", { attached: true });
     await makeUnreachable("west", [{ key: "node.kubernetes.io/out-of-service", effect: "NoExecute" }]);
     await fixture.deletePod("two");
     await fixture.until(() => fixture.attachmentNodes().length === 0, "the detachment", 2000);

@@ -5,7 +5,7 @@ import { nodeKind } from "../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { podKind } from "../../kinds/core/pod.ts";
-import { editable } from "../../kinds/kind.ts";
+import { mutableCopy } from "../../kinds/kind.ts";
 import { isAlreadyExists, isNotFound } from "../../kinds/meta/status_error.ts";
 import { csiDriverKind } from "../../kinds/storage/csi_driver.ts";
 import { attachedVolumeName, attachmentName } from "../../kinds/storage/csi_names.ts";
@@ -13,9 +13,9 @@ import { replicatedDriver } from "../../kinds/storage/replicated.ts";
 import { volumeAttachmentKind } from "../../kinds/storage/volume_attachment.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import type { ObservedPod } from "../pod_state.ts";
-import { same } from "../same.ts";
+import { jsonEqual } from "../same.ts";
 import { type Attachment, type DesiredVolume, planAttachments, usesVolumes } from "./attachment_plan.ts";
-import { byClaim, claimKeysOf, claimsOf } from "./pod_claims.ts";
+import { byClaim, claimKeysOf, claimNamesOf } from "./pod_claims.ts";
 
 const byNode = "node";
 const byVolume = "volume";
@@ -54,7 +54,7 @@ export function runAttachments(context: ControlContext, signal: AbortSignal): Pr
   attachments.addIndex(byVolume, ({ spec: { source } }) => [source.persistentVolumeName ?? ""]);
 
   const enqueuePod = (pod: ObservedPod) => {
-    if (pod.spec.nodeName && claimsOf(pod).length > 0) queue.add(pod.spec.nodeName);
+    if (pod.spec.nodeName && claimNamesOf(pod).length > 0) queue.add(pod.spec.nodeName);
   };
   const enqueueClaim = (key: string) => {
     for (const pod of pods.byIndex(byClaim, key)) enqueuePod(pod);
@@ -82,7 +82,7 @@ export function runAttachments(context: ControlContext, signal: AbortSignal): Pr
     const desiredByName = new Map<string, DesiredVolume & { readonly pods: ObservedPod[] }>();
     for (const pod of pods.byIndex(byNode, nodeName)) {
       if (!usesVolumes(pod)) continue;
-      for (const name of claimsOf(pod)) {
+      for (const name of claimNamesOf(pod)) {
         const claim = claims.get(pod.metadata.namespace, name);
         const volume = volumes.byKey(claim?.spec.volumeName ?? "");
         const csi = volume?.spec.csi;
@@ -117,21 +117,21 @@ export function runAttachments(context: ControlContext, signal: AbortSignal): Pr
     const managedAttachments = attachments
       .byIndex(byNode, nodeName)
       .filter(({ metadata }) => managedNamePattern.test(metadata.name));
-    const wanted = desiredVolumesOn(nodeName);
+    const desiredVolumes = desiredVolumesOn(nodeName);
     if (
       managedAttachments.length === 0 &&
-      wanted.length === 0 &&
+      desiredVolumes.length === 0 &&
       !nodes.byKey(nodeName)?.status.volumesAttached?.length
     )
       return undefined;
     const attachmentsOnOtherNodes = (volume: string) =>
       attachments.byIndex(byVolume, volume).filter(({ spec }) => spec.nodeName !== nodeName);
-    for (const { driver, handle } of wanted) unusedSince.delete(attachmentName(driver, handle, nodeName));
-    const planFor = (nodeVersion: typeof node) =>
+    for (const { driver, handle } of desiredVolumes) unusedSince.delete(attachmentName(driver, handle, nodeName));
+    const planFor = (observedNode: typeof node) =>
       planAttachments({
         nodeName,
-        node: nodeVersion,
-        wanted,
+        node: observedNode,
+        desiredVolumes,
         attachments: managedAttachments,
         attachmentsOnOtherNodes,
         unusedForMs,
@@ -145,9 +145,9 @@ export function runAttachments(context: ControlContext, signal: AbortSignal): Pr
     }
 
     const previouslyAttached = new Set(node?.status.volumesAttached?.map(({ name }) => name));
-    if (node !== undefined && !same([...previouslyAttached].sort(), plan.attached)) {
-      const copy = editable(node);
-      copy.status = { ...copy.status, volumesAttached: plan.attached.map((name) => ({ name, devicePath: "" })) };
+    if (node !== undefined && !jsonEqual([...previouslyAttached].sort(), plan.volumesAttached)) {
+      const copy = mutableCopy(node);
+      copy.status = { ...copy.status, volumesAttached: plan.volumesAttached.map((name) => ({ name, devicePath: "" })) };
       await client.updateStatus(nodeKind, copy);
     }
     for (const attachment of plan.detach) {
@@ -165,12 +165,12 @@ export function runAttachments(context: ControlContext, signal: AbortSignal): Pr
         });
 
     let requeueAfterMs = plan.requeueAfterMs;
-    for (const { wanted: desired, attachments } of plan.attachedElsewhere)
+    for (const { desiredVolume: desired, attachments } of plan.attachedElsewhere)
       report(desired, "Warning", "FailedAttachVolume", multiAttachMessage(desired, attachments));
-    for (const desired of wanted) {
+    for (const desired of desiredVolumes) {
       const subject = `for volume "${desired.volume.metadata.name}"`;
       const name = attachedVolumeName(desired.driver, desired.handle);
-      if (plan.attached.includes(name)) {
+      if (plan.volumesAttached.includes(name)) {
         if (!previouslyAttached.has(name))
           report(desired, "Normal", "SuccessfulAttachVolume", `AttachVolume.Attach succeeded ${subject} `);
         continue;
@@ -199,10 +199,10 @@ export function runAttachments(context: ControlContext, signal: AbortSignal): Pr
     otherAttachments: readonly Attachment[],
   ) => {
     const claim = volume.spec.claimRef;
-    const nodesOfOthers = new Set(otherAttachments.map(({ spec }) => spec.nodeName));
+    const otherNodeNames = new Set(otherAttachments.map(({ spec }) => spec.nodeName));
     const others = pods
       .byIndex(byClaim, `${claim?.namespace}/${claim?.name}`)
-      .filter((pod) => !waitingPods.includes(pod) && nodesOfOthers.has(pod.spec.nodeName ?? ""))
+      .filter((pod) => !waitingPods.includes(pod) && otherNodeNames.has(pod.spec.nodeName ?? ""))
       .map(({ metadata }) => metadata.name);
     const why =
       others.length > 0

@@ -6,11 +6,11 @@ import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import {
   bestVolume,
   type Claim,
-  classOf,
   hasAnnotation,
   isReservedFor,
-  mismatch,
   type StoredVolume,
+  storageClassNameOf,
+  whyVolumeMismatches,
 } from "./volume_match.ts";
 
 export interface ClaimEvent {
@@ -47,18 +47,18 @@ export function planClaim(claim: Claim, context: ClaimContext): ClaimPlan {
 }
 
 function planBound(claim: Claim, volumes: readonly StoredVolume[]): ClaimPlan {
-  const lose = (reason: string, message: string): ClaimPlan => ({
+  const markLost = (reason: string, message: string): ClaimPlan => ({
     action: "lose",
     event: warningEvent(reason, message),
   });
   const { volumeName } = claim.spec;
   if (!volumeName)
-    return lose("ClaimLost", "Bound claim has lost reference to PersistentVolume. Data on the volume is lost!");
+    return markLost("ClaimLost", "Bound claim has lost reference to PersistentVolume. Data on the volume is lost!");
   const volume = volumes.find(({ metadata }) => metadata.name === volumeName);
   if (volume === undefined)
-    return lose("ClaimLost", "Bound claim has lost its PersistentVolume. Data on the volume is lost!");
+    return markLost("ClaimLost", "Bound claim has lost its PersistentVolume. Data on the volume is lost!");
   if (volume.spec.claimRef !== undefined && !isReservedFor(volume, claim))
-    return lose("ClaimMisbound", "Two claims are bound to the same volume, this one is bound incorrectly");
+    return markLost("ClaimMisbound", "Two claims are bound to the same volume, this one is bound incorrectly");
   return { action: "bind", volume };
 }
 
@@ -76,7 +76,7 @@ function planPreBound(claim: Claim, volumes: readonly StoredVolume[]): ClaimPlan
       event: warningEvent("FailedBinding", `volume "${name}" already bound to a different claim.`),
     };
   }
-  const mismatchReason = mismatch(volume, claim);
+  const mismatchReason = whyVolumeMismatches(volume, claim);
   if (mismatchReason === undefined) return { action: "bind", volume };
   return {
     action: "wait",
@@ -85,7 +85,7 @@ function planPreBound(claim: Claim, volumes: readonly StoredVolume[]): ClaimPlan
 }
 
 function planUnbound(claim: Claim, { volumes, classes, waitingPods }: ClaimContext): ClaimPlan {
-  const className = classOf(claim);
+  const className = storageClassNameOf(claim);
   const storageClass = classes.find(({ metadata }) => metadata.name === className);
   const isDelayed = storageClass?.volumeBindingMode === "WaitForFirstConsumer";
   const volume = bestVolume(claim, volumes, { onlyPreBound: isDelayed });

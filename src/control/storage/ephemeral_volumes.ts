@@ -3,11 +3,11 @@ import { keyOf } from "../../client/object.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { podKind } from "../../kinds/core/pod.ts";
-import { editable } from "../../kinds/kind.ts";
+import { mutableCopy } from "../../kinds/kind.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { controllerReference } from "../ownership.ts";
 import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
-import { byClaim, claimKeysOf, claimOf } from "./pod_claims.ts";
+import { byClaim, claimKeysOf, claimNameOf } from "./pod_claims.ts";
 
 /** Creates the claims of generic ephemeral volumes. The pod owns them, so they are deleted with it. */
 export function runEphemeralVolumes(context: ControlContext, signal: AbortSignal): Promise<void> {
@@ -36,13 +36,13 @@ export function runEphemeralVolumes(context: ControlContext, signal: AbortSignal
     const { namespace = "", uid } = pod.metadata;
     for (const volume of pod.spec.volumes ?? []) {
       const template = volume.ephemeral?.volumeClaimTemplate;
-      const name = claimOf(pod.metadata.name, volume) ?? "";
+      const name = claimNameOf(pod.metadata.name, volume) ?? "";
       if (template === undefined) continue;
       const existingClaim = claims.get(namespace, name);
       if (existingClaim?.metadata.ownerReferences?.some((owner) => owner.uid === uid)) continue;
       const { labels, annotations } = template.metadata ?? {};
       const metadata = { namespace, name, labels, annotations, ownerReferences: [controllerReference(pod)] };
-      const claim = editable({ metadata, spec: template.spec });
+      const claim = mutableCopy({ metadata, spec: template.spec });
       if (existingClaim === undefined) {
         await client.create(persistentVolumeClaimKind, claim);
         continue;

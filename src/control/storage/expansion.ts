@@ -7,7 +7,7 @@ import { compareQuantities, parseQuantity } from "../../kinds/machinery/quantity
 import { replicatedDriver } from "../../kinds/storage/replicated.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
-import { type Claim, requestOf } from "./volume_match.ts";
+import { type Claim, requestedStorageOf } from "./volume_match.ts";
 
 /**
  * Emits an ExternalExpanding event when a claim requests more than its capacity and must wait for an external resizer.
@@ -17,17 +17,17 @@ export function runExpansionController(context: ControlContext, signal: AbortSig
   const events = eventRecorder(context, "volume_expand");
   const queue = new WorkQueue(context.clock);
   const enqueue = (claim: Claim) => {
-    if (needsExpansion(claim)) queue.add(keyOf(claim));
+    if (awaitsExternalResizer(claim)) queue.add(keyOf(claim));
   };
   claims.on({
     add: enqueue,
     update: (claim, old) => {
-      if (!needsExpansion(old)) enqueue(claim);
+      if (!awaitsExternalResizer(old)) enqueue(claim);
     },
   });
   const reconcile = async (key: string) => {
     const claim = claims.byKey(key);
-    if (claim === undefined || !needsExpansion(claim)) return;
+    if (claim === undefined || !awaitsExternalResizer(claim)) return;
     const message = "waiting for an external controller to expand this PVC";
     events.report(claim, "Normal", "ExternalExpanding", message);
   };
@@ -35,10 +35,10 @@ export function runExpansionController(context: ControlContext, signal: AbortSig
 }
 
 /** Whether the claim is waiting for an external resizer. Local and replicated volumes are expanded by their node. */
-function needsExpansion(claim: Claim): boolean {
+function awaitsExternalResizer(claim: Claim): boolean {
   const { metadata, status } = claim;
   const provisioner = metadata.annotations?.[volumeAnnotations.provisioner];
-  const isLocal = provisioner === localPathProvisioner || provisioner === replicatedDriver;
+  const isExpandedByNode = provisioner === localPathProvisioner || provisioner === replicatedDriver;
   const capacity = parseQuantity(status.capacity?.storage ?? "0");
-  return !isLocal && status.phase === "Bound" && compareQuantities(requestOf(claim), capacity) > 0;
+  return !isExpandedByNode && status.phase === "Bound" && compareQuantities(requestedStorageOf(claim), capacity) > 0;
 }

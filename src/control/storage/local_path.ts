@@ -11,13 +11,13 @@ import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { type Node, nodeKind } from "../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
-import { editable, type Observed } from "../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { isAlreadyExists } from "../../kinds/meta/status_error.ts";
 import { replicaRecordOf, replicatedDriver, replicatedFinalizer } from "../../kinds/storage/replicated.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
-import { type Claim, classOf, type StoredVolume } from "./volume_match.ts";
+import { type Claim, type StoredVolume, storageClassNameOf } from "./volume_match.ts";
 
 /**
  * This annotation on the kube-system namespace records that the local-path StorageClass has been created. It ensures
@@ -78,7 +78,7 @@ export function runLocalPathController(context: ControlContext, signal: AbortSig
   };
 
   const setNode = async (claim: Claim, nodeName: string | undefined) => {
-    const copy = editable(claim);
+    const copy = mutableCopy(claim);
     const { [volumeAnnotations.selectedNode]: _before, ...otherAnnotations } = copy.metadata.annotations ?? {};
     copy.metadata.annotations =
       nodeName === undefined ? otherAnnotations : { ...otherAnnotations, [volumeAnnotations.selectedNode]: nodeName };
@@ -94,7 +94,7 @@ export function runLocalPathController(context: ControlContext, signal: AbortSig
       if (node === undefined || !isReady(node)) await setNode(claim, undefined);
       return;
     }
-    const storageClass = classes.get(undefined, classOf(claim));
+    const storageClass = classes.get(undefined, storageClassNameOf(claim));
     if (storageClass === undefined || storageClass.volumeBindingMode === "WaitForFirstConsumer") return;
     const chosenNode = emptiestNode(nodes.list(), volumes.list());
     if (chosenNode !== undefined) await setNode(claim, chosenNode);
@@ -111,7 +111,7 @@ export function runLocalPathController(context: ControlContext, signal: AbortSig
       return;
     }
     if (volume.status.phase === "Bound") return;
-    const copy = editable(volume);
+    const copy = mutableCopy(volume);
     copy.metadata.finalizers = copy.metadata.finalizers?.filter(
       (each) => each !== localPathFinalizer && each !== replicatedFinalizer,
     );

@@ -5,7 +5,7 @@ import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_cl
 import { isAlreadyExists } from "../../kinds/meta/status_error.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
 import type { ControlContext } from "../context.ts";
-import { type Claim, classOf } from "./volume_match.ts";
+import { type Claim, storageClassNameOf } from "./volume_match.ts";
 
 /**
  * The delay before creating a built-in class. A manifest may list a claim first and then define a custom class with the
@@ -20,14 +20,15 @@ export function runReplicatedClassController(context: ControlContext, signal: Ab
   const classes = context.informers.of(storageClassKind);
   const queue = new WorkQueue(context.clock);
   const enqueue = (claim: Claim) => {
-    if (builtInReplicatedClass(classOf(claim)) !== undefined) queue.addAfter(classOf(claim), graceMs);
+    if (builtInReplicatedClass(storageClassNameOf(claim)) !== undefined)
+      queue.addAfter(storageClassNameOf(claim), graceMs);
   };
   claims.on({ add: enqueue });
   const reconcile = async (name: string) => {
     const storageClass = builtInReplicatedClass(name);
     if (storageClass === undefined || classes.get(undefined, name) !== undefined) return;
     // A claim that is already bound, for example to another provisioner's volume, does not need the class.
-    if (!claims.list().some((claim) => classOf(claim) === name && claim.status.phase !== "Bound")) return;
+    if (!claims.list().some((claim) => storageClassNameOf(claim) === name && claim.status.phase !== "Bound")) return;
     await context.client.create(storageClassKind, storageClass).catch((error: unknown) => {
       if (!isAlreadyExists(error)) throw error;
     });

@@ -4,13 +4,13 @@ import { WorkQueue } from "../../client/workqueue.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { type PersistentVolumeClaim, persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { podKind } from "../../kinds/core/pod.ts";
-import { editable, type Observed } from "../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import type { ControlContext } from "../context.ts";
 import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
-import { byClaim, claimKeysOf, claimsOf } from "./pod_claims.ts";
+import { byClaim, claimKeysOf, claimNamesOf } from "./pod_claims.ts";
 
-const claimProtection = "kubernetes.io/pvc-protection";
-const volumeProtection = "kubernetes.io/pv-protection";
+const claimProtectionFinalizer = "kubernetes.io/pvc-protection";
+const volumeProtectionFinalizer = "kubernetes.io/pv-protection";
 
 /**
  * Removes the protection finalizer from a deleted claim when no scheduled pod uses it, and from a deleted volume when
@@ -29,7 +29,7 @@ export function runStorageProtectionController(context: ControlContext, signal: 
   claims.on({ add: enqueue, update: enqueue });
   volumes.on({ add: enqueue, update: enqueue });
   const enqueueClaimsOf = (pod: ObservedPod) => {
-    for (const name of claimsOf(pod)) {
+    for (const name of claimNamesOf(pod)) {
       const claim = claims.get(pod.metadata.namespace, name);
       if (claim !== undefined) enqueue(claim);
     }
@@ -42,17 +42,17 @@ export function runStorageProtectionController(context: ControlContext, signal: 
     const volume = key.includes("/") ? undefined : volumes.byKey(key);
     if (claim?.metadata.deletionTimestamp !== undefined) {
       const isUsed = pods.byIndex(byClaim, key).some((pod) => pod.spec.nodeName && !isPodTerminal(pod));
-      const finalizers = withoutFinalizer(claim.metadata.finalizers, claimProtection);
+      const finalizers = withoutFinalizer(claim.metadata.finalizers, claimProtectionFinalizer);
       if (isUsed || finalizers === undefined) return;
       // Save a copy of the claim first, so that its deletion can be undone.
-      await context.deletions?.saveClaim(claim);
-      const changed = editable(claim);
+      await context.deletionHooks?.saveClaim(claim);
+      const changed = mutableCopy(claim);
       await client.update(persistentVolumeClaimKind, { ...changed, metadata: { ...changed.metadata, finalizers } });
     }
     if (volume?.metadata.deletionTimestamp !== undefined) {
-      const finalizers = withoutFinalizer(volume.metadata.finalizers, volumeProtection);
+      const finalizers = withoutFinalizer(volume.metadata.finalizers, volumeProtectionFinalizer);
       if (volume.status.phase === "Bound" || finalizers === undefined) return;
-      const changed = editable(volume);
+      const changed = mutableCopy(volume);
       await client.update(persistentVolumeKind, { ...changed, metadata: { ...changed.metadata, finalizers } });
     }
   };

@@ -4,15 +4,15 @@ import { WorkQueue } from "../../client/workqueue.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { podKind } from "../../kinds/core/pod.ts";
-import { editable } from "../../kinds/kind.ts";
+import { mutableCopy } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
-import { same } from "../same.ts";
+import { jsonEqual } from "../same.ts";
 import { type ClaimEvent, planClaim } from "./claim_plan.ts";
-import { byClaim, claimKeysOf, claimsOf } from "./pod_claims.ts";
+import { byClaim, claimKeysOf, claimNamesOf } from "./pod_claims.ts";
 import { type Claim, hasAnnotation, isReservedFor, type StoredVolume } from "./volume_match.ts";
 import { planVolume } from "./volume_plan.ts";
 
@@ -60,7 +60,7 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
   };
   const enqueueClaimsOf = (pod: ObservedPod) => {
     if (pod.spec.nodeName) return;
-    for (const name of claimsOf(pod)) {
+    for (const name of claimNamesOf(pod)) {
       const claim = claims.get(pod.metadata.namespace, name);
       if (claim !== undefined && !hasAnnotation(claim, volumeAnnotations.bindCompleted)) queue.add(keyOf(claim));
     }
@@ -89,7 +89,7 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
 
   const setVolumePhase = async (volume: StoredVolume, phase: string, message?: string): Promise<StoredVolume> => {
     if (volume.status.phase === phase && volume.status.message === message) return volume;
-    const copy = editable(volume);
+    const copy = mutableCopy(volume);
     copy.status = { phase, ...(message === undefined ? {} : { message }) };
     return client.updateStatus(persistentVolumeKind, copy);
   };
@@ -107,8 +107,8 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
             // system, which lags behind the volume during an expansion.
             capacity: claim.status.phase === phase && capacity !== undefined ? capacity : volume.spec.capacity,
           };
-    if (same(status, claim.status)) return;
-    await client.updateStatus(persistentVolumeClaimKind, editable({ ...claim, status }));
+    if (jsonEqual(status, claim.status)) return;
+    await client.updateStatus(persistentVolumeClaimKind, mutableCopy({ ...claim, status }));
   };
 
   /** Binds the claim and the volume to each other. Idempotent: steps that are already done are skipped. */
@@ -116,7 +116,7 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
     const { namespace = "", name, uid } = claim.metadata;
     let boundVolume = volume;
     if (volume.spec.claimRef?.uid !== uid) {
-      const copy = editable(volume);
+      const copy = mutableCopy(volume);
       const { resourceVersion } = claim.metadata;
       const { apiVersion, kind } = persistentVolumeClaimKind;
       if (volume.spec.claimRef === undefined)
@@ -127,7 +127,7 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
     await setVolumePhase(boundVolume, "Bound");
     let boundClaim = claim;
     if (claim.spec.volumeName !== volume.metadata.name || !hasAnnotation(claim, volumeAnnotations.bindCompleted)) {
-      const copy = editable(claim);
+      const copy = mutableCopy(claim);
       const controllerAnnotation = claim.spec.volumeName ? {} : { [volumeAnnotations.boundByController]: "yes" };
       copy.metadata.annotations = {
         ...copy.metadata.annotations,
@@ -153,7 +153,7 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
         lastEvents.delete(claim.metadata.uid);
         return undefined;
       case "setClass": {
-        const copy = editable(claim);
+        const copy = mutableCopy(claim);
         copy.spec.storageClassName = plan.className;
         await client.update(persistentVolumeClaimKind, copy);
         return undefined;
@@ -161,7 +161,7 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
       case "provision": {
         const { provisioner } = plan;
         if (claim.metadata.annotations?.[volumeAnnotations.provisioner] !== provisioner) {
-          const copy = editable(claim);
+          const copy = mutableCopy(claim);
           const provisionerAnnotations = {
             [volumeAnnotations.provisioner]: provisioner,
             [volumeAnnotations.betaProvisioner]: provisioner,
@@ -195,13 +195,13 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
 
   const reconcileVolume = async (volume: StoredVolume) => {
     const { claimRef } = volume.spec;
-    const name = { namespace: claimRef?.namespace, name: claimRef?.name ?? "" };
+    const claimIdentity = { namespace: claimRef?.namespace, name: claimRef?.name ?? "" };
     const ifUidMatches = (claim: Claim | undefined) =>
       claim !== undefined && (!claimRef?.uid || claim.metadata.uid === claimRef.uid) ? claim : undefined;
-    let claim = claimRef && ifUidMatches(claims.get(name.namespace, name.name));
+    let claim = claimRef && ifUidMatches(claims.get(claimIdentity.namespace, claimIdentity.name));
     // Confirm with the API that the claim is gone, because releasing the volume may delete its data.
     if (claimRef?.uid && claim === undefined)
-      claim = ifUidMatches(await undefinedIfNotFound(client.get(persistentVolumeClaimKind, name)));
+      claim = ifUidMatches(await undefinedIfNotFound(client.get(persistentVolumeClaimKind, claimIdentity)));
     const plan = planVolume(volume, claim);
     switch (plan.action) {
       case "phase":
@@ -210,10 +210,10 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
         await setVolumePhase(volume, plan.phase);
         return;
       case "lookAtClaim":
-        queue.add(`${name.namespace}/${name.name}`);
+        queue.add(`${claimIdentity.namespace}/${claimIdentity.name}`);
         return;
       case "mismatch": {
-        const claimKey = `${name.namespace}/${name.name}`;
+        const claimKey = `${claimIdentity.namespace}/${claimIdentity.name}`;
         const why = "due to incompatible volumeMode.";
         const volumeMessage = `Cannot bind PersistentVolume to requested PersistentVolumeClaim "${claimKey}" ${why}`;
         const claimMessage = `Cannot bind PersistentVolume "${volume.metadata.name}" to requested PersistentVolumeClaim "${claimKey}" ${why}`;
@@ -223,7 +223,7 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
         return;
       }
       case "unbind": {
-        const copy = editable(volume);
+        const copy = mutableCopy(volume);
         if (hasAnnotation(volume, volumeAnnotations.boundByController)) {
           delete copy.metadata.annotations?.[volumeAnnotations.boundByController];
           delete copy.spec.claimRef;

@@ -19,10 +19,10 @@ import type { ControlContext } from "../context.ts";
  * Whether the pod reliably shows which volumes are used together. A pod that is starting or stopping may lack some of
  * its volumes.
  */
-function determinesGroup(pod: Observed<Pod>): boolean {
+function isUsableForGrouping(pod: Observed<Pod>): boolean {
   if (pod.status.phase !== "Running" || pod.metadata.deletionTimestamp !== undefined) return false;
-  const { claims, service } = workloadOfPod(pod);
-  return claims.length > 0 || service !== undefined;
+  const { claims, composeService } = workloadOfPod(pod);
+  return claims.length > 0 || composeService !== undefined;
 }
 
 export function runVolumeGroups(context: ControlContext, signal: AbortSignal): Promise<void> {
@@ -32,7 +32,7 @@ export function runVolumeGroups(context: ControlContext, signal: AbortSignal): P
   const volumes = informers.of(persistentVolumeKind);
   const queue = new WorkQueue(clock);
   const enqueue = (namespace: string | undefined) => void (namespace && queue.add(namespace));
-  const onPod = (pod: Observed<Pod>) => enqueue(determinesGroup(pod) ? pod.metadata.namespace : undefined);
+  const onPod = (pod: Observed<Pod>) => enqueue(isUsableForGrouping(pod) ? pod.metadata.namespace : undefined);
   pods.on({ add: onPod, update: onPod });
   claims.on({ update: ({ metadata }) => enqueue(metadata.deletionTimestamp ? undefined : metadata.namespace) });
   volumes.on({ update: ({ spec }) => enqueue(spec.claimRef?.namespace) });
@@ -43,7 +43,7 @@ export function runVolumeGroups(context: ControlContext, signal: AbortSignal): P
       .list(namespace)
       .filter(({ metadata }) => !metadata.ownerReferences?.some(({ kind }) => kind === "Pod"));
     const items = takeInventory({
-      pods: pods.list(namespace).filter(determinesGroup),
+      pods: pods.list(namespace).filter(isUsableForGrouping),
       claims: persistentClaims,
       volumes: persistentClaims.flatMap(({ spec }) => volumes.byKey(spec.volumeName ?? "") ?? []),
     });

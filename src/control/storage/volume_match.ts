@@ -15,11 +15,11 @@ export function hasAnnotation({ metadata }: Pick<Claim, "metadata">, annotation:
 }
 
 /** The storage class name, or "" for none. */
-export function classOf({ metadata, spec }: Claim | StoredVolume): string {
+export function storageClassNameOf({ metadata, spec }: Claim | StoredVolume): string {
   return metadata.annotations?.[storageClassAnnotation] ?? spec.storageClassName ?? "";
 }
 
-export const requestOf = ({ spec }: Claim) => parseQuantity(spec.resources?.requests?.storage ?? "0");
+export const requestedStorageOf = ({ spec }: Claim) => parseQuantity(spec.resources?.requests?.storage ?? "0");
 export const capacityOf = ({ spec }: StoredVolume) => parseQuantity(spec.capacity?.storage ?? "0");
 
 /** Whether the volume is bound or pre-bound to the claim. */
@@ -39,9 +39,9 @@ const supportsAccessModes = ({ spec: volume }: StoredVolume, { spec: claim }: Cl
 /**
  * For a claim that requests a volume by name, returns why that volume cannot satisfy the claim, or undefined if it can.
  */
-export function mismatch(volume: StoredVolume, claim: Claim): string | undefined {
-  if (compareQuantities(requestOf(claim), capacityOf(volume)) > 0) return "requested PV is too small";
-  if (classOf(volume) !== classOf(claim)) return "storageClassName does not match";
+export function whyVolumeMismatches(volume: StoredVolume, claim: Claim): string | undefined {
+  if (compareQuantities(requestedStorageOf(claim), capacityOf(volume)) > 0) return "requested PV is too small";
+  if (storageClassNameOf(volume) !== storageClassNameOf(claim)) return "storageClassName does not match";
   if ((volume.spec.volumeAttributesClassName ?? "") !== (claim.spec.volumeAttributesClassName ?? ""))
     return "volumeAttributesClassName does not match";
   if (!hasSameVolumeMode(claim, volume)) return "incompatible volumeMode";
@@ -70,7 +70,7 @@ export function bestVolume(
   search: VolumeSearch = {},
 ): StoredVolume | undefined {
   const { onlyPreBound = false, isAccessible = () => true, reservedNames } = search;
-  const requested = requestOf(claim);
+  const requested = requestedStorageOf(claim);
   const candidates = volumes.filter(
     (volume) =>
       !reservedNames?.has(volume.metadata.name) &&
@@ -87,7 +87,7 @@ export function bestVolume(
     (volume) =>
       volume.spec.claimRef === undefined &&
       volume.status.phase === "Available" &&
-      classOf(volume) === classOf(claim) &&
+      storageClassNameOf(volume) === storageClassNameOf(claim) &&
       (claim.spec.selector === undefined || matchesSelector(claim.spec.selector, volume.metadata.labels)) &&
       isAccessible(volume),
   );

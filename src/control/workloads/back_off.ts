@@ -7,7 +7,7 @@ import { nextBackoffMs } from "../../lib/backoff.ts";
 export class BackOff {
   readonly #baseMs: number;
   readonly #maxMs: number;
-  readonly #last = new Map<string, { readonly atMs: number; readonly delayMs: number }>();
+  readonly #lastAttempts = new Map<string, { readonly atMs: number; readonly delayMs: number }>();
 
   constructor(baseMs: number, maxMs: number) {
     this.#baseMs = baseMs;
@@ -15,16 +15,17 @@ export class BackOff {
   }
 
   /** The remaining delay before the next attempt, or 0. `nowMs` is monotonic time. */
-  waitMs(key: string, nowMs: number): number {
-    const last = this.#last.get(key);
+  remainingDelayMs(key: string, nowMs: number): number {
+    const last = this.#lastAttempts.get(key);
     return last === undefined ? 0 : Math.max(0, last.atMs + last.delayMs - nowMs);
   }
 
   /** Records an attempt, and increases the delay. */
   record(key: string, nowMs: number): void {
-    for (const [each, { atMs }] of this.#last) if (nowMs - atMs > 2 * this.#maxMs) this.#last.delete(each);
-    const before = this.#last.get(key);
+    for (const [each, { atMs }] of this.#lastAttempts)
+      if (nowMs - atMs > 2 * this.#maxMs) this.#lastAttempts.delete(each);
+    const before = this.#lastAttempts.get(key);
     const delayMs = before === undefined ? this.#baseMs : nextBackoffMs(before.delayMs, this.#maxMs);
-    this.#last.set(key, { atMs: nowMs, delayMs });
+    this.#lastAttempts.set(key, { atMs: nowMs, delayMs });
   }
 }

@@ -2,7 +2,7 @@ import type { Client } from "../../client/client.ts";
 import type { AnyObserved } from "../../client/object.ts";
 import { type ControllerRevision, controllerRevisionKind } from "../../kinds/apps/controller_revision.ts";
 import type { PodTemplateSpec } from "../../kinds/core/pod/spec.ts";
-import { editable, type Observed } from "../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { isAlreadyExists } from "../../kinds/meta/status_error.ts";
 import type { DeepReadonly, Json } from "../../kinds/schema.ts";
 import { controllerOf, controllerReference } from "../ownership.ts";
@@ -79,7 +79,7 @@ export async function applyRevisionStep(
   let { collisionCount } = owner;
   if (step.action === "keep") return { revision: step.revision, collisionCount };
   if (step.action === "renumber") {
-    const renumbered = { ...editable(step.revision), revision: step.number };
+    const renumbered = { ...mutableCopy(step.revision), revision: step.number };
     return { revision: await client.update(controllerRevisionKind, renumbered), collisionCount };
   }
   while (true) {
@@ -101,7 +101,7 @@ export async function applyRevisionStep(
 function newRevision({ set, template, hashLabel, collisionCount }: RevisionOwner, number: bigint) {
   const hash = templateHash(template, collisionCount || undefined);
   // Safe cast: a stored template is JSON.
-  const patch = { ...editable(template), $patch: "replace" } as unknown as Json;
+  const patch = { ...mutableCopy(template), $patch: "replace" } as unknown as Json;
   const { namespace, name, annotations } = set.metadata;
   return {
     metadata: {

@@ -8,11 +8,11 @@ export const realDiffTool: DiffTool = {
   async compare(command, live, merged) {
     const directories: string[] = [];
     try {
-      for (const [name, texts] of [
+      for (const [prefix, texts] of [
         ["LIVE-", live],
         ["MERGED-", merged],
       ] as const)
-        directories.push(await writeDirectory(name, texts));
+        directories.push(await writeDirectory(prefix, texts));
       return await new Promise((resolve, reject) => {
         const child = spawn("/bin/sh", ["-c", `${command} "$1" "$2"`, "sh", ...directories], { stdio: "inherit" });
         child.on("error", reject);
@@ -25,8 +25,8 @@ export const realDiffTool: DiffTool = {
 };
 
 /** Writes the files with owner-only permissions, because they may contain a Secret. */
-async function writeDirectory(name: string, texts: FileTexts): Promise<string> {
-  const directory = await mkdtemp(join(tmpdir(), name));
+async function writeDirectory(prefix: string, texts: FileTexts): Promise<string> {
+  const directory = await mkdtemp(join(tmpdir(), prefix));
   for (const [file, text] of texts) await writeFile(join(directory, file), text, { mode: 0o600 });
   return directory;
 }

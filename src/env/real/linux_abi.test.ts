@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { pauseProgram } from "../../node/docker/pause_image.ts";
+import { buildPauseBinary } from "../../node/docker/pause_image.ts";
 import { type Architecture, architectureNames, architectures, processArchitecture } from "../architecture.ts";
 import { linuxAbis } from "./linux_abi.ts";
 
@@ -49,7 +49,7 @@ function mismatches(architecture: Architecture, expected: Readonly<Record<string
 
 /** Extracts the system call numbers from the machine code of the pause container's executable. */
 function systemCallsOf(architecture: Architecture): number[] {
-  const code = Buffer.from(pauseProgram(architecture)).subarray(120);
+  const code = Buffer.from(buildPauseBinary(architecture)).subarray(120);
   if (architecture === "amd64") {
     // Match `push $N; pop %rax` or `mov $N,%eax`, then an optional `xor %edi,%edi`, then `syscall`.
     const calls = code.toString("hex").matchAll(/(?:6a(..)58|b8(..)000000)(?:31ff)?0f05/g);
@@ -63,13 +63,13 @@ function systemCallsOf(architecture: Architecture): number[] {
 }
 
 for (const architecture of architectures) {
-  const isMissing = Bun.which("gcc") === null || !existsSync(join(includeDirectory(architecture), "fcntl.h"));
-  describe.skipIf(isMissing)(`${architecture} (needs gcc and its C headers)`, () => {
+  const isToolchainMissing = Bun.which("gcc") === null || !existsSync(join(includeDirectory(architecture), "fcntl.h"));
+  describe.skipIf(isToolchainMissing)(`${architecture} (needs gcc and its C headers)`, () => {
     test("every constant and struct layout matches the C headers", () => {
       expect(mismatches(architecture, linuxAbis[architecture])).toEqual([]);
     });
 
-    test("the other architecture's table does not match the C headers", () => {
+    test("the constants of the other architecture do not match these C headers", () => {
       expect(mismatches(architecture, linuxAbis[architecture === "amd64" ? "arm64" : "amd64"])).toEqual([
         "O_NOFOLLOW",
         "sizeof(struct epoll_event)",

@@ -13,7 +13,7 @@ export interface LogOptions {
 
 /** Creates a log that writes each record as one line of text or JSON. Records below `options.level` are dropped. */
 export function createLog(options: LogOptions, context: LogFields = {}): Log {
-  const record = (level: LogLevel, message: string, fields: LogFields = {}): void => {
+  const writeRecord = (level: LogLevel, message: string, fields: LogFields = {}): void => {
     if (levelRank[level] < levelRank[options.level]) return;
     const time = new Date(options.clock.now()).toISOString();
     const all = { ...context, ...fields };
@@ -24,10 +24,10 @@ export function createLog(options: LogOptions, context: LogFields = {}): Log {
     );
   };
   return {
-    debug: (message, fields) => record("debug", message, fields),
-    info: (message, fields) => record("info", message, fields),
-    warn: (message, fields) => record("warn", message, fields),
-    error: (message, fields) => record("error", message, fields),
+    debug: (message, fields) => writeRecord("debug", message, fields),
+    info: (message, fields) => writeRecord("info", message, fields),
+    warn: (message, fields) => writeRecord("warn", message, fields),
+    error: (message, fields) => writeRecord("error", message, fields),
     with: (fields) => createLog(options, { ...context, ...fields }),
   };
 }

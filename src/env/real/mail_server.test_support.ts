@@ -17,18 +17,18 @@ export interface MailServer {
   close(): void;
 }
 
-interface Identity {
+interface TlsIdentity {
   readonly key: string;
   readonly cert: string;
 }
 
-export async function startMailServer(identity: Identity, startsEncrypted: boolean): Promise<MailServer> {
+export async function startMailServer(identity: TlsIdentity, usesImplicitTls: boolean): Promise<MailServer> {
   const mails: ReceivedMail[] = [];
   const wrapInTls = (socket: Socket) =>
     new TLSSocket(socket, { isServer: true, secureContext: createSecureContext(identity) });
   const server = createServer((socket) => {
     socket.on("error", () => undefined);
-    serve(startsEncrypted ? wrapInTls(socket) : socket, startsEncrypted, true);
+    serve(usesImplicitTls ? wrapInTls(socket) : socket, usesImplicitTls, true);
   });
 
   const serve = (socket: Socket, isEncrypted: boolean, sendGreeting: boolean) => {

@@ -29,13 +29,13 @@ async function issueServerCertificate() {
   return { cert, key, caPem: ca.certificatePem };
 }
 
-for (const [scheme, startsEncrypted] of [
+for (const [scheme, usesImplicitTls] of [
   ["smtp", false],
   ["smtps", true],
 ] as const)
   test(`mail is sent over ${scheme} with TLS and authentication, but not to an untrusted server`, async () => {
     const { caPem, ...serverIdentity } = await issueServerCertificate();
-    const server = await startMailServer(serverIdentity, startsEncrypted);
+    const server = await startMailServer(serverIdentity, usesImplicitTls);
     try {
       const url = `${scheme}://127.0.0.1:${server.port}`;
       await expect(realMailer.send({ ...mail, server: url })).rejects.toThrow("127.0.0.1");

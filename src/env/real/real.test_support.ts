@@ -11,7 +11,7 @@ export const pki = realPki(realClock, realRandom);
 export async function until(condition: () => boolean, description: string, timeoutMs = 15_000): Promise<void> {
   const endMs = realClock.monotonicMs() + timeoutMs;
   while (!condition()) {
-    if (realClock.monotonicMs() > endMs) throw new Error(`Waited in vain for ${description}`);
+    if (realClock.monotonicMs() > endMs) throw new Error(`Timed out waiting for ${description}`);
     await new Promise<void>((resolve) => realClock.schedule(1, resolve));
   }
 }

@@ -117,7 +117,7 @@ test.each<[AnnotationValues, string]>([
   [{ ...authUrl, "auth-signin": "https://sso.example.com/$nothing" }, "$nothing"],
   [{ ...authUrl, "auth-cache-key": "$nothing" }, "$nothing"],
   [{ ...authUrl, "auth-cache-key": "$remote_user", "auth-cache-duration": "200" }, '"200"'],
-])("serves the annotations %j and reports an event", (annotations, reason) => {
+])("an Ingress with the annotations %j is still served, but gets a warning event", (annotations, reason) => {
   const { response, events } = translate(annotations);
   expect([response, events]).toEqual(["web", [expect.stringContaining(reason)]]);
 });
@@ -138,7 +138,7 @@ test("an event names the users with unusable password hashes without revealing t
   expect(events.join()).not.toMatch(/hunter2|salt|"ann"/);
 });
 
-test("an htpasswd file in another namespace is used without naming its users in events", () => {
+test("an htpasswd file in another namespace is accepted, but events do not reveal its user names", () => {
   const { filters, events } = translate({ ...basicAuth, "auth-secret": "other/staff" });
   expect(filters).toMatchObject([{ type: "basicAuth", users: ["eve:hunter2"] }]);
   expect(events[0]).toStartWith("SecretInOtherNamespace");

@@ -6,7 +6,7 @@ import { clientCertificateFilter } from "./client_certificates.ts";
 import type { AnnotationContext } from "./context.ts";
 import { authServiceOf } from "./forward_auth.ts";
 import type { Annotations } from "./reader.ts";
-import { commaSeparated, optionalProperty, wholeNumber } from "./values.ts";
+import { optionalProperty, parseWholeNumber, splitCommaSeparated } from "./values.ts";
 
 const defaultBurstMultiplier = 5;
 
@@ -20,7 +20,7 @@ export function accessFilters(annotations: Annotations, context: AnnotationConte
     denied: deniedRanges(annotations),
     allowed: allowedRanges(annotations),
     basicAuth: basicAuthOf(annotations, context),
-    service: authServiceOf(annotations, context),
+    authService: authServiceOf(annotations, context),
   });
   return [...earlyFilters, ...checks].filter((filter) => filter !== undefined);
 }
@@ -29,32 +29,32 @@ interface Checks {
   readonly denied: readonly string[] | undefined;
   readonly allowed: readonly string[] | undefined;
   readonly basicAuth: BasicAuth | undefined;
-  readonly service: AuthService | undefined;
+  readonly authService: AuthService | undefined;
 }
 
 function combineChecks(annotations: Annotations, checks: Checks): (HttpAccessFilter | undefined)[] {
-  const { denied, allowed, basicAuth, service } = checks;
+  const { denied, allowed, basicAuth, authService } = checks;
   const satisfy = annotations.read("satisfy", (text) => (text === "any" || text === "all" ? text : undefined));
-  if (satisfy === "any" && (basicAuth !== undefined || service !== undefined))
+  if (satisfy === "any" && (basicAuth !== undefined || authService !== undefined))
     return [
       {
         type: "satisfyAny",
         ...optionalProperty("allowed", allowed),
         ...optionalProperty("denied", denied),
         ...optionalProperty("basicAuth", basicAuth),
-        ...service,
+        ...authService,
       },
     ];
   return [
     denied && { type: "deniedSources", denied },
     allowed && { type: "sources", allowed },
     basicAuth,
-    service && { type: "forwardAuth", ...service },
+    authService && { type: "forwardAuth", ...authService },
   ];
 }
 
 function rangesOf(annotations: Annotations, name: string): { valid: string[]; problem?: string } {
-  const entries = commaSeparated(annotations.take(name) ?? "");
+  const entries = splitCommaSeparated(annotations.take(name) ?? "");
   const valid = entries.filter((range) => parseCidr(range) !== undefined);
   const invalid = entries.filter((range) => !valid.includes(range)).map((range) => JSON.stringify(range));
   if (entries.length === 0) return { valid, problem: "it is empty" };
@@ -65,13 +65,13 @@ function rangesOf(annotations: Annotations, name: string): { valid: string[]; pr
  * Chooses between the "allowlist" and "whitelist" spellings of an annotation, and returns the name to read. As in
  * ingress-nginx, the "allowlist" spelling wins unless its value is empty.
  */
-function effectiveSpelling(annotations: Annotations, allowlist: string, whitelist: string): string | undefined {
-  const present = [allowlist, whitelist].filter((name) => annotations.has(name));
+function effectiveSpelling(annotations: Annotations, allowlistName: string, whitelistName: string): string | undefined {
+  const present = [allowlistName, whitelistName].filter((name) => annotations.has(name));
   const effectiveName = present.find((name) => annotations.peek(name) !== undefined) ?? present[0];
   for (const name of present.filter((spelling) => spelling !== effectiveName)) {
     const value = annotations.take(name);
-    if (value !== undefined && value !== annotations.peek(allowlist))
-      annotations.ignore(name, `${allowlist} applies instead`);
+    if (value !== undefined && value !== annotations.peek(allowlistName))
+      annotations.ignore(name, `${allowlistName} applies instead`);
   }
   return effectiveName;
 }
@@ -111,7 +111,7 @@ function rateLimitOf(annotations: Annotations, { ingress }: AnnotationContext): 
   return { type: "rateLimit", zone, rates, ...optionalProperty("connections", connections), exempt };
 }
 
-const parseCount = (text: string): number | undefined => (text.length <= 9 ? wholeNumber(text) : undefined);
+const parseCount = (text: string): number | undefined => (text.length <= 9 ? parseWholeNumber(text) : undefined);
 
 /** Reads a limit annotation. Returns undefined if it is absent or 0, which both mean no limit. */
 function limitOf(annotations: Annotations, name: string): number | undefined {

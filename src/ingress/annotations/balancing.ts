@@ -3,8 +3,8 @@ import type { AffinityCookie } from "../http_nginx.ts";
 import type { HttpBackend } from "../http_state.ts";
 import type { AnnotationContext } from "./context.ts";
 import type { Annotations } from "./reader.ts";
-import { type RuleVariables, takeTemplate, templateOf } from "./templates.ts";
-import { optionalProperty, patternParser, token } from "./values.ts";
+import { parseTemplate, type RuleVariables, readTemplateAnnotation } from "./templates.ts";
+import { optionalProperty, parseHttpToken, patternParser } from "./values.ts";
 
 export interface BalancingSettings {
   readonly cookie: AffinityCookie | undefined;
@@ -20,20 +20,20 @@ export function balancingSettings(annotations: Annotations, context: AnnotationC
   if (algorithm !== undefined && algorithm !== "round_robin")
     annotations.ignore("load-balance", `${JSON.stringify(algorithm)}: only round_robin is supported`);
   // Treat $binary_remote_addr as $remote_addr, because both forms identify the same client.
-  const hashesAddress =
+  const usesBinaryAddress =
     annotations.peek("upstream-hash-by") === "$binary_remote_addr" && annotations.take("upstream-hash-by");
-  const hashBy = hashesAddress ? "$remote_addr" : takeTemplate(annotations, "upstream-hash-by", context);
+  const hashBy = usesBinaryAddress ? "$remote_addr" : readTemplateAnnotation(annotations, "upstream-hash-by", context);
   const cookie = cookieOf(annotations);
   if (cookie !== undefined && hashBy !== undefined) annotations.ignore("upstream-hash-by", "affinity takes precedence");
   return { cookie, hashBy };
 }
 
-export function balancingOf(
+export function balancingForRule(
   { cookie, hashBy }: BalancingSettings,
   rule: RuleVariables,
 ): Pick<HttpBackend, "affinityCookie" | "hashBy"> {
   if (cookie === undefined)
-    return optionalProperty("hashBy", hashBy === undefined ? undefined : templateOf(hashBy, rule));
+    return optionalProperty("hashBy", hashBy === undefined ? undefined : parseTemplate(hashBy, rule));
   // The cookie's path defaults to the rule's path. If the rule's path is a regular expression, use "/", because a
   // browser would never send a cookie with such a path.
   const rulePath = /[\\^$*+?()[\]{}|]/.test(rule.location_path) ? undefined : parseCookiePath(rule.location_path);
@@ -53,7 +53,7 @@ function cookieOf(annotations: Annotations): AffinityCookie | undefined {
     annotations.ignore("session-cookie-change-on-failure", '"false": a session moves if its pod cannot be reached');
   const parseSameSite = (text: string) => sameSiteValues.find((value) => value.toLowerCase() === text.toLowerCase());
   const cookie = {
-    name: annotations.read("session-cookie-name", token) ?? "INGRESSCOOKIE",
+    name: annotations.read("session-cookie-name", parseHttpToken) ?? "INGRESSCOOKIE",
     ...optionalProperty("path", annotations.read("session-cookie-path", parseCookiePath)),
     ...optionalProperty("domain", annotations.read("session-cookie-domain", patternParser(/^[\w.-]+$/))),
     ...optionalProperty("maxAgeSeconds", annotations.read("session-cookie-max-age", parseSeconds)),

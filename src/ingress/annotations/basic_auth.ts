@@ -1,4 +1,4 @@
-import { hashesByUser, hashScheme, htpasswdLines } from "../htpasswd_file.ts";
+import { detectHashScheme, hashesByUser, htpasswdLines } from "../htpasswd_file.ts";
 import type { BasicAuth } from "../http_access.ts";
 import type { AnnotationContext } from "./context.ts";
 import type { Annotations } from "./reader.ts";
@@ -30,25 +30,29 @@ export function basicAuthOf(annotations: Annotations, context: AnnotationContext
   // Reject an auth-map Secret from another namespace. Any Secret is a valid auth-map, so an Ingress could otherwise use
   // another namespace's secret values as passwords. An auth-file Secret from another namespace is still accepted, for
   // compatibility.
-  if (reference.isForeign && secretType === "auth-map")
+  if (reference.isCrossNamespace && secretType === "auth-map")
     return blockIngress("auth-secret", crossNamespaceProblem("Secret", reference));
   const secretUse = secretType === "auth-map" ? "auth-map" : "auth-file";
   const secretObject = context.objects.secret(reference.namespace, reference.name, secretUse);
   if (secretObject === undefined) return blockIngress("auth-secret", `Secret "${secretName}" does not exist`);
   const { data = {} } = secretObject;
   const file =
-    secretType === "auth-map" ? mapAsFile(data) : data.auth === undefined ? undefined : decodeBase64Text(data.auth);
+    secretType === "auth-map"
+      ? authMapToHtpasswd(data)
+      : data.auth === undefined
+        ? undefined
+        : decodeBase64Text(data.auth);
   if (file === undefined)
     return blockIngress("auth-secret", `Secret "${secretName}" has no key "auth" with an htpasswd file`);
   const users = htpasswdLines(file);
-  reportUsers(users, reference, context);
+  reportSecretProblems(users, reference, context);
   return { type: "basicAuth", realm, users };
 }
 
 /**
  * Converts an auth-map Secret, in which each key is a user name and each value is a password hash, to an htpasswd file.
  */
-function mapAsFile(data: Readonly<Record<string, string>>): string {
+function authMapToHtpasswd(data: Readonly<Record<string, string>>): string {
   const hashOf = (value: string) => /^\uFEFF?([^\r\n]*)/.exec(decodeBase64Text(value))?.[1];
   return Object.entries(data)
     .map(([user, value]) => `${user}:${hashOf(value)}`)
@@ -56,15 +60,21 @@ function mapAsFile(data: Readonly<Record<string, string>>): string {
     .join("\n");
 }
 
-function reportUsers(lines: readonly string[], reference: ObjectReference, { report }: AnnotationContext): void {
-  const { namespace, name, isForeign } = reference;
+function reportSecretProblems(
+  lines: readonly string[],
+  reference: ObjectReference,
+  { report }: AnnotationContext,
+): void {
+  const { namespace, name, isCrossNamespace } = reference;
   const hashes = hashesByUser(lines);
   const userProblems = [...hashes].flatMap(([user, hash]) => {
-    const scheme = hashScheme(hash);
+    const scheme = detectHashScheme(hash);
     // Do not reveal another namespace's user names in this namespace's events.
-    return typeof scheme === "string" ? [] : [`${isForeign ? "a user" : JSON.stringify(user)} has ${scheme.problem}`];
+    return typeof scheme === "string"
+      ? []
+      : [`${isCrossNamespace ? "a user" : JSON.stringify(user)} has ${scheme.problem}`];
   });
-  if (isForeign)
+  if (isCrossNamespace)
     report(
       "SecretInOtherNamespace",
       `auth-secret ${namespace}/${name} is in another namespace. Wherry uses it, but ingress-nginx rejects this by default; copy the Secret into the namespace of the Ingress`,

@@ -1,7 +1,7 @@
 import type { HttpCanary } from "../http_nginx.ts";
 import { planRegex } from "../regex/regex_plan.ts";
 import type { Annotations } from "./reader.ts";
-import { optionalProperty, patternParser, token, wholeNumber } from "./values.ts";
+import { optionalProperty, parseHttpToken, parseWholeNumber, patternParser } from "./values.ts";
 
 export interface CanarySettings {
   readonly rule: HttpCanary;
@@ -9,7 +9,14 @@ export interface CanarySettings {
   readonly isSticky: boolean;
 }
 
-const ruleNames = ["weight", "weight-total", "by-header", "by-header-value", "by-header-pattern", "by-cookie"];
+const canaryAnnotationSuffixes = [
+  "weight",
+  "weight-total",
+  "by-header",
+  "by-header-value",
+  "by-header-pattern",
+  "by-cookie",
+];
 
 /** Reads the canary annotations. Returns undefined if the Ingress is not a canary. */
 export function canarySettings(annotations: Annotations): CanarySettings | undefined {
@@ -18,23 +25,23 @@ export function canarySettings(annotations: Annotations): CanarySettings | undef
   // main Ingress's traffic.
   const isCanary = annotations.flag("canary") ?? annotations.peek("canary") !== undefined;
   if (!isCanary) {
-    for (const name of ruleNames.map((rule) => `canary-${rule}`))
+    for (const name of canaryAnnotationSuffixes.map((suffix) => `canary-${suffix}`))
       if (annotations.take(name) !== undefined) annotations.ignore(name, 'it applies only with canary: "true"');
     return undefined;
   }
-  const weight = annotations.read("canary-weight", wholeNumber) ?? 0;
-  const total = annotations.read("canary-weight-total", wholeNumber) ?? 100;
+  const weight = annotations.read("canary-weight", parseWholeNumber) ?? 0;
+  const total = annotations.read("canary-weight-total", parseWholeNumber) ?? 100;
   if (total < 100) annotations.ignore("canary-weight-total", `${total} is below the minimum of 100`);
   const rule = {
     ...optionalProperty("header", headerOf(annotations)),
-    ...optionalProperty("cookie", annotations.read("canary-by-cookie", token)),
+    ...optionalProperty("cookie", annotations.read("canary-by-cookie", parseHttpToken)),
     share: Math.min(1, weight / Math.max(100, total)),
   };
   return { rule, isSticky };
 }
 
 function headerOf(annotations: Annotations): HttpCanary["header"] {
-  const name = annotations.read("canary-by-header", token)?.toLowerCase();
+  const name = annotations.read("canary-by-header", parseHttpToken)?.toLowerCase();
   const value = annotations.take("canary-by-header-value");
   const pattern = annotations.take("canary-by-header-pattern");
   if (name === undefined) {

@@ -26,7 +26,7 @@ const featureSwitches = {
  * Returns the annotation keys that the parsers read. To find them, this puts every catalog annotation on some Ingresses
  * and a Service, computes their routes, and spies on `Annotations.take`.
  */
-function takenKeys(): Set<string> {
+function keysReadByParsers(): Set<string> {
   const allAnnotations = Object.fromEntries(entries.map(({ key }) => [key, "true"]));
   const ingresses = [{}, { canary: "true" }, { "auth-url": "" }].map((variant, index) => {
     const values = Object.entries({ ...featureSwitches, ...variant }).map(([name, value]) => [
@@ -62,14 +62,14 @@ function takenKeys(): Set<string> {
 }
 
 test("the catalog marks an annotation as implemented if and only if a parser reads it", () => {
-  const taken = takenKeys();
+  const parsedKeys = keysReadByParsers();
   // enable-global-auth is an exception: it is not implemented, but a parser reads it so that it causes no event when
   // auth-url is set.
-  taken.delete(`${nginxPrefix}enable-global-auth`);
+  parsedKeys.delete(`${nginxPrefix}enable-global-auth`);
   const implemented = entries.flatMap(({ key, implemented, sameAs }) =>
     implemented ? [sameAs === undefined ? key : nginxPrefix + sameAs] : [],
   );
-  expect([...taken].sort()).toEqual([...new Set(implemented)].sort());
+  expect([...parsedKeys].sort()).toEqual([...new Set(implemented)].sort());
 });
 
 test("no annotation is classified twice", () => {

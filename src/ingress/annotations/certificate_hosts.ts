@@ -13,7 +13,7 @@ import { type HostOwners, namespaceOfRoute } from "../owners/host_owners.ts";
 import { describeIngress, type Report } from "../report.ts";
 import { clientCertificateFilter } from "./client_certificates.ts";
 import { hostsOf } from "./closed_hosts.ts";
-import { closedReason, closedRouteFilter } from "./closing.ts";
+import { closedRouteEventReason, closedRouteFilter } from "./closing.ts";
 import type { AnnotationContext } from "./context.ts";
 import { Annotations } from "./reader.ts";
 
@@ -45,7 +45,7 @@ export function createClientCertificateEnforcer(
       for (const key of hostsOf(source).map((host) => `${source.metadata.namespace} ${host}`))
         if (filter === closedRouteFilter || !requirements.has(key)) requirements.set(key, { source, filter });
   if (requirements.size === 0) return (hosts) => hosts;
-  const requirementsOf: RequirementsOf = (namespace, host) =>
+  const requirementsOf: RequirementLookup = (namespace, host) =>
     [...new Set([namespace, owners.ownerOf(host)])].flatMap(
       (candidate) => requirements.get(`${candidate} ${host}`) ?? [],
     );
@@ -54,44 +54,48 @@ export function createClientCertificateEnforcer(
       for (const host of hostsOf(ingress))
         for (const requirement of requirementsOf(ingress.metadata.namespace, host)) {
           const otherIngress = describeIngress(requirement.source, ingress.metadata.namespace);
-          reportRequirement(host, otherIngress, requirement.filter, routeFilter, reporterFor(ingress));
+          reportRequirementProblem(host, otherIngress, requirement.filter, routeFilter, reporterFor(ingress));
         }
   return (hosts, isSecure) => applyRequirements(hosts, requirementsOf, isSecure);
 }
 
 /** Looks up the requirements for a namespace's routes on a host: first the namespace's own, then the host owner's. */
-type RequirementsOf = (namespace: string | undefined, host: string) => Requirement[];
+type RequirementLookup = (namespace: string | undefined, host: string) => Requirement[];
 
 function filterOf(ingress: Observed<Ingress>, objects: AnnotationContext["objects"]): HttpFilter | undefined {
   const annotations = new Annotations(ingress.metadata.annotations ?? {});
   const certificateProblems = () =>
-    annotations.notApplied().unenforcedAccessRules.filter((entry) => /^\S*\/auth-tls-/.test(entry));
+    annotations.summarizeUnapplied().unenforcedAccessRules.filter((entry) => /^\S*\/auth-tls-/.test(entry));
   const filter = clientCertificateFilter(annotations, { ingress, objects, report() {} });
   if (annotations.has("auth-tls-secret") && certificateProblems().length > 0) return closedRouteFilter;
   return filter?.type === "clientCertificate" ? filter : undefined;
 }
 
-function reportRequirement(
+function reportRequirementProblem(
   host: string,
   otherIngress: string,
-  filter: HttpFilter,
+  hostFilter: HttpFilter,
   routeFilter: HttpFilter | undefined,
   report: Report,
 ) {
   const name = host || "the default host";
-  if (filter === closedRouteFilter)
+  if (hostFilter === closedRouteFilter)
     report(
-      closedReason,
+      closedRouteEventReason,
       `${name} returns 503 because ${otherIngress} requires client certificates for the whole host, which cannot be enforced. Fix that Ingress`,
     );
-  else if (routeFilter !== undefined && !isDeepStrictEqual(routeFilter, filter))
+  else if (routeFilter !== undefined && !isDeepStrictEqual(routeFilter, hostFilter))
     report(
       "ClientCertificateConflict",
       `the older ${otherIngress} has other auth-tls-* settings for ${name}. Both apply, so a client must satisfy both. Use the same settings`,
     );
 }
 
-function applyRequirements(hosts: readonly HttpHost[], requirementsOf: RequirementsOf, isSecure: boolean): HttpHost[] {
+function applyRequirements(
+  hosts: readonly HttpHost[],
+  requirementsOf: RequirementLookup,
+  isSecure: boolean,
+): HttpHost[] {
   // Routes of wildcard hosts and of the default host ("") are copied into the tables of more specific hosts. Record
   // their requirements by route key, so that the copies inherit them.
   const defaultHostRouteKeys = new Set(hosts.find(({ name }) => name === "")?.routes.map(({ key }) => key));
@@ -112,8 +116,8 @@ function applyRequirements(hosts: readonly HttpHost[], requirementsOf: Requireme
       const hostRequirements = requirementsOf(namespace, host.name);
       // Only the route's own namespace may override an inherited requirement. Otherwise, any namespace that shares the
       // host could remove the route's protection.
-      const isReplaced = hostRequirements.some(({ source }) => source.metadata.namespace === namespace);
-      const routeRequirements = isReplaced
+      const overridesInherited = hostRequirements.some(({ source }) => source.metadata.namespace === namespace);
+      const routeRequirements = overridesInherited
         ? hostRequirements
         : [...(inheritedRequirements.get(route.key) ?? []), ...hostRequirements];
       return routeRequirements.reduce((guarded, { filter }) => withFilter(guarded, filter), route);

@@ -8,9 +8,9 @@ import { planRegex } from "../regex/regex_plan.ts";
 import type { AnnotationContext } from "./context.ts";
 import type { Annotations } from "./reader.ts";
 import { crossNamespaceProblem, decodeBase64Text, parseReference } from "./references.ts";
-import { optionalProperty, wholeNumber } from "./values.ts";
+import { optionalProperty, parseWholeNumber } from "./values.ts";
 
-const modes = ["on", "optional", "optional_no_ca", "off"] as const;
+const verifyModes = ["on", "optional", "optional_no_ca", "off"] as const;
 const optionAnnotations = [
   "auth-tls-verify-depth",
   "auth-tls-match-cn",
@@ -41,7 +41,7 @@ const removeCertificateHeaders: HttpFilter = {
  */
 export function clientCertificateFilter(annotations: Annotations, context: AnnotationContext): HttpFilter | undefined {
   const mode = annotations.take("auth-tls-verify-client");
-  const secret = annotations.take("auth-tls-secret");
+  const secretName = annotations.take("auth-tls-secret");
   if (mode === "off" || mode === "false" || !annotations.has("auth-tls-secret")) {
     const isOff = mode === "off" || mode === "false";
     if (mode !== undefined && !isOff)
@@ -49,44 +49,44 @@ export function clientCertificateFilter(annotations: Annotations, context: Annot
     if (annotations.take("auth-tls-match-cn") !== undefined)
       annotations.markUnenforceable("auth-tls-match-cn", "client certificates are not verified");
     for (const name of optionAnnotations) annotations.take(name);
-    return isOff && secret !== undefined ? removeCertificateHeaders : undefined;
+    return isOff && secretName !== undefined ? removeCertificateHeaders : undefined;
   }
-  const verify = modes.find((known) => known === (mode ?? "on"));
+  const verify = verifyModes.find((known) => known === (mode ?? "on"));
   if (verify === undefined)
     annotations.ignore(
       "auth-tls-verify-client",
-      `${JSON.stringify(mode)} is not one of ${modes.join(", ")}; "on" applies`,
+      `${JSON.stringify(mode)} is not one of ${verifyModes.join(", ")}; "on" applies`,
     );
   const settings = {
     verify: verify === undefined || verify === "off" ? "on" : verify,
-    depth: annotations.read("auth-tls-verify-depth", wholeNumber) || 1,
+    depth: annotations.read("auth-tls-verify-depth", parseWholeNumber) || 1,
     ...optionalProperty("subjectPattern", subjectPatternOf(annotations)),
     ...optionalProperty("errorPage", errorPageOf(annotations)),
     passCertificate: annotations.flag("auth-tls-pass-certificate-to-upstream") === true,
   } satisfies Partial<ClientCertificate>;
-  const trust = resolveTrust(secret ?? "", context);
-  if (!("problem" in trust)) return { type: "clientCertificate", ...trust, ...settings };
-  annotations.markUnenforceable("auth-tls-secret", trust.problem);
+  const caBundle = resolveCaBundle(secretName ?? "", context);
+  if (!("problem" in caBundle)) return { type: "clientCertificate", ...caBundle, ...settings };
+  annotations.markUnenforceable("auth-tls-secret", caBundle.problem);
   return undefined;
 }
 
-type Trust = Pick<ClientCertificate, "ca" | "crl"> | { readonly problem: string };
+type CaBundleResult = Pick<ClientCertificate, "ca" | "crl"> | { readonly problem: string };
 
 /** Caches the result for each version of a Secret, because routes are recomputed whenever an endpoint changes. */
-const trustCache = new WeakMap<Observed<Secret>, Trust>();
+const caBundleCache = new WeakMap<Observed<Secret>, CaBundleResult>();
 
-function resolveTrust(text: string, context: AnnotationContext): Trust {
-  const reference = parseReference(text, context);
+function resolveCaBundle(secretName: string, context: AnnotationContext): CaBundleResult {
+  const reference = parseReference(secretName, context);
   if ("problem" in reference) return reference;
-  if (reference.isForeign) return { problem: crossNamespaceProblem("Secret", reference) };
+  if (reference.isCrossNamespace) return { problem: crossNamespaceProblem("Secret", reference) };
   const secret = context.objects.secret(reference.namespace, reference.name, "ca");
-  if (secret === undefined) return { problem: `Secret "${text}" does not exist` };
-  const trust = trustCache.get(secret) ?? parseTrust(secret);
-  trustCache.set(secret, trust);
-  return "problem" in trust ? { problem: `Secret "${text}" ${trust.problem}` } : trust;
+  if (secret === undefined) return { problem: `Secret "${secretName}" does not exist` };
+  const caBundle = caBundleCache.get(secret) ?? parseCaBundle(secret);
+  caBundleCache.set(secret, caBundle);
+  return "problem" in caBundle ? { problem: `Secret "${secretName}" ${caBundle.problem}` } : caBundle;
 }
 
-function parseTrust({ data = {} }: Observed<Secret>): Trust {
+function parseCaBundle({ data = {} }: Observed<Secret>): CaBundleResult {
   const { "ca.crt": ca = "", "ca.crl": crl } = data;
   const certificates = pemBlocks(decodeBase64Text(ca), "CERTIFICATE");
   if (certificates.length === 0 || !certificates.every(isCertificate))

@@ -10,7 +10,7 @@ import type { HttpHost, HttpRoute } from "../http_state.ts";
 import { type HostOwners, namespaceOfRoute } from "../owners/host_owners.ts";
 import { describeIngress, type Report } from "../report.ts";
 import { classify } from "./catalog.ts";
-import { closedReason, closedRouteFilter } from "./closing.ts";
+import { closedRouteEventReason, closedRouteFilter } from "./closing.ts";
 import { Annotations, isWaived, waiverAnnotation } from "./reader.ts";
 
 /**
@@ -21,63 +21,66 @@ import { Annotations, isWaived, waiverAnnotation } from "./reader.ts";
 export function createHostCloser(
   servedIngresses: readonly Observed<Ingress>[],
   owners: HostOwners,
-  reporter: (ingress: Observed<Ingress>) => Report,
+  reporterFor: (ingress: Observed<Ingress>) => Report,
 ): (hosts: readonly HttpHost[]) => readonly HttpHost[] {
   /** The closed hosts and the affected Ingresses, keyed by the namespace of the restricting Ingress. */
-  const closures = new Map<string, { readonly names: Set<string>; readonly affected: Set<Observed<Ingress>> }>();
+  const closedByNamespace = new Map<
+    string,
+    { readonly hostnames: Set<string>; readonly affected: Set<Observed<Ingress>> }
+  >();
   let byHost: ReadonlyMap<string, readonly { readonly ingress: Observed<Ingress> }[]> | undefined;
   for (const restrictingIngress of servedIngresses) {
-    const keys = hostWideRestrictions(restrictingIngress);
-    if (keys.length === 0) continue;
+    const annotationKeys = hostWideRestrictions(restrictingIngress);
+    if (annotationKeys.length === 0) continue;
     const { namespace = "" } = restrictingIngress.metadata;
-    const closure = closures.get(namespace) ?? { names: new Set(), affected: new Set() };
-    closures.set(namespace, closure);
-    closure.affected.add(restrictingIngress);
+    const closed = closedByNamespace.get(namespace) ?? { hostnames: new Set(), affected: new Set() };
+    closedByNamespace.set(namespace, closed);
+    closed.affected.add(restrictingIngress);
     byHost ??= Map.groupBy(
       servedIngresses.flatMap((ingress) => hostsOf(ingress).map((host) => ({ host, ingress }))),
       ({ host }) => host,
     );
     for (const host of hostsOf(restrictingIngress)) {
-      if (closure.names.has(host)) continue;
-      closure.names.add(host);
+      if (closed.hostnames.has(host)) continue;
+      closed.hostnames.add(host);
       for (const { ingress } of byHost.get(host) ?? []) {
         const { namespace: otherNamespace = "" } = ingress.metadata;
         if (ingress === restrictingIngress || !owners.hostSettingsApply(namespace, otherNamespace, host)) continue;
-        closure.affected.add(ingress);
-        reporter(ingress)(
-          closedReason,
+        closed.affected.add(ingress);
+        reporterFor(ingress)(
+          closedRouteEventReason,
           `${host || "the default host"} returns 503 because ${describeIngress(restrictingIngress, otherNamespace)} ` +
-            `restricts the whole host with ${keys.join(", ")}, which cannot be enforced. ` +
-            `Fix that Ingress, or annotate it with ${waiverAnnotation}=${keys.join(",")}`,
+            `restricts the whole host with ${annotationKeys.join(", ")}, which cannot be enforced. ` +
+            `Fix that Ingress, or annotate it with ${waiverAnnotation}=${annotationKeys.join(",")}`,
         );
       }
     }
   }
   return (hosts) =>
-    [...closures].reduce(
-      (tables, [namespace, { names, affected }]) =>
-        closeTables(tables, names, [...affected], (routeNamespace, host) =>
+    [...closedByNamespace].reduce(
+      (tables, [namespace, { hostnames, affected }]) =>
+        closeRoutes(tables, hostnames, [...affected], (routeNamespace, host) =>
           owners.hostSettingsApply(namespace, routeNamespace, host),
         ),
       hosts,
     );
 }
 
-function closeTables(
+function closeRoutes(
   hosts: readonly HttpHost[],
-  names: ReadonlySet<string>,
+  closedHostnames: ReadonlySet<string>,
   ingresses: readonly Observed<Ingress>[],
-  governs: (namespace: string, host: string) => boolean,
+  restrictionAppliesTo: (namespace: string, host: string) => boolean,
 ): HttpHost[] {
   // An affected Ingress's wildcard rules, hostless rules and default backend are also copied to other hosts. Close
   // those copies too, unless the Ingress has a rule that is still open and matches that host.
   const affected = ingresses.map((ingress) => ({
     keyPrefix: `ingress/${ingress.metadata.namespace}/${ingress.metadata.name}/`,
-    openHosts: hostsOf(ingress).filter((host) => !names.has(host)),
+    openHosts: hostsOf(ingress).filter((host) => !closedHostnames.has(host)),
   }));
   const isClosed = (host: string, { key }: HttpRoute, namespace = namespaceOfRoute({ key })) =>
-    names.has(host)
-      ? namespace !== undefined && governs(namespace, host)
+    closedHostnames.has(host)
+      ? namespace !== undefined && restrictionAppliesTo(namespace, host)
       : affected.some(
           ({ keyPrefix, openHosts }) =>
             key.startsWith(keyPrefix) &&
@@ -98,7 +101,7 @@ function closeTables(
 /** Returns the keys of the access-control annotations that cannot be enforced and that affect the whole host. */
 function hostWideRestrictions({ metadata: { annotations = {} } }: Observed<Ingress>): string[] {
   const restrictions = new Annotations(annotations)
-    .omissions()
+    .listUnapplied()
     .filter(({ key, restrictsAccess }) => restrictsAccess && !isWaived(key, annotations[waiverAnnotation]));
   // In F5's NGINX Ingress Controller, "minion" Ingresses inherit the annotations of their host's "master" Ingress.
   const isMaster = annotations["nginx.org/mergeable-ingress-type"]?.trim() === "master";
@@ -107,8 +110,8 @@ function hostWideRestrictions({ metadata: { annotations = {} } }: Observed<Ingre
     // An unsupported annotation with scope "paths" changes which paths the Ingress matches. If the Ingress also has
     // another restriction, Wherry cannot tell which paths need protection. Any route of the host might serve those
     // paths, so the whole host is closed.
-    const hidesRestrictedPaths = scope === "paths" && restrictions.length > 1;
-    return scope === "host" || hidesRestrictedPaths || (isMaster && !implemented) ? [key] : [];
+    const hasUnknownRestrictedPaths = scope === "paths" && restrictions.length > 1;
+    return scope === "host" || hasUnknownRestrictedPaths || (isMaster && !implemented) ? [key] : [];
   });
 }
 

@@ -69,7 +69,7 @@ describe("an annotation that is not implemented", () => {
     [`${traefik}service.serversscheme`, "https"],
     ["ingress.kubernetes.io/rewrite-target", "/"],
     ["nginx.org/hsts", "true"],
-  ])("%s: %j is served, and named in an event", (key, value) => {
+  ])("%s: %j is ignored with an event, and the Ingress is still served", (key, value) => {
     const { response, events } = translate({ [key]: value });
     expect(response).toBe("web");
     expect(events).toEqual([expect.stringMatching(new RegExp(`^AnnotationIgnored: .*${key}`))]);
@@ -103,7 +103,7 @@ test("wherry.io/serve-without waives only the annotations that it lists", () => 
   expect(route?.filters).toMatchObject([{ type: "sources", allowed: ["10.0.0.0/8"] }]);
 });
 
-test("an equivalent annotation of another controller is enforced, unless it conflicts", () => {
+test("another controller's annotation is treated as its ingress-nginx equivalent, unless both are set to different values", () => {
   const basic = { "ingress.kubernetes.io/auth-type": "basic", [`${traefik}auth-secret`]: "users" };
   expect(translate(basic).route?.filters).toMatchObject([{ type: "basicAuth" }]);
   expect(translate({ "nginx.org/client-max-body-size": "1k" }).route?.maxBodyBytes).toBe(1024);
@@ -124,12 +124,12 @@ test("an annotation that is repeated under the old prefix counts once", () => {
   expect(translate(repeated)).toMatchObject({ response: "web", events: [] });
 });
 
-describe("an annotation for the whole host", () => {
+describe("a host-wide restriction that cannot be enforced", () => {
   /**
    * Puts `annotations` on the Ingress "guarded". Returns one list: the responses to three requests, then the names of
    * any other Ingresses that got a warning event.
    */
-  function responses(annotations: Values, host = "shop.test") {
+  function responsesAndWarnings(annotations: Values, host = "shop.test") {
     const ingresses = [
       ingressOf("guarded", { annotations, paths: [{ host, path: "/a", to: "a" }] }),
       ingressOf("neighbour", { paths: [{ host, path: "/admin", to: "b" }] }),
@@ -153,11 +153,11 @@ describe("an annotation for the whole host", () => {
     { "nginx.org/mergeable-ingress-type": "master", "nginx.org/basic-auth-secret": "users" },
     { [`${traefik}router.pathmatcher`]: "PathRegexp", [`${traefik}router.middlewares`]: "auth" },
   ])("%j makes the host's other Ingresses return 503", (annotations) => {
-    expect(responses(annotations)).toEqual(["503", "404", "c", "neighbour"]);
+    expect(responsesAndWarnings(annotations)).toEqual(["503", "404", "c", "neighbour"]);
   });
 
-  test.each(["", "*.test"])("returns 503 for every matching hostname if it is set on the host %j", (host) => {
-    expect(responses(snippet, host)).toEqual(["503", "503", "c", "neighbour"]);
+  test.each(["", "*.test"])("on the catch-all or wildcard host %j makes every matching hostname return 503", (host) => {
+    expect(responsesAndWarnings(snippet, host)).toEqual(["503", "503", "c", "neighbour"]);
   });
 
   test("blocks another Ingress's default backend, but not its rules for other hosts", () => {
@@ -176,6 +176,6 @@ describe("an annotation for the whole host", () => {
     { [`${nginx}server-snippet`]: "gzip on;" },
     { [`${nginx}configuration-snippet`]: "deny all;" },
   ])("%j does not affect the host's other Ingresses", (annotations) => {
-    expect(responses(annotations)).toEqual(["b", "404", "c"]);
+    expect(responsesAndWarnings(annotations)).toEqual(["b", "404", "c"]);
   });
 });

@@ -14,20 +14,20 @@ export const closedRouteFilter: HttpFilter = {
 };
 
 /** The event reason for a closed route. `wherry doctor` lists these routes. */
-export const closedReason = "NotServed";
+export const closedRouteEventReason = "NotServed";
 
 /**
  * Reports the annotations that have no effect, and returns true if the Ingress must return 503 because its access
  * control cannot be enforced. Call this after every parser has run. If `annotations` belong to a backend Service, pass
  * its name as `serviceName`.
  */
-export function mustClose(
+export function reportAndCheckClosed(
   annotations: Annotations,
   { ingress, report }: AnnotationContext,
   serviceName?: string,
 ): boolean {
   const waiver = ingress.metadata.annotations?.[waiverAnnotation] ?? "";
-  const { ignored, unenforcedAccessRules, waived } = annotations.notApplied(waiver);
+  const { ignored, unenforcedAccessRules, waived } = annotations.summarizeUnapplied(waiver);
   const where = serviceName === undefined ? "" : ` on Service "${serviceName}"`;
   if (ignored.length > 0) report("AnnotationIgnored", `annotations${where} that have no effect: ${ignored.join(", ")}`);
   if (waived.length > 0)
@@ -36,7 +36,7 @@ export function mustClose(
   const keys = [...new Set([...waived, ...unenforcedAccessRules].map((entry) => entry.split(" ")[0]))];
   const subject = serviceName === undefined ? "this Ingress returns" : `requests for Service "${serviceName}" return`;
   report(
-    closedReason,
+    closedRouteEventReason,
     `${subject} 503 because access control${where} cannot be enforced: ${unenforcedAccessRules.join(", ")}. ` +
       `Fix or replace the annotation. To serve without it, annotate the Ingress with ${waiverAnnotation}=${keys.join(",")}`,
   );

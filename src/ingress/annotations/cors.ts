@@ -1,6 +1,6 @@
 import type { NginxCors } from "../http_nginx.ts";
 import type { Annotations } from "./reader.ts";
-import { commaSeparated, token, wholeNumber } from "./values.ts";
+import { parseHttpToken, parseWholeNumber, splitCommaSeparated } from "./values.ts";
 
 const defaultMethods = "GET, PUT, POST, DELETE, PATCH, OPTIONS";
 const defaultHeaders =
@@ -13,10 +13,10 @@ export function corsFilter(annotations: Annotations): NginxCors | undefined {
   const origins = originsOf(annotations);
   const values = {
     "allow-credentials": (annotations.flag("cors-allow-credentials") ?? true) ? "true" : undefined,
-    "allow-methods": annotations.read("cors-allow-methods", tokenList) ?? defaultMethods,
-    "allow-headers": annotations.read("cors-allow-headers", tokenList) ?? defaultHeaders,
-    "expose-headers": annotations.read("cors-expose-headers", tokenList),
-    "max-age": `${annotations.read("cors-max-age", (text) => (text === "-1" ? -1 : wholeNumber(text))) ?? 1_728_000}`,
+    "allow-methods": annotations.read("cors-allow-methods", parseTokenList) ?? defaultMethods,
+    "allow-headers": annotations.read("cors-allow-headers", parseTokenList) ?? defaultHeaders,
+    "expose-headers": annotations.read("cors-expose-headers", parseTokenList),
+    "max-age": `${annotations.read("cors-max-age", (text) => (text === "-1" ? -1 : parseWholeNumber(text))) ?? 1_728_000}`,
   };
   const headers = Object.entries(values).flatMap(([name, value]) =>
     value === undefined ? [] : [{ name: `access-control-${name}`, value }],
@@ -29,7 +29,7 @@ export function corsFilter(annotations: Annotations): NginxCors | undefined {
  * entry is invalid.
  */
 function originsOf(annotations: Annotations): string[] {
-  const listedOrigins = commaSeparated(annotations.take("cors-allow-origin") ?? "*");
+  const listedOrigins = splitCommaSeparated(annotations.take("cors-allow-origin") ?? "*");
   const invalid = listedOrigins.filter((origin) => !originPattern.test(origin));
   if (invalid.length > 0)
     annotations.ignore(
@@ -40,6 +40,8 @@ function originsOf(annotations: Annotations): string[] {
 }
 
 /** Validates a list of HTTP tokens, such as methods or header names. A multi-line value is joined into one line. */
-function tokenList(text: string): string | undefined {
-  return text.split(/[\s,]+/).every((item) => item === "" || token(item)) ? text.replace(/\s+/g, " ") : undefined;
+function parseTokenList(text: string): string | undefined {
+  return text.split(/[\s,]+/).every((item) => item === "" || parseHttpToken(item))
+    ? text.replace(/\s+/g, " ")
+    : undefined;
 }

@@ -5,15 +5,15 @@ import type { AnnotationContext } from "./context.ts";
 import type { Annotations } from "./reader.ts";
 import { crossNamespaceProblem, parseReference } from "./references.ts";
 import { parseSnippet } from "./snippets.ts";
-import { commaSeparated, optionalProperty } from "./values.ts";
+import { optionalProperty, splitCommaSeparated } from "./values.ts";
 
 type Header = AuthSubrequest["headers"][number];
 
 const timeoutMs = 30_000;
 const methods = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "TRACE"];
-const headerName = /^[\w-]+$/;
+const headerNamePattern = /^[\w-]+$/;
 /** The framing and hop-by-hop headers. They cannot be configured, because the proxy sets them itself. */
-const framingHeader = /^(connection|content-length|expect|keep-alive|te|trailer|transfer-encoding|upgrade)$/;
+const framingHeaderPattern = /^(connection|content-length|expect|keep-alive|te|trailer|transfer-encoding|upgrade)$/;
 const authUrlOptions = [
   "auth-method",
   "auth-signin-redirect-param",
@@ -43,7 +43,7 @@ export function authServiceOf(annotations: Annotations, context: AnnotationConte
       if (annotations.take(name) !== undefined) annotations.ignore(name, "auth-url is not set");
     return undefined;
   }
-  const text = withConstants(annotations.take("auth-url") ?? "", context);
+  const text = expandStaticVariables(annotations.take("auth-url") ?? "", context);
   const url = parseAuthUrl(text);
   const subrequest = subrequestOf(annotations, "problem" in url ? "/" : url.target, context);
   const service = "problem" in url ? url : resolveAuthService(url, subrequest, context);
@@ -53,7 +53,7 @@ export function authServiceOf(annotations: Annotations, context: AnnotationConte
 }
 
 /** Replaces the variables that are the same for every request. */
-function withConstants(template: string, { ingress: { metadata } }: AnnotationContext): string {
+function expandStaticVariables(template: string, { ingress: { metadata } }: AnnotationContext): string {
   return template
     .replace(/\$(namespace\b|\{namespace\})/g, metadata.namespace ?? "")
     .replace(/\$(ingress_name\b|\{ingress_name\})/g, metadata.name);
@@ -121,14 +121,16 @@ function subrequestOf(annotations: Annotations, target: string, context: Annotat
   const method = annotations.take("auth-method") ?? "GET";
   if (!methods.includes(method))
     annotations.markUnenforceable("auth-method", `${JSON.stringify(method)} is not one of ${methods.join(", ")}`);
-  const redirect = ignorableTemplate(annotations, "auth-request-redirect", context);
+  const redirect = readTemplateOrIgnore(annotations, "auth-request-redirect", context);
   return {
     method: methods.includes(method) ? method : "GET",
     target,
     headers: [
       ...(redirect === undefined ? [] : [{ name: "x-auth-request-redirect", value: redirect }]),
-      ...checkedHeaders(annotations, "auth-proxy-set-headers", context, (text) => configMapHeaders(text, context)),
-      ...checkedHeaders(annotations, "auth-snippet", context, snippetHeaders),
+      ...readSubrequestHeaders(annotations, "auth-proxy-set-headers", context, (text) =>
+        configMapHeaders(text, context),
+      ),
+      ...readSubrequestHeaders(annotations, "auth-snippet", context, snippetHeaders),
     ],
     responseHeaders: responseHeadersOf(annotations),
     ...optionalProperty("signInUrl", signInUrlOf(annotations, context)),
@@ -142,16 +144,16 @@ function subrequestOf(annotations: Annotations, target: string, context: Annotat
  * Reads an annotation that may contain nginx variables. An invalid value is ignored, so use this only if ignoring the
  * annotation cannot weaken access control.
  */
-function ignorableTemplate(annotations: Annotations, name: string, context: AnnotationContext): string | undefined {
-  const template = withConstants(annotations.take(name) ?? "", context);
+function readTemplateOrIgnore(annotations: Annotations, name: string, context: AnnotationContext): string | undefined {
+  const template = expandStaticVariables(annotations.take(name) ?? "", context);
   const problem = templateProblem(template);
   if (problem !== undefined) annotations.ignore(name, problem);
   return problem === undefined && template !== "" ? template : undefined;
 }
 
 function responseHeadersOf(annotations: Annotations): string[] {
-  const names = [...new Set(commaSeparated(annotations.take("auth-response-headers")?.toLowerCase() ?? ""))];
-  const isValid = (name: string) => headerName.test(name) && !framingHeader.test(name) && name !== "host";
+  const names = [...new Set(splitCommaSeparated(annotations.take("auth-response-headers")?.toLowerCase() ?? ""))];
+  const isValid = (name: string) => headerNamePattern.test(name) && !framingHeaderPattern.test(name) && name !== "host";
   const invalid = names.find((name) => !isValid(name));
   if (invalid !== undefined)
     annotations.markUnenforceable(
@@ -165,7 +167,7 @@ function responseHeadersOf(annotations: Annotations): string[] {
  * Reads and validates the headers to send to the authentication service. The service may base its decision on them, so
  * an invalid header makes the Ingress return 503.
  */
-function checkedHeaders(
+function readSubrequestHeaders(
   annotations: Annotations,
   annotation: string,
   context: AnnotationContext,
@@ -179,10 +181,10 @@ function checkedHeaders(
   }
   const headers = found.map(({ name, value }) => ({
     name: name.toLowerCase(),
-    value: withConstants(value.trim(), context),
+    value: expandStaticVariables(value.trim(), context),
   }));
   for (const { name, value } of headers) {
-    const isSettable = headerName.test(name) && (value === "" || !framingHeader.test(name));
+    const isSettable = headerNamePattern.test(name) && (value === "" || !framingHeaderPattern.test(name));
     // The value may be a credential, so the event does not show it.
     const problem = isSettable ? templateProblem(value)?.replace(/^".*"/s, "its value") : "it cannot be set";
     if (problem === undefined) continue;
@@ -195,7 +197,7 @@ function checkedHeaders(
 function configMapHeaders(text: string, context: AnnotationContext): Header[] | { problem: string } {
   const reference = parseReference(text, context);
   if ("problem" in reference) return reference;
-  if (reference.isForeign) return { problem: crossNamespaceProblem("ConfigMap", reference) };
+  if (reference.isCrossNamespace) return { problem: crossNamespaceProblem("ConfigMap", reference) };
   const configMap = context.objects.configMap?.(reference.namespace, reference.name);
   if (configMap === undefined) return { problem: `ConfigMap "${text}" does not exist` };
   return Object.entries(configMap.data ?? {}).map(([name, value]) => ({ name, value }));
@@ -218,7 +220,7 @@ function snippetHeaders(text: string): Header[] | { problem: string } {
  */
 function signInUrlOf(annotations: Annotations, context: AnnotationContext): string | undefined {
   const parameter = annotations.read("auth-signin-redirect-param", (text) => /^[\w.~-]+$/.exec(text)?.[0]) ?? "rd";
-  const template = ignorableTemplate(annotations, "auth-signin", context);
+  const template = readTemplateOrIgnore(annotations, "auth-signin", context);
   if (template === undefined) return undefined;
   const [, url = "", query = "", fragment = ""] = /^([^?#]*)\??([^#]*)(.*)$/.exec(template) ?? [];
   if (new URLSearchParams(query).get(parameter)) return template;
@@ -227,9 +229,9 @@ function signInUrlOf(annotations: Annotations, context: AnnotationContext): stri
 }
 
 function cacheOf(annotations: Annotations, context: AnnotationContext): AuthCacheSettings | undefined {
-  const key = ignorableTemplate(annotations, "auth-cache-key", context);
+  const key = readTemplateOrIgnore(annotations, "auth-cache-key", context);
   const text = annotations.take("auth-cache-duration");
-  const durations = commaSeparated(text ?? "200 202 401 5m").map(cacheDuration);
+  const durations = splitCommaSeparated(text ?? "200 202 401 5m").map(cacheDuration);
   if (durations.includes(undefined))
     annotations.ignore(
       "auth-cache-duration",

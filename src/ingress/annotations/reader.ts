@@ -11,7 +11,7 @@ export const waiverAnnotation = "wherry.io/serve-without";
  * The annotations that were not applied. Each entry is an annotation's key, followed by the reason in parentheses if
  * there is one.
  */
-export interface UnappliedAnnotations {
+export interface UnappliedSummary {
   /** Annotations that have no effect. */
   readonly ignored: readonly string[];
   /** Annotations that restrict access and cannot be enforced. */
@@ -20,14 +20,14 @@ export interface UnappliedAnnotations {
   readonly waived: readonly string[];
 }
 
-export interface Omission {
+export interface UnappliedAnnotation {
   readonly key: string;
   /** Whether the annotation restricts access. */
   readonly restrictsAccess: boolean;
   readonly reason: string | undefined;
 }
 
-const describeOmission = ({ key, reason }: Omission) => (reason === undefined ? key : `${key} (${reason})`);
+const describeUnapplied = ({ key, reason }: UnappliedAnnotation) => (reason === undefined ? key : `${key} (${reason})`);
 
 /** Whether `waiver` (the value of the waiver annotation) lists `key`, with or without the key's prefix. */
 export function isWaived(key: string, waiver = ""): boolean {
@@ -46,9 +46,9 @@ export class Annotations {
    * The annotation keys for each name. A name has several keys if the object sets equivalent annotations of several
    * controllers. The first key takes precedence.
    */
-  readonly #keys = new Map<string, string[]>();
+  readonly #keysByName = new Map<string, string[]>();
   readonly #unconsumedKeys = new Set<string>();
-  readonly #omissions: Omission[] = [];
+  readonly #rejectedByParsers: UnappliedAnnotation[] = [];
 
   constructor(annotations: Readonly<Record<string, string>>) {
     this.#values = annotations;
@@ -59,19 +59,19 @@ export class Annotations {
       const isRepeated = key.startsWith(legacyPrefix) && annotations[`nginx.${key}`] === annotations[key];
       if (classification === undefined || isRepeated) continue;
       const name = classification.sameAs ?? canonicalName(key).replace(nginxPrefix, "");
-      this.#keys.set(name, [...(this.#keys.get(name) ?? []), key]);
+      this.#keysByName.set(name, [...(this.#keysByName.get(name) ?? []), key]);
       this.#unconsumedKeys.add(key);
     }
   }
 
   /** Whether the annotation is present, even with an empty value. */
   has(name: string): boolean {
-    return this.#keys.has(name);
+    return this.#keysByName.has(name);
   }
 
   /** The names of all annotations, in the form that the other methods accept. */
   names(): string[] {
-    return [...this.#keys.keys()];
+    return [...this.#keysByName.keys()];
   }
 
   /** Returns the value without consuming the annotation. An empty value is returned as undefined. */
@@ -85,7 +85,7 @@ export class Annotations {
    */
   take(name: string): string | undefined {
     const value = this.peek(name);
-    for (const key of this.#keys.get(name) ?? [])
+    for (const key of this.#keysByName.get(name) ?? [])
       if (this.#valueOf(key) === (value ?? "")) this.#unconsumedKeys.delete(key);
     return value;
   }
@@ -111,34 +111,34 @@ export class Annotations {
   /** Records that the value cannot be applied. The Ingress is served without it, and an event gives the reason. */
   ignore(name: string, reason: string): void {
     this.take(name);
-    this.#omissions.push({ key: this.#keyOf(name), restrictsAccess: false, reason });
+    this.#rejectedByParsers.push({ key: this.#keyOf(name), restrictsAccess: false, reason });
   }
 
   /** Records that the annotation restricts access and cannot be enforced, so the Ingress is not served. */
   markUnenforceable(name: string, reason?: string): void {
     this.take(name);
-    this.#omissions.push({ key: this.#keyOf(name), restrictsAccess: true, reason });
+    this.#rejectedByParsers.push({ key: this.#keyOf(name), restrictsAccess: true, reason });
   }
 
   /** Returns the annotations that have not been applied so far, sorted by key. */
-  omissions(): Omission[] {
-    const unconsumed = [...this.#unconsumedKeys].flatMap((key) => this.#omissionOf(key) ?? []);
-    return [...this.#omissions, ...unconsumed].sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0));
+  listUnapplied(): UnappliedAnnotation[] {
+    const unconsumed = [...this.#unconsumedKeys].flatMap((key) => this.#explainUnconsumed(key) ?? []);
+    return [...this.#rejectedByParsers, ...unconsumed].sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0));
   }
 
   /** Groups the unapplied annotations into ignored, unenforced and waived. */
-  notApplied(waiver = this.#values[waiverAnnotation]): UnappliedAnnotations {
-    const omissions = this.omissions();
-    const restrictions = omissions.filter(({ restrictsAccess }) => restrictsAccess);
+  summarizeUnapplied(waiver = this.#values[waiverAnnotation]): UnappliedSummary {
+    const unapplied = this.listUnapplied();
+    const restrictions = unapplied.filter(({ restrictsAccess }) => restrictsAccess);
     return {
-      ignored: omissions.filter(({ restrictsAccess }) => !restrictsAccess).map(describeOmission),
-      unenforcedAccessRules: restrictions.filter(({ key }) => !isWaived(key, waiver)).map(describeOmission),
-      waived: restrictions.filter(({ key }) => isWaived(key, waiver)).map(describeOmission),
+      ignored: unapplied.filter(({ restrictsAccess }) => !restrictsAccess).map(describeUnapplied),
+      unenforcedAccessRules: restrictions.filter(({ key }) => !isWaived(key, waiver)).map(describeUnapplied),
+      waived: restrictions.filter(({ key }) => isWaived(key, waiver)).map(describeUnapplied),
     };
   }
 
   #keyOf(name: string): string {
-    return this.#keys.get(name)?.[0] ?? (name.includes(".") ? name : `${nginxPrefix}${name}`);
+    return this.#keysByName.get(name)?.[0] ?? (name.includes(".") ? name : `${nginxPrefix}${name}`);
   }
 
   #valueOf(key: string): string {
@@ -147,7 +147,7 @@ export class Annotations {
     return translations.find(([from]) => from === value)?.[1] ?? value;
   }
 
-  #omissionOf(key: string): Omission | undefined {
+  #explainUnconsumed(key: string): UnappliedAnnotation | undefined {
     const value = this.#valueOf(key);
     const classification = classify(key);
     if (classification === undefined || value === "" || classification.noopValues?.test(value)) return undefined;

@@ -3,7 +3,7 @@ import type { NginxRedirect } from "../http_nginx.ts";
 import { isWrittenForNginx } from "../ingress_classes.ts";
 import type { AnnotationContext } from "./context.ts";
 import type { Annotations } from "./reader.ts";
-import { type RuleVariables, takeTemplate, templateOf } from "./templates.ts";
+import { parseTemplate, type RuleVariables, readTemplateAnnotation } from "./templates.ts";
 
 export interface RedirectSettings {
   /** When to redirect HTTP to HTTPS. "withTls" means only for hosts that have a certificate. */
@@ -45,7 +45,7 @@ export function redirectSettings(annotations: Annotations, context: AnnotationCo
 /** Builds the filter for a redirect. Like nginx's `return`, it does not append the client's query. */
 export function redirectFilter({ url, status }: Redirect, rule: RuleVariables, isRelative = false): NginxRedirect {
   const prefix = url.startsWith("//") ? "$scheme:" : url.startsWith("/") && !isRelative ? sameOrigin : "";
-  return { type: "nginxRedirect", status, url: templateOf(prefix + url, rule), keepsQuery: false };
+  return { type: "nginxRedirect", status, url: parseTemplate(prefix + url, rule), keepsQuery: false };
 }
 
 /**
@@ -77,7 +77,7 @@ function redirectOf(
 ): Redirect | undefined {
   const status =
     annotations.read(`${name}-code`, (text) => redirectStatuses.find((code) => `${code}` === text)) ?? defaultStatus;
-  const url = takeTemplate(annotations, name, context);
+  const url = readTemplateAnnotation(annotations, name, context);
   if (url === undefined) return undefined;
   if (/^(?:\/|(?:https?|\$scheme|\$\{scheme\}):\/\/[^/])/i.test(url)) return { url, status };
   annotations.ignore(name, `${JSON.stringify(url)} must start with http://, https:// or /`);
@@ -85,7 +85,7 @@ function redirectOf(
 }
 
 function appRootOf(annotations: Annotations, context: AnnotationContext): Redirect | undefined {
-  const path = takeTemplate(annotations, "app-root", context);
+  const path = readTemplateAnnotation(annotations, "app-root", context);
   if (path === undefined) return undefined;
   if (/^\/[^?#]/.test(path)) return { url: sameOrigin + path, status: 302 };
   const problem = path.startsWith("/") ? "would redirect to itself" : "must be a path that starts with /";

@@ -5,7 +5,7 @@ export interface ObjectReference {
   readonly namespace: string;
   readonly name: string;
   /** Whether the object is in a different namespace from the Ingress. */
-  readonly isForeign: boolean;
+  readonly isCrossNamespace: boolean;
 }
 
 /** Parses an annotation that refers to a Secret or a ConfigMap as "name" or "namespace/name". */
@@ -15,7 +15,7 @@ export function parseReference(text: string, { ingress }: AnnotationContext): Ob
   const namespace = prefix || ingressNamespace;
   if (dnsLabelProblems(namespace).length > 0 || dnsSubdomainProblems(name).length > 0)
     return { problem: text === "" ? "it is empty" : `${JSON.stringify(text)} is not NAME or NAMESPACE/NAME` };
-  return { namespace, name, isForeign: namespace !== ingressNamespace };
+  return { namespace, name, isCrossNamespace: namespace !== ingressNamespace };
 }
 
 export const crossNamespaceProblem = (kind: string, { namespace, name }: ObjectReference): string =>

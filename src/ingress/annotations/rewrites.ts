@@ -2,7 +2,7 @@
 import type { NginxFilter, NginxRedirect, NginxRewrite } from "../http_nginx.ts";
 import type { AnnotationContext } from "./context.ts";
 import type { Annotations } from "./reader.ts";
-import { type RuleVariables, takeTemplate, templateOf } from "./templates.ts";
+import { parseTemplate, type RuleVariables, readTemplateAnnotation } from "./templates.ts";
 
 export interface RewriteSettings {
   readonly useRegex: boolean;
@@ -18,8 +18,8 @@ export interface RewriteSettings {
 }
 
 export function rewriteSettings(annotations: Annotations, context: AnnotationContext): RewriteSettings {
-  const target = takeTemplate(annotations, "rewrite-target", context);
-  const forwardedPrefix = takeTemplate(annotations, "x-forwarded-prefix", context);
+  const target = readTemplateAnnotation(annotations, "rewrite-target", context);
+  const forwardedPrefix = readTemplateAnnotation(annotations, "x-forwarded-prefix", context);
   if (forwardedPrefix !== undefined && target === undefined)
     annotations.ignore("x-forwarded-prefix", `${JSON.stringify(forwardedPrefix)} applies only with rewrite-target`);
   return {
@@ -50,17 +50,17 @@ export function rewriteFilter(
   // A final "?" drops the client's query.
   const [path = "", ...query] = target.replace(/\?$/, "").split("?");
   const queryFields = {
-    ...(query.length === 0 ? {} : { query: templateOf(query.join("?"), rule) }),
+    ...(query.length === 0 ? {} : { query: parseTemplate(query.join("?"), rule) }),
     keepsQuery: !target.endsWith("?"),
   };
   return /^(?:https?:\/\/|\$scheme)/.test(path)
-    ? { type: "nginxRedirect", status: 302, url: templateOf(path, rule), ...queryFields }
-    : { type: "nginxRewrite", path: templateOf(path, rule), ...queryFields };
+    ? { type: "nginxRedirect", status: 302, url: parseTemplate(path, rule), ...queryFields }
+    : { type: "nginxRewrite", path: parseTemplate(path, rule), ...queryFields };
 }
 
 export function headerFilters(settings: RewriteSettings, rule: RuleVariables, isRewritten: boolean): NginxFilter[] {
   const setHeader = (name: string, text: string | undefined): NginxFilter[] =>
-    text === undefined ? [] : [{ type: "nginxRequestHeader", name, value: templateOf(text, rule) }];
+    text === undefined ? [] : [{ type: "nginxRequestHeader", name, value: parseTemplate(text, rule) }];
   return [
     ...setHeader("host", settings.host),
     ...(isRewritten ? setHeader("x-forwarded-prefix", settings.forwardedPrefix) : []),
@@ -68,7 +68,7 @@ export function headerFilters(settings: RewriteSettings, rule: RuleVariables, is
 }
 
 function upstreamHost(annotations: Annotations, context: AnnotationContext): string | undefined {
-  const host = takeTemplate(annotations, "upstream-vhost", context);
+  const host = readTemplateAnnotation(annotations, "upstream-vhost", context);
   if (host === undefined || /^[\w.:[\]${}~-]+$/.test(host)) return host;
   annotations.ignore("upstream-vhost", `${JSON.stringify(host)} is not a hostname with an optional port`);
   return undefined;

@@ -10,7 +10,7 @@ test("quotes, comments, escapes and blocks are parsed as nginx parses them", () 
   ]);
 });
 
-const harmless = [
+const safeSnippets = [
   "",
   "# deny all;\n",
   'more_set_headers "X-Note: deny all; return 403";',
@@ -20,7 +20,7 @@ const harmless = [
   'if ($request_uri ~* "\\.(js|css){1,2}$") { expires 1M; }',
   "gzip on; gzip_types text/css; client_max_body_size 0;",
 ];
-const restricting = [
+const restrictingSnippets = [
   "deny all;",
   '"deny" all;',
   "internal;",
@@ -42,24 +42,24 @@ const restricting = [
   "a_directive_of_tomorrow on;",
 ];
 
-test.each(harmless)("%j is harmless", (text) => {
+test.each(safeSnippets)("%j is safe to ignore, because it does not restrict access", (text) => {
   expect(snippetRisk(text)).toBeUndefined();
 });
 
-test.each([...restricting, 'add_header X "open;', "if ($a) { expires 1h;", "expires 1h; }", "expires 1h; \\"])(
+test.each([...restrictingSnippets, 'add_header X "open;', "if ($a) { expires 1h;", "expires 1h; }", "expires 1h; \\"])(
   "%j may restrict access",
   (text) => {
     expect(snippetRisk(text)).toBeString();
   },
 );
 
-test("a restricting directive is found wherever it is among harmless ones", () => {
-  const harmlessLines = fc.array(fc.constantFrom(...harmless)).map((lines) => lines.join("\n"));
+test("a directive that restricts access is detected at any position among safe directives", () => {
+  const safeLines = fc.array(fc.constantFrom(...safeSnippets)).map((lines) => lines.join("\n"));
   fc.assert(
     fc.property(
-      harmlessLines,
-      fc.constantFrom(...restricting),
-      harmlessLines,
+      safeLines,
+      fc.constantFrom(...restrictingSnippets),
+      safeLines,
       fc.boolean(),
       (before, restrictingLine, after, isNested) => {
         expect(snippetRisk(`${before}\n${after}`)).toBeUndefined();

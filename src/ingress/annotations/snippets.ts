@@ -54,7 +54,7 @@ const maxDepth = 32;
  * The directives that are safe to ignore. They change headers, logging, compression, caching or tuning, but not which
  * requests reach the backend.
  */
-export const harmlessDirectives: readonly string[] = `
+export const ignorableDirectives: readonly string[] = `
   access_log add_header add_trailer brotli brotli_* charset chunked_transfer_encoding client_body_buffer_size
   client_body_timeout client_header_buffer_size client_header_timeout client_max_body_size default_type error_log etag
   expires grpc_connect_timeout grpc_read_timeout grpc_send_timeout gzip gzip_* http2_push_preload keepalive_requests
@@ -82,14 +82,14 @@ export function isSecurityHeader(name: string, value: string): boolean {
   return !transportHeader.test(name) && (value === "" || identityHeader.test(name) || identityVariable.test(value));
 }
 
-function isHarmless({ name, args, block }: Directive): boolean {
+function isSafeToIgnore({ name, args, block }: Directive): boolean {
   // Only an `if` block can be safe to ignore. Even an empty `location` block stops requests for its path from reaching
   // the backend.
-  if (block !== undefined) return name === "if" && block.every(isHarmless);
+  if (block !== undefined) return name === "if" && block.every(isSafeToIgnore);
   const [first = "", second = ""] = args;
   if (name === "proxy_set_header" || name === "grpc_set_header") return !isSecurityHeader(first, second);
   if (name === "set") return !routingVariable.test(first);
-  return harmlessDirectives.some((known) =>
+  return ignorableDirectives.some((known) =>
     known.endsWith("*") ? name.startsWith(known.slice(0, -1)) : name === known,
   );
 }
@@ -99,7 +99,7 @@ export function snippetRisk(text: string): string | undefined {
   const directives = parseSnippet(text);
   if (directives === undefined) return "it cannot be parsed";
   const riskyDirectiveNames = (directive: Directive): string[] => {
-    if (isHarmless(directive)) return [];
+    if (isSafeToIgnore(directive)) return [];
     const { name, args, block } = directive;
     if (name === "if" && block !== undefined) return block.flatMap(riskyDirectiveNames);
     return [name.endsWith("_set_header") ? `${name} ${args[0] ?? ""}` : name];

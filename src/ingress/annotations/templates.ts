@@ -38,7 +38,7 @@ const nameOf = (variable: string) => variable.replace(/[${}]/g, "").toLowerCase(
  * Reads an annotation whose value may contain variables. If a variable is not supported, the annotation is ignored and
  * undefined is returned.
  */
-export function takeTemplate(
+export function readTemplateAnnotation(
   annotations: Annotations,
   name: string,
   { ingress }: AnnotationContext,
@@ -62,7 +62,7 @@ export function takeTemplate(
 }
 
 /** Parses a value that `readTemplateAnnotation` returned. */
-export function templateOf(text: string, rule: RuleVariables): HttpTemplate {
+export function parseTemplate(text: string, rule: RuleVariables): HttpTemplate {
   const parts = text.split(variablePattern).map((part, at) => {
     if (at % 2 === 0) return part;
     const name = nameOf(part);

@@ -33,10 +33,10 @@ test.each<[Values, string]>([
   const annotations = new Annotations(traefikAnnotations(values));
   const { http, https } = servedSchemes(annotations);
   const schemes = [http && "http", https && "https"].filter(Boolean).join(" ");
-  expect(annotations.notApplied().unenforcedAccessRules.length > 0 ? "closed" : schemes).toBe(expected);
+  expect(annotations.summarizeUnapplied().unenforcedAccessRules.length > 0 ? "closed" : schemes).toBe(expected);
 });
 
-test("each listener serves only the Ingresses of its entry point", () => {
+test("the HTTP listener serves the entry point web, and the HTTPS listener serves the entry point websecure", () => {
   const ingressOnEntryPoint = (name: string, path = "/") =>
     ingressOf(name, { annotations: traefikAnnotations({ "router.entrypoints": name }), paths: [{ path, to: name }] });
   const responses = (...ingresses: ReturnType<typeof ingressOnEntryPoint>[]) => {
@@ -101,7 +101,7 @@ test("a sticky cookie is read from the Service", () => {
   expect(backendOf({ "service.sticky.cookie.name": "a; b" }).events).toEqual([expect.stringContaining('"a; b"')]);
 });
 
-test("a middleware on the Service makes its backend return 503 unless it is waived", () => {
+test("a backend whose Service has a middleware returns 503, unless wherry.io/serve-without lists that annotation", () => {
   const middleware = { "service.middlewares": "default-auth@kubernetescrd" };
   expect(backendOf(middleware)).toMatchObject({
     filters: [{ type: "answer", status: 503 }],

@@ -1,7 +1,7 @@
 /** Parses the Traefik annotations that decide whether an Ingress is served over HTTP, HTTPS or both. */
 import { traefikPrefix } from "../ingress_classes.ts";
 import type { Annotations } from "./reader.ts";
-import { commaSeparated } from "./values.ts";
+import { splitCommaSeparated } from "./values.ts";
 
 export interface Schemes {
   readonly http: boolean;
@@ -23,11 +23,11 @@ const annotationNamesFor = (name: string, label: string) => [
   `ingress.kubernetes.io/${name}`,
   label,
 ];
-const entryPointNames = [
+const entryPointAnnotations = [
   `${traefikPrefix}router.entrypoints`,
   ...annotationNamesFor("frontend-entry-points", "traefik.frontend.entrypoints"),
 ];
-const redirectNames = annotationNamesFor("redirect-entry-point", "traefik.frontend.redirect.entrypoint");
+const redirectAnnotations = annotationNamesFor("redirect-entry-point", "traefik.frontend.redirect.entrypoint");
 const tlsAnnotation = `${traefikPrefix}router.tls`;
 
 /**
@@ -36,8 +36,8 @@ const tlsAnnotation = `${traefikPrefix}router.tls`;
  */
 export function servedSchemes(annotations: Annotations): Schemes {
   let schemes = { http: !requiresTls(annotations), https: true };
-  for (const name of entryPointNames) {
-    const entryPoints = commaSeparated(annotations.take(name) ?? "");
+  for (const name of entryPointAnnotations) {
+    const entryPoints = splitCommaSeparated(annotations.take(name) ?? "");
     if (entryPoints.length === 0) continue;
     const http = schemes.http && entryPoints.some((entryPoint) => httpEntryPoints.includes(entryPoint));
     const https = schemes.https && entryPoints.some((entryPoint) => httpsEntryPoints.includes(entryPoint));
@@ -58,7 +58,7 @@ export function servedSchemes(annotations: Annotations): Schemes {
         `the entry point ${entryPoints.join(", ")} contradicts the Ingress's other annotations`,
       );
   }
-  for (const name of redirectNames) {
+  for (const name of redirectAnnotations) {
     const target = annotations.take(name);
     if (target === undefined) continue;
     if (httpsEntryPoints.includes(target)) schemes = { http: false, https: true };

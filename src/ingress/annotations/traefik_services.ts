@@ -3,10 +3,10 @@ import { createHash } from "node:crypto";
 import type { HttpBackend } from "../http_state.ts";
 import { classNameOf, isWrittenForTraefik, traefikPrefix } from "../ingress_classes.ts";
 import type { FoundPort } from "../service_backends.ts";
-import { closedRouteFilter, mustClose } from "./closing.ts";
+import { closedRouteFilter, reportAndCheckClosed } from "./closing.ts";
 import type { AnnotationContext } from "./context.ts";
 import { Annotations } from "./reader.ts";
-import { optionalProperty, patternParser, token } from "./values.ts";
+import { optionalProperty, parseHttpToken, patternParser } from "./values.ts";
 
 type ResolvedPort = Exclude<FoundPort, { readonly problem: string }>;
 type Overrides = Partial<Pick<HttpBackend, "protocol" | "affinityCookie" | "filters">>;
@@ -28,13 +28,14 @@ export function traefikBackend({ service, port }: ResolvedPort, context: Annotat
     schemes.find((value) => value === text),
   );
   const looksLikeHttps = isWrittenForTraefik(ingress) && (port.port === 443 || port.name?.startsWith("https") === true);
-  const hasOwnProtocol = new Annotations(ingress.metadata.annotations ?? {}).peek("backend-protocol") !== undefined;
-  const protocol = hasOwnProtocol ? undefined : (scheme ?? (looksLikeHttps ? "https" : undefined));
+  const ingressSetsProtocol =
+    new Annotations(ingress.metadata.annotations ?? {}).peek("backend-protocol") !== undefined;
+  const protocol = ingressSetsProtocol ? undefined : (scheme ?? (looksLikeHttps ? "https" : undefined));
   const affinityCookie = stickyCookie(reader, `${namespace}/${name}`);
   return {
     ...optionalProperty("protocol", protocol),
     ...optionalProperty("affinityCookie", affinityCookie),
-    ...(mustClose(reader, context, name) ? { filters: [closedRouteFilter] } : {}),
+    ...(reportAndCheckClosed(reader, context, name) ? { filters: [closedRouteFilter] } : {}),
   };
 }
 
@@ -52,7 +53,7 @@ function stickyCookie(reader: Annotations, serviceKey: string): HttpBackend["aff
     reader.ignore(`${stickyAnnotation}.httponly`, "the cookie is always HttpOnly");
   const defaultName = `_${createHash("sha256").update(serviceKey).digest("hex").slice(0, 5)}`;
   return {
-    name: reader.read(`${stickyAnnotation}.name`, token) ?? defaultName,
+    name: reader.read(`${stickyAnnotation}.name`, parseHttpToken) ?? defaultName,
     path: option("path", /^\/[!-:<-~]*$/) ?? "/",
     ...optionalProperty("domain", option("domain", /^[\w.-]+$/)),
     ...optionalProperty("maxAgeSeconds", Number(option("maxage", /^\d{1,10}$/) ?? 0) || undefined),

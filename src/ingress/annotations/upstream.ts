@@ -4,7 +4,7 @@ import type { HttpBackend, HttpRoute } from "../http_state.ts";
 import type { AnnotationContext } from "./context.ts";
 import type { Annotations } from "./reader.ts";
 import type { RuleVariables } from "./templates.ts";
-import { bytes, milliseconds, optionalProperty, patternParser, wholeNumber } from "./values.ts";
+import { optionalProperty, parseSizeBytes, parseTimeMs, parseWholeNumber, patternParser } from "./values.ts";
 
 export interface UpstreamSettings {
   readonly limits: Pick<HttpRoute, "maxBodyBytes" | "readTimeoutMs" | "sendTimeoutMs" | "connectTimeoutMs" | "retries">;
@@ -20,12 +20,12 @@ const protocols = new Map<string, UpstreamSettings["protocol"]>([
   ["GRPC", "h2c"],
   ["GRPCS", "h2"],
 ]);
-const parseTimeout = (text: string) => milliseconds(text) || undefined;
+const parseTimeout = (text: string) => parseTimeMs(text) || undefined;
 
 export function upstreamSettings(annotations: Annotations, context: AnnotationContext): UpstreamSettings {
   return {
     limits: {
-      ...optionalProperty("maxBodyBytes", annotations.read("proxy-body-size", bytes) || undefined),
+      ...optionalProperty("maxBodyBytes", annotations.read("proxy-body-size", parseSizeBytes) || undefined),
       ...optionalProperty("readTimeoutMs", annotations.read("proxy-read-timeout", parseTimeout)),
       ...optionalProperty("sendTimeoutMs", annotations.read("proxy-send-timeout", parseTimeout)),
       ...optionalProperty("connectTimeoutMs", annotations.read("proxy-connect-timeout", parseTimeout)),
@@ -40,15 +40,15 @@ export function upstreamSettings(annotations: Annotations, context: AnnotationCo
   };
 }
 
-export function connectionOf(
+export function backendProtocolAndTls(
   { protocol, tls: { name, sendsSni, ca } }: UpstreamSettings,
   rule: RuleVariables,
-  isSecure: boolean,
+  isClientHttps: boolean,
 ): Pick<HttpBackend, "protocol" | "tls"> {
   const tlsName = name ?? `${rule.service_name}.${rule.namespace}.svc`;
   const tls = { ...(sendsSni && { serverName: tlsName }), ...(ca !== undefined && { verify: { name: tlsName, ca } }) };
   return {
-    protocol: protocol !== "auto" ? protocol : isSecure ? "https" : "http",
+    protocol: protocol !== "auto" ? protocol : isClientHttps ? "https" : "http",
     ...(sendsSni || ca !== undefined ? { tls } : {}),
   };
 }
@@ -60,10 +60,10 @@ function retriesOf(annotations: Annotations): HttpRoute["retries"] {
   const isDefault = conditions.size === 2 && conditions.has("error") && conditions.has("timeout");
   if (!isDefault && !conditions.has("off"))
     annotations.ignore("proxy-next-upstream", `${JSON.stringify(text)}: only "error timeout" and "off" are supported`);
-  const tries = annotations.read("proxy-next-upstream-tries", wholeNumber) || undefined;
+  const tries = annotations.read("proxy-next-upstream-tries", parseWholeNumber) || undefined;
   const retries = {
     ...optionalProperty("maxAttempts", conditions.has("off") ? 1 : tries),
-    ...optionalProperty("timeoutMs", annotations.read("proxy-next-upstream-timeout", milliseconds) || undefined),
+    ...optionalProperty("timeoutMs", annotations.read("proxy-next-upstream-timeout", parseTimeMs) || undefined),
   };
   return Object.keys(retries).length === 0 ? undefined : retries;
 }

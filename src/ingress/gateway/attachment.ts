@@ -1,5 +1,5 @@
 import type { AllowedNamespaces, Gateway } from "../../kinds/gateway/gateway.ts";
-import { gatewayController } from "../../kinds/gateway/gateway_class.ts";
+import { gatewayControllerName } from "../../kinds/gateway/gateway_class.ts";
 import { gatewayGroup } from "../../kinds/gateway/gateway_kind.ts";
 import type { GRPCRoute } from "../../kinds/gateway/grpc_route.ts";
 import type { HTTPRoute } from "../../kinds/gateway/http_route.ts";
@@ -10,7 +10,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import { matchesSelector } from "../../kinds/meta/label_selector.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { HostOwners } from "../owners/host_owners.ts";
-import { limitMessage, RouteCount } from "../owners/namespace_limits.ts";
+import { RouteCounter, routeLimitMessage } from "../owners/namespace_limits.ts";
 import {
   falseCondition,
   type GatewayCondition,
@@ -18,26 +18,26 @@ import {
   olderFirst,
   trueCondition,
 } from "./gateway_objects.ts";
-import { type LiveListener, listenersOf } from "./listeners.ts";
+import { listenersOf, type ResolvedListener } from "./listeners.ts";
 
 export interface Attachment {
   /**
    * The listeners that the route attaches to. `hosts` is the intersection of the listener's hostname and the route's
    * hostnames. An empty string in `hosts` matches every host.
    */
-  readonly listeners: readonly { readonly listener: LiveListener; readonly hosts: readonly string[] }[];
+  readonly listeners: readonly { readonly listener: ResolvedListener; readonly hosts: readonly string[] }[];
   readonly accepted: GatewayCondition;
 }
 
 /** The classes and Gateways that Wherry serves, the oldest first, with their ListenerSets and listeners. */
 export function servedGateways(objects: GatewayObjects, owners?: HostOwners) {
-  const classes = objects.gatewayClasses.filter(({ spec }) => spec.controllerName === gatewayController);
+  const classes = objects.gatewayClasses.filter(({ spec }) => spec.controllerName === gatewayControllerName);
   const classNames = new Set(classes.map(({ metadata }) => metadata.name));
   const setsByParent = Map.groupBy((objects.listenerSets ?? []).toSorted(olderFirst), ({ metadata, spec }) =>
     parentRefKey(spec.parentRef, metadata.namespace),
   );
   /** The listeners, keyed by the Gateway or ListenerSet that declares them. */
-  const listeners = new Map<string, readonly LiveListener[]>();
+  const listeners = new Map<string, readonly ResolvedListener[]>();
   const served = objects.gateways.filter(({ spec }) => classNames.has(spec.gatewayClassName)).sort(olderFirst);
   const gateways = served.map((gateway): ServedGateway => {
     const { metadata, spec } = gateway;
@@ -59,7 +59,7 @@ export interface ServedGateway {
   readonly gateway: Observed<Gateway>;
   /** All ListenerSets that name the Gateway as their parent. A set that the Gateway does not allow has no listeners. */
   readonly sets: readonly Observed<ListenerSet>[];
-  readonly listeners: readonly LiveListener[];
+  readonly listeners: readonly ResolvedListener[];
 }
 
 const parentKey = (
@@ -88,7 +88,7 @@ export type AttachedRoute = TypedRoute & {
  */
 export function attachRoutes(
   objects: GatewayObjects,
-  listeners: ReadonlyMap<string, readonly LiveListener[]>,
+  listeners: ReadonlyMap<string, readonly ResolvedListener[]>,
 ): AttachedRoute[] {
   const allRoutes: TypedRoute[] = [
     ...objects.httpRoutes.toSorted(olderFirst).map((route) => ({ kind: "HTTPRoute", route }) as const),
@@ -97,7 +97,7 @@ export function attachRoutes(
     ...(objects.tcpRoutes ?? []).toSorted(olderFirst).map((route) => ({ kind: "TCPRoute", route }) as const),
     ...(objects.udpRoutes ?? []).toSorted(olderFirst).map((route) => ({ kind: "UDPRoute", route }) as const),
   ];
-  const counts = new Map<string | undefined, RouteCount>();
+  const counts = new Map<string | undefined, RouteCounter>();
   return allRoutes.map((entry) => {
     const { metadata, spec } = entry.route;
     const parents = (spec.parentRefs ?? []).flatMap((parentRef) => {
@@ -110,10 +110,10 @@ export function attachRoutes(
         .map((rule) => ("matches" in rule && Array.isArray(rule.matches) && rule.matches.length) || 1)
         .reduce((a, b) => a + b, 0) || 1;
     const hosts = parents.flatMap((parent) => parent.listeners.flatMap((listener) => listener.hosts));
-    const count = counts.get(metadata.namespace) ?? new RouteCount();
+    const count = counts.get(metadata.namespace) ?? new RouteCounter();
     counts.set(metadata.namespace, count);
     if (count.tryAdd(hosts.map((host) => ({ host, routes: matchCount })))) return { ...entry, parents };
-    const accepted = falseCondition("Accepted", "TooManyRoutes", limitMessage);
+    const accepted = falseCondition("Accepted", "TooManyRoutes", routeLimitMessage);
     return { ...entry, parents: parents.map(({ parentRef }) => ({ parentRef, listeners: [], accepted })) };
   });
 }
@@ -136,7 +136,7 @@ function intersectHosts(a: string, b: string): string | undefined {
 function attach(
   { kind, route }: TypedRoute,
   parent: DeepReadonly<ParentRef>,
-  listeners: readonly LiveListener[],
+  listeners: readonly ResolvedListener[],
   objects: GatewayObjects,
 ): Attachment {
   const rejection = (reason: string, message: string): Attachment => ({

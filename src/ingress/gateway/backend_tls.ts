@@ -10,9 +10,9 @@ import {
   olderFirst,
   outdatedNodesMessage,
   trueCondition,
-  withRemark,
+  withAppendedMessage,
 } from "./gateway_objects.ts";
-import { resolveCas } from "./tls_references.ts";
+import { resolveCaBundle } from "./tls_references.ts";
 
 type Policy = Observed<BackendTLSPolicy>;
 
@@ -103,7 +103,7 @@ export class BackendTlsPolicies {
         const { accepted, resolvedRefs } = this.#resolve(policy);
         const remark = "the policy does not apply to TCPRoutes, UDPRoutes and TLS passthrough";
         const acceptedCondition = isAppliedValues.has(true)
-          ? withRemark(
+          ? withAppendedMessage(
               this.#targetProblem(policy) ?? outdatedCondition ?? accepted,
               isAppliedValues.has(false) ? remark : undefined,
             )
@@ -148,7 +148,7 @@ const isService = ({ group, kind }: { readonly group: string; readonly kind: str
 
 function resolvePolicy({ metadata: { namespace = "" }, spec }: Policy, objects: GatewayObjects): ResolvedPolicy {
   const { hostname, caCertificateRefs = [], wellKnownCACertificates, subjectAltNames = [] } = spec.validation;
-  const { ca, problem } = resolveCas(
+  const { ca, problem } = resolveCaBundle(
     { kind: "BackendTLSPolicy", namespace },
     caCertificateRefs,
     "InvalidKind",
@@ -172,7 +172,7 @@ function resolvePolicy({ metadata: { namespace = "" }, spec }: Policy, objects: 
   const hasOptions = Object.keys(spec.options ?? {}).length > 0;
   return {
     tls: { serverName: hostname, verify },
-    accepted: withRemark(
+    accepted: withAppendedMessage(
       trueCondition("Accepted"),
       hasOptions ? "options are not supported and have no effect" : undefined,
     ),

@@ -19,7 +19,7 @@ export interface ReferringRoute {
   report(problem: GatewayCondition): void;
 }
 
-const protocols: ReadonlyMap<string, HttpBackend["protocol"]> = new Map([
+const protocolsByAppProtocol: ReadonlyMap<string, HttpBackend["protocol"]> = new Map([
   ["kubernetes.io/h2c", "h2c"],
   ["kubernetes.io/ws", "http"],
   ["kubernetes.io/wss", "https"],
@@ -79,7 +79,7 @@ export function backendOf(
     return reportInvalid("BackendNotFound", `the BackendTLSPolicy of Service "${name}" is invalid: see its status`);
   const { appProtocol = "" } = found.port;
   const isHttp = referrer.kind === "HTTPRoute" || referrer.kind === "GRPCRoute";
-  const protocol = (isHttp ? protocols.get(appProtocol) : undefined) ?? referrer.protocol;
+  const protocol = (isHttp ? protocolsByAppProtocol.get(appProtocol) : undefined) ?? referrer.protocol;
   return {
     key: `${serviceNamespace}/${name}:${port}`,
     weight,

@@ -61,10 +61,10 @@ function filterOf(
       if (requestMirror === undefined) return [];
       const { backendRef, percent, fraction } = requestMirror;
       const backend = backendOf(backendRef, 1, referrer, objects);
-      const share = percent ?? (fraction && (100 * fraction.numerator) / (fraction.denominator ?? 100));
+      const mirrorPercent = percent ?? (fraction && (100 * fraction.numerator) / (fraction.denominator ?? 100));
       return backend === undefined
         ? []
-        : [{ type: "mirror", backend, ...(share === undefined ? {} : { percent: share }) }];
+        : [{ type: "mirror", backend, ...(mirrorPercent === undefined ? {} : { percent: mirrorPercent }) }];
     }
     case "CORS":
       return [

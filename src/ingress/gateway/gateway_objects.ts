@@ -2,7 +2,7 @@ import type { ConfigMap } from "../../kinds/core/config_map.ts";
 import type { Secret } from "../../kinds/core/secret.ts";
 import type { BackendTLSPolicy } from "../../kinds/gateway/backend_tls_policy.ts";
 import type { Gateway } from "../../kinds/gateway/gateway.ts";
-import { type GatewayClass, gatewayController } from "../../kinds/gateway/gateway_class.ts";
+import { type GatewayClass, gatewayControllerName } from "../../kinds/gateway/gateway_class.ts";
 import type { GRPCRoute } from "../../kinds/gateway/grpc_route.ts";
 import type { HTTPRoute } from "../../kinds/gateway/http_route.ts";
 import type { ListenerSet } from "../../kinds/gateway/listener_set.ts";
@@ -12,9 +12,9 @@ import type { Observed } from "../../kinds/kind.ts";
 import type { SecretUse } from "../secret_uses.ts";
 import type { ServiceObjects } from "../service_backends.ts";
 
-export const ownGatewayClass: GatewayClass = {
+export const builtInGatewayClass: GatewayClass = {
   metadata: { name: "wherry" },
-  spec: { controllerName: gatewayController, description: "Served by Wherry itself, on every node" },
+  spec: { controllerName: gatewayControllerName, description: "Served by Wherry itself, on every node" },
 };
 
 /** The current objects from which the Gateway API's routes are computed. */
@@ -60,7 +60,7 @@ export interface GatewayPort {
    * The port on which the ingress proxy listens for this Gateway port. Undefined for a TCP or UDP listener, which the
    * kernel forwards.
    */
-  readonly nodePort: number | undefined;
+  readonly proxyPort: number | undefined;
 }
 
 export interface PortProblem {
@@ -100,7 +100,7 @@ export const falseCondition = (type: string, reason: string, message: string): G
 });
 
 /** Appends a note to the condition's message, for example that a setting has no effect. The status does not change. */
-export function withRemark(condition: GatewayCondition, remark: string | undefined): GatewayCondition {
+export function withAppendedMessage(condition: GatewayCondition, remark: string | undefined): GatewayCondition {
   return remark === undefined
     ? condition
     : { ...condition, message: [condition.message, remark].filter(Boolean).join("; ") };

@@ -59,7 +59,7 @@ const listenerOn = ({ listeners }: GatewayRoutes, port: number): HttpListener =>
 };
 const summarise = (conditions: readonly GatewayCondition[]) =>
   conditions.map(({ type, status, reason }) => `${type} ${status} ${reason}`);
-const parentsOf = ({ routes }: GatewayRoutes) =>
+const parentConditionsOf = ({ routes }: GatewayRoutes) =>
   routes.map(({ parents }) => parents.map((parent) => summarise(parent.conditions)));
 
 test("a request is routed through the listener with the most specific matching hostname", () => {
@@ -116,7 +116,7 @@ test("a route's status explains why it is not attached or its backends are not r
     ],
   });
   const resolved = "ResolvedRefs True ResolvedRefs";
-  expect(parentsOf(translated)).toEqual([
+  expect(parentConditionsOf(translated)).toEqual([
     [["Accepted True Accepted", resolved]],
     [["Accepted False NoMatchingParent", resolved]],
     [["Accepted False NotAllowedByListeners", resolved]],
@@ -219,7 +219,7 @@ test("a route's status reports an unsupported regular expression", () => {
   });
 });
 
-test("a backend with an unsupported filter responds with 500 instead of being served without it", () => {
+test("a backend with an unsupported filter responds with 500, so that the filter is never skipped", () => {
   const backendRefs = [{ name: "web", port: 80, filters: [{ type: "ExtensionRef" }] }];
   const translated = translate({ httpRoutes: [routeOf("web", [ruleTo("web", "/", { backendRefs })])] });
   expect(routeFor(listenerOn(translated, 80).hosts, "x", "/")?.backends[0]?.filters).toMatchObject([{ status: 500 }]);

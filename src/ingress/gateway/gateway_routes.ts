@@ -5,7 +5,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import type { HttpBackend, HttpCertificate, HttpListener } from "../http_state.ts";
 import { gatewayClaims } from "../owners/host_claims.ts";
 import { HostOwners } from "../owners/host_owners.ts";
-import { sourceOf } from "../owners/namespace_limits.ts";
+import { sourceKeyOf } from "../owners/namespace_limits.ts";
 import type { OfferedCertificate } from "../owners/owned_certificates.ts";
 import { attachRoutes, type ServedGateway, servedGateways } from "./attachment.ts";
 import type { PolicyReport } from "./backend_tls.ts";
@@ -16,8 +16,8 @@ import {
   type PortProblem,
 } from "./gateway_objects.ts";
 import { gatewayServiceName, portServiceName } from "./gateway_service.ts";
-import { type LiveListener, portProtocol } from "./listeners.ts";
-import { Placements, type RouteReport } from "./placement.ts";
+import { protocolFamily, type ResolvedListener } from "./listeners.ts";
+import { RouteAssignments, type RouteReport } from "./placement.ts";
 import { gatewayHosts, tlsRoutesOf } from "./port_table.ts";
 import { type GatewayReport, gatewayReport } from "./reports.ts";
 import { resolveCertificate } from "./tls_references.ts";
@@ -53,7 +53,7 @@ export interface GatewayRoutes {
   readonly routes: readonly RouteReport[];
   readonly policies: readonly PolicyReport[];
   /** The Gateways and ListenerSets that declare the programmed listeners. */
-  readonly parents: readonly { readonly kind: string; readonly parent: LiveListener["parent"] }[];
+  readonly parents: readonly { readonly kind: string; readonly parent: ResolvedListener["parent"] }[];
   /** Maps the backend list of each TLSRoute to that route's "kind/namespace/name". */
   readonly streamSources: ReadonlyMap<readonly HttpBackend[], string>;
 }
@@ -70,40 +70,40 @@ export function gatewayRoutes(
 ): GatewayRoutes {
   const { classes, gateways, listeners } = servedGateways(objects, owners);
   const clientCertificates = clientCertificatesOf(gateways, objects);
-  const placements = new Placements(objects, owners, clientCertificates.ids);
-  const routes = attachRoutes(objects, listeners).map((route) => placements.add(route));
+  const assignments = new RouteAssignments(objects, owners, clientCertificates.ids);
+  const routes = attachRoutes(objects, listeners).map((route) => assignments.add(route));
   const programmedListeners = gateways.flatMap((served) => served.listeners).filter(({ isProgrammed }) => isProgrammed);
-  const { open: listenersByPort, rejected } = groupByPort(programmedListeners);
+  const { listenersByPort, rejected } = groupByPort(programmedListeners);
   return {
     listeners: [...listenersByPort].map(([port, portListeners]) =>
-      proxyListener(port, portListeners, placements, port === 443 ? ingressHosts : [], owners),
+      proxyListener(port, portListeners, assignments, port === 443 ? ingressHosts : [], owners),
     ),
     forwardedPorts: programmedListeners
-      .filter(({ nodePort }) => nodePort === undefined)
-      .map((listener) => forwardedPort(listener, placements)),
+      .filter(({ proxyPort }) => proxyPort === undefined)
+      .map((listener) => forwardedPort(listener, assignments)),
     certificates: certificatesOf([...listenersByPort.values()].flat()),
     clientCertificates: clientCertificates.certificates,
     classes,
     gateways: gateways.map((served) =>
       gatewayReport(served, {
-        attachedRoutes: (listener) => placements.attachedRoutes(listener),
+        attachedRoutes: (listener) => assignments.attachedRoutes(listener),
         portProblem: (listener) => rejected.get(listener) ?? portProblem(listener, objects),
         clientCertificateProblem: clientCertificates.problems.get(served.gateway),
       }),
     ),
     routes,
-    policies: placements.policies.reports(),
+    policies: assignments.policies.reports(),
     parents: [...new Map(programmedListeners.map((listener) => [listener.parent, parentKind(listener)]))].map(
       ([parent, kind]) => ({ kind, parent }),
     ),
-    streamSources: new Map(placements.streams.map(({ backends, source }) => [backends, source])),
+    streamSources: new Map(assignments.streams.map(({ backends, source }) => [backends, source])),
   };
 }
 
-const parentKind = ({ parent, gateway }: Pick<LiveListener, "parent" | "gateway">) =>
+const parentKind = ({ parent, gateway }: Pick<ResolvedListener, "parent" | "gateway">) =>
   parent === gateway ? "Gateway" : "ListenerSet";
 
-function portProblem(listener: LiveListener, objects: GatewayObjects): PortProblem | undefined {
+function portProblem(listener: ResolvedListener, objects: GatewayObjects): PortProblem | undefined {
   const problem = objects.portProblem?.(listener);
   if (problem !== undefined && problem.state !== "partial") return problem;
   const { clientValidation, parent, gateway, spec } = listener;
@@ -122,14 +122,14 @@ function portProblem(listener: LiveListener, objects: GatewayObjects): PortProbl
 
 function proxyListener(
   port: number,
-  listeners: readonly LiveListener[],
-  placements: Placements,
+  listeners: readonly ResolvedListener[],
+  assignments: RouteAssignments,
   ingressHosts: readonly string[],
   owners: HostOwners,
 ): HttpListener {
   const listenersOnPort = new Set(listeners);
-  const routes = placements.routes.filter(({ listener }) => listenersOnPort.has(listener));
-  const streams = placements.streams.filter(({ listener }) => listenersOnPort.has(listener));
+  const routes = assignments.routes.filter(({ listener }) => listenersOnPort.has(listener));
+  const streams = assignments.streams.filter(({ listener }) => listenersOnPort.has(listener));
   const { port: publicPort = port, protocol = "HTTP" } = listeners[0]?.spec ?? {};
   const hasTlsRoutes = listeners.some(({ spec }) => spec.protocol === "TLS");
   return {
@@ -147,7 +147,7 @@ function proxyListener(
  * Builds the forwarding entry for a TCP or UDP listener. If the listener has several routes, the oldest gets all
  * traffic.
  */
-function forwardedPort(listener: LiveListener, { streams }: Placements): ForwardedPort {
+function forwardedPort(listener: ResolvedListener, { streams }: RouteAssignments): ForwardedPort {
   const { gateway, port, transport } = listener;
   const names = [gatewayServiceName(gateway), portServiceName(gateway, port, transport)];
   return {
@@ -159,19 +159,19 @@ function forwardedPort(listener: LiveListener, { streams }: Placements): Forward
 }
 
 /**
- * Groups listeners by `nodePort`, the port on which the ingress proxy listens. Several Gateways and Ingresses can share
- * a port, but they must use the same protocol. Port 80 is always HTTP, and port 443 is always HTTPS. On any other port,
- * the oldest Gateway decides. A listener with a different protocol is rejected.
+ * Groups listeners by `proxyPort`, the port on which the ingress proxy listens. Several Gateways and Ingresses can
+ * share a port, but they must use the same protocol. Port 80 is always HTTP, and port 443 is always HTTPS. On any other
+ * port, the oldest Gateway decides. A listener with a different protocol is rejected.
  */
-function groupByPort(listeners: readonly LiveListener[]) {
-  const listenersByPort = new Map<number, LiveListener[]>();
-  const rejected = new Map<LiveListener, PortProblem>();
+function groupByPort(listeners: readonly ResolvedListener[]) {
+  const listenersByPort = new Map<number, ResolvedListener[]>();
+  const rejected = new Map<ResolvedListener, PortProblem>();
   for (const listener of listeners) {
-    const { nodePort: port, spec } = listener;
+    const { proxyPort: port, spec } = listener;
     if (port === undefined || listener.awaitsService) continue;
     const [first] = listenersByPort.get(port) ?? [];
     const establishedProtocol = { 80: "HTTP", 443: "HTTPS" }[port] ?? first?.spec.protocol ?? spec.protocol;
-    if (portProtocol(establishedProtocol) === portProtocol(spec.protocol))
+    if (protocolFamily(establishedProtocol) === protocolFamily(spec.protocol))
       listenersByPort.set(port, [...(listenersByPort.get(port) ?? []), listener]);
     else
       rejected.set(listener, {
@@ -179,7 +179,7 @@ function groupByPort(listeners: readonly LiveListener[]) {
         message: `port ${port} on the nodes is already used for ${establishedProtocol}`,
       });
   }
-  return { open: listenersByPort, rejected };
+  return { listenersByPort, rejected };
 }
 
 function clientCertificatesOf(gateways: readonly ServedGateway[], objects: GatewayObjects) {
@@ -208,14 +208,14 @@ function clientCertificatesOf(gateways: readonly ServedGateway[], objects: Gatew
  * Returns the listeners' certificates, highest precedence first. The order matters because the proxy uses the first
  * matching certificate.
  */
-function certificatesOf(listeners: readonly LiveListener[]): OfferedCertificate[] {
-  const offersOf = ({ id, parent, gateway, hostname, certificates }: LiveListener) =>
+function certificatesOf(listeners: readonly ResolvedListener[]): OfferedCertificate[] {
+  const offersOf = ({ id, parent, gateway, hostname, certificates }: ResolvedListener) =>
     certificates.map(({ certificate, key, names }) => ({
       hosts: hostname === "" || certificates.length > 1 ? names : [hostname],
       certificate,
       key,
       namespace: parent.metadata.namespace ?? "",
-      source: sourceOf(parentKind({ parent, gateway }), parent),
+      source: sourceKeyOf(parentKind({ parent, gateway }), parent),
       listener: id,
     }));
   // A listener with a hostname takes precedence over a listener for all hosts.

@@ -12,15 +12,15 @@ import {
   type GatewayObjects,
   type GatewayPort,
   trueCondition,
-  withRemark,
+  withAppendedMessage,
 } from "./gateway_objects.ts";
-import { nodePortsOf } from "./gateway_service.ts";
-import { resolveCas, resolveCertificate } from "./tls_references.ts";
+import { nodePortLookup } from "./gateway_service.ts";
+import { resolveCaBundle, resolveCertificate } from "./tls_references.ts";
 
 type Spec = DeepReadonly<GatewayListener>;
 
 /** A listener of a Gateway or of one of its ListenerSets, with its status. */
-export interface LiveListener extends GatewayPort {
+export interface ResolvedListener extends GatewayPort {
   /** An ID that is unique in the cluster. */
   readonly id: string;
   /** The Gateway or ListenerSet that declares the listener. */
@@ -33,7 +33,7 @@ export interface LiveListener extends GatewayPort {
    * True while the Gateway's LoadBalancer Service has no node port for this listener yet. Always false without a load
    * balancer address pool.
    *
-   * The proxy must not open a waiting listener. Its `nodePort` is only a placeholder (the port from the spec), and
+   * The proxy must not open a waiting listener. Its `proxyPort` is only a placeholder (the port from the spec), and
    * another Gateway may be using that port on the nodes.
    */
   readonly awaitsService: boolean;
@@ -61,7 +61,7 @@ const routeKinds: ReadonlyMap<string, readonly string[]> = new Map([
  * Listeners can share a port only if they have the same protocol family. HTTPS and TLS are one family, because the
  * client's SNI distinguishes them.
  */
-export const portProtocol = (protocol: string): string => (protocol === "TLS" ? "HTTPS" : protocol);
+export const protocolFamily = (protocol: string): string => (protocol === "TLS" ? "HTTPS" : protocol);
 
 /** The listeners of a Gateway, followed by those of `sets`. In a conflict, the earlier listener wins. */
 export function listenersOf(
@@ -69,9 +69,9 @@ export function listenersOf(
   sets: readonly Observed<ListenerSet>[],
   objects: GatewayObjects,
   owners?: HostOwners,
-): LiveListener[] {
-  const nodePortOf = nodePortsOf(gateway, objects);
-  const acceptedByPort = new Map<string, LiveListener[]>();
+): ResolvedListener[] {
+  const nodePortOf = nodePortLookup(gateway, objects);
+  const acceptedByPort = new Map<string, ResolvedListener[]>();
   const declaredListeners = [gateway, ...sets].flatMap((parent) =>
     parent.spec.listeners.map((spec) => ({ parent, spec })),
   );
@@ -93,7 +93,7 @@ export function listenersOf(
     const { kinds, problem: kindsProblem } = supportedKinds(spec);
     const isPassthrough = protocol === "TLS" && spec.tls?.mode === "Passthrough";
     const { certificates, problem: tlsProblem } =
-      portProtocol(protocol) === "HTTPS" && !isPassthrough
+      protocolFamily(protocol) === "HTTPS" && !isPassthrough
         ? certificatesOf({ kind: parent === gateway ? "Gateway" : "ListenerSet", namespace }, spec, objects)
         : { certificates: [], problem: undefined };
     const { filter, problem: caProblem } = clientValidationOf(gateway, spec, objects);
@@ -103,14 +103,14 @@ export function listenersOf(
     const rejection = unsupportedProblem ?? conflict ?? noCaProblem;
     const isProgrammed = rejection === undefined && tlsProblem === undefined && kinds.length > 0;
     const hasOptions = Object.keys(spec.tls?.options ?? {}).length > 0;
-    const listener: LiveListener = {
+    const listener: ResolvedListener = {
       id,
       gateway,
       parent,
       spec,
       port,
       transport,
-      nodePort: protocol === transport ? undefined : (nodePortOf(port) ?? port),
+      proxyPort: protocol === transport ? undefined : (nodePortOf(port) ?? port),
       awaitsService: objects.hasAddressPool === true && nodePortOf(port) === undefined,
       hostname,
       isPassthrough,
@@ -123,7 +123,7 @@ export function listenersOf(
       isProgrammed,
       conditions: [
         rejection ??
-          withRemark(
+          withAppendedMessage(
             trueCondition("Accepted"),
             hasOptions ? "tls.options are not supported and have no effect" : undefined,
           ),
@@ -157,12 +157,12 @@ function unsupportedSetting({ protocol, filters = [] }: Spec): GatewayCondition 
 }
 
 function conflictWith(
-  earlier: readonly LiveListener[],
+  earlier: readonly ResolvedListener[],
   protocol: string,
   hostname: string,
 ): GatewayCondition | undefined {
   const earlierProtocol = earlier[0]?.spec.protocol;
-  if (earlierProtocol !== undefined && portProtocol(earlierProtocol) !== portProtocol(protocol))
+  if (earlierProtocol !== undefined && protocolFamily(earlierProtocol) !== protocolFamily(protocol))
     return falseCondition("Accepted", "ProtocolConflict", `an earlier listener uses this port for ${earlierProtocol}`);
   if (earlier.some((item) => item.hostname === hostname))
     return falseCondition("Accepted", "HostnameConflict", "an earlier listener has the same port and hostname");
@@ -218,7 +218,7 @@ function clientValidationOf(
     tls?.frontend?.perPort?.find((item) => item.port === port)?.tls ?? tls?.frontend?.default ?? {};
   if (protocol !== "HTTPS" || validation === undefined) return {};
   const from = { kind: "Gateway", namespace };
-  const { ca, problem } = resolveCas(from, validation.caCertificateRefs, "InvalidCACertificateKind", objects);
+  const { ca, problem } = resolveCaBundle(from, validation.caCertificateRefs, "InvalidCACertificateKind", objects);
   // `verify: "any"` admits every client, with or without a valid certificate.
   const mode =
     validation.mode === "AllowInsecureFallback"

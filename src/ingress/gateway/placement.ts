@@ -8,8 +8,8 @@ import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { HttpBackend, HttpFilter, HttpRoute } from "../http_state.ts";
 import { isChallengePath } from "../managed_tls.ts";
 import type { HostOwners } from "../owners/host_owners.ts";
-import { pathClaim, staysInSegment } from "../owners/hostless_paths.ts";
-import { sourceOf } from "../owners/namespace_limits.ts";
+import { hasLiteralFirstSegment, pathClaim } from "../owners/hostless_paths.ts";
+import { sourceKeyOf } from "../owners/namespace_limits.ts";
 import { type AttachedRoute, coversHost } from "./attachment.ts";
 import { BackendTlsPolicies, type PolicyTarget } from "./backend_tls.ts";
 import {
@@ -17,9 +17,9 @@ import {
   type GatewayCondition,
   type GatewayObjects,
   trueCondition,
-  withRemark,
+  withAppendedMessage,
 } from "./gateway_objects.ts";
-import type { LiveListener } from "./listeners.ts";
+import type { ResolvedListener } from "./listeners.ts";
 import { bySpecificity, type ListenerRoute, type ListenerStream } from "./port_table.ts";
 import { grpcRules, httpRules, type ParsedRules, streamRules } from "./rules.ts";
 
@@ -39,11 +39,11 @@ type Parent = AttachedRoute["parents"][number];
  * Collects the rules for each listener and host. Add routes in order of precedence, and add HTTPRoutes and GRPCRoutes
  * before TLSRoutes.
  */
-export class Placements {
+export class RouteAssignments {
   readonly routes: ListenerRoute[] = [];
   readonly streams: ListenerStream[] = [];
   readonly policies: BackendTlsPolicies;
-  readonly #routesByListener = new Map<LiveListener, Set<string>>();
+  readonly #routesByListener = new Map<ResolvedListener, Set<string>>();
   /** The hosts of HTTPRoutes and GRPCRoutes, as "<node port> <host>". */
   readonly #httpHosts = new Set<string>();
   /**
@@ -62,25 +62,25 @@ export class Placements {
     this.policies = new BackendTlsPolicies(objects);
   }
 
-  attachedRoutes(listener: LiveListener): number {
+  attachedRoutes(listener: ResolvedListener): number {
     return this.#routesByListener.get(listener)?.size ?? 0;
   }
 
   add(attached: AttachedRoute): RouteReport {
     const parents = attached.parents.map((parent) => ({
       parentRef: parent.parentRef,
-      conditions: this.#place(attached, parent),
+      conditions: this.#assignToParent(attached, parent),
     }));
     // Safe cast: the type of the rules does not matter for the status.
     return { kind: attached.kind, route: attached.route as Observed<Route<unknown>>, parents };
   }
 
-  #place(attached: AttachedRoute, { listeners, accepted }: Parent): GatewayCondition[] {
+  #assignToParent(attached: AttachedRoute, { listeners, accepted }: Parent): GatewayCondition[] {
     const { namespace = "", uid } = attached.route.metadata;
     const declaredHosts = (attached.route.spec.hostnames ?? []).map((host) => host.toLowerCase()).sort(bySpecificity);
     const problems = listeners.length === 0 ? [...this.#parseRules(attached).problems] : [];
     let rejection: { readonly reason: string; readonly message: string } | undefined;
-    let [isPlaced, isShadowed] = [false, false];
+    let [isAssigned, isShadowed] = [false, false];
     for (const { listener, hosts } of listeners) {
       const parsedRules = this.#parseRules(attached, listener);
       problems.push(...parsedRules.problems);
@@ -98,24 +98,24 @@ export class Placements {
           return false;
         });
         if (routes.length === 0 && parsedRules.routes.length > 0) continue;
-        const placement = { listener, host, declaredHost: declaredHosts.find((name) => coversHost(name, host)) ?? "" };
-        isPlaced = true;
+        const assignment = { listener, host, declaredHost: declaredHosts.find((name) => coversHost(name, host)) ?? "" };
+        isAssigned = true;
         this.#routesByListener.set(
           listener,
           (this.#routesByListener.get(listener) ?? new Set<string>()).add(`${attached.kind} ${uid}`),
         );
-        for (const route of routes) this.routes.push({ ...placement, route });
+        for (const route of routes) this.routes.push({ ...assignment, route });
         if (attached.kind === "HTTPRoute" || attached.kind === "GRPCRoute") {
-          if (listener.isProgrammed && !listener.awaitsService) this.#httpHosts.add(`${listener.nodePort} ${host}`);
+          if (listener.isProgrammed && !listener.awaitsService) this.#httpHosts.add(`${listener.proxyPort} ${host}`);
           continue;
         }
-        const key = `${listener.id} ${placement.declaredHost}`;
+        const key = `${listener.id} ${assignment.declaredHost}`;
         if (!this.#streamOwners.has(key)) this.#streamOwners.set(key, uid);
         isShadowed ||= this.#streamOwners.get(key) !== uid;
         this.streams.push({
-          ...placement,
+          ...assignment,
           namespace,
-          source: sourceOf(attached.kind, attached.route),
+          source: sourceKeyOf(attached.kind, attached.route),
           backends: parsedRules.backends,
         });
       }
@@ -123,13 +123,13 @@ export class Placements {
     const findProblem = (type: string, status: string) =>
       problems.find((problem) => problem.type === type && problem.status === status);
     const rejectionCondition =
-      rejection && (isPlaced ? trueCondition : falseCondition)("Accepted", rejection.reason, rejection.message);
+      rejection && (isAssigned ? trueCondition : falseCondition)("Accepted", rejection.reason, rejection.message);
     const acceptedOverride =
       accepted.status === "True"
         ? (findProblem("Accepted", "False") ?? rejectionCondition ?? findProblem("Accepted", "True"))
         : undefined;
     return [
-      withRemark(
+      withAppendedMessage(
         acceptedOverride ?? accepted,
         isShadowed ? "an older route on the same listener gets the traffic" : undefined,
       ),
@@ -144,7 +144,7 @@ export class Placements {
    */
   #conflictingPathClaim(
     namespace: string,
-    { gateway, nodePort: port }: LiveListener,
+    { gateway, proxyPort: port }: ResolvedListener,
     { path }: HttpRoute,
   ): string | undefined {
     // With an address pool, each Gateway has a dedicated address, so its paths cannot conflict with another Gateway's.
@@ -153,20 +153,20 @@ export class Placements {
     const claim = pathClaim(path.value, port);
     const { uid } = gateway.metadata;
     if (!this.#owners.allows(namespace, claim, uid)) return claim;
-    const spansSegments = path.type === "regex" && !staysInSegment(path.value);
-    return spansSegments ? this.#owners.foreignPath(namespace, port, uid) : undefined;
+    const mayMatchOtherPaths = path.type === "regex" && !hasLiteralFirstSegment(path.value);
+    return mayMatchOtherPaths ? this.#owners.findOtherNamespacePath(namespace, port, uid) : undefined;
   }
 
-  #hostRejection({ kind, route }: AttachedRoute, { id, nodePort }: LiveListener, host: string) {
+  #hostRejection({ kind, route }: AttachedRoute, { id, proxyPort }: ResolvedListener, host: string) {
     const { namespace = "" } = route.metadata;
     if (!this.#owners.allows(namespace, host, id))
       return { reason: hostTakenReason, message: this.#owners.rejectionMessage(namespace, host) };
     if (kind !== "TLSRoute") return undefined;
     // Reject a TLSRoute if an Ingress or HTTP route already serves the host over HTTPS. The TLSRoute would bypass their
     // access control.
-    const isHttps =
-      this.#httpHosts.has(`${nodePort} ${host}`) || (nodePort === 443 && this.#objects.ingressTlsHosts?.has(host));
-    if (!isHttps) return undefined;
+    const isServedOverHttps =
+      this.#httpHosts.has(`${proxyPort} ${host}`) || (proxyPort === 443 && this.#objects.ingressTlsHosts?.has(host));
+    if (!isServedOverHttps) return undefined;
     return {
       reason: "HostnameConflict",
       message: `an Ingress or an HTTP route serves ${host} with HTTPS on this port: use another host or port`,
@@ -174,8 +174,8 @@ export class Placements {
   }
 
   /** Parses the route's rules for a listener. Without a listener, only the `problems` of the result are meaningful. */
-  #parseRules(attached: AttachedRoute, listener?: LiveListener): ParsedRules {
-    const forwardsRawBytes = listener === undefined || listener.nodePort === undefined || listener.isPassthrough;
+  #parseRules(attached: AttachedRoute, listener?: ResolvedListener): ParsedRules {
+    const forwardsRawBytes = listener === undefined || listener.proxyPort === undefined || listener.isPassthrough;
     const tlsFor = (target: PolicyTarget) => {
       if (listener !== undefined) this.policies.recordUse(target, listener.gateway, !forwardsRawBytes);
       return forwardsRawBytes ? undefined : this.policies.tlsFor(target);

@@ -2,22 +2,22 @@ import { compareRoutes } from "../hosts.ts";
 import type { HttpBackend, HttpHost, HttpRoute, TlsRoute } from "../http_state.ts";
 import { type HostOwners, namespaceOfRoute } from "../owners/host_owners.ts";
 import { coversHost } from "./attachment.ts";
-import type { LiveListener } from "./listeners.ts";
+import type { ResolvedListener } from "./listeners.ts";
 
 /** Assigns a route to a listener for one host. The host matches both the route's and the listener's hostnames. */
-export interface Placement {
-  readonly listener: LiveListener;
+export interface RouteAssignment {
+  readonly listener: ResolvedListener;
   readonly host: string;
   /** The hostname in the route's spec that matched `host`. A more specific hostname takes precedence. */
   readonly declaredHost: string;
 }
 
-export interface ListenerRoute extends Placement {
+export interface ListenerRoute extends RouteAssignment {
   readonly route: HttpRoute;
 }
 
 /** A TLSRoute, TCPRoute or UDPRoute. */
-export interface ListenerStream extends Placement {
+export interface ListenerStream extends RouteAssignment {
   readonly namespace: string;
   /** The route, as "kind/namespace/name". */
   readonly source: string;
@@ -33,8 +33,12 @@ export const bySpecificity = (a: string, b: string) => wildcardRank(a) - wildcar
  * Each host is owned by one namespace. A ListenerSet's listener is skipped if its namespace may not serve the host,
  * because that listener would hide the owner's routes.
  */
-function bestListeners(listeners: readonly LiveListener[], name: string, owners: HostOwners): Set<LiveListener> {
-  const bestByGateway = new Map<string, LiveListener>();
+function bestListeners(
+  listeners: readonly ResolvedListener[],
+  name: string,
+  owners: HostOwners,
+): Set<ResolvedListener> {
+  const bestByGateway = new Map<string, ResolvedListener>();
   for (const listener of listeners) {
     const { uid } = listener.gateway.metadata;
     const best = bestByGateway.get(uid);
@@ -53,17 +57,17 @@ function bestListeners(listeners: readonly LiveListener[], name: string, owners:
  * first.
  */
 export function gatewayHosts(
-  listeners: readonly LiveListener[],
-  placements: readonly ListenerRoute[],
+  listeners: readonly ResolvedListener[],
+  assignments: readonly ListenerRoute[],
   owners: HostOwners,
 ): HttpHost[] {
   const httpListeners = listeners.filter(({ spec }) => spec.protocol !== "TLS");
   if (httpListeners.length === 0) return [];
-  const names = new Set([...httpListeners.map(({ hostname }) => hostname), ...placements.map(({ host }) => host)]);
+  const names = new Set([...httpListeners.map(({ hostname }) => hostname), ...assignments.map(({ host }) => host)]);
   const isWildcard = ({ host }: ListenerRoute) => wildcardRank(host) > 0;
-  const wildcardRoutes = placements.filter(isWildcard);
+  const wildcardRoutes = assignments.filter(isWildcard);
   const exactRoutesByHost = Map.groupBy(
-    placements.filter((placement) => !isWildcard(placement)),
+    assignments.filter((assignment) => !isWildcard(assignment)),
     ({ host }) => host,
   );
   // Also check owned hosts that have no routes on this port. If another namespace's wildcard route would match such a
@@ -86,7 +90,7 @@ export function gatewayHosts(
   });
 }
 
-const byPrecedence = (a: Placement, b: Placement) =>
+const byPrecedence = (a: RouteAssignment, b: RouteAssignment) =>
   bySpecificity(a.host, b.host) || bySpecificity(a.declaredHost, b.declaredHost);
 
 /**
@@ -94,13 +98,13 @@ const byPrecedence = (a: Placement, b: Placement) =>
  * not capture hosts that belong to other listeners or namespaces, so those hosts get explicit "https" entries.
  */
 export function tlsRoutesOf(
-  listeners: readonly LiveListener[],
-  placements: readonly ListenerStream[],
+  listeners: readonly ResolvedListener[],
+  assignments: readonly ListenerStream[],
   httpsHosts: readonly string[],
   owners: HostOwners,
 ): TlsRoute[] {
-  const byHost = Map.groupBy(placements, ({ host }) => host);
-  const wildcardRoutes = placements.filter(({ host }) => wildcardRank(host) > 0);
+  const byHost = Map.groupBy(assignments, ({ host }) => host);
+  const wildcardRoutes = assignments.filter(({ host }) => wildcardRank(host) > 0);
   const httpsHostSet = new Set(httpsHosts);
   const otherHosts = [...listeners.map(({ hostname }) => hostname), ...httpsHostSet, ...owners.hosts()];
   const hostsUnderWildcards = otherHosts.filter((name) => wildcardRoutes.some(({ host }) => coversHost(host, name)));

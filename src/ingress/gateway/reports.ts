@@ -9,9 +9,9 @@ import {
   type GatewayPort,
   type PortProblem,
   trueCondition,
-  withRemark,
+  withAppendedMessage,
 } from "./gateway_objects.ts";
-import type { LiveListener } from "./listeners.ts";
+import type { ResolvedListener } from "./listeners.ts";
 
 export interface ListenerReport {
   readonly name: string;
@@ -27,30 +27,32 @@ export interface ParentReport {
 
 export interface GatewayReport extends ParentReport {
   readonly gateway: Observed<Gateway>;
-  readonly sets: readonly (ParentReport & { readonly set: Observed<ListenerSet> })[];
+  readonly listenerSets: readonly (ParentReport & { readonly listenerSet: Observed<ListenerSet> })[];
   /** The unique ports of the accepted listeners. */
   readonly ports: readonly GatewayPort[];
 }
 
 export interface ReportSources {
-  attachedRoutes(listener: LiveListener): number;
-  portProblem(listener: LiveListener): PortProblem | undefined;
+  attachedRoutes(listener: ResolvedListener): number;
+  portProblem(listener: ResolvedListener): PortProblem | undefined;
   /** Set if the Gateway's client certificate for backend connections cannot be used. */
   readonly clientCertificateProblem: GatewayCondition | undefined;
 }
 
-export const isTrue = ({ conditions }: Pick<ParentReport, "conditions">, type: string): boolean =>
+export const hasTrueCondition = ({ conditions }: Pick<ParentReport, "conditions">, type: string): boolean =>
   conditions.some((item) => item.type === type && item.status === "True");
 
 export function gatewayReport({ gateway, sets, listeners }: ServedGateway, sources: ReportSources): GatewayReport {
   const byParent = Map.groupBy(listeners, ({ parent }) => parent);
-  const reportsOf = (parent: LiveListener["parent"]) =>
+  const reportsOf = (parent: ResolvedListener["parent"]) =>
     (byParent.get(parent) ?? []).map((item) => listenerReport(item, sources));
   const gatewayListeners = reportsOf(gateway);
   const listenerSetReports = sets.map((set) => listenerSetReport(set, reportsOf(set)));
   const allListeners = [...gatewayListeners, ...listenerSetReports.flatMap((item) => item.listeners)];
-  const unresolvedNames = gatewayListeners.filter((item) => !isTrue(item, "ResolvedRefs")).map(({ name }) => name);
-  const isInsecure = listeners.some(({ clientValidation }) => clientValidation?.verify === "any");
+  const unresolvedNames = gatewayListeners
+    .filter((item) => !hasTrueCondition(item, "ResolvedRefs"))
+    .map(({ name }) => name);
+  const admitsUnverifiedClients = listeners.some(({ clientValidation }) => clientValidation?.verify === "any");
   const ports = listeners
     .filter(({ isAccepted }) => isAccepted)
     .map((item) => [`${item.port}/${item.transport}`, item] as const);
@@ -58,7 +60,7 @@ export function gatewayReport({ gateway, sets, listeners }: ServedGateway, sourc
     gateway,
     conditions: [
       unsupportedSetting(gateway) ?? acceptedCondition(gatewayListeners, allListeners),
-      allListeners.some((item) => isTrue(item, "Programmed"))
+      allListeners.some((item) => hasTrueCondition(item, "Programmed"))
         ? trueCondition("Programmed")
         : falseCondition(
             "Programmed",
@@ -73,7 +75,7 @@ export function gatewayReport({ gateway, sets, listeners }: ServedGateway, sourc
               "ListenersNotResolved",
               `invalid references in: ${unresolvedNames.join(", ")}`,
             )),
-      ...(isInsecure
+      ...(admitsUnverifiedClients
         ? [
             trueCondition(
               insecureValidationType,
@@ -84,7 +86,7 @@ export function gatewayReport({ gateway, sets, listeners }: ServedGateway, sourc
         : []),
     ],
     listeners: gatewayListeners,
-    sets: listenerSetReports,
+    listenerSets: listenerSetReports,
     ports: [...new Map(ports).values()],
   };
 }
@@ -117,32 +119,34 @@ function acceptedCondition(
   gatewayListeners: readonly ListenerReport[],
   allListeners: readonly ListenerReport[],
 ): GatewayCondition {
-  const rejectedNames = gatewayListeners.filter((item) => !isTrue(item, "Accepted")).map(({ name }) => name);
+  const rejectedNames = gatewayListeners.filter((item) => !hasTrueCondition(item, "Accepted")).map(({ name }) => name);
   if (rejectedNames.length === 0) return trueCondition("Accepted");
-  const buildCondition = allListeners.some((item) => isTrue(item, "Accepted")) ? trueCondition : falseCondition;
+  const buildCondition = allListeners.some((item) => hasTrueCondition(item, "Accepted"))
+    ? trueCondition
+    : falseCondition;
   return buildCondition("Accepted", "ListenersNotValid", `not accepted: ${rejectedNames.join(", ")}`);
 }
 
 function listenerSetReport(
-  set: Observed<ListenerSet>,
+  listenerSet: Observed<ListenerSet>,
   listeners: readonly ListenerReport[],
-): GatewayReport["sets"][number] {
+): GatewayReport["listenerSets"][number] {
   const rejectedReport = (reason: string, message: string) => ({
-    set,
+    listenerSet,
     listeners,
     conditions: [falseCondition("Accepted", reason, message), falseCondition("Programmed", reason, message)],
   });
   if (listeners.length === 0)
     return rejectedReport("NotAllowed", "the Gateway's allowedListeners does not admit this namespace");
-  const isServed = listeners.some((item) => isTrue(item, "Programmed"));
+  const isServed = listeners.some((item) => hasTrueCondition(item, "Programmed"));
   if (!isServed && !listeners.some(isPending)) return rejectedReport("ListenersNotValid", "no listener can be served");
   const programmed = isServed
     ? trueCondition("Programmed")
     : falseCondition("Programmed", "Pending", "no listener has its port yet");
-  return { set, listeners, conditions: [acceptedCondition(listeners, listeners), programmed] };
+  return { listenerSet, listeners, conditions: [acceptedCondition(listeners, listeners), programmed] };
 }
 
-function listenerReport(listener: LiveListener, sources: ReportSources): ListenerReport {
+function listenerReport(listener: ResolvedListener, sources: ReportSources): ListenerReport {
   const problem = listener.isProgrammed ? sources.portProblem(listener) : undefined;
   return {
     name: listener.spec.name,
@@ -159,6 +163,6 @@ function withPortProblem(condition: GatewayCondition, { state, message }: PortPr
     return falseCondition("Accepted", "PortUnavailable", message);
   if (condition.type !== "Programmed") return condition;
   return state === "partial"
-    ? withRemark(condition, message)
+    ? withAppendedMessage(condition, message)
     : falseCondition("Programmed", state === "pending" ? "Pending" : "Invalid", message);
 }

@@ -142,8 +142,8 @@ function httpMatch({ path = {}, method, headers, queryParams }: DeepReadonly<Htt
   return {
     path: pathMatch(path.type, path.value || "/"),
     ...(method === undefined ? {} : { method }),
-    ...(headers?.length ? { headers: valueMatches(headers, true) } : {}),
-    ...(queryParams?.length ? { query: valueMatches(queryParams, false) } : {}),
+    ...(headers?.length ? { headers: valueMatches(headers, /* lowercaseNames */ true) } : {}),
+    ...(queryParams?.length ? { query: valueMatches(queryParams, /* lowercaseNames */ false) } : {}),
   };
 }
 
@@ -165,14 +165,14 @@ function grpcMatch({ method: methodMatch = {}, headers }: DeepReadonly<GrpcRoute
       ? { type: "regex", value: `/[^/]+/${method}$` }
       : { type: "exact", value: `/${service}/${method}` };
   };
-  return { path: path(), ...(headers?.length ? { headers: valueMatches(headers, true) } : {}) };
+  return { path: path(), ...(headers?.length ? { headers: valueMatches(headers, /* lowercaseNames */ true) } : {}) };
 }
 
 /** Converts header or query matches. If several have the same name, only the first applies. */
-function valueMatches(matches: readonly DeepReadonly<ValueMatch>[], inLowerCase: boolean): HttpValueMatch[] {
+function valueMatches(matches: readonly DeepReadonly<ValueMatch>[], lowercaseNames: boolean): HttpValueMatch[] {
   const matchesByName = new Map<string, HttpValueMatch>();
   for (const { name: declaredName, type, value } of matches) {
-    const name = inLowerCase ? declaredName.toLowerCase() : declaredName;
+    const name = lowercaseNames ? declaredName.toLowerCase() : declaredName;
     if (!matchesByName.has(name))
       matchesByName.set(name, { name, type: type === "RegularExpression" ? "regex" : "exact", value });
   }

@@ -32,7 +32,7 @@ const gatewayOf = (namespace: string, listeners: Listeners, overrides: Partial<G
     metadata: { namespace, name: "edge" },
     spec: { gatewayClassName: "wherry", listeners: listenersOf(listeners), ...overrides },
   });
-const setOf = (namespace: string, listeners: Listeners) =>
+const listenerSetOf = (namespace: string, listeners: Listeners) =>
   stored<ListenerSet>({
     metadata: { namespace, name: "set" },
     spec: { parentRef: { namespace: "shop", name: "edge" }, listeners: listenersOf(listeners) },
@@ -85,7 +85,7 @@ const tlsTable = ({ listeners }: GatewayRoutes) =>
     (listeners[0]?.tlsRoutes ?? []).map(({ name, mode, backends }) => [name, backends[0]?.key ?? mode]),
   );
 
-test("the oldest TCPRoute gets a listener's traffic, and a UDPRoute needs a UDP port of its Service", () => {
+test("the oldest TCPRoute gets a listener's traffic, and a UDPRoute fails if its Service has no UDP port", () => {
   const result = translate({
     gateways: [gatewayOf("shop", [{ port: 53, protocol: "TCP" }, { port: 53, protocol: "UDP" }, { port: 53 }])],
     tcpRoutes: [routeOf("shop", "older"), routeOf("shop", "newer")].reverse(),
@@ -153,17 +153,17 @@ test("a ListenerSet must be allowed by the Gateway, and cannot take a port or ho
   const result = translate({
     gateways: [bankGateway, gatewayOf("shop", [{ hostname: "shop.test" }], { allowedListeners })],
     listenerSets: [
-      setOf("team", [
+      listenerSetOf("team", [
         { hostname: "team.test" },
         { hostname: "shop.test", port: 8080 },
         { hostname: "bank.test" },
         { protocol: "TCP" },
       ]),
-      setOf("stranger", [{ hostname: "stranger.test" }]),
+      listenerSetOf("stranger", [{ hostname: "stranger.test" }]),
     ],
     httpRoutes: ["team", "stranger"].map((name) => routeOf(name, name, [], { kind: "ListenerSet", name: "set" })),
   });
-  const [team, stranger] = result.gateways[1]?.sets ?? [];
+  const [team, stranger] = result.gateways[1]?.listenerSets ?? [];
   expect(team?.listeners.map((item) => failures(item).split(",")[0])).toEqual([
     "",
     "HostnameConflict",
@@ -245,7 +245,7 @@ test("a ListenerSet's wildcard does not hide the routes of another namespace's h
       routeOf("shop", "shop", ["shop.a.test"]),
       routeOf("team", "team", [], { kind: "ListenerSet", name: "set" }),
     ],
-    listenerSets: [setOf("team", [{ hostname: "*.test" }])],
+    listenerSets: [listenerSetOf("team", [{ hostname: "*.test" }])],
   });
   const responses = ["shop.a.test", "b.test"].map((host) => responseFor(result.listeners[0]?.hosts ?? [], host, "/"));
   expect(responses).toEqual(["shop", "team"]);
@@ -273,26 +273,29 @@ test("statuses list the nodes that run a release too old for a feature", () => {
   ]);
 });
 
-test.each([true, false])("a Gateway does not get another Gateway's node port (pool: %p)", (hasAddressPool) => {
-  // Gateway "team" listens on port 31000. A Service that is named after Gateway "shop" has 31000 as its node port.
-  // - With an address pool, that Service belongs to "shop", so "shop" gets the port. "team" has no Service yet.
-  // - Without a pool, that Service is a user's and merely has the same name, so "team" gets the port.
-  const [shop, team] = [gatewayOf("shop", [{}]), gatewayOf("team", [{ port: 31000 }, { port: 8088 }])];
-  const service = stored<Service>({ metadata: { name: "any" }, spec: { ports: [{ port: 80, nodePort: 31000 }] } });
-  const cluster = clusterOf([]);
-  const result = translate({
-    hasAddressPool,
-    gateways: [shop, team],
-    httpRoutes: hasAddressPool
-      ? [routeOf("team", "team"), routeOf("shop", "shop")]
-      : [routeOf("shop", "shop"), routeOf("team", "team")],
-    service: (namespace, name) => (name === gatewayServiceName(shop) ? service : cluster.service(namespace, name)),
-  });
-  const responses = result.listeners.map(({ port, hosts }) => `${port} ${responseFor(hosts, "x", "/")}`);
-  expect(responses).toEqual(hasAddressPool ? ["31000 shop"] : ["31000 team", "8088 team"]);
-});
+test.each([true, false])(
+  "a node port that two Gateways could use serves only one of them (address pool: %p)",
+  (hasAddressPool) => {
+    // Gateway "team" listens on port 31000. A Service that is named after Gateway "shop" has 31000 as its node port.
+    // - With an address pool, that Service belongs to "shop", so "shop" gets the port. "team" has no Service yet.
+    // - Without a pool, that Service is a user's and merely has the same name, so "team" gets the port.
+    const [shop, team] = [gatewayOf("shop", [{}]), gatewayOf("team", [{ port: 31000 }, { port: 8088 }])];
+    const service = stored<Service>({ metadata: { name: "any" }, spec: { ports: [{ port: 80, nodePort: 31000 }] } });
+    const cluster = clusterOf([]);
+    const result = translate({
+      hasAddressPool,
+      gateways: [shop, team],
+      httpRoutes: hasAddressPool
+        ? [routeOf("team", "team"), routeOf("shop", "shop")]
+        : [routeOf("shop", "shop"), routeOf("team", "team")],
+      service: (namespace, name) => (name === gatewayServiceName(shop) ? service : cluster.service(namespace, name)),
+    });
+    const responses = result.listeners.map(({ port, hosts }) => `${port} ${responseFor(hosts, "x", "/")}`);
+    expect(responses).toEqual(hasAddressPool ? ["31000 shop"] : ["31000 team", "8088 team"]);
+  },
+);
 
-test("routes without hostnames claim no paths if there is an address pool", () => {
+test("a route without hostnames reserves its path for its namespace only if there is no load balancer address pool", () => {
   const claimsOf = (hasAddressPool: boolean) =>
     gatewayClaims({
       hasAddressPool,

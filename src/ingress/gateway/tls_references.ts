@@ -4,7 +4,7 @@ import type { ConfigMap } from "../../kinds/core/config_map.ts";
 import { gatewayGroup, type ObjectRef } from "../../kinds/gateway/gateway_kind.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import { certificateIn, type ServedCertificate } from "../certificates.ts";
+import { parseTlsSecret, type ServedCertificate } from "../certificates.ts";
 import { pemBlocks } from "../pem.ts";
 import { falseCondition, type GatewayCondition, type GatewayObjects } from "./gateway_objects.ts";
 import { isGranted } from "./grants.ts";
@@ -31,24 +31,26 @@ function missingGrant(from: Referrer, kind: string, ref: Ref, objects: GatewayOb
 export function resolveCertificate(
   from: Referrer,
   ref: Ref,
-  reason: string,
+  invalidReason: string,
   objects: GatewayObjects,
 ): ServedCertificate | GatewayCondition {
   const { group = "", kind = "Secret", name, namespace = from.namespace } = ref;
   if (group !== "" || kind !== "Secret")
-    return falseCondition("ResolvedRefs", reason, `${kind} "${name}" is not a Secret`);
+    return falseCondition("ResolvedRefs", invalidReason, `${kind} "${name}" is not a Secret`);
   const grantProblem = missingGrant(from, kind, ref, objects);
   if (grantProblem !== undefined) return grantProblem;
   const secret = objects.secret(namespace, name, "certificate");
-  const found = secret === undefined ? { problem: "does not exist" } : certificateIn(secret);
-  return "problem" in found ? falseCondition("ResolvedRefs", reason, `Secret "${name}" ${found.problem}`) : found;
+  const found = secret === undefined ? { problem: "does not exist" } : parseTlsSecret(secret);
+  return "problem" in found
+    ? falseCondition("ResolvedRefs", invalidReason, `Secret "${name}" ${found.problem}`)
+    : found;
 }
 
 /**
  * Resolves references to CA ConfigMaps. `ca` is the concatenated PEM of the valid references, or "" if there are none.
  * `problem` describes the first invalid reference.
  */
-export function resolveCas(
+export function resolveCaBundle(
   from: Referrer,
   refs: readonly Ref[],
   invalidKindReason: string,
@@ -67,7 +69,7 @@ export function resolveCas(
     const configMap = objects.configMap?.(namespace, name);
     const problem = configMap === undefined ? "does not exist" : "has no valid PEM certificates in the key ca.crt";
     return (
-      (configMap && caIn(configMap)) ||
+      (configMap && parseCaBundle(configMap)) ||
       falseCondition("ResolvedRefs", "InvalidCACertificateRef", `ConfigMap "${name}" ${problem}`)
     );
   });
@@ -80,7 +82,7 @@ export function resolveCas(
 /** Caches the parsed CA for each version of a ConfigMap, because routes are recomputed whenever an endpoint changes. */
 const caCache = new WeakMap<Observed<ConfigMap>, string>();
 
-function caIn(configMap: Observed<ConfigMap>): string {
+function parseCaBundle(configMap: Observed<ConfigMap>): string {
   let ca = caCache.get(configMap);
   if (ca !== undefined) return ca;
   try {

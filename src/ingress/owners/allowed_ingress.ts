@@ -2,7 +2,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
 import { isChallengePath, tlsOf } from "../managed_tls.ts";
 import type { HostOwners } from "./host_owners.ts";
-import { pathClaim, staysInSegment } from "./hostless_paths.ts";
+import { hasLiteralFirstSegment, pathClaim } from "./hostless_paths.ts";
 
 export interface AllowedIngress {
   /** The Ingress without the rules for rejected hosts. Undefined if no rule is left. */
@@ -23,21 +23,21 @@ export interface AllowedIngress {
 export function allowedIngress(ingress: Observed<Ingress>, owners: HostOwners): AllowedIngress {
   const { namespace = "" } = ingress.metadata;
   const { rules = [] } = ingress.spec;
-  const rejectedAmong = (hosts: readonly string[]) =>
+  const disallowedHosts = (hosts: readonly string[]) =>
     new Set(hosts.map((host) => host.toLowerCase()).filter((host) => !owners.allows(namespace, host)));
-  const rejectedInRules = rejectedAmong(rules.map(({ host = "" }) => host));
-  const rejectedInTls = rejectedAmong(
+  const rejectedInRules = disallowedHosts(rules.map(({ host = "" }) => host));
+  const rejectedInTls = disallowedHosts(
     tlsOf(ingress).flatMap(({ hosts = [], secretName }) => (secretName ? hosts : [])),
   );
   const hasRegexes = Object.keys(ingress.metadata.annotations ?? {}).some((key) =>
     /\/(use-regex|rewrite-target)$/.test(key),
   );
   const isAllowedPath = ({ path = "" }: { readonly path?: string | undefined }) => {
-    const mayMatchOtherPaths = hasRegexes && path !== "/" && !staysInSegment(path);
+    const mayMatchOtherPaths = hasRegexes && path !== "/" && !hasLiteralFirstSegment(path);
     const mayUsePath = isChallengePath(path) || owners.allows(namespace, pathClaim(path));
     const conflictingClaim = mayUsePath
       ? mayMatchOtherPaths
-        ? owners.foreignPath(namespace)
+        ? owners.findOtherNamespacePath(namespace)
         : undefined
       : pathClaim(path);
     if (conflictingClaim !== undefined) rejectedInRules.add(conflictingClaim);

@@ -18,7 +18,7 @@ import { createServingCheck } from "../ingress_classes.ts";
 import { isChallengePath, tlsOf } from "../managed_tls.ts";
 import { defaultBackendClaim, type HostClaim } from "./host_owners.ts";
 import { pathClaim } from "./hostless_paths.ts";
-import { oversizedIngresses } from "./namespace_limits.ts";
+import { ingressesOverRouteLimit } from "./namespace_limits.ts";
 
 interface Claimant {
   readonly namespace?: string | undefined;
@@ -37,10 +37,10 @@ export function ingressClaims(objects: {
   readonly ingresses: readonly Observed<Ingress>[];
   readonly classes: readonly Observed<IngressClass>[];
 }): HostClaim[] {
-  const servingOf = createServingCheck(objects.classes);
-  const served = objects.ingresses.filter((ingress) => servingOf(ingress) !== undefined);
-  const oversized = oversizedIngresses(served);
-  return served.flatMap((ingress) => (oversized.has(ingress) ? [] : claimsOfIngress(ingress)));
+  const servingReasonOf = createServingCheck(objects.classes);
+  const served = objects.ingresses.filter((ingress) => servingReasonOf(ingress) !== undefined);
+  const overLimit = ingressesOverRouteLimit(served);
+  return served.flatMap((ingress) => (overLimit.has(ingress) ? [] : claimsOfIngress(ingress)));
 }
 
 function claimsOfIngress(ingress: Observed<Ingress>): HostClaim[] {
@@ -77,8 +77,8 @@ export function gatewayClaims(objects: Omit<GatewayObjects, "service" | "slices"
   const objectsWithoutBackends = { ...objects, service: () => undefined, slices: () => [], secret: () => undefined };
   const { listeners } = servedGateways(objectsWithoutBackends);
   const claims: HostClaim[] = [];
-  for (const { parent, hostname, id, isAccepted, nodePort } of [...listeners.values()].flat())
-    if (isAccepted && nodePort !== undefined)
+  for (const { parent, hostname, id, isAccepted, proxyPort } of [...listeners.values()].flat())
+    if (isAccepted && proxyPort !== undefined)
       claims.push({ ...claimFactoryFor(parent.metadata)(hostname, "route"), isMultiLabel: true, listener: id });
   for (const attachedRoute of attachRoutes(objectsWithoutBackends, listeners)) {
     const { kind: routeKind, route, parents } = attachedRoute;

@@ -11,7 +11,7 @@ import {
 } from "../../additions/wherry_api/networking/host_record.ts";
 import type { Namespace } from "../../kinds/core/namespace.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { describePathClaim, isPathClaim, isPathClaimOn, rootPathClaim } from "./hostless_paths.ts";
+import { describePathClaim, isPathClaim, isPathClaimOnPort, rootPathClaim } from "./hostless_paths.ts";
 
 /** An object's use of a hostname. */
 export interface HostClaim {
@@ -91,7 +91,7 @@ export class HostOwners {
     for (const { namespace, host, listener } of owningClaims)
       if (!this.#byHost.has(host) && (!hasMarker || this.allows(namespace, host, listener)))
         this.#setOwner(host, namespace);
-    if (!hasMarker) this.#keepSharing(sortedClaims);
+    if (!hasMarker) this.#preserveLegacySharing(sortedClaims);
   }
 
   /** The hosts that have an owner. */
@@ -111,16 +111,16 @@ export class HostOwners {
   }
 
   hostsUnder(wildcard: string): string[] {
-    return this.hosts().filter((host) => host !== wildcard && wildcardsOver(host)[0] === wildcard);
+    return this.hosts().filter((host) => host !== wildcard && wildcardsCovering(host)[0] === wildcard);
   }
 
   /**
    * Finds a host-less path on `port` that `namespace` may not serve, and returns the path's pseudo-hostname. Callers
    * use this to reject a host-less regular expression, which could match that path.
    */
-  foreignPath(namespace: string, port = 80, listener?: string): string | undefined {
+  findOtherNamespacePath(namespace: string, port = 80, listener?: string): string | undefined {
     return [...this.#byHost.keys()].find(
-      (name) => isPathClaimOn(name, port) && !this.allowsFallbackRoutes(namespace, name, listener),
+      (name) => isPathClaimOnPort(name, port) && !this.allowsFallbackRoutes(namespace, name, listener),
     );
   }
 
@@ -153,13 +153,13 @@ export class HostOwners {
   }
 
   /** True if a host-wide annotation from `settingNamespace` applies to the routes of `routeNamespace` on `host`. */
-  hostSettingsApply(from: string, to: string, host: string): boolean {
-    return from === to || this.ownerOf(host) === from;
+  hostSettingsApply(settingNamespace: string, routeNamespace: string, host: string): boolean {
+    return settingNamespace === routeNamespace || this.ownerOf(host) === settingNamespace;
   }
 
   /** A user-facing message that explains why `allows` is false, and what to do. */
   rejectionMessage(namespace: string, host: string): string {
-    const wildcard = this.#byHost.has(host) ? undefined : this.#wildcardOver(host);
+    const wildcard = this.#byHost.has(host) ? undefined : this.#owningWildcard(host);
     const describe = (name: string) => (isPathClaim(name) ? describePathClaim(name) : name);
     const reservingClaim = wildcard ?? (this.#byHost.has(host) ? host : defaultBackendClaim);
     const reasonClause =
@@ -229,7 +229,7 @@ export class HostOwners {
    * Lets every namespace keep the hosts that it used before the upgrade to a release with host ownership. Used only
    * until the first records are written.
    */
-  #keepSharing(claims: readonly HostClaim[]): void {
+  #preserveLegacySharing(claims: readonly HostClaim[]): void {
     const grant = (host: string | undefined, namespace: string, role: HostRole) => {
       const ownership = host === undefined || host === defaultBackendClaim ? undefined : this.#byHost.get(host);
       if (ownership === undefined || ownership.sharedWith !== undefined || ownership.owner === namespace) return;
@@ -239,14 +239,14 @@ export class HostOwners {
     for (const claim of claims) {
       const { namespace, host, isMultiLabel } = claim;
       grant(host, namespace, "kept");
-      grant(this.#wildcardOver(host), namespace, "kept");
+      grant(this.#owningWildcard(host), namespace, "kept");
       if (host === "" || host.startsWith("*.")) wildcardClaims.set(`${namespace} ${host} ${isMultiLabel}`, claim);
     }
     for (const { namespace, host: pattern, isMultiLabel = false } of wildcardClaims.values())
       for (const host of this.#byHost.keys())
         if (
           pattern === "" ||
-          wildcardsOver(host)
+          wildcardsCovering(host)
             .slice(0, isMultiLabel ? undefined : 1)
             .includes(pattern)
         )
@@ -256,7 +256,7 @@ export class HostOwners {
   #ownership(host: string): Ownership | undefined {
     // A host-less rule for "/" would take all requests away from the default backend, so the owner of the default
     // backend also owns that path.
-    const broaderClaim = () => (host === rootPathClaim ? defaultBackendClaim : this.#wildcardOver(host));
+    const broaderClaim = () => (host === rootPathClaim ? defaultBackendClaim : this.#owningWildcard(host));
     return this.#byHost.get(host) ?? this.#byHost.get(broaderClaim() ?? "");
   }
 
@@ -264,8 +264,8 @@ export class HostOwners {
    * Returns the closest owned wildcard that reserves `host`. A wildcard for a top-level domain, such as "*.com",
    * reserves nothing.
    */
-  #wildcardOver(host: string): string | undefined {
-    return wildcardsOver(host).find((wildcard, at) => {
+  #owningWildcard(host: string): string | undefined {
+    return wildcardsCovering(host).find((wildcard, at) => {
       const ownership = wildcard === host || !wildcard.includes(".", 2) ? undefined : this.#byHost.get(wildcard);
       return ownership !== undefined && (at === 0 || ownership.isMultiLabel);
     });
@@ -273,7 +273,7 @@ export class HostOwners {
 }
 
 /** Lists the wildcards that cover a host, closest first. For "a.example.com", these are "*.example.com" and "*.com". */
-function wildcardsOver(host: string): string[] {
+function wildcardsCovering(host: string): string[] {
   return [...host.matchAll(/\./g)].map(({ index }) => `*${host.slice(index)}`);
 }
 

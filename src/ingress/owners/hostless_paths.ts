@@ -11,7 +11,8 @@ export const isPathClaim = (name: string): boolean => name.endsWith(suffix);
 
 const suffixOf = (port: number) => (port === 80 || port === 443 ? suffix : `.${port}${suffix}`);
 
-export const isPathClaimOn = (name: string, port: number): boolean => name.slice(name.indexOf(".")) === suffixOf(port);
+export const isPathClaimOnPort = (name: string, port: number): boolean =>
+  name.slice(name.indexOf(".")) === suffixOf(port);
 
 export function pathClaim(path: string, port = 80): string {
   const segment = /^\/*([\w.~%-]*)/.exec(path.toLowerCase())?.[1]?.replace(/\.+$/, "");
@@ -28,4 +29,5 @@ export function describePathClaim(name: string): string {
  * True if a regular expression starts with a literal path segment, and cannot match anything outside it. Examples:
  * "/app/.*" and "/app(/|$)(.*)".
  */
-export const staysInSegment = (regex: string): boolean => /^\/[\w-]+((\/|\(\/\|\$\))([^|?*{][^|]*)?)?$/.test(regex);
+export const hasLiteralFirstSegment = (regex: string): boolean =>
+  /^\/[\w-]+((\/|\(\/\|\$\))([^|?*{][^|]*)?)?$/.test(regex);

@@ -18,7 +18,7 @@ const bytesPerRoute = 2048;
 export const maxStateBytes = 16 * 1024 * 1024;
 
 /** Identifies an object as "kind/namespace/name" in lower case. Its route keys start with this text. */
-export const sourceOf = (kind: string, { metadata }: Observed<KubeObject>): string =>
+export const sourceKeyOf = (kind: string, { metadata }: Observed<KubeObject>): string =>
   `${kind.toLowerCase()}/${metadata.namespace}/${metadata.name}`;
 
 /**
@@ -26,16 +26,16 @@ export const sourceOf = (kind: string, { metadata }: Observed<KubeObject>): stri
  * `maxStateBytes`.
  */
 export function tooLargeMessage(source: string, namespace: string): string {
-  const [kind, ownNamespace] = source.split("/");
+  const [kind, sourceNamespace] = source.split("/");
   const subject = kind === "gateway" || kind === "listenerset" ? "its certificates are not served" : "not served";
   return (
-    `${subject}${namespace === ownNamespace ? "" : ` on the hosts of namespace "${namespace}"`}: the cluster's routes ` +
+    `${subject}${namespace === sourceNamespace ? "" : ` on the hosts of namespace "${namespace}"`}: the cluster's routes ` +
     `and certificates exceed the limit of ${maxStateBytes >> 20} MiB, and namespace "${namespace}" uses more than its ` +
     "share. In that namespace, remove routes, or shrink the Secrets, ConfigMaps and annotations that they use"
   );
 }
 
-export const limitMessage =
+export const routeLimitMessage =
   `a namespace can have ${maxRoutes} routes, and this one has more. A rule without a host counts once for each ` +
   "host of the namespace. Remove rules, or move some hosts to another namespace";
 
@@ -43,7 +43,7 @@ export const limitMessage =
  * Counts a namespace's routes. A route without a host, or with a wildcard, counts once per host, because it is copied
  * into each host's table.
  */
-export class RouteCount {
+export class RouteCounter {
   readonly #hosts = new Set<string>();
   #exactHostRoutes = 0;
   #wildcardRoutes = 0;
@@ -67,13 +67,13 @@ export class RouteCount {
  * Returns the Ingresses that are not served because of the limit. Smaller Ingresses are served first, with ties going
  * to the older Ingress.
  */
-export function oversizedIngresses(served: readonly Observed<Ingress>[]): ReadonlySet<Observed<Ingress>> {
-  const oversized = new Set<Observed<Ingress>>();
+export function ingressesOverRouteLimit(served: readonly Observed<Ingress>[]): ReadonlySet<Observed<Ingress>> {
+  const overLimit = new Set<Observed<Ingress>>();
   for (const ingresses of Map.groupBy(served, ({ metadata }) => metadata.namespace).values()) {
-    const count = new RouteCount();
-    const sizes = ingresses.map(sizeOf).sort((a, b) => a.total - b.total || (a.ageSortKey < b.ageSortKey ? -1 : 1));
-    const dropped = sizes.filter(({ rules }) => !count.tryAdd(rules));
-    for (const { ingress } of dropped) oversized.add(ingress);
+    const count = new RouteCounter();
+    const costs = ingresses.map(costOf).sort((a, b) => a.total - b.total || (a.ageSortKey < b.ageSortKey ? -1 : 1));
+    const dropped = costs.filter(({ rules }) => !count.tryAdd(rules));
+    for (const { ingress } of dropped) overLimit.add(ingress);
     // If a dropped Ingress had access control, also drop the others that match its hosts. Otherwise, requests for the
     // protected paths could fall through to an unprotected route.
     const protectedHosts = new Set(
@@ -81,12 +81,12 @@ export function oversizedIngresses(served: readonly Observed<Ingress>[]): Readon
     );
     if (protectedHosts.size === 0) continue;
     const overlaps = (host: string) => host === "" || host.startsWith("*.") || protectedHosts.has(host);
-    for (const { ingress, rules } of sizes) if (rules.some(({ host }) => overlaps(host))) oversized.add(ingress);
+    for (const { ingress, rules } of costs) if (rules.some(({ host }) => overlaps(host))) overLimit.add(ingress);
   }
-  return oversized;
+  return overLimit;
 }
 
-interface Size {
+interface IngressCost {
   readonly ingress: Observed<Ingress>;
   readonly rules: readonly { readonly host: string; readonly routes: number }[];
   readonly total: number;
@@ -96,10 +96,10 @@ interface Size {
   readonly hasAccessControl: boolean;
 }
 
-const sizeCache = new WeakMap<Observed<Ingress>, Size>();
+const costCache = new WeakMap<Observed<Ingress>, IngressCost>();
 
-function sizeOf(ingress: Observed<Ingress>): Size {
-  const cached = sizeCache.get(ingress);
+function costOf(ingress: Observed<Ingress>): IngressCost {
+  const cached = costCache.get(ingress);
   if (cached !== undefined) return cached;
   const { metadata, spec } = ingress;
   const settings = Object.entries(metadata.annotations ?? {}).filter(([key]) => classify(key) !== undefined);
@@ -112,13 +112,13 @@ function sizeOf(ingress: Observed<Ingress>): Size {
   if (spec.defaultBackend !== undefined) rules.push({ host: "", routes: weight() });
   // TLS entries count as four routes each, because every node watches each Secret.
   if (spec.tls?.length) rules.push({ host: `(tls of ${metadata.name})`, routes: spec.tls.length * 4 });
-  const size = {
+  const cost = {
     ingress,
     rules,
     total: rules.reduce((sum, { routes }) => sum + routes, 0),
     ageSortKey: `${metadata.creationTimestamp} ${metadata.name}`,
     hasAccessControl: settings.some(([key]) => classify(key)?.restrictsAccess),
   };
-  sizeCache.set(ingress, size);
-  return size;
+  costCache.set(ingress, cost);
+  return cost;
 }

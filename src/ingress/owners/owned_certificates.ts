@@ -14,12 +14,12 @@ export interface OfferedCertificate extends HttpCertificate {
  * Chooses a certificate for each host. A certificate from the namespace that owns the host is preferred. Otherwise, the
  * first certificate from a namespace that may serve the host is used. In the result, exact names come before wildcards.
  */
-export function ownedCertificates(offers: readonly OfferedCertificate[], owners: HostOwners): HttpCertificate[] {
-  return chosenCertificates(offers, owners).map(({ served }) => served);
+export function chooseCertificates(offers: readonly OfferedCertificate[], owners: HostOwners): HttpCertificate[] {
+  return chooseCertificatesWithOffers(offers, owners).map(({ served }) => served);
 }
 
 /** Like `chooseCertificates`, but also returns the offer that each certificate comes from. */
-export function chosenCertificates(
+export function chooseCertificatesWithOffers(
   offers: readonly OfferedCertificate[],
   owners: HostOwners,
 ): { readonly served: HttpCertificate; readonly offer: OfferedCertificate }[] {
@@ -52,5 +52,5 @@ export function chosenCertificates(
       offer,
     }));
   };
-  return [...certificatesFor(false), ...certificatesFor(true)];
+  return [...certificatesFor(/* isWildcard */ false), ...certificatesFor(/* isWildcard */ true)];
 }

@@ -7,7 +7,7 @@ import type { KubeObject, Observed } from "../../kinds/kind.ts";
 import { falseCondition } from "../gateway/gateway_objects.ts";
 import type { GatewayRoutes } from "../gateway/gateway_routes.ts";
 import type { IngressFinding, IngressRoutes } from "../ingress_routes.ts";
-import { sourceOf, tooLargeMessage } from "./namespace_limits.ts";
+import { sourceKeyOf, tooLargeMessage } from "./namespace_limits.ts";
 
 export interface ReportedRoutes {
   readonly ingresses: IngressRoutes;
@@ -17,10 +17,10 @@ export interface ReportedRoutes {
 }
 
 /** Lists the Gateways, ListenerSets and routes, each with its source key: "kind/namespace/name" in lower case. */
-export function gatewaySources({ routes, parents }: GatewayRoutes): [string, Observed<KubeObject>][] {
+export function gatewayObjectsBySource({ routes, parents }: GatewayRoutes): [string, Observed<KubeObject>][] {
   return [
-    ...parents.map(({ kind, parent }): [string, Observed<KubeObject>] => [sourceOf(kind, parent), parent]),
-    ...routes.map(({ kind, route }): [string, Observed<KubeObject>] => [sourceOf(kind, route), route]),
+    ...parents.map(({ kind, parent }): [string, Observed<KubeObject>] => [sourceKeyOf(kind, parent), parent]),
+    ...routes.map(({ kind, route }): [string, Observed<KubeObject>] => [sourceKeyOf(kind, route), route]),
   ];
 }
 
@@ -31,22 +31,22 @@ export function gatewaySources({ routes, parents }: GatewayRoutes): [string, Obs
 export function withShedReports(
   ingresses: IngressRoutes,
   gateways: GatewayRoutes,
-  shed: ReadonlyMap<string, string>,
+  namespaceByShedSource: ReadonlyMap<string, string>,
 ): ReportedRoutes {
-  if (shed.size === 0) return { ingresses, gateways, warnings: [] };
+  if (namespaceByShedSource.size === 0) return { ingresses, gateways, warnings: [] };
   const messageFor = (source: string) => {
-    const namespace = shed.get(source);
+    const namespace = namespaceByShedSource.get(source);
     return namespace === undefined ? undefined : tooLargeMessage(source, namespace);
   };
   const findings = ingresses.served.flatMap((ingress): IngressFinding[] => {
-    const message = messageFor(sourceOf("Ingress", ingress));
+    const message = messageFor(sourceKeyOf("Ingress", ingress));
     return message === undefined ? [] : [{ ingress, type: "Warning", reason: tooLargeReason, message }];
   });
   const routes = gateways.routes.map((report) => {
-    const source = sourceOf(report.kind, report.route);
+    const source = sourceKeyOf(report.kind, report.route);
     const message = messageFor(source);
     // The route stays accepted if it was shed only from another namespace's hosts.
-    if (message === undefined || shed.get(source) !== report.route.metadata.namespace) return report;
+    if (message === undefined || namespaceByShedSource.get(source) !== report.route.metadata.namespace) return report;
     const rejection = falseCondition("Accepted", tooLargeReason, message);
     const parents = report.parents.map(({ parentRef, conditions }) => ({
       parentRef,
@@ -57,7 +57,7 @@ export function withShedReports(
   return {
     ingresses: { ...ingresses, findings: [...ingresses.findings, ...findings] },
     gateways: { ...gateways, routes },
-    warnings: gatewaySources(gateways).flatMap(([source, object]) => {
+    warnings: gatewayObjectsBySource(gateways).flatMap(([source, object]) => {
       const message = messageFor(source);
       return message === undefined ? [] : [{ object, message }];
     }),

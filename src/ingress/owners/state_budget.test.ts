@@ -13,18 +13,18 @@ import {
   certificateSecret,
   clusterOf,
   gatewayDefaults,
-  type IngressSpecs,
   ingressOf,
   nginxAnnotations,
   responseFor,
   stored,
+  type TestIngressOptions,
 } from "../objects.test_support.ts";
 import { withSharedCas } from "../shared_cas.ts";
 import { gatewayClaims, ingressClaims } from "./host_claims.ts";
 import { HostOwners } from "./host_owners.ts";
 import { maxStateBytes } from "./namespace_limits.ts";
 import { withShedReports } from "./shed_reports.ts";
-import { withinBudget } from "./state_budget.ts";
+import { applySizeLimit } from "./state_budget.ts";
 import { StateSizes } from "./state_sizes.ts";
 
 interface Objects {
@@ -35,13 +35,13 @@ interface Objects {
 }
 
 /** The size limit for the proxy's state. Objects that do not fit are "shed": they are not served. */
-const limit = 200_000;
+const limitBytes = 200_000;
 const range = (count: number) => Array.from({ length: count }, (_, index) => index);
 const inNamespace = <T extends Observed<KubeObject>>(namespace: string, object: T): T => ({
   ...object,
   metadata: { ...object.metadata, namespace },
 });
-const sentBytes = (state: HttpState) => Buffer.byteLength(JSON.stringify(withSharedCas(state)));
+const serializedSize = (state: HttpState) => Buffer.byteLength(JSON.stringify(withSharedCas(state)));
 const base64 = (text: string) => Buffer.from(text).toString("base64");
 
 const keyPair = certificateSecret("pair", "*.example.com").data ?? {};
@@ -55,7 +55,7 @@ function secretOf(index: number, bytes: number): Observed<Secret> {
   return stored<Secret>({ metadata: { name: `s${index}` }, data: { ...keyPair, "tls.crt": chain, "ca.crt": chain } });
 }
 const hostOf = (index: number) => `h${index}.example.com`;
-const ingressesOf = (count: number, specs: (index: number) => IngressSpecs) =>
+const ingressesOf = (count: number, specs: (index: number) => TestIngressOptions) =>
   range(count).map((index) => ingressOf(`i${index}`, { paths: [{ host: hostOf(index), to: "web" }], ...specs(index) }));
 const withTls = (index: number) => ({ tls: [{ hosts: [hostOf(index)], secretName: `s${index}` }] });
 const largeSecrets = range(18).map((index) => secretOf(index, 20_000));
@@ -75,7 +75,10 @@ const basicAuth = nginxAnnotations({ "auth-type": "basic", "auth-secret": "users
  * Builds the proxy's state from the given objects, which are in namespace "shop", and from one small, newer Ingress in
  * namespace "other". `full` is the state before the size limit is applied, and `http` is the state after.
  */
-function translate({ ingresses = [], secrets = [], gateways = [], httpRoutes = [] }: Objects, bytes = limit) {
+function buildProxyState(
+  { ingresses = [], secrets = [], gateways = [], httpRoutes = [] }: Objects,
+  maxBytes = limitBytes,
+) {
   const tls = [{ hosts: ["other.example.com"], secretName: "s0" }];
   const other = inNamespace("other", ingressOf("other", { paths: [{ host: "other.example.com", to: "other" }], tls }));
   const cluster = clusterOf([...ingresses, other], { secrets: [...secrets, inNamespace("other", secretOf(0, 3000))] });
@@ -83,10 +86,10 @@ function translate({ ingresses = [], secrets = [], gateways = [], httpRoutes = [
   const owners = new HostOwners([...ingressClaims(objects), ...gatewayClaims(objects)], []);
   const translation = { ingresses: ingressRoutes(objects, 0, owners), gateways: gatewayRoutes(objects, owners) };
   const full = mergedState(translation.ingresses, translation.gateways, true);
-  const { http, shed } = withinBudget(full, translation, bytes);
+  const { http, shed } = applySizeLimit(full, translation, maxBytes);
   return { full, http, shed, translation, reports: withShedReports(translation.ingresses, translation.gateways, shed) };
 }
-const responseOf = ({ listeners }: HttpState, host: string, path = "/", port = 443) =>
+const backendOrStatus = ({ listeners }: HttpState, host: string, path = "/", port = 443) =>
   responseFor(listeners.find((listener) => listener.port === port)?.hosts ?? [], host, path);
 
 const gatewayOf = (name: string, listeners: GatewayListener[]) =>
@@ -139,12 +142,12 @@ const oversizedCases: Record<string, Objects> = {
 };
 
 test.each(Object.entries(oversizedCases))("large %s in one namespace do not affect another namespace", (_, objects) => {
-  const { full, http, shed, reports } = translate(objects);
-  expect(sentBytes(full)).toBeGreaterThan(limit);
-  expect(Math.abs(new StateSizes(full).total() / sentBytes(full) - 1)).toBeLessThan(0.01);
-  expect(sentBytes(http)).toBeLessThan(limit * 1.01);
+  const { full, http, shed, reports } = buildProxyState(objects);
+  expect(serializedSize(full)).toBeGreaterThan(limitBytes);
+  expect(Math.abs(new StateSizes(full).total() / serializedSize(full) - 1)).toBeLessThan(0.01);
+  expect(serializedSize(http)).toBeLessThan(limitBytes * 1.01);
   expect(new Set(shed.values())).toEqual(new Set(["shop"]));
-  expect(responseOf(http, "other.example.com")).toBe("other");
+  expect(backendOrStatus(http, "other.example.com")).toBe("other");
   expect(http.certificates.flatMap(({ hosts }) => hosts)).toContain("other.example.com");
   const findings = reports.ingresses.findings.filter(({ reason }) => reason === "ConfigurationTooLarge");
   expect([...findings, ...reports.warnings][0]?.message).toContain('limit of 16 MiB, and namespace "shop" uses');
@@ -152,45 +155,43 @@ test.each(Object.entries(oversizedCases))("large %s in one namespace do not affe
 
 test("serves the oldest objects, regardless of the order of the input", () => {
   const ingresses = ingressesOf(18, withTls);
-  const { http } = translate({ secrets: largeSecrets, ingresses });
-  expect([0, 17].map((index) => responseOf(http, hostOf(index)))).toEqual(["web", "503"]);
-  expect(translate({ secrets: largeSecrets, ingresses: ingresses.toReversed() }).http).toEqual(http);
+  const { http } = buildProxyState({ secrets: largeSecrets, ingresses });
+  expect([0, 17].map((index) => backendOrStatus(http, hostOf(index)))).toEqual(["web", "503"]);
+  expect(buildProxyState({ secrets: largeSecrets, ingresses: ingresses.toReversed() }).http).toEqual(http);
 });
 
-test("a broader route does not serve the paths of a shed route", () => {
-  const open = ingressOf("open", { paths: [{ host: hostOf(0), to: "web" }] });
+test("a request for a shed route gets 503 instead of falling through to a broader route", () => {
+  const publicIngress = ingressOf("open", { paths: [{ host: hostOf(0), to: "web" }] });
   const paths = range(18).map((index) => ({ host: hostOf(0), path: `/admin${index}`, to: "web" }));
-  const { http } = translate({
+  const { http } = buildProxyState({
     secrets: [passwords],
-    ingresses: [ingressOf("admin", { paths, annotations: basicAuth }), open],
+    ingresses: [ingressOf("admin", { paths, annotations: basicAuth }), publicIngress],
   });
-  expect(["/", "/admin0"].map((path) => responseOf(http, hostOf(0), path))).toEqual(["web", "503"]);
+  expect(["/", "/admin0"].map((path) => backendOrStatus(http, hostOf(0), path))).toEqual(["web", "503"]);
 });
 
 test("Ingresses and HTTPRoutes share one limit", () => {
   const ingresses = { secrets: largeSecrets, ingresses: ingressesOf(6, withTls) };
   const routes = { ...largeHttpRoutes, httpRoutes: largeHttpRoutes.httpRoutes.slice(12) };
-  expect([ingresses, routes, { ...ingresses, ...routes }].map((objects) => translate(objects).shed.size > 0)).toEqual([
-    false,
-    false,
-    true,
-  ]);
+  expect(
+    [ingresses, routes, { ...ingresses, ...routes }].map((objects) => buildProxyState(objects).shed.size > 0),
+  ).toEqual([false, false, true]);
 });
 
 test("a shed HTTPRoute is not accepted", () => {
-  const { http, reports } = translate(largeHttpRoutes);
-  expect(responseOf(http, hostOf(17), "/", 80)).toBe("503");
+  const { http, reports } = buildProxyState(largeHttpRoutes);
+  expect(backendOrStatus(http, hostOf(17), "/", 80)).toBe("503");
   const accepted = reports.gateways.routes.map(({ parents }) => parents[0]?.conditions[0]?.reason);
   expect([accepted[0], accepted[17]]).toEqual(["Accepted", "ConfigurationTooLarge"]);
 });
 
-test("limits the address ranges that NetworkPolicies add to routes", () => {
-  const { full, translation } = translate({ ingresses: ingressesOf(18, () => ({})) });
+test("the address ranges from NetworkPolicies count towards the size limit", () => {
+  const { full, translation } = buildProxyState({ ingresses: ingressesOf(18, () => ({})) });
   const ranges = range(1000).map((index) => `10.${index >> 8}.${index & 255}.0/24`);
   const restricted = applyRoutePolicies(full, (address) => (address === "pod-of-web" ? ranges : undefined));
-  const { http } = withinBudget(restricted, translation, limit);
-  expect(sentBytes(http)).toBeLessThan(limit * 1.01);
-  expect([hostOf(0), hostOf(17), "other.example.com"].map((host) => responseOf(http, host))).toEqual([
+  const { http } = applySizeLimit(restricted, translation, limitBytes);
+  expect(serializedSize(http)).toBeLessThan(limitBytes * 1.01);
+  expect([hostOf(0), hostOf(17), "other.example.com"].map((host) => backendOrStatus(http, host))).toEqual([
     "web",
     "503",
     "other",
@@ -199,8 +200,8 @@ test("limits the address ranges that NetworkPolicies add to routes", () => {
 
 test("serves 1,000 hosts with ordinary certificates in one namespace", () => {
   const secrets = range(1000).map((index) => secretOf(index, 5000));
-  const { full, http } = translate({ secrets, ingresses: ingressesOf(1000, withTls) }, maxStateBytes);
+  const { full, http } = buildProxyState({ secrets, ingresses: ingressesOf(1000, withTls) }, maxStateBytes);
   expect(http).toBe(full);
   expect(http.certificates).toHaveLength(1001);
-  expect(sentBytes(http)).toBeLessThan(maxStateBytes / 2);
+  expect(serializedSize(http)).toBeLessThan(maxStateBytes / 2);
 }, 30_000);

@@ -13,9 +13,9 @@ import { bySpecificity } from "../gateway/port_table.ts";
 import type { HttpCertificate, HttpHost, HttpListener, HttpRoute, HttpState, TlsRoute } from "../http_state.ts";
 import type { IngressRoutes } from "../ingress_routes.ts";
 import { type HostOwners, namespaceOfRoute } from "./host_owners.ts";
-import { maxStateBytes, sourceOf } from "./namespace_limits.ts";
-import { chosenCertificates } from "./owned_certificates.ts";
-import { gatewaySources } from "./shed_reports.ts";
+import { maxStateBytes, sourceKeyOf } from "./namespace_limits.ts";
+import { chooseCertificatesWithOffers } from "./owned_certificates.ts";
+import { gatewayObjectsBySource } from "./shed_reports.ts";
 import { StateSizes } from "./state_sizes.ts";
 
 /**
@@ -31,7 +31,7 @@ interface Item {
   /** The item's size if it is shed, which leaves only its closed routes. */
   closedBytes: number;
   /** The CAs and backend client certificates that the item uses. The state has one copy of each. */
-  readonly shared: Set<string>;
+  readonly sharedValues: Set<string>;
 }
 
 export interface BudgetedState {
@@ -52,11 +52,11 @@ export interface Translation {
  * routes return 503 instead of being removed, because requests could otherwise fall through to a route without access
  * control.
  */
-export function withinBudget(state: HttpState, translation: Translation, limit = maxStateBytes): BudgetedState {
+export function applySizeLimit(state: HttpState, translation: Translation, limit = maxStateBytes): BudgetedState {
   const sizes = new StateSizes(state);
   if (sizes.total() <= limit) return { http: state, shed: new Map() };
   const budget = new Budget(state, translation, sizes);
-  budget.allocate(limit);
+  budget.chooseItemsToShed(limit);
   return budget.result();
 }
 
@@ -95,7 +95,7 @@ class Budget {
    * Maps each host to an array of items, parallel to `host.routes`. The entry for an ACME challenge route is undefined.
    */
   readonly #routeItems = new Map<HttpHost, readonly (Item | undefined)[]>();
-  readonly #streamItems = new Map<TlsRoute, Item>();
+  readonly #tlsRouteItems = new Map<TlsRoute, Item>();
   readonly #certificateItems = new Map<HttpCertificate, Item>();
   /** Maps each table to the item that pays for the table's overhead (its size without routes). */
   readonly #tableItems = new Map<HttpHost | TlsRoute, Item>();
@@ -113,7 +113,7 @@ class Budget {
     // An "offer" is a certificate that an Ingress or a Gateway provides for some hosts.
     const offers = [...ingresses.certificates, ...gateways.certificates];
     const offerByHost = new Map(
-      chosenCertificates(offers, this.#owners).map(({ served, offer }) => [served.hosts[0], offer]),
+      chooseCertificatesWithOffers(offers, this.#owners).map(({ served, offer }) => [served.hosts[0], offer]),
     );
     for (const certificate of state.certificates) {
       const offer = offerByHost.get(certificate.hosts[0]);
@@ -127,11 +127,17 @@ class Budget {
 
   #charge(source: string, namespace: string, bytes: number, closedBytes: number, shared: readonly string[] = []): Item {
     const id = `${namespace} ${source}`;
-    const item = this.#items.get(id) ?? { source, namespace, bytes: 0, closedBytes: 0, shared: new Set<string>() };
+    const item = this.#items.get(id) ?? {
+      source,
+      namespace,
+      bytes: 0,
+      closedBytes: 0,
+      sharedValues: new Set<string>(),
+    };
     this.#items.set(id, item);
     item.bytes += bytes;
     item.closedBytes += closedBytes;
-    for (const value of shared) item.shared.add(value);
+    for (const value of shared) item.sharedValues.add(value);
     return item;
   }
 
@@ -175,16 +181,16 @@ class Budget {
       if (source === undefined) chargeTable(route, this.#owners.ownerOf(route.name), bytes);
       else {
         const item = this.#charge(source, namespaceOfSource(source), bytes, closedBytes, sizes.sharedValuesOf(route));
-        this.#streamItems.set(route, item);
+        this.#tlsRouteItems.set(route, item);
       }
     }
   }
 
-  allocate(limit: number): void {
+  chooseItemsToShed(limit: number): void {
     const namespaces = [...Map.groupBy(this.#items.values(), ({ namespace }) => namespace)].map(([name, items]) => ({
       name,
       items,
-      shared: new Set(items.flatMap(({ shared }) => [...shared])),
+      shared: new Set(items.flatMap(({ sharedValues }) => [...sharedValues])),
     }));
     // Namespaces that use the same CA or certificate are charged equal parts of its size.
     const namespaceCounts = new Map<string, number>();
@@ -195,31 +201,31 @@ class Budget {
     const totals = namespaces.map(({ items, shared }) => sum(items.map(({ bytes }) => bytes)) + sharedBytes(shared));
     const share = fairShare(totals, limit);
     const { ingresses, gateways } = this.#translation;
-    const objects = new Map(gatewaySources(gateways));
-    for (const ingress of ingresses.served) objects.set(sourceOf("Ingress", ingress), ingress);
+    const objects = new Map(gatewayObjectsBySource(gateways));
+    for (const ingress of ingresses.served) objects.set(sourceKeyOf("Ingress", ingress), ingress);
     // Sort a namespace's own objects first, oldest to newest. Broad routes copied from other namespaces come last.
-    const rank = ({ source, namespace }: Item) =>
+    const sortKey = ({ source, namespace }: Item) =>
       `${Number(namespaceOfSource(source) !== namespace)} ${objects.get(source)?.metadata.creationTimestamp ?? ""} ${source}`;
     for (const [index, { name, items }] of namespaces.entries()) {
       if ((totals[index] ?? 0) <= share) continue;
       let freeBytes = share - sum(items.map(({ closedBytes }) => closedBytes));
       if (freeBytes < 0) this.#removedNamespaces.add(name);
       const chargedSharedValues = new Set<string>();
-      for (const item of items.toSorted((a, b) => (rank(a) < rank(b) ? -1 : 1))) {
-        const bytes = item.bytes - item.closedBytes + sharedBytes(item.shared.difference(chargedSharedValues));
+      for (const item of items.toSorted((a, b) => (sortKey(a) < sortKey(b) ? -1 : 1))) {
+        const bytes = item.bytes - item.closedBytes + sharedBytes(item.sharedValues.difference(chargedSharedValues));
         if (this.#removedNamespaces.has(name) || bytes > freeBytes) {
           this.#shed.add(item);
           continue;
         }
         freeBytes -= bytes;
-        for (const value of item.shared) chargedSharedValues.add(value);
+        for (const value of item.sharedValues) chargedSharedValues.add(value);
       }
     }
   }
 
   result(): BudgetedState {
     const served = [...this.#items.values()].filter((item) => !this.#shed.has(item));
-    const usedSharedValues = new Set(served.flatMap(({ shared }) => [...shared]));
+    const usedSharedValues = new Set(served.flatMap(({ sharedValues }) => [...sharedValues]));
     const certificates = this.#state.certificates.filter((certificate) =>
       certificate.id === undefined
         ? !this.#isShed(this.#certificateItems.get(certificate))
@@ -255,7 +261,7 @@ class Budget {
       return routes.length === 0 && this.#isRemoved(item) && !protectsHost ? [] : { ...host, routes };
     });
     const tlsRoutes = listener.tlsRoutes?.flatMap((route) => {
-      const item = this.#streamItems.get(route) ?? this.#tableItems.get(route);
+      const item = this.#tlsRouteItems.get(route) ?? this.#tableItems.get(route);
       if (this.#isRemoved(item)) return [];
       return this.#isShed(item) ? { ...route, backends: [] } : route;
     });

@@ -36,8 +36,8 @@ export class StateSizes {
 
   /** The size of a value. A large client CA or revocation list counts only as its digest. */
   sizeOf(value: unknown): number {
-    const isCached = typeof value === "string" ? value.length > maxUncachedLength : typeof value === "object";
-    if (!isCached || value === null) return Buffer.byteLength(JSON.stringify(value) ?? "");
+    const isCacheable = typeof value === "string" ? value.length > maxUncachedLength : typeof value === "object";
+    if (!isCacheable || value === null) return Buffer.byteLength(JSON.stringify(value) ?? "");
     let bytes = this.#cache.get(value);
     if (bytes === undefined) {
       bytes = typeof value === "object" ? this.#sizeOfObject(value) : Buffer.byteLength(JSON.stringify(value));
@@ -64,15 +64,15 @@ export class StateSizes {
    * by ID). The state holds one copy of each, outside the routes.
    */
   sharedValuesOf({ filters = [], backends }: Routing): string[] {
-    const sharedByBackend = ({ tls, filters = [] }: HttpBackend): string[] => [
+    const sharedValuesOfBackend = ({ tls, filters = [] }: HttpBackend): string[] => [
       ...(tls?.clientCertificate === undefined ? [] : [tls.clientCertificate]),
-      ...filters.flatMap(sharedByFilter),
+      ...filters.flatMap(sharedValuesOfFilter),
     ];
-    const sharedByFilter = (filter: HttpFilter): string[] => {
+    const sharedValuesOfFilter = (filter: HttpFilter): string[] => {
       if (filter.type === "clientCertificate") return [filter.ca, filter.crl ?? ""].filter(isSharedPem);
-      return "backend" in filter ? sharedByBackend(filter.backend) : [];
+      return "backend" in filter ? sharedValuesOfBackend(filter.backend) : [];
     };
-    return [...filters.flatMap(sharedByFilter), ...backends.flatMap(sharedByBackend)];
+    return [...filters.flatMap(sharedValuesOfFilter), ...backends.flatMap(sharedValuesOfBackend)];
   }
 
   /** The size of a value that `sharedValuesOf` returned. */

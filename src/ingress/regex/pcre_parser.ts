@@ -128,7 +128,7 @@ class Parser {
     }
   }
 
-  #bounds(): Bounds | undefined {
+  #parseQuantifier(): Bounds | undefined {
     const [text, min, comma, max] = this.#take(/^(?:[*+?]|\{(\d+)(,)?(\d*)\})/) ?? [];
     if (text === undefined) return undefined;
     if (min === undefined) return { min: text === "+" ? 1 : 0, max: text === "?" ? 1 : Infinity };
@@ -138,19 +138,19 @@ class Parser {
   }
 
   #withQuantifier(body: RegexNode): RegexNode {
-    const bounds = this.#bounds();
+    const bounds = this.#parseQuantifier();
     if (bounds === undefined) return body;
     if (this.#take(/^\+/)) throw new RegexError("possessive quantifiers are not supported");
     return { kind: "repeat", body, ...bounds, isLazy: this.#take(/^\?/) !== undefined };
   }
 
   #atom(): RegexNode {
-    if (this.#bounds() !== undefined) throw new RegexError("a quantifier has nothing to repeat");
+    if (this.#parseQuantifier() !== undefined) throw new RegexError("a quantifier has nothing to repeat");
     const name = assertions[this.#take(/^(?:[$^]|\\[AZzbB])/)?.[0] ?? ""];
     if (name !== undefined) return { kind: "assertion", name };
     if (this.#take(/^\./)) return this.#flags.dotAll ? anyByte : { kind: "bytes", bytes: new Set(complement([10])) };
     if (this.#take(/^\(/)) return this.#group();
-    if (this.#take(/^\[/)) return this.#class();
+    if (this.#take(/^\[/)) return this.#characterClass();
     const group = Number(this.#take(/^\\([1-9])(?!\d)/)?.[1] ?? 0);
     if (group > this.#groupCount) throw new RegexError(`\\${group} does not refer to an earlier group`);
     if (group > 0) return { kind: "backreference", group };
@@ -183,7 +183,7 @@ class Parser {
     return "(";
   }
 
-  #class(): RegexNode {
+  #characterClass(): RegexNode {
     const isNegated = this.#take(/^\^/) !== undefined;
     const members: number[] = [];
     // A "]" in the first position is a literal, not the end of the class.

@@ -5,11 +5,11 @@ import { describeLocation, locationKey, type ParsedIngress, type Rule } from "./
 
 export interface CanaryRule extends CanarySettings {
   readonly parsed: ParsedIngress;
-  readonly source: Rule;
+  readonly ingressRule: Rule;
 }
 
 /** The annotations that a canary sets for itself. It inherits all others from the main Ingress. */
-const ownAnnotation = /^(?:canary|affinity-canary-behavior$|load-balance$|upstream-hash-by$)/;
+const nonInheritedAnnotation = /^(?:canary|affinity-canary-behavior$|load-balance$|upstream-hash-by$)/;
 /** The affinity annotations, which a canary inherits unless affinity-canary-behavior is "legacy". */
 const affinityAnnotation = /^(?:affinity|session-cookie-)/;
 
@@ -26,17 +26,19 @@ export class Canaries {
   constructor(ingresses: readonly ParsedIngress[], owners: HostOwners) {
     for (const parsed of ingresses) {
       const { canary } = parsed.settings;
-      if (canary === undefined || parsed.isClosed) continue;
-      for (const source of [...parsed.rules, ...parsed.defaultBackendRules]) {
-        const rule = { ...canary, parsed, source };
-        const owner = owners.isSharedWith(parsed.namespace, source.host) ? owners.ownerOf(source.host) : undefined;
+      if (canary === undefined || parsed.rejectsAllRequests) continue;
+      for (const ingressRule of [...parsed.rules, ...parsed.defaultBackendRules]) {
+        const rule = { ...canary, parsed, ingressRule };
+        const owner = owners.isSharedWith(parsed.namespace, ingressRule.host)
+          ? owners.ownerOf(ingressRule.host)
+          : undefined;
         for (const namespace of new Set([parsed.namespace, owner ?? parsed.namespace])) {
-          const key = `${namespace} ${locationKey(source)}`;
+          const key = `${namespace} ${locationKey(ingressRule)}`;
           const olderIngress = this.#byLocation.get(key)?.parsed;
           if (olderIngress === undefined) this.#byLocation.set(key, rule);
           else if (olderIngress !== parsed) {
             const other = describeIngress(olderIngress.ingress, parsed.namespace);
-            parsed.report("CanaryIgnored", `${describeLocation(source)}: the older ${other} is its canary`);
+            parsed.report("CanaryIgnored", `${describeLocation(ingressRule)}: the older ${other} is its canary`);
           }
         }
       }
@@ -52,10 +54,11 @@ export class Canaries {
     if (canary === undefined) return undefined;
     this.#usedRules.add(canary);
     const { annotations, report } = canary.parsed;
-    const isOwn = (name: string) => ownAnnotation.test(name) || (!canary.isSticky && affinityAnnotation.test(name));
+    const isNonInherited = (name: string) =>
+      nonInheritedAnnotation.test(name) || (!canary.isSticky && affinityAnnotation.test(name));
     const overridden = annotations
       .names()
-      .filter((name) => !isOwn(name) && annotations.peek(name) !== main.annotations.peek(name));
+      .filter((name) => !isNonInherited(name) && annotations.peek(name) !== main.annotations.peek(name));
     if (overridden.length > 0)
       report(
         "AnnotationIgnored",
@@ -68,11 +71,11 @@ export class Canaries {
   reportUnused(): void {
     const usedIngresses = new Set([...this.#usedRules].map(({ parsed }) => parsed));
     for (const canary of this.#byLocation.values()) {
-      const { parsed, source } = canary;
-      if (this.#usedRules.has(canary) || (source.type === "Default" && usedIngresses.has(parsed))) continue;
+      const { parsed, ingressRule } = canary;
+      if (this.#usedRules.has(canary) || (ingressRule.type === "Default" && usedIngresses.has(parsed))) continue;
       const message =
         "no main Ingress of this namespace sends this host and path to a backend, so the canary gets no requests";
-      parsed.report("CanaryIgnored", `${describeLocation(source)}: ${message}`);
+      parsed.report("CanaryIgnored", `${describeLocation(ingressRule)}: ${message}`);
     }
   }
 }

@@ -12,7 +12,7 @@ import {
   type Rule,
   withoutTrailingSlash,
 } from "./parsed_ingress.ts";
-import { type IsRegexHost, pathMatches, regexHosts } from "./path_matches.ts";
+import { type IsRegexHost, pathMatches, regexHostPredicate } from "./path_matches.ts";
 import { type ListenerContext, type RouteAction, redirectAction, ruleAction } from "./rule_routes.ts";
 
 const matchAllPaths: HttpPathMatch = { type: "prefix", value: "/" };
@@ -29,7 +29,7 @@ interface Claim {
  */
 export function listenerHosts(
   ingresses: readonly ParsedIngress[],
-  challenges: readonly HostRoute[],
+  acmeChallengeRoutes: readonly HostRoute[],
   listener: ListenerContext,
 ): HttpHost[] {
   const isServed = ({ schemes }: ParsedIngress) => (listener.isSecure ? schemes.https : schemes.http);
@@ -37,7 +37,7 @@ export function listenerHosts(
   const httpsOnlyIngresses = listener.isSecure ? [] : ingresses.filter((parsed) => !isServed(parsed));
   const orderedIngresses = [...ingresses.filter(isServed), ...httpsOnlyIngresses];
   const { owners } = listener;
-  const table = new ListenerTable(listener, regexHosts(ingresses, owners), new Set(httpsOnlyIngresses));
+  const table = new ListenerTable(listener, regexHostPredicate(ingresses, owners), new Set(httpsOnlyIngresses));
   /**
    * Returns the rules in order of precedence. Rules that this listener serves come before rules that only redirect to
    * HTTPS. Within each group, rules from the namespace that owns the host come first, even if they are newer.
@@ -56,8 +56,8 @@ export function listenerHosts(
   table.addPathsWithoutSlash();
   for (const parsed of orderedIngresses) table.addWwwRedirects(parsed, ingresses);
   for (const { parsed, rule } of rankClaims(({ defaultBackendRules }) => defaultBackendRules))
-    table.addDefault(parsed, rule, ingresses);
-  return ingressHosts([...challenges, ...table.rules, ...table.widenedExactRules], table.defaults, owners);
+    table.addDefaultBackend(parsed, rule, ingresses);
+  return ingressHosts([...acmeChallengeRoutes, ...table.rules, ...table.exactAsRegexRules], table.defaults, owners);
 }
 
 /**
@@ -73,7 +73,7 @@ class ListenerTable {
    * On a host that uses regular expressions, each Exact path also gets a regex route. These routes have lower
    * precedence than other rules with the same path.
    */
-  readonly widenedExactRules: HostRoute[] = [];
+  readonly exactAsRegexRules: HostRoute[] = [];
   readonly defaults: HostRoute[] = [];
   readonly #listener: ListenerContext;
   readonly #isRegexHost: IsRegexHost;
@@ -139,7 +139,7 @@ class ListenerTable {
         rule,
         path,
         action,
-        rule.type === "Exact" && path.type === "regex" ? this.widenedExactRules : this.rules,
+        rule.type === "Exact" && path.type === "regex" ? this.exactAsRegexRules : this.rules,
       );
     if (paths.every(({ type, value }) => type !== "regex" && /.\/$/.test(value)))
       this.#trailingSlashClaims.push({ parsed, rule });
@@ -189,8 +189,8 @@ class ListenerTable {
     }
   }
 
-  addDefault(parsed: ParsedIngress, rule: Rule, allIngresses: readonly ParsedIngress[]): void {
-    const bypassed = parsed.hosts.includes(rule.host) ? undefined : bypassedIngress(parsed, rule, allIngresses);
+  addDefaultBackend(parsed: ParsedIngress, rule: Rule, allIngresses: readonly ParsedIngress[]): void {
+    const bypassed = parsed.hosts.includes(rule.host) ? undefined : findBypassedIngress(parsed, rule, allIngresses);
     if (bypassed !== undefined) {
       const reason = `through other hosts, clients could bypass the access control of Ingress ${bypassed.name}`;
       parsed.report("DefaultBackendLimited", `the default backend serves only ${parsed.hosts.join(", ")}: ${reason}`);
@@ -220,10 +220,13 @@ class ListenerTable {
  * reach that Service by sending a different Host header. ingress-nginx does not have this problem, because it limits a
  * default backend to the hosts in the Ingress's rules, if there are any.
  */
-function bypassedIngress(parsed: ParsedIngress, { variables }: Rule, allIngresses: readonly ParsedIngress[]) {
+function findBypassedIngress(parsed: ParsedIngress, { variables }: Rule, allIngresses: readonly ParsedIngress[]) {
   const isSameService = ({ host, variables: { namespace, service_name } }: Rule) =>
     parsed.hosts.includes(host) && namespace === variables.namespace && service_name === variables.service_name;
   return allIngresses.find(
-    (other) => other !== parsed && (other.isClosed || other.guards.length > 0) && other.rules.some(isSameService),
+    (other) =>
+      other !== parsed &&
+      (other.rejectsAllRequests || other.accessControlFilters.length > 0) &&
+      other.rules.some(isSameService),
   );
 }

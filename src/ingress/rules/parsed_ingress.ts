@@ -1,7 +1,7 @@
 import type { IngressBackend } from "../../kinds/networking/ingress.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { accessFilters } from "../annotations/access.ts";
-import { mustClose } from "../annotations/closing.ts";
+import { reportAndCheckClosed } from "../annotations/closing.ts";
 import type { AnnotationContext } from "../annotations/context.ts";
 import { Annotations } from "../annotations/reader.ts";
 import type { RuleVariables } from "../annotations/templates.ts";
@@ -16,9 +16,9 @@ export interface ParsedIngress extends AnnotationContext {
   readonly name: string;
   readonly annotations: Annotations;
   readonly settings: IngressSettings;
-  readonly guards: readonly HttpFilter[];
+  readonly accessControlFilters: readonly HttpFilter[];
   /** True if the Ingress's access control cannot be enforced. All its routes then respond with 503. */
-  readonly isClosed: boolean;
+  readonly rejectsAllRequests: boolean;
   readonly schemes: Schemes;
   /** The hosts of the rules, in lower case. "" represents rules without a host. */
   readonly hosts: readonly string[];
@@ -44,10 +44,11 @@ export function parseIngress(context: AnnotationContext): ParsedIngress {
   const name = `${namespace}/${metadata.name}`;
   const annotations = new Annotations(metadata.annotations ?? {});
   const settings = ingressSettings(annotations, context);
-  const guards = accessFilters(annotations, context);
+  const accessControlFilters = accessFilters(annotations, context);
   const schemes = servedSchemes(annotations);
   // An "answer" filter is a fixed response. Here, it replaces access control that cannot be enforced.
-  const isClosed = mustClose(annotations, context) || guards.some(({ type }) => type === "answer");
+  const rejectsAllRequests =
+    reportAndCheckClosed(annotations, context) || accessControlFilters.some(({ type }) => type === "answer");
 
   const ruleOf = (index: number, location: Pick<Rule, "host" | "path" | "type">, backend: Rule["backend"]): Rule => {
     const { service } = backend;
@@ -83,8 +84,8 @@ export function parseIngress(context: AnnotationContext): ParsedIngress {
     name,
     annotations,
     settings,
-    guards,
-    isClosed,
+    accessControlFilters,
+    rejectsAllRequests,
     schemes,
     hosts,
     rules,

@@ -13,7 +13,7 @@ export type IsRegexHost = (namespace: string, host: string) => boolean;
  * affects only its own namespace. The exception is a path from the namespace that owns the host, which affects all
  * namespaces.
  */
-export function regexHosts(ingresses: readonly ParsedIngress[], owners: HostOwners): IsRegexHost {
+export function regexHostPredicate(ingresses: readonly ParsedIngress[], owners: HostOwners): IsRegexHost {
   const regexHostKeys = new Set(
     ingresses.flatMap(({ namespace, rules, settings }) =>
       rules.filter(({ path }) => needsRegex(settings.rewrites, path)).map(({ host }) => `${namespace} ${host}`),
@@ -26,9 +26,9 @@ export function regexHosts(ingresses: readonly ParsedIngress[], owners: HostOwne
 /** The paths that a rule matches. Reports a regular expression that cannot be used. */
 export function pathMatches(parsed: ParsedIngress, rule: Rule, isRegexHost: boolean): HttpPathMatch[] {
   const { path, type } = rule;
-  const literalMatch = plainMatch(parsed, rule);
-  const requestsRegex = needsRegex(parsed.settings.rewrites, path);
-  const isRegex = requestsRegex || (isRegexHost && isWrittenForNginx(parsed.ingress));
+  const literalMatch = literalPathMatch(parsed, rule);
+  const enablesRegex = needsRegex(parsed.settings.rewrites, path);
+  const isRegex = enablesRegex || (isRegexHost && isWrittenForNginx(parsed.ingress));
   if (!isRegex || (path === "/" && type !== "Exact")) return [literalMatch];
 
   const regex = (value: string): HttpPathMatch => ({ type: "regex", value, ignoreCase: true });
@@ -36,25 +36,30 @@ export function pathMatches(parsed: ParsedIngress, rule: Rule, isRegexHost: bool
   if ("problem" in plan) {
     // The path was written as literal text, and is a regular expression only because of another Ingress on the host.
     // Match it as text.
-    if (!requestsRegex) return [literalMatch];
-    const isGuarded = parsed.isClosed || parsed.guards.length > 0;
-    const effect = isGuarded ? "Requests that it might match get 503" : "It matches no request";
+    if (!enablesRegex) return [literalMatch];
+    const hasAccessControl = parsed.rejectsAllRequests || parsed.accessControlFilters.length > 0;
+    const effect = hasAccessControl ? "Requests that it might match get 503" : "It matches no request";
     parsed.report("PathInvalid", `cannot use the regular expression ${path}: ${plan.problem}. ${effect}`);
   }
   if (type === "Exact") return [literalMatch, regex(path)];
-  const isDirectory = type === "Prefix" && path.endsWith("/") && !requestsRegex;
+  const isDirectory = type === "Prefix" && path.endsWith("/") && !enablesRegex;
   if (!isDirectory) return [regex(path)];
   // Kubernetes defines that the Prefix "/foo/" also matches "/foo".
   return [regex(path), regex(`${withoutTrailingSlash(path).replace(/[\\^$.*+?()[\]{}|]/g, "\\$&")}$`)];
 }
 
-function plainMatch({ ingress, isClosed, guards }: ParsedIngress, { path, type }: Rule): HttpPathMatch {
+function literalPathMatch(
+  { ingress, rejectsAllRequests, accessControlFilters }: ParsedIngress,
+  { path, type }: Rule,
+): HttpPathMatch {
   if (type === "Exact") return { type: "exact", value: path };
   // Traefik and F5 match a Prefix by characters ("textPrefix"), not by segments, so access control on "/wp-login" also
   // covers "/wp-login.php". Do the same for their Ingresses, so that such paths stay protected.
-  const protectsTextPrefix =
-    (isWrittenForTraefik(ingress) || isWrittenForF5(ingress)) && (isClosed || guards.length > 0) && !path.endsWith("/");
-  if (path !== "/" && (type === "ImplementationSpecific" || protectsTextPrefix))
+  const needsTextPrefix =
+    (isWrittenForTraefik(ingress) || isWrittenForF5(ingress)) &&
+    (rejectsAllRequests || accessControlFilters.length > 0) &&
+    !path.endsWith("/");
+  if (path !== "/" && (type === "ImplementationSpecific" || needsTextPrefix))
     return { type: "textPrefix", value: path };
   return { type: "prefix", value: withoutTrailingSlash(path) };
 }

@@ -1,12 +1,12 @@
 /** Computes the filters and backends of one rule on one listener. Filters are in the order of nginx's phases. */
 
 import { consoleBackend, consoleHosts } from "../../additions/wherry_api/networking/console_ingress.ts";
-import { type BalancingSettings, balancingOf } from "../annotations/balancing.ts";
+import { type BalancingSettings, balancingForRule } from "../annotations/balancing.ts";
 import { closedRouteFilter } from "../annotations/closing.ts";
 import { redirectFilter } from "../annotations/redirects.ts";
 import { headerFilters, rewriteFilter } from "../annotations/rewrites.ts";
 import { traefikBackend } from "../annotations/traefik_services.ts";
-import { connectionOf } from "../annotations/upstream.ts";
+import { backendProtocolAndTls } from "../annotations/upstream.ts";
 import { apiServerBackend } from "../console_routes.ts";
 import type { HttpBackend, HttpFilter, HttpRoute } from "../http_state.ts";
 import { isChallengePath } from "../managed_tls.ts";
@@ -27,10 +27,10 @@ export interface ListenerContext {
 
 const httpsRedirect: HttpFilter = { type: "redirect", scheme: "https", status: 308 };
 /** Responds to every request with 503. A route is "closed" in this way if its access control cannot be enforced. */
-const closedAction: RouteAction = { filters: [closedRouteFilter], backends: [] };
+const rejectAllAction: RouteAction = { filters: [closedRouteFilter], backends: [] };
 
 export function ruleAction(parsed: ParsedIngress, rule: Rule, listener: ListenerContext): RouteAction {
-  if (parsed.isClosed) return closedAction;
+  if (parsed.rejectsAllRequests) return rejectAllAction;
   const { cors, redirects, rewrites, upstream } = parsed.settings;
   // A default backend also receives requests for unknown hosts. As in ingress-nginx, those requests are not rewritten.
   const isCatchAll = rule.type === "Default" && !parsed.hosts.includes(rule.host);
@@ -45,9 +45,9 @@ export function ruleAction(parsed: ParsedIngress, rule: Rule, listener: Listener
     return { ...redirectAction(parsed, [...corsFilters, redirect], listener), ...upstream.limits };
 
   const mainBackend = backendOf(parsed, rule, parsed, parsed.settings.balancing, listener);
-  if (mainBackend.filters?.includes(closedRouteFilter)) return closedAction;
+  if (mainBackend.filters?.includes(closedRouteFilter)) return rejectAllAction;
   const filters = [
-    ...withGuards(guardsOf(parsed, rule, listener), corsFilters, listener),
+    ...withAccessControl(accessControlFor(parsed, rule, listener), corsFilters, listener),
     ...(rewrite === undefined ? [] : [rewrite]),
     ...headerFilters(rewrites, rule.variables, rewrite !== undefined),
   ];
@@ -64,27 +64,42 @@ export function ruleAction(parsed: ParsedIngress, rule: Rule, listener: Listener
  * proxy then runs the access control of both routes.
  */
 export function redirectAction(parsed: ParsedIngress, filters: HttpFilter[], listener: ListenerContext): RouteAction {
-  if (parsed.isClosed) return closedAction;
+  if (parsed.rejectsAllRequests) return rejectAllAction;
   const isServed = listener.isSecure || parsed.schemes.http;
-  return { filters: withGuards(parsed.guards, isServed ? filters : [httpsRedirect], listener), backends: [] };
+  return {
+    filters: withAccessControl(parsed.accessControlFilters, isServed ? filters : [httpsRedirect], listener),
+    backends: [],
+  };
 }
 
 /**
  * Returns the rule's access-control filters. As in ingress-nginx, a rule for ACME challenges needs no authentication.
  */
-function guardsOf({ guards }: ParsedIngress, rule: Rule, { isSecure }: ListenerContext): readonly HttpFilter[] {
-  if (!isChallengePath(rule.path)) return guards;
+function accessControlFor(
+  { accessControlFilters }: ParsedIngress,
+  rule: Rule,
+  { isSecure }: ListenerContext,
+): readonly HttpFilter[] {
+  if (!isChallengePath(rule.path)) return accessControlFilters;
   const skippedTypes = ["basicAuth", "forwardAuth", "satisfyAny", ...(isSecure ? [] : ["clientCertificate"])];
-  return guards.filter(({ type }) => !skippedTypes.includes(type));
+  return accessControlFilters.filter(({ type }) => !skippedTypes.includes(type));
 }
 
 /**
  * Combines `filters` with the access-control filters in nginx's order: client certificates first, then CORS and
  * redirects, then other access control.
  */
-function withGuards(guards: readonly HttpFilter[], filters: HttpFilter[], { isSecure }: ListenerContext): HttpFilter[] {
+function withAccessControl(
+  accessControlFilters: readonly HttpFilter[],
+  filters: HttpFilter[],
+  { isSecure }: ListenerContext,
+): HttpFilter[] {
   const comesFirst = ({ type }: HttpFilter) => isSecure && type === "clientCertificate";
-  return [...guards.filter(comesFirst), ...filters, ...guards.filter((guard) => !comesFirst(guard))];
+  return [
+    ...accessControlFilters.filter(comesFirst),
+    ...filters,
+    ...accessControlFilters.filter((filter) => !comesFirst(filter)),
+  ];
 }
 
 function needsHttps({ settings, schemes }: ParsedIngress, { host, path }: Rule, listener: ListenerContext): boolean {
@@ -100,7 +115,7 @@ function canaryBackends(main: ParsedIngress, rule: Rule, listener: ListenerConte
   if (canary === undefined) return [];
   const canaryBalancing = canary.parsed.settings.balancing;
   const balancing = canary.isSticky ? { ...canaryBalancing, cookie: main.settings.balancing.cookie } : canaryBalancing;
-  const backend = backendOf(canary.parsed, canary.source, main, balancing, listener);
+  const backend = backendOf(canary.parsed, canary.ingressRule, main, balancing, listener);
   return backend.filters?.includes(closedRouteFilter) ? [] : [{ ...backend, weight: 0, canary: canary.rule }];
 }
 
@@ -120,8 +135,8 @@ function backendOf(
   const { namespace } = variables;
   const commonFields = {
     weight: 1,
-    ...connectionOf(main.settings.upstream, variables, isSecure),
-    ...balancingOf(balancing, variables),
+    ...backendProtocolAndTls(main.settings.upstream, variables, isSecure),
+    ...balancingForRule(balancing, variables),
   };
   if (service === undefined) {
     owner.report("BackendUnknown", `a backend of kind ${resource?.kind} is not supported; use a Service`);

@@ -4,12 +4,12 @@ import { checkOneOf, type Errors } from "../machinery/validation.ts";
 import { ObjectMeta } from "../meta/meta.ts";
 import { forbiddenValue, notSupportedValue, requiredValue } from "../meta/status_error.ts";
 import { type DeepReadonly, type Infer, list, message, optional, required, string } from "../schema.ts";
-import { mutatingVersions, type PolicyVersion, policyMessages } from "./policy_messages.ts";
-import { defaultMatchResources, paramKindText, validatePolicy } from "./policy_validation.ts";
+import { mutatingPolicyVersions, type PolicyVersion, policyMessages } from "./policy_messages.ts";
+import { paramKindText, setMatchResourcesDefaults, validatePolicy } from "./policy_validation.ts";
 
 function schemaOf(version: PolicyVersion) {
   const schemaPrefix = `io.k8s.api.admissionregistration.${version}`;
-  const { MatchResources, ParamKind, MatchCondition, Variable, byName, atomic } = policyMessages(version);
+  const { MatchResources, ParamKind, MatchCondition, Variable, mergeByName, atomic } = policyMessages(version);
 
   const Mutation = message(`${schemaPrefix}.Mutation`, {
     applyConfiguration: optional(3, message(`${schemaPrefix}.ApplyConfiguration`, { expression: optional(1, string) })),
@@ -19,7 +19,7 @@ function schemaOf(version: PolicyVersion) {
 
   const MutatingAdmissionPolicySpec = message(`${schemaPrefix}.MutatingAdmissionPolicySpec`, {
     failurePolicy: optional(5, string),
-    matchConditions: optional(6, list(MatchCondition), byName),
+    matchConditions: optional(6, list(MatchCondition), mergeByName),
     matchConstraints: optional(2, MatchResources),
     mutations: optional(4, list(Mutation), atomic),
     paramKind: optional(1, ParamKind),
@@ -50,7 +50,7 @@ export const mutatingAdmissionPolicyKind = defineKind<typeof MutatingAdmissionPo
   categories: ["api-extensions"],
   namespaced: false,
   schema: MutatingAdmissionPolicy,
-  versions: mutatingVersions("mutatingadmissionpolicies"),
+  versions: mutatingPolicyVersions("mutatingadmissionpolicies"),
   generation: true,
   columns: [
     nameColumn,
@@ -71,7 +71,7 @@ export const mutatingAdmissionPolicyKind = defineKind<typeof MutatingAdmissionPo
   defaults({ spec }) {
     if (spec === undefined) return;
     spec.failurePolicy ??= "Fail";
-    defaultMatchResources(spec.matchConstraints);
+    setMatchResourcesDefaults(spec.matchConstraints);
   },
   validate({ spec = {} }) {
     const errors = validatePolicy(spec);

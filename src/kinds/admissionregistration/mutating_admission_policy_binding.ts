@@ -2,8 +2,8 @@ import { defineKind } from "../kind.ts";
 import { ageColumn, nameColumn } from "../machinery/columns.ts";
 import { ObjectMeta } from "../meta/meta.ts";
 import { type Infer, message, optional, string } from "../schema.ts";
-import { mutatingVersions, type PolicyVersion, policyMessages } from "./policy_messages.ts";
-import { defaultMatchResources, paramRefText, validateBinding } from "./policy_validation.ts";
+import { mutatingPolicyVersions, type PolicyVersion, policyMessages } from "./policy_messages.ts";
+import { paramRefText, setMatchResourcesDefaults, validateBinding } from "./policy_validation.ts";
 
 function schemaOf(version: PolicyVersion) {
   const schemaPrefix = `io.k8s.api.admissionregistration.${version}`;
@@ -37,7 +37,7 @@ export const mutatingAdmissionPolicyBindingKind = defineKind<typeof MutatingAdmi
   categories: ["api-extensions"],
   namespaced: false,
   schema: MutatingAdmissionPolicyBinding,
-  versions: mutatingVersions("mutatingadmissionpolicybindings"),
+  versions: mutatingPolicyVersions("mutatingadmissionpolicybindings"),
   generation: true,
   columns: [
     nameColumn,
@@ -55,7 +55,7 @@ export const mutatingAdmissionPolicyBindingKind = defineKind<typeof MutatingAdmi
     },
     ageColumn,
   ],
-  defaults: ({ spec }) => defaultMatchResources(spec?.matchResources),
+  defaults: ({ spec }) => setMatchResourcesDefaults(spec?.matchResources),
   validate: ({ spec = {} }) => validateBinding(spec),
 });
 

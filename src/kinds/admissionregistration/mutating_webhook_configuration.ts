@@ -2,7 +2,7 @@ import { defineKind } from "../kind.ts";
 import { ageColumn, nameColumn } from "../machinery/columns.ts";
 import { ObjectMeta } from "../meta/meta.ts";
 import { type Infer, list, message, optional, string } from "../schema.ts";
-import { defaultWebhook, MutatingWebhook } from "./webhook.ts";
+import { MutatingWebhook, setWebhookDefaults } from "./webhook.ts";
 import { validateWebhooks } from "./webhook_validation.ts";
 
 export const MutatingWebhookConfiguration = message(
@@ -43,7 +43,7 @@ export const mutatingWebhookConfigurationKind = defineKind<typeof MutatingWebhoo
   ],
   defaults({ webhooks = [] }) {
     for (const webhook of webhooks) {
-      defaultWebhook(webhook);
+      setWebhookDefaults(webhook);
       webhook.reinvocationPolicy ??= "Never";
     }
   },

@@ -4,7 +4,7 @@ import { type Infer, list, message, optional, required, string } from "../schema
 
 export type PolicyVersion = "v1" | "v1beta1";
 
-const byName = {
+const mergeByName = {
   patchMergeKey: "name",
   patchStrategy: "merge",
   listType: "map",
@@ -62,7 +62,16 @@ function messagesOf(version: PolicyVersion) {
     { expression: required(2, string), name: required(1, string) },
     { mapType: "atomic" },
   );
-  return { MatchResources, ParamKind, ParamRef, MatchCondition, Variable, NamedRuleWithOperations, byName, atomic };
+  return {
+    MatchResources,
+    ParamKind,
+    ParamRef,
+    MatchCondition,
+    Variable,
+    NamedRuleWithOperations,
+    mergeByName,
+    atomic,
+  };
 }
 
 const messages = { v1: messagesOf("v1"), v1beta1: messagesOf("v1beta1") };
@@ -73,7 +82,7 @@ export const policyMessages = (version: PolicyVersion): Messages => messages[ver
  * Returns the version conversion for a mutating policy or its binding. v1 and v1beta1 have the same fields. Objects are
  * stored as v1beta1, so that older releases can still read them during an upgrade and after a rollback.
  */
-export function mutatingVersions(plural: string): Versions {
+export function mutatingPolicyVersions(plural: string): Versions {
   const group = "admissionregistration.k8s.io";
   return {
     group,

@@ -4,7 +4,7 @@ import { duplicateValue, forbiddenValue, invalidValue, requiredValue } from "../
 import type { DeepReadonly } from "../schema.ts";
 import { type MatchCondition, validateMatchConditions } from "./match_condition.ts";
 import type { MatchResources, NamedRuleWithOperations, ParamKind, ParamRef, Variable } from "./policy_messages.ts";
-import { defaultRule, validateRule } from "./rule.ts";
+import { setRuleDefaults, validateRule } from "./rule.ts";
 
 /**
  * The spec fields that validating and mutating policies share. CEL expressions are not checked in this file; they are
@@ -23,12 +23,12 @@ export interface BindingSpec {
   readonly matchResources?: MatchResources | undefined;
 }
 
-export function defaultMatchResources(match: MatchResources | undefined): void {
+export function setMatchResourcesDefaults(match: MatchResources | undefined): void {
   if (match === undefined) return;
   match.matchPolicy ??= "Equivalent";
   match.namespaceSelector ??= {};
   match.objectSelector ??= {};
-  for (const rule of [...(match.resourceRules ?? []), ...(match.excludeResourceRules ?? [])]) defaultRule(rule);
+  for (const rule of [...(match.resourceRules ?? []), ...(match.excludeResourceRules ?? [])]) setRuleDefaults(rule);
 }
 
 export function validatePolicy(spec: DeepReadonly<PolicySpec>): Errors {

@@ -15,18 +15,18 @@ export type RuleWithOperations = Infer<typeof RuleWithOperations>;
 const operations: readonly string[] = ["*", "CONNECT", "CREATE", "DELETE", "UPDATE"];
 const scopes: readonly string[] = ["*", "Cluster", "Namespaced"];
 
-export function defaultRule(rule: RuleWithOperations): void {
+export function setRuleDefaults(rule: RuleWithOperations): void {
   rule.scope ??= "*";
 }
 
 export function validateRule(rule: DeepReadonly<RuleWithOperations>, path: string): Errors {
   const { apiGroups = [], apiVersions = [], resources = [], scope } = rule;
-  const errors = checkList(rule.operations ?? [], `${path}.operations`, "operations");
+  const errors = checkWildcardList(rule.operations ?? [], `${path}.operations`, "operations");
   for (const [index, operation] of (rule.operations ?? []).entries())
     if (!operations.includes(operation))
       errors.push(notSupportedValue(`${path}.operations[${index}]`, operation, operations));
-  errors.push(...checkList(apiGroups, `${path}.apiGroups`, "API groups"));
-  errors.push(...checkList(apiVersions, `${path}.apiVersions`, "API versions"));
+  errors.push(...checkWildcardList(apiGroups, `${path}.apiGroups`, "API groups"));
+  errors.push(...checkWildcardList(apiVersions, `${path}.apiVersions`, "API versions"));
   for (const [index, version] of apiVersions.entries())
     if (version === "") errors.push(requiredValue(`${path}.apiVersions[${index}]`));
   errors.push(...checkResources(resources, `${path}.resources`));
@@ -34,7 +34,7 @@ export function validateRule(rule: DeepReadonly<RuleWithOperations>, path: strin
   return errors;
 }
 
-function checkList(values: readonly string[], path: string, description: string): Errors {
+function checkWildcardList(values: readonly string[], path: string, description: string): Errors {
   if (values.length === 0) return [requiredValue(path)];
   if (values.length === 1 || !values.includes("*")) return [];
   return [invalidValue(path, values, `if '*' is present, must not specify other ${description}`)];

@@ -7,10 +7,10 @@ import { duplicateValue, invalidValue, notSupportedValue, requiredValue } from "
 import { type DeepReadonly, type Infer, int64, list, message, optional, required, string } from "../schema.ts";
 import { MatchCondition } from "./match_condition.ts";
 import { policyMessages } from "./policy_messages.ts";
-import { defaultMatchResources, paramKindText, validatePolicy } from "./policy_validation.ts";
+import { paramKindText, setMatchResourcesDefaults, validatePolicy } from "./policy_validation.ts";
 
 const schemaPrefix = "io.k8s.api.admissionregistration.v1";
-const { MatchResources, ParamKind, Variable, byName, atomic } = policyMessages("v1");
+const { MatchResources, ParamKind, Variable, mergeByName, atomic } = policyMessages("v1");
 
 export const Validation = message(`${schemaPrefix}.Validation`, {
   expression: required(1, string),
@@ -29,11 +29,11 @@ export type AuditAnnotation = Infer<typeof AuditAnnotation>;
 export const ValidatingAdmissionPolicySpec = message(`${schemaPrefix}.ValidatingAdmissionPolicySpec`, {
   auditAnnotations: optional(5, list(AuditAnnotation), atomic),
   failurePolicy: optional(4, string),
-  matchConditions: optional(6, list(MatchCondition), byName),
+  matchConditions: optional(6, list(MatchCondition), mergeByName),
   matchConstraints: optional(2, MatchResources),
   paramKind: optional(1, ParamKind),
   validations: optional(3, list(Validation), atomic),
-  variables: optional(7, list(Variable), byName),
+  variables: optional(7, list(Variable), mergeByName),
 });
 export type ValidatingAdmissionPolicySpec = Infer<typeof ValidatingAdmissionPolicySpec>;
 
@@ -92,7 +92,7 @@ export const validatingAdmissionPolicyKind = defineKind<typeof ValidatingAdmissi
   defaults({ spec }) {
     if (spec === undefined) return;
     spec.failurePolicy ??= "Fail";
-    defaultMatchResources(spec.matchConstraints);
+    setMatchResourcesDefaults(spec.matchConstraints);
   },
   validate: ({ metadata, spec = {} }) => [
     ...validatePolicy(spec),

@@ -5,7 +5,7 @@ import { ObjectMeta } from "../meta/meta.ts";
 import { duplicateValue, invalidValue, notSupportedValue, requiredValue } from "../meta/status_error.ts";
 import { type Infer, list, message, optional, string } from "../schema.ts";
 import { policyMessages } from "./policy_messages.ts";
-import { defaultMatchResources, paramRefText, validateBinding } from "./policy_validation.ts";
+import { paramRefText, setMatchResourcesDefaults, validateBinding } from "./policy_validation.ts";
 
 const { MatchResources, ParamRef } = policyMessages("v1");
 
@@ -57,7 +57,7 @@ export const validatingAdmissionPolicyBindingKind = defineKind<typeof Validating
     },
     ageColumn,
   ],
-  defaults: ({ spec }) => defaultMatchResources(spec?.matchResources),
+  defaults: ({ spec }) => setMatchResourcesDefaults(spec?.matchResources),
   validate: ({ spec = {} }) => [...validateBinding(spec), ...validateActions(spec.validationActions ?? [])],
 });
 

@@ -2,7 +2,7 @@ import { defineKind } from "../kind.ts";
 import { ageColumn, nameColumn } from "../machinery/columns.ts";
 import { ObjectMeta } from "../meta/meta.ts";
 import { type Infer, list, message, optional, string } from "../schema.ts";
-import { defaultWebhook, ValidatingWebhook } from "./webhook.ts";
+import { setWebhookDefaults, ValidatingWebhook } from "./webhook.ts";
 import { validateWebhooks } from "./webhook_validation.ts";
 
 export const ValidatingWebhookConfiguration = message(
@@ -42,7 +42,7 @@ export const validatingWebhookConfigurationKind = defineKind<typeof ValidatingWe
     ageColumn,
   ],
   defaults({ webhooks = [] }) {
-    for (const webhook of webhooks) defaultWebhook(webhook);
+    for (const webhook of webhooks) setWebhookDefaults(webhook);
   },
   validate: ({ webhooks = [] }) => validateWebhooks(webhooks),
 });

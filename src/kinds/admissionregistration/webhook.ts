@@ -1,7 +1,7 @@
 import { LabelSelector } from "../meta/meta.ts";
 import { bytes, type Infer, int32, list, message, optional, required, string } from "../schema.ts";
 import { MatchCondition } from "./match_condition.ts";
-import { defaultRule, RuleWithOperations } from "./rule.ts";
+import { RuleWithOperations, setRuleDefaults } from "./rule.ts";
 
 export const ServiceReference = message("io.k8s.api.admissionregistration.v1.ServiceReference", {
   name: required(2, string),
@@ -18,7 +18,7 @@ export const WebhookClientConfig = message("io.k8s.api.admissionregistration.v1.
 });
 export type WebhookClientConfig = Infer<typeof WebhookClientConfig>;
 
-const matchConditions = {
+const mergeByName = {
   patchMergeKey: "name",
   patchStrategy: "merge",
   listType: "map",
@@ -29,7 +29,7 @@ export const MutatingWebhook = message("io.k8s.api.admissionregistration.v1.Muta
   admissionReviewVersions: required(8, list(string), { listType: "atomic" }),
   clientConfig: required(2, WebhookClientConfig),
   failurePolicy: optional(4, string),
-  matchConditions: optional(12, list(MatchCondition), matchConditions),
+  matchConditions: optional(12, list(MatchCondition), mergeByName),
   matchPolicy: optional(9, string),
   name: required(1, string),
   namespaceSelector: optional(5, LabelSelector),
@@ -45,7 +45,7 @@ export const ValidatingWebhook = message("io.k8s.api.admissionregistration.v1.Va
   admissionReviewVersions: required(8, list(string), { listType: "atomic" }),
   clientConfig: required(2, WebhookClientConfig),
   failurePolicy: optional(4, string),
-  matchConditions: optional(11, list(MatchCondition), matchConditions),
+  matchConditions: optional(11, list(MatchCondition), mergeByName),
   matchPolicy: optional(9, string),
   name: required(1, string),
   namespaceSelector: optional(5, LabelSelector),
@@ -56,12 +56,12 @@ export const ValidatingWebhook = message("io.k8s.api.admissionregistration.v1.Va
 });
 export type ValidatingWebhook = Infer<typeof ValidatingWebhook>;
 
-export function defaultWebhook(webhook: MutatingWebhook | ValidatingWebhook): void {
+export function setWebhookDefaults(webhook: MutatingWebhook | ValidatingWebhook): void {
   webhook.failurePolicy ??= "Fail";
   webhook.matchPolicy ??= "Equivalent";
   webhook.namespaceSelector ??= {};
   webhook.objectSelector ??= {};
   webhook.timeoutSeconds ??= 10;
-  for (const rule of webhook.rules ?? []) defaultRule(rule);
+  for (const rule of webhook.rules ?? []) setRuleDefaults(rule);
   if (webhook.clientConfig.service !== undefined) webhook.clientConfig.service.port ??= 443;
 }

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { createProblems, stored } from "../machinery/validation.test_support.ts";
+import { problemsOnCreate, storedObject } from "../machinery/validation.test_support.ts";
 import { mutatingWebhookConfigurationKind } from "./mutating_webhook_configuration.ts";
 
 const rule = { operations: ["CREATE"], apiGroups: [""], apiVersions: ["v1"], resources: ["pods"] };
@@ -11,12 +11,12 @@ const webhook = {
   rules: [rule],
 };
 const problems = (change: object) =>
-  createProblems(mutatingWebhookConfigurationKind, { webhooks: [{ ...webhook, ...change }] });
+  problemsOnCreate(mutatingWebhookConfigurationKind, { webhooks: [{ ...webhook, ...change }] });
 const ruleProblems = (change: object) => problems({ rules: [{ ...rule, ...change }] });
 
 test("a webhook gets Kubernetes' defaults", () => {
   const service = { namespace: "default", name: "hook" };
-  const { webhooks } = stored(mutatingWebhookConfigurationKind, {
+  const { webhooks } = storedObject(mutatingWebhookConfigurationKind, {
     webhooks: [{ ...webhook, clientConfig: { service } }],
   });
   expect(webhooks?.[0]).toMatchObject({
@@ -74,10 +74,10 @@ describe("a webhook is rejected", () => {
       "webhooks[0].matchConditions[0].expression: Required value",
     ],
   ];
-  for (const [what, change, text] of cases) test(what, () => expect(problems(change)).toEqual([text]));
+  for (const [title, change, text] of cases) test(title, () => expect(problems(change)).toEqual([text]));
 
   test("with a duplicate name", () => {
-    expect(createProblems(mutatingWebhookConfigurationKind, { webhooks: [webhook, webhook] })).toEqual([
+    expect(problemsOnCreate(mutatingWebhookConfigurationKind, { webhooks: [webhook, webhook] })).toEqual([
       'webhooks[1].name: Duplicate value: "pods.example.com"',
     ]);
   });

@@ -4,7 +4,7 @@ import { nameColumn } from "../machinery/columns.ts";
 import { formatTime } from "../meta/timestamp.ts";
 import { CustomResourceDefinition, type CustomResourceDefinitionCondition } from "./definition_messages.ts";
 import { validateDefinition, validateStatus } from "./definition_validation.ts";
-import { checkNested, type JsonSchema } from "./json_schema.ts";
+import { checkNestedSchemas, type JsonSchema } from "./json_schema.ts";
 
 /** The finalizer that blocks the deletion of a CRD until all its custom resources are deleted. */
 export const cleanupFinalizer = "customresourcecleanup.apiextensions.k8s.io";
@@ -70,7 +70,7 @@ export const customResourceDefinitionKind = defineKind<typeof CustomResourceDefi
     const { object, problems } = checkMessage(CustomResourceDefinition, value, options);
     const versions = object.spec?.versions?.map((version) => {
       const originalSchema = version.schema?.openAPIV3Schema;
-      const checkedSchema = checkNested(originalSchema);
+      const checkedSchema = checkNestedSchemas(originalSchema);
       // Safe cast: `checkNestedSchemas` keeps the shape of the JSON schema that it is given.
       return checkedSchema === originalSchema
         ? version

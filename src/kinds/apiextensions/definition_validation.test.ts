@@ -66,7 +66,7 @@ describe("a schema is rejected with Kubernetes' message for", () => {
       `${at}.properties[spec].additionalProperties: Forbidden: additionalProperties and properties are mutual exclusive`,
     ],
     [
-      "a default of another type",
+      "a default of the wrong type",
       schemaWithSpec({ type: "object", properties: { n: { type: "integer", default: "x" } } }),
       `${at}.properties[spec].properties[n].default: Invalid value: "string":  in body must be of type integer: "string"`,
     ],
@@ -101,7 +101,7 @@ describe("a schema is rejected with Kubernetes' message for", () => {
       `${at}.properties[spec]: Required value: because it is defined in ${at}.anyOf[0].properties[spec]`,
     ],
   ];
-  for (const [what, schema, text] of cases) test(what, () => expect(problems(definition(schema))).toEqual([text]));
+  for (const [title, schema, text] of cases) test(title, () => expect(problems(definition(schema))).toEqual([text]));
 
   test("a rule that does not compile", () => {
     const rules = [{ rule: "self.size() > 'a'" }];
@@ -126,7 +126,7 @@ describe("a definition is rejected for", () => {
       ["must have exactly one version marked as storage version", "must have at least one stored version"],
     ],
     [
-      "a warning without deprecation",
+      "a deprecationWarning on a version that is not deprecated",
       { deprecationWarning: "old" },
       {},
       ['spec.versions[0].deprecationWarning: Invalid value: "old": can only be set for deprecated versions'],
@@ -159,8 +159,8 @@ describe("a definition is rejected for", () => {
       ["is an invalid path"],
     ],
   ];
-  for (const [what, version, spec, texts] of cases)
-    test(what, () => {
+  for (const [title, version, spec, texts] of cases)
+    test(title, () => {
       const found = problems(definition(undefined, version, spec));
       expect(found).toHaveLength(texts.length);
       for (const [index, text] of texts.entries()) expect(found[index]).toContain(text);

@@ -1,7 +1,7 @@
 import { validateClientConfig } from "../admissionregistration/webhook_validation.ts";
 import type { SchemaCompiler } from "../custom/compiler.ts";
 import { getOwn } from "../custom/json_value.ts";
-import { itemsOf } from "../custom/prune.ts";
+import { itemSchemaOf } from "../custom/prune.ts";
 import { schemaProblems } from "../custom/schema_validation.ts";
 import type { Observed } from "../kind.ts";
 import { sameValue } from "../machinery/equality.ts";
@@ -55,7 +55,7 @@ export function validateDefinition(
         "cannot set to true, set x-kubernetes-preserve-unknown-fields to true in spec.versions[*].schema instead",
       ),
     );
-  if (old !== undefined) errors.push(...validateChange(definition, old));
+  if (old !== undefined) errors.push(...validateImmutableFields(definition, old));
   errors.push(...validateStatus(definition), ...validateApproval(definition, old));
   return errors;
 }
@@ -73,7 +73,7 @@ function isEstablished({ status }: Observed<CustomResourceDefinition>): boolean 
   );
 }
 
-function validateChange({ spec }: Definition, old: Observed<CustomResourceDefinition>): FieldError[] {
+function validateImmutableFields({ spec }: Definition, old: Observed<CustomResourceDefinition>): FieldError[] {
   return [
     ...(isEstablished(old)
       ? [
@@ -93,18 +93,18 @@ function validateVersions(
 ): FieldError[] {
   const errors: FieldError[] = [];
   /** Returns a function that maps a version index to the error path of a per-version field. */
-  const versionPath = (part: "schema" | "subresources" | "additionalPrinterColumns" | "selectableFields") => {
+  const errorPathFor = (part: "schema" | "subresources" | "additionalPrinterColumns" | "selectableFields") => {
     const isSameInAllVersions = versions.every(
       (version) => version[part] !== undefined && sameValue(version[part], versions[0]?.[part]),
     );
     return (index: number) =>
       isSameInAllVersions ? `spec.${part === "schema" ? "validation" : part}` : `spec.versions[${index}].${part}`;
   };
-  const versionPaths = {
-    schema: versionPath("schema"),
-    subresources: versionPath("subresources"),
-    additionalPrinterColumns: versionPath("additionalPrinterColumns"),
-    selectableFields: versionPath("selectableFields"),
+  const errorPaths = {
+    schema: errorPathFor("schema"),
+    subresources: errorPathFor("subresources"),
+    additionalPrinterColumns: errorPathFor("additionalPrinterColumns"),
+    selectableFields: errorPathFor("selectableFields"),
   };
   const checkedPaths = new Set<string>();
   const checkOncePerPath = (path: string, check: () => FieldError[]) => {
@@ -124,22 +124,22 @@ function validateVersions(
     if (schema === undefined) errors.push(requiredValue(`${at}.schema.openAPIV3Schema`, "schemas are required"));
     // An unchanged schema is not validated again, because the rules or cost estimates may have become stricter.
     else if (oldSchema === undefined || !sameValue(oldSchema, version.schema))
-      checkOncePerPath(`${versionPaths.schema(index)}.openAPIV3Schema`, () =>
-        schemaProblems(schema, `${versionPaths.schema(index)}.openAPIV3Schema`, {
+      checkOncePerPath(`${errorPaths.schema(index)}.openAPIV3Schema`, () =>
+        schemaProblems(schema, `${errorPaths.schema(index)}.openAPIV3Schema`, {
           hasStatusSubresource: hasStatus,
           compiler,
         }),
       );
-    checkOncePerPath(versionPaths.subresources(index), () =>
-      validateSubresources(version.subresources, versionPaths.subresources(index)),
+    checkOncePerPath(errorPaths.subresources(index), () =>
+      validateSubresources(version.subresources, errorPaths.subresources(index)),
     );
-    checkOncePerPath(versionPaths.additionalPrinterColumns(index), () =>
+    checkOncePerPath(errorPaths.additionalPrinterColumns(index), () =>
       (version.additionalPrinterColumns ?? []).flatMap((column, number) =>
-        validateColumn(column, `${versionPaths.additionalPrinterColumns(index)}[${number}]`),
+        validateColumn(column, `${errorPaths.additionalPrinterColumns(index)}[${number}]`),
       ),
     );
-    checkOncePerPath(versionPaths.selectableFields(index), () =>
-      validateSelectableFields(version, schema, versionPaths.selectableFields(index)),
+    checkOncePerPath(errorPaths.selectableFields(index), () =>
+      validateSelectableFields(version, schema, errorPaths.selectableFields(index)),
     );
   }
   if (new Set(versions.map(({ name }) => name)).size < versions.length)
@@ -253,7 +253,7 @@ function schemaAt(schema: JsonSchema | undefined, jsonPath: string): JsonSchema 
   if (!/^(\.[A-Za-z_][\w-]*)+$/.test(jsonPath)) return "expected a path of field names, such as .spec.color";
   let found = schema;
   for (const name of jsonPath.slice(1).split(".")) {
-    const next = found && itemsOf(found) === undefined ? getOwn(found.properties, name) : undefined;
+    const next = found && itemSchemaOf(found) === undefined ? getOwn(found.properties, name) : undefined;
     if (next === undefined) return `does not refer to a valid field: no field ${JSON.stringify(name)}`;
     found = next;
   }

@@ -141,7 +141,7 @@ export interface JsonSchema {
  * are dropped silently, as in Kubernetes. Returns the same object if nothing changed. Throws TypeMismatch if a field
  * has the wrong type.
  */
-export function checkNested(schema: unknown): unknown {
+export function checkNestedSchemas(schema: unknown): unknown {
   if (!isRecord(schema)) return schema;
   let copy: Record<string, unknown> | undefined;
   for (const [name, value] of Object.entries(schema)) {
@@ -165,22 +165,22 @@ function checkNestedField(name: string, value: unknown): unknown {
         Array.isArray(dependency) ? dependency : checkUntypedSchema(dependency),
       );
     case "not":
-      return checkNested(value);
+      return checkNestedSchemas(value);
     case "allOf":
     case "anyOf":
     case "oneOf":
-      return Array.isArray(value) ? checkItems(value, checkNested) : value;
+      return Array.isArray(value) ? checkItems(value, checkNestedSchemas) : value;
     case "definitions":
     case "patternProperties":
     case "properties":
-      return checkValues(value, checkNested);
+      return checkValues(value, checkNestedSchemas);
     default:
       return value;
   }
 }
 
 function checkUntypedSchema(value: unknown): unknown {
-  return checkNested(checkMessage(JsonSchemaProps, value).object);
+  return checkNestedSchemas(checkMessage(JsonSchemaProps, value).object);
 }
 
 function checkItems(values: readonly unknown[], check: (value: unknown) => unknown): readonly unknown[] {

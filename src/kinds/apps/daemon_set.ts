@@ -6,7 +6,7 @@ import { type Column, defineKind, type Observed } from "../kind.ts";
 import { ageColumn, nameColumn, wide } from "../machinery/columns.ts";
 import { sameValue } from "../machinery/equality.ts";
 import { checkImmutable, checkNotNegative, type Errors } from "../machinery/validation.ts";
-import { labelsText, selectorText } from "../meta/label_selector.ts";
+import { displayLabels, displaySelector } from "../meta/label_selector.ts";
 import { LabelSelector, ObjectMeta } from "../meta/meta.ts";
 import { invalidValue, notSupportedValue, requiredValue } from "../meta/status_error.ts";
 import { type Infer, int32, int64, intOrString, list, message, optional, required, string, time } from "../schema.ts";
@@ -84,9 +84,9 @@ export type DaemonSet = Infer<typeof DaemonSet>;
  */
 const templateGenerationAnnotation = "deprecated.daemonset.template.generation";
 
-function setTemplateGeneration(set: DaemonSet, value: string): void {
-  set.metadata ??= {};
-  set.metadata.annotations = { ...set.metadata.annotations, [templateGenerationAnnotation]: value };
+function setTemplateGeneration(daemonSet: DaemonSet, value: string): void {
+  daemonSet.metadata ??= {};
+  daemonSet.metadata.annotations = { ...daemonSet.metadata.annotations, [templateGenerationAnnotation]: value };
 }
 
 function defaultDaemonSet({ spec }: DaemonSet): void {
@@ -171,7 +171,7 @@ export const daemonSetKind = defineKind<typeof DaemonSet>({
       name: "Node Selector",
       type: "string",
       description: "The node selector.",
-      cell: ({ spec }) => labelsText(spec.template.spec?.nodeSelector),
+      cell: ({ spec }) => displayLabels(spec.template.spec?.nodeSelector),
     },
     ageColumn,
     ...templateColumns<DaemonSet>(({ spec }) => spec.template.spec?.containers),
@@ -179,17 +179,20 @@ export const daemonSetKind = defineKind<typeof DaemonSet>({
       name: "Selector",
       type: "string",
       description: "The labels of the pods that are counted.",
-      cell: ({ spec }) => selectorText(spec.selector),
+      cell: ({ spec }) => displaySelector(spec.selector),
     }),
   ],
   defaults: defaultDaemonSet,
-  prepareForCreate(set) {
-    set.status = { currentNumberScheduled: 0, numberMisscheduled: 0, desiredNumberScheduled: 0, numberReady: 0 };
-    setTemplateGeneration(set, "1");
+  prepareForCreate(daemonSet) {
+    daemonSet.status = { currentNumberScheduled: 0, numberMisscheduled: 0, desiredNumberScheduled: 0, numberReady: 0 };
+    setTemplateGeneration(daemonSet, "1");
   },
-  prepareForUpdate(set, old) {
+  prepareForUpdate(daemonSet, old) {
     const generation = Number(old.metadata.annotations?.[templateGenerationAnnotation] ?? 1);
-    setTemplateGeneration(set, String(sameValue(set.spec?.template, old.spec.template) ? generation : generation + 1));
+    setTemplateGeneration(
+      daemonSet,
+      String(sameValue(daemonSet.spec?.template, old.spec.template) ? generation : generation + 1),
+    );
   },
   validate({ spec }, { old }) {
     if (spec === undefined) return [];

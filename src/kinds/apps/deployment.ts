@@ -5,7 +5,7 @@ import { hostNameWarnings } from "../core/pod/warnings.ts";
 import { defineKind } from "../kind.ts";
 import { ageColumn, nameColumn, wide } from "../machinery/columns.ts";
 import { checkImmutable, checkNotNegative, checkOneOf, type Errors } from "../machinery/validation.ts";
-import { selectorString, selectorText } from "../meta/label_selector.ts";
+import { displaySelector, selectorString } from "../meta/label_selector.ts";
 import { LabelSelector, ObjectMeta } from "../meta/meta.ts";
 import { forbiddenValue, invalidValue } from "../meta/status_error.ts";
 import {
@@ -188,7 +188,7 @@ export const deploymentKind = defineKind<typeof Deployment>({
       name: "Selector",
       type: "string",
       description: "The labels of the pods that are counted.",
-      cell: ({ spec }) => selectorText(spec.selector),
+      cell: ({ spec }) => displaySelector(spec.selector),
     }),
   ],
   defaults: defaultDeployment,

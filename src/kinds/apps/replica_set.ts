@@ -5,7 +5,7 @@ import { hostNameWarnings } from "../core/pod/warnings.ts";
 import { defineKind } from "../kind.ts";
 import { ageColumn, nameColumn, wide } from "../machinery/columns.ts";
 import { checkImmutable, checkNotNegative } from "../machinery/validation.ts";
-import { selectorString, selectorText } from "../meta/label_selector.ts";
+import { displaySelector, selectorString } from "../meta/label_selector.ts";
 import { LabelSelector, ObjectMeta } from "../meta/meta.ts";
 import { type Infer, int32, int64, list, message, optional, required, string, time } from "../schema.ts";
 import { templateWarnings, validateSelectorAndTemplate } from "./workload_validation.ts";
@@ -98,7 +98,7 @@ export const replicaSetKind = defineKind<typeof ReplicaSet>({
       name: "Selector",
       type: "string",
       description: "The labels of the pods that are counted.",
-      cell: ({ spec }) => selectorText(spec.selector),
+      cell: ({ spec }) => displaySelector(spec.selector),
     }),
   ],
   defaults(set) {

@@ -125,7 +125,7 @@ function defaultStatefulSet({ spec }: StatefulSet): void {
 }
 
 function validateStatefulSetSpec(spec: StatefulSetSpec): Errors {
-  const template = spec.template.spec;
+  const podSpec = spec.template.spec;
   const errors: Errors = [];
   if (spec.podManagementPolicy !== "OrderedReady" && spec.podManagementPolicy !== "Parallel")
     errors.push(
@@ -149,7 +149,7 @@ function validateStatefulSetSpec(spec: StatefulSetSpec): Errors {
     // The pod spec is not validated, because it may mount volumes that come from volumeClaimTemplates.
     ...validateLabels(spec.template.metadata?.labels, "spec.template.labels"),
     ...validateAnnotations(spec.template.metadata?.annotations, "spec.template.annotations"),
-    ...validateAlwaysRunning(template, "StatefulSet"),
+    ...validateAlwaysRunning(podSpec, "StatefulSet"),
   );
   return errors;
 }

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { AnyKind } from "../kind.ts";
-import { createProblems, stored, updateProblems } from "../machinery/validation.test_support.ts";
+import { problemsOnCreate, problemsOnUpdate, storedObject } from "../machinery/validation.test_support.ts";
 import { deploymentKind } from "./deployment.ts";
 import { replicaSetKind } from "./replica_set.ts";
 
@@ -14,13 +14,13 @@ const template = (overrides: Fields = {}, labels: Fields = { app: "web" }) => ({
 const kinds: readonly AnyKind[] = [deploymentKind, replicaSetKind];
 for (const kind of kinds)
   describe(`a ${kind.kind}`, () => {
-    const create = (overrides: Fields) =>
-      createProblems(kind, { spec: { selector, template: template(), ...overrides } });
+    const specProblems = (overrides: Fields) =>
+      problemsOnCreate(kind, { spec: { selector, template: template(), ...overrides } });
 
     test("is accepted if its selector matches its template", () => {
-      expect(create({})).toEqual([]);
+      expect(specProblems({})).toEqual([]);
       const matchExpressions = [{ key: "app", operator: "In", values: ["web", "db"] }];
-      expect(create({ selector: { matchExpressions }, replicas: 0 })).toEqual([]);
+      expect(specProblems({ selector: { matchExpressions }, replicas: 0 })).toEqual([]);
     });
 
     const cases: [string, Fields, string[]][] = [
@@ -60,13 +60,13 @@ for (const kind of kinds)
         ["spec.template.spec.activeDeadlineSeconds: Forbidden: activeDeadlineSeconds in ReplicaSet is not Supported"],
       ],
     ];
-    for (const [what, overrides, texts] of cases)
-      test(`is rejected for ${what}`, () => expect(create(overrides)).toEqual(texts));
+    for (const [description, overrides, texts] of cases)
+      test(`is rejected for ${description}`, () => expect(specProblems(overrides)).toEqual(texts));
 
     test("has an immutable selector", () => {
       const other = { matchLabels: { app: "db" } };
       expect(
-        updateProblems(
+        problemsOnUpdate(
           kind,
           { spec: { selector, template: template() } },
           { spec: { selector: other, template: template({}, { app: "db" }) } },
@@ -75,7 +75,7 @@ for (const kind of kinds)
     });
 
     test("supports the scale subresource", () => {
-      const object = stored(kind, { spec: { selector, template: template(), replicas: 3 } });
+      const object = storedObject(kind, { spec: { selector, template: template(), replicas: 3 } });
       expect(kind.scale?.replicas(object)).toBe(3);
       expect(kind.scale?.statusReplicas(object)).toBe(0);
       expect(kind.scale?.selector(object)).toBe("app=web");
@@ -86,38 +86,38 @@ for (const kind of kinds)
   });
 
 describe("a deployment's strategy", () => {
-  const create = (strategy: Fields, overrides: Fields = {}) =>
-    createProblems(deploymentKind, { spec: { selector, template: template(), strategy, ...overrides } });
-  const rolling = (maxUnavailable: unknown, maxSurge: unknown) =>
-    create({ rollingUpdate: { maxUnavailable, maxSurge } });
+  const strategyProblems = (strategy: Fields, overrides: Fields = {}) =>
+    problemsOnCreate(deploymentKind, { spec: { selector, template: template(), strategy, ...overrides } });
+  const rollingUpdateProblems = (maxUnavailable: unknown, maxSurge: unknown) =>
+    strategyProblems({ rollingUpdate: { maxUnavailable, maxSurge } });
 
   test("accepts numbers and percentages", () => {
-    expect(rolling(1, 0)).toEqual([]);
-    expect(rolling(0, "50%")).toEqual([]);
-    expect(create({ type: "Recreate" })).toEqual([]);
+    expect(rollingUpdateProblems(1, 0)).toEqual([]);
+    expect(rollingUpdateProblems(0, "50%")).toEqual([]);
+    expect(strategyProblems({ type: "Recreate" })).toEqual([]);
   });
   test("cannot set both maxUnavailable and maxSurge to zero", () =>
-    expect(rolling(0, "0%")).toEqual([
+    expect(rollingUpdateProblems(0, "0%")).toEqual([
       "spec.strategy.rollingUpdate.maxUnavailable: Invalid value: 0: may not be 0 when `maxSurge` is 0",
     ]));
   test("cannot set maxUnavailable above 100%", () =>
-    expect(rolling("101%", 1)).toEqual([
+    expect(rollingUpdateProblems("101%", 1)).toEqual([
       'spec.strategy.rollingUpdate.maxUnavailable: Invalid value: "101%": must not be greater than 100%',
     ]));
   test("rejects a string that is not a percentage", () =>
-    expect(rolling("half", 1)[0]).toStartWith(
+    expect(rollingUpdateProblems("half", 1)[0]).toStartWith(
       "spec.strategy.rollingUpdate.maxUnavailable: Invalid value: \"half\": a valid percent string must be a numeric string followed by an ending '%'",
     ));
   test("cannot combine Recreate with rollingUpdate", () =>
-    expect(create({ type: "Recreate", rollingUpdate: {} })).toEqual([
+    expect(strategyProblems({ type: "Recreate", rollingUpdate: {} })).toEqual([
       "spec.strategy.rollingUpdate: Forbidden: may not be specified when strategy `type` is 'Recreate'",
     ]));
   test("must be Recreate or RollingUpdate", () =>
-    expect(create({ type: "BlueGreen" })).toEqual([
+    expect(strategyProblems({ type: "BlueGreen" })).toEqual([
       'spec.strategy.type: Unsupported value: "BlueGreen": supported values: "Recreate", "RollingUpdate"',
     ]));
   test("needs a progress deadline above minReadySeconds", () =>
-    expect(create({}, { minReadySeconds: 600 })).toEqual([
+    expect(strategyProblems({}, { minReadySeconds: 600 })).toEqual([
       "spec.progressDeadlineSeconds: Invalid value: 600: must be greater than minReadySeconds",
     ]));
 });

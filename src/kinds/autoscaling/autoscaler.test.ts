@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { createProblems, stored } from "../machinery/validation.test_support.ts";
+import { problemsOnCreate, storedObject } from "../machinery/validation.test_support.ts";
 import { podDisruptionBudgetKind } from "../policy/pod_disruption_budget.ts";
 import { autoscalerConversion } from "./autoscaler_versions.ts";
 import { horizontalPodAutoscalerKind, horizontalPodAutoscalerV1Kind } from "./horizontal_pod_autoscaler.ts";
@@ -8,22 +8,22 @@ type Fields = Record<string, unknown>;
 const scaleTargetRef = { apiVersion: "apps/v1", kind: "Deployment", name: "web" };
 const autoscaler = (spec: Fields = {}) => ({ spec: { scaleTargetRef, maxReplicas: 5, ...spec } });
 const prefix = "autoscaling.alpha.kubernetes.io";
-const resource = (name: string, averageUtilization: number) => ({
+const resourceMetric = (name: string, averageUtilization: number) => ({
   type: "Resource",
   resource: { name, target: { type: "Utilization", averageUtilization } },
 });
 
 describe("an autoscaler", () => {
   test("defaults to a CPU utilization target", () => {
-    expect(stored(horizontalPodAutoscalerKind, autoscaler()).spec).toMatchObject({
+    expect(storedObject(horizontalPodAutoscalerKind, autoscaler()).spec).toMatchObject({
       minReplicas: 1,
-      metrics: [resource("cpu", 80)],
+      metrics: [resourceMetric("cpu", 80)],
     });
   });
 
   test("is rejected if a metric has no target, or maxReplicas is below minReplicas", () => {
     const metrics = [{ type: "Pods", pods: { metric: { name: "hits" }, target: { type: "AverageValue" } } }];
-    expect(createProblems(horizontalPodAutoscalerKind, autoscaler({ metrics, minReplicas: 7 }))).toEqual([
+    expect(problemsOnCreate(horizontalPodAutoscalerKind, autoscaler({ metrics, minReplicas: 7 }))).toEqual([
       "spec.maxReplicas: Invalid value: 5: must be greater than or equal to `minReplicas`",
       "spec.metrics[0].pods.target.averageValue: Required value: must specify a positive target averageValue",
     ]);
@@ -33,15 +33,15 @@ describe("an autoscaler", () => {
     const target = (kind: string, apiVersion?: string) =>
       autoscaler({ scaleTargetRef: { kind, apiVersion, name: "web" } });
     for (const kind of [horizontalPodAutoscalerKind, horizontalPodAutoscalerV1Kind]) {
-      expect(createProblems(kind, target("Deployment"))).toEqual([
+      expect(problemsOnCreate(kind, target("Deployment"))).toEqual([
         'spec.scaleTargetRef.apiVersion: Invalid value: "": apiVersion must specify API group',
       ]);
-      expect(createProblems(kind, target("ReplicationController", "v1"))).toEqual([]);
+      expect(problemsOnCreate(kind, target("ReplicationController", "v1"))).toEqual([]);
     }
   });
 
   test("round-trips through v1, including the fields that v1 lacks", () => {
-    const v2Autoscaler = stored(
+    const v2Autoscaler = storedObject(
       horizontalPodAutoscalerKind,
       autoscaler({
         metrics: [
@@ -54,8 +54,8 @@ describe("an autoscaler", () => {
               target: { type: "Value", value: "30" },
             },
           },
-          resource("memory", 60),
-          resource("cpu", 70),
+          resourceMetric("memory", 60),
+          resourceMetric("cpu", 70),
         ],
         behavior: { scaleDown: { stabilizationWindowSeconds: 60 } },
       }),
@@ -89,16 +89,16 @@ describe("an autoscaler", () => {
   test("ignores malformed conversion annotations", () => {
     const annotations = { [`${prefix}/metrics`]: "{", [`${prefix}/behavior`]: '{"ScaleUp":7}', own: "kept" };
     const { spec, metadata } = autoscalerConversion.toStored(
-      stored(horizontalPodAutoscalerV1Kind, { ...autoscaler(), metadata: { annotations } }),
+      storedObject(horizontalPodAutoscalerV1Kind, { ...autoscaler(), metadata: { annotations } }),
     );
-    expect(spec?.metrics).toEqual([resource("cpu", 80)]);
+    expect(spec?.metrics).toEqual([resourceMetric("cpu", 80)]);
     expect(spec?.behavior).toBeUndefined();
     expect(metadata?.annotations).toEqual({ own: "kept" });
   });
 });
 
 test("a PodDisruptionBudget cannot set both minAvailable and maxUnavailable", () => {
-  const problems = (spec: Fields) => createProblems(podDisruptionBudgetKind, { spec });
+  const problems = (spec: Fields) => problemsOnCreate(podDisruptionBudgetKind, { spec });
   expect(problems({ minAvailable: 1, selector: {} })).toEqual([]);
   expect(problems({ minAvailable: 1, maxUnavailable: "120%" })).toEqual([
     'spec: Invalid value: {"minAvailable":1,"maxUnavailable":"120%"}: minAvailable and maxUnavailable cannot be both set',

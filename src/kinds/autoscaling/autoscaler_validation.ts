@@ -17,12 +17,12 @@ interface CrossVersionReference {
   readonly name: string;
 }
 
-function checkPathName(name: string, path: string, detail = ""): Errors {
+function checkPathSegmentName(name: string, path: string, detail = ""): Errors {
   return name === "" ? [requiredValue(path, detail)] : checkName(pathSegmentProblems, name, path);
 }
 
 function validateReference({ apiVersion = "", kind, name }: CrossVersionReference, path: string): Errors {
-  const errors = [...checkPathName(kind, `${path}.kind`), ...checkPathName(name, `${path}.name`)];
+  const errors = [...checkPathSegmentName(kind, `${path}.kind`), ...checkPathSegmentName(name, `${path}.name`)];
   if (apiVersion.split("/").length > 2)
     errors.push(invalidValue(`${path}.apiVersion`, apiVersion, `unexpected GroupVersion string: ${apiVersion}`));
   return errors;
@@ -157,7 +157,7 @@ function validateNamedMetric(
   missingTargetMessage: string,
   path: string,
 ): Errors {
-  const errors = checkPathName(metric.name, `${path}.metric.name`, "must specify a metric name");
+  const errors = checkPathSegmentName(metric.name, `${path}.metric.name`, "must specify a metric name");
   errors.push(...validateTarget(target, `${path}.target`));
   if (target.value === undefined && target.averageValue === undefined)
     errors.push(requiredValue(`${path}.target.averageValue`, missingTargetMessage));

@@ -1,4 +1,4 @@
-import { defineKind, editable, type Observed } from "../kind.ts";
+import { defineKind, mutableCopy, type Observed } from "../kind.ts";
 import { ageColumn, nameColumn } from "../machinery/columns.ts";
 import { sameValue } from "../machinery/equality.ts";
 import { checkNotNegative, type Errors } from "../machinery/validation.ts";
@@ -64,7 +64,7 @@ function resourceText(
   return `${name}: ${percent(current?.averageUtilization, "<unknown>")}/${percent(target?.averageUtilization, "<auto>")}`;
 }
 
-function defaultRules(rules: HPAScalingRules | undefined, defaults: HPAScalingRules): HPAScalingRules {
+function withRuleDefaults(rules: HPAScalingRules | undefined, defaults: HPAScalingRules): HPAScalingRules {
   const specifiedEntries = Object.entries(rules ?? {}).filter(([, value]) => value !== undefined);
   return { ...defaults, ...Object.fromEntries(specifiedEntries) };
 }
@@ -78,12 +78,12 @@ function defaultAutoscaler({ spec }: HorizontalPodAutoscaler): void {
   }
   if (spec.behavior === undefined) return;
   const hundredPercentPolicy = { type: "Percent", value: 100, periodSeconds: 15 };
-  spec.behavior.scaleUp = defaultRules(spec.behavior.scaleUp, {
+  spec.behavior.scaleUp = withRuleDefaults(spec.behavior.scaleUp, {
     stabilizationWindowSeconds: 0,
     selectPolicy: "Max",
     policies: [{ type: "Pods", value: 4, periodSeconds: 15 }, hundredPercentPolicy],
   });
-  spec.behavior.scaleDown = defaultRules(spec.behavior.scaleDown, {
+  spec.behavior.scaleDown = withRuleDefaults(spec.behavior.scaleDown, {
     selectPolicy: "Max",
     policies: [hundredPercentPolicy],
   });
@@ -192,14 +192,14 @@ export const horizontalPodAutoscalerV1Kind = defineKind<typeof HorizontalPodAuto
   // In v1, annotations hold parts of both the spec and the status, so any update could change both. To prevent that, a
   // regular update restores the old status, and a status update restores the old spec.
   prepareForUpdate(autoscaler, old) {
-    const oldStored = editable(autoscalerConversion.toStored(old));
+    const oldStored = mutableCopy(autoscalerConversion.toStored(old));
     updateViaStorageVersion(autoscalerConversion, autoscaler, (stored) => {
       stored.status = oldStored.status;
     });
     bumpGeneration(autoscaler, autoscalerConversion.toStored(autoscaler).spec, oldStored);
   },
   prepareForStatusUpdate(autoscaler, old) {
-    const { spec } = editable(autoscalerConversion.toStored(old));
+    const { spec } = mutableCopy(autoscalerConversion.toStored(old));
     updateViaStorageVersion(autoscalerConversion, autoscaler, (stored) => {
       stored.spec = spec;
     });
@@ -207,7 +207,7 @@ export const horizontalPodAutoscalerV1Kind = defineKind<typeof HorizontalPodAuto
   validate: (autoscaler, { old }) =>
     validateAutoscaler(
       autoscalerConversion.toStored(autoscaler).spec ?? emptySpec,
-      old && autoscalerConversion.toStored(editable(old)).spec,
+      old && autoscalerConversion.toStored(mutableCopy(old)).spec,
     ),
   validateStatus: (autoscaler) => validateAutoscalerStatus(autoscalerConversion.toStored(autoscaler).status),
 });

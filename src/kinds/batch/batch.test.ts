@@ -2,11 +2,16 @@ import { describe, expect, test } from "bun:test";
 import { deploymentKind } from "../apps/deployment.ts";
 import { replicaSetKind } from "../apps/replica_set.ts";
 import { podKind } from "../core/pod.ts";
-import { createProblems, statusProblems, stored, updateProblems } from "../machinery/validation.test_support.ts";
+import {
+  problemsOnCreate,
+  problemsOnStatusUpdate,
+  problemsOnUpdate,
+  storedObject,
+} from "../machinery/validation.test_support.ts";
 import { cronJobKind } from "./cron_job.ts";
 import { scheduleProblem } from "./cron_schedule.ts";
 import { jobKind } from "./job.ts";
-import { parseIndexes, sharedIndex } from "./job_indexes.ts";
+import { firstCommonIndex, parseIndexes } from "./job_indexes.ts";
 
 type Fields = Record<string, unknown>;
 const template = (overrides: Fields = {}) => ({
@@ -17,7 +22,7 @@ const job = (spec: Fields = {}) => ({ metadata, spec: { template: template(), ..
 
 describe("a Job", () => {
   test("gets a generated selector, and generated labels on itself and its template", () => {
-    const { spec, metadata: storedMetadata } = stored(jobKind, job());
+    const { spec, metadata: storedMetadata } = storedObject(jobKind, job());
     expect(spec.selector).toEqual({ matchLabels: { "batch.kubernetes.io/controller-uid": "u" } });
     const labels = {
       "batch.kubernetes.io/controller-uid": "u",
@@ -36,10 +41,10 @@ describe("a Job", () => {
     });
   });
 
-  test("keeps explicit labels unchanged, even if they equal the template's", () => {
+  test("gets no generated labels if it has labels of its own, even if they equal the template's labels", () => {
     const labelsOf = (labels: Fields | undefined) => {
       const spec = { template: { ...template(), metadata: { labels: { app: "web" } } } };
-      return stored(jobKind, { metadata: { ...metadata, labels }, spec }).metadata.labels;
+      return storedObject(jobKind, { metadata: { ...metadata, labels }, spec }).metadata.labels;
     };
     expect(labelsOf({ app: "web" })).toEqual({ app: "web" });
     expect(labelsOf({ team: "paint" })).toEqual({ team: "paint" });
@@ -97,13 +102,16 @@ describe("a Job", () => {
     ],
   ];
   for (const [name, spec, problems] of cases)
-    test(`with ${name} is rejected`, () => expect(createProblems(jobKind, job(spec))).toEqual(problems));
+    test(`with ${name} is rejected`, () => expect(problemsOnCreate(jobKind, job(spec))).toEqual(problems));
 
   test("has an immutable template, except for scheduling fields while it is suspended", () => {
     const templateChangeProblems = (before: Fields, change: Fields) => {
-      const { spec } = stored(jobKind, job(before));
-      const pod = { ...spec.template, spec: { ...spec.template.spec, ...change } };
-      return updateProblems(jobKind, job(before), { metadata, spec: { ...spec, parallelism: 5, template: pod } });
+      const { spec } = storedObject(jobKind, job(before));
+      const podTemplate = { ...spec.template, spec: { ...spec.template.spec, ...change } };
+      return problemsOnUpdate(jobKind, job(before), {
+        metadata,
+        spec: { ...spec, parallelism: 5, template: podTemplate },
+      });
     };
     expect(templateChangeProblems({}, {})).toEqual([]);
     expect(templateChangeProblems({ suspend: true }, { nodeSelector: { disk: "ssd" } })).toEqual([]);
@@ -118,7 +126,8 @@ describe("a Job", () => {
       completionTime: "2026-11-23T21:01:00Z",
       conditions: ["SuccessCriteriaMet", "Complete"].map((type) => ({ type, status: "True" })),
     };
-    const statusUpdateProblems = (before: Fields, status: Fields) => statusProblems(jobKind, job(), before, { status });
+    const statusUpdateProblems = (before: Fields, status: Fields) =>
+      problemsOnStatusUpdate(jobKind, job(), before, { status });
     expect(statusUpdateProblems({ startTime }, completeStatus)).toEqual([]);
     expect(statusUpdateProblems({ startTime }, { ...completeStatus, active: 1 })).toEqual([
       "status.active: Invalid value: 1: active>0 is invalid for finished job",
@@ -154,8 +163,8 @@ describe("a list of indexes", () => {
     expect(parseIndexes("x", 8)).toEqual({ problem: 'cannot convert string to integer for index: "x"' });
   });
   test("is checked for overlap with another list", () => {
-    expect(sharedIndex("0-3,6", "4-6", 8)).toBe(6);
-    expect(sharedIndex("0-3", "4-6", 8)).toBeUndefined();
+    expect(firstCommonIndex("0-3,6", "4-6", 8)).toBe(6);
+    expect(firstCommonIndex("0-3", "4-6", 8)).toBeUndefined();
   });
 });
 
@@ -189,22 +198,22 @@ describe("a CronJob", () => {
   });
 
   test("is accepted with a time zone", () => {
-    expect(createProblems(cronJobKind, cron({ timeZone: "Europe/Berlin" }))).toEqual([]);
+    expect(problemsOnCreate(cronJobKind, cron({ timeZone: "Europe/Berlin" }))).toEqual([]);
   });
 
   test("is rejected for an invalid time zone, an explicit selector or an overlong name", () => {
-    expect(createProblems(cronJobKind, cron({ schedule: "TZ=UTC 0 2 * * *" }))).toEqual([
+    expect(problemsOnCreate(cronJobKind, cron({ schedule: "TZ=UTC 0 2 * * *" }))).toEqual([
       'spec.schedule: Invalid value: "TZ=UTC 0 2 * * *": cannot use TZ or CRON_TZ in schedule, use timeZone field instead',
     ]);
-    expect(createProblems(cronJobKind, cron({ timeZone: "Mars/Base" }))).toEqual([
+    expect(problemsOnCreate(cronJobKind, cron({ timeZone: "Mars/Base" }))).toEqual([
       'spec.timeZone: Invalid value: "Mars/Base": unknown time zone Mars/Base',
     ]);
     const spec = { template: template(), selector: {} };
-    expect(createProblems(cronJobKind, cron({ jobTemplate: { spec } }))).toEqual([
+    expect(problemsOnCreate(cronJobKind, cron({ jobTemplate: { spec } }))).toEqual([
       "spec.jobTemplate.spec.selector: Invalid value: {}: `selector` will be auto-generated",
     ]);
     const longName = "x".repeat(53);
-    expect(createProblems(cronJobKind, cron({}, longName))).toEqual([
+    expect(problemsOnCreate(cronJobKind, cron({}, longName))).toEqual([
       `metadata.name: Invalid value: "${longName}": must be no more than 52 characters`,
     ]);
   });
@@ -212,7 +221,7 @@ describe("a CronJob", () => {
 
 test("a name that is not a DNS label gets a warning on create only", () => {
   const object = { metadata: { name: "web.example" } };
-  const old = stored(jobKind, job());
+  const old = storedObject(jobKind, job());
   for (const kind of [jobKind, cronJobKind, deploymentKind, replicaSetKind, podKind])
     expect(kind.warnings?.(object)[0]).toStartWith("metadata.name: this is used in ");
   expect(jobKind.warnings?.(object, old)).toEqual([]);

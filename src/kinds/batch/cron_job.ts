@@ -6,13 +6,13 @@ import { ObjectReference } from "../core/reference.ts";
 import { defineKind, type Observed } from "../kind.ts";
 import { ageColumn, nameColumn, wide } from "../machinery/columns.ts";
 import { checkNotNegative, checkOneOf, type Errors } from "../machinery/validation.ts";
-import { selectorText } from "../meta/label_selector.ts";
+import { displaySelector } from "../meta/label_selector.ts";
 import { ObjectMeta } from "../meta/meta.ts";
 import { invalidValue, notSupportedValue, requiredValue } from "../meta/status_error.ts";
 import { boolean, type Infer, int32, int64, list, message, optional, required, string, time } from "../schema.ts";
 import { isTimeZone, scheduleProblem } from "./cron_schedule.ts";
 import { JobSpec, jobSpecWarnings } from "./job_spec.ts";
-import { validateJobTemplate } from "./job_validation.ts";
+import { validateJobSpec } from "./job_validation.ts";
 
 export const JobTemplateSpec = message("io.k8s.api.batch.v1.JobTemplateSpec", {
   metadata: optional(1, ObjectMeta),
@@ -93,7 +93,7 @@ function validateCronJob(spec: CronJobSpec, old: Observed<CronJob>["spec"] | und
   );
   const job = spec.jobTemplate.spec ?? { template: {} };
   const path = "spec.jobTemplate.spec";
-  errors.push(...validateJobTemplate(job, path));
+  errors.push(...validateJobSpec(job, path));
   if (job.selector !== undefined)
     errors.push(invalidValue(`${path}.selector`, job.selector, "`selector` will be auto-generated"));
   if (job.manualSelector === true) errors.push(notSupportedValue(`${path}.manualSelector`, true, ["nil", "false"]));
@@ -155,7 +155,7 @@ export const cronJobKind = defineKind<typeof CronJob>({
       name: "Selector",
       type: "string",
       description: "The labels of the Jobs' pods.",
-      cell: ({ spec }) => selectorText(spec.jobTemplate.spec?.selector),
+      cell: ({ spec }) => displaySelector(spec.jobTemplate.spec?.selector),
     }),
   ],
   defaults({ spec }) {
@@ -167,8 +167,8 @@ export const cronJobKind = defineKind<typeof CronJob>({
     spec.jobTemplate.spec ??= { template: {} };
     defaultPodTemplate(spec.jobTemplate.spec.template);
   },
-  prepareForCreate(job) {
-    job.status = {};
+  prepareForCreate(cronJob) {
+    cronJob.status = {};
   },
   validate({ metadata, spec }, { old }) {
     const errors = spec === undefined ? [] : validateCronJob(spec, old?.spec);

@@ -79,28 +79,28 @@ function parseTimes(text: string): Schedule["times"] | string {
   if (text.startsWith("@") && !descriptors.has(text)) return `unrecognized descriptor: ${text}`;
   const parts = (descriptors.get(text) ?? text).split(/\s+/).filter((part) => part !== "");
   if (parts.length !== fields.length) return `expected exactly 5 fields, found ${parts.length}: [${parts.join(" ")}]`;
-  const values: { readonly all: ReadonlySet<number>; readonly any: boolean }[] = [];
+  const parsedFields: { readonly values: ReadonlySet<number>; readonly isWildcard: boolean }[] = [];
   for (const [index, field] of fields.entries()) {
-    const all = new Set<number>();
-    let any = false;
+    const values = new Set<number>();
+    let isWildcard = false;
     for (const range of (parts[index] ?? "").split(",").filter((part) => part !== "")) {
       const parsed = parseRange(range, field);
       if (typeof parsed === "string") return parsed;
-      for (let value = parsed.start; value <= parsed.end; value += parsed.step) all.add(value);
-      any ||= /^[*?]/.test(range) && parsed.step === 1;
+      for (let value = parsed.start; value <= parsed.end; value += parsed.step) values.add(value);
+      isWildcard ||= /^[*?]/.test(range) && parsed.step === 1;
     }
-    values.push({ all, any });
+    parsedFields.push({ values, isWildcard });
   }
-  const emptyField = { all: new Set<number>(), any: false };
+  const emptyField = { values: new Set<number>(), isWildcard: false };
   const [minutes = emptyField, hours = emptyField, days = emptyField, months = emptyField, weekdays = emptyField] =
-    values;
+    parsedFields;
   return {
-    minutes: minutes.all,
-    hours: hours.all,
-    days: days.all,
-    months: months.all,
-    weekdays: weekdays.all,
-    hasWildcardDay: days.any || weekdays.any,
+    minutes: minutes.values,
+    hours: hours.values,
+    days: days.values,
+    months: months.values,
+    weekdays: weekdays.values,
+    hasWildcardDay: days.isWildcard || weekdays.isWildcard,
   };
 }
 

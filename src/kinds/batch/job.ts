@@ -6,13 +6,13 @@ import { defineKind, type Observed } from "../kind.ts";
 import { ageColumn, nameColumn, wide } from "../machinery/columns.ts";
 import { dnsLabelProblems } from "../machinery/names.ts";
 import { type Errors, validateLabelSelector } from "../machinery/validation.ts";
-import { matchesSelector, selectorText } from "../meta/label_selector.ts";
+import { displaySelector, matchesSelector } from "../meta/label_selector.ts";
 import { ObjectMeta } from "../meta/meta.ts";
 import { invalidValue, requiredValue } from "../meta/status_error.ts";
 import { type DeepReadonly, type Infer, message, optional, string } from "../schema.ts";
-import { controllerUidLabel, defaultFailurePolicy, generatedLabels, JobSpec, jobSpecWarnings } from "./job_spec.ts";
+import { controllerUidLabel, generatedLabels, JobSpec, jobSpecWarnings, setFailurePolicyDefaults } from "./job_spec.ts";
 import { type JobCondition, JobStatus, validateJobStatus } from "./job_status.ts";
-import { validateGeneratedSelector, validateJobTemplate, validateJobUpdate } from "./job_validation.ts";
+import { validateGeneratedSelector, validateJobSpec, validateJobUpdate } from "./job_validation.ts";
 
 export const Job = message("io.k8s.api.batch.v1.Job", {
   apiVersion: optional([], string),
@@ -23,7 +23,7 @@ export const Job = message("io.k8s.api.batch.v1.Job", {
 });
 export type Job = Infer<typeof Job>;
 
-function defaultJob(job: Job): void {
+function setJobDefaults(job: Job): void {
   const { spec } = job;
   if (spec === undefined) return;
   if (spec.parallelism === undefined) {
@@ -35,7 +35,7 @@ function defaultJob(job: Job): void {
   spec.completionMode ??= "NonIndexed";
   spec.suspend ??= false;
   spec.manualSelector ??= false;
-  defaultFailurePolicy(spec);
+  setFailurePolicyDefaults(spec);
   spec.podReplacementPolicy ??= spec.podFailurePolicy === undefined ? "TerminatingOrFailed" : "Failed";
   defaultPodTemplate(spec.template);
   inheritTemplateLabels(job);
@@ -140,11 +140,11 @@ export const jobKind = defineKind<typeof Job>({
       name: "Selector",
       type: "string",
       description: "The labels of its pods.",
-      cell: ({ spec }) => selectorText(spec.selector),
+      cell: ({ spec }) => displaySelector(spec.selector),
     }),
   ],
   selectableFields: { "status.successful": ({ status }) => String(status.succeeded ?? 0) },
-  defaults: defaultJob,
+  defaults: setJobDefaults,
   prepareForCreate(job) {
     job.status = {};
     const jobLabels = job.metadata?.labels;
@@ -159,12 +159,12 @@ export const jobKind = defineKind<typeof Job>({
     if (spec === undefined) return [];
     const errors = [
       ...(old === undefined ? validateGeneratedSelector({ metadata }, spec) : []),
-      ...validateJobTemplate(spec, "spec"),
+      ...validateJobSpec(spec, "spec"),
     ];
-    const problems = spec.selector === undefined ? [] : validateLabelSelector(spec.selector, "spec.selector");
-    errors.push(...(spec.selector === undefined ? [requiredValue("spec.selector")] : problems));
+    const selectorErrors = spec.selector === undefined ? [] : validateLabelSelector(spec.selector, "spec.selector");
+    errors.push(...(spec.selector === undefined ? [requiredValue("spec.selector")] : selectorErrors));
     const labels = spec.template.metadata?.labels;
-    if (problems.length === 0 && !matchesSelector(spec.selector, labels))
+    if (selectorErrors.length === 0 && !matchesSelector(spec.selector, labels))
       errors.push(
         invalidValue("spec.template.metadata.labels", labels ?? null, "`selector` does not match template `labels`"),
       );

@@ -9,22 +9,22 @@ export function parseIndexes(text: string, completions: number): Indexes {
   const intervals: (readonly [number, number])[] = [];
   let total = 0;
   for (const part of text === "" ? [] : text.split(",")) {
-    const limits = part.split("-");
-    if (limits.length > 2)
+    const bounds = part.split("-");
+    if (bounds.length > 2)
       return {
         problem: `the fragment ${JSON.stringify(part)} violates the requirement that an index interval can have at most two parts separated by '-'`,
       };
-    for (const limit of limits) {
-      if (!/^\+?\d+$/.test(limit))
-        return { problem: `cannot convert string to integer for index: ${JSON.stringify(limit)}` };
-      if (Number(limit) >= completions) return { problem: `too large index: ${JSON.stringify(limit)}` };
+    for (const bound of bounds) {
+      if (!/^\+?\d+$/.test(bound))
+        return { problem: `cannot convert string to integer for index: ${JSON.stringify(bound)}` };
+      if (Number(bound) >= completions) return { problem: `too large index: ${JSON.stringify(bound)}` };
     }
-    const first = Number(limits[0]);
-    const last = Number(limits[1] ?? first);
+    const first = Number(bounds[0]);
+    const last = Number(bounds[1] ?? first);
     // Indexes must be strictly increasing. If the interval itself is out of order, as in "5-3", report its two ends.
     // Otherwise, compare its start with the end of the previous interval.
-    const previousIndex = limits.length === 2 && first >= last ? first : intervals.at(-1)?.[1];
-    const currentIndex = previousIndex === first && limits.length === 2 && first >= last ? last : first;
+    const previousIndex = bounds.length === 2 && first >= last ? first : intervals.at(-1)?.[1];
+    const currentIndex = previousIndex === first && bounds.length === 2 && first >= last ? last : first;
     if (previousIndex !== undefined && previousIndex >= currentIndex)
       return { problem: `non-increasing order, previous: ${previousIndex}, current: ${currentIndex}` };
     intervals.push([first, last]);
@@ -34,7 +34,7 @@ export function parseIndexes(text: string, completions: number): Indexes {
 }
 
 /** Returns the first index that appears in both lists, if any. */
-export function sharedIndex(a: string, b: string, completions: number): number | undefined {
+export function firstCommonIndex(a: string, b: string, completions: number): number | undefined {
   const [left, right] = [parseIndexes(a, completions), parseIndexes(b, completions)];
   if ("problem" in left || "problem" in right) return undefined;
   for (const [first, last] of left.intervals)

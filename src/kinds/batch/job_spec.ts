@@ -82,7 +82,7 @@ export function generatedLabels(name: string, uid: string): Record<string, strin
   };
 }
 
-export function defaultFailurePolicy({ podFailurePolicy }: JobSpec): void {
+export function setFailurePolicyDefaults({ podFailurePolicy }: JobSpec): void {
   for (const { onPodConditions = [] } of podFailurePolicy?.rules ?? [])
     for (const pattern of onPodConditions) pattern.status ||= "True";
 }

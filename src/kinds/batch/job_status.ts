@@ -1,7 +1,7 @@
 import { checkNotNegative, type Errors } from "../machinery/validation.ts";
 import { duplicateValue, invalidField, invalidValue, requiredValue } from "../meta/status_error.ts";
 import { type DeepReadonly, type Infer, int32, list, message, optional, required, string, time } from "../schema.ts";
-import { parseIndexes, sharedIndex } from "./job_indexes.ts";
+import { firstCommonIndex, parseIndexes } from "./job_indexes.ts";
 import type { JobSpec } from "./job_spec.ts";
 
 export const JobCondition = message("io.k8s.api.batch.v1.JobCondition", {
@@ -50,12 +50,12 @@ function isConditionTrue({ conditions = [] }: DeepReadonly<JobStatus>, type: str
  * must be able to fix it step by step.
  */
 export function validateJobStatus(job: JobLike, old: JobLike): Errors {
-  const oldProblems = new Set(problemsOf(old).map(({ field, message }) => `${field} ${message}`));
-  const errors = problemsOf(job).filter(({ field, message }) => !oldProblems.has(`${field} ${message}`));
+  const oldViolations = new Set(invariantViolations(old).map(({ field, message }) => `${field} ${message}`));
+  const errors = invariantViolations(job).filter(({ field, message }) => !oldViolations.has(`${field} ${message}`));
   return [...errors, ...validateTransition(job, old)];
 }
 
-function problemsOf({ spec, status }: JobLike): Errors {
+function invariantViolations({ spec, status }: JobLike): Errors {
   const errors = (["active", "succeeded", "failed", "ready", "terminating"] as const).flatMap((field) =>
     checkNotNegative(status[field], `status.${field}`),
   );
@@ -145,7 +145,7 @@ function validateIndexes(spec: DeepReadonly<JobSpec>, status: DeepReadonly<JobSt
         "cannot set non-null failedIndexes when backoffLimitPerIndex is null",
       ),
     );
-  const overlappingIndex = sharedIndex(completedIndexes, failedIndexes, completions ?? 0);
+  const overlappingIndex = firstCommonIndex(completedIndexes, failedIndexes, completions ?? 0);
   if (overlappingIndex !== undefined)
     errors.push(
       invalidValue(

@@ -41,7 +41,7 @@ const limitForHighCompletions = 10_000;
 const failurePolicyActions = ["Count", "FailIndex", "FailJob", "Ignore"];
 
 /** Validates a Job's spec or a CronJob's job template. Expects defaults to have been applied. */
-export function validateJobTemplate(spec: DeepReadonly<JobSpec>, path: string): Errors {
+export function validateJobSpec(spec: DeepReadonly<JobSpec>, path: string): Errors {
   const errors = (
     [
       "parallelism",
@@ -139,14 +139,14 @@ function validateSuccessRule(
   const errors: Errors = [];
   if (succeededCount === undefined && succeededIndexes === undefined)
     errors.push(requiredValue(path, "at least one of succeededCount or succeededIndexes must be specified"));
-  let total: number | undefined;
+  let indexCount: number | undefined;
   if (succeededIndexes !== undefined) {
     const at = `${path}.succeededIndexes`;
     if (succeededIndexes.length > 64 * 1024) errors.push(tooLongValue(at, 64 * 1024));
     const indexes = parseIndexes(succeededIndexes, completions);
     if ("problem" in indexes)
       errors.push(invalidValue(at, succeededIndexes, `error parsing succeededIndexes: ${indexes.problem}`));
-    total = "total" in indexes ? indexes.total : 0;
+    indexCount = "total" in indexes ? indexes.total : 0;
   }
   if (succeededCount === undefined) return errors;
   const at = `${path}.succeededCount`;
@@ -159,12 +159,12 @@ function validateSuccessRule(
         `must be less than or equal to ${completions} (the number of specified completions)`,
       ),
     );
-  if (total !== undefined && succeededCount > total)
+  if (indexCount !== undefined && succeededCount > indexCount)
     errors.push(
       invalidValue(
         at,
         succeededCount,
-        `must be less than or equal to ${total} (the number of indexes in the specified succeededIndexes field)`,
+        `must be less than or equal to ${indexCount} (the number of indexes in the specified succeededIndexes field)`,
       ),
     );
   return errors;
@@ -267,8 +267,8 @@ export function validateJobUpdate(spec: DeepReadonly<JobSpec>, old: DeepReadonly
   else if (completions !== undefined && completions !== old.completions && completions !== spec.parallelism)
     errors.push(invalidValue("spec.completions", completions, "can only be modified in tandem with spec.parallelism"));
   errors.push(...checkImmutable(spec.selector, old.selector, "spec.selector"));
-  const template = isIdle ? withMutableFieldsOf(spec.template, old.template) : old.template;
-  errors.push(...checkImmutable(spec.template, template, "spec.template"));
+  const allowedTemplate = isIdle ? withMutableFieldsOf(spec.template, old.template) : old.template;
+  errors.push(...checkImmutable(spec.template, allowedTemplate, "spec.template"));
   for (const field of [
     "completionMode",
     "podFailurePolicy",

@@ -1,5 +1,5 @@
 import { humanDuration } from "../../lib/duration.ts";
-import { defineKind, editable } from "../kind.ts";
+import { defineKind, mutableCopy } from "../kind.ts";
 import { ageColumn, nameColumn } from "../machinery/columns.ts";
 import { dnsSubdomainProblems } from "../machinery/names.ts";
 import { checkName, type Errors } from "../machinery/validation.ts";
@@ -65,7 +65,7 @@ export const CertificateSigningRequest = message("io.k8s.api.certificates.v1.Cer
 });
 export type CertificateSigningRequest = Infer<typeof CertificateSigningRequest>;
 
-export const approvalTypes: readonly string[] = ["Approved", "Denied"];
+export const approvalConditionTypes: readonly string[] = ["Approved", "Denied"];
 
 /** The signers that Kubernetes provides. Omits kubernetes.io/legacy-unknown, which v1 no longer accepts. */
 export const builtInSigners = {
@@ -155,7 +155,7 @@ function validateStatusChange({ conditions = [], certificate }: Status, old: Sta
   const hasCondition = (type: string) => conditions.some((condition) => condition.type === type);
   for (const [at, { type, status }] of conditions.entries()) {
     if (type === "") errors.push(requiredValue(`${path}[${at}].type`));
-    if ((approvalTypes.includes(type) || type === "Failed") && status !== "True")
+    if ((approvalConditionTypes.includes(type) || type === "Failed") && status !== "True")
       errors.push(notSupportedValue(`${path}[${at}].status`, status, ["True"]));
     if (conditions.findIndex((other) => other.type === type) !== at)
       errors.push(duplicateValue(`${path}[${at}].type`, type));
@@ -163,7 +163,7 @@ function validateStatusChange({ conditions = [], certificate }: Status, old: Sta
   if (hasCondition("Approved") && hasCondition("Denied"))
     errors.push(invalidValue(path, "Denied", "Approved and Denied conditions are mutually exclusive"));
   for (const { type } of old.conditions ?? [])
-    if ((approvalTypes.includes(type) || type === "Failed") && !hasCondition(type))
+    if ((approvalConditionTypes.includes(type) || type === "Failed") && !hasCondition(type))
       errors.push(forbiddenValue(path, `updates may not remove a condition of type "${type}"`));
   if (old.certificate && certificate !== old.certificate)
     errors.push(forbiddenValue("status.certificate", "updates may not modify existing certificate content"));
@@ -221,7 +221,7 @@ export const certificateSigningRequestKind = defineKind<typeof CertificateSignin
   ],
   selectableFields: { "spec.signerName": ({ spec }) => spec.signerName },
   prepareForUpdate(request, old) {
-    request.spec = editable(old.spec);
+    request.spec = mutableCopy(old.spec);
   },
   validate: ({ spec }, { old }) => (old === undefined ? validateSpec(spec) : []),
   validateStatus: ({ status = {} }, { old }) => validateStatusChange(status, old?.status ?? {}),

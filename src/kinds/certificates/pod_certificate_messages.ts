@@ -50,11 +50,11 @@ export const PodCertificateRequest = message("io.k8s.api.certificates.v1.PodCert
 });
 export type PodCertificateRequest = Infer<typeof PodCertificateRequest>;
 
-export const outcomeTypes: readonly string[] = ["Issued", "Denied", "Failed"];
+export const outcomeConditionTypes: readonly string[] = ["Issued", "Denied", "Failed"];
 
 /** Returns the condition that records the signer's final decision, or undefined while the request is pending. */
 export function outcomeOf(
   status: DeepReadonly<PodCertificateRequestStatus> | undefined,
 ): DeepReadonly<Condition> | undefined {
-  return status?.conditions?.find(({ type, status }) => outcomeTypes.includes(type) && status === "True");
+  return status?.conditions?.find(({ type, status }) => outcomeConditionTypes.includes(type) && status === "True");
 }

@@ -7,12 +7,12 @@ import { validateConditions } from "../meta/condition_validation.ts";
 import { invalidField, invalidValue, notSupportedValue, requiredValue, tooLongValue } from "../meta/status_error.ts";
 import type { DeepReadonly } from "../schema.ts";
 import {
+  outcomeConditionTypes,
   outcomeOf,
-  outcomeTypes,
   type PodCertificateRequestSpec,
   type PodCertificateRequestStatus,
 } from "./pod_certificate_messages.ts";
-import { certificateLifetimes, checkSignerName, checkUserAnnotations } from "./signer_name.ts";
+import { allowedLifetimeRange, checkSignerName, checkUserAnnotations } from "./signer_name.ts";
 import { isIssuedForKey, readCertificate, readSigningRequest } from "./x509.ts";
 
 type Spec = DeepReadonly<PodCertificateRequestSpec>;
@@ -36,7 +36,7 @@ export function validateSpec(spec: Spec): Errors {
     if (uid === "") errors.push(invalidValue(path, uid, "must not be empty"));
     if (byteLength(uid) > maxUidLength) errors.push(tooLongValue(path, maxUidLength));
   }
-  const { min, max } = certificateLifetimes(spec.signerName);
+  const { min, max } = allowedLifetimeRange(spec.signerName);
   const seconds = spec.maxExpirationSeconds ?? 0;
   if (seconds < min || seconds > max)
     errors.push(invalidValue("spec.maxExpirationSeconds", seconds, `must be in the range [${min}, ${max}]`));
@@ -86,13 +86,13 @@ export function validateStatusChange(spec: Spec, status: Status, old: Status, no
 }
 
 function validateOutcome({ conditions = [] }: Status): Errors {
-  const first = conditions.findIndex(({ type }) => outcomeTypes.includes(type));
+  const firstOutcomeIndex = conditions.findIndex(({ type }) => outcomeConditionTypes.includes(type));
   const errors = conditions.flatMap(({ type, status }, index) => {
     const at = `status.conditions.[${index}]`;
-    if (!outcomeTypes.includes(type)) return [notSupportedValue(`${at}.type`, type, outcomeTypes)];
+    if (!outcomeConditionTypes.includes(type)) return [notSupportedValue(`${at}.type`, type, outcomeConditionTypes)];
     const duplicateMessage = 'There may be at most one condition with type "Issued", "Denied", or "Failed"';
     return [
-      ...(index === first ? [] : [invalidValue(`${at}.type`, type, duplicateMessage)]),
+      ...(index === firstOutcomeIndex ? [] : [invalidValue(`${at}.type`, type, duplicateMessage)]),
       ...(status === "True" ? [] : [notSupportedValue(`${at}.status`, status, ["True"])]),
     ];
   });
@@ -113,10 +113,10 @@ function validateIssued(spec: Spec, status: Status, nowMs: number): Errors {
   const request = readSigningRequest(Buffer.from(spec.stubPKCS10Request, "base64"));
   if (request === undefined || !isIssuedForKey(leaf, request.publicKey))
     return problem("leaf certificate was not issued to the requested public key");
-  return [...validateNames(leaf), ...validateTimes(spec, status, leaf, nowMs)];
+  return [...validateSubjectAltNames(leaf), ...validateTimes(spec, status, leaf, nowMs)];
 }
 
-function validateNames({ subjectAltName = "" }: X509Certificate): Errors {
+function validateSubjectAltNames({ subjectAltName = "" }: X509Certificate): Errors {
   return subjectAltName.split(", ").flatMap((entry) => {
     const name = entry.slice(entry.indexOf(":") + 1);
     const problem = (detail: string) => [invalidValue(chainPath, name, detail)];

@@ -56,7 +56,7 @@ export function bundleNameProblems(name: string, signer: string): string[] {
  * Returns the allowed range of a pod certificate's `maxExpirationSeconds`. Signers under kubernetes.io are limited to
  * one day.
  */
-export function certificateLifetimes(signer: string): { readonly min: number; readonly max: number } {
+export function allowedLifetimeRange(signer: string): { readonly min: number; readonly max: number } {
   return { min: 3600, max: (/^([^/]*\.)?kubernetes\.io(\/|$)/.test(signer) ? 1 : 91) * 86_400 };
 }
 

@@ -34,13 +34,16 @@ export function readSigningRequest(der: Uint8Array): SigningRequest | undefined 
     const key = createPublicKey({ key: Buffer.from(keyInfo.encoded), format: "der", type: "spki" });
     const oidHex = Buffer.from(oid.content).toString("hex");
     // Skip the first byte of the BIT STRING, which holds the number of unused bits.
-    return { publicKey: key, isSelfSigned: () => isSigned(info.encoded, signature.content.subarray(1), oidHex, key) };
+    return {
+      publicKey: key,
+      isSelfSigned: () => isSignatureValid(info.encoded, signature.content.subarray(1), oidHex, key),
+    };
   } catch {
     return undefined;
   }
 }
 
-function isSigned(data: Uint8Array, signature: Uint8Array, oid: string, key: KeyObject): boolean {
+function isSignatureValid(data: Uint8Array, signature: Uint8Array, oid: string, key: KeyObject): boolean {
   try {
     if (oid === rsaPssOid) {
       const options = { key, padding: constants.RSA_PKCS1_PSS_PADDING, saltLength: constants.RSA_PSS_SALTLEN_DIGEST };

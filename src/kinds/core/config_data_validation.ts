@@ -8,7 +8,7 @@ const maxDataBytes = 1024 * 1024;
 
 type StringMap = Readonly<Record<string, string>>;
 
-export function base64Length(text: string): number {
+export function decodedByteLength(text: string): number {
   return (text.length / 4) * 3 - (text.endsWith("==") ? 2 : text.endsWith("=") ? 1 : 0);
 }
 
@@ -20,10 +20,10 @@ export function checkKeys(data: StringMap, field: string): Errors {
  * Checks the total size of a ConfigMap's or Secret's data. `textData` is measured in UTF-8 bytes, and `base64Data` in
  * decoded bytes. The error has the field path "[]", as in Kubernetes.
  */
-export function checkSize(texts: StringMap, bytes: StringMap): Errors {
+export function checkSize(textData: StringMap, base64Data: StringMap): Errors {
   let size = 0;
-  for (const value of Object.values(texts)) size += byteLength(value);
-  for (const value of Object.values(bytes)) size += base64Length(value);
+  for (const value of Object.values(textData)) size += byteLength(value);
+  for (const value of Object.values(base64Data)) size += decodedByteLength(value);
   return size > maxDataBytes ? [tooLongValue("[]", maxDataBytes)] : [];
 }
 

@@ -16,10 +16,10 @@ import { serviceKind } from "./service.ts";
  * Type-checks an object and returns a copy with the API server's defaults. Pass `isCreate = false` to simulate an
  * update.
  */
-function withDefaults<T extends KubeObject>(kind: Kind<T>, body: unknown, create = true): T {
+function withDefaults<T extends KubeObject>(kind: Kind<T>, body: unknown, isCreate = true): T {
   const object = structuredClone(checkObject(kind, body).object);
   kind.defaults?.(object);
-  if (create) kind.prepareForCreate?.(object);
+  if (isCreate) kind.prepareForCreate?.(object);
   return object;
 }
 
@@ -81,7 +81,7 @@ describe("a new pod", () => {
     expect(result?.serviceAccount).toBe("robot");
   });
 
-  test("is unchanged by defaulting it again", () => {
+  test("does not change when defaults are applied a second time", () => {
     const once = withDefaults(podKind, {
       spec: { containers: [{ ...container, livenessProbe: { httpGet: { port: 80 } } }] },
     });
@@ -99,7 +99,7 @@ describe("a new pod", () => {
       expect(entry.resources?.requests).toEqual({ cpu: "100m", memory: "1Gi" });
   });
 
-  test("defaults hostPort to containerPort with hostNetwork", () => {
+  test("defaults hostPort to containerPort if it uses hostNetwork", () => {
     const ports = [{ containerPort: 80 }];
     const { spec } = withDefaults(podKind, { spec: { hostNetwork: true, containers: [{ ...container, ports }] } });
     expect(spec?.containers[0]?.ports).toEqual([{ containerPort: 80, hostPort: 80, protocol: "TCP" }]);
@@ -157,24 +157,28 @@ describe("a new pod", () => {
   });
 
   const resources = (limits: Record<string, string>, requests: Record<string, string> = {}) => ({ limits, requests });
-  const classes: [string, unknown[], string][] = [
+  const qosCases: [string, unknown[], string][] = [
     ["BestEffort", [{}], "has no requests or limits"],
-    ["Burstable", [{ resources: resources({}, { cpu: "1" }) }], "requests without a limit"],
-    ["Burstable", [{ resources: resources({ cpu: "1", memory: "1Gi" }) }, {}], "limits one container of two"],
+    ["Burstable", [{ resources: resources({}, { cpu: "1" }) }], "has a request but no limit"],
+    [
+      "Burstable",
+      [{ resources: resources({ cpu: "1", memory: "1Gi" }) }, {}],
+      "has limits on only one of its two containers",
+    ],
     [
       "Burstable",
       [{ resources: resources({ cpu: "1", memory: "1Gi" }, { cpu: "500m" }) }],
       "requests less than its limit",
     ],
-    ["Guaranteed", [{ resources: resources({ cpu: "1", memory: "1Gi" }) }], "limits all containers"],
+    ["Guaranteed", [{ resources: resources({ cpu: "1", memory: "1Gi" }) }], "has limits on all containers"],
     [
       "Guaranteed",
       [{ resources: resources({ cpu: "1", memory: "1Gi" }, { cpu: "1000m" }) }],
       "requests exactly its limit",
     ],
   ];
-  for (const [qosClass, containers, what] of classes)
-    test(`is ${qosClass} when it ${what}`, () => {
+  for (const [qosClass, containers, description] of qosCases)
+    test(`is ${qosClass} when it ${description}`, () => {
       const namedContainers = containers.map((entry, at) => ({ name: `c${at}`, image: "x", ...Object(entry) }));
       expect(withDefaults(podKind, { spec: { containers: namedContainers } }).status?.qosClass).toBe(qosClass);
     });
@@ -286,7 +290,7 @@ describe("a service", () => {
       { externalTrafficPolicy: "Cluster", allocateLoadBalancerNodePorts: true },
     ],
     [
-      "with affinity",
+      "with session affinity",
       { sessionAffinity: "ClientIP", ports },
       { sessionAffinityConfig: { clientIP: { timeoutSeconds: 10800 } } },
     ],
@@ -306,8 +310,8 @@ describe("a service", () => {
       { clusterIPs: ["None"], ipFamilyPolicy: "RequireDualStack", ipFamilies: ["IPv4", "IPv6"] },
     ],
   ];
-  for (const [what, spec, expected] of cases)
-    test(`${what} gets the matching defaults`, () =>
+  for (const [description, spec, expected] of cases)
+    test(`${description} gets the matching defaults`, () =>
       expect(withDefaults(serviceKind, { spec }).spec).toMatchObject(expected));
 
   test("of type ExternalName gets no IP family", () => {

@@ -1,5 +1,5 @@
 import { defineKind } from "../kind.ts";
-import { ageColumn, nameColumn, shortList } from "../machinery/columns.ts";
+import { ageColumn, nameColumn, truncatedList } from "../machinery/columns.ts";
 import {
   checkDnsLabel,
   checkIp,
@@ -103,7 +103,7 @@ export const endpointsKind = defineKind<typeof Endpoints>({
       name: "Endpoints",
       type: "string",
       description: "Addresses that are ready, with their ports; at most three are shown.",
-      cell: ({ subsets = [] }) => shortList(subsets.flatMap(addressesOf), "<none>"),
+      cell: ({ subsets = [] }) => truncatedList(subsets.flatMap(addressesOf), "<none>"),
     },
     ageColumn,
   ],

@@ -36,14 +36,14 @@ export const Event = message("io.k8s.api.core.v1.Event", {
 });
 export type Event = Infer<typeof Event>;
 
-export const EventsEventSeries = message("io.k8s.api.events.v1.EventSeries", {
+export const EventsV1EventSeries = message("io.k8s.api.events.v1.EventSeries", {
   count: required(1, int32),
   lastObservedTime: required(2, microTime),
 });
-export type EventsEventSeries = Infer<typeof EventsEventSeries>;
+export type EventsV1EventSeries = Infer<typeof EventsV1EventSeries>;
 
 /** An Event in the group events.k8s.io: the same data with different field names. */
-export const EventsEvent = message("io.k8s.api.events.v1.Event", {
+export const EventsV1Event = message("io.k8s.api.events.v1.Event", {
   action: optional(6, string),
   apiVersion: optional([], string),
   deprecatedCount: optional(15, int32),
@@ -59,12 +59,12 @@ export const EventsEvent = message("io.k8s.api.events.v1.Event", {
   related: optional(9, ObjectReference),
   reportingController: optional(4, string),
   reportingInstance: optional(5, string),
-  series: optional(3, EventsEventSeries),
+  series: optional(3, EventsV1EventSeries),
   type: optional(11, string),
 });
-export type EventsEvent = Infer<typeof EventsEvent>;
+export type EventsV1Event = Infer<typeof EventsV1Event>;
 
-export const eventConversion: Conversion<EventsEvent, Event> = {
+export const eventConversion: Conversion<EventsV1Event, Event> = {
   toStored(object) {
     const { note, regarding, reportingController, ...commonFields } = object;
     const { deprecatedCount, deprecatedFirstTimestamp, deprecatedLastTimestamp, deprecatedSource, ...unchangedFields } =

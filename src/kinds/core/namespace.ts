@@ -88,13 +88,13 @@ export const namespaceKind = defineKind<typeof Namespace>({
   },
   validateStatus({ status, metadata }) {
     const phase = status?.phase ?? "";
-    const deleted = metadata?.deletionTimestamp !== undefined;
-    if (phase === (deleted ? "Terminating" : "Active") || phase === "") return [];
+    const isTerminating = metadata?.deletionTimestamp !== undefined;
+    if (phase === (isTerminating ? "Terminating" : "Active") || phase === "") return [];
     return [
       invalidValue(
         "status.phase",
         phase,
-        deleted
+        isTerminating
           ? "may only be 'Terminating' if `deletionTimestamp` is not empty"
           : "may only be 'Active' if `deletionTimestamp` is empty",
       ),

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { createProblems, stored, updateProblems } from "../machinery/validation.test_support.ts";
+import { problemsOnCreate, problemsOnUpdate, storedObject } from "../machinery/validation.test_support.ts";
 import { persistentVolumeKind } from "./persistent_volume.ts";
 import { persistentVolumeClaimKind } from "./persistent_volume_claim.ts";
 import { replicationControllerKind } from "./replication_controller.ts";
@@ -15,7 +15,7 @@ const claim = (spec: Fields = {}, storage = "1Gi") => ({
 
 describe("a PersistentVolume", () => {
   test("defaults to the Retain policy and the Pending phase", () => {
-    const { spec, status } = stored(persistentVolumeKind, volume());
+    const { spec, status } = storedObject(persistentVolumeKind, volume());
     expect(spec).toMatchObject({ persistentVolumeReclaimPolicy: "Retain", volumeMode: "Filesystem" });
     expect(status.phase).toBe("Pending");
   });
@@ -44,10 +44,10 @@ describe("a PersistentVolume", () => {
   ];
   for (const [name, spec, problems] of cases)
     test(`with ${name} is rejected`, () =>
-      expect(createProblems(persistentVolumeKind, volume(spec))).toEqual(problems));
+      expect(problemsOnCreate(persistentVolumeKind, volume(spec))).toEqual(problems));
 
   test("records the time of a phase change", () => {
-    const old = stored(persistentVolumeKind, volume());
+    const old = storedObject(persistentVolumeKind, volume());
     const update = { ...volume(), status: { phase: "Available" } };
     const nowMs = Date.parse("2026-11-23T22:00:00Z");
     persistentVolumeKind.prepareForStatusUpdate?.(update, old, nowMs);
@@ -56,8 +56,8 @@ describe("a PersistentVolume", () => {
 
   test("may change its class and capacity, but not its source", () => {
     const bigger = volume({ nfs, capacity: { storage: "2Gi" }, storageClassName: "fast" });
-    expect(updateProblems(persistentVolumeKind, volume(), bigger)).toEqual([]);
-    const [problem] = updateProblems(persistentVolumeKind, volume(), volume({ nfs: { ...nfs, path: "/other" } }));
+    expect(problemsOnUpdate(persistentVolumeKind, volume(), bigger)).toEqual([]);
+    const [problem] = problemsOnUpdate(persistentVolumeKind, volume(), volume({ nfs: { ...nfs, path: "/other" } }));
     expect(problem).toStartWith(
       "spec.persistentvolumesource: Forbidden: spec.persistentvolumesource is immutable after creation",
     );
@@ -66,8 +66,8 @@ describe("a PersistentVolume", () => {
 
 describe("a PersistentVolumeClaim", () => {
   test("requires a size and an access mode", () => {
-    expect(createProblems(persistentVolumeClaimKind, claim())).toEqual([]);
-    expect(createProblems(persistentVolumeClaimKind, { spec: {} })).toEqual([
+    expect(problemsOnCreate(persistentVolumeClaimKind, claim())).toEqual([]);
+    expect(problemsOnCreate(persistentVolumeClaimKind, { spec: {} })).toEqual([
       "spec.accessModes: Required value: at least 1 access mode is required",
       "spec.resources[storage]: Required value",
     ]);
@@ -75,12 +75,14 @@ describe("a PersistentVolumeClaim", () => {
 
   test("keeps dataSource and dataSourceRef in sync", () => {
     const dataSource = { kind: "PersistentVolumeClaim", name: "old" };
-    expect(stored(persistentVolumeClaimKind, claim({ dataSource })).spec.dataSourceRef).toEqual(dataSource);
-    expect(stored(persistentVolumeClaimKind, claim({ dataSourceRef: dataSource })).spec.dataSource).toEqual(dataSource);
+    expect(storedObject(persistentVolumeClaimKind, claim({ dataSource })).spec.dataSourceRef).toEqual(dataSource);
+    expect(storedObject(persistentVolumeClaimKind, claim({ dataSourceRef: dataSource })).spec.dataSource).toEqual(
+      dataSource,
+    );
   });
 
   test("can set volumeName only once, and cannot be resized before it is bound", () => {
-    const update = (before: Fields, after: Fields) => updateProblems(persistentVolumeClaimKind, before, after);
+    const update = (before: Fields, after: Fields) => problemsOnUpdate(persistentVolumeClaimKind, before, after);
     expect(update(claim(), claim({ volumeName: "disk-1" }))).toEqual([]);
     expect(update(claim({ volumeName: "disk-1" }), claim({ volumeName: "disk-2" }))).toHaveLength(1);
     const [problem] = update(claim(), claim({}, "2Gi"));
@@ -92,10 +94,10 @@ describe("a PersistentVolumeClaim", () => {
 
 test("a ReplicationController without a selector takes the template's labels", () => {
   const template = { metadata: { labels: { app: "web" } }, spec: { containers: [{ name: "a", image: "nginx" }] } };
-  const { spec, metadata } = stored(replicationControllerKind, { spec: { template } });
+  const { spec, metadata } = storedObject(replicationControllerKind, { spec: { template } });
   expect(spec.selector).toEqual({ app: "web" });
   expect(metadata.labels).toEqual({ app: "web" });
-  expect(createProblems(replicationControllerKind, { spec: { template, selector: { app: "db" } } })).toEqual([
+  expect(problemsOnCreate(replicationControllerKind, { spec: { template, selector: { app: "db" } } })).toEqual([
     'spec.template.metadata.labels: Invalid value: {"app":"web"}: `selector` does not match template `labels`',
   ]);
 });

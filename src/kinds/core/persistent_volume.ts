@@ -157,8 +157,9 @@ export const persistentVolumeKind = defineKind<typeof PersistentVolume>({
     if (old === undefined) return errors;
     // Allow the path and node affinity to change while Wherry moves a local volume to another node. The move then takes
     // one atomic update. The alternative, deleting and re-creating the PersistentVolume, could be interrupted halfway.
-    const local = isRelocating(old) && old.spec.local !== undefined ? spec?.local : undefined;
-    const baselineSpec = local === undefined ? old.spec : { ...old.spec, local, nodeAffinity: undefined };
+    const relocatedSource = isRelocating(old) && old.spec.local !== undefined ? spec?.local : undefined;
+    const baselineSpec =
+      relocatedSource === undefined ? old.spec : { ...old.spec, local: relocatedSource, nodeAffinity: undefined };
     return [...errors, ...validateVolumeUpdate(spec ?? {}, baselineSpec)];
   },
   warnings({ metadata, spec }) {

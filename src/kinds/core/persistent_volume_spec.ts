@@ -207,7 +207,7 @@ export function volumeSourceOf(spec: DeepReadonly<PersistentVolumeSpec>): Record
 }
 
 /** Reports an error for each required field that the volume source leaves empty. */
-function checkSource(field: string, source: unknown, path: string): Errors {
+function checkRequiredSourceFields(field: string, source: unknown, path: string): Errors {
   const descriptor = Object.hasOwn(PersistentVolumeSpec.fields, field)
     ? PersistentVolumeSpec.fields[field as keyof typeof PersistentVolumeSpec.fields]
     : undefined;
@@ -225,7 +225,7 @@ function validateSource(spec: DeepReadonly<PersistentVolumeSpec>, path: string):
   const sources = Object.entries(volumeSourceOf(spec));
   const [first, ...others] = sources;
   if (first === undefined) return [requiredValue(path, "must specify a volume type")];
-  const errors = checkSource(first[0], first[1], `${path}.${first[0]}`);
+  const errors = checkRequiredSourceFields(first[0], first[1], `${path}.${first[0]}`);
   for (const [field] of others)
     errors.push(forbiddenValue(`${path}.${field}`, "may not specify more than 1 volume type"));
   const { hostPath, local, nfs } = spec;

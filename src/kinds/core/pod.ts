@@ -81,7 +81,7 @@ export const podKind = defineKind<typeof Pod>({
   prepareForCreate: preparePod,
   prepareForUpdate: preparePodUpdate,
   validate({ metadata, spec = { containers: [] } }, { old, subresource }) {
-    const errors = validatePodSpec(spec, "spec", true);
+    const errors = validatePodSpec(spec, "spec", /* isPod */ true);
     if (old === undefined)
       return [...errors, ...validateNewPod(spec), ...validateAppArmorAnnotations(spec, metadata?.annotations)];
     if (subresource === "ephemeralcontainers") return [...errors, ...validateEphemeralContainersUpdate(spec, old.spec)];

@@ -1,6 +1,6 @@
 import { defineKind } from "../kind.ts";
 import { nameColumn } from "../machinery/columns.ts";
-import { labelsText } from "../meta/label_selector.ts";
+import { displayLabels } from "../meta/label_selector.ts";
 import { ObjectMeta } from "../meta/meta.ts";
 import { type Infer, message, optional, string } from "../schema.ts";
 import { defaultPodTemplate } from "./pod/defaults.ts";
@@ -37,7 +37,7 @@ export const podTemplateKind = defineKind<typeof PodTemplate>({
       name: "Pod Labels",
       type: "string",
       description: "The labels of its pods.",
-      cell: ({ template }) => labelsText(template?.metadata?.labels),
+      cell: ({ template }) => displayLabels(template?.metadata?.labels),
     },
   ],
   defaults(object) {

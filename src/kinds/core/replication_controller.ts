@@ -2,7 +2,7 @@ import { validateAlwaysRunning } from "../apps/workload_validation.ts";
 import { defineKind } from "../kind.ts";
 import { ageColumn, nameColumn, wide } from "../machinery/columns.ts";
 import { checkNotNegative, type Errors } from "../machinery/validation.ts";
-import { labelsText, matchesMap, selectorString } from "../meta/label_selector.ts";
+import { displayLabels, matchesMap, selectorString } from "../meta/label_selector.ts";
 import { ObjectMeta } from "../meta/meta.ts";
 import { invalidValue, requiredValue } from "../meta/status_error.ts";
 import { type Infer, int32, int64, list, map, message, optional, required, string, time } from "../schema.ts";
@@ -53,7 +53,7 @@ export const ReplicationController = message("io.k8s.api.core.v1.ReplicationCont
 });
 export type ReplicationController = Infer<typeof ReplicationController>;
 
-function defaultReplicationController(controller: ReplicationController): void {
+function applyDefaults(controller: ReplicationController): void {
   const { spec } = controller;
   if (spec === undefined) return;
   spec.replicas ??= 1;
@@ -149,11 +149,11 @@ export const replicationControllerKind = defineKind<typeof ReplicationController
       name: "Selector",
       type: "string",
       description: "The labels of the pods that are counted.",
-      cell: ({ spec }) => labelsText(spec.selector),
+      cell: ({ spec }) => displayLabels(spec.selector),
     }),
   ],
   selectableFields: { "status.replicas": ({ status }) => String(status.replicas ?? 0) },
-  defaults: defaultReplicationController,
+  defaults: applyDefaults,
   prepareForCreate(controller) {
     controller.status = { replicas: 0 };
   },

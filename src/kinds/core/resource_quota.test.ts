@@ -1,10 +1,10 @@
 import { describe, expect, test } from "bun:test";
-import { createProblems, stored, updateProblems } from "../machinery/validation.test_support.ts";
+import { problemsOnCreate, problemsOnUpdate, storedObject } from "../machinery/validation.test_support.ts";
 import { limitRangeKind } from "./limit_range.ts";
 import { resourceQuotaKind } from "./resource_quota.ts";
 
-const quotaProblems = (spec: object) => createProblems(resourceQuotaKind, { spec });
-const limitRangeProblems = (...items: object[]) => createProblems(limitRangeKind, { spec: { limits: items } });
+const quotaProblems = (spec: object) => problemsOnCreate(resourceQuotaKind, { spec });
+const limitRangeProblems = (...items: object[]) => problemsOnCreate(limitRangeKind, { spec: { limits: items } });
 
 describe("a quota", () => {
   test("accepts compute, storage, object count and storage class limits", () => {
@@ -40,13 +40,13 @@ describe("a quota", () => {
 
   test("has immutable scopes", () => {
     const [before, after] = [{ spec: { scopes: ["Terminating"] } }, { spec: {} }];
-    expect(updateProblems(resourceQuotaKind, before, after)).toEqual([
+    expect(problemsOnUpdate(resourceQuotaKind, before, after)).toEqual([
       "spec.scopes: Invalid value: []: field is immutable",
     ]);
   });
 
   test("is printed with its usage", () => {
-    const object = stored(resourceQuotaKind, {});
+    const object = storedObject(resourceQuotaKind, {});
     const hard = { pods: "4", "limits.cpu": "2", "requests.cpu": "1" };
     const withStatus = { ...object, status: { hard, used: { pods: "1" } } };
     const cells = resourceQuotaKind.columns.map((column) => column.cell(withStatus, 0));
@@ -57,7 +57,7 @@ describe("a quota", () => {
 describe("a limit range", () => {
   test("defaults a container's limits to the maximum, and its requests to the limits", () => {
     const item = { type: "Container", max: { cpu: "2", memory: "1Gi" }, min: { memory: "1Mi" }, default: { cpu: "1" } };
-    expect(stored(limitRangeKind, { spec: { limits: [item] } }).spec.limits[0]).toEqual({
+    expect(storedObject(limitRangeKind, { spec: { limits: [item] } }).spec.limits[0]).toEqual({
       ...item,
       default: { cpu: "1", memory: "1Gi" },
       defaultRequest: { cpu: "1", memory: "1Gi" },

@@ -31,13 +31,13 @@ export const resourceQuotaKind = defineKind<typeof ResourceQuota>({
       name: "Request",
       type: "string",
       description: "Used and hard amounts of resource requests and object counts.",
-      cell: (quota) => usageText(quota, false),
+      cell: (quota) => usageText(quota, { showsLimits: false }),
     },
     {
       name: "Limit",
       type: "string",
       description: "Used and hard amounts of resource limits.",
-      cell: (quota) => usageText(quota, true),
+      cell: (quota) => usageText(quota, { showsLimits: true }),
     },
     ageColumn,
   ],
@@ -54,7 +54,7 @@ export const resourceQuotaKind = defineKind<typeof ResourceQuota>({
  * Formats quota usage, such as "pods: 1/10, requests.cpu: 100m/2". Lists the "limits.*" resources if `showsLimits` is
  * true, and all other resources otherwise.
  */
-function usageText({ status }: Observed<ResourceQuota>, showsLimits: boolean): string {
+function usageText({ status }: Observed<ResourceQuota>, { showsLimits }: { showsLimits: boolean }): string {
   const { hard = {}, used = {} } = status;
   return Object.keys(hard)
     .filter((name) => name.startsWith("limits.") === showsLimits)

@@ -35,13 +35,15 @@ function base64OfText(text: string): string {
 type Content = DeepReadonly<Pick<Secret, "immutable" | "data">>;
 
 /** Validates the keys that each built-in Secret type requires. */
-function validateType({ type, data = {}, metadata }: Secret): Errors {
+function validateKeysForType({ type, data = {}, metadata }: Secret): Errors {
   const requireKeys = (...keys: string[]) =>
     keys.filter((key) => !Object.hasOwn(data, key)).map((key) => requiredValue(`data[${key}]`));
   switch (type) {
     case "kubernetes.io/service-account-token": {
-      const account = "kubernetes.io/service-account.name";
-      return metadata?.annotations?.[account] ? [] : [requiredValue(`metadata.annotations[${account}]`)];
+      const accountNameAnnotation = "kubernetes.io/service-account.name";
+      return metadata?.annotations?.[accountNameAnnotation]
+        ? []
+        : [requiredValue(`metadata.annotations[${accountNameAnnotation}]`)];
     }
     case "kubernetes.io/dockercfg":
       return [...requireKeys(".dockercfg"), ...validateJson(data, ".dockercfg")];
@@ -102,7 +104,7 @@ export const secretKind = defineKind<typeof Secret>({
     return [
       ...checkKeys(data, "data"),
       ...checkSize({}, data),
-      ...validateType(secret),
+      ...validateKeysForType(secret),
       ...(old === undefined
         ? []
         : [...checkImmutable(secret.type, old.type, "type"), ...checkImmutableData<Content>(secret, old, ["data"])]),

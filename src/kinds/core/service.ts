@@ -1,9 +1,9 @@
 import { connectVerbs, defineKind } from "../kind.ts";
 import { ObjectMeta } from "../meta/meta.ts";
 import { type Infer, message, optional, string } from "../schema.ts";
-import { hasAllPorts } from "./service/annotations.ts";
+import { forwardsAllPorts } from "./service/annotations.ts";
 import { serviceColumns } from "./service/columns.ts";
-import { defaultService, prepareServiceForCreate, prepareServiceForUpdate } from "./service/defaults.ts";
+import { applyServiceDefaults, prepareServiceForCreate, prepareServiceForUpdate } from "./service/defaults.ts";
 import { ServiceSpec, ServiceStatus } from "./service/spec.ts";
 import { validateServiceSpec, validateServiceUpdate } from "./service/validation.ts";
 
@@ -63,11 +63,11 @@ export const serviceKind = defineKind<typeof Service>({
     "spec.clusterIP": (service) => service.spec.clusterIP ?? "",
     "spec.type": (service) => service.spec.type ?? "",
   },
-  defaults: defaultService,
+  defaults: applyServiceDefaults,
   prepareForCreate: prepareServiceForCreate,
   prepareForUpdate: prepareServiceForUpdate,
   validate({ metadata, spec = {} }, { old }) {
-    const errors = validateServiceSpec(spec, hasAllPorts({ metadata: metadata ?? {} }));
+    const errors = validateServiceSpec(spec, forwardsAllPorts({ metadata: metadata ?? {} }));
     return old === undefined ? errors : [...validateServiceUpdate(spec, old.spec), ...errors];
   },
   warnings: serviceWarnings,

@@ -2,7 +2,12 @@ import { describe, expect, test } from "bun:test";
 import { leaseKind } from "../coordination/lease.ts";
 import { endpointSliceKind } from "../discovery/endpoint_slice.ts";
 import type { AnyKind } from "../kind.ts";
-import { createProblems, statusProblems, updated, updateProblems } from "../machinery/validation.test_support.ts";
+import {
+  problemsOnCreate,
+  problemsOnStatusUpdate,
+  problemsOnUpdate,
+  simulateUpdate,
+} from "../machinery/validation.test_support.ts";
 import { bindingKind } from "./binding.ts";
 import { configMapKind } from "./config_map.ts";
 import { endpointsKind } from "./endpoints.ts";
@@ -40,9 +45,9 @@ describe("validation accepts", () => {
       { addressType: "IPv4", endpoints: [{ addresses: ["10.42.0.1"] }], ports: [{ name: "http", port: 80 }] },
     ],
     ["an event", eventKind, { involvedObject: { kind: "Pod", name: "a", namespace: "default" } }],
-    ["an event of a node", eventKind, { involvedObject: { kind: "Node", name: "a" } }],
+    ["an event about a node", eventKind, { involvedObject: { kind: "Node", name: "a" } }],
     [
-      "an event of the newer form",
+      "an event with eventTime and reporting fields",
       eventKind,
       {
         involvedObject: { kind: "Node", name: "a" },
@@ -54,7 +59,7 @@ describe("validation accepts", () => {
       },
     ],
   ];
-  for (const [what, kind, body] of cases) test(what, () => expect(createProblems(kind, body)).toEqual([]));
+  for (const [title, kind, body] of cases) test(title, () => expect(problemsOnCreate(kind, body)).toEqual([]));
 });
 
 describe("validation rejects", () => {
@@ -86,13 +91,13 @@ describe("validation rejects", () => {
       ["[]: Too long: may not be more than 1048576 bytes"],
     ],
     [
-      "a secret for TLS without a key",
+      "a TLS secret without tls.key",
       secretKind,
       { type: "kubernetes.io/tls", data: { "tls.crt": "" } },
       ["data[tls.key]: Required value"],
     ],
     [
-      "a secret for a registry that is not JSON",
+      "a registry secret with invalid JSON",
       secretKind,
       { type: "kubernetes.io/dockerconfigjson", stringData: { ".dockerconfigjson": "password" } },
       ['data[.dockerconfigjson]: Invalid value: "<secret contents redacted>": must be valid JSON'],
@@ -174,7 +179,7 @@ describe("validation rejects", () => {
       ["endpoints: Too many: 1001: must have at most 1000 items"],
     ],
     [
-      "an event in another namespace",
+      "an event about an object in another namespace",
       eventKind,
       { involvedObject: { kind: "Pod", name: "a", namespace: "other" } },
       ['involvedObject.namespace: Invalid value: "other": does not match event.namespace'],
@@ -197,53 +202,54 @@ describe("validation rejects", () => {
       ['metadata.name: Invalid value: "a.b": must not contain dots'],
     ],
   ];
-  for (const [what, kind, body, texts] of cases) test(what, () => expect(createProblems(kind, body)).toEqual(texts));
+  for (const [title, kind, body, texts] of cases)
+    test(title, () => expect(problemsOnCreate(kind, body)).toEqual(texts));
 });
 
 describe("an update", () => {
   test("cannot change the data of an immutable config map", () => {
     const before = { immutable: true, data: { a: "x" } };
-    expect(updateProblems(configMapKind, before, { ...before, metadata: { labels: { a: "b" } } })).toEqual([]);
-    expect(updateProblems(configMapKind, before, { data: { a: "y" } })).toEqual([
+    expect(problemsOnUpdate(configMapKind, before, { ...before, metadata: { labels: { a: "b" } } })).toEqual([]);
+    expect(problemsOnUpdate(configMapKind, before, { data: { a: "y" } })).toEqual([
       `immutable: Forbidden: ${immutableError}`,
       `data: Forbidden: ${immutableError}`,
     ]);
-    expect(updateProblems(configMapKind, { data: { a: "x" } }, { immutable: true, data: { a: "y" } })).toEqual([]);
+    expect(problemsOnUpdate(configMapKind, { data: { a: "x" } }, { immutable: true, data: { a: "y" } })).toEqual([]);
   });
 
   test("cannot change a secret's type, or its immutable data", () => {
-    expect(updateProblems(secretKind, { type: "a" }, { type: "b" })).toEqual([
+    expect(problemsOnUpdate(secretKind, { type: "a" }, { type: "b" })).toEqual([
       'type: Invalid value: "b": field is immutable',
     ]);
     const before = { immutable: true, stringData: { a: "x" } };
-    expect(updateProblems(secretKind, before, { immutable: true, stringData: { a: "y" } })).toEqual([
+    expect(problemsOnUpdate(secretKind, before, { immutable: true, stringData: { a: "y" } })).toEqual([
       `data: Forbidden: ${immutableError}`,
     ]);
   });
 
   test("cannot change a slice's address type", () =>
-    expect(updateProblems(endpointSliceKind, { addressType: "IPv4" }, { addressType: "IPv6" })).toEqual([
+    expect(problemsOnUpdate(endpointSliceKind, { addressType: "IPv4" }, { addressType: "IPv6" })).toEqual([
       'addressType: Invalid value: "IPv6": field is immutable',
     ]));
 
   test("can set a node's pod CIDR only once", () => {
     const cidr = (range: string) => ({ spec: { podCIDRs: [range] } });
-    expect(updateProblems(nodeKind, {}, cidr("10.42.0.0/24"))).toEqual([]);
+    expect(problemsOnUpdate(nodeKind, {}, cidr("10.42.0.0/24"))).toEqual([]);
     const expectedProblems = ['spec.podCIDRs: Forbidden: node updates may not change podCIDR except from "" to valid'];
-    expect(updateProblems(nodeKind, cidr("10.42.0.0/24"), cidr("10.42.1.0/24"))).toEqual(expectedProblems);
+    expect(problemsOnUpdate(nodeKind, cidr("10.42.0.0/24"), cidr("10.42.1.0/24"))).toEqual(expectedProblems);
     const withLegacyField = { spec: { podCIDR: "10.42.1.0/24", podCIDRs: ["10.42.0.0/24"] } };
-    expect(updateProblems(nodeKind, cidr("10.42.0.0/24"), withLegacyField)).toEqual(expectedProblems);
+    expect(problemsOnUpdate(nodeKind, cidr("10.42.0.0/24"), withLegacyField)).toEqual(expectedProblems);
   });
 
   test("cannot remove a namespace's finalizer", () => {
-    const { object } = updated(namespaceKind, {}, { spec: { finalizers: [] } });
+    const { object } = simulateUpdate(namespaceKind, {}, { spec: { finalizers: [] } });
     expect(object.spec?.finalizers).toEqual(["kubernetes"]);
     expect(object.metadata?.labels).toEqual({ "kubernetes.io/metadata.name": "web" });
   });
 
   test("cannot set a namespace to Terminating unless it is being deleted", () => {
     const terminating = { status: { phase: "Terminating" } };
-    expect(statusProblems(namespaceKind, {}, { phase: "Active" }, terminating)).toEqual([
+    expect(problemsOnStatusUpdate(namespaceKind, {}, { phase: "Active" }, terminating)).toEqual([
       "status.phase: Invalid value: \"Terminating\": may only be 'Active' if `deletionTimestamp` is empty",
     ]);
   });

@@ -8,9 +8,9 @@ import type { FieldError } from "../meta/status_error.ts";
  */
 export interface SchemaCompiler {
   /** Compiles a pattern. Throws if the pattern is invalid. */
-  pattern(text: string): Pattern;
+  compilePattern(text: string): Pattern;
   /** Compiles the schema's CEL rules. Returns undefined if it has none. */
-  rules(schema: JsonSchema): ObjectRules | undefined;
+  compileRules(schema: JsonSchema): ObjectRules | undefined;
   /** Validates the schema's CEL rules. `path` is the schema's field path. */
   ruleProblems(schema: JsonSchema, path: string): readonly FieldError[];
 }

@@ -1,13 +1,13 @@
 import type { JsonSchema } from "../apiextensions/json_schema.ts";
-import type { Converted, KubeObject, Versions } from "../kind.ts";
+import type { ConvertedObjects, KubeObject, Versions } from "../kind.ts";
 import type { DeepReadonly } from "../schema.ts";
 import { hasDefaults, setDefaults } from "./defaulting.ts";
 import { prune } from "./prune.ts";
 
-type SharedObject = DeepReadonly<KubeObject>;
+type ReadonlyObject = DeepReadonly<KubeObject>;
 
 /** Converts objects to `apiVersion` through the CRD's conversion webhook. Returns them in the same order. */
-export type Converter = (objects: readonly SharedObject[], apiVersion: string) => Promise<Converted>;
+export type Converter = (objects: readonly ReadonlyObject[], apiVersion: string) => Promise<ConvertedObjects>;
 
 export interface VersionsOptions {
   readonly group: string;
@@ -31,17 +31,17 @@ export function customVersions({ schemas, converter, ...resource }: VersionsOpti
     ...resource,
     convert(objects, apiVersion) {
       const defaulted = objects.map((object) => withDefaults(schemas.get(object.apiVersion ?? ""), object));
-      const finish = (converted: Converted) =>
+      const pruneAll = (converted: ConvertedObjects) =>
         converted.map((object) => pruneToSchema(schemas.get(apiVersion), object));
       const toConvert = defaulted.filter((object) => object.apiVersion !== apiVersion);
-      if (toConvert.length === 0) return finish(defaulted);
+      if (toConvert.length === 0) return pruneAll(defaulted);
       if (converter === undefined)
-        return finish(
+        return pruneAll(
           defaulted.map((object) => (object.apiVersion === apiVersion ? object : { ...object, apiVersion })),
         );
       return converter(toConvert, apiVersion).then((converted) => {
         const convertedIterator = converted[Symbol.iterator]();
-        return finish(
+        return pruneAll(
           defaulted.map((object) =>
             object.apiVersion === apiVersion ? object : (convertedIterator.next().value ?? object),
           ),
@@ -52,13 +52,13 @@ export function customVersions({ schemas, converter, ...resource }: VersionsOpti
 }
 
 /** Returns a copy of the object with the schema's defaults applied, or the object itself if no default applies. */
-function withDefaults(schema: JsonSchema | undefined, object: SharedObject): SharedObject {
+function withDefaults(schema: JsonSchema | undefined, object: ReadonlyObject): ReadonlyObject {
   if (!hasDefaults(schema)) return object;
   const copy = structuredClone(object);
   return setDefaults(schema, copy) ? copy : object;
 }
 
-function pruneToSchema(schema: JsonSchema | undefined, object: SharedObject): SharedObject {
+function pruneToSchema(schema: JsonSchema | undefined, object: ReadonlyObject): ReadonlyObject {
   // Safe cast: pruning only removes fields, and the metadata was checked on write.
-  return schema === undefined ? object : (prune(schema, object, { fillRequired: false }).object as SharedObject);
+  return schema === undefined ? object : (prune(schema, object, { fillRequired: false }).object as ReadonlyObject);
 }

@@ -17,7 +17,7 @@ import { type Converter, customVersions } from "./conversion.ts";
 import { setDefaults } from "./defaulting.ts";
 import { rootDescriptor } from "./descriptor.ts";
 import { fieldAt, setFieldAt } from "./field_path.ts";
-import { type ObjectValidator, validateObject, validateStatusPart } from "./object_validation.ts";
+import { type ObjectValidator, validateObject, validateStatusUpdate } from "./object_validation.ts";
 import { printerColumns } from "./printer_columns.ts";
 import { prune } from "./prune.ts";
 import { publishedSchema } from "./published_schema.ts";
@@ -44,7 +44,7 @@ export function customKinds(definition: Definition, serving: ServingOptions = {}
     ...(storageVersion.served || isTerminating
       ? {}
       : { controllerVersion: apiVersion(allVersions.find(({ served }) => served) ?? storageVersion) }),
-    schemas: new Map(allVersions.map((version) => [apiVersion(version), schemaOf(version) ?? openSchema])),
+    schemas: new Map(allVersions.map((version) => [apiVersion(version), schemaOf(version) ?? acceptAllSchema])),
     converter: serving.converter,
   });
   return allVersions
@@ -62,7 +62,7 @@ export interface ServingOptions {
   readonly loadCompiler?: (() => Promise<SchemaCompiler>) | undefined;
 }
 
-const openSchema: JsonSchema = { type: "object", "x-kubernetes-preserve-unknown-fields": true };
+const acceptAllSchema: JsonSchema = { type: "object", "x-kubernetes-preserve-unknown-fields": true };
 
 function kindOf(
   definition: Definition,
@@ -75,12 +75,12 @@ function kindOf(
   const names = definition.status.acceptedNames ?? definition.spec.names;
   const { kind, plural } = names;
   const { subresources } = version;
-  const schema = schemaOf(version) ?? openSchema;
+  const schema = schemaOf(version) ?? acceptAllSchema;
   const apiVersion = apiVersionOf(group, version.name);
   // The CEL rules are compiled lazily, on the first write.
   let validator: ObjectValidator | undefined;
   const getValidator = () => {
-    validator ??= { schema, compiler, rules: compiler?.rules(schema) };
+    validator ??= { schema, compiler, rules: compiler?.compileRules(schema) };
     return validator;
   };
   return {
@@ -101,11 +101,11 @@ function kindOf(
     schema: rootDescriptor(`${group}.${version.name}.${kind}`, schema),
     generation: true,
     status: subresources?.status !== undefined,
-    ...(subresources?.scale ? { scale: scaleAccess(subresources.scale) } : {}),
+    ...(subresources?.scale ? { scale: scaleAccessors(subresources.scale) } : {}),
     columns: printerColumns(version.additionalPrinterColumns),
     selectableFields: selectableFields(version),
     custom: {
-      definition: definition.metadata.name,
+      crdName: definition.metadata.name,
       ...(loadCompiler && {
         builtIn: {
           async prepareValidation() {
@@ -130,7 +130,7 @@ function kindOf(
       ...(subresources?.scale ? validateScale(subresources.scale, object) : []),
     ],
     validateStatus: (object, { old, warnings }) =>
-      validateStatusPart(getValidator(), { ...object }, { ...old }, warnings),
+      validateStatusUpdate(getValidator(), { ...object }, { ...old }, warnings),
   };
 }
 
@@ -158,7 +158,7 @@ const maxReplicas = 2 ** 31 - 1;
 
 type ScalePaths = NonNullable<NonNullable<Version["subresources"]>["scale"]>;
 
-function scaleAccess({
+function scaleAccessors({
   specReplicasPath,
   statusReplicasPath,
   labelSelectorPath,

@@ -1,7 +1,7 @@
 import { isRecord } from "../../lib/record.ts";
 import type { JsonSchema } from "../apiextensions/json_schema.ts";
 import { getOwn, type JsonObject, setOwn } from "./json_value.ts";
-import { itemsOf, valuesOf } from "./prune.ts";
+import { itemSchemaOf, mapValueSchemaOf } from "./prune.ts";
 
 /**
  * Applies the defaults of a structural schema in place, and removes nulls that the schema does not allow. If an
@@ -11,7 +11,7 @@ export function setDefaults(schema: JsonSchema | undefined, value: unknown): boo
   if (schema === undefined) return false;
   let changed = false;
   if (Array.isArray(value)) {
-    const itemSchema = itemsOf(schema);
+    const itemSchema = itemSchemaOf(schema);
     for (const [index, item] of value.entries()) {
       if (item === null && itemSchema !== undefined && isNonNullable(itemSchema) && itemSchema.default !== undefined) {
         value[index] = structuredClone(itemSchema.default);
@@ -23,20 +23,20 @@ export function setDefaults(schema: JsonSchema | undefined, value: unknown): boo
   }
   if (!isRecord(value)) return false;
   for (const [name, property] of Object.entries(schema.properties ?? {}))
-    changed = defaultField(value, name, property) || changed;
+    changed = applyFieldDefault(value, name, property) || changed;
   // `additionalProperties: true` has no schema for its values, so nulls are kept.
-  const valueSchema = schema.additionalProperties === true ? undefined : valuesOf(schema);
+  const valueSchema = schema.additionalProperties === true ? undefined : mapValueSchemaOf(schema);
   if (valueSchema === undefined) return changed;
   for (const name of Object.keys(value)) {
     if (getOwn(schema.properties, name) !== undefined) continue;
     changed =
-      (value[name] === null ? defaultField(value, name, valueSchema) : setDefaults(valueSchema, value[name])) ||
+      (value[name] === null ? applyFieldDefault(value, name, valueSchema) : setDefaults(valueSchema, value[name])) ||
       changed;
   }
   return changed;
 }
 
-function defaultField(object: JsonObject, name: string, schema: JsonSchema): boolean {
+function applyFieldDefault(object: JsonObject, name: string, schema: JsonSchema): boolean {
   const current = getOwn(object, name);
   const missing = current === undefined || (current === null && isNonNullable(schema));
   const usesDefault = missing && schema.default !== undefined;
@@ -59,8 +59,8 @@ export function hasDefaults(schema: JsonSchema | undefined): boolean {
   if (found === undefined) {
     found =
       schema.default !== undefined ||
-      hasDefaults(itemsOf(schema)) ||
-      hasDefaults(valuesOf(schema)) ||
+      hasDefaults(itemSchemaOf(schema)) ||
+      hasDefaults(mapValueSchemaOf(schema)) ||
       Object.values(schema.properties ?? {}).some(hasDefaults);
     hasDefaultsCache.set(schema, found);
   }

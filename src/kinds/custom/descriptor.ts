@@ -17,7 +17,7 @@ import {
   string,
   type Type,
 } from "../schema.ts";
-import { itemsOf, valuesOf } from "./prune.ts";
+import { itemSchemaOf, mapValueSchemaOf } from "./prune.ts";
 
 /**
  * Converts a CRD's structural schema to a type descriptor, the same representation that built-in kinds use (see
@@ -58,12 +58,12 @@ function typeOf(name: string, schema: JsonSchema): Type {
     case "boolean":
       return boolean;
     case "array": {
-      const items = itemsOf(schema);
+      const items = itemSchemaOf(schema);
       return list(items === undefined ? json : typeOf(`${name}.items`, items));
     }
     default: {
       if (schema["x-kubernetes-map-type"] === "atomic") return json;
-      const values = valuesOf(schema);
+      const values = mapValueSchemaOf(schema);
       if (values !== undefined && schema.additionalProperties !== true) return map(typeOf(`${name}.values`, values));
       // An object without declared properties becomes `any`, so that each of its fields can have its own owner. `json`
       // would make the whole object atomic.

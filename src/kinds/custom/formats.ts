@@ -2,18 +2,18 @@ import { cidrFamily, ipFamily } from "../../lib/ip.ts";
 import { dnsLabelProblems, dnsSubdomainProblems } from "../machinery/names.ts";
 import { durationMs } from "../meta/timestamp.ts";
 
-type Format = (text: string) => boolean;
+type FormatValidator = (text: string) => boolean;
 
-const uuid = (version: string, variant = "[0-9a-f]") =>
+const uuidPattern = (version: string, variant = "[0-9a-f]") =>
   new RegExp(`^[0-9a-f]{8}-?[0-9a-f]{4}-?${version}[0-9a-f]{3}-?${variant}[0-9a-f]{3}-?[0-9a-f]{12}$`, "i");
 
 const matches =
-  (pattern: RegExp): Format =>
+  (pattern: RegExp): FormatValidator =>
   (text) =>
     pattern.test(text);
 
 /** The string formats that Kubernetes validates in custom resources. Other formats are ignored. */
-const formats: Readonly<Record<string, Format>> = {
+const formats: Readonly<Record<string, FormatValidator>> = {
   bsonobjectid: matches(/^[0-9a-f]{24}$/i),
   uri: (text) => !/[\s\p{Cc}]/u.test(text) && (text.startsWith("/") || URL.canParse(text)),
   email: (text) => text.length <= 1000 && /^(?:[^<>@]*<[^\s<>@]+@[^\s<>@]+>|[^\s<>@]+@[^\s<>@]+)$/.test(text),
@@ -24,10 +24,10 @@ const formats: Readonly<Record<string, Format>> = {
   mac: matches(
     /^(?:[0-9a-f]{2}([:-])(?:[0-9a-f]{2}\1){4}(?:[0-9a-f]{2}\1){0,2}[0-9a-f]{2}|(?:[0-9a-f]{4}\.){2,3}[0-9a-f]{4})$/i,
   ),
-  uuid: matches(uuid("[0-9a-f]")),
-  uuid3: matches(uuid("3")),
-  uuid4: matches(uuid("4", "[89ab]")),
-  uuid5: matches(uuid("5", "[89ab]")),
+  uuid: matches(uuidPattern("[0-9a-f]")),
+  uuid3: matches(uuidPattern("3")),
+  uuid4: matches(uuidPattern("4", "[89ab]")),
+  uuid5: matches(uuidPattern("5", "[89ab]")),
   isbn: (text) => isIsbn10(text) || isIsbn13(text),
   isbn10: isIsbn10,
   isbn13: isIsbn13,
@@ -53,7 +53,7 @@ const formats: Readonly<Record<string, Format>> = {
  * Returns the validator for a string format, or undefined if the format is not validated. "date-time" and "datetime"
  * are the same format.
  */
-export function formatOf(name: string): Format | undefined {
+export function formatValidatorOf(name: string): FormatValidator | undefined {
   if (Object.hasOwn(formats, name)) return formats[name];
   const nameWithoutHyphens = name.replaceAll("-", "");
   return Object.hasOwn(formats, nameWithoutHyphens) ? formats[nameWithoutHyphens] : undefined;

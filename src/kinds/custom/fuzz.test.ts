@@ -22,8 +22,8 @@ const { value } = fc.letrec<{ value: unknown }>((tie) => ({
     fc.dictionary(name, tie("value"), { maxKeys: 4 }),
   ),
 }));
-const { schema } = fc.letrec<{ schema: JsonSchema; some: readonly JsonSchema[] }>((tie) => ({
-  some: fc.array(tie("schema"), { maxLength: 2 }),
+const { schema } = fc.letrec<{ schema: JsonSchema; schemaList: readonly JsonSchema[] }>((tie) => ({
+  schemaList: fc.array(tie("schema"), { maxLength: 2 }),
   schema: fc.oneof(
     { depthSize: "small", withCrossShrink: true },
     fc.constantFrom<JsonSchema>({}, { type: "string" }, { type: "integer", default: 1 }),
@@ -33,12 +33,12 @@ const { schema } = fc.letrec<{ schema: JsonSchema; some: readonly JsonSchema[] }
         properties: fc.dictionary(name, tie("schema"), { maxKeys: 3 }),
         additionalProperties: fc.oneof(fc.boolean(), tie("schema")),
         items: tie("schema"),
-        allOf: tie("some"),
-        anyOf: tie("some"),
-        oneOf: tie("some"),
+        allOf: tie("schemaList"),
+        anyOf: tie("schemaList"),
+        oneOf: tie("schemaList"),
         not: tie("schema"),
         // Do not generate null defaults. They cannot occur, because decoding a CRD drops all nulls.
-        default: value.filter((preset) => preset !== null),
+        default: value.filter((defaultValue) => defaultValue !== null),
         enum: fc.array(value, { maxLength: 2 }),
         nullable: fc.boolean(),
         required: fc.array(name, { maxLength: 2 }),
@@ -78,7 +78,7 @@ test("pruning and defaulting are idempotent, and no step throws unexpectedly", (
       const defaultedTwice = structuredClone(defaultedOnce);
       expect(setDefaults(anySchema, defaultedTwice)).toBe(false);
       expect(defaultedTwice).toEqual(defaultedOnce);
-      validateObject({ schema: anySchema, compiler, rules: compiler.rules(anySchema) }, defaultedOnce, anyValue);
+      validateObject({ schema: anySchema, compiler, rules: compiler.compileRules(anySchema) }, defaultedOnce, anyValue);
     }),
     { numRuns: 60 },
   );

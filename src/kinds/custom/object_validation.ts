@@ -4,10 +4,10 @@ import { checkMessage, TypeMismatch } from "../machinery/check.ts";
 import { dns1035LabelProblems } from "../machinery/names.ts";
 import { ObjectMeta } from "../meta/meta.ts";
 import { validateMetadata } from "../meta/metadata_validation.ts";
-import { type FieldError, fieldErrors, invalidValue, requiredValue } from "../meta/status_error.ts";
+import { type FieldError, invalidValue, requiredValue, validateWithErrorLimit } from "../meta/status_error.ts";
 import type { ObjectRules, SchemaCompiler } from "./compiler.ts";
 import { getOwn, type JsonObject } from "./json_value.ts";
-import { itemsOf, valuesOf } from "./prune.ts";
+import { itemSchemaOf, mapValueSchemaOf } from "./prune.ts";
 import { validateListTypes, validateValue } from "./value_validation.ts";
 
 /**
@@ -47,7 +47,7 @@ export function validateObject(
  * Validates a write to /status. Only the `status` field is checked against the schema, but CEL rules see the whole
  * object.
  */
-export function validateStatusPart(
+export function validateStatusUpdate(
   validator: ObjectValidator,
   object: JsonObject,
   old: JsonObject,
@@ -91,7 +91,7 @@ function withRuleErrors(
  * that it does not block updates.
  */
 function duplicateEntryErrors(schema: JsonSchema, value: unknown, old: unknown, path = ""): FieldError[] {
-  if (old !== undefined && fieldErrors(() => validateListTypes(schema, old)).length > 0) return [];
+  if (old !== undefined && validateWithErrorLimit(() => validateListTypes(schema, old)).length > 0) return [];
   return validateListTypes(schema, value, path);
 }
 
@@ -99,12 +99,12 @@ function duplicateEntryErrors(schema: JsonSchema, value: unknown, old: unknown, 
 export function validateEmbedded(schema: JsonSchema | undefined, value: unknown, path: string): FieldError[] {
   if (schema === undefined) return [];
   if (Array.isArray(value)) {
-    const items = itemsOf(schema);
+    const items = itemSchemaOf(schema);
     return items === undefined ? [] : value.flatMap((item, at) => validateEmbedded(items, item, `${path}[${at}]`));
   }
   if (!isRecord(value)) return [];
   const errors = schema["x-kubernetes-embedded-resource"] === true ? embeddedErrors(value, path) : [];
-  const values = valuesOf(schema);
+  const values = mapValueSchemaOf(schema);
   for (const [name, fieldValue] of Object.entries(value)) {
     const property = getOwn(schema.properties, name);
     if (property !== undefined)

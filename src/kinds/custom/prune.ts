@@ -7,7 +7,7 @@ import { getOwn, type JsonObject, setOwn } from "./json_value.ts";
 
 const problemLimit = 100;
 /** Fields that every object has, regardless of its schema. */
-const typeFields: readonly string[] = ["apiVersion", "kind"];
+const typeMetaFields: readonly string[] = ["apiVersion", "kind"];
 
 /**
  * Removes and reports the fields that a structural schema does not declare. Metadata, including that of embedded
@@ -39,7 +39,7 @@ class Pruner {
    */
   pruneValue(value: unknown, schema: JsonSchema | undefined, isResource: boolean): unknown {
     if (Array.isArray(value)) {
-      const itemSchema = itemsOf(schema);
+      const itemSchema = itemSchemaOf(schema);
       let copy: unknown[] | undefined;
       for (const [index, before] of value.entries()) {
         const after = this.#withPathStep(index, () =>
@@ -58,11 +58,11 @@ class Pruner {
     const preservesUnknownFields = schema?.["x-kubernetes-preserve-unknown-fields"] === true;
     let copy: JsonObject | undefined;
     for (const [name, before] of Object.entries(object)) {
-      if (isResource && typeFields.includes(name)) continue;
+      if (isResource && typeMetaFields.includes(name)) continue;
       let after: unknown = before;
       if (isResource && name === "metadata") after = this.#pruneMetadata(before);
       else {
-        const fieldSchema = getOwn(schema?.properties, name) ?? valuesOf(schema);
+        const fieldSchema = getOwn(schema?.properties, name) ?? mapValueSchemaOf(schema);
         if (fieldSchema !== undefined)
           after = this.#withPathStep(name, () =>
             this.pruneValue(before, fieldSchema, fieldSchema["x-kubernetes-embedded-resource"] === true),
@@ -103,14 +103,14 @@ class Pruner {
   }
 }
 
-export function itemsOf(schema: JsonSchema | undefined): JsonSchema | undefined {
+export function itemSchemaOf(schema: JsonSchema | undefined): JsonSchema | undefined {
   const items = schema?.items;
   // Safe cast: CRD validation rejects an array of schemas in `items`.
   return items === undefined || Array.isArray(items) ? undefined : (items as JsonSchema);
 }
 
 /** The schema of a map's values. `additionalProperties: true` gives the empty schema. */
-export function valuesOf(schema: JsonSchema | undefined): JsonSchema | undefined {
+export function mapValueSchemaOf(schema: JsonSchema | undefined): JsonSchema | undefined {
   const values = schema?.additionalProperties;
   if (values === undefined || values === false) return undefined;
   return values === true ? {} : values;

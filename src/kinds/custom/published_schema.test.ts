@@ -20,15 +20,15 @@ test("an embedded resource gets apiVersion, kind and metadata", () => {
 });
 
 test("OpenAPI v2 omits the keywords and properties that it cannot express", () => {
-  const open = { "x-kubernetes-preserve-unknown-fields": true };
+  const preserveUnknown = { "x-kubernetes-preserve-unknown-fields": true };
   const schema: JsonSchema = {
     type: "object",
     required: ["either", "maybe"],
     properties: {
       either: { type: "string", oneOf: [{ minLength: 1 }], description: "One." },
       maybe: { type: "object", nullable: true, properties: { a: stringSchema } },
-      open: { ...open, type: "object", properties: { a: stringSchema } },
-      template: { ...open, type: "object", "x-kubernetes-embedded-resource": true },
+      open: { ...preserveUnknown, type: "object", properties: { a: stringSchema } },
+      template: { ...preserveUnknown, type: "object", "x-kubernetes-embedded-resource": true },
     },
   };
   expect(publishedSchema(schema, objectFields, 2)).toEqual({
@@ -37,12 +37,14 @@ test("OpenAPI v2 omits the keywords and properties that it cannot express", () =
     properties: {
       either: { type: "string", description: "One." },
       maybe: {},
-      open,
-      template: { ...open, "x-kubernetes-embedded-resource": true },
+      open: preserveUnknown,
+      template: { ...preserveUnknown, "x-kubernetes-embedded-resource": true },
       ...objectFields,
     },
   });
-  expect(publishedSchema({ ...schema, ...open, description: "All." }, objectFields, 2)).toEqual({ type: "object" });
+  expect(publishedSchema({ ...schema, ...preserveUnknown, description: "All." }, objectFields, 2)).toEqual({
+    type: "object",
+  });
 });
 
 test("a deeply nested schema is published in linear time", () => {

@@ -1,5 +1,5 @@
 import type { JsonSchema } from "../apiextensions/json_schema.ts";
-import { itemsOf } from "./prune.ts";
+import { itemSchemaOf } from "./prune.ts";
 
 type Json = Readonly<Record<string, unknown>>;
 
@@ -36,7 +36,7 @@ function withEmbeddedResourceFields(schema: JsonSchema, objectFields: Json, vers
   const entries = Object.entries(properties).map(([name, part]) => [name, recurse(part)] as const);
   if (entries.some(([name, part]) => part !== properties[name]))
     changedKeywords.properties = Object.fromEntries(entries);
-  const item = itemsOf(schema);
+  const item = itemSchemaOf(schema);
   const newItem = item && recurse(item);
   if (newItem !== item) changedKeywords.items = newItem;
   const newValues = typeof values === "object" ? recurse(values) : values;
@@ -55,7 +55,7 @@ function withEmbeddedResourceFields(schema: JsonSchema, objectFields: Json, vers
 function toOpenApiV2(schema: JsonSchema): JsonSchema {
   const { allOf: _all, anyOf: _any, oneOf: _one, not: _not, nullable, ...rest } = schema;
   const { properties, items: _items, additionalProperties, type, required, ...otherKeywords } = rest;
-  const item = itemsOf(schema);
+  const item = itemSchemaOf(schema);
   if (nullable === true || preservesUnknownFields(schema)) return otherKeywords;
   // Clients treat null as absent, so a nullable field cannot be required.
   const requiredFields = required?.filter((name) => properties?.[name]?.nullable !== true) ?? [];

@@ -11,7 +11,7 @@ import {
 import type { SchemaCompiler } from "./compiler.ts";
 import { getOwn } from "./json_value.ts";
 import { validateEmbedded } from "./object_validation.ts";
-import { itemsOf, prune, valuesOf } from "./prune.ts";
+import { itemSchemaOf, mapValueSchemaOf, prune } from "./prune.ts";
 import { structuralProblems } from "./structural.ts";
 import { validateListTypes, validateValue } from "./value_validation.ts";
 
@@ -60,8 +60,8 @@ export function schemaProblems(
   const patternErrors = compiler === undefined ? [] : patternProblems(schema, path, compiler);
   errors.push(...patternErrors);
   if (structuralErrors.length === 0 && patternErrors.length === 0)
-    errors.push(...defaultProblems(schema, path, { isRoot: true, inMetadata: false, compiler }));
-  errors.push(...keywordProblems(schema, path, { isRoot: true, inMetadata: false }));
+    errors.push(...defaultValueProblems(schema, path, { isRoot: true, inResourceMeta: false, compiler }));
+  errors.push(...keywordProblems(schema, path, { isRoot: true, inResourceMeta: false }));
   // Rules are compiled only if the rest of the schema is valid.
   return compiler === undefined || errors.length > 0 ? errors : [...compiler.ruleProblems(schema, path)];
 }
@@ -69,7 +69,7 @@ export function schemaProblems(
 interface SchemaContext {
   readonly isRoot: boolean;
   /** True inside an object's apiVersion, kind or metadata. */
-  readonly inMetadata: boolean;
+  readonly inResourceMeta: boolean;
   /**
    * Set if defaults are forbidden at this position in the schema. The value completes the error message "must not be
    * set ...".
@@ -102,7 +102,7 @@ function keywordProblems(schema: JsonSchema, path: string, context: SchemaContex
   }
   if (Array.isArray(schema.items))
     errors.push(forbiddenValue(`${path}.items`, "items must be a schema object and not an array"));
-  if (context.inMetadata && schema["x-kubernetes-embedded-resource"] === true)
+  if (context.inResourceMeta && schema["x-kubernetes-embedded-resource"] === true)
     errors.push(forbiddenValue(`${path}.x-kubernetes-embedded-resource`, "must not be used inside of resource meta"));
   if (schema.uniqueItems === true)
     errors.push(
@@ -117,16 +117,16 @@ function keywordProblems(schema: JsonSchema, path: string, context: SchemaContex
     );
   if (schema["x-kubernetes-preserve-unknown-fields"] === false)
     errors.push(invalidValue(`${path}.x-kubernetes-preserve-unknown-fields`, false, "must be true or undefined"));
-  errors.push(...mergeProblems(schema, path));
+  errors.push(...listAndMapTypeProblems(schema, path));
 
   const childContext = {
     isRoot: false,
-    inMetadata: context.inMetadata,
+    inResourceMeta: context.inResourceMeta,
     ...(context.defaultForbiddenReason ? { defaultForbiddenReason: context.defaultForbiddenReason } : {}),
   };
-  const values = additionalProperties === true ? undefined : valuesOf(schema);
+  const values = additionalProperties === true ? undefined : mapValueSchemaOf(schema);
   if (values !== undefined) {
-    const contextOverrides = context.inMetadata
+    const contextOverrides = context.inResourceMeta
       ? { defaultForbiddenReason: "inside additionalProperties applying to object metadata" }
       : {};
     errors.push(...keywordProblems(values, `${path}.additionalProperties`, { ...childContext, ...contextOverrides }));
@@ -135,11 +135,11 @@ function keywordProblems(schema: JsonSchema, path: string, context: SchemaContex
   for (const [name, property] of Object.entries(properties)) {
     const isMetaField = isResource && resourceFields.includes(name);
     const contextOverrides = isMetaField
-      ? { inMetadata: true, ...(context.isRoot ? { defaultForbiddenReason: `in top-level ${name}` } : {}) }
+      ? { inResourceMeta: true, ...(context.isRoot ? { defaultForbiddenReason: `in top-level ${name}` } : {}) }
       : {};
     errors.push(...keywordProblems(property, `${path}.properties[${name}]`, { ...childContext, ...contextOverrides }));
   }
-  const items = itemsOf(schema);
+  const items = itemSchemaOf(schema);
   if (items !== undefined) errors.push(...keywordProblems(items, `${path}.items`, childContext));
   for (const [part, step] of logicalSubschemas(schema))
     errors.push(...keywordProblems(part, `${path}.${step}`, childContext));
@@ -158,13 +158,13 @@ function logicalSubschemas({ allOf = [], anyOf = [], oneOf = [], not }: JsonSche
 }
 
 /** Validates x-kubernetes-map-type, -list-type and -list-map-keys, which control server-side apply. */
-function mergeProblems(schema: JsonSchema, path: string): FieldError[] {
+function listAndMapTypeProblems(schema: JsonSchema, path: string): FieldError[] {
   const errors: FieldError[] = [];
   const { type = "" } = schema;
   const mapType = schema["x-kubernetes-map-type"];
   const listType = schema["x-kubernetes-list-type"];
   const keys = schema["x-kubernetes-list-map-keys"] ?? [];
-  const items = itemsOf(schema);
+  const items = itemSchemaOf(schema);
   const reportWrongType = (expectedType: string, keyword: string) => {
     const detail = `must be ${expectedType} if ${keyword} is specified`;
     errors.push(type === "" ? requiredValue(`${path}.type`, detail) : invalidValue(`${path}.type`, type, detail));
@@ -188,7 +188,7 @@ function mergeProblems(schema: JsonSchema, path: string): FieldError[] {
     const at = `${path}.x-kubernetes-list-type`;
     errors.push(listType === undefined ? requiredValue(at, detail) : invalidValue(at, listType, detail));
   }
-  if (listType === "map") errors.push(...keyProblems(keys, items, path));
+  if (listType === "map") errors.push(...listMapKeyProblems(keys, items, path));
   if ((listType === "map" || listType === "set") && items?.nullable === true)
     errors.push(
       forbiddenValue(`${path}.items.nullable`, `cannot be nullable when x-kubernetes-list-type is ${listType}`),
@@ -196,7 +196,7 @@ function mergeProblems(schema: JsonSchema, path: string): FieldError[] {
   return errors;
 }
 
-function keyProblems(keys: readonly string[], items: JsonSchema | undefined, path: string): FieldError[] {
+function listMapKeyProblems(keys: readonly string[], items: JsonSchema | undefined, path: string): FieldError[] {
   const at = `${path}.x-kubernetes-list-map-keys`;
   const errors: FieldError[] = [];
   if (keys.length === 0) errors.push(requiredValue(at, "must not be empty if x-kubernetes-list-type is map"));
@@ -247,19 +247,19 @@ function keyProblems(keys: readonly string[], items: JsonSchema | undefined, pat
 
 interface DefaultContext {
   readonly isRoot: boolean;
-  readonly inMetadata: boolean;
+  readonly inResourceMeta: boolean;
   readonly compiler: SchemaCompiler | undefined;
 }
 
 /** Checks that each default value is valid for its schema and has no unknown fields. */
-function defaultProblems(schema: JsonSchema, path: string, context: DefaultContext): FieldError[] {
+function defaultValueProblems(schema: JsonSchema, path: string, context: DefaultContext): FieldError[] {
   const errors: FieldError[] = [];
   const { compiler } = context;
   const embedded = schema["x-kubernetes-embedded-resource"] === true;
   const defaultValue = schema.default;
   if (defaultValue !== undefined) {
     const at = `${path}.default`;
-    if (!context.inMetadata && !sameValue(prune(schema, defaultValue, {}, embedded).object, defaultValue))
+    if (!context.inResourceMeta && !sameValue(prune(schema, defaultValue, {}, embedded).object, defaultValue))
       errors.push(invalidValue(at, defaultValue, "must not have unknown fields"));
     const found = [
       ...validateEmbedded(schema, defaultValue, ""),
@@ -269,11 +269,13 @@ function defaultProblems(schema: JsonSchema, path: string, context: DefaultConte
     for (const error of found)
       errors.push({ ...error, field: error.field === "<nil>" || error.field === "" ? at : `${at}.${error.field}` });
   }
-  const items = itemsOf(schema);
-  if (items !== undefined) errors.push(...defaultProblems(items, `${path}.items`, { ...context, isRoot: false }));
+  const items = itemSchemaOf(schema);
+  if (items !== undefined) errors.push(...defaultValueProblems(items, `${path}.items`, { ...context, isRoot: false }));
   for (const [name, property] of Object.entries(schema.properties ?? {})) {
-    const inMetadata = context.inMetadata || ((context.isRoot || embedded) && resourceFields.includes(name));
-    errors.push(...defaultProblems(property, `${path}.properties[${name}]`, { isRoot: false, inMetadata, compiler }));
+    const inResourceMeta = context.inResourceMeta || ((context.isRoot || embedded) && resourceFields.includes(name));
+    errors.push(
+      ...defaultValueProblems(property, `${path}.properties[${name}]`, { isRoot: false, inResourceMeta, compiler }),
+    );
   }
   return errors;
 }
@@ -282,7 +284,7 @@ function patternProblems(schema: JsonSchema, path: string, compiler: SchemaCompi
   const errors: FieldError[] = [];
   if (schema.pattern !== undefined && schema.pattern !== "")
     try {
-      compiler.pattern(schema.pattern);
+      compiler.compilePattern(schema.pattern);
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error);
       errors.push(
@@ -290,8 +292,8 @@ function patternProblems(schema: JsonSchema, path: string, compiler: SchemaCompi
       );
     }
   const parts: [JsonSchema | undefined, string][] = [
-    [itemsOf(schema), "items"],
-    [valuesOf(schema), "additionalProperties"],
+    [itemSchemaOf(schema), "items"],
+    [mapValueSchemaOf(schema), "additionalProperties"],
     ...Object.entries(schema.properties ?? {}).map(([name, property]): [JsonSchema, string] => [
       property,
       `properties[${name}]`,

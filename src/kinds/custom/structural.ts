@@ -2,7 +2,7 @@ import type { JsonSchema } from "../apiextensions/json_schema.ts";
 import { sameValue } from "../machinery/equality.ts";
 import { type FieldError, forbiddenValue, invalidValue, requiredValue } from "../meta/status_error.ts";
 import { getOwn } from "./json_value.ts";
-import { itemsOf } from "./prune.ts";
+import { itemSchemaOf } from "./prune.ts";
 
 type Level = "root" | "item" | "field";
 
@@ -25,7 +25,7 @@ function invariantErrors(schema: JsonSchema, level: Level, path: string): FieldE
   const embedded = schema["x-kubernetes-embedded-resource"] === true;
   const preservesUnknown = schema["x-kubernetes-preserve-unknown-fields"] === true;
   const isIntOrString = schema["x-kubernetes-int-or-string"] === true;
-  const items = itemsOf(schema);
+  const items = itemSchemaOf(schema);
   if (type === "array" && items === undefined) errors.push(requiredValue(`${path}.items`, "must be specified"));
   if (items !== undefined) errors.push(...invariantErrors(items, "item", `${path}.items`));
   for (const [name, property] of Object.entries(properties))
@@ -48,7 +48,7 @@ function invariantErrors(schema: JsonSchema, level: Level, path: string): FieldE
         "must be false if x-kubernetes-int-or-string is true",
       ),
     );
-  errors.push(...typeErrors(type, { level, path, embedded, untyped: isIntOrString || preservesUnknown }));
+  errors.push(...typeErrors(type, { level, path, embedded, mayOmitType: isIntOrString || preservesUnknown }));
   if (level === "root" || embedded) errors.push(...resourceErrors(properties, level, path));
   if (embedded && !preservesUnknown && Object.keys(properties).length === 0)
     errors.push(
@@ -65,7 +65,7 @@ interface SchemaContext {
   readonly level: Level;
   readonly path: string;
   readonly embedded: boolean;
-  readonly untyped: boolean;
+  readonly mayOmitType: boolean;
 }
 
 const missingTypeMessages: Readonly<Record<Level, string>> = {
@@ -74,13 +74,13 @@ const missingTypeMessages: Readonly<Record<Level, string>> = {
   field: "must not be empty for specified object fields",
 };
 
-function typeErrors(type: string, { level, path, embedded, untyped }: SchemaContext): FieldError[] {
+function typeErrors(type: string, { level, path, embedded, mayOmitType }: SchemaContext): FieldError[] {
   const at = `${path}.type`;
   if (embedded && type !== "object") {
     const detail = "must be object if x-kubernetes-embedded-resource is true";
     return [type === "" ? requiredValue(at, detail) : invalidValue(at, type, detail)];
   }
-  if (type === "") return untyped ? [] : [requiredValue(at, missingTypeMessages[level])];
+  if (type === "") return mayOmitType ? [] : [requiredValue(at, missingTypeMessages[level])];
   return level === "root" && type !== "object" ? [invalidValue(at, type, "must be object at the root")] : [];
 }
 
@@ -152,7 +152,7 @@ const forbiddenNestedKeywords: readonly [keyof JsonSchema, string][] = [
 
 function nestedValidationErrors(schema: JsonSchema, level: Level, path: string): FieldError[] {
   const errors = logicalKeywordErrors(schema, level, path);
-  const items = itemsOf(schema);
+  const items = itemSchemaOf(schema);
   if (items !== undefined) errors.push(...nestedValidationErrors(items, level, `${path}.items`));
   for (const [name, property] of Object.entries(schema.properties ?? {}))
     errors.push(...nestedValidationErrors(property, "field", `${path}.properties[${name}]`));
@@ -195,9 +195,9 @@ function undeclaredFieldErrors(
 ): FieldError[] {
   if (schema === undefined) return [requiredValue(at, `because it is defined in ${nestedPath}`)];
   const errors = completenessErrors(nested, schema, at, nestedPath);
-  const items = itemsOf(nested);
+  const items = itemSchemaOf(nested);
   if (items !== undefined)
-    errors.push(...undeclaredFieldErrors(items, itemsOf(schema), `${at}.items`, `${nestedPath}.items`));
+    errors.push(...undeclaredFieldErrors(items, itemSchemaOf(schema), `${at}.items`, `${nestedPath}.items`));
   for (const [name, property] of Object.entries(nested.properties ?? {})) {
     const step = `properties[${name}]`;
     errors.push(

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { JsonSchema } from "../apiextensions/json_schema.ts";
-import { fieldErrors } from "../meta/status_error.ts";
+import { validateWithErrorLimit } from "../meta/status_error.ts";
 import { validateListTypes, validateValue } from "./value_validation.ts";
 
 const objectOf = (properties: Readonly<Record<string, JsonSchema>>, overrides: JsonSchema = {}): JsonSchema => ({
@@ -70,8 +70,8 @@ describe("an invalid custom resource value gets Kubernetes' error message", () =
       '<nil>: Invalid value: "": "v" must not validate the schema (not)',
     ],
   ];
-  for (const [what, schema, value, text] of cases)
-    test(what, () => expect(problems(objectOf({ v: schema }), { v: value })).toEqual([text]));
+  for (const [title, schema, value, text] of cases)
+    test(title, () => expect(problems(objectOf({ v: schema }), { v: value })).toEqual([text]));
 
   test("oneOf reports the number of matches, and the errors of the closest alternative", () => {
     const oneOf = [{ required: ["a"] }, { required: ["b"] }];
@@ -110,10 +110,10 @@ test("valid values are accepted", () => {
 test("failed anyOf alternatives do not count towards the error limit", () => {
   const schema: JsonSchema = { type: "array", items: { anyOf: [{ type: "integer" }, { type: "string" }] } };
   const ports = Array.from({ length: 5000 }, (_, at) => `port-${at}`);
-  expect(fieldErrors(() => validateValue(schema, ports))).toEqual([]);
+  expect(validateWithErrorLimit(() => validateValue(schema, ports))).toEqual([]);
 });
 
-test("unchanged values are not validated on update, including items in map lists", () => {
+test("an update skips unchanged values, including items of a list with list-type map", () => {
   const item = objectOf({ name: { type: "string" }, port: { type: "integer", maximum: 9 } });
   const list: JsonSchema = {
     type: "array",

@@ -6,9 +6,9 @@ import { tooManyItemsError } from "../machinery/validation.ts";
 import type { FieldError } from "../meta/status_error.ts";
 import { duplicateValue, invalidValue, requiredValue, tooLongValue, withoutErrorLimit } from "../meta/status_error.ts";
 import type { Pattern, SchemaCompiler } from "./compiler.ts";
-import { formatOf } from "./formats.ts";
+import { formatValidatorOf } from "./formats.ts";
 import { getOwn, type JsonObject } from "./json_value.ts";
-import { itemsOf, valuesOf } from "./prune.ts";
+import { itemSchemaOf, mapValueSchemaOf } from "./prune.ts";
 
 const errorLimit = 100;
 /**
@@ -63,7 +63,7 @@ class ValueValidator {
       this.#checkValue(schema, value, old, path);
     } catch (error) {
       if (!(error instanceof WorkLimitExceeded)) throw error;
-      this.#add(
+      this.#addError(
         invalidValue(
           path || "<nil>",
           "",
@@ -74,7 +74,7 @@ class ValueValidator {
   }
 
   #checkValue(schema: JsonSchema, value: unknown, old: unknown, path: string): void {
-    this.#spend(1);
+    this.#chargeWork(1);
     if (this.errors.length >= errorLimit || (old !== undefined && sameValue(value, old))) return;
     if (!this.#checkType(schema, value, path) || value === null) {
       if (value === null) this.#checkEnum(schema, value, path);
@@ -99,20 +99,20 @@ class ValueValidator {
       (actualType === "string" && expectedType === "integer,string");
     if (fits) return true;
     const text = `${path} in body must be of type ${expectedType}: ${JSON.stringify(actualType)}`;
-    this.#add({ ...invalidValue(path, actualType, text), reason: "FieldValueTypeInvalid" });
+    this.#addError({ ...invalidValue(path, actualType, text), reason: "FieldValueTypeInvalid" });
     return false;
   }
 
   #checkEnum({ enum: allowed }: JsonSchema, value: unknown, path: string): void {
     if (allowed === undefined || allowed.length === 0) return;
-    this.#spend(allowed.length);
+    this.#chargeWork(allowed.length);
     if (allowed.some((allowedValue) => sameValue(allowedValue, value))) return;
     const names = allowed
       .map((allowedValue) =>
         stringifyJson(typeof allowedValue === "string" ? allowedValue : stringifyJson(allowedValue)),
       )
       .join(", ");
-    this.#add({
+    this.#addError({
       reason: "FieldValueNotSupported",
       field: path,
       message: `Unsupported value: ${stringifyJson(value)}: supported values: ${names}`,
@@ -125,25 +125,25 @@ class ValueValidator {
       // Count code points, as Go does. A code point takes at most two UTF-16 units, so a string more than twice as long
       // as both limits exceeds them and needs no exact count.
       const length = value.length > 2 * Math.max(minLength, maxLength ?? 0) ? value.length / 2 : [...value].length;
-      if (maxLength !== undefined && length > maxLength) this.#add(tooLongValue(path, maxLength));
+      if (maxLength !== undefined && length > maxLength) this.#addError(tooLongValue(path, maxLength));
       if (length < minLength) this.#addInvalid(path, value, `should be at least ${minLength} chars long`);
     }
     if (pattern !== undefined && this.#compiler !== undefined && !this.#matches(this.#compiler, pattern, value))
       this.#addInvalid(path, value, `should match '${pattern}'`);
-    if (format === undefined || formatOf(format)?.(value) !== false) return;
+    if (format === undefined || formatValidatorOf(format)?.(value) !== false) return;
     const text = `${path} in body must be of type ${format}: ${JSON.stringify(value)}`;
-    this.#add({ ...invalidValue(path, value, text), reason: "FieldValueTypeInvalid" });
+    this.#addError({ ...invalidValue(path, value, text), reason: "FieldValueTypeInvalid" });
   }
 
   #matches(compiler: SchemaCompiler, pattern: string, value: string): boolean {
     let compiled: Pattern;
     try {
-      compiled = compiler.pattern(pattern);
+      compiled = compiler.compilePattern(pattern);
     } catch {
       // CRD validation rejects an invalid pattern. If one is stored anyway, it matches nothing.
       return false;
     }
-    this.#spend(1 + (value.length * compiled.size) / 64);
+    this.#chargeWork(1 + (value.length * compiled.size) / 64);
     return compiled.test(value);
   }
 
@@ -156,16 +156,17 @@ class ValueValidator {
     if (minimum !== undefined && (value < minimum || (exclusiveMinimum === true && !(value > minimum))))
       this.#addInvalid(path, value, `should be greater than ${exclusiveMinimum ? "" : "or equal to "}${minimum}`);
     if (format === "int32" && (value > 2 ** 31 - 1 || value < -(2 ** 31)))
-      this.#add(invalidValue(path, value, `Checked value must be of type integer with format int32 in ${path}`));
+      this.#addError(invalidValue(path, value, `Checked value must be of type integer with format int32 in ${path}`));
   }
 
   #checkList(schema: JsonSchema, value: readonly unknown[], old: unknown, path: string): void {
     const { minItems = 0, maxItems, uniqueItems } = schema;
     if (value.length < minItems) this.#addInvalid(path, value.length, `should have at least ${minItems} items`);
-    if (maxItems !== undefined && value.length > maxItems) this.#add(tooManyItemsError(path, value.length, maxItems));
+    if (maxItems !== undefined && value.length > maxItems)
+      this.#addError(tooManyItemsError(path, value.length, maxItems));
     if (uniqueItems === true && duplicateIndexes(value).length > 0)
       this.#addInvalid(path, "", "shouldn't contain duplicates");
-    const items = itemsOf(schema);
+    const items = itemSchemaOf(schema);
     if (items === undefined) return;
     const keys = schema["x-kubernetes-list-type"] === "map" ? schema["x-kubernetes-list-map-keys"] : undefined;
     const oldItemsByKey =
@@ -182,11 +183,11 @@ class ValueValidator {
     if (names.length < minProperties)
       this.#addInvalid(path, names.length, `should have at least ${minProperties} properties`);
     if (maxProperties !== undefined && names.length > maxProperties)
-      this.#add(tooManyItemsError(path, names.length, maxProperties));
+      this.#addError(tooManyItemsError(path, names.length, maxProperties));
     for (const name of required)
-      if (getOwn(value, name) === undefined) this.#add(requiredValue(path === "" ? name : `${path}.${name}`));
+      if (getOwn(value, name) === undefined) this.#addError(requiredValue(path === "" ? name : `${path}.${name}`));
     const oldObject = isRecord(old) ? old : undefined;
-    const additionalPropertiesSchema = valuesOf(schema);
+    const additionalPropertiesSchema = mapValueSchemaOf(schema);
     for (const name of names) {
       const propertySchema = getOwn(properties, name) ?? additionalPropertiesSchema;
       if (propertySchema !== undefined)
@@ -216,7 +217,7 @@ class ValueValidator {
       const failures = this.#errorsBySchema(allOf, value, path);
       const none = failures.length === allOf.length ? ". None validated" : "";
       if (failures.length > 0) {
-        for (const error of failures.flat()) this.#add(error);
+        for (const error of failures.flat()) this.#addError(error);
         this.#addCompositeError(`${quotedPath} must validate all the schemas (allOf)${none}`, []);
       }
     }
@@ -238,19 +239,19 @@ class ValueValidator {
   }
 
   #addCompositeError(text: string, details: readonly FieldError[]): void {
-    this.#add(invalidValue("<nil>", "", text));
-    for (const error of details) this.#add(error);
+    this.#addError(invalidValue("<nil>", "", text));
+    for (const error of details) this.#addError(error);
   }
 
   #addInvalid(path: string, value: unknown, detail: string): void {
-    this.#add(invalidValue(path, value, `${path} in body ${detail}`));
+    this.#addError(invalidValue(path, value, `${path} in body ${detail}`));
   }
 
-  #add(error: FieldError): void {
+  #addError(error: FieldError): void {
     if (this.errors.length < errorLimit) this.errors.push(error.field === "" ? { ...error, field: "<nil>" } : error);
   }
 
-  #spend(units: number): void {
+  #chargeWork(units: number): void {
     this.#workLeft -= units;
     if (this.#workLeft < 0) throw new WorkLimitExceeded();
   }
@@ -292,13 +293,13 @@ function duplicateIndexes(values: readonly unknown[]): number[] {
 export function validateListTypes(schema: JsonSchema | undefined, value: unknown, path = ""): FieldError[] {
   if (schema === undefined) return [];
   if (Array.isArray(value)) {
-    const items = itemsOf(schema);
+    const items = itemSchemaOf(schema);
     const itemErrors =
       items === undefined ? [] : value.flatMap((item, at) => validateListTypes(items, item, `${path}[${at}]`));
     return [...listErrors(schema, value, path), ...itemErrors];
   }
   if (!isRecord(value)) return [];
-  const additionalPropertiesSchema = valuesOf(schema);
+  const additionalPropertiesSchema = mapValueSchemaOf(schema);
   return Object.entries(value).flatMap(([name, member]) => {
     const property = getOwn(schema.properties, name);
     if (property !== undefined) return validateListTypes(property, member, path === "" ? name : `${path}.${name}`);

@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
 import { leaseKind } from "../coordination/lease.ts";
-import { createProblems } from "../machinery/validation.test_support.ts";
+import { problemsOnCreate } from "../machinery/validation.test_support.ts";
 import { endpointSliceKind } from "./endpoint_slice.ts";
 
 const problems = (addressType: string, endpoint: object) =>
-  createProblems(endpointSliceKind, { addressType, endpoints: [endpoint] });
+  problemsOnCreate(endpointSliceKind, { addressType, endpoints: [endpoint] });
 
 test("hints may list at most eight zones, without duplicates", () => {
   const forZones = (...names: string[]) => ({
@@ -26,13 +26,13 @@ test("an FQDN address needs at least two labels", () => {
 });
 
 test("a Lease's preferredHolder requires a valid strategy", () => {
-  expect(createProblems(leaseKind, { spec: { preferredHolder: "boat" } })).toEqual([
+  expect(problemsOnCreate(leaseKind, { spec: { preferredHolder: "boat" } })).toEqual([
     "spec.preferredHolder: Forbidden: may only be specified if `strategy` is defined",
   ]);
-  expect(createProblems(leaseKind, { spec: { preferredHolder: "boat", strategy: "OldestEmulationVersion" } })).toEqual(
-    [],
-  );
-  expect(createProblems(leaseKind, { spec: { strategy: "Best" } })).toEqual([
+  expect(
+    problemsOnCreate(leaseKind, { spec: { preferredHolder: "boat", strategy: "OldestEmulationVersion" } }),
+  ).toEqual([]);
+  expect(problemsOnCreate(leaseKind, { spec: { strategy: "Best" } })).toEqual([
     'spec.strategy.strategy: Unsupported value: "Best": supported values: "OldestEmulationVersion"',
   ]);
 });

@@ -2,7 +2,7 @@ import { ipFamily } from "../../lib/ip.ts";
 import { ObjectReference } from "../core/reference.ts";
 import { checkNonSpecialIp } from "../core/service/validation.ts";
 import { defineKind } from "../kind.ts";
-import { ageColumn, nameColumn, shortList } from "../machinery/columns.ts";
+import { ageColumn, nameColumn, truncatedList } from "../machinery/columns.ts";
 import { dnsSubdomainProblems, labelValueProblems, type NameCheck } from "../machinery/names.ts";
 import {
   checkDnsLabel,
@@ -144,9 +144,9 @@ function validateEndpoint(endpoint: Endpoint, addressType: string, path: string)
   }
   if (hostname !== undefined) errors.push(...checkDnsLabel(hostname, `${path}.hostname`));
   if (nodeName !== undefined) errors.push(...checkName(dnsSubdomainProblems, nodeName, `${path}.nodeName`));
-  const labels = Object.keys(deprecatedTopology).length;
-  if (labels > maxTopologyLabels)
-    errors.push(tooManyItemsError(`${path}.deprecatedTopology`, labels, maxTopologyLabels));
+  const labelCount = Object.keys(deprecatedTopology).length;
+  if (labelCount > maxTopologyLabels)
+    errors.push(tooManyItemsError(`${path}.deprecatedTopology`, labelCount, maxTopologyLabels));
   errors.push(
     ...validateLabels(deprecatedTopology, `${path}.deprecatedTopology`),
     ...checkHints(hints.forZones, labelValueProblems, `${path}.hints.forZones`),
@@ -177,7 +177,7 @@ export const endpointSliceKind = defineKind<typeof EndpointSlice>({
       type: "string",
       description: "The ports of every address; at most three are shown.",
       cell: ({ ports = [] }) =>
-        shortList(
+        truncatedList(
           ports.map(({ port, name }) => String(port ?? (name || "*"))),
           "<unset>",
         ),
@@ -187,7 +187,7 @@ export const endpointSliceKind = defineKind<typeof EndpointSlice>({
       type: "string",
       description: "Addresses; at most three are shown.",
       cell: ({ endpoints }) =>
-        shortList(
+        truncatedList(
           endpoints.flatMap(({ addresses }) => addresses),
           "<unset>",
         ),

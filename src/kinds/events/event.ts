@@ -1,5 +1,5 @@
 import { eventKind, validateEvent } from "../core/event.ts";
-import { EventsEvent, eventConversion, eventVersions } from "../core/event_versions.ts";
+import { EventsV1Event, eventConversion, eventVersions } from "../core/event_versions.ts";
 import { defineKind, type Observed } from "../kind.ts";
 import { checkImmutable, type Errors } from "../machinery/validation.ts";
 import { convertColumns } from "../machinery/versions.ts";
@@ -10,7 +10,7 @@ import type { DeepReadonly } from "../schema.ts";
  * Applies core/v1's Event validation plus the stricter rules of events.k8s.io. As in Kubernetes, errors use core/v1's
  * field paths.
  */
-function validateStrictly(event: DeepReadonly<EventsEvent>, old: Observed<EventsEvent> | undefined): Errors {
+function validateStrictly(event: DeepReadonly<EventsV1Event>, old: Observed<EventsV1Event> | undefined): Errors {
   const coreEvent = eventConversion.toStored(event);
   const errors = validateEvent(coreEvent, "reportingController");
   if (old !== undefined) {
@@ -49,7 +49,7 @@ const immutableFields = [
   "related",
 ] as const;
 
-function validateSeries({ series }: DeepReadonly<EventsEvent>): Errors {
+function validateSeries({ series }: DeepReadonly<EventsV1Event>): Errors {
   if (series === undefined) return [];
   const errors: Errors = [];
   if (series.count < 2) errors.push(invalidValue("series.count", "", "should be at least 2"));
@@ -61,7 +61,7 @@ function validateSeries({ series }: DeepReadonly<EventsEvent>): Errors {
  * The events.k8s.io/v1 Event, which client-go's newer event recorder writes. It exposes the stored core/v1 Events under
  * different field names.
  */
-export const eventsEventKind = defineKind<typeof EventsEvent>({
+export const eventsV1EventKind = defineKind<typeof EventsV1Event>({
   group: "events.k8s.io",
   version: "v1",
   kind: "Event",
@@ -69,7 +69,7 @@ export const eventsEventKind = defineKind<typeof EventsEvent>({
   singular: "event",
   shortNames: ["ev"],
   namespaced: true,
-  schema: EventsEvent,
+  schema: EventsV1Event,
   versions: eventVersions,
   timeToLiveSeconds: 3600,
   columns: convertColumns(eventConversion, eventKind.columns),

@@ -44,7 +44,7 @@ export const defaultPriorityLevels: readonly PriorityLevelConfiguration[] = [
 
 const group = (name: string): Subject => ({ kind: "Group", group: { name } });
 const user = (name: string): Subject => ({ kind: "User", user: { name } });
-const systemAccount = (name: string): Subject => ({
+const kubeSystemServiceAccount = (name: string): Subject => ({
   kind: "ServiceAccount",
   serviceAccount: { namespace: "kube-system", name },
 });
@@ -53,16 +53,16 @@ const allUsers = [group("system:unauthenticated"), group("system:authenticated")
 function resourceRule(
   verbs: string[],
   apiGroups: string[],
-  names: string[],
+  resources: string[],
   overrides: Partial<ResourcePolicyRule> = {},
 ) {
-  return { verbs, apiGroups, resources: names, namespaces: ["*"], ...overrides };
+  return { verbs, apiGroups, resources, namespaces: ["*"], ...overrides };
 }
 const matchAllRules = {
   resourceRules: [resourceRule(["*"], ["*"], ["*"], { clusterScope: true })],
   nonResourceRules: [{ verbs: ["*"], nonResourceURLs: ["*"] }],
 };
-const leases = resourceRule(["get", "create", "update"], ["coordination.k8s.io"], ["leases"]);
+const leaderElectionRule = resourceRule(["get", "create", "update"], ["coordination.k8s.io"], ["leases"]);
 
 function flowSchema(
   name: string,
@@ -84,15 +84,15 @@ export const defaultFlowSchemas: readonly FlowSchema[] = [
   }),
   flowSchema("system-leader-election", 100, "leader-election", "ByUser", {
     subjects: [user("system:kube-controller-manager"), user("system:kube-scheduler")],
-    resourceRules: [leases],
+    resourceRules: [leaderElectionRule],
   }),
   flowSchema("endpoint-controller", 150, "workload-high", "ByUser", {
-    subjects: [user("system:kube-controller-manager"), systemAccount("endpoint-controller")],
+    subjects: [user("system:kube-controller-manager"), kubeSystemServiceAccount("endpoint-controller")],
     resourceRules: [resourceRule(["get", "create", "update"], [""], ["endpoints"])],
   }),
   flowSchema("workload-leader-election", 200, "leader-election", "ByUser", {
-    subjects: [systemAccount("*")],
-    resourceRules: [leases],
+    subjects: [kubeSystemServiceAccount("*")],
+    resourceRules: [leaderElectionRule],
   }),
   flowSchema("system-node-high", 400, "node-high", "ByUser", {
     subjects: [group("system:nodes")],
@@ -111,7 +111,7 @@ export const defaultFlowSchemas: readonly FlowSchema[] = [
     ...matchAllRules,
   }),
   flowSchema("kube-system-service-accounts", 900, "workload-high", "ByNamespace", {
-    subjects: [systemAccount("*")],
+    subjects: [kubeSystemServiceAccount("*")],
     ...matchAllRules,
   }),
   flowSchema("service-accounts", 9000, "workload-low", "ByUser", {

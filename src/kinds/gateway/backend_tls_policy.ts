@@ -1,5 +1,5 @@
 import type { KubeObject } from "../kind.ts";
-import { type Condition, gatewayKindOf, type ObjectRef } from "./gateway_kind.ts";
+import { type Condition, defineGatewayApiKind, type ObjectRef } from "./gateway_kind.ts";
 import type { ParentRef } from "./route.ts";
 
 export interface BackendTLSPolicy extends KubeObject {
@@ -16,7 +16,7 @@ export interface BackendTLSPolicy extends KubeObject {
   status?: { ancestors?: { ancestorRef: ParentRef; controllerName: string; conditions: Condition[] }[] };
 }
 
-export const backendTlsPolicyKind = gatewayKindOf<BackendTLSPolicy>({
+export const backendTlsPolicyKind = defineGatewayApiKind<BackendTLSPolicy>({
   version: "v1",
   kind: "BackendTLSPolicy",
   plural: "backendtlspolicies",

@@ -1,6 +1,6 @@
 import type { KubeObject } from "../kind.ts";
 import type { LabelSelector } from "../meta/meta.ts";
-import { type Condition, gatewayKindOf, type ObjectRef } from "./gateway_kind.ts";
+import { type Condition, defineGatewayApiKind, type ObjectRef } from "./gateway_kind.ts";
 
 export interface RouteKind {
   group?: string | undefined;
@@ -58,7 +58,7 @@ export interface Gateway extends KubeObject {
   };
 }
 
-export const gatewayKind = gatewayKindOf<Gateway>({
+export const gatewayKind = defineGatewayApiKind<Gateway>({
   version: "v1",
   kind: "Gateway",
   plural: "gateways",

@@ -7,7 +7,7 @@ export const gatewayGroup = "gateway.networking.k8s.io";
  * Defines a minimal `Kind` that lets Wherry's own components request Gateway API objects. Its schema and columns are
  * empty, because the API server takes those from the CRDs, whether built in (definitions.ts) or installed by a user.
  */
-export function gatewayKindOf<T extends KubeObject>(
+export function defineGatewayApiKind<T extends KubeObject>(
   names: Pick<Kind, "version" | "kind" | "plural" | "namespaced">,
 ): Kind<T> {
   return {

@@ -1,4 +1,4 @@
-import { gatewayKindOf } from "./gateway_kind.ts";
+import { defineGatewayApiKind } from "./gateway_kind.ts";
 import type { BackendRef, Route, RouteFilter, ValueMatch } from "./route.ts";
 
 export interface GrpcRouteMatch {
@@ -15,7 +15,7 @@ export interface GrpcRouteRule {
 
 export type GRPCRoute = Route<GrpcRouteRule>;
 
-export const grpcRouteKind = gatewayKindOf<GRPCRoute>({
+export const grpcRouteKind = defineGatewayApiKind<GRPCRoute>({
   version: "v1",
   kind: "GRPCRoute",
   plural: "grpcroutes",

@@ -1,4 +1,4 @@
-import { gatewayKindOf } from "./gateway_kind.ts";
+import { defineGatewayApiKind } from "./gateway_kind.ts";
 import type { BackendRef, Route, RouteFilter, ValueMatch } from "./route.ts";
 
 export interface HttpRouteMatch {
@@ -21,7 +21,7 @@ export interface HttpRouteRule {
 
 export type HTTPRoute = Route<HttpRouteRule>;
 
-export const httpRouteKind = gatewayKindOf<HTTPRoute>({
+export const httpRouteKind = defineGatewayApiKind<HTTPRoute>({
   version: "v1",
   kind: "HTTPRoute",
   plural: "httproutes",

@@ -1,5 +1,5 @@
 import type { KubeObject } from "../kind.ts";
-import { gatewayKindOf } from "./gateway_kind.ts";
+import { defineGatewayApiKind } from "./gateway_kind.ts";
 
 export interface ReferenceGrant extends KubeObject {
   spec?: {
@@ -9,7 +9,7 @@ export interface ReferenceGrant extends KubeObject {
 }
 
 /** The ReferenceGrant kind. It uses v1beta1, because every Gateway API release serves that version. */
-export const referenceGrantKind = gatewayKindOf<ReferenceGrant>({
+export const referenceGrantKind = defineGatewayApiKind<ReferenceGrant>({
   version: "v1beta1",
   kind: "ReferenceGrant",
   plural: "referencegrants",

@@ -5,16 +5,20 @@ import { fieldType, type Message, type Type } from "../schema.ts";
  * Generates arbitrary values of a schema type. Values come from small sets of typical and edge cases, so that
  * duplicates and matches are likely.
  */
-export function valuesOf(type: Type, depth: number): fc.Arbitrary<unknown> {
+export function arbitraryValueOf(type: Type, depth: number): fc.Arbitrary<unknown> {
   switch (type.type) {
     case "message":
-      return messagesOf(type, depth);
+      return arbitraryMessageOf(type, depth);
     case "list":
-      return fc.array(valuesOf(type.item, depth), { maxLength: 2 });
+      return fc.array(arbitraryValueOf(type.item, depth), { maxLength: 2 });
     case "map":
-      return fc.dictionary(fc.constantFrom("cpu", "app", "a.b/c", "x y", "__proto__"), valuesOf(type.value, depth), {
-        maxKeys: 3,
-      });
+      return fc.dictionary(
+        fc.constantFrom("cpu", "app", "a.b/c", "x y", "__proto__"),
+        arbitraryValueOf(type.value, depth),
+        {
+          maxKeys: 3,
+        },
+      );
     case "boolean":
       return fc.boolean();
     case "int32":
@@ -64,7 +68,7 @@ const arbitraryCache = new Map<string, fc.Arbitrary<unknown>>();
  * Generates objects for a message (an object type in the schema). Only a few randomly chosen fields are generated,
  * because generating complete pods would take seconds.
  */
-function messagesOf(message: Message, depth: number): fc.Arbitrary<unknown> {
+function arbitraryMessageOf(message: Message, depth: number): fc.Arbitrary<unknown> {
   const key = `${message.name} ${depth}`;
   const cached = arbitraryCache.get(key);
   if (cached !== undefined) return cached;
@@ -76,7 +80,9 @@ function messagesOf(message: Message, depth: number): fc.Arbitrary<unknown> {
   const arbitrary = fc
     .subarray(fields, { maxLength: Math.min(fields.length, 6) })
     .chain((chosen) =>
-      fc.record(Object.fromEntries(chosen.map(([name, field]) => [name, valuesOf(fieldType(field), depth - 1)]))),
+      fc.record(
+        Object.fromEntries(chosen.map(([name, field]) => [name, arbitraryValueOf(fieldType(field), depth - 1)])),
+      ),
     );
   arbitraryCache.set(key, arbitrary);
   return arbitrary;

@@ -81,7 +81,7 @@ describe("checking a valid object", () => {
 });
 
 describe("null", () => {
-  test("in a field means absent", () => {
+  test("as a field's value is treated as an absent field", () => {
     const { object } = checkObject(podKind, {
       metadata: { name: "web", creationTimestamp: null, labels: null },
       spec: { containers: null },
@@ -92,7 +92,7 @@ describe("null", () => {
     expect("status" in object).toBe(false);
   });
 
-  test("in a list or a map means the zero value", () => {
+  test("as a list item or map value becomes the zero value", () => {
     const { object } = checkObject(podKind, {
       metadata: { labels: { app: null } },
       spec: { containers: [{ name: "web", args: [null, "x"], resources: { limits: { cpu: null } } }, null] },
@@ -135,7 +135,7 @@ describe("unknown fields", () => {
     expect(checkMessage(ObjectMeta, unknownFields).problems.length).toBe(100);
   });
 
-  test("do not include map keys: any key is accepted, even __proto__", () => {
+  test("are not reported for maps, which accept any key, even __proto__", () => {
     const labels: unknown = JSON.parse('{"__proto__":"a","constructor":"b","toString":null}');
     const { object, problems } = checkMessage(ObjectMeta, { labels });
     expect(problems).toEqual([]);
@@ -240,7 +240,7 @@ describe("a value of the wrong type", () => {
     expect(() => checkMessage(DeleteOptions, { gracePeriodSeconds: "0" })).toThrow(TypeMismatch);
   });
 
-  test("is reported for an object of another kind or version", () => {
+  test("is rejected if it is an object with the wrong kind or apiVersion", () => {
     expect(() => checkObject(deploymentKind, { apiVersion: "v1", kind: "Deployment" })).toThrow(
       "the API version in the data (v1) does not match the expected API version (apps/v1)",
     );

@@ -35,9 +35,9 @@ export function checkMessage<M extends Message>(
   value: unknown,
   options?: CheckOptions,
 ): CheckResult<Infer<M>> {
-  const state = new CheckState(options?.fillRequired ?? true, options?.onlyCanonicalQuantities ?? false);
+  const state = new CheckState(options?.fillRequired ?? true, options?.canonicalizeAllQuantities ?? false);
   state.keepDisabledFields = options?.keepDisabledFields ?? false;
-  const object = planOf(schema).check(value, state, goType(schema));
+  const object = checkerFor(schema).check(value, state, goType(schema));
   // Safe cast: each field was checked against the descriptor from which Infer derives the type, and absent required
   // fields were filled in. With `fillRequired: false`, the caller accepts a partial object.
   return {
@@ -107,11 +107,11 @@ class CheckState {
   keepDisabledFields = false;
   droppedFieldWarnings: string[] | undefined;
 
-  readonly onlyCanonicalQuantities: boolean;
+  readonly canonicalizeAllQuantities: boolean;
 
-  constructor(fillRequired: boolean, onlyCanonicalQuantities: boolean) {
+  constructor(fillRequired: boolean, canonicalizeAllQuantities: boolean) {
     this.fillRequired = fillRequired;
-    this.onlyCanonicalQuantities = onlyCanonicalQuantities;
+    this.canonicalizeAllQuantities = canonicalizeAllQuantities;
   }
 
   reportUnknownField(name: string): void {
@@ -159,43 +159,43 @@ function jsonTypeOf(value: unknown): string {
 /** Checks a value, and returns it or a normalized copy. `goType` names the expected type in errors. */
 type Check = (value: unknown, state: CheckState, goType: string) => unknown;
 
-interface FieldPlan {
+interface FieldChecker {
   readonly check: Check;
   readonly goType: string;
   readonly omitsZero: boolean;
   readonly disabledGate: string | undefined;
 }
-interface Plan {
+interface MessageChecker {
   readonly check: Check;
 }
 
 /** Each message type's checker is built on first use, and cached. */
-const plans = new WeakMap<Message, Plan>();
+const checkerCache = new WeakMap<Message, MessageChecker>();
 
-function planOf(message: Message): Plan {
-  const cached = plans.get(message);
+function checkerFor(message: Message): MessageChecker {
+  const cached = checkerCache.get(message);
   if (cached !== undefined) return cached;
-  const fields = new Map<string, FieldPlan>();
-  const required: { readonly name: string; readonly zero: () => unknown; readonly plan: FieldPlan }[] = [];
+  const fields = new Map<string, FieldChecker>();
+  const required: { readonly name: string; readonly zero: () => unknown; readonly checker: FieldChecker }[] = [];
   const structName = shortName(message);
-  const plan: Plan = {
+  const checker: MessageChecker = {
     check: (value, state, goType) => checkFields(value, state, goType, structName, fields, required),
   };
   // Cache the checker before building its fields, because a message type may be recursive.
-  plans.set(message, plan);
+  checkerCache.set(message, checker);
   for (const [name, field] of Object.entries(message.fields)) {
     const type = fieldType(field);
-    const fieldPlan: FieldPlan = {
-      check: checkOf(type),
+    const fieldChecker: FieldChecker = {
+      check: createCheck(type),
       goType: goFieldType(message, name, type),
       omitsZero: !field.required && omitsZero(message.name, name, type.type),
       disabledGate: field.options.disabledGate,
     };
-    fields.set(name, fieldPlan);
+    fields.set(name, fieldChecker);
     const zero = zeroValue(message, name, field, type);
-    if (zero !== undefined) required.push({ name, zero, plan: fieldPlan });
+    if (zero !== undefined) required.push({ name, zero, checker: fieldChecker });
   }
-  return plan;
+  return checker;
 }
 
 function checkFields(
@@ -203,8 +203,8 @@ function checkFields(
   state: CheckState,
   goType: string,
   structName: string,
-  fields: ReadonlyMap<string, FieldPlan>,
-  required: readonly { readonly name: string; readonly zero: () => unknown; readonly plan: FieldPlan }[],
+  fields: ReadonlyMap<string, FieldChecker>,
+  required: readonly { readonly name: string; readonly zero: () => unknown; readonly checker: FieldChecker }[],
 ): unknown {
   if (!isRecord(value)) throw state.mismatchError(value, goType);
   const outerStruct = state.structName;
@@ -235,31 +235,31 @@ function checkFields(
     }
   }
   if (state.fillRequired) {
-    for (const { name, zero, plan } of required) {
+    for (const { name, zero, checker } of required) {
       if (Object.hasOwn(value, name) && value[name] !== null && value[name] !== undefined) continue;
       copy ??= { ...value };
-      copy[name] = plan.check(zero(), state, plan.goType);
+      copy[name] = checker.check(zero(), state, checker.goType);
     }
   }
   state.structName = outerStruct;
   return copy ?? value;
 }
 
-function checkOf(type: Type): Check {
+function createCheck(type: Type): Check {
   switch (type.type) {
     case "message":
-      return planOf(type).check;
+      return checkerFor(type).check;
     case "list":
-      return checkList(type.item);
+      return createListCheck(type.item);
     case "map":
-      return checkMap(type.value);
+      return createMapCheck(type.value);
     default:
       return scalarChecks[type.type];
   }
 }
 
 /** Returns the zero value that replaces null in a list or map, where an entry cannot be omitted. */
-function zeroOf(type: Type): unknown {
+function nullReplacementOf(type: Type): unknown {
   switch (type.type) {
     case "message":
     case "map":
@@ -281,8 +281,8 @@ function zeroOf(type: Type): unknown {
   }
 }
 
-function checkList(item: Type): Check {
-  const check = checkOf(item);
+function createListCheck(item: Type): Check {
+  const check = createCheck(item);
   return (value, state, goType) => {
     if (!Array.isArray(value)) throw state.mismatchError(value, goType);
     const itemType = goType.startsWith("[]") ? goType.slice(2) : goType;
@@ -290,7 +290,7 @@ function checkList(item: Type): Check {
     for (let index = 0; index < value.length; index++) {
       const before: unknown = value[index];
       state.path.push(index);
-      const after = check(before === null || before === undefined ? zeroOf(item) : before, state, itemType);
+      const after = check(before === null || before === undefined ? nullReplacementOf(item) : before, state, itemType);
       state.path.pop();
       if (after !== before) {
         copy ??= [...value];
@@ -301,8 +301,8 @@ function checkList(item: Type): Check {
   };
 }
 
-function checkMap(valueType: Type): Check {
-  const check = checkOf(valueType);
+function createMapCheck(valueType: Type): Check {
+  const check = createCheck(valueType);
   return (value, state, goType) => {
     if (!isRecord(value)) throw state.mismatchError(value, goType);
     const itemType = goType.startsWith("map[string]")
@@ -320,7 +320,11 @@ function checkMap(valueType: Type): Check {
         continue;
       }
       state.path.push({ key });
-      const after = check(before === null || before === undefined ? zeroOf(valueType) : before, state, itemType);
+      const after = check(
+        before === null || before === undefined ? nullReplacementOf(valueType) : before,
+        state,
+        itemType,
+      );
       state.path.pop();
       if (after !== before) {
         copy ??= { ...value };
@@ -334,7 +338,7 @@ function checkMap(valueType: Type): Check {
 
 const numberOf = (value: unknown) => (typeof value === "bigint" ? Number(value) : value);
 
-function checkInteger(minimum: number, maximum: number): Check {
+function createIntegerCheck(minimum: number, maximum: number): Check {
   return (rawValue, state, goType) => {
     const value = numberOf(rawValue);
     if (typeof value !== "number") throw state.mismatchError(value, goType);
@@ -344,12 +348,12 @@ function checkInteger(minimum: number, maximum: number): Check {
   };
 }
 
-const checkInt32 = checkInteger(-(2 ** 31), 2 ** 31 - 1);
+const checkInt32 = createIntegerCheck(-(2 ** 31), 2 ** 31 - 1);
 /**
  * Checks an int64 that was parsed as a number. The maximum is the largest double below 2^63. Valid integers beyond 2^53
  * are parsed as bigints instead.
  */
-const checkInt64Number = checkInteger(-(2 ** 63), 2 ** 63 - 2 ** 10);
+const checkInt64Number = createIntegerCheck(-(2 ** 63), 2 ** 63 - 2 ** 10);
 const checkInt64: Check = (value, state, goType) =>
   typeof value === "bigint" ? value : checkInt64Number(value, state, goType);
 
@@ -357,7 +361,7 @@ const checkInt64: Check = (value, state, goType) =>
  * Creates a check that requires a string and canonicalizes it. If `canonical` throws a TimeError or QuantityError, that
  * message is reported unchanged, as in Kubernetes.
  */
-function checkText(canonical: (text: string) => string): Check {
+function createStringCheck(canonical: (text: string) => string): Check {
   return (value, state, goType) => {
     if (typeof value !== "string") throw state.mismatchError(value, goType);
     try {
@@ -369,8 +373,8 @@ function checkText(canonical: (text: string) => string): Check {
   };
 }
 
-const checkQuantityText = checkText((text) => canonicalQuantity(text.trim()));
-const checkReformattedQuantity = checkText((text) => formatQuantity(parseQuantity(text.trim())));
+const checkQuantityText = createStringCheck((text) => canonicalQuantity(text.trim()));
+const checkReformattedQuantity = createStringCheck((text) => formatQuantity(parseQuantity(text.trim())));
 
 const scalarChecks: Readonly<Record<Exclude<Type["type"], "message" | "list" | "map">, Check>> = {
   string(value, state, goType) {
@@ -395,15 +399,15 @@ const scalarChecks: Readonly<Record<Exclude<Type["type"], "message" | "list" | "
   quantity(value, state, goType) {
     // Convert a non-string value to its JSON text, because Go's decoder parses that text as the quantity.
     const text = typeof value === "string" ? value : stringifyJson(value);
-    return state.onlyCanonicalQuantities
+    return state.canonicalizeAllQuantities
       ? checkReformattedQuantity(text, state, goType)
       : checkQuantityText(text, state, goType);
   },
   intOrString(value, state) {
     return typeof value === "string" ? value : checkInt32(value, state, "int32");
   },
-  time: checkText(canonicalTime),
-  microTime: checkText(canonicalMicroTime),
+  time: createStringCheck(canonicalTime),
+  microTime: createStringCheck(canonicalMicroTime),
   duration(value, state, goType) {
     if (typeof value !== "string") throw state.mismatchError(value, goType);
     if (durationMs(value) === undefined) throw new TypeMismatch(`time: invalid duration ${JSON.stringify(value)}`);

@@ -3,7 +3,7 @@ import { allKinds } from "../all.ts";
 import type { KubeObject, Observed } from "../kind.ts";
 import { KindRegistry } from "../registry.ts";
 import { checkObject } from "./check.ts";
-import { shortList } from "./columns.ts";
+import { truncatedList } from "./columns.ts";
 
 const registry = new KindRegistry(allKinds);
 const now = Date.parse("2026-11-23T22:00:00Z");
@@ -15,9 +15,9 @@ const metadata = {
   creationTimestamp: "2026-11-23T21:55:00Z",
 };
 
-function rowOf(name: string, body: Record<string, unknown>): unknown[] {
-  const kind = registry.byName(name);
-  if (kind === undefined) throw new Error(`Cannot find a kind called ${name}`);
+function rowOf(kindName: string, body: Record<string, unknown>): unknown[] {
+  const kind = registry.byName(kindName);
+  if (kind === undefined) throw new Error(`Cannot find a kind called ${kindName}`);
   const metadataOverrides = typeof body.metadata === "object" ? body.metadata : {};
   const checked = checkObject(kind, { status: {}, ...body, metadata: { ...metadata, ...metadataOverrides } }).object;
   // Safe cast: Observed is the type of a stored object, and `metadata` above has the server-set fields that it
@@ -68,7 +68,7 @@ describe("kubectl's row", () => {
       ["web", 4, 3, 2, 0, 1, "disk=ssd", "5m", "a,b", "x:1,y:2", "app=web"],
     ],
     [
-      "of a revision",
+      "of a controller revision",
       "controllerrevisions",
       {
         metadata: {
@@ -88,7 +88,7 @@ describe("kubectl's row", () => {
       ["web", "Running", "1/3", "3m30s", "5m", "a,b", "x:1,y:2", "app=web"],
     ],
     [
-      "of a finished job without completions",
+      "of a finished job without spec.completions",
       "job",
       {
         spec: { parallelism: 4, selector, template },
@@ -111,7 +111,7 @@ describe("kubectl's row", () => {
       ["web", "0 2 * * *", "<none>", "False", 1, "20h", "5m", "a,b", "x:1,y:2", "<none>"],
     ],
     [
-      "of a budget",
+      "of a pod disruption budget",
       "pdb",
       { spec: { maxUnavailable: 1 }, status: { disruptionsAllowed: 1 } },
       ["web", "N/A", "1", 1, "5m"],
@@ -141,7 +141,7 @@ describe("kubectl's row", () => {
       ["web", "Deployment/web", "cpu: 12%/80%, <unknown>/30 (avg) + 1 more...", "2", 9, 3, "5m"],
     ],
     [
-      "of a volume",
+      "of a persistent volume",
       "pv",
       {
         spec: {
@@ -156,7 +156,7 @@ describe("kubectl's row", () => {
       ["web", "5Gi", "RWO,RWX", "Retain", "Bound", "shop/data", "fast", "<unset>", "", "5m", "<unset>"],
     ],
     [
-      "of a claim that is bound and terminating",
+      "of a PVC that is bound and terminating",
       "pvc",
       {
         metadata: { deletionTimestamp: "2026-11-23T21:59:00Z" },
@@ -333,7 +333,7 @@ describe("kubectl's row", () => {
       ],
     ],
     [
-      "of an event of the newer form",
+      "of an event that uses eventTime and reportingComponent",
       "ev",
       {
         involvedObject: { kind: "Node" },
@@ -355,7 +355,7 @@ describe("kubectl's row", () => {
       ["60s", "", "", "pod/web-1", "", "", "", "60m", 5, "web"],
     ],
   ];
-  for (const [what, name, body, row] of cases) test(what, () => expect(rowOf(name, body)).toEqual(row));
+  for (const [title, kindName, body, row] of cases) test(title, () => expect(rowOf(kindName, body)).toEqual(row));
 
   test("has exactly the columns of kubectl, with priority 1 for the wide ones", () => {
     const headers = Object.fromEntries(
@@ -396,7 +396,7 @@ describe("kubectl's row", () => {
 });
 
 test("a long list is truncated after three items", () => {
-  expect(shortList([], "<none>")).toBe("<none>");
-  expect(shortList(["a", "b", "c"], "")).toBe("a,b,c");
-  expect(shortList(["a", "b", "c", "d"], "")).toBe("a,b,c + 1 more...");
+  expect(truncatedList([], "<none>")).toBe("<none>");
+  expect(truncatedList(["a", "b", "c"], "")).toBe("a,b,c");
+  expect(truncatedList(["a", "b", "c", "d"], "")).toBe("a,b,c + 1 more...");
 });

@@ -33,8 +33,8 @@ export function wide<T>(column: Column<T>): Column<T> {
  * Joins the first three items and appends the number omitted, such as "a,b,c + 2 more...". Returns `emptyText` for an
  * empty list.
  */
-export function shortList(items: readonly string[], none: string): string {
-  if (items.length === 0) return none;
+export function truncatedList(items: readonly string[], emptyText: string): string {
+  if (items.length === 0) return emptyText;
   const shown = items.slice(0, 3).join(",");
   return items.length > 3 ? `${shown} + ${items.length - 3} more...` : shown;
 }

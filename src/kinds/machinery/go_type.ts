@@ -72,7 +72,7 @@ const namedTypes: Readonly<Record<string, string>> = {
   "PriorityClass.preemptionPolicy": "v1.PreemptionPolicy",
 };
 
-const scalars: Readonly<Record<string, string>> = {
+const goScalarTypes: Readonly<Record<string, string>> = {
   string: "string",
   int32: "int32",
   int64: "int64",
@@ -108,7 +108,7 @@ export function goType(type: Type): string {
     case "map":
       return `map[string]${goType(type.value)}`;
     default:
-      return scalars[type.type] ?? type.type;
+      return goScalarTypes[type.type] ?? type.type;
   }
 }
 
@@ -120,7 +120,7 @@ export function goFieldType(owner: Message, name: string, type: Type): string {
  * Required fields that are pointers in Go. If one is missing, it does not get a zero value. Validation then reports
  * "Required value" instead of an error about an empty object.
  */
-const pointers: ReadonlySet<string> = new Set([
+const requiredPointerFields: ReadonlySet<string> = new Set([
   "DeploymentSpec.selector",
   "IPAddressSpec.parentRef",
   "ReplicaSetSpec.selector",
@@ -132,7 +132,7 @@ const pointers: ReadonlySet<string> = new Set([
 
 /** Returns a factory for the Go zero value of a required field, or undefined if the field stays absent. */
 export function zeroValue(owner: Message, name: string, field: Field, type: Type): (() => unknown) | undefined {
-  if (!field.required || pointers.has(`${shortName(owner)}.${name}`)) return undefined;
+  if (!field.required || requiredPointerFields.has(`${shortName(owner)}.${name}`)) return undefined;
   switch (type.type) {
     case "message":
     case "map":

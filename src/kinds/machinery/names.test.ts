@@ -57,8 +57,8 @@ const checks: [string, NameCheck, string[], string[]][] = [
     ["", ".", "..", "..a", "a/b", "a b", nameOfLength(254)],
   ],
 ];
-for (const [what, check, valid, invalid] of checks)
-  describe(`a ${what}`, () => {
+for (const [nameType, check, valid, invalid] of checks)
+  describe(`a ${nameType}`, () => {
     for (const value of valid)
       test(`may be ${JSON.stringify(value.slice(0, 30))}`, () => expect(check(value)).toEqual([]));
     for (const value of invalid)

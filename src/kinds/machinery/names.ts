@@ -10,7 +10,8 @@ const encoder = new TextEncoder();
 
 /** The length in UTF-8 bytes, like Go's len(). */
 export function byteLength(text: string): number {
-  for (let at = 0; at < text.length; at++) if (text.charCodeAt(at) > 127) return encoder.encode(text).length;
+  for (let index = 0; index < text.length; index++)
+    if (text.charCodeAt(index) > 127) return encoder.encode(text).length;
   return text.length;
 }
 
@@ -18,7 +19,7 @@ export function tooManyCharacters(limit: number): string {
   return `must be no more than ${limit} characters`;
 }
 
-export function outsideRange(low: number, high: number): string {
+export function outOfRangeMessage(low: number, high: number): string {
   return `must be between ${low} and ${high}, inclusive`;
 }
 
@@ -32,12 +33,12 @@ function anchoredRegExp(pattern: string): RegExp {
   return new RegExp(`^${pattern}$`);
 }
 
-const label = "[a-z0-9]([-a-z0-9]*[a-z0-9])?";
-const labelRegExp = anchoredRegExp(label);
-const subdomain = `${label}(\\.${label})*`;
-const subdomainRegExp = anchoredRegExp(subdomain);
-const label1035 = "[a-z]([-a-z0-9]*[a-z0-9])?";
-const label1035RegExp = anchoredRegExp(label1035);
+const labelPattern = "[a-z0-9]([-a-z0-9]*[a-z0-9])?";
+const labelRegExp = anchoredRegExp(labelPattern);
+const subdomainPattern = `${labelPattern}(\\.${labelPattern})*`;
+const subdomainRegExp = anchoredRegExp(subdomainPattern);
+const label1035Pattern = "[a-z]([-a-z0-9]*[a-z0-9])?";
+const label1035RegExp = anchoredRegExp(label1035Pattern);
 
 /** RFC 1123 label: at most 63 characters. */
 export const dnsLabelProblems: NameCheck = (value) => {
@@ -49,7 +50,7 @@ export const dnsLabelProblems: NameCheck = (value) => {
     problems.push(
       regexErrorMessage(
         "a lowercase RFC 1123 label must consist of lower case alphanumeric characters or '-', and must start and end with an alphanumeric character",
-        label,
+        labelPattern,
         "my-name",
         "123-abc",
       ),
@@ -65,7 +66,7 @@ export const dnsSubdomainProblems: NameCheck = (value) => {
     problems.push(
       regexErrorMessage(
         "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '-' or '.', and must start and end with an alphanumeric character",
-        subdomain,
+        subdomainPattern,
         "example.com",
       ),
     );
@@ -80,7 +81,7 @@ export const wildcardSubdomainProblems: NameCheck = (value) => {
     problems.push(
       regexErrorMessage(
         "a wildcard DNS-1123 subdomain must start with '*.', followed by a valid DNS subdomain, which must consist of lower case alphanumeric characters, '-' or '.' and end with an alphanumeric character",
-        `\\*\\.${subdomain}`,
+        `\\*\\.${subdomainPattern}`,
         "*.example.com",
       ),
     );
@@ -95,7 +96,7 @@ export const dns1035LabelProblems: NameCheck = (value) => {
     problems.push(
       regexErrorMessage(
         "a DNS-1035 label must consist of lower case alphanumeric characters or '-', start with an alphabetic character, and end with an alphanumeric character",
-        label1035,
+        label1035Pattern,
         "my-name",
         "abc-123",
       ),
@@ -111,11 +112,11 @@ export const pathSegmentProblems: NameCheck = (value) => {
   return problems;
 };
 
-const qualifiedName = "([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]";
-const qualifiedNameRegExp = anchoredRegExp(qualifiedName);
-const qualifiedNameText = regexErrorMessage(
+const qualifiedNamePattern = "([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]";
+const qualifiedNameRegExp = anchoredRegExp(qualifiedNamePattern);
+const qualifiedNameMessage = regexErrorMessage(
   "must consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric character",
-  qualifiedName,
+  qualifiedNamePattern,
   "MyName",
   "my.name",
   "123-abc",
@@ -130,7 +131,7 @@ export const qualifiedNameProblems: NameCheck = (value) => {
   const parts = value.split("/");
   if (parts.length > 2)
     return [
-      `a valid label key ${qualifiedNameText} with an optional DNS subdomain prefix and '/' (e.g. 'example.com/MyName')`,
+      `a valid label key ${qualifiedNameMessage} with an optional DNS subdomain prefix and '/' (e.g. 'example.com/MyName')`,
     ];
   const name = parts[parts.length - 1] ?? "";
   if (parts.length === 2) {
@@ -140,12 +141,12 @@ export const qualifiedNameProblems: NameCheck = (value) => {
   }
   if (name === "") problems.push("name part must be non-empty");
   else if (byteLength(name) > 63) problems.push(`name part ${tooManyCharacters(63)}`);
-  if (!qualifiedNameRegExp.test(name)) problems.push(`name part ${qualifiedNameText}`);
+  if (!qualifiedNameRegExp.test(name)) problems.push(`name part ${qualifiedNameMessage}`);
   return problems;
 };
 
-const labelValue = `(${qualifiedName})?`;
-const labelValueRegExp = anchoredRegExp(labelValue);
+const labelValuePattern = `(${qualifiedNamePattern})?`;
+const labelValueRegExp = anchoredRegExp(labelValuePattern);
 
 export const labelValueProblems: NameCheck = (value) => {
   const problems: string[] = [];
@@ -154,7 +155,7 @@ export const labelValueProblems: NameCheck = (value) => {
     problems.push(
       regexErrorMessage(
         "a valid label must be an empty string or consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric character",
-        labelValue,
+        labelValuePattern,
         "MyValue",
         "my_value",
         "12345",
@@ -179,7 +180,7 @@ export const portNameProblems: NameCheck = (value) => {
 };
 
 export function portNumberProblems(port: number): string[] {
-  return port >= 1 && port <= 65535 ? [] : [outsideRange(1, 65535)];
+  return port >= 1 && port <= 65535 ? [] : [outOfRangeMessage(1, 65535)];
 }
 
 export const envNameProblems: NameCheck = (value) => {

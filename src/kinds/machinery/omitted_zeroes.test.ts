@@ -20,9 +20,9 @@ function addZeroValues(schema: Message, object: Record<string, unknown>): number
       object[name] = zeroes[type.type as keyof typeof zeroes];
       addedCount++;
     }
-    const inner = type.type === "list" ? type.item : type;
-    if (inner.type !== "message" || typeof value !== "object" || value === null) continue;
-    for (const item of Array.isArray(value) ? value : [value]) addedCount += addZeroValues(inner, item);
+    const nestedType = type.type === "list" ? type.item : type;
+    if (nestedType.type !== "message" || typeof value !== "object" || value === null) continue;
+    for (const item of Array.isArray(value) ? value : [value]) addedCount += addZeroValues(nestedType, item);
   }
   return addedCount;
 }
@@ -44,7 +44,7 @@ for (const name of readdirSync(directory, { recursive: true, encoding: "utf8" })
   });
 }
 
-test("0, false and empty messages are kept in pointer fields", () => {
+test("0, false and empty objects are kept in fields that are pointers in Go", () => {
   const spec = {
     terminationGracePeriodSeconds: 0,
     enableServiceLinks: false,

@@ -221,8 +221,9 @@ const keptLists: Readonly<Record<string, string>> = {
  * Whether a zero value (0, false, "", an empty list or map) in this optional field means "not set". Unlike an empty
  * map, an empty struct is never omitted, because it can be meaningful, as in `emptyDir: {}`.
  */
-export function omitsZero(message: string, field: string, type: string): boolean {
-  const isListedIn = (table: Readonly<Record<string, string>>) => table[message]?.split(" ").includes(field) === true;
+export function omitsZero(messageName: string, field: string, type: string): boolean {
+  const isListedIn = (table: Readonly<Record<string, string>>) =>
+    table[messageName]?.split(" ").includes(field) === true;
   switch (type) {
     case "string":
       return !isListedIn(keptStrings);

@@ -3,7 +3,7 @@ import { addQuantities, compareQuantities, parseQuantity, type Quantity, subtrac
 /** Quantities by resource name: Kubernetes' ResourceList. */
 export type Quantities = ReadonlyMap<string, Quantity>;
 
-export const zero: Quantity = { nanos: 0n, format: "DecimalSI" };
+export const zeroQuantity: Quantity = { nanos: 0n, format: "DecimalSI" };
 
 /**
  * Parses a map of quantity strings. Throws QuantityError for an invalid value. Objects that have passed schema
@@ -13,16 +13,17 @@ export function quantitiesOf(texts: Readonly<Record<string, string>> | undefined
   return new Map(Object.entries(texts ?? {}).map(([name, text]) => [name, parseQuantity(text)]));
 }
 
-export function addAll(a: Quantities, b: Quantities): Map<string, Quantity> {
+export function addResourceLists(a: Quantities, b: Quantities): Map<string, Quantity> {
   const sum = new Map(a);
-  for (const [name, quantity] of b) sum.set(name, addQuantities(sum.get(name) ?? zero, quantity));
+  for (const [name, quantity] of b) sum.set(name, addQuantities(sum.get(name) ?? zeroQuantity, quantity));
   return sum;
 }
 
 /** Subtracts `b` from `a` for each resource. A resource that is missing from either map counts as zero. */
-export function subtractAll(a: Quantities, b: Quantities): Map<string, Quantity> {
+export function subtractResourceLists(a: Quantities, b: Quantities): Map<string, Quantity> {
   const difference = new Map(a);
-  for (const [name, quantity] of b) difference.set(name, subtractQuantities(difference.get(name) ?? zero, quantity));
+  for (const [name, quantity] of b)
+    difference.set(name, subtractQuantities(difference.get(name) ?? zeroQuantity, quantity));
   return difference;
 }
 

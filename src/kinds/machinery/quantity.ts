@@ -22,7 +22,7 @@ const invalidSuffixMessage = "unable to parse quantity's suffix";
 
 const billion = 1_000_000_000n;
 /** The cap for binary quantities: 2^63-1. */
-const maxBinary = (2n ** 63n - 1n) * billion;
+const maxBinaryNanos = (2n ** 63n - 1n) * billion;
 const decimalExponents: ReadonlyMap<string, number> = new Map([
   ["n", -9],
   ["u", -6],
@@ -48,10 +48,10 @@ interface Scale {
 }
 
 function scaleOf(suffix: string): Scale | undefined {
-  const decimal = decimalExponents.get(suffix);
-  if (decimal !== undefined) return powerOfTen(decimal, "DecimalSI");
-  const binary = binarySuffixes.indexOf(suffix);
-  if (binary > 0) return { numerator: 1024n ** BigInt(binary), denominator: 1n, format: "BinarySI" };
+  const decimalExponent = decimalExponents.get(suffix);
+  if (decimalExponent !== undefined) return powerOfTen(decimalExponent, "DecimalSI");
+  const binaryPower = binarySuffixes.indexOf(suffix);
+  if (binaryPower > 0) return { numerator: 1024n ** BigInt(binaryPower), denominator: 1n, format: "BinarySI" };
   if (/^[eE][+-]?\d+$/.test(suffix)) {
     const exponent = Number(suffix.slice(1));
     return Math.abs(exponent) <= maxExponent ? powerOfTen(exponent, "DecimalExponent") : undefined;
@@ -99,7 +99,7 @@ function parseUncached(text: string): Quantity {
   let nanos = (dividend + divisor - 1n) / divisor;
   let { format } = scale;
   if (format === "BinarySI") {
-    if (nanos > maxBinary) nanos = maxBinary;
+    if (nanos > maxBinaryNanos) nanos = maxBinaryNanos;
     if (nanos > 0n && nanos < billion) format = "DecimalSI";
   }
   return { nanos: sign === "-" ? -nanos : nanos, format };
@@ -164,10 +164,10 @@ export function canonicalQuantity(text: string): string {
 function keepsOriginalSpelling(text: string): boolean {
   const [, whole = "", fraction = "", suffix = ""] = /^[+-]?0*(\d*)\.?(\d*)(.*)$/.exec(text) ?? [];
   const digits = `${whole || "0"}${fraction}`;
-  const binary = binarySuffixes.indexOf(suffix);
-  if (binary > 0) {
+  const binaryPower = binarySuffixes.indexOf(suffix);
+  if (binaryPower > 0) {
     // The conditions and constants below mirror the fast path of Kubernetes' ParseQuantity.
-    const isExact = fraction === "" && digits.length + Math.trunc(binary * 3) <= 14;
+    const isExact = fraction === "" && digits.length + Math.trunc(binaryPower * 3) <= 14;
     return isExact && Number(digits) % 8 !== 0;
   }
   const exponent = decimalExponents.get(suffix) ?? Number(suffix.slice(1));
@@ -195,15 +195,15 @@ export function quantityOf(value: number, format: QuantityFormat = "DecimalSI"):
 
 /** The value in thousandths (100 for "100m"), rounded away from zero. Saturates at 2^53-1. */
 export function milliValue(quantity: Quantity): number {
-  return clampToSafeInteger(divideUp(quantity.nanos, 1_000_000n));
+  return clampToSafeInteger(divideAwayFromZero(quantity.nanos, 1_000_000n));
 }
 
 /** The value in whole units (such as bytes of memory), rounded away from zero. Saturates at 2^53-1. */
 export function integerValue(quantity: Quantity): number {
-  return clampToSafeInteger(divideUp(quantity.nanos, billion));
+  return clampToSafeInteger(divideAwayFromZero(quantity.nanos, billion));
 }
 
-function divideUp(dividend: bigint, divisor: bigint): bigint {
+function divideAwayFromZero(dividend: bigint, divisor: bigint): bigint {
   const magnitude = dividend < 0n ? -dividend : dividend;
   const quotient = (magnitude + divisor - 1n) / divisor;
   return dividend < 0n ? -quotient : quotient;

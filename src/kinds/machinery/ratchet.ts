@@ -19,12 +19,12 @@ export function ratcheted(errors: FieldError[]): FieldError[] {
  * Like `ratcheted`, but the rule is enforced on every create, even during a restore from a backup. Use it for rules
  * that protect the node, because a client can falsely claim that it is restoring an object.
  */
-export function ratchetedOnUpdate(errors: FieldError[]): FieldError[] {
+export function ratchetedOnlyOnUpdate(errors: FieldError[]): FieldError[] {
   for (const error of errors) errorsEnforcedOnCreate.add(error);
   return ratcheted(errors);
 }
 
-/** Removes the errors of ratcheted rules, except for those marked with `ratchetedOnUpdate`. */
+/** Removes the errors of ratcheted rules, except for those marked with `ratchetedOnlyOnUpdate`. */
 export function withoutRatcheted(errors: readonly FieldError[]): readonly FieldError[] {
   return errors.filter((error) => !ratchetedErrors.has(error) || errorsEnforcedOnCreate.has(error));
 }
@@ -36,7 +36,7 @@ const templatedResources: readonly string[] = ["/pods", "apps/replicasets", "bat
  * Returns the errors that should reject a create. Ratcheted rules are skipped for an object that is restored from a
  * backup, or that a controller creates from a stored template.
  */
-export function errorsOfCreate(
+export function errorsBlockingCreate(
   errors: readonly FieldError[],
   { group, plural }: AnyKind,
   { metadata }: KubeObject,
@@ -53,7 +53,7 @@ export function errorsOfCreate(
  * Returns the errors that should reject an update. A ratcheted error is ignored if the stored object has the same
  * error, even at a different list index.
  */
-export function errorsOfUpdate(
+export function errorsBlockingUpdate(
   errors: readonly FieldError[],
   validateStored: () => readonly FieldError[],
 ): readonly FieldError[] {

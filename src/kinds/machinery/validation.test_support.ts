@@ -4,7 +4,7 @@ import type { FieldError } from "../meta/status_error.ts";
 import { checkObject } from "./check.ts";
 
 const nowMs = Date.parse("2026-11-23T22:00:00Z");
-const identity = { uid: "u", resourceVersion: "1", creationTimestamp: "2026-11-23T21:55:00Z" };
+const serverSetMetadata = { uid: "u", resourceVersion: "1", creationTimestamp: "2026-11-23T21:55:00Z" };
 
 const formatErrors = (errors: readonly FieldError[]) => errors.map(({ field, message }) => `${field}: ${message}`);
 
@@ -18,16 +18,16 @@ function buildObject<T extends KubeObject>(kind: Kind<T>, body: Body): T {
 }
 
 /** The object as it would be stored after a create. */
-export function stored<T extends KubeObject>(kind: Kind<T>, body: Body): Observed<T> {
+export function storedObject<T extends KubeObject>(kind: Kind<T>, body: Body): Observed<T> {
   const object = buildObject(kind, body);
   kind.prepareForCreate?.(object);
-  Object.assign(object, { metadata: { ...object.metadata, ...identity } });
+  Object.assign(object, { metadata: { ...object.metadata, ...serverSetMetadata } });
   // Safe cast: the object now has the metadata that Observed requires.
   return object as Observed<T>;
 }
 
 /** The validation errors of a create, each as "FIELD: MESSAGE". */
-export function createProblems(kind: AnyKind, body: Body): string[] {
+export function problemsOnCreate(kind: AnyKind, body: Body): string[] {
   const object = buildObject(kind, body);
   kind.prepareForCreate?.(object);
   return formatErrors([
@@ -37,24 +37,26 @@ export function createProblems(kind: AnyKind, body: Body): string[] {
 }
 
 /** The validation errors of an update from `before` to `after`. */
-export function updateProblems(kind: AnyKind, before: Body, after: Body): string[] {
-  const { object, old } = updated(kind, before, after);
-  const metadata = validateMetadataUpdate(object.metadata ?? {}, old.metadata);
-  return formatErrors([...metadata, ...(kind.validate?.(object, { old, nowMs }) ?? [])]);
+export function problemsOnUpdate(kind: AnyKind, before: Body, after: Body): string[] {
+  const { object, old } = simulateUpdate(kind, before, after);
+  const metadataErrors = validateMetadataUpdate(object.metadata ?? {}, old.metadata);
+  return formatErrors([...metadataErrors, ...(kind.validate?.(object, { old, nowMs }) ?? [])]);
 }
 
 /** Returns the object that an update from `before` to `after` would store, and the old object that it would replace. */
-export function updated<T extends KubeObject>(
+export function simulateUpdate<T extends KubeObject>(
   kind: Kind<T>,
   before: Body,
   after: Body,
 ): { object: T; old: Observed<T> } {
-  const old = stored(kind, before);
+  const old = storedObject(kind, before);
   const object = buildObject(kind, after);
   const created = buildObject(kind, before);
   kind.prepareForCreate?.(created);
   const generation = created.metadata?.generation;
-  Object.assign(object, { metadata: { ...object.metadata, ...identity, ...(generation ? { generation } : {}) } });
+  Object.assign(object, {
+    metadata: { ...object.metadata, ...serverSetMetadata, ...(generation ? { generation } : {}) },
+  });
   kind.prepareForUpdate?.(object, old);
   return { object, old };
 }
@@ -63,9 +65,9 @@ export function updated<T extends KubeObject>(
  * The validation errors of a status update. The old object is `body` with `oldStatus`. The new object is `body` with
  * the top-level fields of `changes`.
  */
-export function statusProblems(kind: AnyKind, before: Body, status: Body, after: Body): string[] {
-  const old: Observed<KubeObject> = Object.assign(structuredClone(stored(kind, before)), { status });
-  const object = Object.assign(buildObject(kind, before), after);
-  Object.assign(object, { metadata: { ...object.metadata, ...identity } });
+export function problemsOnStatusUpdate(kind: AnyKind, body: Body, oldStatus: Body, changes: Body): string[] {
+  const old: Observed<KubeObject> = Object.assign(structuredClone(storedObject(kind, body)), { status: oldStatus });
+  const object = Object.assign(buildObject(kind, body), changes);
+  Object.assign(object, { metadata: { ...object.metadata, ...serverSetMetadata } });
   return formatErrors(kind.validateStatus?.(object, { old, nowMs }) ?? []);
 }

@@ -70,9 +70,9 @@ export function checkOneOf(
   value: string | undefined,
   allowed: readonly string[],
   path: string,
-  absent: "required" | "optional",
+  presence: "required" | "optional",
 ): Errors {
-  if (value === undefined || value === "") return absent === "required" ? [requiredValue(path)] : [];
+  if (value === undefined || value === "") return presence === "required" ? [requiredValue(path)] : [];
   return allowed.includes(value) ? [] : [notSupportedValue(path, value, allowed)];
 }
 
@@ -126,19 +126,22 @@ export function checkNoBacksteps(value: string, path: string): Errors {
 export function validateLabelSelector(selector: DeepReadonly<LabelSelector>, path: string): Errors {
   const errors = validateLabels(selector.matchLabels, `${path}.matchLabels`);
   for (const [index, { key, operator, values = [] }] of (selector.matchExpressions ?? []).entries()) {
-    const at = `${path}.matchExpressions[${index}]`;
+    const expressionPath = `${path}.matchExpressions[${index}]`;
     if (operator === "In" || operator === "NotIn") {
       if (values.length === 0)
-        errors.push(requiredValue(`${at}.values`, "must be specified when `operator` is 'In' or 'NotIn'"));
+        errors.push(requiredValue(`${expressionPath}.values`, "must be specified when `operator` is 'In' or 'NotIn'"));
     } else if (operator === "Exists" || operator === "DoesNotExist") {
       if (values.length > 0)
         errors.push(
-          forbiddenValue(`${at}.values`, "may not be specified when `operator` is 'Exists' or 'DoesNotExist'"),
+          forbiddenValue(
+            `${expressionPath}.values`,
+            "may not be specified when `operator` is 'Exists' or 'DoesNotExist'",
+          ),
         );
-    } else errors.push(invalidValue(`${at}.operator`, operator, "not a valid selector operator"));
-    errors.push(...checkQualifiedName(key, `${at}.key`));
+    } else errors.push(invalidValue(`${expressionPath}.operator`, operator, "not a valid selector operator"));
+    errors.push(...checkQualifiedName(key, `${expressionPath}.key`));
     for (const [valueIndex, value] of values.entries())
-      errors.push(...checkName(labelValueProblems, value, `${at}.values[${valueIndex}]`));
+      errors.push(...checkName(labelValueProblems, value, `${expressionPath}.values[${valueIndex}]`));
   }
   return errors;
 }

@@ -1,4 +1,4 @@
-import type { Column, Converted, KubeObject, Observed, Versions } from "../kind.ts";
+import type { Column, ConvertedObjects, KubeObject, Observed, Versions } from "../kind.ts";
 import type { DeepReadonly } from "../schema.ts";
 
 /** Converts objects of one version to and from the storage version. A round trip must be lossless. */
@@ -19,7 +19,7 @@ export function versionsOf(
     Object.hasOwn(conversions, apiVersion) ? conversions[apiVersion] : undefined;
   return {
     ...resource,
-    convert: (objects, apiVersion): Converted =>
+    convert: (objects, apiVersion): ConvertedObjects =>
       objects.map((object) => {
         if (object.apiVersion === apiVersion) return object;
         const stored = conversionFor(object.apiVersion ?? "")?.toStored(object) ?? object;

@@ -13,29 +13,33 @@ export function validateConditions(conditions: readonly DeepReadonly<Condition>[
   const errors: Errors = [];
   const types = new Set<string>();
   for (const [index, condition] of conditions.entries()) {
-    const at = `${path}[${index}]`;
+    const conditionPath = `${path}[${index}]`;
     const { type, status, observedGeneration, lastTransitionTime } = condition;
     errors.push(
-      ...(type === "" ? [requiredValue(`${at}.type`, "must be set")] : checkQualifiedName(type, `${at}.type`)),
+      ...(type === ""
+        ? [requiredValue(`${conditionPath}.type`, "must be set")]
+        : checkQualifiedName(type, `${conditionPath}.type`)),
     );
-    if (types.has(type)) errors.push(duplicateValue(`${at}.type`, type));
+    if (types.has(type)) errors.push(duplicateValue(`${conditionPath}.type`, type));
     types.add(type);
     errors.push(
-      ...checkOneOf(status, ["False", "True", "Unknown"], `${at}.status`, "required"),
-      ...checkNotNegative(observedGeneration, `${at}.observedGeneration`),
+      ...checkOneOf(status, ["False", "True", "Unknown"], `${conditionPath}.status`, "required"),
+      ...checkNotNegative(observedGeneration, `${conditionPath}.observedGeneration`),
     );
-    if (!lastTransitionTime) errors.push(requiredValue(`${at}.lastTransitionTime`, "must be set"));
-    if (condition.reason === "") errors.push(requiredValue(`${at}.reason`, "must be set"));
+    if (!lastTransitionTime) errors.push(requiredValue(`${conditionPath}.lastTransitionTime`, "must be set"));
+    if (condition.reason === "") errors.push(requiredValue(`${conditionPath}.reason`, "must be set"));
     else if (!new RegExp(`^${reasonPattern}$`).test(condition.reason))
       errors.push(
         invalidValue(
-          `${at}.reason`,
+          `${conditionPath}.reason`,
           condition.reason,
           `a condition reason must start with alphabetic character, optionally followed by a string of alphanumeric characters or '_,:', and must end with an alphanumeric character or '_' (e.g. 'my_name', or 'MY_NAME', or 'MyName', or 'ReasonA,ReasonB', or 'ReasonA:ReasonB', regex used for validation is '${reasonPattern}')`,
         ),
       );
-    if (byteLength(condition.reason) > maxReasonBytes) errors.push(tooLongValue(`${at}.reason`, maxReasonBytes));
-    if (byteLength(condition.message) > maxMessageBytes) errors.push(tooLongValue(`${at}.message`, maxMessageBytes));
+    if (byteLength(condition.reason) > maxReasonBytes)
+      errors.push(tooLongValue(`${conditionPath}.reason`, maxReasonBytes));
+    if (byteLength(condition.message) > maxMessageBytes)
+      errors.push(tooLongValue(`${conditionPath}.message`, maxMessageBytes));
   }
   return errors;
 }

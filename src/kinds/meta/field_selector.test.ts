@@ -55,7 +55,7 @@ describe("a field selector", () => {
     );
   });
 
-  test("reports the value that it requires for a field", () => {
+  test("requires a specific field value with =, but not with !=", () => {
     expect(requiredFieldValue(parseFieldSelector("metadata.name=web"), "metadata.name")).toBe("web");
     expect(requiredFieldValue(parseFieldSelector("metadata.name!=web"), "metadata.name")).toBeUndefined();
   });

@@ -22,11 +22,11 @@ export function parseFieldSelector(text: string): readonly FieldRequirement[] {
 function splitTerms(text: string): string[] {
   const terms: string[] = [];
   let term = "";
-  for (let at = 0; at < text.length; at++) {
-    const char = text[at] ?? "";
+  for (let index = 0; index < text.length; index++) {
+    const char = text[index] ?? "";
     if (char === "\\") {
-      term += char + (text[at + 1] ?? "");
-      at++;
+      term += char + (text[index + 1] ?? "");
+      index++;
     } else if (char === ",") {
       terms.push(term);
       term = "";
@@ -38,15 +38,15 @@ function splitTerms(text: string): string[] {
 
 function unescapeValue(value: string): string {
   let text = "";
-  for (let at = 0; at < value.length; at++) {
-    const char = value[at] ?? "";
+  for (let index = 0; index < value.length; index++) {
+    const char = value[index] ?? "";
     if (char === "=" || char === ",")
       throw new SelectorError(`invalid field selector: unescaped character in value: ${char}`);
     if (char !== "\\") {
       text += char;
       continue;
     }
-    const escaped = value[++at] ?? "";
+    const escaped = value[++index] ?? "";
     if (!["\\", ",", "="].includes(escaped))
       throw new SelectorError(`invalid field selector: invalid escape sequence: \\${escaped}`);
     text += escaped;
@@ -71,11 +71,11 @@ export function fieldMatcher(
   const compiled = requirements.map(({ field, operator, value }) => {
     const get = Object.hasOwn(getters, field) ? getters[field] : undefined;
     if (get === undefined) throw new SelectorError(unknownFieldMessage(kind, field));
-    return { get, value, isEqual: operator === "=" };
+    return { get, value, mustEqual: operator === "=" };
   });
   // Use a plain loop for speed, because this runs twice per watcher for every change.
   return (object) => {
-    for (const { get, value, isEqual } of compiled) if ((get(object) === value) !== isEqual) return false;
+    for (const { get, value, mustEqual } of compiled) if ((get(object) === value) !== mustEqual) return false;
     return true;
   };
 }

@@ -1,7 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import {
-  labelsText,
+  displayLabels,
+  displaySelector,
   matchesLabels,
   matchesMap,
   matchesSelector,
@@ -9,7 +10,6 @@ import {
   requirementsString,
   SelectorError,
   selectorString,
-  selectorText,
 } from "./label_selector.ts";
 
 describe("a label selector", () => {
@@ -72,21 +72,21 @@ describe("a label selector", () => {
   });
 
   test("round-trips through its string form", () => {
-    const word = fc.stringMatching(/^[a-z0-9]([a-z0-9-]{0,5}[a-z0-9])?$/);
+    const identifier = fc.stringMatching(/^[a-z0-9]([a-z0-9-]{0,5}[a-z0-9])?$/);
     const term = fc.oneof(
-      fc.tuple(word, fc.constantFrom("=", "!=", "=="), word).map((parts) => parts.join("")),
+      fc.tuple(identifier, fc.constantFrom("=", "!=", "=="), identifier).map((parts) => parts.join("")),
       fc
-        .tuple(word, fc.constantFrom(" in ", " notin "), fc.array(word, { minLength: 1, maxLength: 3 }))
+        .tuple(identifier, fc.constantFrom(" in ", " notin "), fc.array(identifier, { minLength: 1, maxLength: 3 }))
         .map(([key, operator, values]) => `${key}${operator}(${values.join(",")})`),
-      word,
-      word.map((key) => `!${key}`),
+      identifier,
+      identifier.map((key) => `!${key}`),
     );
     fc.assert(
-      fc.property(fc.array(term, { maxLength: 4 }), fc.dictionary(word, word), (terms, sampleLabels) => {
-        const once = parseLabelSelector(terms.join(","));
-        const twice = parseLabelSelector(requirementsString(once));
-        expect(requirementsString(twice)).toBe(requirementsString(once));
-        expect(matchesLabels(twice, sampleLabels)).toBe(matchesLabels(once, sampleLabels));
+      fc.property(fc.array(term, { maxLength: 4 }), fc.dictionary(identifier, identifier), (terms, sampleLabels) => {
+        const parsed = parseLabelSelector(terms.join(","));
+        const reparsed = parseLabelSelector(requirementsString(parsed));
+        expect(requirementsString(reparsed)).toBe(requirementsString(parsed));
+        expect(matchesLabels(reparsed, sampleLabels)).toBe(matchesLabels(parsed, sampleLabels));
       }),
     );
   });
@@ -105,8 +105,8 @@ describe("a LabelSelector object", () => {
 
   test("is formatted with its terms sorted by key", () => {
     expect(selectorString(selector)).toBe("app=web,!canary,env notin (test),owner,tier=front,zone in (a,b)");
-    expect(selectorText({})).toBe("<none>");
-    expect(selectorText({ matchExpressions: [{ key: "a", operator: "Like" }] })).toBe("<error>");
+    expect(displaySelector({})).toBe("<none>");
+    expect(displaySelector({ matchExpressions: [{ key: "a", operator: "Like" }] })).toBe("<error>");
   });
 
   test("matches only if all of its terms match", () => {
@@ -128,6 +128,6 @@ test("a map selector matches if the labels contain all of its pairs", () => {
   expect(matchesMap({ app: "web" }, { app: "db" })).toBe(false);
   expect(matchesMap({ app: "web" }, undefined)).toBe(false);
   expect(matchesMap({}, undefined)).toBe(true);
-  expect(labelsText({ b: "2", a: "1" })).toBe("a=1,b=2");
-  expect(labelsText(undefined)).toBe("<none>");
+  expect(displayLabels({ b: "2", a: "1" })).toBe("a=1,b=2");
+  expect(displayLabels(undefined)).toBe("<none>");
 });

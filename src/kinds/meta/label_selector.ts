@@ -26,10 +26,10 @@ export function matchesLabels(requirements: LabelRequirements, labels: Labels): 
 
 /** Like `matchesLabels`, but faster for many objects, because the values are indexed once. */
 export function labelMatcher(requirements: LabelRequirements): (labels: Labels) => boolean {
-  const compiled = requirements.map((requirement) => ({ requirement, listed: new Set(requirement.values) }));
+  const compiled = requirements.map((requirement) => ({ requirement, valueSet: new Set(requirement.values) }));
   // Use a plain loop for speed, because this runs twice per watcher for every change.
   return (labels) => {
-    for (const { requirement, listed: valueSet } of compiled)
+    for (const { requirement, valueSet } of compiled)
       if (!matchesRequirement(requirement, labels, valueSet)) return false;
     return true;
   };
@@ -128,7 +128,7 @@ export function selectorString(selector: DeepReadonly<LabelSelector> | undefined
 }
 
 /** Formats a selector for display. An absent or empty selector is "<none>". */
-export function selectorText(selector: DeepReadonly<LabelSelector> | undefined): string {
+export function displaySelector(selector: DeepReadonly<LabelSelector> | undefined): string {
   try {
     return selectorString(selector) || "<none>";
   } catch (error) {
@@ -138,7 +138,7 @@ export function selectorText(selector: DeepReadonly<LabelSelector> | undefined):
 }
 
 /** Formats labels for display: "app=web,tier=a", or "<none>". */
-export function labelsText(labels: Labels): string {
+export function displayLabels(labels: Labels): string {
   const pairs = Object.entries(labels ?? {}).map(([key, value]) => `${key}=${value}`);
   return pairs.length === 0 ? "<none>" : pairs.sort().join(",");
 }
@@ -158,7 +158,7 @@ const punctuationToken = /^(==|!=|[=!(),<>])$/;
 
 class Parser {
   readonly #tokens: string[];
-  #at = 0;
+  #position = 0;
 
   constructor(text: string) {
     this.#tokens = text.match(/==|!=|[=!(),<>]|[^\s=!(),<>]+/g) ?? [];
@@ -166,12 +166,12 @@ class Parser {
 
   /** Returns "" at the end of the input. */
   #peek(): string {
-    return this.#tokens[this.#at] ?? "";
+    return this.#tokens[this.#position] ?? "";
   }
 
   #take(): string {
     const token = this.#peek();
-    this.#at++;
+    this.#position++;
     return token;
   }
 
@@ -186,7 +186,7 @@ class Parser {
       throw parseError(`found '${this.#peek()}', expected: !, identifier, or 'end of string'`);
     for (;;) {
       if (requirements.length === maxRequirements) throw tooManyRequirementsError();
-      requirements.push(this.#requirement());
+      requirements.push(this.#parseRequirement());
       const separator = this.#take();
       if (separator === "") return requirements;
       if (separator !== ",") throw parseError(`found '${separator}', expected: ',' or 'end of string'`);
@@ -196,7 +196,7 @@ class Parser {
     }
   }
 
-  #requirement(): LabelRequirement {
+  #parseRequirement(): LabelRequirement {
     const negated = this.#peek() === "!";
     if (negated) this.#take();
     const key = this.#take();
@@ -211,10 +211,10 @@ class Parser {
       case "=":
       case "==":
       case "!=":
-        return validateValues({ key, operator, values: [this.#exactValue()] });
+        return validateValues({ key, operator, values: [this.#parseSingleValue()] });
       case ">":
       case "<": {
-        const value = this.#exactValue();
+        const value = this.#parseSingleValue();
         if (!/^[+-]?\d+$/.test(value))
           throw parseError(
             `values[0]: Invalid value: ${JSON.stringify(value)}: for 'Gt', 'Lt' operators, the value must be an integer`,
@@ -223,20 +223,20 @@ class Parser {
       }
       case "in":
       case "notin":
-        return validateValues({ key, operator, values: this.#valueSet() });
+        return validateValues({ key, operator, values: this.#parseValueSet() });
       default:
         throw parseError(`found '${operator}', expected: in, notin, =, ==, !=, gt, lt`);
     }
   }
 
-  #exactValue(): string {
+  #parseSingleValue(): string {
     if (this.#peek() === "" || this.#peek() === ",") return "";
     const value = this.#take();
     if (!this.#isIdentifier(value)) throw parseError(`found '${value}', expected: identifier`);
     return value;
   }
 
-  #valueSet(): string[] {
+  #parseValueSet(): string[] {
     const open = this.#take();
     if (open !== "(") throw parseError(`found '${open}' expected: '('`);
     const values = new Set<string>();

@@ -6,28 +6,28 @@ import type { ObjectMeta } from "./meta.ts";
 import { metadataWarnings, validateMetadata, validateMetadataUpdate } from "./metadata_validation.ts";
 import type { FieldError } from "./status_error.ts";
 
-const texts = (errors: readonly FieldError[]) => errors.map(({ field, message }) => `${field}: ${message}`);
-const valid: ObjectMeta = { name: "web", namespace: "default" };
+const formatErrors = (errors: readonly FieldError[]) => errors.map(({ field, message }) => `${field}: ${message}`);
+const validMetadata: ObjectMeta = { name: "web", namespace: "default" };
 
 describe("metadata of a new object", () => {
   test("requires a name, and a namespace if the kind is namespaced", () => {
-    expect(texts(validateMetadata(podKind, valid))).toEqual([]);
-    expect(texts(validateMetadata(podKind, {}))).toEqual([
+    expect(formatErrors(validateMetadata(podKind, validMetadata))).toEqual([]);
+    expect(formatErrors(validateMetadata(podKind, {}))).toEqual([
       "metadata.name: Required value: name or generateName is required",
       "metadata.namespace: Required value",
     ]);
-    expect(texts(validateMetadata(nodeKind, valid))).toEqual([
+    expect(formatErrors(validateMetadata(nodeKind, validMetadata))).toEqual([
       "metadata.namespace: Forbidden: not allowed on this type",
     ]);
   });
 
   test("follows the kind's own rule for names", () => {
-    expect(validateMetadata(podKind, { ...valid, name: "1.2" })).toEqual([]);
-    expect(texts(validateMetadata(serviceKind, { ...valid, name: "1.2" }))[0]).toStartWith(
+    expect(validateMetadata(podKind, { ...validMetadata, name: "1.2" })).toEqual([]);
+    expect(formatErrors(validateMetadata(serviceKind, { ...validMetadata, name: "1.2" }))[0]).toStartWith(
       'metadata.name: Invalid value: "1.2": must not contain dots',
     );
-    expect(validateMetadata(podKind, { ...valid, generateName: "web-" })).toEqual([]);
-    expect(texts(validateMetadata(podKind, { ...valid, generateName: "Web-" }))[0]).toStartWith(
+    expect(validateMetadata(podKind, { ...validMetadata, generateName: "web-" })).toEqual([]);
+    expect(formatErrors(validateMetadata(podKind, { ...validMetadata, generateName: "Web-" }))[0]).toStartWith(
       'metadata.generateName: Invalid value: "Web-"',
     );
   });
@@ -45,7 +45,7 @@ describe("metadata of a new object", () => {
     ],
     ["an invalid annotation key", { annotations: { "-": "x" } }, 'metadata.annotations: Invalid value: "-"'],
     [
-      "too many annotations",
+      "annotations over the size limit",
       { annotations: { a: "x".repeat(262_144) } },
       "metadata.annotations: Too long: may not be more than 262144 bytes",
     ],
@@ -66,48 +66,57 @@ describe("metadata of a new object", () => {
       'metadata.ownerReferences.uid: Invalid value: "": must not be empty',
     ],
     [
-      "a manager with control characters",
+      "a field manager with control characters",
       { managedFields: [{ operation: "Apply", manager: "a\u0000" }] },
       'metadata.managedFields[0].manager: Invalid value: "a\\u0000"',
     ],
   ];
-  for (const [what, part, text] of invalidCases)
-    test(`is rejected for ${what}`, () =>
-      expect(texts(validateMetadata(podKind, { ...valid, ...part }))[0]).toStartWith(text));
+  for (const [description, overrides, expectedPrefix] of invalidCases)
+    test(`is rejected for ${description}`, () =>
+      expect(formatErrors(validateMetadata(podKind, { ...validMetadata, ...overrides }))[0]).toStartWith(
+        expectedPrefix,
+      ));
 
   test("may have annotation keys with upper-case letters", () =>
-    expect(validateMetadata(podKind, { ...valid, annotations: { "Example.com/Key": "x" } })).toEqual([]));
+    expect(validateMetadata(podKind, { ...validMetadata, annotations: { "Example.com/Key": "x" } })).toEqual([]));
 
   test("may have only one controller", () => {
     const owner = (name: string) => ({ apiVersion: "apps/v1", kind: "ReplicaSet", name, uid: name, controller: true });
-    expect(validateMetadata(podKind, { ...valid, ownerReferences: [owner("a")] })).toEqual([]);
-    expect(texts(validateMetadata(podKind, { ...valid, ownerReferences: [owner("a"), owner("b")] }))[0]).toContain(
+    expect(validateMetadata(podKind, { ...validMetadata, ownerReferences: [owner("a")] })).toEqual([]);
+    expect(
+      formatErrors(validateMetadata(podKind, { ...validMetadata, ownerReferences: [owner("a"), owner("b")] }))[0],
+    ).toContain(
       'Only one reference can have Controller set to true. Found "true" in references for ReplicaSet/a and ReplicaSet/b',
     );
   });
 });
 
 describe("metadata of a changed object", () => {
-  const old: ObjectMeta = { ...valid, uid: "u", resourceVersion: "7", creationTimestamp: "2026-11-23T21:44:00Z" };
+  const old: ObjectMeta = {
+    ...validMetadata,
+    uid: "u",
+    resourceVersion: "7",
+    creationTimestamp: "2026-11-23T21:44:00Z",
+  };
 
   test("may change labels, annotations and finalizers", () =>
     expect(validateMetadataUpdate({ ...old, labels: { a: "b" }, finalizers: ["a/b"] }, old)).toEqual([]));
 
   for (const field of ["name", "namespace", "uid", "creationTimestamp"] as const)
     test(`may not change ${field}`, () =>
-      expect(texts(validateMetadataUpdate({ ...old, [field]: "other" }, old))).toEqual([
+      expect(formatErrors(validateMetadataUpdate({ ...old, [field]: "other" }, old))).toEqual([
         `metadata.${field}: Invalid value: "other": field is immutable`,
       ]));
 
   test("requires a resourceVersion", () =>
-    expect(texts(validateMetadataUpdate({ ...old, resourceVersion: undefined }, old))).toEqual([
+    expect(formatErrors(validateMetadataUpdate({ ...old, resourceVersion: undefined }, old))).toEqual([
       'metadata.resourceVersion: Invalid value: "": must be specified for an update',
     ]));
 
   test("may not gain finalizers once the object is being deleted", () => {
     const terminating = { ...old, deletionTimestamp: "2026-11-23T21:44:00Z", finalizers: ["a/b"] };
     expect(validateMetadataUpdate({ ...terminating, finalizers: [] }, terminating)).toEqual([]);
-    expect(texts(validateMetadataUpdate({ ...terminating, finalizers: ["a/b", "a/c"] }, terminating))).toEqual([
+    expect(formatErrors(validateMetadataUpdate({ ...terminating, finalizers: ["a/b", "a/c"] }, terminating))).toEqual([
       'metadata.finalizers: Forbidden: no new finalizers can be added if the object is being deleted, found new finalizers []string{"a/c"}',
     ]);
   });

@@ -113,7 +113,7 @@ export function validateAnnotations(
 
 function validateOwnerReferences(references: readonly OwnerReference[], path: string): FieldError[] {
   const errors: FieldError[] = [];
-  let controller = "";
+  let firstController = "";
   for (const reference of references) {
     const { apiVersion, kind, name, uid } = reference;
     if (/^$|\/$/.test(apiVersion))
@@ -124,13 +124,13 @@ function validateOwnerReferences(references: readonly OwnerReference[], path: st
     if (apiVersion === "v1" && kind === "Event")
       errors.push(invalidValue(path, reference, "/v1, Kind=Event is disallowed from being an owner"));
     if (reference.controller !== true) continue;
-    if (controller === "") controller = `${kind}/${name}`;
+    if (firstController === "") firstController = `${kind}/${name}`;
     else
       errors.push(
         invalidValue(
           path,
           references,
-          `Only one reference can have Controller set to true. Found "true" in references for ${controller} and ${kind}/${name}`,
+          `Only one reference can have Controller set to true. Found "true" in references for ${firstController} and ${kind}/${name}`,
         ),
       );
   }
@@ -149,12 +149,12 @@ function validateFinalizers(finalizers: readonly string[], path: string): FieldE
 function validateManagedFields(entries: readonly ManagedFieldsEntry[], path: string): FieldError[] {
   const errors: FieldError[] = [];
   for (const [index, { operation, fieldsType, manager = "" }] of entries.entries()) {
-    const at = `${path}[${index}]`;
+    const entryPath = `${path}[${index}]`;
     if (operation !== "Apply" && operation !== "Update")
-      errors.push(invalidValue(`${at}.operation`, operation ?? "", "must be `Apply` or `Update`"));
+      errors.push(invalidValue(`${entryPath}.operation`, operation ?? "", "must be `Apply` or `Update`"));
     if (fieldsType !== undefined && fieldsType !== "" && fieldsType !== "FieldsV1")
-      errors.push(invalidValue(`${at}.fieldsType`, fieldsType, "must be `FieldsV1`"));
-    errors.push(...validateFieldManager(manager, `${at}.manager`));
+      errors.push(invalidValue(`${entryPath}.fieldsType`, fieldsType, "must be `FieldsV1`"));
+    errors.push(...validateFieldManager(manager, `${entryPath}.manager`));
   }
   return errors;
 }

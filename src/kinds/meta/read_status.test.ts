@@ -2,31 +2,30 @@ import { expect, test } from "bun:test";
 import { readStatus } from "./read_status.ts";
 import { notFound } from "./status_error.ts";
 
-const read = (code: number, body: unknown) => {
+const readStatusFields = (code: number, body: unknown) => {
   const error = readStatus(code, typeof body === "string" ? body : JSON.stringify(body));
   return [error.code, error.reason, error.message];
 };
 
 test("a Status round-trips with its details", () => {
   const error = notFound({ group: "apps", plural: "deployments" }, "web");
-  const again = readStatus(500, JSON.stringify(error.toStatus()));
-  expect(again.toStatus()).toEqual(error.toStatus());
+  const parsed = readStatus(500, JSON.stringify(error.toStatus()));
+  expect(parsed.toStatus()).toEqual(error.toStatus());
 });
 
 test("the Status at the end of an exec stream is recognized without a kind", () => {
-  expect(read(500, { status: "Failure", reason: "NotFound", message: "no such container", code: 404 })).toEqual([
-    404,
-    "NotFound",
-    "no such container",
-  ]);
+  expect(
+    readStatusFields(500, { status: "Failure", reason: "NotFound", message: "no such container", code: 404 }),
+  ).toEqual([404, "NotFound", "no such container"]);
 });
 
 test("a non-Status body is truncated and reported with the HTTP code", () => {
   const prefix = "the server responded with HTTP status 502: ";
-  expect(read(502, "<h1>Bad gateway</h1>\n")).toEqual([502, "", `${prefix}<h1>Bad gateway</h1>`]);
-  expect(read(502, "")).toEqual([502, "", `${prefix}the server gave no reason`]);
-  for (const body of ["null", "7", '"text"', "[]", '{"kind":"Pod"}']) expect(read(502, body)[2]).toBe(prefix + body);
-  expect(String(read(502, "x".repeat(5000))[2]).length).toBe(prefix.length + 1024);
+  expect(readStatusFields(502, "<h1>Bad gateway</h1>\n")).toEqual([502, "", `${prefix}<h1>Bad gateway</h1>`]);
+  expect(readStatusFields(502, "")).toEqual([502, "", `${prefix}the server gave no reason`]);
+  for (const body of ["null", "7", '"text"', "[]", '{"kind":"Pod"}'])
+    expect(readStatusFields(502, body)[2]).toBe(prefix + body);
+  expect(String(readStatusFields(502, "x".repeat(5000))[2]).length).toBe(prefix.length + 1024);
 });
 
 test("Status fields of the wrong type are dropped, and the rest are kept", () => {

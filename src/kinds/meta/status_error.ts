@@ -29,13 +29,14 @@ const maxShownLength = 4096;
 
 /** Formats a value as JSON, truncated to the limit. */
 function formatValue(value: unknown): string {
-  return formatWithin(value, { left: maxShownLength });
+  return formatWithinBudget(value, { remainingChars: maxShownLength });
 }
 
-function formatWithin(value: unknown, budget: { left: number }): string {
+function formatWithinBudget(value: unknown, budget: { remainingChars: number }): string {
   if (typeof value === "string") {
-    const text = value.length > budget.left ? `${value.slice(0, Math.max(budget.left, 0))}...` : value;
-    budget.left -= text.length;
+    const text =
+      value.length > budget.remainingChars ? `${value.slice(0, Math.max(budget.remainingChars, 0))}...` : value;
+    budget.remainingChars -= text.length;
     return JSON.stringify(text);
   }
   if (typeof value !== "object" || value === null) return stringifyJson(value) ?? "null";
@@ -43,12 +44,12 @@ function formatWithin(value: unknown, budget: { left: number }): string {
   const parts: string[] = [];
   for (const [key, member] of isList ? value.entries() : Object.entries(value)) {
     if (!isList && member === undefined) continue;
-    budget.left -= isList ? 1 : String(key).length;
-    if (budget.left <= 0) {
+    budget.remainingChars -= isList ? 1 : String(key).length;
+    if (budget.remainingChars <= 0) {
       parts.push("...");
       break;
     }
-    parts.push(`${isList ? "" : `${JSON.stringify(key)}:`}${formatWithin(member, budget)}`);
+    parts.push(`${isList ? "" : `${JSON.stringify(key)}:`}${formatWithinBudget(member, budget)}`);
   }
   return isList ? `[${parts.join(",")}]` : `{${parts.join(",")}}`;
 }
@@ -71,7 +72,7 @@ function recordError(error: FieldError): FieldError {
 }
 
 /** Runs `validate`, which must be synchronous, and returns its errors. Validation is aborted after 1000 errors. */
-export function fieldErrors(validate: () => readonly FieldError[]): readonly FieldError[] {
+export function validateWithErrorLimit(validate: () => readonly FieldError[]): readonly FieldError[] {
   const outerErrors = currentErrors;
   const collected: FieldError[] = [];
   currentErrors = collected;
@@ -132,9 +133,9 @@ export function notSupportedValue(
   field: string,
   value: unknown,
   supported: readonly string[],
-  inOrder = false,
+  keepOrder = false,
 ): FieldError {
-  const list = (inOrder ? supported : [...supported].sort()).map(formatValue).join(", ");
+  const list = (keepOrder ? supported : [...supported].sort()).map(formatValue).join(", ");
   return recordError({
     reason: "FieldValueNotSupported",
     field,

@@ -25,7 +25,7 @@ function daysInMonth(year: number, month: number): number {
   return month === 4 || month === 6 || month === 9 || month === 11 ? 30 : 31;
 }
 
-const layout = "2006-01-02T15:04:05Z07:00";
+const goTimeLayout = "2006-01-02T15:04:05Z07:00";
 
 /** The error message of Go's time.Parse for a text that does not match the layout. */
 function layoutError(text: string): string {
@@ -46,7 +46,8 @@ function layoutError(text: string): string {
   let rest = text;
   for (const [pattern, element] of elements) {
     const found = pattern.exec(rest);
-    if (found === null) return `as ${JSON.stringify(layout)}: cannot parse ${JSON.stringify(rest)} as "${element}"`;
+    if (found === null)
+      return `as ${JSON.stringify(goTimeLayout)}: cannot parse ${JSON.stringify(rest)} as "${element}"`;
     rest = rest.slice(found[0].length);
   }
   return `extra text: ${JSON.stringify(rest)}`;
@@ -105,12 +106,12 @@ const unitMs: ReadonlyMap<string, number> = new Map([
 ]);
 
 /** Matches a Go duration's sign and terms. The pattern is unambiguous, to avoid exponential backtracking. */
-export const goDuration = /^([+-]?)((?:(?:\d+(?:\.\d*)?|\.\d+)(?:ns|us|µs|μs|ms|s|m|h))+)$/;
+export const goDurationPattern = /^([+-]?)((?:(?:\d+(?:\.\d*)?|\.\d+)(?:ns|us|µs|μs|ms|s|m|h))+)$/;
 
 /** Converts a Go duration ("1h30m", "1.5s", "-2m") to milliseconds. Returns undefined if it is invalid. */
 export function durationMs(text: string): number | undefined {
   if (/^[+-]?0$/.test(text)) return 0;
-  const match = goDuration.exec(text);
+  const match = goDurationPattern.exec(text);
   if (match === null) return undefined;
   const [, sign, terms = ""] = match;
   let total = 0;

@@ -2,7 +2,7 @@
 
 import { defineKind, type Observed } from "../kind.ts";
 import { nameColumn } from "../machinery/columns.ts";
-import { zero } from "../machinery/quantities.ts";
+import { zeroQuantity } from "../machinery/quantities.ts";
 import { addQuantities, formatQuantity, tryParseQuantity } from "../machinery/quantity.ts";
 import { ObjectMeta } from "../meta/meta.ts";
 import { duration, type Infer, list, map, message, optional, quantity, required, string, time } from "../schema.ts";
@@ -38,7 +38,7 @@ export const NodeMetrics = message(`${prefix}.NodeMetrics`, {
 });
 export type NodeMetrics = Infer<typeof NodeMetrics>;
 
-const common = {
+const sharedKindOptions = {
   group: "metrics.k8s.io",
   version: "v1beta1",
   // The singular name is empty, as in metrics-server, because the names "pod" and "node" belong to the core group.
@@ -52,15 +52,15 @@ type Usage = Readonly<Record<string, string>>;
 
 /** Sums one resource over the containers' usages. */
 function sumOf(usages: readonly Usage[], resource: string): string {
-  const quantities = usages.map((usage) => tryParseQuantity(usage[resource] ?? "") ?? zero);
-  return formatQuantity(quantities.reduce(addQuantities, zero));
+  const quantities = usages.map((usage) => tryParseQuantity(usage[resource] ?? "") ?? zeroQuantity);
+  return formatQuantity(quantities.reduce(addQuantities, zeroQuantity));
 }
 
-interface Sampled {
+interface MetricsSample {
   readonly window: string;
 }
 
-function columnsOf<T extends Sampled>(usagesOf: (object: T) => readonly Usage[]) {
+function columnsOf<T extends MetricsSample>(usagesOf: (object: T) => readonly Usage[]) {
   const column = (name: string, format: string, description: string, cell: (object: T) => string) => ({
     name,
     type: "string" as const,
@@ -76,7 +76,7 @@ function columnsOf<T extends Sampled>(usagesOf: (object: T) => readonly Usage[])
 }
 
 export const podMetricsKind = defineKind<typeof PodMetrics>({
-  ...common,
+  ...sharedKindOptions,
   kind: "PodMetrics",
   plural: "pods",
   namespaced: true,
@@ -85,7 +85,7 @@ export const podMetricsKind = defineKind<typeof PodMetrics>({
 });
 
 export const nodeMetricsKind = defineKind<typeof NodeMetrics>({
-  ...common,
+  ...sharedKindOptions,
   kind: "NodeMetrics",
   plural: "nodes",
   namespaced: false,

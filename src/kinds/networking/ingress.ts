@@ -148,19 +148,19 @@ function validateBackend({ resource, service }: DeepReadonly<IngressBackend>, pa
   return errors;
 }
 
-function validatePath({ path = "", pathType, backend }: DeepReadonly<HTTPIngressPath>, at: string): Errors {
-  if (pathType === "") return [requiredValue(`${at}.pathType`, "pathType must be specified")];
+function validatePath({ path = "", pathType, backend }: DeepReadonly<HTTPIngressPath>, fieldPath: string): Errors {
+  if (pathType === "") return [requiredValue(`${fieldPath}.pathType`, "pathType must be specified")];
   const errors: Errors = [];
-  const reportInvalidPath = (detail: string) => errors.push(invalidValue(`${at}.path`, path, detail));
+  const reportInvalidPath = (detail: string) => errors.push(invalidValue(`${fieldPath}.path`, path, detail));
   const isLiteralPath = pathType === "Exact" || pathType === "Prefix";
-  if (!pathTypes.includes(pathType)) errors.push(notSupportedValue(`${at}.pathType`, pathType, pathTypes));
+  if (!pathTypes.includes(pathType)) errors.push(notSupportedValue(`${fieldPath}.pathType`, pathType, pathTypes));
   else if (!path.startsWith("/") && (isLiteralPath || path !== "")) reportInvalidPath("must be an absolute path");
   if (isLiteralPath) {
     for (const part of ["//", "/./", "/../", "%2f", "%2F"])
       if (path.includes(part)) reportInvalidPath(`must not contain '${part}'`);
-    for (const end of ["/..", "/."]) if (path.endsWith(end)) reportInvalidPath(`cannot end with '${end}'`);
+    for (const suffix of ["/..", "/."]) if (path.endsWith(suffix)) reportInvalidPath(`cannot end with '${suffix}'`);
   }
-  return [...errors, ...validateBackend(backend, `${at}.backend`)];
+  return [...errors, ...validateBackend(backend, `${fieldPath}.backend`)];
 }
 
 function validateSpec({ defaultBackend, ingressClassName, rules = [], tls = [] }: DeepReadonly<IngressSpec>): Errors {
@@ -169,17 +169,19 @@ function validateSpec({ defaultBackend, ingressClassName, rules = [], tls = [] }
     errors.push(invalidValue("spec", rules, "either `defaultBackend` or `rules` must be specified"));
   if (defaultBackend !== undefined) errors.push(...validateBackend(defaultBackend, "spec.defaultBackend"));
   for (const [index, { host = "", http }] of rules.entries()) {
-    const at = `spec.rules[${index}]`;
-    if (host !== "") errors.push(...checkNotIpAddress(host, `${at}.host`), ...checkHost(host, `${at}.host`));
+    const fieldPath = `spec.rules[${index}]`;
+    if (host !== "")
+      errors.push(...checkNotIpAddress(host, `${fieldPath}.host`), ...checkHost(host, `${fieldPath}.host`));
     if (http === undefined) continue;
-    if (http.paths.length === 0) errors.push(requiredValue(`${at}.http.paths`));
+    if (http.paths.length === 0) errors.push(requiredValue(`${fieldPath}.http.paths`));
     for (const [itemIndex, path] of http.paths.entries())
-      errors.push(...validatePath(path, `${at}.http.paths[${itemIndex}]`));
+      errors.push(...validatePath(path, `${fieldPath}.http.paths[${itemIndex}]`));
   }
   for (const [index, { hosts = [], secretName = "" }] of tls.entries()) {
-    const at = `spec.tls[${index}]`;
-    for (const [itemIndex, host] of hosts.entries()) errors.push(...checkHost(host, `${at}.hosts[${itemIndex}]`));
-    if (secretName !== "") errors.push(...checkDnsSubdomain(secretName, `${at}.secretName`));
+    const fieldPath = `spec.tls[${index}]`;
+    for (const [itemIndex, host] of hosts.entries())
+      errors.push(...checkHost(host, `${fieldPath}.hosts[${itemIndex}]`));
+    if (secretName !== "") errors.push(...checkDnsSubdomain(secretName, `${fieldPath}.secretName`));
   }
   if (ingressClassName !== undefined) errors.push(...checkDnsSubdomain(ingressClassName, "spec.ingressClassName"));
   return errors;
@@ -187,11 +189,11 @@ function validateSpec({ defaultBackend, ingressClassName, rules = [], tls = [] }
 
 function validateStatus({ status }: Ingress): Errors {
   return (status?.loadBalancer?.ingress ?? []).flatMap(({ ip = "", hostname = "" }, index) => {
-    const at = `status.loadBalancer.ingress[${index}]`;
+    const fieldPath = `status.loadBalancer.ingress[${index}]`;
     return [
-      ...(ip === "" ? [] : checkIp(ip, `${at}.ip`)),
-      ...(hostname === "" ? [] : checkDnsSubdomain(hostname, `${at}.hostname`)),
-      ...checkNotIpAddress(hostname, `${at}.hostname`),
+      ...(ip === "" ? [] : checkIp(ip, `${fieldPath}.ip`)),
+      ...(hostname === "" ? [] : checkDnsSubdomain(hostname, `${fieldPath}.hostname`)),
+      ...checkNotIpAddress(hostname, `${fieldPath}.hostname`),
     ];
   });
 }

@@ -52,15 +52,15 @@ export const ipAddressKind = defineKind<typeof IPAddress>({
     },
   ],
   validate({ spec }, { old }) {
-    const at = "spec.parentRef";
-    if (spec?.parentRef === undefined) return [requiredValue(at)];
+    const path = "spec.parentRef";
+    if (spec?.parentRef === undefined) return [requiredValue(path)];
     const { group = "", resource, namespace = "", name } = spec.parentRef;
-    if (old !== undefined) return checkImmutable(spec.parentRef, old.spec.parentRef, at);
+    if (old !== undefined) return checkImmutable(spec.parentRef, old.spec.parentRef, path);
     return [
-      ...(group === "" ? [] : checkDnsSubdomain(group, `${at}.group`)),
-      ...requireName(pathSegmentProblems, resource, `${at}.resource`),
-      ...requireName(pathSegmentProblems, name, `${at}.name`),
-      ...(namespace === "" ? [] : checkName(pathSegmentProblems, namespace, `${at}.namespace`)),
+      ...(group === "" ? [] : checkDnsSubdomain(group, `${path}.group`)),
+      ...requireName(pathSegmentProblems, resource, `${path}.resource`),
+      ...requireName(pathSegmentProblems, name, `${path}.name`),
+      ...(namespace === "" ? [] : checkName(pathSegmentProblems, namespace, `${path}.namespace`)),
     ];
   },
 });

@@ -2,7 +2,7 @@ import { cidrWarnings, isStrictSubnet, parseCidr } from "../../lib/ip.ts";
 import { defineKind } from "../kind.ts";
 import { ageColumn, nameColumn } from "../machinery/columns.ts";
 import { checkCidr, checkPort, checkPortNumber, type Errors, validateLabelSelector } from "../machinery/validation.ts";
-import { selectorText } from "../meta/label_selector.ts";
+import { displaySelector } from "../meta/label_selector.ts";
 import { LabelSelector, ObjectMeta } from "../meta/meta.ts";
 import { forbiddenValue, invalidValue, notSupportedValue, requiredValue } from "../meta/status_error.ts";
 import {
@@ -86,16 +86,16 @@ function validatePort({ protocol, port, endPort }: DeepReadonly<NetworkPolicyPor
   return errors;
 }
 
-function validateBlock({ cidr, except = [] }: DeepReadonly<IPBlock>, path: string): Errors {
+function validateIpBlock({ cidr, except = [] }: DeepReadonly<IPBlock>, path: string): Errors {
   if (cidr === "") return [requiredValue(`${path}.cidr`)];
   const errors = checkCidr(cidr, `${path}.cidr`);
-  const outer = parseCidr(cidr);
+  const network = parseCidr(cidr);
   for (const [index, text] of except.entries()) {
-    const at = `${path}.except[${index}]`;
-    errors.push(...checkCidr(text, at));
-    const inner = parseCidr(text);
-    if (inner !== undefined && outer !== undefined && !isStrictSubnet(inner, outer))
-      errors.push(invalidValue(at, text, "must be a strict subset of `cidr`"));
+    const exceptPath = `${path}.except[${index}]`;
+    errors.push(...checkCidr(text, exceptPath));
+    const excludedNetwork = parseCidr(text);
+    if (excludedNetwork !== undefined && network !== undefined && !isStrictSubnet(excludedNetwork, network))
+      errors.push(invalidValue(exceptPath, text, "must be a strict subset of `cidr`"));
   }
   return errors;
 }
@@ -105,7 +105,7 @@ function validatePeer(peer: DeepReadonly<NetworkPolicyPeer>, path: string): Erro
   const errors: Errors = [];
   for (const [field, selector] of Object.entries({ podSelector, namespaceSelector }))
     if (selector !== undefined) errors.push(...validateLabelSelector(selector, `${path}.${field}`));
-  if (ipBlock !== undefined) errors.push(...validateBlock(ipBlock, `${path}.ipBlock`));
+  if (ipBlock !== undefined) errors.push(...validateIpBlock(ipBlock, `${path}.ipBlock`));
   const hasSelector = podSelector !== undefined || namespaceSelector !== undefined;
   if (!hasSelector && ipBlock === undefined) errors.push(requiredValue(path, "must specify a peer"));
   if (hasSelector && ipBlock !== undefined)
@@ -120,13 +120,13 @@ function validatePeer(peer: DeepReadonly<NetworkPolicyPeer>, path: string): Erro
 function rulesOf({ ingress = [], egress = [] }: DeepReadonly<NetworkPolicySpec>) {
   return [
     ...ingress.map(({ ports = [], from = [] }, index) => ({
-      at: `spec.ingress[${index}]`,
+      rulePath: `spec.ingress[${index}]`,
       ports,
       peersField: "from",
       peers: from,
     })),
     ...egress.map(({ ports = [], to = [] }, index) => ({
-      at: `spec.egress[${index}]`,
+      rulePath: `spec.egress[${index}]`,
       ports,
       peersField: "to",
       peers: to,
@@ -136,9 +136,10 @@ function rulesOf({ ingress = [], egress = [] }: DeepReadonly<NetworkPolicySpec>)
 
 function validateSpec(spec: DeepReadonly<NetworkPolicySpec>): Errors {
   const errors = validateLabelSelector(spec.podSelector ?? {}, "spec.podSelector");
-  for (const { at, ports, peersField, peers } of rulesOf(spec)) {
-    for (const [index, port] of ports.entries()) errors.push(...validatePort(port, `${at}.ports[${index}]`));
-    for (const [index, peer] of peers.entries()) errors.push(...validatePeer(peer, `${at}.${peersField}[${index}]`));
+  for (const { rulePath, ports, peersField, peers } of rulesOf(spec)) {
+    for (const [index, port] of ports.entries()) errors.push(...validatePort(port, `${rulePath}.ports[${index}]`));
+    for (const [index, peer] of peers.entries())
+      errors.push(...validatePeer(peer, `${rulePath}.${peersField}[${index}]`));
   }
   const types = spec.policyTypes ?? [];
   if (types.length > policyTypes.length)
@@ -165,7 +166,7 @@ export const networkPolicyKind = defineKind<typeof NetworkPolicy>({
       name: "Pod-Selector",
       type: "string",
       description: "The pods that the policy is for.",
-      cell: ({ spec }) => selectorText(spec.podSelector ?? {}),
+      cell: ({ spec }) => displaySelector(spec.podSelector ?? {}),
     },
     ageColumn,
   ],
@@ -180,14 +181,14 @@ export const networkPolicyKind = defineKind<typeof NetworkPolicy>({
   },
   validate: ({ spec = {} }) => validateSpec(spec),
   warnings: ({ spec = {} }) =>
-    rulesOf(spec).flatMap(({ at, peersField, peers }) =>
+    rulesOf(spec).flatMap(({ rulePath, peersField, peers }) =>
       peers.flatMap(({ ipBlock }, index) => {
         if (ipBlock === undefined) return [];
-        const block = `${at}.${peersField}[${index}].ipBlock`;
+        const ipBlockPath = `${rulePath}.${peersField}[${index}].ipBlock`;
         return [
-          ...cidrWarnings(ipBlock.cidr, `${block}.cidr`),
+          ...cidrWarnings(ipBlock.cidr, `${ipBlockPath}.cidr`),
           ...(ipBlock.except ?? []).flatMap((text, exceptIndex) =>
-            cidrWarnings(text, `${block}.except[${exceptIndex}]`),
+            cidrWarnings(text, `${ipBlockPath}.except[${exceptIndex}]`),
           ),
         ];
       }),

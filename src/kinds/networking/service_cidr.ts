@@ -32,10 +32,10 @@ export type ServiceCIDR = Infer<typeof ServiceCIDR>;
 
 const immutableMessage = "field is immutable";
 
-function validateRanges(cidrs: readonly string[], spec: unknown): Errors {
+function validateCidrs(cidrs: readonly string[], valueForErrorMessage: unknown): Errors {
   const path = "spec.cidrs";
   if (cidrs.length === 0) return [requiredValue(path, "at least one CIDR required")];
-  if (cidrs.length > 2) return [invalidValue(path, spec, "may only hold up to 2 values")];
+  if (cidrs.length > 2) return [invalidValue(path, valueForErrorMessage, "may only hold up to 2 values")];
   const errors = cidrs.flatMap((cidr, index) => checkName(strictCidrProblems, cidr, `${path}[${index}]`));
   const [first, second] = cidrs.map(cidrFamily);
   if (first !== undefined && first === second)
@@ -53,10 +53,10 @@ function validateRanges(cidrs: readonly string[], spec: unknown): Errors {
 function validateChange(cidrs: readonly string[], old: readonly string[]): Errors {
   const addsSecondCidr = old.length === 1 && cidrs.length === 2;
   if (!addsSecondCidr && old.length !== cidrs.length) return [invalidValue("spec.cidrs", cidrs, immutableMessage)];
-  const changeErrors = old.flatMap((before, index) =>
-    before === cidrs[index] ? [] : [invalidValue(`spec.cidrs[${index}]`, cidrs[index], immutableMessage)],
+  const changeErrors = old.flatMap((oldCidr, index) =>
+    oldCidr === cidrs[index] ? [] : [invalidValue(`spec.cidrs[${index}]`, cidrs[index], immutableMessage)],
   );
-  return addsSecondCidr ? [...changeErrors, ...validateRanges(cidrs, cidrs)] : changeErrors;
+  return addsSecondCidr ? [...changeErrors, ...validateCidrs(cidrs, cidrs)] : changeErrors;
 }
 
 export const serviceCidrKind = defineKind<typeof ServiceCIDR>({
@@ -79,5 +79,5 @@ export const serviceCidrKind = defineKind<typeof ServiceCIDR>({
     ageColumn,
   ],
   validate: ({ spec = {} }, { old }) =>
-    old === undefined ? validateRanges(spec.cidrs ?? [], spec) : validateChange(spec.cidrs ?? [], old.spec.cidrs ?? []),
+    old === undefined ? validateCidrs(spec.cidrs ?? [], spec) : validateChange(spec.cidrs ?? [], old.spec.cidrs ?? []),
 });

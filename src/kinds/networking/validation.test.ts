@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { AnyKind } from "../kind.ts";
-import { createProblems, stored, updateProblems } from "../machinery/validation.test_support.ts";
+import { problemsOnCreate, problemsOnUpdate, storedObject } from "../machinery/validation.test_support.ts";
 import { ingressKind } from "./ingress.ts";
 import { ingressClassKind } from "./ingress_class.ts";
 import { ipAddressKind } from "./ip_address.ts";
@@ -59,25 +59,25 @@ describe("validation rejects, with Kubernetes' message,", () => {
       'spec.defaultBackend: Invalid value: "": cannot set both resource and service backends',
     ],
     [
-      "an address as a host",
+      "an IP address as a host",
       ingressKind,
       { rules: [{ host: "10.0.0.1", http: { paths: [path] } }] },
       'spec.rules[0].host: Invalid value: "10.0.0.1": must be a DNS name, not an IP address',
     ],
     [
-      "a class whose controller has no domain",
+      "an IngressClass whose controller has no domain",
       ingressClassKind,
       { controller: "proxy" },
       'spec.controller: Invalid value: "proxy": must be a domain-prefixed path (such as "acme.io/foo")',
     ],
     [
-      "namespaced parameters without a namespace",
+      "namespace-scoped IngressClass parameters without a namespace",
       ingressClassKind,
       { controller: "a.io/b", parameters: { kind: "K", name: "n", scope: "Namespace" } },
       "spec.parameters.namespace: Required value: `parameters.scope` is set to 'Namespace'",
     ],
     [
-      "an empty peer",
+      "an empty NetworkPolicy peer",
       networkPolicyKind,
       specWithPeer({}),
       "spec.ingress[0].from[0]: Required value: must specify a peer",
@@ -89,7 +89,7 @@ describe("validation rejects, with Kubernetes' message,", () => {
       "spec.ingress[0].from[0]: Forbidden: may not specify both ipBlock and another peer",
     ],
     [
-      "an except range outside the CIDR",
+      "an ipBlock.except range outside the CIDR",
       networkPolicyKind,
       specWithPeer({ ipBlock: { cidr: "10.0.0.0/8", except: ["192.168.0.0/16"] } }),
       'spec.ingress[0].from[0].ipBlock.except[0]: Invalid value: "192.168.0.0/16": must be a strict subset of `cidr`',
@@ -114,15 +114,15 @@ describe("validation rejects, with Kubernetes' message,", () => {
       'spec.cidrs: Invalid value: ["10.0.0.0/24","10.1.0.0/24"]: may specify no more than one IP for each IP family, i.e 192.168.0.0/24 and 2001:db8::/64',
     ],
   ];
-  for (const [what, kind, spec, problem] of cases)
-    test(what, () => expect(createProblems(kind, { spec })).toEqual([problem]));
+  for (const [title, kind, spec, problem] of cases)
+    test(title, () => expect(problemsOnCreate(kind, { spec })).toEqual([problem]));
 
   test("an IPAddress with an invalid name, or without a parentRef", () => {
     const spec = { parentRef: { resource: "services", namespace: "default", name: "web" } };
-    expect(createProblems(ipAddressKind, { metadata: { name: "web" }, spec })).toEqual([
+    expect(problemsOnCreate(ipAddressKind, { metadata: { name: "web" }, spec })).toEqual([
       'metadata.name: Invalid value: "web": must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)',
     ]);
-    expect(createProblems(ipAddressKind, { metadata: { name: "10.0.0.1" } })).toEqual([
+    expect(problemsOnCreate(ipAddressKind, { metadata: { name: "10.0.0.1" } })).toEqual([
       "spec.parentRef: Required value",
     ]);
   });
@@ -160,13 +160,13 @@ describe("an update", () => {
       [],
     ],
   ];
-  for (const [what, kind, before, after, problems] of cases)
-    test(what, () => expect(updateProblems(kind, before, after)).toEqual(problems));
+  for (const [title, kind, before, after, problems] of cases)
+    test(title, () => expect(problemsOnUpdate(kind, before, after)).toEqual(problems));
 });
 
 test("policyTypes defaults to Ingress, plus Egress if there are egress rules", () => {
-  expect(stored(networkPolicyKind, {}).spec.policyTypes).toEqual(["Ingress"]);
-  const { spec } = stored(networkPolicyKind, { spec: { egress: [{ ports: [{ port: 53 }] }] } });
+  expect(storedObject(networkPolicyKind, {}).spec.policyTypes).toEqual(["Ingress"]);
+  const { spec } = storedObject(networkPolicyKind, { spec: { egress: [{ ports: [{ port: 53 }] }] } });
   expect(spec.policyTypes).toEqual(["Ingress", "Egress"]);
   expect(spec.egress?.[0]?.ports).toEqual([{ port: 53, protocol: "TCP" }]);
 });

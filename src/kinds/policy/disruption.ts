@@ -3,19 +3,19 @@ import type { Condition, LabelSelector } from "../meta/meta.ts";
 import type { DeepReadonly } from "../schema.ts";
 import type { PodDisruptionBudgetStatus } from "./pod_disruption_budget.ts";
 
-type Labelled = {
+type LabelledObject = {
   readonly metadata: {
     readonly namespace?: string | undefined;
     readonly labels?: Readonly<Record<string, string>> | undefined;
   };
 };
-type Budget = Labelled & { readonly spec: { readonly selector?: DeepReadonly<LabelSelector> | undefined } };
+type Budget = LabelledObject & { readonly spec: { readonly selector?: DeepReadonly<LabelSelector> | undefined } };
 
 /**
  * Whether the PodDisruptionBudget applies to the pod. An empty selector matches every pod in the namespace. A missing
  * or invalid selector matches none.
  */
-export function protects({ metadata, spec }: Budget, pod: Labelled): boolean {
+export function budgetSelectsPod({ metadata, spec }: Budget, pod: LabelledObject): boolean {
   if (metadata.namespace !== pod.metadata.namespace) return false;
   try {
     return matchesSelector(spec.selector, pod.metadata.labels);

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { stored } from "../machinery/validation.test_support.ts";
+import { storedObject } from "../machinery/validation.test_support.ts";
 import { roleBindingKind } from "./role_binding.ts";
 
 test("a binding's wide columns name its users, groups and ServiceAccounts", () => {
@@ -10,9 +10,9 @@ test("a binding's wide columns name its users, groups and ServiceAccounts", () =
     { kind: "User", name: "bob" },
   ];
   const roleRef = { kind: "ClusterRole", name: "view" };
-  const binding = stored(roleBindingKind, { metadata: { name: "readers" }, roleRef, subjects });
-  const wide = roleBindingKind.columns.filter(({ priority }) => priority === 1);
-  expect(wide.map(({ name, cell }) => [name, cell(binding, 0)])).toEqual([
+  const binding = storedObject(roleBindingKind, { metadata: { name: "readers" }, roleRef, subjects });
+  const wideColumns = roleBindingKind.columns.filter(({ priority }) => priority === 1);
+  expect(wideColumns.map(({ name, cell }) => [name, cell(binding, 0)])).toEqual([
     ["Users", "ann, bob"],
     ["Groups", "crew"],
     ["ServiceAccounts", "shop/till"],

@@ -18,17 +18,17 @@ export const bindingColumns: readonly Column<BindingObject>[] = [
     cell: ({ roleRef }) => `${roleRef.kind}/${roleRef.name}`,
   },
   ageColumn,
-  wide({ name: "Users", type: "string", description: "Users who have the role.", cell: namesOf("User") }),
-  wide({ name: "Groups", type: "string", description: "Groups that have the role.", cell: namesOf("Group") }),
+  wide({ name: "Users", type: "string", description: "Users who have the role.", cell: subjectNamesCell("User") }),
+  wide({ name: "Groups", type: "string", description: "Groups that have the role.", cell: subjectNamesCell("Group") }),
   wide({
     name: "ServiceAccounts",
     type: "string",
     description: "ServiceAccounts that have the role.",
-    cell: namesOf("ServiceAccount"),
+    cell: subjectNamesCell("ServiceAccount"),
   }),
 ];
 
-function namesOf(kind: string): (binding: Observed<BindingObject>) => string {
+function subjectNamesCell(kind: string): (binding: Observed<BindingObject>) => string {
   const nameOf = ({ namespace, name }: DeepReadonly<Subject>) => (namespace ? `${namespace}/${name}` : name);
   return ({ subjects = [] }) =>
     subjects

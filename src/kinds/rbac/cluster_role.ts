@@ -43,7 +43,7 @@ export const clusterRoleKind = defineKind<typeof ClusterRole>({
       ...(aggregationRule !== undefined && selectors.length === 0
         ? [requiredValue(path, "at least one clusterRoleSelector required if aggregationRule is non-nil")]
         : []),
-      ...selectors.flatMap((selector, at) => validateLabelSelector(selector, `${path}[${at}]`)),
+      ...selectors.flatMap((selector, index) => validateLabelSelector(selector, `${path}[${index}]`)),
     ];
   },
 });

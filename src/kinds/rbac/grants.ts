@@ -7,7 +7,7 @@ import type { PolicyRule } from "./policy_rule.ts";
 
 export type Rule = DeepReadonly<PolicyRule>;
 
-const none: readonly string[] = [];
+const emptyList: readonly string[] = [];
 
 export function includesOrWildcard(list: readonly string[], requested: string): boolean {
   return list.includes(requested) || list.includes("*");
@@ -70,18 +70,18 @@ export function missingGrants(held: readonly Rule[], requested: readonly Rule[])
 
 function* grantsOf(rule: Rule): Generator<Grant> {
   const names = rule.resourceNames?.length ? rule.resourceNames : [undefined];
-  for (const path of rule.nonResourceURLs ?? none) for (const verb of rule.verbs) yield { verb, path };
-  for (const group of rule.apiGroups ?? none)
-    for (const resource of rule.resources ?? none)
+  for (const path of rule.nonResourceURLs ?? emptyList) for (const verb of rule.verbs) yield { verb, path };
+  for (const group of rule.apiGroups ?? emptyList)
+    for (const resource of rule.resources ?? emptyList)
       for (const verb of rule.verbs) for (const name of names) yield { verb, group, resource, name };
 }
 
 function covers(heldRule: Rule, grant: Grant): boolean {
   if (!includesOrWildcard(heldRule.verbs, grant.verb)) return false;
-  if ("path" in grant) return coversPath(heldRule.nonResourceURLs ?? none, grant.path);
+  if ("path" in grant) return coversPath(heldRule.nonResourceURLs ?? emptyList, grant.path);
   return (
-    includesOrWildcard(heldRule.apiGroups ?? none, grant.group) &&
-    coversResource(heldRule.resources ?? none, grant.resource) &&
+    includesOrWildcard(heldRule.apiGroups ?? emptyList, grant.group) &&
+    coversResource(heldRule.resources ?? emptyList, grant.resource) &&
     (!heldRule.resourceNames?.length || (grant.name !== undefined && heldRule.resourceNames.includes(grant.name)))
   );
 }

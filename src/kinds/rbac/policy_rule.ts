@@ -16,7 +16,7 @@ export type PolicyRule = Infer<typeof PolicyRule>;
  * have non-resource URLs.
  */
 export function validateRules(rules: DeepReadonly<PolicyRule[]> = [], namespaced: boolean): Errors {
-  return rules.flatMap((rule, at) => validateRule(rule, namespaced, `rules[${at}]`));
+  return rules.flatMap((rule, index) => validateRule(rule, namespaced, `rules[${index}]`));
 }
 
 function validateRule(rule: DeepReadonly<PolicyRule>, namespaced: boolean, path: string): Errors {

@@ -5,7 +5,7 @@ import { clusterRoleBindingKind } from "./cluster_role_binding.ts";
 import { roleKind } from "./role.ts";
 import { roleBindingKind } from "./role_binding.ts";
 
-function problems(kind: AnyKind, body: object, old?: object): string[] {
+function validationErrors(kind: AnyKind, body: object, old?: object): string[] {
   const object: KubeObject = structuredClone(body);
   kind.defaults?.(object);
   // The old object needs only the fields that validation compares.
@@ -17,21 +17,23 @@ const roleRef = { kind: "ClusterRole", name: "view" };
 
 describe("a rule", () => {
   test("requires verbs, API groups and resources", () => {
-    expect(problems(roleKind, { rules: [{ verbs: [] }] })).toEqual([
+    expect(validationErrors(roleKind, { rules: [{ verbs: [] }] })).toEqual([
       "rules[0].verbs: Required value: verbs must contain at least one value",
       "rules[0].apiGroups: Required value: resource rules must supply at least one api group",
       "rules[0].resources: Required value: resource rules must supply at least one resource",
     ]);
-    expect(problems(roleKind, { rules: [{ verbs: ["get"], apiGroups: [""], resources: ["pods"] }] })).toEqual([]);
+    expect(validationErrors(roleKind, { rules: [{ verbs: ["get"], apiGroups: [""], resources: ["pods"] }] })).toEqual(
+      [],
+    );
   });
 
   test("may have nonResourceURLs only in a ClusterRole, and not together with resources", () => {
     const rules = [{ verbs: ["get"], nonResourceURLs: ["/metrics"] }];
-    expect(problems(clusterRoleKind, { rules })).toEqual([]);
-    expect(problems(roleKind, { rules })).toEqual([
+    expect(validationErrors(clusterRoleKind, { rules })).toEqual([]);
+    expect(validationErrors(roleKind, { rules })).toEqual([
       'rules[0].nonResourceURLs: Invalid value: ["/metrics"]: namespaced rules cannot apply to non-resource URLs',
     ]);
-    expect(problems(clusterRoleKind, { rules: [{ ...rules[0], resources: ["pods"] }] })).toEqual([
+    expect(validationErrors(clusterRoleKind, { rules: [{ ...rules[0], resources: ["pods"] }] })).toEqual([
       'rules[0].nonResourceURLs: Invalid value: ["/metrics"]: rules cannot apply to both regular resources and non-resource URLs',
     ]);
   });
@@ -43,23 +45,23 @@ describe("a binding", () => {
       { kind: "User", name: "jane" },
       { kind: "ServiceAccount", name: "web", namespace: "shop" },
     ];
-    expect(problems(roleBindingKind, { roleRef, subjects })).toEqual([]);
-    expect(problems(clusterRoleBindingKind, { roleRef, subjects })).toEqual([]);
+    expect(validationErrors(roleBindingKind, { roleRef, subjects })).toEqual([]);
+    expect(validationErrors(clusterRoleBindingKind, { roleRef, subjects })).toEqual([]);
   });
 
-  test("requires a ClusterRole and ServiceAccount namespaces if it is cluster-scoped", () => {
+  test("that is cluster-scoped must refer to a ClusterRole and give each ServiceAccount a namespace", () => {
     const subjects = [{ kind: "ServiceAccount", name: "web" }];
-    expect(problems(clusterRoleBindingKind, { roleRef: { kind: "Role", name: "view" }, subjects })).toEqual([
+    expect(validationErrors(clusterRoleBindingKind, { roleRef: { kind: "Role", name: "view" }, subjects })).toEqual([
       'roleRef.kind: Unsupported value: "Role": supported values: "ClusterRole"',
       "subjects[0].namespace: Required value",
     ]);
-    expect(problems(roleBindingKind, { roleRef, subjects })).toEqual([]);
+    expect(validationErrors(roleBindingKind, { roleRef, subjects })).toEqual([]);
   });
 
   test("cannot change its roleRef", () => {
     const old = { roleRef: { ...roleRef, apiGroup: "rbac.authorization.k8s.io" } };
-    expect(problems(roleBindingKind, { roleRef }, old)).toEqual([]);
-    const [problem = ""] = problems(roleBindingKind, { roleRef: { ...roleRef, name: "edit" } }, old);
+    expect(validationErrors(roleBindingKind, { roleRef }, old)).toEqual([]);
+    const [problem = ""] = validationErrors(roleBindingKind, { roleRef: { ...roleRef, name: "edit" } }, old);
     expect(problem).toStartWith("roleRef: Invalid value:");
     expect(problem).toEndWith(": cannot change roleRef");
   });

@@ -2,7 +2,7 @@ import { defineKind } from "../kind.ts";
 import { ObjectMeta } from "../meta/meta.ts";
 import { type Infer, list, message, optional, required, string } from "../schema.ts";
 import { bindingColumns } from "./binding_columns.ts";
-import { defaultBinding, RoleRef, rbacGroup, Subject, validateBinding } from "./subject.ts";
+import { applyBindingDefaults, RoleRef, rbacGroup, Subject, validateBinding } from "./subject.ts";
 
 export const RoleBinding = message("io.k8s.api.rbac.v1.RoleBinding", {
   apiVersion: optional([], string),
@@ -23,6 +23,6 @@ export const roleBindingKind = defineKind<typeof RoleBinding>({
   nameRule: "path",
   schema: RoleBinding,
   columns: bindingColumns,
-  defaults: defaultBinding,
+  defaults: applyBindingDefaults,
   validate: (binding, { old }) => validateBinding(binding, old, true),
 });

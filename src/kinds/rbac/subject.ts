@@ -34,7 +34,7 @@ interface Binding {
   subjects?: Subject[] | undefined;
 }
 
-export function defaultBinding({ roleRef, subjects = [] }: Binding): void {
+export function applyBindingDefaults({ roleRef, subjects = [] }: Binding): void {
   roleRef.apiGroup ||= rbacGroup;
   for (const subject of subjects)
     if (subject.kind === "User" || subject.kind === "Group") subject.apiGroup ||= rbacGroup;
@@ -51,7 +51,7 @@ export function validateBinding(
   if (!roleKinds.includes(roleRef.kind)) errors.push(notSupportedValue("roleRef.kind", roleRef.kind, roleKinds));
   if (roleRef.name === "") errors.push(requiredValue("roleRef.name"));
   else errors.push(...checkName(pathSegmentProblems, roleRef.name, "roleRef.name"));
-  errors.push(...subjects.flatMap((subject, at) => validateSubject(subject, namespaced, `subjects[${at}]`)));
+  errors.push(...subjects.flatMap((subject, index) => validateSubject(subject, namespaced, `subjects[${index}]`)));
   if (old !== undefined && checkImmutable(roleRef, old.roleRef, "roleRef").length > 0)
     errors.push({
       reason: "FieldValueInvalid",

@@ -5,7 +5,7 @@ import { ObjectMeta } from "../meta/meta.ts";
 import { invalidValue } from "../meta/status_error.ts";
 import { type Infer, list, message, optional, required, string } from "../schema.ts";
 import { DeviceSelector, OpaqueDeviceConfiguration } from "./device_request.ts";
-import { checkList, maxDeviceItems, validateConfiguration, validateSelector } from "./device_validation.ts";
+import { checkList, maxDraListItems, validateConfiguration, validateSelector } from "./device_validation.ts";
 
 export const DeviceClassConfiguration = message("io.k8s.api.resource.v1.DeviceClassConfiguration", {
   opaque: optional([1, 1], OpaqueDeviceConfiguration),
@@ -40,8 +40,8 @@ export const deviceClassKind = defineKind<typeof DeviceClass>({
   columns: [nameColumn, ageColumn],
   validate({ spec: { selectors, config, extendedResourceName: resource } }) {
     const errors = [
-      ...checkList(selectors, maxDeviceItems, "spec.selectors", validateSelector),
-      ...checkList(config, maxDeviceItems, "spec.config", ({ opaque }, at) => validateConfiguration(opaque, at)),
+      ...checkList(selectors, maxDraListItems, "spec.selectors", validateSelector),
+      ...checkList(config, maxDraListItems, "spec.config", ({ opaque }, path) => validateConfiguration(opaque, path)),
     ];
     if (resource !== undefined && !isExtendedResource(resource))
       errors.push(invalidValue("spec.extendedResourceName", resource, "must be a valid extended resource name"));

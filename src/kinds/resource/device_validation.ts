@@ -26,10 +26,10 @@ import type {
  * The maximum length of a list of requests, constraints, configurations or selectors in dynamic resource allocation
  * (DRA).
  */
-export const maxDeviceItems = 32;
+export const maxDraListItems = 32;
 const maxSubrequests = 8;
 /** The maximum size of a CEL expression or of opaque parameters. */
-const maxExpressionBytes = 10 * 1024;
+const maxCelOrOpaqueBytes = 10 * 1024;
 const maxIdentifierBytes = 32;
 export const deviceTaintEffects: readonly string[] = ["NoExecute", "NoSchedule", "None"];
 
@@ -60,7 +60,7 @@ export function checkUnique<Item>(
 }
 
 /** Validates an attribute or capacity name, such as "model" or "gpu.example.com/model". */
-export function checkDeviceProperty(name: string, path: string, requiresDomain = false): Errors {
+export function checkAttributeOrCapacityName(name: string, path: string, requiresDomain = false): Errors {
   const [first = "", second, ...extraSegments] = name.split("/");
   const errors: Errors = [];
   const checkIdentifier = (id: string) => [
@@ -82,7 +82,7 @@ export function checkDeviceProperty(name: string, path: string, requiresDomain =
 /** Validates opaque driver data, which must be a JSON object within the size limit. */
 export function checkOpaqueObject(value: unknown, path: string): Errors {
   if (value === undefined || value === null) return [requiredValue(path)];
-  if (byteLength(stringifyJson(value)) > maxExpressionBytes) return [tooLongValue(path, maxExpressionBytes)];
+  if (byteLength(stringifyJson(value)) > maxCelOrOpaqueBytes) return [tooLongValue(path, maxCelOrOpaqueBytes)];
   return typeof value === "object" && !Array.isArray(value)
     ? []
     : [invalidValue(path, "<value omitted>", "must be a valid JSON object")];
@@ -101,8 +101,8 @@ export function validateConfiguration(
 
 export function validateSelector({ cel }: DeepReadonly<DeviceSelector>, path: string): Errors {
   if (cel === undefined) return [requiredValue(`${path}.cel`)];
-  return byteLength(cel.expression) > maxExpressionBytes
-    ? [tooLongValue(`${path}.cel.expression`, maxExpressionBytes)]
+  return byteLength(cel.expression) > maxCelOrOpaqueBytes
+    ? [tooLongValue(`${path}.cel.expression`, maxCelOrOpaqueBytes)]
     : [];
 }
 
@@ -116,13 +116,13 @@ function validateToleration(toleration: DeepReadonly<DeviceToleration>, path: st
   return [...errors, ...checkOneOf(effect, deviceTaintEffects, `${path}.effect`, "optional")];
 }
 
-function validateExact(request: DeepReadonly<ExactDeviceRequest>, path: string): Errors {
+function validateExactRequest(request: DeepReadonly<ExactDeviceRequest>, path: string): Errors {
   const { deviceClassName, selectors, allocationMode = "", count = 0, tolerations = [] } = request;
   const errors =
     deviceClassName === ""
       ? [requiredValue(`${path}.deviceClassName`)]
       : checkDnsSubdomain(deviceClassName, `${path}.deviceClassName`);
-  errors.push(...checkList(selectors, maxDeviceItems, `${path}.selectors`, validateSelector));
+  errors.push(...checkList(selectors, maxDraListItems, `${path}.selectors`, validateSelector));
   if (allocationMode === "All") {
     if (count !== 0)
       errors.push(invalidValue(`${path}.count`, count, "must not be specified when allocationMode is 'All'"));
@@ -141,15 +141,15 @@ function validateRequest({ name, exactly, firstAvailable = [] }: DeepReadonly<De
   if (exactly === undefined && !hasAlternatives) errors.push(requiredValue(path, exactlyOneMessage));
   else if (exactly !== undefined && hasAlternatives)
     errors.push(invalidValue(path, null, `${exactlyOneMessage}, but multiple fields are set`));
-  else if (exactly !== undefined) errors.push(...validateExact(exactly, `${path}.exactly`));
+  else if (exactly !== undefined) errors.push(...validateExactRequest(exactly, `${path}.exactly`));
   else {
-    const at = `${path}.firstAvailable`;
+    const subrequestsPath = `${path}.firstAvailable`;
     errors.push(
-      ...checkList(firstAvailable, maxSubrequests, at, (sub, path) => [
-        ...checkDnsLabel(sub.name, `${path}.name`),
-        ...validateExact(sub, path),
+      ...checkList(firstAvailable, maxSubrequests, subrequestsPath, (subrequest, path) => [
+        ...checkDnsLabel(subrequest.name, `${path}.name`),
+        ...validateExactRequest(subrequest, path),
       ]),
-      ...checkUnique(firstAvailable, at, ({ name }) => name),
+      ...checkUnique(firstAvailable, subrequestsPath, ({ name }) => name),
     );
   }
   return errors;
@@ -158,23 +158,26 @@ function validateRequest({ name, exactly, firstAvailable = [] }: DeepReadonly<De
 /** The names of the requests ("gpu") and their subrequests ("gpu/large"). */
 export function requestNamesOf({ requests = [] }: DeepReadonly<DeviceClaim>): ReadonlySet<string> {
   return new Set(
-    requests.flatMap(({ name, firstAvailable = [] }) => [name, ...firstAvailable.map((sub) => `${name}/${sub.name}`)]),
+    requests.flatMap(({ name, firstAvailable = [] }) => [
+      name,
+      ...firstAvailable.map((subrequest) => `${name}/${subrequest.name}`),
+    ]),
   );
 }
 
 /** Validates a list of references to a claim's requests. Each name must be unique and must be in `declaredNames`. */
 export function checkRequestNames(
   names: readonly string[] | undefined,
-  requestNames: ReadonlySet<string>,
+  declaredNames: ReadonlySet<string>,
   path: string,
 ) {
   return [
-    ...checkList(names, maxDeviceItems, path, (name, at) => checkRequestName(name, requestNames, at)),
+    ...checkList(names, maxDraListItems, path, (name, itemPath) => checkRequestName(name, declaredNames, itemPath)),
     ...checkUnique(names, path, (name) => name),
   ];
 }
 
-export function checkRequestName(name: string, requestNames: ReadonlySet<string>, path: string): Errors {
+export function checkRequestName(name: string, declaredNames: ReadonlySet<string>, path: string): Errors {
   const unknownRequestError = () =>
     invalidValue(
       path,
@@ -185,19 +188,19 @@ export function checkRequestName(name: string, requestNames: ReadonlySet<string>
   if (parts.length > 2) return [unknownRequestError()];
   return [
     ...parts.flatMap((part) => checkDnsLabel(part, path)),
-    ...(requestNames.has(name) ? [] : [unknownRequestError()]),
+    ...(declaredNames.has(name) ? [] : [unknownRequestError()]),
   ];
 }
 
 function validateConstraint(
   constraint: DeepReadonly<DeviceConstraint>,
-  requestNames: ReadonlySet<string>,
+  declaredNames: ReadonlySet<string>,
   path: string,
 ) {
   const { requests, matchAttribute, distinctAttribute } = constraint;
-  const errors = checkRequestNames(requests, requestNames, `${path}.requests`);
+  const errors = checkRequestNames(requests, declaredNames, `${path}.requests`);
   for (const [field, attribute] of Object.entries({ matchAttribute, distinctAttribute }))
-    if (attribute !== undefined) errors.push(...checkDeviceProperty(attribute, `${path}.${field}`, true));
+    if (attribute !== undefined) errors.push(...checkAttributeOrCapacityName(attribute, `${path}.${field}`, true));
   if (matchAttribute === undefined && distinctAttribute === undefined)
     errors.push(requiredValue(`${path}.matchAttribute`));
   return errors;
@@ -205,22 +208,22 @@ function validateConstraint(
 
 export function validateDeviceClaim(claim: DeepReadonly<DeviceClaim>, path: string): Errors {
   const { requests, constraints, config } = claim;
-  const requestNames = requestNamesOf(claim);
+  const declaredNames = requestNamesOf(claim);
   return [
-    ...checkList(requests, maxDeviceItems, `${path}.requests`, validateRequest),
+    ...checkList(requests, maxDraListItems, `${path}.requests`, validateRequest),
     ...checkUnique(requests, `${path}.requests`, ({ name }) => name),
-    ...checkList(constraints, maxDeviceItems, `${path}.constraints`, (constraint, at) =>
-      validateConstraint(constraint, requestNames, at),
+    ...checkList(constraints, maxDraListItems, `${path}.constraints`, (constraint, constraintPath) =>
+      validateConstraint(constraint, declaredNames, constraintPath),
     ),
-    ...checkList(config, maxDeviceItems, `${path}.config`, ({ requests, opaque }, at) => [
-      ...checkRequestNames(requests, requestNames, `${at}.requests`),
-      ...validateConfiguration(opaque, at),
+    ...checkList(config, maxDraListItems, `${path}.config`, ({ requests, opaque }, configPath) => [
+      ...checkRequestNames(requests, declaredNames, `${configPath}.requests`),
+      ...validateConfiguration(opaque, configPath),
     ]),
   ];
 }
 
 /** Applies Kubernetes' defaults to a claim. By default, each request is for exactly one device. */
-export function defaultDeviceClaim({ requests = [] }: DeviceClaim): void {
+export function applyDeviceClaimDefaults({ requests = [] }: DeviceClaim): void {
   for (const { exactly, firstAvailable = [] } of requests)
     for (const request of exactly === undefined ? firstAvailable : [exactly, ...firstAvailable]) {
       request.allocationMode ||= "ExactCount";

@@ -20,13 +20,13 @@ import { any, boolean, type Infer, list, map, message, optional, quantity, requi
 import { checkBindingConditions, checkPoolName, checkShareId } from "./device_names.ts";
 import { DeviceToleration, OpaqueDeviceConfiguration, ResourceClaimSpec } from "./device_request.ts";
 import {
+  applyDeviceClaimDefaults,
   checkList,
   checkOpaqueObject,
   checkRequestName,
   checkRequestNames,
   checkUnique,
-  defaultDeviceClaim,
-  maxDeviceItems,
+  maxDraListItems,
   requestNamesOf,
   validateConfiguration,
   validateDeviceClaim,
@@ -127,32 +127,37 @@ interface DeviceId {
   readonly device: string;
   readonly shareID?: string | undefined;
 }
-const deviceText = ({ driver, pool, device, shareID }: DeviceId) =>
+const formatDeviceId = ({ driver, pool, device, shareID }: DeviceId) =>
   [driver, pool, device, ...(shareID ? [shareID] : [])].join("/");
 
 function validateAllocation(allocation: AllocationResult, claim: ResourceClaim, path: string): Errors {
   const { devices = {}, nodeSelector } = allocation;
   const requestNames = requestNamesOf(claim.spec.devices ?? {});
   return [
-    ...checkList(devices.results, maxDeviceItems, `${path}.devices.results`, (result, at) => [
-      ...checkRequestName(result.request, requestNames, `${at}.request`),
-      ...checkDriverName(result.driver, `${at}.driver`),
-      ...checkPoolName(result.pool, `${at}.pool`),
-      ...checkDnsLabel(result.device, `${at}.device`),
-      ...checkBindingConditions(result, at),
-      ...checkShareId(result.shareID, `${at}.shareID`),
+    ...checkList(devices.results, maxDraListItems, `${path}.devices.results`, (result, itemPath) => [
+      ...checkRequestName(result.request, requestNames, `${itemPath}.request`),
+      ...checkDriverName(result.driver, `${itemPath}.driver`),
+      ...checkPoolName(result.pool, `${itemPath}.pool`),
+      ...checkDnsLabel(result.device, `${itemPath}.device`),
+      ...checkBindingConditions(result, itemPath),
+      ...checkShareId(result.shareID, `${itemPath}.shareID`),
     ]),
     // The limit is doubled, because this list has the configurations of both the DeviceClass and the ResourceClaim.
-    ...checkList(devices.config, 2 * maxDeviceItems, `${path}.devices.config`, ({ source, requests, opaque }, at) => [
-      ...checkOneOf(source, ["FromClaim", "FromClass"], `${at}.source`, "required"),
-      ...checkRequestNames(requests, requestNames, `${at}.requests`),
-      ...validateConfiguration(opaque, at),
-    ]),
+    ...checkList(
+      devices.config,
+      2 * maxDraListItems,
+      `${path}.devices.config`,
+      ({ source, requests, opaque }, itemPath) => [
+        ...checkOneOf(source, ["FromClaim", "FromClass"], `${itemPath}.source`, "required"),
+        ...checkRequestNames(requests, requestNames, `${itemPath}.requests`),
+        ...validateConfiguration(opaque, itemPath),
+      ],
+    ),
     ...(nodeSelector === undefined ? [] : validateNodeSelector(nodeSelector, `${path}.nodeSelector`)),
   ];
 }
 
-function validateDevice(device: AllocatedDeviceStatus, allocated: ReadonlySet<string>, path: string): Errors {
+function validateDevice(device: AllocatedDeviceStatus, allocatedIds: ReadonlySet<string>, path: string): Errors {
   const { conditions = [], data, networkData = {} } = device;
   const errors = [
     ...checkDriverName(device.driver, `${path}.driver`),
@@ -160,8 +165,8 @@ function validateDevice(device: AllocatedDeviceStatus, allocated: ReadonlySet<st
     ...checkDnsLabel(device.device, `${path}.device`),
     ...checkShareId(device.shareID, `${path}.shareID`),
   ];
-  if (!allocated.has(deviceText(device)))
-    errors.push(invalidValue(path, deviceText(device), "must be an allocated device in the claim"));
+  if (!allocatedIds.has(formatDeviceId(device)))
+    errors.push(invalidValue(path, formatDeviceId(device), "must be an allocated device in the claim"));
   if (conditions.length > maxConditions)
     errors.push(tooManyItemsError(`${path}.conditions`, conditions.length, maxConditions));
   errors.push(...validateConditions(conditions, `${path}.conditions`));
@@ -171,8 +176,8 @@ function validateDevice(device: AllocatedDeviceStatus, allocated: ReadonlySet<st
   if (byteLength(interfaceName) > 256) errors.push(tooLongValue(`${networkPath}.interfaceName`, 256));
   if (byteLength(hardwareAddress) > 128) errors.push(tooLongValue(`${networkPath}.hardwareAddress`, 128));
   errors.push(
-    ...checkList(ips, maxAddresses, `${networkPath}.ips`, (address, at) =>
-      checkName(interfaceAddressProblems, address, at),
+    ...checkList(ips, maxAddresses, `${networkPath}.ips`, (address, itemPath) =>
+      checkName(interfaceAddressProblems, address, itemPath),
     ),
     ...checkUnique(ips, `${networkPath}.ips`, (address) => address),
   );
@@ -182,17 +187,17 @@ function validateDevice(device: AllocatedDeviceStatus, allocated: ReadonlySet<st
 function validateStatus(claim: ResourceClaim, old: Observed<ResourceClaim> | undefined): Errors {
   const { allocation, reservedFor = [], devices } = claim.status ?? {};
   const errors = [
-    ...checkList(reservedFor, maxConsumers, "status.reservedFor", (consumer, at) =>
+    ...checkList(reservedFor, maxConsumers, "status.reservedFor", (consumer, itemPath) =>
       (["resource", "name", "uid"] as const)
         .filter((field) => consumer[field] === "")
-        .map((field) => requiredValue(`${at}.${field}`)),
+        .map((field) => requiredValue(`${itemPath}.${field}`)),
     ),
     ...checkUnique(reservedFor, "status.reservedFor", ({ uid }) => uid),
   ];
-  const allocated = new Set(allocation?.devices?.results?.map(deviceText));
+  const allocatedIds = new Set(allocation?.devices?.results?.map(formatDeviceId));
   for (const [index, device] of (devices ?? []).entries())
-    errors.push(...validateDevice(device, allocated, `status.devices[${index}]`));
-  errors.push(...checkUnique(devices, "status.devices", deviceText));
+    errors.push(...validateDevice(device, allocatedIds, `status.devices[${index}]`));
+  errors.push(...checkUnique(devices, "status.devices", formatDeviceId));
   const oldStatus = old?.status;
   if (reservedFor.length > 0 && allocation === undefined)
     errors.push(forbiddenValue("status.reservedFor", "may not be specified when `allocated` is not set"));
@@ -239,7 +244,7 @@ export const resourceClaimKind = defineKind<typeof ResourceClaim>({
   ],
   defaults({ spec }) {
     spec.devices ??= {};
-    defaultDeviceClaim(spec.devices);
+    applyDeviceClaimDefaults(spec.devices);
   },
   validate: ({ spec }, { old }) =>
     old === undefined

@@ -5,7 +5,7 @@ import { ObjectMeta } from "../meta/meta.ts";
 import { validateAnnotations, validateLabels } from "../meta/metadata_validation.ts";
 import { type Infer, message, optional, required, string } from "../schema.ts";
 import { ResourceClaimSpec } from "./device_request.ts";
-import { defaultDeviceClaim, validateDeviceClaim } from "./device_validation.ts";
+import { applyDeviceClaimDefaults, validateDeviceClaim } from "./device_validation.ts";
 
 export const ResourceClaimTemplateSpec = message("io.k8s.api.resource.v1.ResourceClaimTemplateSpec", {
   metadata: optional(1, ObjectMeta),
@@ -33,7 +33,7 @@ export const resourceClaimTemplateKind = defineKind<typeof ResourceClaimTemplate
   columns: [nameColumn, ageColumn],
   defaults({ spec: { spec } }) {
     spec.devices ??= {};
-    defaultDeviceClaim(spec.devices);
+    applyDeviceClaimDefaults(spec.devices);
   },
   validate: ({ spec }, { old }) =>
     old === undefined

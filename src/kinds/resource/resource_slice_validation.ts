@@ -16,7 +16,7 @@ import {
 import { forbiddenValue, invalidValue, requiredValue, tooLongValue } from "../meta/status_error.ts";
 import type { DeepReadonly } from "../schema.ts";
 import { checkBindingConditions, checkPoolName } from "./device_names.ts";
-import { checkDeviceProperty, checkList, checkUnique, deviceTaintEffects } from "./device_validation.ts";
+import { checkAttributeOrCapacityName, checkList, checkUnique, deviceTaintEffects } from "./device_validation.ts";
 import type {
   CapacityRequestPolicy,
   CapacityRequestPolicyRange,
@@ -38,10 +38,10 @@ const maxDevices = 128;
 const maxLargeDevices = 64;
 const maxCounterSets = 8;
 const maxCounters = 32;
-const maxConsumptions = 2;
-const maxProperties = 32;
+const maxCounterConsumptions = 2;
+const maxAttributesAndCapacities = 32;
 const maxTaints = 16;
-const maxPolicyValues = 10;
+const maxValidValues = 10;
 const maxAttributeBytes = 64;
 
 const semver =
@@ -67,18 +67,18 @@ export function validateSliceSpec(spec: Spec, old: Spec | undefined): Errors {
     ({ taints = [], consumesCounters = [] }) => taints.length + consumesCounters.length > 0,
   );
   errors.push(
-    ...checkList(devices, hasLargeDevices ? maxLargeDevices : maxDevices, "spec.devices", (device, at) =>
+    ...checkList(devices, hasLargeDevices ? maxLargeDevices : maxDevices, "spec.devices", (device, fieldPath) =>
       validateDevice(
         device,
         old?.devices?.find(({ name }) => name === device.name),
         spec.perDeviceNodeSelection === true,
-        at,
+        fieldPath,
       ),
     ),
     ...checkUnique(devices, "spec.devices", ({ name }) => name),
-    ...checkList(sharedCounters, maxCounterSets, "spec.sharedCounters", ({ name, counters }, at) => [
-      ...(name === "" ? [requiredValue(`${at}.name`)] : checkDnsLabel(name, `${at}.name`)),
-      ...validateCounters(counters, `${at}.counters`),
+    ...checkList(sharedCounters, maxCounterSets, "spec.sharedCounters", ({ name, counters }, fieldPath) => [
+      ...(name === "" ? [requiredValue(`${fieldPath}.name`)] : checkDnsLabel(name, `${fieldPath}.name`)),
+      ...validateCounters(counters, `${fieldPath}.counters`),
     ]),
     ...checkUnique(sharedCounters, "spec.sharedCounters", ({ name }) => name),
   );
@@ -88,15 +88,15 @@ export function validateSliceSpec(spec: Spec, old: Spec | undefined): Errors {
 /** Checks that exactly one field specifies which nodes can access the devices. */
 function validateNodeSelection(spec: Spec): Errors {
   const errors: Errors = [];
-  const setFields: string[] = [];
+  const specifiedFields: string[] = [];
   if (spec.nodeName !== undefined) {
     if (spec.nodeName === "")
       errors.push(invalidValue("spec.nodeName", "", "must be either unset or set to a non-empty string"));
-    else setFields.push("`nodeName`");
+    else specifiedFields.push("`nodeName`");
     if (spec.nodeName !== "") errors.push(...checkDnsSubdomain(spec.nodeName, "spec.nodeName"));
   }
   if (spec.nodeSelector !== undefined) {
-    setFields.push("`nodeSelector`");
+    specifiedFields.push("`nodeSelector`");
     errors.push(...validateNodeSelector(spec.nodeSelector, "spec.nodeSelector"));
     const { nodeSelectorTerms: terms } = spec.nodeSelector;
     if (terms.length !== 1)
@@ -105,14 +105,16 @@ function validateNodeSelection(spec: Spec): Errors {
       );
   }
   for (const field of ["allNodes", "perDeviceNodeSelection"] as const) {
-    if (spec[field] === true) setFields.push(`\`${field}\``);
+    if (spec[field] === true) specifiedFields.push(`\`${field}\``);
     if (spec[field] === false) errors.push(invalidValue(`spec.${field}`, false, "must be either unset or set to true"));
   }
   const exactlyOneMessage =
     "exactly one of `nodeName`, `nodeSelector`, `allNodes`, `perDeviceNodeSelection` is required";
-  if (setFields.length === 0) errors.push(requiredValue("spec", exactlyOneMessage));
-  if (setFields.length > 1)
-    errors.push(invalidValue("spec", `{${setFields.join(", ")}}`, `${exactlyOneMessage}, but multiple fields are set`));
+  if (specifiedFields.length === 0) errors.push(requiredValue("spec", exactlyOneMessage));
+  if (specifiedFields.length > 1)
+    errors.push(
+      invalidValue("spec", `{${specifiedFields.join(", ")}}`, `${exactlyOneMessage}, but multiple fields are set`),
+    );
   return errors;
 }
 
@@ -124,34 +126,41 @@ function validateDevice(
 ): Errors {
   const { attributes = {}, capacity = {}, taints = [], consumesCounters } = device;
   const errors = checkDnsLabel(device.name, `${path}.name`);
-  const propertyCount = Object.keys(attributes).length + Object.keys(capacity).length;
-  if (propertyCount > maxProperties)
+  const attributeAndCapacityCount = Object.keys(attributes).length + Object.keys(capacity).length;
+  if (attributeAndCapacityCount > maxAttributesAndCapacities)
     errors.push(
       invalidValue(
         path,
-        propertyCount,
-        `the total number of attributes and capacities must not exceed ${maxProperties}`,
+        attributeAndCapacityCount,
+        `the total number of attributes and capacities must not exceed ${maxAttributesAndCapacities}`,
       ),
     );
   for (const [name, attribute] of Object.entries(attributes)) {
-    const at = `${path}.attributes[${name}]`;
-    errors.push(...checkDeviceProperty(name, at), ...validateAttribute(attribute, at));
+    const fieldPath = `${path}.attributes[${name}]`;
+    errors.push(...checkAttributeOrCapacityName(name, fieldPath), ...validateAttribute(attribute, fieldPath));
   }
   for (const [name, amount] of Object.entries(capacity)) {
-    const at = `${path}.capacity[${name}]`;
+    const fieldPath = `${path}.capacity[${name}]`;
     errors.push(
-      ...checkDeviceProperty(name, at),
-      ...validateCapacity(amount, device.allowMultipleAllocations === true, at),
+      ...checkAttributeOrCapacityName(name, fieldPath),
+      ...validateCapacity(amount, device.allowMultipleAllocations === true, fieldPath),
     );
   }
   // Unchanged taints are not validated again, because they may have been stored under looser rules.
   if (old === undefined || !sameValue(old.taints, taints))
     errors.push(...checkList(taints, maxTaints, `${path}.taints`, validateTaint));
   errors.push(
-    ...checkList(consumesCounters, maxConsumptions, `${path}.consumesCounters`, ({ counterSet, counters }, at) => [
-      ...(counterSet === "" ? [requiredValue(`${at}.counterSet`)] : checkDnsLabel(counterSet, `${at}.counterSet`)),
-      ...validateCounters(counters, `${at}.counters`),
-    ]),
+    ...checkList(
+      consumesCounters,
+      maxCounterConsumptions,
+      `${path}.consumesCounters`,
+      ({ counterSet, counters }, fieldPath) => [
+        ...(counterSet === ""
+          ? [requiredValue(`${fieldPath}.counterSet`)]
+          : checkDnsLabel(counterSet, `${fieldPath}.counterSet`)),
+        ...validateCounters(counters, `${fieldPath}.counters`),
+      ],
+    ),
     ...checkUnique(consumesCounters, `${path}.consumesCounters`, ({ counterSet }) => counterSet),
     ...(isPerDeviceNodeSelection ? validateDeviceNodeSelection(device, path) : forbidDeviceNodeSelection(device, path)),
     ...checkBindingConditions(device, path),
@@ -161,22 +170,22 @@ function validateDevice(
 
 function validateDeviceNodeSelection({ nodeName, nodeSelector, allNodes }: DeepReadonly<Device>, path: string): Errors {
   const errors: Errors = [];
-  const setFields: string[] = [];
+  const specifiedFields: string[] = [];
   if (nodeName === "") errors.push(invalidValue(`${path}.nodeName`, "", "must not be empty"));
   else if (nodeName !== undefined) {
-    setFields.push("`nodeName`");
+    specifiedFields.push("`nodeName`");
     errors.push(...checkDnsSubdomain(nodeName, `${path}.nodeName`));
   }
   if (nodeSelector !== undefined) {
-    setFields.push("`nodeSelector`");
+    specifiedFields.push("`nodeSelector`");
     errors.push(...validateNodeSelector(nodeSelector, `${path}.nodeSelector`));
   }
-  if (allNodes === true) setFields.push("`allNodes`");
+  if (allNodes === true) specifiedFields.push("`allNodes`");
   if (allNodes === false) errors.push(invalidValue(`${path}.allNodes`, false, "must be either unset or set to true"));
   const exactlyOneMessage =
     "exactly one of `nodeName`, `nodeSelector`, or `allNodes` is required when `perDeviceNodeSelection` is set to true in the ResourceSlice spec";
-  if (setFields.length === 0) errors.push(requiredValue(path, exactlyOneMessage));
-  if (setFields.length > 1) errors.push(invalidValue(path, `{${setFields.join(", ")}}`, exactlyOneMessage));
+  if (specifiedFields.length === 0) errors.push(requiredValue(path, exactlyOneMessage));
+  if (specifiedFields.length > 1) errors.push(invalidValue(path, `{${specifiedFields.join(", ")}}`, exactlyOneMessage));
   return errors;
 }
 
@@ -220,12 +229,16 @@ function validateCounters(counters: Readonly<Record<string, DeepReadonly<Counter
   return names.flatMap((name) => checkDnsLabel(name, `${path}[${name}]`));
 }
 
-function validateCapacity({ value, requestPolicy }: DeepReadonly<DeviceCapacity>, isShared: boolean, path: string) {
+function validateCapacity(
+  { value, requestPolicy }: DeepReadonly<DeviceCapacity>,
+  allowMultipleAllocations: boolean,
+  path: string,
+) {
   if (requestPolicy === undefined) return [];
-  const at = `${path}.requestPolicy`;
-  return isShared
-    ? validatePolicy(value, requestPolicy, at)
-    : [forbiddenValue(at, "allowMultipleAllocations must be true")];
+  const fieldPath = `${path}.requestPolicy`;
+  return allowMultipleAllocations
+    ? validatePolicy(value, requestPolicy, fieldPath)
+    : [forbiddenValue(fieldPath, "allowMultipleAllocations must be true")];
 }
 
 const isLessThan = (a: string, b: string) => compareQuantities(parseQuantity(a), parseQuantity(b)) < 0;
@@ -261,8 +274,10 @@ function validateValues(defaultValue: string, capacity: string, values: readonly
       errors.push(invalidValue(`${path}[${index}]`, value, "values must be sorted in ascending order"));
   }
   errors.push(
-    ...checkList(values, maxPolicyValues, path, (value, at) =>
-      isLessThan(capacity, value) ? [invalidValue(at, value, `option is larger than capacity value: ${capacity}`)] : [],
+    ...checkList(values, maxValidValues, path, (value, fieldPath) =>
+      isLessThan(capacity, value)
+        ? [invalidValue(fieldPath, value, `option is larger than capacity value: ${capacity}`)]
+        : [],
     ),
     ...checkUnique(values, path, (value) => value),
   );
@@ -288,11 +303,11 @@ function validateRange(
     if (isLessThan(max, defaultValue)) reportInvalid("max", defaultValue, `default is more than max: ${max}`);
   }
   if (step === undefined) return errors;
-  const [first, size] = [parseQuantity(min), parseQuantity(step)];
-  if (compareQuantities(addQuantities(first, size), parseQuantity(capacity)) > 0)
+  const [minQuantity, stepQuantity] = [parseQuantity(min), parseQuantity(step)];
+  if (compareQuantities(addQuantities(minQuantity, stepQuantity), parseQuantity(capacity)) > 0)
     reportInvalid("step", step, `one step ${step} is larger than capacity value: ${capacity}`);
   for (const value of max === undefined ? [defaultValue] : [defaultValue, max])
-    if (size.nanos <= 0n || (parseQuantity(value).nanos - first.nanos) % size.nanos !== 0n)
+    if (stepQuantity.nanos <= 0n || (parseQuantity(value).nanos - minQuantity.nanos) % stepQuantity.nanos !== 0n)
       reportInvalid("step", value, `value is not a multiple of a given step (${step}) from (${min})`);
   return errors;
 }

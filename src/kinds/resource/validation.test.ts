@@ -1,6 +1,11 @@
 import { describe, expect, test } from "bun:test";
 import type { AnyKind } from "../kind.ts";
-import { createProblems, statusProblems, stored, updateProblems } from "../machinery/validation.test_support.ts";
+import {
+  problemsOnCreate,
+  problemsOnStatusUpdate,
+  problemsOnUpdate,
+  storedObject,
+} from "../machinery/validation.test_support.ts";
 import { deviceClassKind } from "./device_class.ts";
 import { resourceClaimKind } from "./resource_claim.ts";
 import { resourceSliceKind } from "./resource_slice.ts";
@@ -15,13 +20,13 @@ const slice = (spec: Fields) => ({
 const sliceWithDevice = (fields: Fields) => slice({ devices: [{ name: "gpu-0", ...fields }] });
 
 describe("validation rejects, with Kubernetes' message,", () => {
-  const capacity = (requestPolicy: Fields) => ({
+  const sharedCapacityWithPolicy = (requestPolicy: Fields) => ({
     allowMultipleAllocations: true,
     capacity: { memory: { value: "8Gi", requestPolicy } },
   });
   const cases: [string, AnyKind, Fields, string][] = [
     [
-      "a request without exactly or firstAvailable",
+      "a request that sets neither `exactly` nor `firstAvailable`",
       resourceClaimKind,
       claim({ requests: [{ name: "gpu" }] }),
       "spec.devices.requests[0]: Required value: exactly one of `exactly` or `firstAvailable` is required",
@@ -68,7 +73,7 @@ describe("validation rejects, with Kubernetes' message,", () => {
       "spec: Required value: exactly one of `nodeName`, `nodeSelector`, `allNodes`, `perDeviceNodeSelection` is required",
     ],
     [
-      "a slice with two node selections",
+      "a slice with both nodeName and allNodes",
       resourceSliceKind,
       slice({ allNodes: true }),
       'spec: Invalid value: "{`nodeName`, `allNodes`}": exactly one of `nodeName`, `nodeSelector`, `allNodes`, `perDeviceNodeSelection` is required, but multiple fields are set',
@@ -86,24 +91,24 @@ describe("validation rejects, with Kubernetes' message,", () => {
       'spec.devices[0].attributes[model].version: Invalid value: "1.2": must be a string compatible with semver.org spec 2.0.0',
     ],
     [
-      "a valid value above the device's capacity",
+      "a validValues entry above the device's capacity",
       resourceSliceKind,
-      sliceWithDevice(capacity({ default: "1Gi", validValues: ["1Gi", "16Gi"] })),
+      sliceWithDevice(sharedCapacityWithPolicy({ default: "1Gi", validValues: ["1Gi", "16Gi"] })),
       'spec.devices[0].capacity[memory].requestPolicy.validValues[1]: Invalid value: "16Gi": option is larger than capacity value: 8Gi',
     ],
     [
-      "a default that is not a multiple of the step",
+      "a requestPolicy default that is not a multiple of the step",
       resourceSliceKind,
-      sliceWithDevice(capacity({ default: "1536Mi", validRange: { min: "1Gi", step: "1Gi" } })),
+      sliceWithDevice(sharedCapacityWithPolicy({ default: "1536Mi", validRange: { min: "1Gi", step: "1Gi" } })),
       'spec.devices[0].capacity[memory].requestPolicy.validRange.step: Invalid value: "1536Mi": value is not a multiple of a given step (1Gi) from (1Gi)',
     ],
   ];
-  for (const [what, kind, body, problem] of cases)
-    test(what, () => expect(createProblems(kind, body)).toEqual([problem]));
+  for (const [title, kind, body, problem] of cases)
+    test(title, () => expect(problemsOnCreate(kind, body)).toEqual([problem]));
 
   test("a list that is too long, without checking its items", () => {
     const requests = Array.from({ length: 33 }, () => ({ name: "?" }));
-    expect(createProblems(resourceClaimKind, claim({ requests }))[0]).toBe(
+    expect(problemsOnCreate(resourceClaimKind, claim({ requests }))[0]).toBe(
       "spec.devices.requests: Too many: 33: must have at most 32 items",
     );
   });
@@ -111,12 +116,12 @@ describe("validation rejects, with Kubernetes' message,", () => {
 
 test("a claim requests one device by default, and its spec is immutable", () => {
   const singleRequestClaim = claim({ requests: [{ name: "gpu", exactly }] });
-  expect(stored(resourceClaimKind, singleRequestClaim).spec.devices?.requests?.[0]?.exactly).toEqual({
+  expect(storedObject(resourceClaimKind, singleRequestClaim).spec.devices?.requests?.[0]?.exactly).toEqual({
     deviceClassName: "gpu",
     allocationMode: "ExactCount",
     count: 1,
   });
-  expect(updateProblems(resourceClaimKind, singleRequestClaim, claim({}))).toEqual([
+  expect(problemsOnUpdate(resourceClaimKind, singleRequestClaim, claim({}))).toEqual([
     'spec: Invalid value: {"devices":{}}: field is immutable',
   ]);
 });
@@ -124,7 +129,7 @@ test("a claim requests one device by default, and its spec is immutable", () => 
 test("opaque parameters may contain integers beyond 2^53", () => {
   const opaque = { driver: "gpu.example.com", parameters: { seed: 9007199254740993n } };
   expect(
-    createProblems(resourceClaimKind, claim({ requests: [{ name: "gpu", exactly }], config: [{ opaque }] })),
+    problemsOnCreate(resourceClaimKind, claim({ requests: [{ name: "gpu", exactly }], config: [{ opaque }] })),
   ).toEqual([]);
 });
 
@@ -134,10 +139,11 @@ describe("the status of a ResourceClaim", () => {
   const allocation = { devices: { results: [result] } };
   const reservedFor = [{ resource: "pods", name: "web", uid: "1" }];
   const problems = (oldStatus: Fields, status: Fields) =>
-    statusProblems(resourceClaimKind, singleRequestClaim, oldStatus, { status });
+    problemsOnStatusUpdate(resourceClaimKind, singleRequestClaim, oldStatus, { status });
 
-  test("may allocate and reserve", () => expect(problems({}, { allocation, reservedFor })).toEqual([]));
-  test("cannot reserve without an allocation", () =>
+  test("may set allocation and reservedFor together", () =>
+    expect(problems({}, { allocation, reservedFor })).toEqual([]));
+  test("cannot set reservedFor without an allocation", () =>
     expect(problems({}, { reservedFor })).toEqual([
       "status.reservedFor: Forbidden: may not be specified when `allocated` is not set",
     ]));

@@ -33,7 +33,7 @@ export const systemPriorityClasses: Readonly<Record<string, { readonly value: nu
     },
   };
 
-function systemProblem(name: string, { value, globalDefault = false }: PriorityClass): string | undefined {
+function systemClassProblem(name: string, { value, globalDefault = false }: PriorityClass): string | undefined {
   const systemClass = systemPriorityClasses[name];
   if (systemClass === undefined) return `${name} is not a known system priority class`;
   if (value !== systemClass.value) return `value of ${name} PriorityClass must be ${systemClass.value}`;
@@ -45,7 +45,7 @@ function validateNew(priorityClass: PriorityClass): Errors {
   const name = metadata?.name ?? "";
   const errors: Errors = [];
   if (name.startsWith(systemPrefix)) {
-    const problem = systemProblem(name, priorityClass);
+    const problem = systemClassProblem(name, priorityClass);
     if (problem !== undefined)
       errors.push(
         forbiddenValue(

@@ -240,7 +240,7 @@ export function withArmed(record: ReplicaRecord, nodeName: string, armed: boolea
 
 /**
  * Estimates the replication lag from the record alone: 0 while copies arrive on time, and undefined if there is no
- * copy. The standby's `copyStatus` operation reports the exact lag.
+ * copy. The standby's `copyStatusOperation` operation reports the exact lag.
  */
 export function copyAgeMs({ state, copiedAt }: ReplicaRecord, nowMs: number): number | undefined {
   const copiedAtMs = timeMs(copiedAt);

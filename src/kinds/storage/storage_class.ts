@@ -37,14 +37,14 @@ export const StorageClass = message("io.k8s.api.storage.v1.StorageClass", {
 });
 export type StorageClass = Infer<typeof StorageClass>;
 
-const defaultAnnotations = [
+const defaultClassAnnotations = [
   "storageclass.kubernetes.io/is-default-class",
   "storageclass.beta.kubernetes.io/is-default-class",
 ];
 
 /** Whether the class is annotated as the default for claims that specify no class. */
 export function isDefaultClass({ metadata }: DeepReadonly<Pick<StorageClass, "metadata">>): boolean {
-  return defaultAnnotations.some((annotation) => metadata?.annotations?.[annotation] === "true");
+  return defaultClassAnnotations.some((annotation) => metadata?.annotations?.[annotation] === "true");
 }
 
 function validateTopology({ matchLabelExpressions = [] }: DeepReadonly<TopologySelectorTerm>, path: string): Errors {
@@ -157,9 +157,9 @@ export const storageClassKind = defineKind<typeof StorageClass>({
     ];
   },
   warnings: ({ allowedTopologies = [] }) =>
-    allowedTopologies.flatMap(({ matchLabelExpressions = [] }, term) =>
+    allowedTopologies.flatMap(({ matchLabelExpressions = [] }, termIndex) =>
       matchLabelExpressions.flatMap(({ key }, index) =>
-        nodeLabelWarnings(key, `allowedTopologies[${term}].matchLabelExpressions[${index}].key`),
+        nodeLabelWarnings(key, `allowedTopologies[${termIndex}].matchLabelExpressions[${index}].key`),
       ),
     ),
 });

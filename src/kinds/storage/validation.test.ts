@@ -1,6 +1,11 @@
 import { describe, expect, test } from "bun:test";
 import type { AnyKind } from "../kind.ts";
-import { createProblems, stored, updated, updateProblems } from "../machinery/validation.test_support.ts";
+import {
+  problemsOnCreate,
+  problemsOnUpdate,
+  simulateUpdate,
+  storedObject,
+} from "../machinery/validation.test_support.ts";
 import { priorityClassKind } from "../scheduling/priority_class.ts";
 import { csiDriverKind } from "./csi_driver.ts";
 import { csiNodeKind } from "./csi_node.ts";
@@ -12,7 +17,7 @@ type Fields = Record<string, unknown>;
 const provisioner = "example.com/disks";
 const driver = { name: "disks.example.com", nodeID: "boat" };
 
-describe("validation rejects, with Kubernetes' message,", () => {
+describe("validation returns Kubernetes' error message for", () => {
   const expression = { key: "zone", values: ["a", "a"] };
   const cases: [string, AnyKind, Fields, string][] = [
     ["a class without a provisioner", storageClassKind, {}, "provisioner: Required value"],
@@ -23,13 +28,13 @@ describe("validation rejects, with Kubernetes' message,", () => {
       'reclaimPolicy: Unsupported value: "Recycle": supported values: "Delete", "Retain"',
     ],
     [
-      "a zone named twice",
+      "a zone that is listed twice",
       storageClassKind,
       { provisioner, allowedTopologies: [{ matchLabelExpressions: [expression] }] },
       'allowedTopologies[0].matchLabelExpressions[0].values[1]: Duplicate value: "a"',
     ],
     [
-      "attributes without parameters",
+      "a VolumeAttributesClass without parameters",
       volumeAttributesClassKind,
       { driverName: "disks.example.com" },
       "parameters: Required value: must contain at least one key/value pair",
@@ -41,7 +46,7 @@ describe("validation rejects, with Kubernetes' message,", () => {
       "spec.tokenRequests[0].expirationSeconds: Invalid value: 5: may not specify a duration less than 10 minutes",
     ],
     [
-      "a driver twice on a node",
+      "a CSINode that lists a driver twice",
       csiNodeKind,
       { spec: { drivers: [driver, driver] } },
       'spec.drivers[1].name: Duplicate value: "disks.example.com"',
@@ -65,14 +70,14 @@ describe("validation rejects, with Kubernetes' message,", () => {
       "value: Forbidden: maximum allowed value of a user defined priority is 1000000000",
     ],
     [
-      "an unknown name with the system- prefix",
+      "a custom PriorityClass with the system- prefix",
       priorityClassKind,
       { metadata: { name: "system-mine" }, value: 1 },
       "metadata.name: Forbidden: priority class names with 'system-' prefix are reserved for system use only. error: system-mine is not a known system priority class",
     ],
   ];
-  for (const [what, kind, body, problem] of cases)
-    test(what, () => expect(createProblems(kind, body)).toEqual([problem]));
+  for (const [title, kind, body, problem] of cases)
+    test(title, () => expect(problemsOnCreate(kind, body)).toEqual([problem]));
 });
 
 describe("an update", () => {
@@ -120,16 +125,16 @@ describe("an update", () => {
       ['CSINodeDriver: Invalid value: {"name":"disks.example.com","nodeID":"b"}: field is immutable'],
     ],
   ];
-  for (const [what, kind, before, after, problems] of cases)
-    test(what, () => expect(updateProblems(kind, before, after)).toEqual(problems));
+  for (const [title, kind, before, after, problems] of cases)
+    test(title, () => expect(problemsOnUpdate(kind, before, after)).toEqual(problems));
 });
 
 test("defaults match Kubernetes", () => {
-  expect(stored(storageClassKind, { provisioner })).toMatchObject({
+  expect(storedObject(storageClassKind, { provisioner })).toMatchObject({
     reclaimPolicy: "Delete",
     volumeBindingMode: "Immediate",
   });
-  expect(stored(csiDriverKind, { spec: {} }).spec).toEqual({
+  expect(storedObject(csiDriverKind, { spec: {} }).spec).toEqual({
     attachRequired: true,
     fsGroupPolicy: "ReadWriteOnceWithFSType",
     podInfoOnMount: false,
@@ -141,8 +146,9 @@ test("defaults match Kubernetes", () => {
   });
 });
 
-test("a CSIDriver's generation changes only with fields that affect a running driver", () => {
-  const generation = (spec: Fields) => updated(csiDriverKind, { spec: {} }, { spec }).object.metadata?.generation;
+test("a CSIDriver's generation increases only for changes that affect a running driver", () => {
+  const generation = (spec: Fields) =>
+    simulateUpdate(csiDriverKind, { spec: {} }, { spec }).object.metadata?.generation;
   expect(generation({ podInfoOnMount: true })).toBeUndefined();
   expect(generation({ requiresRepublish: true })).toBe(1);
 });

@@ -56,13 +56,13 @@ function validateStatusChange(status: Status, old: Status): Errors {
     errors.push(invalidValue("status.resourceVersion", resourceVersion, "must be a positive decimal integer"));
   if (old.resourceVersion && old.resourceVersion !== resourceVersion)
     errors.push(invalidValue("status.resourceVersion", resourceVersion, "field is immutable"));
-  const problem = (detail: string) => errors.push(invalidField("status.conditions", detail));
+  const addConditionError = (detail: string) => errors.push(invalidField("status.conditions", detail));
   if (isInState(status, "Succeeded") && isInState(status, "Failed"))
-    problem("Both success and failed conditions cannot be true at the same time");
+    addConditionError("Both success and failed conditions cannot be true at the same time");
   if (isInState(old, "Succeeded") && !isInState(status, "Succeeded"))
-    problem("Success condition cannot be set to false once it is true");
+    addConditionError("Success condition cannot be set to false once it is true");
   if (isInState(old, "Failed") && !isInState(status, "Failed"))
-    problem("Failed condition cannot be set to false once it is true");
+    addConditionError("Failed condition cannot be set to false once it is true");
   return errors;
 }
 

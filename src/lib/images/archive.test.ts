@@ -5,7 +5,7 @@ import { archivedImages, scanArchive, unpackFailure, verifiedArchive } from "./a
 import { canRun } from "./platform.ts";
 
 /** Returns the bytes that Docker would receive, and the error if the copy failed. */
-async function copy(archive: Uint8Array, architecture = "amd64") {
+async function verifyAndCopy(archive: Uint8Array, architecture = "amd64") {
   const chunks: Uint8Array[] = [];
   let error: unknown;
   try {
@@ -22,7 +22,7 @@ const formats: readonly (readonly [string, (architecture: string) => Files])[] =
 ];
 
 test.each(formats)("a complete %s archive is copied with all of its files", async (_, files) => {
-  const { bytes, error } = await copy(tarOf(files("amd64")));
+  const { bytes, error } = await verifyAndCopy(tarOf(files("amd64")));
   expect(error).toBeUndefined();
   expect(await scanArchive(chunksOf(bytes))).toEqual(await scanArchive(chunksOf(tarOf(files("amd64")))));
 });
@@ -33,7 +33,7 @@ test.each(formats)(
     const requiredContents = ["low", "top", configOf("amd64", ["low", "top"])];
     for (const text of requiredContents) {
       const files = new Map([...filesFor("amd64")].filter(([, content]) => content !== text).reverse());
-      const { bytes, error } = await copy(tarOf(files));
+      const { bytes, error } = await verifyAndCopy(tarOf(files));
       expect(error).toMatchObject({ reason: "incomplete", message: expect.stringContaining("shop:1 is incomplete") });
       expect(bytes.includes("shop:1")).toBe(false);
     }
@@ -41,7 +41,7 @@ test.each(formats)(
 );
 
 test.each(formats)("a %s archive for another architecture is rejected", async (_, files) => {
-  const { bytes, error } = await copy(tarOf(files("arm64")), "x86_64");
+  const { bytes, error } = await verifyAndCopy(tarOf(files("arm64")), "x86_64");
   const message = expect.stringContaining("built for linux/arm64, but the node's architecture is linux/amd64");
   expect(error).toMatchObject({ reason: "platform", message });
   expect(bytes.includes("shop:1")).toBe(false);
@@ -49,18 +49,18 @@ test.each(formats)("a %s archive for another architecture is rejected", async (_
 
 test("rejects a corrupt blob, a truncated archive and input that is not an image archive", async () => {
   const files = ociFiles("shop:1", { amd64: ["low"] });
-  expect((await copy(tarOf(new Map(files).set(blobPathOf("low"), "lox")))).error).toMatchObject({
+  expect((await verifyAndCopy(tarOf(new Map(files).set(blobPathOf("low"), "lox")))).error).toMatchObject({
     reason: "incomplete",
   });
-  expect((await copy(tarOf(files).subarray(0, 700))).error).toMatchObject({ reason: "incomplete" });
+  expect((await verifyAndCopy(tarOf(files).subarray(0, 700))).error).toMatchObject({ reason: "incomplete" });
   for (const other of [Buffer.alloc(0), Buffer.alloc(2000, "text"), tarOf(new Map([["etc/passwd", "root"]]))])
-    expect((await copy(other)).error).toMatchObject({ reason: "invalid" });
+    expect((await verifyAndCopy(other)).error).toMatchObject({ reason: "invalid" });
 });
 
 test("selects the node's platform from a multi-platform archive for Docker's classic image store", async () => {
   const archive = tarOf(ociFiles("shop:1", { arm64: ["a"], "386": ["b"], amd64: ["c"] }));
   for (const [architecture, layer] of Object.entries({ amd64: "c", arm64: "a" })) {
-    const contents = await scanArchive(chunksOf((await copy(archive, architecture)).bytes));
+    const contents = await scanArchive(chunksOf((await verifyAndCopy(archive, architecture)).bytes));
     contents.sizes.delete("oci-layout");
     expect(archivedImages(contents)).toMatchObject([{ names: ["shop:1"], layers: [blobPathOf(layer)] }]);
   }
@@ -69,15 +69,15 @@ test("selects the node's platform from a multi-platform archive for Docker's cla
 test("the blobs of other platforms may be absent", async () => {
   const files = ociFiles("shop:1", { arm64: ["a"], amd64: ["b"] });
   files.delete(blobPathOf("a"));
-  expect((await copy(tarOf(files))).error).toBeUndefined();
-  expect((await copy(tarOf(files), "arm64")).error).toMatchObject({ reason: "incomplete" });
+  expect((await verifyAndCopy(tarOf(files))).error).toBeUndefined();
+  expect((await verifyAndCopy(tarOf(files), "arm64")).error).toMatchObject({ reason: "incomplete" });
 });
 
-test("a layer may be a link to an identical one, and paths may start with ./", async () => {
+test("a layer may be a symlink to an identical layer, and paths may start with ./", async () => {
   const files = classicFiles("shop:1", "amd64", ["low", "top"]);
   files.delete("top/layer.tar");
   const link = tarHeader({ path: "./top/layer.tar", type: "symlink", mode: 0, size: 0, target: "../low/layer.tar" });
-  const { bytes, error } = await copy(Buffer.concat([link, tarOf(files)]));
+  const { bytes, error } = await verifyAndCopy(Buffer.concat([link, tarOf(files)]));
   expect(error).toBeUndefined();
   expect((await scanArchive(chunksOf(bytes))).links).toEqual(new Map([["top/layer.tar", "low/layer.tar"]]));
 });
@@ -97,8 +97,11 @@ test("detects a failed unpack in the output of docker load", () => {
   expect(unpackFailure("Loaded image: a:1\nError unpacking image a:1: no space left\n")?.image).toBe("a:1");
 });
 
-test.each(formats)("a renamed copy of a %s archive has no other name", async (_, files) => {
-  const contents = await scanArchive(verifiedArchive(chunksOf(tarOf(files("amd64"))), { rename: "renamed:1" }));
-  expect(archivedImages(contents).map(({ names }) => names)).toEqual([["renamed:1"]]);
-  expect(["index.json", "oci-layout", "repositories"].filter((path) => contents.sizes.has(path))).toEqual([]);
-});
+test.each(formats)(
+  "with the rename option, the copy of a %s archive contains only the new image name",
+  async (_, files) => {
+    const contents = await scanArchive(verifiedArchive(chunksOf(tarOf(files("amd64"))), { rename: "renamed:1" }));
+    expect(archivedImages(contents).map(({ names }) => names)).toEqual([["renamed:1"]]);
+    expect(["index.json", "oci-layout", "repositories"].filter((path) => contents.sizes.has(path))).toEqual([]);
+  },
+);

@@ -54,7 +54,7 @@ const Config = z.object({
 });
 
 /** The top-level files that list an archive's images and their names. Without these files, Docker loads nothing. */
-const entryPoints = ["oci-layout", "index.json", "repositories", "manifest.json"];
+const indexFiles = ["oci-layout", "index.json", "repositories", "manifest.json"];
 const maxDocumentBytes = 4 << 20;
 const maxTotalDocumentBytes = 64 << 20;
 const maxIndexDepth = 4;
@@ -64,7 +64,7 @@ const blobPath = ({ digest }: z.infer<typeof Descriptor>) => `blobs/${digest.rep
 const emptyContents = (): ArchiveContents => ({ sizes: new Map(), links: new Map(), documents: new Map() });
 
 /** Yields the archive's entries, and adds each to `contents`. The caller must read each entry's content. */
-async function* recordedEntries(archive: AsyncIterable<Uint8Array>, contents: ArchiveContents) {
+async function* readAndRecordEntries(archive: AsyncIterable<Uint8Array>, contents: ArchiveContents) {
   let documentBytes = 0;
   async function* recordContent(path: string, { size, content }: ReadEntry): AsyncGenerator<Uint8Array> {
     const digest = /^blobs\/sha256\/([0-9a-f]{64})$/.exec(path)?.[1];
@@ -113,7 +113,7 @@ function asArchiveError(error: unknown): unknown {
 export async function scanArchive(archive: AsyncIterable<Uint8Array>): Promise<ArchiveContents> {
   const contents = emptyContents();
   try {
-    for await (const { content } of recordedEntries(archive, contents)) for await (const _ of content);
+    for await (const { content } of readAndRecordEntries(archive, contents)) for await (const _ of content);
   } catch (error) {
     throw asArchiveError(error);
   }
@@ -251,8 +251,8 @@ export async function* verifiedArchive(
 ): AsyncGenerator<Uint8Array> {
   const contents = emptyContents();
   try {
-    for await (const { content, ...header } of recordedEntries(archive, contents)) {
-      if (entryPoints.includes(header.path) || omitted?.has(header.path)) {
+    for await (const { content, ...header } of readAndRecordEntries(archive, contents)) {
+      if (indexFiles.includes(header.path) || omitted?.has(header.path)) {
         for await (const _ of content);
         continue;
       }
@@ -264,12 +264,12 @@ export async function* verifiedArchive(
     throw asArchiveError(error);
   }
   const images = archivedImages(contents, architecture);
-  if (rename !== undefined) for (const path of entryPoints) contents.documents.delete(path);
+  if (rename !== undefined) for (const path of indexFiles) contents.documents.delete(path);
   const listed = rename === undefined ? images : images.slice(0, 1).map((image) => ({ ...image, names: [rename] }));
   const manifest =
     architecture === undefined && rename === undefined ? undefined : replacementManifest(contents, listed);
   if (manifest !== undefined) contents.documents.set("manifest.json", manifest);
-  const trailingEntries = entryPoints.flatMap((path) => {
+  const trailingEntries = indexFiles.flatMap((path) => {
     const bytes = contents.documents.get(path);
     if (bytes === undefined) return [];
     return [tarHeader({ path, type: "file", mode: 0o644, size: bytes.length }), bytes, tarPadding(bytes.length)];

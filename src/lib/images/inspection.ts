@@ -32,7 +32,7 @@ export type ImageInspection = z.infer<typeof ImageInspection>;
 /**
  * The `Config` fields that affect a container. The other fields are ignored, because they vary between Docker versions.
  */
-const settings = [
+const relevantConfigFields = [
   ...["User", "Env", "Entrypoint", "Cmd", "WorkingDir", "ExposedPorts", "Volumes"],
   ...["Labels", "StopSignal", "Healthcheck", "Shell"],
 ];
@@ -49,7 +49,7 @@ function canonicalize(value: unknown): unknown {
  */
 export function contentDigestOf({ Os, Architecture, RootFS, Config }: ImageInspection): string | undefined {
   if (!RootFS?.Layers.length) return undefined;
-  const content = [Os, Architecture, RootFS.Layers, settings.map((name) => canonicalize(Config?.[name]))];
+  const content = [Os, Architecture, RootFS.Layers, relevantConfigFields.map((name) => canonicalize(Config?.[name]))];
   // Include ONBUILD triggers, because they affect derived images. If there are no triggers, append nothing. This keeps
   // the digest equal to the digests that nodes have already stored for pulled images.
   const triggers = canonicalize(Config?.OnBuild);
@@ -62,7 +62,7 @@ export function contentDigestOf({ Os, Architecture, RootFS, Config }: ImageInspe
  * Returns the repositories that Docker pulled the image from or pushed it to. Returns an empty list if the image was
  * built or loaded, and undefined if the origin is unknown. `reportsIdentity` is true for Docker API 1.53 and later.
  */
-export function sourcesOf(image: ImageInspection, reportsIdentity: boolean): readonly string[] | undefined {
+export function sourceRepositoriesOf(image: ImageInspection, reportsIdentity: boolean): readonly string[] | undefined {
   const { Id, RepoDigests, Descriptor, Identity, Parent } = image;
   // In the classic store, RepoDigests lists the source repositories. The containerd store instead generates an entry
   // NAME@IMAGE_ID for every name, even for local images, so there the entries prove nothing.

@@ -67,11 +67,11 @@ export function ownField(object: Readonly<Fields>, key: string): unknown {
  * Arrays are frozen only in tests. On JavaScriptCore a frozen array takes four times the memory and is six times slower
  * to read, so production relies on readonly types.
  */
-const freezesLists = process.env.NODE_ENV === "test";
+const shouldFreezeArrays = process.env.NODE_ENV === "test";
 
 export function deepFreeze<T>(value: T): T {
   if (typeof value === "object" && value !== null && !Object.isFrozen(value)) {
-    if (freezesLists || !Array.isArray(value)) Object.freeze(value);
+    if (shouldFreezeArrays || !Array.isArray(value)) Object.freeze(value);
     if (Array.isArray(value)) for (const item of value) deepFreeze(item);
     else for (const key in value) deepFreeze(value[key]);
   }

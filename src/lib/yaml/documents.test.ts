@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { separateJson, yamlDocuments } from "./documents.ts";
+import { separateJsonObjects, yamlDocuments } from "./documents.ts";
 
 const object = { kind: "ConfigMap", data: { a: "b" } };
 
@@ -14,7 +14,11 @@ const pasteMistakes: readonly [string, string, string][] = [
     "kind: ConfigMap\ndata:\n  a:\u00a0b\n",
     'line 3: "a:" is followed by a no-break space',
   ],
-  ["one after the first key", "kind:\u00a0ConfigMap\ndata: {}\n", 'line 1: "kind:" is followed by a no-break space'],
+  [
+    "a no-break space after the first key",
+    "kind:\u00a0ConfigMap\ndata: {}\n",
+    'line 1: "kind:" is followed by a no-break space',
+  ],
 ];
 test.each(pasteMistakes)("%s is reported as the cause", async (_, text, cause) => {
   expect(await yamlDocuments(text)).toEqual([{ problem: expect.stringContaining(cause) }]);
@@ -28,12 +32,12 @@ test("fences and no-break spaces inside a string are accepted", async () => {
 test.each(["", " ", "\n", "\n---\n"])("reads JSON objects that are separated by %j", async (separator) => {
   const values = [{ a: '}{"\\' }, { b: { c: [{}] } }, {}];
   const text = values.map((value) => JSON.stringify(value, undefined, 2)).join(separator);
-  expect(await yamlDocuments(separateJson(`${text}\n`))).toEqual(values.map((value) => ({ value })));
+  expect(await yamlDocuments(separateJsonObjects(`${text}\n`))).toEqual(values.map((value) => ({ value })));
 });
 
 test.each(['{"a":1}{"b":2}{"c":', '{"a":1}{"b":2} x', '{"a":1}{"b":'])(
   "reports the incomplete JSON %s",
   async (text) => {
-    expect((await yamlDocuments(separateJson(text))).at(-1)).toHaveProperty("problem");
+    expect((await yamlDocuments(separateJsonObjects(text))).at(-1)).toHaveProperty("problem");
   },
 );

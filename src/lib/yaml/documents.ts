@@ -31,7 +31,7 @@ export async function yamlDocuments(text: string): Promise<YamlDocument[]> {
 /**
  * Inserts "---" between concatenated JSON objects, such as the output of jq. Any other text is returned unchanged.
  */
-export function separateJson(text: string): string {
+export function separateJsonObjects(text: string): string {
   if (!/^\s*\{/.test(text)) return text;
   const objects: string[] = [];
   let [start, depth, isInString] = [0, 0, false];
@@ -59,7 +59,7 @@ function isJson(text: string): boolean {
 }
 
 /** Explains a likely copy-and-paste error in invalid YAML: a Markdown fence or a no-break space from a web page. */
-export function pasteMistake(text: string): string | undefined {
+export function describePasteMistake(text: string): string | undefined {
   const lines = withLineFeeds(text).split("\n");
   return fenceProblem(text) ?? lines.map((line, at) => noBreakSpaceProblem(line.trimStart(), at + 1)).find(Boolean);
 }

@@ -7,7 +7,7 @@ import { parseYamlNumber } from "./numbers.ts";
  */
 export function goYaml(value: unknown, layout: Layout = kubectlLayout): string {
   const writer = new Writer(layout);
-  writer.node(value, 0, "document");
+  writer.writeNode(value, 0, "document");
   return writer.text();
 }
 
@@ -50,7 +50,7 @@ class Writer {
   }
 
   /** Writes a value after its "key:" or "-". `indent` is the indentation of the enclosing mapping or list. */
-  node(value: unknown, indent: number, context: NodeContext): void {
+  writeNode(value: unknown, indent: number, context: NodeContext): void {
     const space = context === "document" ? "" : " ";
     if (Array.isArray(value)) {
       if (value.length === 0) {
@@ -63,7 +63,7 @@ class Writer {
         if (at === 0 && context === "item") this.#put(" ");
         else this.#startLine(itemIndent);
         this.#put("-");
-        this.node(item ?? null, itemIndent, "item");
+        this.writeNode(item ?? null, itemIndent, "item");
       });
     } else if (typeof value === "object" && value !== null) {
       const members = Object.entries(value).filter(([, member]) => member !== undefined);
@@ -77,7 +77,7 @@ class Writer {
         if (at === 0 && context === "item") this.#put(" ");
         else this.#startLine(keyIndent);
         this.#writeKey(key, keyIndent);
-        this.node(member, keyIndent, "value");
+        this.writeNode(member, keyIndent, "value");
       });
     } else {
       this.#put(space);
@@ -105,9 +105,9 @@ class Writer {
   }
 
   #writeLiteral(text: string, indent: number): void {
-    const hint = /^[ \n\u0085\u2028\u2029]/.test(text) ? "2" : "";
+    const indentIndicator = /^[ \n\u0085\u2028\u2029]/.test(text) ? "2" : "";
     const chomp = !/[\n\u0085\u2028\u2029]$/.test(text) ? "-" : /^.$|[\n\u0085\u2028\u2029].$/su.test(text) ? "+" : "";
-    this.#put(`|${hint}${chomp}\n`);
+    this.#put(`|${indentIndicator}${chomp}\n`);
     for (const line of text.match(/[^\n\u0085\u2028\u2029]*[\n\u0085\u2028\u2029]|[^\n\u0085\u2028\u2029]+$/g) ?? [])
       this.#put(lineBreaks.has(line) ? line : `${" ".repeat(indent)}${line}`);
   }
@@ -119,8 +119,8 @@ class Writer {
     let wasBreak = false;
     chars.forEach((char, at) => {
       if (char === " ") {
-        const inside = quote === "" || (at > 0 && at < chars.length - 1);
-        if (mayFold && !wasSpace && this.#column > this.#layout.width && inside && chars[at + 1] !== " ")
+        const isFoldablePosition = quote === "" || (at > 0 && at < chars.length - 1);
+        if (mayFold && !wasSpace && this.#column > this.#layout.width && isFoldablePosition && chars[at + 1] !== " ")
           this.#startLine(indent);
         else this.#put(char);
         wasSpace = true;
@@ -141,8 +141,8 @@ class Writer {
     this.#put('"');
     let wasSpace = false;
     chars.forEach((char, at) => {
-      const inside = at > 0 && at < chars.length - 1;
-      if (char === " " && mayFold && !wasSpace && this.#column > this.#layout.width && inside) {
+      const isFoldablePosition = at > 0 && at < chars.length - 1;
+      if (char === " " && mayFold && !wasSpace && this.#column > this.#layout.width && isFoldablePosition) {
         this.#startLine(indent);
         if (chars[at + 1] === " ") this.#put("\\");
       } else
@@ -249,9 +249,9 @@ const isDigit = (char: string | undefined) => char !== undefined && /^\d$/.test(
 
 /** Natural sort order: "disk9" comes before "disk10". Letters sort after all other characters. */
 function naturalOrder(a: string, b: string): number {
-  const [as, bs] = [[...a], [...b]];
-  for (let at = 0; at < as.length && at < bs.length; at++) {
-    const [x = "", y = ""] = [as[at], bs[at]];
+  const [aChars, bChars] = [[...a], [...b]];
+  for (let at = 0; at < aChars.length && at < bChars.length; at++) {
+    const [x = "", y = ""] = [aChars[at], bChars[at]];
     if (x === y) continue;
     const [xIsLetter, yIsLetter] = [isLetter(x), isLetter(y)];
     if (xIsLetter && yIsLetter) return x < y ? -1 : 1;
@@ -259,15 +259,15 @@ function naturalOrder(a: string, b: string): number {
     // Zeros count if they follow a non-zero digit in the common prefix, as in "100". Prepend a "1" in that case, so
     // that they are not read as leading zeros.
     let before = at - 1;
-    while (isDigit(as[before]) && as[before] === "0") before--;
-    const leadingDigit = (x === "0" || y === "0") && isDigit(as[before]) ? "1" : "";
+    while (isDigit(aChars[before]) && aChars[before] === "0") before--;
+    const leadingDigit = (x === "0" || y === "0") && isDigit(aChars[before]) ? "1" : "";
     const numberAt = (chars: readonly string[]) => {
       let end = at;
       while (isDigit(chars[end])) end++;
       return { end, value: Number(leadingDigit + chars.slice(at, end).join("")) };
     };
-    const [left, right] = [numberAt(as), numberAt(bs)];
+    const [left, right] = [numberAt(aChars), numberAt(bChars)];
     return left.value - right.value || left.end - right.end || (x < y ? -1 : 1);
   }
-  return as.length - bs.length;
+  return aChars.length - bChars.length;
 }

@@ -21,7 +21,7 @@ test("numbers are parsed as kubectl parses them", () => {
   expect(read(".inf")).toBe(Number.POSITIVE_INFINITY);
 });
 
-test("dates, times and other scalars that only begin like numbers are strings", () => {
+test("dates, times and other scalars that merely resemble numbers are read as strings", () => {
   for (const scalar of [
     ".",
     "..",

@@ -18,7 +18,7 @@ const AppliedSettings = z.object({
 });
 export type AppliedSettings = z.infer<typeof AppliedSettings>;
 
-export function appliedLabel(settings: AppliedSettings): Record<string, string> {
+export function appliedSettingsLabel(settings: AppliedSettings): Record<string, string> {
   return { [appliedSettingsLabelKey]: JSON.stringify(settings) };
 }
 

@@ -72,7 +72,7 @@ test("Compose settings cannot override a volume's sizeLimit or a read-only mount
     "size=1048576",
   ]);
   const hostPathVolumes = [{ name: "v", hostPath: { path: "/host" } }];
-  const isFilled = (readOnly: boolean) =>
+  const isFilledFromImage = (readOnly: boolean) =>
     buildConfig({ fill: ["/v"] }, hostPathVolumes, { readOnly }).mounts[0]?.fillFromImage;
-  expect([isFilled(false), isFilled(true)]).toEqual([true, undefined]);
+  expect([isFilledFromImage(false), isFilledFromImage(true)]).toEqual([true, undefined]);
 });

@@ -82,7 +82,11 @@ export function withComposeSettings(config: ContainerConfig, input: ComposeInput
       settings.fill?.includes(containerPath) &&
       input.isEmptyVolume(volume.name);
     if (shouldCopyFromImage) return [{ ...mount, fillFromImage: true }];
-    return [isPersistent && mount.readOnly && !mount.recursiveReadOnly ? { ...mount, defaultReadOnly: true } : mount];
+    return [
+      isPersistent && mount.readOnly && !mount.recursiveReadOnly
+        ? { ...mount, recursiveReadOnlyIfPossible: true }
+        : mount,
+    ];
   });
   const healthCheck = settings.imageHealthCheck &&
     image.healthCheck && { ...image.healthCheck, ...settings.imageHealthCheck };
@@ -169,7 +173,7 @@ export function withImageProbes(declaredSpec: AnyContainer, { labels }: Observed
     const { command, ...timing } = HealthCheck.parse(JSON.parse(text));
     // Escape "$", because probes expand $(NAME) and read "$$" as "$".
     const escapedCommand = command.map((argument) => argument.replaceAll(/\$(?=[$(])/g, () => "$$"));
-    return { ...healthProbes(escapedCommand, timing, true), ...spec };
+    return { ...healthProbes(escapedCommand, timing, /* mustGateStart */ true), ...spec };
   } catch {
     // Ignore a malformed label. It may be inherited from the image, which can set any value.
     return spec;

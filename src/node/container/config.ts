@@ -10,7 +10,7 @@ import type { DeepReadonly } from "../../kinds/schema.ts";
 import { resourcesLabel } from "../pod/resize.ts";
 import { unsupportedField } from "../pod_spec/unsupported_fields.ts";
 import { hugePageLimits } from "../volumes/huge_pages.ts";
-import { appliedLabel } from "./applied_settings.ts";
+import { appliedSettingsLabel } from "./applied_settings.ts";
 import { type AnyContainer, ConfigError, expand } from "./environment.ts";
 import type {
   ContainerConfig,
@@ -197,7 +197,7 @@ export function containerConfig(input: ContainerConfigInput): ContainerConfig {
   const expandAll = (list: readonly string[] | undefined) => list?.map((argument) => expand(argument, variables));
   const command = expandAll(container.command);
   const args = expandAll(container.args);
-  const verifiedUser = nonRootUser(pod, container, input.imageUser);
+  const verifiedUser = enforceRunAsNonRoot(pod, container, input.imageUser);
   rejectUnenforceable(input);
   const { runtimeIds, user } = resolveUser(input);
   const recursiveReadOnly = input.mounts.filter((mount) => mount.recursiveReadOnly).map((mount) => mount.containerPath);
@@ -223,7 +223,7 @@ export function containerConfig(input: ContainerConfigInput): ContainerConfig {
     labels: {
       [gracePeriodLabel]: String(pod.spec.terminationGracePeriodSeconds ?? 30),
       ...resourcesLabel(container),
-      ...appliedLabel({ user, imageDigest: input.imageDigest, recursiveReadOnly }),
+      ...appliedSettingsLabel({ user, imageDigest: input.imageDigest, recursiveReadOnly }),
     },
   };
 }
@@ -247,7 +247,7 @@ function rejectUnenforceable({ container, hasAppArmor }: ContainerConfigInput): 
  * explicitly. Otherwise Docker would read USER again when it creates the container, and by then the tag may point to a
  * different image.
  */
-function nonRootUser(pod: Observed<Pod>, container: AnyContainer, imageUser: string): { runAsUser?: number } {
+function enforceRunAsNonRoot(pod: Observed<Pod>, container: AnyContainer, imageUser: string): { runAsUser?: number } {
   if (!(container.securityContext?.runAsNonRoot ?? pod.spec.securityContext?.runAsNonRoot)) return {};
   const user = container.securityContext?.runAsUser ?? pod.spec.securityContext?.runAsUser;
   const messageSuffix = `(pod: "${pod.metadata.name}_${pod.metadata.namespace}(${pod.metadata.uid})", container: ${container.name})`;

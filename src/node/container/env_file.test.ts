@@ -3,7 +3,7 @@ import { execFileSync } from "node:child_process";
 import { mkdtemp, readdir, rm, symlink, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { realPodFiles } from "../../env/real/fs/pod_files.ts";
-import { envFileValue, readFileKeys } from "./env_file.ts";
+import { envFileValue, readFileKeyValues } from "./env_file.ts";
 
 test.each([
   ["K='v'", "v"],
@@ -25,7 +25,7 @@ test("only regular files inside the volume are read, and reading creates nothing
   const read = async (file: string, optional = false) => {
     const fileKeyRef = { volumeName: "v", path: file, key: "K", optional };
     const container = { name: "c", env: [{ name: "A", valueFrom: { fileKeyRef } }] };
-    return (await readFileKeys(realPodFiles, container, new Map([["v", { path }]]))).get(fileKeyRef);
+    return (await readFileKeyValues(realPodFiles, container, new Map([["v", { path }]]))).get(fileKeyRef);
   };
   try {
     for (const file of [`${path}/env`, `${base}/outside`])

@@ -1,7 +1,7 @@
 /** Environment variables from files in emptyDir volumes (`fileKeyRef`). */
 import { describeError } from "../../env/log.ts";
 import type { PodFiles } from "../host.ts";
-import { type AnyContainer, ConfigError, type FileKey } from "./environment.ts";
+import { type AnyContainer, ConfigError, type FileKeySelector } from "./environment.ts";
 
 const maxFileBytes = 1 << 20;
 
@@ -28,12 +28,12 @@ export function envFileValue(text: string, key: string): string {
 }
 
 /** Reads the values of the container's `fileKeyRef` selectors. Optional values that are missing are omitted. */
-export async function readFileKeys(
+export async function readFileKeyValues(
   files: PodFiles,
   container: AnyContainer,
   volumes: ReadonlyMap<string, { readonly path: string }>,
-): Promise<ReadonlyMap<FileKey, string>> {
-  const values = new Map<FileKey, string>();
+): Promise<ReadonlyMap<FileKeySelector, string>> {
+  const values = new Map<FileKeySelector, string>();
   for (const selector of (container.env ?? []).flatMap(({ valueFrom }) => valueFrom?.fileKeyRef ?? [])) {
     const { volumeName, path, key, optional } = selector;
     const volume = volumes.get(volumeName);

@@ -165,7 +165,7 @@ describe("a volume with content from the API", () => {
     expect(describeFiles(volumeFiles(volume, sources({ pod })))).toEqual({ KEY: "hush 440" });
   });
 
-  test("restricts the service account token to the pod's fsGroup or the containers' common user", () => {
+  test("makes the service account token readable only by the pod's fsGroup, or by the user that all containers run as", () => {
     const projected = { sources: [{ serviceAccountToken: { path: "token", audience: "vault" } }] };
     const files = (pod: Observed<Pod>) => describeFiles(volumeFiles({ name: "v", projected }, sources({ pod })));
     expect(files(podOf())).toEqual({ token: "token for vault 644" });
@@ -202,14 +202,14 @@ describe("a volume with content from the API", () => {
 describe("a pod's DNS configuration", () => {
   const settings = { clusterDns: "10.43.0.10", clusterDomain: "cluster.local" };
   const nodeResolvConf = "nameserver 192.0.2.53\nsearch example.com.\noptions timeout:2\n";
-  const resolver = (spec: Partial<PodSpec> = {}) => resolvConf(podOf(spec), settings, nodeResolvConf);
+  const resolvConfFor = (spec: Partial<PodSpec> = {}) => resolvConf(podOf(spec), settings, nodeResolvConf);
 
   test.each([
     ["search .", ""],
     ["domain .", ""],
     ["search old.example\nsearch .\r", ""],
     ["search a.example . b.example. # from DHCP", " a.example b.example"],
-  ])("omits the root domain from the host's %j", (line, domains) => {
+  ])('omits the root domain "." if the host\'s resolv.conf has %j', (line, domains) => {
     const searchLine = (spec: Partial<PodSpec>) =>
       /^search(.*)$/m.exec(resolvConf(podOf(spec), settings, `nameserver 192.0.2.53\n${line}\n`).text)?.[1] ?? "";
     expect(searchLine({})).toBe(` default.svc.cluster.local svc.cluster.local cluster.local${domains}`);
@@ -221,13 +221,15 @@ describe("a pod's DNS configuration", () => {
     const clusterConf =
       "search default.svc.cluster.local svc.cluster.local cluster.local example.com\nnameserver 10.43.0.10\n";
     const nodeConf = "search example.com\nnameserver 192.0.2.53\noptions timeout:2\n";
-    expect(resolver().text).toBe(`${clusterConf}options ndots:5\n`);
-    expect(resolver({ hostNetwork: true, dnsPolicy: "ClusterFirstWithHostNet" }).text).toStartWith(clusterConf);
-    expect(resolver({ hostNetwork: true }).text).toBe(nodeConf);
-    expect(resolver({ dnsPolicy: "Default" }).text).toBe(nodeConf);
+    expect(resolvConfFor().text).toBe(`${clusterConf}options ndots:5\n`);
+    expect(resolvConfFor({ hostNetwork: true, dnsPolicy: "ClusterFirstWithHostNet" }).text).toStartWith(clusterConf);
+    expect(resolvConfFor({ hostNetwork: true }).text).toBe(nodeConf);
+    expect(resolvConfFor({ dnsPolicy: "Default" }).text).toBe(nodeConf);
     const dnsConfig = { nameservers: ["192.0.2.1"], searches: ["own"], options: [{ name: "ndots", value: "2" }] };
-    expect(resolver({ dnsPolicy: "None", dnsConfig }).text).toBe("search own\nnameserver 192.0.2.1\noptions ndots:2\n");
-    expect(resolver({ dnsConfig }).text).toBe(
+    expect(resolvConfFor({ dnsPolicy: "None", dnsConfig }).text).toBe(
+      "search own\nnameserver 192.0.2.1\noptions ndots:2\n",
+    );
+    expect(resolvConfFor({ dnsConfig }).text).toBe(
       `${clusterConf.replace("example.com", "example.com own")}nameserver 192.0.2.1\noptions ndots:2\n`,
     );
   });
@@ -240,7 +242,7 @@ describe("a pod's DNS configuration", () => {
   });
 
   test("is truncated to the resolver's limits for nameservers and search domains, with a warning", () => {
-    const withFourServers = resolver({ dnsConfig: { nameservers: ["192.0.2.1", "192.0.2.2", "192.0.2.3"] } });
+    const withFourServers = resolvConfFor({ dnsConfig: { nameservers: ["192.0.2.1", "192.0.2.2", "192.0.2.3"] } });
     expect(withFourServers.text.match(/nameserver .*/g)).toEqual([
       "nameserver 10.43.0.10",
       "nameserver 192.0.2.1",
@@ -250,15 +252,15 @@ describe("a pod's DNS configuration", () => {
       "Nameserver limits were exceeded, some nameservers have been omitted, the applied nameserver line is: 10.43.0.10 192.0.2.1 192.0.2.2",
     ]);
     const searches = (length: number) => Array.from({ length: 32 }, (_, n) => `${"s".repeat(length)}${n}.example`);
-    const withManyDomains = resolver({ dnsConfig: { searches: searches(1) } });
+    const withManyDomains = resolvConfFor({ dnsConfig: { searches: searches(1) } });
     expect(withManyDomains.text.split("\n")[0]?.split(" ")).toHaveLength(1 + 32);
     expect(withManyDomains.warnings).toEqual([
       expect.stringMatching(/^Search Line limits were exceeded, .* s27.example$/),
     ]);
-    const withLongDomains = resolver({ dnsConfig: { searches: searches(60) } });
+    const withLongDomains = resolvConfFor({ dnsConfig: { searches: searches(60) } });
     expect(withLongDomains.text.split("\n")[0]?.length).toBeLessThan(2048 + 8);
-    expect(resolver({ dnsConfig: { searches: ["s".repeat(254)] } }).warnings).toHaveLength(1);
-    expect(resolver().warnings).toEqual([]);
+    expect(resolvConfFor({ dnsConfig: { searches: ["s".repeat(254)] } }).warnings).toHaveLength(1);
+    expect(resolvConfFor().warnings).toEqual([]);
   });
 
   test("uses the FQDN as the hostname with setHostnameAsFQDN, and rejects an overlong FQDN", () => {

@@ -79,10 +79,10 @@ export function expandStrict(text: string, variables: ReadonlyMap<string, string
 export function environmentOf(
   container: AnyContainer,
   sources: EnvironmentSources,
-  fileKeys: ReadonlyMap<FileKey, string> = new Map(),
+  fileKeyValues: ReadonlyMap<FileKeySelector, string> = new Map(),
 ): { readonly name: string; readonly value: string }[] {
   const result = new Map<string, string>();
-  for (const service of sources.services) addService(service, result);
+  for (const service of sources.services) addServiceVariables(service, result);
   for (const source of container.envFrom ?? []) {
     const prefix = source.prefix ?? "";
     if (source.configMapRef) {
@@ -101,7 +101,7 @@ export function environmentOf(
   for (const variable of container.env ?? []) {
     if (variable.valueFrom) {
       const { fileKeyRef } = variable.valueFrom;
-      const value = fileKeyRef ? fileKeys.get(fileKeyRef) : valueFrom(container, variable.valueFrom, sources);
+      const value = fileKeyRef ? fileKeyValues.get(fileKeyRef) : valueFrom(container, variable.valueFrom, sources);
       if (value !== undefined) result.set(variable.name, value);
     } else result.set(variable.name, expand(variable.value ?? "", result));
   }
@@ -109,7 +109,7 @@ export function environmentOf(
 }
 
 type ValueFrom = NonNullable<NonNullable<AnyContainer["env"]>[number]["valueFrom"]>;
-export type FileKey = NonNullable<ValueFrom["fileKeyRef"]>;
+export type FileKeySelector = NonNullable<ValueFrom["fileKeyRef"]>;
 
 function valueFrom(container: AnyContainer, from: ValueFrom, sources: EnvironmentSources): string | undefined {
   const { pod } = sources;
@@ -152,7 +152,7 @@ function valueFrom(container: AnyContainer, from: ValueFrom, sources: Environmen
 export function fieldOf(
   pod: Observed<Pod>,
   path: string,
-  node: { readonly podIp: string; readonly nodeIp: string },
+  addresses: { readonly podIp: string; readonly nodeIp: string },
 ): string {
   const { metadata, spec } = pod;
   const subscript = /^metadata\.(annotations|labels)\['(.*)'\]$/.exec(path);
@@ -182,10 +182,10 @@ export function fieldOf(
       return spec.serviceAccountName ?? "";
     case "status.hostIP":
     case "status.hostIPs":
-      return node.nodeIp;
+      return addresses.nodeIp;
     case "status.podIP":
     case "status.podIPs":
-      return node.podIp;
+      return addresses.podIp;
     default:
       throw new ConfigError(`unsupported fieldPath: ${path}`);
   }
@@ -221,7 +221,7 @@ export function resourceOf(
 }
 
 /** Adds a Service's Docker-link style variables, as Kubernetes does. */
-function addService(service: Observed<Service>, variables: Map<string, string>): void {
+function addServiceVariables(service: Observed<Service>, variables: Map<string, string>): void {
   const { clusterIP: ip, ports = [] } = service.spec;
   const first = ports[0];
   if (!ip || ip === "None" || first === undefined) return;

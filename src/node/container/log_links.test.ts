@@ -31,7 +31,7 @@ class LinkedFiles extends SimPodFiles {
   }
 }
 
-test("each container instance has log symlinks under /var/log until Docker removes it", async () => {
+test("a container has log symlinks under /var/log until the container is removed", async () => {
   const files = new LinkedFiles();
   const links = new LogLinks(files, async () => "/docker", silentLog);
   await links.update("u1", [container("a", 0)]);

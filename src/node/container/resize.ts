@@ -13,7 +13,7 @@ import { type ObservedContainer, RuntimeError } from "./runtime.ts";
  */
 const retryMs = 10_000;
 
-export class ContainerResizes {
+export class ContainerResizer {
   readonly #podContext: PodContext;
   /**
    * The resources of resized containers, by container ID. After a kubelet restart, they are read from the pod's status.

@@ -104,7 +104,7 @@ export interface RuntimeVersion {
    * A warning for the administrator. Set only if Docker recently switched between its classic and containerd image
    * stores.
    */
-  readonly storeSwitch?: string;
+  readonly imageStoreWarning?: string;
   /** The available OCI runtimes. The default runtime has the name "". */
   readonly handlers: readonly RuntimeHandler[];
 }
@@ -208,7 +208,7 @@ export interface Mount {
    */
   readonly recursiveReadOnly?: true;
   /** Like `recursiveReadOnly`, but only if the runtime supports it. This is the default of `docker run`. */
-  readonly defaultReadOnly?: true;
+  readonly recursiveReadOnlyIfPossible?: true;
   /** The mount propagation mode. The default is rprivate, which propagates nothing. */
   readonly propagation?: "rslave" | "rshared";
   /**
@@ -280,12 +280,12 @@ export interface ObservedContainer {
    * True if the kubelet killed the container in order to restart it, so it is restarted regardless of the restart
    * policy. Set by pod/worker_context.ts, never by a runtime.
    */
-  readonly replaced?: boolean;
+  readonly killedForRestart?: boolean;
   /**
    * True if the container must not be restarted under its Compose restart policy. Set by pod/final_exits.ts, never by a
    * runtime.
    */
-  readonly isFinal?: boolean;
+  readonly isFinalExit?: boolean;
   readonly createdAtMs: number;
   readonly startedAtMs?: number;
   readonly finishedAtMs?: number;

@@ -31,7 +31,7 @@ export interface TestCommands {
 export interface RuntimeUnderTest {
   readonly runtime: ContainerRuntime;
   /** A runtime for a different cluster on the same Docker daemon. */
-  readonly otherCluster: ContainerRuntime;
+  readonly otherClusterRuntime: ContainerRuntime;
   readonly commands: TestCommands;
   /** Returns a pod UID that is unique in this test run. */
   newUid(): string;
@@ -58,17 +58,17 @@ async function errorCodeOf(promise: Promise<unknown>): Promise<RuntimeErrorCode 
 
 export function containerRuntimeContract(name: string, create: () => Promise<RuntimeUnderTest>): void {
   describe(`${name} satisfies the ContainerRuntime contract`, () => {
-    let subject: RuntimeUnderTest;
+    let fixture: RuntimeUnderTest;
     let pod: { namespace: string; name: string; uid: string };
 
     beforeEach(async () => {
-      subject = await create();
-      pod = { namespace: "default", name: "web", uid: subject.newUid() };
+      fixture = await create();
+      pod = { namespace: "default", name: "web", uid: fixture.newUid() };
     });
     afterEach(async () => {
-      const { sandboxes, containers } = await subject.runtime.list();
-      await Promise.all(containers.map(({ id }) => subject.runtime.removeContainer(id)));
-      await Promise.all(sandboxes.map(({ id }) => subject.runtime.removePodSandbox(id)));
+      const { sandboxes, containers } = await fixture.runtime.list();
+      await Promise.all(containers.map(({ id }) => fixture.runtime.removeContainer(id)));
+      await Promise.all(sandboxes.map(({ id }) => fixture.runtime.removePodSandbox(id)));
     });
 
     const sandboxConfig = (changes: Partial<SandboxConfig> = {}): SandboxConfig => ({
@@ -88,8 +88,8 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
       pod,
       name: "main",
       attempt: 0,
-      image: subject.commands.image,
-      command: subject.commands.runsUntilSigterm,
+      image: fixture.commands.image,
+      command: fixture.commands.runsUntilSigterm,
       env: [{ name: "GREETING", value: "ahoy" }],
       mounts: [],
       stdin: false,
@@ -111,20 +111,20 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
     });
 
     async function startPod(changes: Partial<ContainerConfig> = {}): Promise<{ sandboxId: string; id: string }> {
-      const sandboxId = await subject.runtime.createPodSandbox(sandboxConfig());
+      const sandboxId = await fixture.runtime.createPodSandbox(sandboxConfig());
       const [, id] = await Promise.all([
-        subject.runtime.startPodSandbox(sandboxId),
-        subject.runtime.createContainer(sandboxId, containerConfig(changes)),
+        fixture.runtime.startPodSandbox(sandboxId),
+        fixture.runtime.createContainer(sandboxId, containerConfig(changes)),
       ]);
-      await subject.runtime.startContainer(id);
+      await fixture.runtime.startContainer(id);
       return { sandboxId, id };
     }
 
     test("finds the image directory and a running container's writable layer", async () => {
       const { id } = await startPod();
-      await subject.runtime.list();
-      expect(await subject.runtime.imageDirectory()).toStartWith("/");
-      expect(await subject.runtime.writableLayer(id)).toEqual({ directory: expect.stringMatching(/^\//) });
+      await fixture.runtime.list();
+      expect(await fixture.runtime.imageDirectory()).toStartWith("/");
+      expect(await fixture.runtime.writableLayer(id)).toEqual({ directory: expect.stringMatching(/^\//) });
     });
 
     /** Waits until the container `id` satisfies `matches`. Checks again after each runtime event. */
@@ -134,8 +134,8 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
     ): Promise<ObservedContainer> {
       const controller = new AbortController();
       try {
-        for await (const _ of subject.runtime.events(controller.signal)) {
-          const { containers } = await subject.runtime.list();
+        for await (const _ of fixture.runtime.events(controller.signal)) {
+          const { containers } = await fixture.runtime.list();
           const found = containers.find((container) => container.id === id);
           if (found && matches(found)) return found;
         }
@@ -146,33 +146,33 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
     }
 
     test("a list filtered by pod UID has only the containers of those pods", async () => {
-      const sandboxId = await subject.runtime.createPodSandbox(sandboxConfig());
-      const id = await subject.runtime.createContainer(sandboxId, containerConfig());
-      const other = { ...pod, name: "other", uid: subject.newUid() };
-      const otherId = await subject.runtime.createPodSandbox(sandboxConfig({ pod: other }));
+      const sandboxId = await fixture.runtime.createPodSandbox(sandboxConfig());
+      const id = await fixture.runtime.createContainer(sandboxId, containerConfig());
+      const other = { ...pod, name: "other", uid: fixture.newUid() };
+      const otherId = await fixture.runtime.createPodSandbox(sandboxConfig({ pod: other }));
       const ids = async (...podUids: string[]) => {
-        const { sandboxes, containers } = await subject.runtime.list(podUids);
+        const { sandboxes, containers } = await fixture.runtime.list(podUids);
         return [...sandboxes, ...containers].map((one) => one.id).sort();
       };
       expect(await ids(pod.uid)).toEqual([sandboxId, id].sort());
       expect(await ids(other.uid, pod.uid)).toEqual([sandboxId, id, otherId].sort());
-      expect(await ids(subject.newUid())).toEqual([]);
+      expect(await ids(fixture.newUid())).toEqual([]);
     });
 
     test("ping resolves", async () => {
-      expect(await subject.runtime.ping()).toBeUndefined();
+      expect(await fixture.runtime.ping()).toBeUndefined();
     });
 
     test("runs a container that was created while its sandbox was starting", async () => {
       const { sandboxId, id } = await startPod();
-      const { sandboxes, containers } = await subject.runtime.list();
+      const { sandboxes, containers } = await fixture.runtime.list();
       const [sandbox] = sandboxes;
       expect(sandbox).toMatchObject({ id: sandboxId, pod, attempt: 0, state: "running", podAddress: "10.42.0.7/24" });
       expect(sandbox?.pid).toBeGreaterThan(1);
       expect(sandbox?.labels["example.com/kept"]).toBe("yes");
       const [container] = containers;
       expect(container).toMatchObject({ id, sandboxId, pod, name: "main", attempt: 0, state: "running" });
-      expect(container?.image).toBe(subject.commands.image);
+      expect(container?.image).toBe(fixture.commands.image);
       expect(container?.imageId).toMatch(/^sha256:/);
       expect(container?.labels["example.com/hash"]).toBe("1");
       expect(container?.startedAtMs).toBeGreaterThanOrEqual(container?.createdAtMs ?? Number.POSITIVE_INFINITY);
@@ -180,35 +180,35 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
 
     test("create returns the existing container with the same name, running or not", async () => {
       const { sandboxId, id } = await startPod();
-      expect(await subject.runtime.createPodSandbox(sandboxConfig())).toBe(sandboxId);
-      expect(await subject.runtime.createContainer(sandboxId, containerConfig())).toBe(id);
-      const next = await subject.runtime.createContainer(sandboxId, containerConfig({ attempt: 1 }));
+      expect(await fixture.runtime.createPodSandbox(sandboxConfig())).toBe(sandboxId);
+      expect(await fixture.runtime.createContainer(sandboxId, containerConfig())).toBe(id);
+      const next = await fixture.runtime.createContainer(sandboxId, containerConfig({ attempt: 1 }));
       expect(next).not.toBe(id);
     });
 
     test("create replaces a container with the same name if its IP or sandbox differs", async () => {
-      const oldSandbox = await subject.runtime.createPodSandbox(sandboxConfig());
-      const oldContainer = await subject.runtime.createContainer(oldSandbox, containerConfig());
-      const newSandbox = await subject.runtime.createPodSandbox(sandboxConfig({ podAddress: "10.42.0.8/24" }));
+      const oldSandbox = await fixture.runtime.createPodSandbox(sandboxConfig());
+      const oldContainer = await fixture.runtime.createContainer(oldSandbox, containerConfig());
+      const newSandbox = await fixture.runtime.createPodSandbox(sandboxConfig({ podAddress: "10.42.0.8/24" }));
       expect(newSandbox).not.toBe(oldSandbox);
-      const newContainer = await subject.runtime.createContainer(newSandbox, containerConfig());
+      const newContainer = await fixture.runtime.createContainer(newSandbox, containerConfig());
       expect(newContainer).not.toBe(oldContainer);
-      const { sandboxes, containers } = await subject.runtime.list();
+      const { sandboxes, containers } = await fixture.runtime.list();
       expect(sandboxes).toMatchObject([{ id: newSandbox, podAddress: "10.42.0.8/24" }]);
       expect(containers).toMatchObject([{ id: newContainer, sandboxId: newSandbox }]);
     });
 
     test("an exited container retains its exit code, stdout and stderr", async () => {
-      const { id } = await startPod({ command: subject.commands.printAndExit("to out", "to err", 3) });
+      const { id } = await startPod({ command: fixture.commands.printAndExit("to out", "to err", 3) });
       const exited = await waitForContainer(id, (container) => container.state === "exited");
       expect(exited).toMatchObject({ exitCode: 3, oomKilled: false });
       expect(exited.finishedAtMs).toBeGreaterThanOrEqual(exited.startedAtMs ?? Number.POSITIVE_INFINITY);
       const options = { follow: false, timestamps: false, stdout: true, stderr: true };
-      const chunks = await collect(await subject.runtime.logs(id, options, new AbortController().signal));
+      const chunks = await collect(await fixture.runtime.logs(id, options, new AbortController().signal));
       expect(decode(chunks, "stdout")).toBe("to out\n");
       expect(decode(chunks, "stderr")).toBe("to err\n");
       const onlyErr = await collect(
-        await subject.runtime.logs(id, { ...options, stdout: false }, new AbortController().signal),
+        await fixture.runtime.logs(id, { ...options, stdout: false }, new AbortController().signal),
       );
       expect(decode(onlyErr, "stdout")).toBe("");
       expect(decode(onlyErr, "stderr")).toBe("to err\n");
@@ -217,37 +217,37 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
     test("a followed log stream ends when the container exits or the reader aborts", async () => {
       const options = { follow: true, timestamps: false, stdout: true, stderr: true };
       const { sandboxId, id } = await startPod();
-      const untilExit = collect(await subject.runtime.logs(id, options, new AbortController().signal));
+      const untilExit = collect(await fixture.runtime.logs(id, options, new AbortController().signal));
       const reader = new AbortController();
-      const untilAbort = collect(await subject.runtime.logs(id, options, reader.signal));
+      const untilAbort = collect(await fixture.runtime.logs(id, options, reader.signal));
       reader.abort();
       expect(await untilAbort).toEqual([]);
-      await subject.runtime.stopContainer(id, 5);
+      await fixture.runtime.stopContainer(id, 5);
       expect(await untilExit).toEqual([]);
-      await subject.runtime.stopPodSandbox(sandboxId);
+      await fixture.runtime.stopPodSandbox(sandboxId);
     });
 
     test("stop sends SIGTERM, then SIGKILL after the grace period, and is idempotent", async () => {
       const { id } = await startPod();
-      await subject.runtime.stopContainer(id, 30);
-      await subject.runtime.stopContainer(id, 30);
+      await fixture.runtime.stopContainer(id, 30);
+      await fixture.runtime.stopContainer(id, 30);
       const terminated = await waitForContainer(id, (container) => container.state === "exited");
       expect(terminated.exitCode).not.toBe(137);
-      const stubbornId = await subject.runtime.createContainer(
+      const stubbornId = await fixture.runtime.createContainer(
         terminated.sandboxId,
-        containerConfig({ name: "stubborn", command: subject.commands.ignoresSigterm }),
+        containerConfig({ name: "stubborn", command: fixture.commands.ignoresSigterm }),
       );
-      await subject.runtime.startContainer(stubbornId);
-      await subject.runtime.stopContainer(stubbornId, 1);
+      await fixture.runtime.startContainer(stubbornId);
+      await fixture.runtime.stopContainer(stubbornId, 1);
       const killed = await waitForContainer(stubbornId, (container) => container.state === "exited");
       expect(killed.exitCode).toBe(137);
     });
 
     test("a running container is resized in place, but not below its memory usage", async () => {
       const { id } = await startPod({ resources: { cpuShares: 2, oomScoreAdjust: 1000 } });
-      const [before] = (await subject.runtime.list()).containers;
+      const [before] = (await fixture.runtime.list()).containers;
       const resize = (containerId: string, memoryLimitBytes: number) =>
-        subject.runtime.updateContainer(containerId, {
+        fixture.runtime.updateContainer(containerId, {
           cpuShares: 512,
           cpuQuotaMicros: 50_000,
           memoryLimitBytes,
@@ -256,47 +256,47 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
       await resize(id, 64 * 2 ** 20);
       await resize(id, 32 * 2 ** 20);
       expect(await errorCodeOf(resize(id, 1))).toBe("InvalidArgument");
-      expect((await subject.runtime.list()).containers).toEqual(before ? [before] : []);
-      await subject.runtime.removeContainer(id);
+      expect((await fixture.runtime.list()).containers).toEqual(before ? [before] : []);
+      await fixture.runtime.removeContainer(id);
       expect(await errorCodeOf(resize(id, 64 * 2 ** 20))).toBe("NotFound");
     });
 
     test("stopping a sandbox kills its containers, and removal is idempotent", async () => {
-      const { sandboxId, id } = await startPod({ command: subject.commands.ignoresSigterm });
-      await subject.runtime.stopPodSandbox(sandboxId);
-      await subject.runtime.stopPodSandbox(sandboxId);
-      const { sandboxes, containers } = await subject.runtime.list();
+      const { sandboxId, id } = await startPod({ command: fixture.commands.ignoresSigterm });
+      await fixture.runtime.stopPodSandbox(sandboxId);
+      await fixture.runtime.stopPodSandbox(sandboxId);
+      const { sandboxes, containers } = await fixture.runtime.list();
       expect(sandboxes.map(({ state }) => state)).toEqual(["exited"]);
       expect(containers.map(({ state }) => state)).toEqual(["exited"]);
-      await subject.runtime.removeContainer(id);
-      await subject.runtime.removeContainer(id);
-      await subject.runtime.removePodSandbox(sandboxId);
-      await subject.runtime.removePodSandbox(sandboxId);
-      expect(await subject.runtime.list()).toEqual({ sandboxes: [], containers: [] });
-      expect(await errorCodeOf(subject.runtime.startContainer(id))).toBe("NotFound");
+      await fixture.runtime.removeContainer(id);
+      await fixture.runtime.removeContainer(id);
+      await fixture.runtime.removePodSandbox(sandboxId);
+      await fixture.runtime.removePodSandbox(sandboxId);
+      expect(await fixture.runtime.list()).toEqual({ sandboxes: [], containers: [] });
+      expect(await errorCodeOf(fixture.runtime.startContainer(id))).toBe("NotFound");
     });
 
     test("stopping a sandbox that never ran leaves it in the created state", async () => {
-      const sandboxId = await subject.runtime.createPodSandbox(sandboxConfig());
-      await subject.runtime.stopPodSandbox(sandboxId);
-      expect((await subject.runtime.list()).sandboxes).toMatchObject([{ id: sandboxId, state: "created" }]);
-      await subject.runtime.removePodSandbox(sandboxId);
-      expect((await subject.runtime.list()).sandboxes).toEqual([]);
+      const sandboxId = await fixture.runtime.createPodSandbox(sandboxConfig());
+      await fixture.runtime.stopPodSandbox(sandboxId);
+      expect((await fixture.runtime.list()).sandboxes).toMatchObject([{ id: sandboxId, state: "created" }]);
+      await fixture.runtime.removePodSandbox(sandboxId);
+      expect((await fixture.runtime.list()).sandboxes).toEqual([]);
     });
 
     test("a missing image and a missing command have different error codes", async () => {
-      const sandboxId = await subject.runtime.createPodSandbox(sandboxConfig());
-      await subject.runtime.startPodSandbox(sandboxId);
+      const sandboxId = await fixture.runtime.createPodSandbox(sandboxConfig());
+      await fixture.runtime.startPodSandbox(sandboxId);
       const noImage = containerConfig({ image: "registry.invalid/absent:1" });
-      expect(await errorCodeOf(subject.runtime.createContainer(sandboxId, noImage))).toBe("ImageNotFound");
-      expect(await subject.runtime.imageStatus("registry.invalid/absent:1")).toBeUndefined();
-      expect((await subject.runtime.imageStatus(subject.commands.image))?.id).toMatch(/^sha256:/);
-      const id = await subject.runtime.createContainer(
+      expect(await errorCodeOf(fixture.runtime.createContainer(sandboxId, noImage))).toBe("ImageNotFound");
+      expect(await fixture.runtime.imageStatus("registry.invalid/absent:1")).toBeUndefined();
+      expect((await fixture.runtime.imageStatus(fixture.commands.image))?.id).toMatch(/^sha256:/);
+      const id = await fixture.runtime.createContainer(
         sandboxId,
-        containerConfig({ command: subject.commands.nonexistent }),
+        containerConfig({ command: fixture.commands.nonexistent }),
       );
-      expect(await errorCodeOf(subject.runtime.startContainer(id))).toBe("StartFailed");
-      const { containers } = await subject.runtime.list();
+      expect(await errorCodeOf(fixture.runtime.startContainer(id))).toBe("StartFailed");
+      const { containers } = await fixture.runtime.list();
       expect(containers[0]).toMatchObject({ id, state: "exited" });
       expect(containers[0]?.error).not.toBe("");
       expect(containers[0]?.exitCode).not.toBe(0);
@@ -304,16 +304,16 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
 
     test("an image in use is not removed, and removing a missing image is not an error", async () => {
       await startPod();
-      const image = await subject.runtime.imageStatus(subject.commands.image);
-      expect(await subject.runtime.removeImage(image?.id ?? "")).toBe(false);
-      expect(await subject.runtime.imageStatus(subject.commands.image)).toEqual(image);
-      expect(await subject.runtime.removeImage(`sha256:${"0".repeat(64)}`)).toBe(true);
+      const image = await fixture.runtime.imageStatus(fixture.commands.image);
+      expect(await fixture.runtime.removeImage(image?.id ?? "")).toBe(false);
+      expect(await fixture.runtime.imageStatus(fixture.commands.image)).toEqual(image);
+      expect(await fixture.runtime.removeImage(`sha256:${"0".repeat(64)}`)).toBe(true);
     });
 
     test("exec returns output and the exit code, forwards EOF on stdin, and times out", async () => {
       const { id } = await startPod();
-      const printStream = await subject.runtime.exec(id, {
-        command: subject.commands.printAndExit("here", "there", 7),
+      const printStream = await fixture.runtime.exec(id, {
+        command: fixture.commands.printAndExit("here", "there", 7),
         stdin: false,
         tty: false,
       });
@@ -322,8 +322,8 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
       expect(decode(chunks, "stderr")).toBe("there\n");
       expect(await printStream.exitCode).toBe(7);
 
-      const copyStream = await subject.runtime.exec(id, {
-        command: subject.commands.copiesStdin,
+      const copyStream = await fixture.runtime.exec(id, {
+        command: fixture.commands.copiesStdin,
         stdin: true,
         tty: false,
       });
@@ -332,8 +332,8 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
       expect(decode(await collect(copyStream.output), "stdout")).toBe("through");
       expect(await copyStream.exitCode).toBe(0);
 
-      const slowStream = await subject.runtime.exec(id, {
-        command: subject.commands.ignoresSigterm,
+      const slowStream = await fixture.runtime.exec(id, {
+        command: fixture.commands.ignoresSigterm,
         stdin: false,
         tty: false,
         timeoutMs: 200,
@@ -344,33 +344,33 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
     });
 
     test("attach still receives a container's output after the client closes stdin", async () => {
-      const { id } = await startPod({ command: subject.commands.copiesStdin, stdin: true });
-      const stream = await subject.runtime.attach(id, { stdin: true, tty: false });
+      const { id } = await startPod({ command: fixture.commands.copiesStdin, stdin: true });
+      const stream = await fixture.runtime.attach(id, { stdin: true, tty: false });
       await stream.writeStdin(new TextEncoder().encode("aboard"));
       stream.endStdin();
       const output = stream.output[Symbol.asyncIterator]();
       const readStdout = async () =>
         decode([(await output.next()).value ?? { stream: "stdout", bytes: new Uint8Array() }], "stdout");
       expect(await readStdout()).toBe("aboard");
-      const other = await subject.runtime.attach(id, { stdin: true, tty: false });
+      const other = await fixture.runtime.attach(id, { stdin: true, tty: false });
       await other.writeStdin(new TextEncoder().encode("again"));
       expect(await readStdout()).toBe("again");
       stream.close();
       other.close();
-      const { containers } = await subject.runtime.list();
+      const { containers } = await fixture.runtime.list();
       expect(containers[0]?.state).toBe("running");
     });
 
     test("attach rejects an exited container, because its stream would never end", async () => {
-      const { id } = await startPod({ command: subject.commands.printAndExit("here", "there", 0) });
+      const { id } = await startPod({ command: fixture.commands.printAndExit("here", "there", 0) });
       await waitForContainer(id, (container) => container.state === "exited");
-      expect(await errorCodeOf(subject.runtime.attach(id, { stdin: true, tty: false }))).toBe("InvalidArgument");
+      expect(await errorCodeOf(fixture.runtime.attach(id, { stdin: true, tty: false }))).toBe("InvalidArgument");
     });
 
     test("another cluster on the same Docker daemon does not list this cluster's containers", async () => {
       const { sandboxId } = await startPod();
-      expect(await subject.otherCluster.list()).toEqual({ sandboxes: [], containers: [] });
-      expect((await subject.runtime.list()).sandboxes.map(({ id }) => id)).toEqual([sandboxId]);
+      expect(await fixture.otherClusterRuntime.list()).toEqual({ sandboxes: [], containers: [] });
+      expect((await fixture.runtime.list()).sandboxes.map(({ id }) => id)).toEqual([sandboxId]);
     });
   });
 }

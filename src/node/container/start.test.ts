@@ -2,11 +2,11 @@ import { afterEach, beforeEach, expect, test } from "bun:test";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
-import { NodeInTest, scripted, web } from "../kubelet.test_support.ts";
+import { scriptedContainer, TestNode, web } from "../kubelet.test_support.ts";
 
-let node: NodeInTest;
+let node: TestNode;
 beforeEach(async () => {
-  node = new NodeInTest();
+  node = new TestNode();
   node.start();
   await node.until(() => node.nodeReady(), "a ready node");
 });
@@ -26,7 +26,7 @@ const readerContainer = {
   volumeMounts: volumes.map(({ name }) => ({ name, mountPath: `/${name}` })),
 };
 
-async function createSources(): Promise<void> {
+async function createSecretAndConfigMap(): Promise<void> {
   await node.clock.complete(node.client.create(secretKind, { metadata, data: { key: btoa("new") } }), 1000);
   await node.clock.complete(node.client.create(configMapKind, { metadata, data: { key: "new" } }), 1000);
 }
@@ -46,25 +46,25 @@ const allNewValues = ["new", "new", "new", "new", "new"];
 test("a restarted container sees current Secrets and ConfigMaps", async () => {
   await node.createPod("p", { containers: [readerContainer], volumes });
   await node.until(() => node.isReady("p"), "a ready pod");
-  await createSources();
-  node.docker.kill(node.containerOf("web"));
+  await createSecretAndConfigMap();
+  node.docker.kill(node.runningContainerId("web"));
   expect(await valuesSeenByAttempt(1)).toEqual(allNewValues);
 });
 
 test("a container sees Secrets and ConfigMaps created while its init container ran", async () => {
   const spec: PodSpec = {
-    initContainers: [scripted("sleep", "300", "exit", "0")],
+    initContainers: [scriptedContainer("sleep", "300", "exit", "0")],
     containers: [readerContainer],
     volumes,
   };
   await node.createPod("p", spec);
   await node.until(() => node.containers().includes("main/0 running"), "the init container");
-  await createSources();
+  await createSecretAndConfigMap();
   expect(await valuesSeenByAttempt(0)).toEqual(allNewValues);
 });
 
 test("a restarted container keeps the files of a deleted Secret", async () => {
-  await createSources();
+  await createSecretAndConfigMap();
   const volumesWithRequiredSecret = [{ name: "secret", secret: { secretName: "late" } }, ...volumes.slice(1)];
   await node.createPod("p", {
     containers: [{ ...web, volumeMounts: readerContainer.volumeMounts }],
@@ -72,6 +72,6 @@ test("a restarted container keeps the files of a deleted Secret", async () => {
   });
   await node.until(() => node.isReady("p"), "a ready pod");
   await node.clock.complete(node.client.delete(secretKind, metadata), 1000);
-  node.docker.kill(node.containerOf("web"));
+  node.docker.kill(node.runningContainerId("web"));
   expect(await valuesSeenByAttempt(1)).toEqual(["new", "new", undefined]);
 });

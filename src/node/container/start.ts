@@ -11,14 +11,14 @@ import { type ContainerStart, instancesOf } from "../pod/actions.ts";
 import type { PodDirectory } from "../pod/directory.ts";
 import { ensurePodAddress, runtimeHandlerOf } from "../pod/runtime_class.ts";
 import { readPullCredentials } from "../pod/sources.ts";
-import type { Waiting } from "../pod/status.ts";
+import type { WaitingState } from "../pod/status.ts";
 import type { PodContext } from "../pod/worker_context.ts";
 import { type AnyVolume, imageVolumesOf, volumeDevices, wantsRecursiveReadOnly } from "../volumes/pod_volumes.ts";
 import { VolumeError } from "../volumes/volume_error.ts";
 import type { BackOff } from "./back_off.ts";
 import { containerSettings, withComposeSettings } from "./compose.ts";
 import { containerConfig } from "./config.ts";
-import { readFileKeys } from "./env_file.ts";
+import { readFileKeyValues } from "./env_file.ts";
 import { ConfigError, environmentOf } from "./environment.ts";
 import { hookTimeoutMs, runHook } from "./lifecycle_hook.ts";
 import { type ImageAccounts, RuntimeError } from "./runtime.ts";
@@ -35,7 +35,7 @@ export class ContainerStarter {
   readonly #podContext: PodContext;
   readonly #directory: PodDirectory;
   readonly #backOff: BackOff;
-  readonly #waitingStates = new Map<string, Waiting>();
+  readonly #waitingStates = new Map<string, WaitingState>();
 
   constructor(podContext: PodContext, directory: PodDirectory, backOff: BackOff) {
     this.#podContext = podContext;
@@ -44,7 +44,7 @@ export class ContainerStarter {
   }
 
   /** Why the container could not be started, for its status. */
-  waitingState(container: string): Waiting | undefined {
+  waitingState(container: string): WaitingState | undefined {
     return this.#waitingStates.get(container);
   }
 
@@ -89,7 +89,7 @@ export class ContainerStarter {
 
   #setWaiting(
     container: string,
-    waiting: Waiting,
+    waiting: WaitingState,
     retryMs: number | undefined,
   ): { readonly retryMs: number } | undefined {
     this.#waitingStates.set(container, waiting);
@@ -112,30 +112,31 @@ export class ContainerStarter {
     const startedMs = clock.monotonicMs();
     // An unresponsive storage server may block the pod's start, but must not block its termination.
     const volumes = Promise.race([this.#directory.prepare(pod, podIp), this.#podContext.rejectsOnTermination]);
-    const [outcome, { volumeStorage: storage, sources: preparedSources, readAtMs }] = await Promise.all([
+    const [pullResult, { volumeStorage: storage, sources: preparedSources, readAtMs }] = await Promise.all([
       puller.ensure(identity.uid, container, recordEvent, terminationSignal, (image) =>
         readPullCredentials(client, pod, image),
       ),
       volumes,
     ]);
-    if (!("image" in outcome)) return this.#setWaiting(name, outcome.waiting, outcome.retryMs);
+    if (!("image" in pullResult)) return this.#setWaiting(name, pullResult.waiting, pullResult.retryMs);
     // A deploy creates pods with this label only to pull images. Their containers must not start.
     if (pod.metadata.labels?.[imagePullLabel] !== undefined)
       return this.#setWaiting(name, { reason: imagePulledReason, message: "this pod only pulls images" }, undefined);
     // An image for another architecture only produces a warning, because the host may emulate that architecture through
     // binfmt_misc.
-    const platform = { os: "linux", architecture: outcome.image.architecture ?? "" };
+    const platform = { os: "linux", architecture: pullResult.image.architecture ?? "" };
     const mismatch = platformProblem(container.image ?? "", [platform], hostInfo.architecture);
     if (mismatch !== undefined)
       recordEvent("Warning", "ImagePlatformMismatch", `This container needs emulation: ${mismatch}`);
     const volumeStorage = new Map(storage);
     for (const volume of imageVolumesOf(pod, container)) {
-      const path = await this.#setUpImageVolume(pod, volume, recordEvent);
-      if (typeof path !== "string") return this.#setWaiting(name, path.waiting, path.retryMs);
-      volumeStorage.set(volume.name, { path, readOnly: true });
+      const pathOrWaiting = await this.#setUpImageVolume(pod, volume, recordEvent);
+      if (typeof pathOrWaiting !== "string")
+        return this.#setWaiting(name, pathOrWaiting.waiting, pathOrWaiting.retryMs);
+      volumeStorage.set(volume.name, { path: pathOrWaiting, readOnly: true });
     }
     const devices = await context.devices.prepare(pod, container);
-    const accounts = await this.#readAccounts(outcome.image.id, name);
+    const accounts = await this.#readAccounts(pullResult.image.id, name);
     const runtimeHandler = await runtimeHandlerOf(this.#podContext, pod);
     if (runtimeHandler !== undefined) {
       await sandboxReady;
@@ -151,7 +152,7 @@ export class ContainerStarter {
     // being replaced or moved.
     if (!areSourcesFresh) await this.#directory.checkHolds(pod);
     const sources = areSourcesFresh ? preparedSources : await this.#directory.reload(pod, podIp);
-    const env = environmentOf(container, sources, await readFileKeys(context.files, container, volumeStorage));
+    const env = environmentOf(container, sources, await readFileKeyValues(context.files, container, volumeStorage));
     const mounts = await this.#directory.mounts(pod, container, attempt, volumeStorage, env, supportsRecursiveReadOnly);
     const composeSettings = containerSettings(pod, container);
     const baseConfig = containerConfig({
@@ -164,10 +165,10 @@ export class ContainerStarter {
       nodeMemoryBytes: hostInfo.memoryBytes,
       seccompProfileRoot,
       seccompDefault: settings.seccompDefault,
-      imageUser: composeSettings?.user ?? outcome.image.user,
+      imageUser: composeSettings?.user ?? pullResult.image.user,
       // Omit the digest for Docker Compose services, so that the status reports Docker's image ID as `imageID`. In
       // earlier releases, `wherry compose up` replaces any container that reports a different `imageID`.
-      imageDigest: composeSettings ? undefined : await puller.digestOf(container.image ?? "", outcome.image),
+      imageDigest: composeSettings ? undefined : await puller.digestOf(container.image ?? "", pullResult.image),
       overrides: composeSettings,
       accounts,
       runtimeHandler,
@@ -182,9 +183,9 @@ export class ContainerStarter {
         emptyVolumes.add(volume);
     }
     const isEmptyVolume = (volume: string) => emptyVolumes.has(volume);
-    const config = withComposeSettings(baseConfig, { pod, container, image: outcome.image, isEmptyVolume });
+    const config = withComposeSettings(baseConfig, { pod, container, image: pullResult.image, isEmptyVolume });
     if (start.previousExitMs !== undefined) this.#backOff.recordRetry(name, start.previousExitMs, clock.now());
-    const id = await this.#podContext.queueStart(() =>
+    const id = await this.#podContext.runInStartQueue(() =>
       runtime.createContainer(sandboxId, withDevices(config, devices)),
     );
     this.#waitingStates.delete(name);
@@ -199,10 +200,16 @@ export class ContainerStarter {
     if (existingPath !== undefined) return existingPath;
     const imageToPull = { name, image: source?.reference, imagePullPolicy: source?.pullPolicy };
     const credentials = (image: string) => readPullCredentials(context.client, pod, image);
-    const outcome = await context.puller.ensure(identity.uid, imageToPull, recordEvent, terminationSignal, credentials);
-    return "image" in outcome
-      ? context.unpackedImages.setUp(identity.uid, name, outcome.image.id, terminationSignal)
-      : outcome;
+    const pullResult = await context.puller.ensure(
+      identity.uid,
+      imageToPull,
+      recordEvent,
+      terminationSignal,
+      credentials,
+    );
+    return "image" in pullResult
+      ? context.unpackedImages.setUp(identity.uid, name, pullResult.image.id, terminationSignal)
+      : pullResult;
   }
 
   /**
@@ -239,7 +246,7 @@ export class ContainerStarter {
         if (terminationSignal.aborted) return;
       }
       await ensurePodAddress(this.#podContext, pod);
-      await this.#podContext.queueStart(() => runtime.startContainer(id));
+      await this.#podContext.runInStartQueue(() => runtime.startContainer(id));
     } catch (error) {
       // Only log the error. The next sync discards this container, and reports the same error when it tries to create a
       // replacement.

@@ -10,7 +10,7 @@ import { runHook } from "./lifecycle_hook.ts";
 /** The minimum time between SIGTERM and SIGKILL after a preStop hook, even if the hook used up the grace period. */
 const minGraceAfterHookMs = 2000;
 /** A sidecar gets at least this long to stop, even if other containers have used up the pod's grace period. */
-const minGraceSeconds = 2;
+const minSidecarGraceSeconds = 2;
 
 export async function stopContainer(
   podContext: PodContext,
@@ -52,7 +52,7 @@ export async function stopContainers(
         const totalSeconds = Number(graceSeconds ?? labels[gracePeriodLabel] ?? 30);
         const remainingSeconds = Math.max(
           totalSeconds - (clock.monotonicMs() - startedMs) / 1000,
-          Math.min(totalSeconds, minGraceSeconds),
+          Math.min(totalSeconds, minSidecarGraceSeconds),
         );
         return stopContainer(podContext, pod, pod && containerSpec(pod, name), id, remainingSeconds);
       }),

@@ -1,20 +1,24 @@
 import { afterEach, expect, test } from "bun:test";
 import type { PodSecurityContext } from "../../kinds/core/pod/container.ts";
-import { NodeInTest, web } from "../kubelet.test_support.ts";
+import { TestNode, web } from "../kubelet.test_support.ts";
 import { RuntimeError } from "./runtime.ts";
 
-let node: NodeInTest;
+let node: TestNode;
 afterEach(() => node.stop());
 
-async function start(imageUser: string, securityContext: PodSecurityContext, isReadable = true): Promise<void> {
-  node = new NodeInTest();
-  node.docker.addImage("nginx", false, imageUser);
+async function startNodeWithPod(
+  imageUser: string,
+  securityContext: PodSecurityContext,
+  canReadPasswd = true,
+): Promise<void> {
+  node = new TestNode();
+  node.docker.addImage("nginx", /* isPulled */ false, imageUser);
   node.docker.accounts = {
     passwd: "# users\nroot:x:0:0::/:/bin/sh\r\nalice:x:1000:100::/home:/bin/sh\n",
     group: "users:x:100:\nstaff:x:50:\nextra:x:500:bob,alice\r\nother:x:600:malice\n",
   };
   const runtime = node.docker.forCluster("cluster");
-  if (!isReadable) runtime.imageAccounts = () => Promise.reject(new RuntimeError("Unknown", "denied"));
+  if (!canReadPasswd) runtime.imageAccounts = () => Promise.reject(new RuntimeError("Unknown", "denied"));
   node.docker.forCluster = () => runtime;
   node.start();
   await node.createPod("p", { securityContext, containers: [web] });
@@ -37,7 +41,7 @@ test.each([
 ] satisfies [string, PodSecurityContext, unknown[], unknown[]][])(
   "resolves the IDs for an image with USER %j and the security context %j",
   async (imageUser, securityContext, passedToDocker, reported) => {
-    await start(imageUser, securityContext);
+    await startNodeWithPod(imageUser, securityContext);
     await node.until(() => node.isReady("p"), "a ready pod");
     const { runAsUser, runAsGroup, supplementalGroups } =
       [...node.docker.containers.values()][0]?.config.security ?? {};
@@ -48,7 +52,7 @@ test.each([
 );
 
 test("an unreadable /etc/passwd blocks only pods with supplementalGroupsPolicy: Strict", async () => {
-  await start("alice", {}, false);
+  await startNodeWithPod("alice", {}, /* canReadPasswd */ false);
   await node.createPod("strict", { securityContext: strict, containers: [web] });
   const isBlocked = () => node.events("strict").some((event) => event.includes("Set both runAsUser and runAsGroup"));
   await node.until(() => node.isReady("p") && isBlocked(), "one ready pod and one that waits");

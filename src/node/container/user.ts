@@ -43,7 +43,7 @@ const isNumber = (text: string | undefined): text is string => text !== undefine
  * Parses passwd(5) or group(5). Both have the name first and the ID third. The fourth field is the primary group ID in
  * passwd, and the member list in group.
  */
-function entriesOf(text: string) {
+function parseAccountFile(text: string) {
   return text.split("\n").flatMap((line) => {
     const [name = "", , id, gidOrMembers = ""] = line.trim().split(":");
     return isNumber(id) && !name.startsWith("#") ? [{ name, id: Number(id), gidOrMembers }] : [];
@@ -70,28 +70,30 @@ export function resolveUser({ pod, container, imageUser, accounts, overrides }: 
   const wantedUser = userName || "0";
   const wantedGroup = runAsGroup === undefined ? imageGroup : String(runAsGroup);
 
-  const groups = entriesOf(accounts?.group ?? "");
+  const groups = parseAccountFile(accounts?.group ?? "");
   for (const wanted of overrides?.groups ?? []) {
     const group = isNumber(wanted) ? { id: Number(wanted) } : groups.find(({ name }) => name === wanted);
     if (group === undefined) throw new ConfigError(`cannot find the group "${wanted}" in the image's /etc/group`);
     podGroups.push(group.id);
   }
-  const account = entriesOf(accounts?.passwd ?? "").find(({ name, id }) =>
+  const account = parseAccountFile(accounts?.passwd ?? "").find(({ name, id }) =>
     isNumber(wantedUser) ? id === Number(wantedUser) : name === wantedUser,
   );
   const uid = isNumber(wantedUser) ? Number(wantedUser) : account?.id;
   const defaultGid = accounts && (isNumber(account?.gidOrMembers) ? Number(account.gidOrMembers) : 0);
-  const namedGid = isNumber(wantedGroup) ? Number(wantedGroup) : groups.find(({ name }) => name === wantedGroup)?.id;
-  const gid = wantedGroup === "" ? defaultGid : namedGid;
+  const requestedGid = isNumber(wantedGroup)
+    ? Number(wantedGroup)
+    : groups.find(({ name }) => name === wantedGroup)?.id;
+  const gid = wantedGroup === "" ? defaultGid : requestedGid;
 
-  const unresolvedIds = {
+  const idsFromSpec = {
     ...(runAsUser === undefined ? {} : { runAsUser: Number(runAsUser) }),
     supplementalGroups: podGroups.map(Number),
   };
   if (uid === undefined || gid === undefined) {
     if (overrides?.user !== undefined)
       throw new ConfigError(`cannot find the user "${overrides.user}" in the image's /etc/passwd and /etc/group`);
-    if (!isStrict && runAsGroup === undefined) return { runtimeIds: unresolvedIds };
+    if (!isStrict && runAsGroup === undefined) return { runtimeIds: idsFromSpec };
     const missingEntry = uid === undefined ? `user "${wantedUser}"` : `the group of user "${wantedUser}"`;
     throw new ConfigError(
       `cannot find ${missingEntry} in the image's /etc/passwd and /etc/group, which ` +
@@ -106,9 +108,11 @@ export function resolveUser({ pod, container, imageUser, accounts, overrides }: 
   const additionalGroups = [
     ...new Set([...(skipsMemberships ? [] : memberships.map(({ id }) => id)), ...podGroups.map(Number)]),
   ];
-  const isExplicit = isStrict || wantedGroup !== "" || overrides?.user !== undefined;
+  const needsExplicitIds = isStrict || wantedGroup !== "" || overrides?.user !== undefined;
   return {
-    runtimeIds: isExplicit ? { runAsUser: uid, runAsGroup: gid, supplementalGroups: additionalGroups } : unresolvedIds,
+    runtimeIds: needsExplicitIds
+      ? { runAsUser: uid, runAsGroup: gid, supplementalGroups: additionalGroups }
+      : idsFromSpec,
     user: { uid, gid, supplementalGroups: [...new Set([gid, ...additionalGroups])] },
   };
 }

@@ -47,7 +47,11 @@ export class Attachments {
    * attached until `release` is called. Throws VolumeError after two minutes, or if `signal` is aborted.
    * `podVolumeName` is the volume's name in the pod.
    */
-  async waitUntilAttached({ driver, handle }: AttachableVolume, name: string, signal: AbortSignal): Promise<StringMap> {
+  async waitUntilAttached(
+    { driver, handle }: AttachableVolume,
+    podVolumeName: string,
+    signal: AbortSignal,
+  ): Promise<StringMap> {
     const { client, clock, nodeName } = this.#options;
     const attachedName = attachedVolumeName(driver, handle);
     (await this.#namesInUse()).add(attachedName);
@@ -60,7 +64,7 @@ export class Attachments {
         if (attachment?.status.attached && attachment.metadata.deletionTimestamp === undefined)
           return attachment.status.attachmentMetadata ?? {};
       }
-      if (signal.aborted || clock.monotonicMs() > deadlineMs) throw new UnattachedError(name);
+      if (signal.aborted || clock.monotonicMs() > deadlineMs) throw new UnattachedError(podVolumeName);
       await sleep(clock, delayMs, signal);
     }
   }

@@ -4,14 +4,14 @@
 import { type Clock, sleep } from "../../env/clock.ts";
 import { GrpcError, type GrpcMethods, grpcCodes, type UnaryMethod } from "../../protocols/grpc/grpc.ts";
 import type { Decoded, Message } from "../../protocols/protobuf/schema.ts";
-import type { NodeInTest } from "../kubelet.test_support.ts";
+import type { TestNode } from "../kubelet.test_support.ts";
 import { KubeletRoot } from "../kubelet_root.ts";
-import { csiNode, nodeCapabilities, pluginRegistration, type StringMap, toEntries } from "./csi_messages.ts";
+import { csiNodeService, nodeCapabilities, pluginRegistration, type StringMap, toEntries } from "./csi_messages.ts";
 
 /** The driver's mount operations on the host. Paths are as the driver's container sees them. */
 export interface DriverMounts {
   /** `isBlockDevice` is true for a volume with `volumeMode: Block`. */
-  mount(source: string, target: string, device: boolean): Promise<void>;
+  mount(source: string, target: string, isBlockDevice: boolean): Promise<void>;
   unmount(target: string): Promise<void>;
 }
 
@@ -25,18 +25,18 @@ export interface DriverOptions {
   readonly clock: Clock;
 }
 
-type MethodName = keyof typeof csiNode;
+type MethodName = keyof typeof csiNodeService;
 
 export class TestDriver {
   readonly name: string;
   /** The requests to the Node service in order, except getInfo and getCapabilities. */
   readonly calls: { readonly method: MethodName; readonly request: Readonly<Record<string, unknown>> }[] = [];
   /** The methods that fail, with their error messages. The message "notFound" results in the gRPC code NotFound. */
-  readonly failing = new Map<MethodName, string>();
+  readonly failingMethods = new Map<MethodName, string>();
   /** The duration of every call. */
   delayMs = 0;
   /** The registration statuses that the kubelet sent to the registrar. */
-  readonly notifications: { readonly pluginRegistered: boolean; readonly error: string }[] = [];
+  readonly registrationStatuses: { readonly pluginRegistered: boolean; readonly error: string }[] = [];
   supportedVersions: readonly string[] = ["1.0.0"];
   readonly #options: DriverOptions;
 
@@ -50,13 +50,13 @@ export class TestDriver {
     return `/var/lib/kubelet/plugins/${this.name}/csi.sock`;
   }
 
-  countOf(method: MethodName): number {
+  callCount(method: MethodName): number {
     return this.calls.filter((call) => call.method === method).length;
   }
 
-  readonly driver: GrpcMethods = this.#nodeService();
+  readonly nodeServiceMethods: GrpcMethods = this.#nodeService();
 
-  readonly registrar: GrpcMethods = new Map<string, UnaryMethod>([
+  readonly registrarMethods: GrpcMethods = new Map<string, UnaryMethod>([
     [
       pluginRegistration.getInfo.path,
       {
@@ -75,7 +75,7 @@ export class TestDriver {
       {
         kind: "unary",
         handle: (request) => {
-          this.notifications.push(pluginRegistration.notify.request.decode(request));
+          this.registrationStatuses.push(pluginRegistration.notify.request.decode(request));
           return pluginRegistration.notify.response.encode({});
         },
       },
@@ -100,13 +100,13 @@ export class TestDriver {
           if (method !== "getInfo" && method !== "getCapabilities")
             this.calls.push({ method, request: Object.fromEntries(Object.entries(decoded)) });
           if (this.delayMs > 0) await sleep(this.#options.clock, this.delayMs);
-          const failure = this.failing.get(method);
+          const failure = this.failingMethods.get(method);
           if (failure !== undefined)
             throw new GrpcError(failure === "notFound" ? grpcCodes.notFound : grpcCodes.internal, failure);
           return response.encode(await handle(decoded));
         },
       });
-    on("getInfo", csiNode.getInfo, () => {
+    on("getInfo", csiNodeService.getInfo, () => {
       const { nodeId = "boat-1", maxVolumes = 0, topology = {} } = this.#options;
       return {
         nodeId,
@@ -114,33 +114,41 @@ export class TestDriver {
         accessibleTopology: { segments: toEntries(topology) },
       };
     });
-    on("getCapabilities", csiNode.getCapabilities, () => ({
+    on("getCapabilities", csiNodeService.getCapabilities, () => ({
       capabilities: (this.#options.capabilities ?? ["stageUnstageVolume"]).map((name) => ({
         rpc: { type: nodeCapabilities[name] },
       })),
     }));
-    on("stageVolume", csiNode.stageVolume, async (request) => {
+    on("stageVolume", csiNodeService.stageVolume, async (request) => {
       if (request.volumeCapability?.block === undefined)
-        await this.#options.mounts.mount(`/volumes/${request.volumeId}`, request.stagingTargetPath, false);
+        await this.#options.mounts.mount(
+          `/volumes/${request.volumeId}`,
+          request.stagingTargetPath,
+          /* isBlockDevice */ false,
+        );
       return {};
     });
-    on("unstageVolume", csiNode.unstageVolume, async ({ stagingTargetPath }) => {
+    on("unstageVolume", csiNodeService.unstageVolume, async ({ stagingTargetPath }) => {
       await this.#options.mounts.unmount(stagingTargetPath);
       return {};
     });
-    on("publishVolume", csiNode.publishVolume, async (request: Decoded<typeof csiNode.publishVolume.request>) => {
-      const isDevice = request.volumeCapability?.block !== undefined;
-      await this.#options.mounts.mount(`/volumes/${request.volumeId}`, request.targetPath, isDevice);
-      return {};
-    });
-    on("unpublishVolume", csiNode.unpublishVolume, async ({ targetPath }) => {
+    on(
+      "publishVolume",
+      csiNodeService.publishVolume,
+      async (request: Decoded<typeof csiNodeService.publishVolume.request>) => {
+        const isDevice = request.volumeCapability?.block !== undefined;
+        await this.#options.mounts.mount(`/volumes/${request.volumeId}`, request.targetPath, isDevice);
+        return {};
+      },
+    );
+    on("unpublishVolume", csiNodeService.unpublishVolume, async ({ targetPath }) => {
       await this.#options.mounts.unmount(targetPath);
       return {};
     });
-    on("expandVolume", csiNode.expandVolume, ({ capacityRange }) => ({
+    on("expandVolume", csiNodeService.expandVolume, ({ capacityRange }) => ({
       capacityBytes: capacityRange?.requiredBytes ?? 0,
     }));
-    on("getVolumeStats", csiNode.getVolumeStats, () => ({
+    on("getVolumeStats", csiNodeService.getVolumeStats, () => ({
       usage: [{ available: 60, total: 100, used: 40, unit: 1 }],
     }));
     return methods;
@@ -149,37 +157,37 @@ export class TestDriver {
 
 /** A TestDriver on a simulated node whose data directory is /data. */
 export class DriverOnNode extends TestDriver {
-  readonly #node: NodeInTest;
-  readonly #directory = new KubeletRoot("/data");
+  readonly #node: TestNode;
+  readonly #kubeletRoot = new KubeletRoot("/data");
 
-  constructor(node: NodeInTest, options: Omit<DriverOptions, "mounts" | "clock"> = {}) {
-    const directory = new KubeletRoot("/data");
+  constructor(node: TestNode, options: Omit<DriverOptions, "mounts" | "clock"> = {}) {
+    const kubeletRoot = new KubeletRoot("/data");
     const mounts: DriverMounts = {
-      mount: async (source, target) => void node.files.mounts.set(directory.toHostPath(target), source),
-      unmount: async (target) => void node.files.mounts.delete(directory.toHostPath(target)),
+      mount: async (source, target) => void node.files.mounts.set(kubeletRoot.toHostPath(target), source),
+      unmount: async (target) => void node.files.mounts.delete(kubeletRoot.toHostPath(target)),
     };
     super({ ...options, mounts, clock: node.clock });
     this.#node = node;
   }
 
   get #registrationSocket(): string {
-    return `${this.#directory.pluginRegistryDir}/${this.name}-reg.sock`;
+    return `${this.#kubeletRoot.pluginRegistryDir}/${this.name}-reg.sock`;
   }
 
   /** Starts the driver and its registrar sidecar. */
   start(): void {
-    this.#node.plugins.serve(this.#directory.toHostPath(this.socket), this.driver);
-    this.#node.plugins.serve(this.#registrationSocket, this.registrar);
+    this.#node.plugins.serve(this.#kubeletRoot.toHostPath(this.socket), this.nodeServiceMethods);
+    this.#node.plugins.serve(this.#registrationSocket, this.registrarMethods);
   }
 
   /** Kills the driver. The sidecar keeps running, and the socket files remain. */
   kill(): void {
-    this.#node.plugins.kill(this.#directory.toHostPath(this.socket));
+    this.#node.plugins.kill(this.#kubeletRoot.toHostPath(this.socket));
   }
 
   /** Stops the driver and its sidecar, and removes their sockets. */
   stop(): void {
     this.#node.plugins.remove(this.#registrationSocket);
-    this.#node.plugins.remove(this.#directory.toHostPath(this.socket));
+    this.#node.plugins.remove(this.#kubeletRoot.toHostPath(this.socket));
   }
 }

@@ -2,8 +2,8 @@
 import type { GrpcChannel } from "../../protocols/grpc/grpc.ts";
 import type { Encodable } from "../../protocols/protobuf/schema.ts";
 import type { FileSystemStats } from "../metrics/disk_stats.ts";
-import { csiNode, fromEntries, nodeCapabilities, type StringMap, usageUnits } from "./csi_messages.ts";
-import { type Call, callPlugin } from "./plugin_call.ts";
+import { csiNodeService, fromEntries, nodeCapabilities, type StringMap, usageUnits } from "./csi_messages.ts";
+import { callPlugin, type RpcMethod } from "./plugin_call.ts";
 
 /** The timeout for driver calls, as in the Kubernetes kubelet. It is long because staging may create a file system. */
 const callTimeoutMs = 120_000;
@@ -18,7 +18,7 @@ export interface NodeInfo {
   readonly topology: StringMap;
 }
 
-type Input<C extends { readonly request: unknown }> = Encodable<C["request"]>;
+type RequestOf<C extends { readonly request: unknown }> = Encodable<C["request"]>;
 
 /** All methods throw DriverError if the call fails. */
 export class CsiDriver {
@@ -36,12 +36,12 @@ export class CsiDriver {
   }
 
   async info(): Promise<NodeInfo> {
-    const { nodeId, maxVolumesPerNode, accessibleTopology } = await this.#call(csiNode.getInfo, {});
+    const { nodeId, maxVolumesPerNode, accessibleTopology } = await this.#call(csiNodeService.getInfo, {});
     return { nodeId, maxVolumes: maxVolumesPerNode, topology: fromEntries(accessibleTopology?.segments ?? []) };
   }
 
   async supports(capability: keyof typeof nodeCapabilities): Promise<boolean> {
-    this.#capabilities ??= this.#call(csiNode.getCapabilities, {}).then(
+    this.#capabilities ??= this.#call(csiNodeService.getCapabilities, {}).then(
       ({ capabilities }) => new Set(capabilities.map(({ rpc }) => rpc?.type ?? 0)),
     );
     try {
@@ -52,31 +52,31 @@ export class CsiDriver {
     }
   }
 
-  async stage(request: Input<typeof csiNode.stageVolume>): Promise<void> {
-    await this.#call(csiNode.stageVolume, request);
+  async stage(request: RequestOf<typeof csiNodeService.stageVolume>): Promise<void> {
+    await this.#call(csiNodeService.stageVolume, request);
   }
 
   async unstage(volumeId: string, stagingTargetPath: string): Promise<void> {
-    await this.#call(csiNode.unstageVolume, { volumeId, stagingTargetPath });
+    await this.#call(csiNodeService.unstageVolume, { volumeId, stagingTargetPath });
   }
 
-  async publish(request: Input<typeof csiNode.publishVolume>): Promise<void> {
-    await this.#call(csiNode.publishVolume, request);
+  async publish(request: RequestOf<typeof csiNodeService.publishVolume>): Promise<void> {
+    await this.#call(csiNodeService.publishVolume, request);
   }
 
   async unpublish(volumeId: string, targetPath: string): Promise<void> {
-    await this.#call(csiNode.unpublishVolume, { volumeId, targetPath });
+    await this.#call(csiNodeService.unpublishVolume, { volumeId, targetPath });
   }
 
   /** Resolves to the volume's new size in bytes. */
-  async expand(request: Input<typeof csiNode.expandVolume>): Promise<number> {
-    return (await this.#call(csiNode.expandVolume, request)).capacityBytes;
+  async expand(request: RequestOf<typeof csiNodeService.expandVolume>): Promise<number> {
+    return (await this.#call(csiNodeService.expandVolume, request)).capacityBytes;
   }
 
   /** The volume's usage and capacity. Undefined if the driver does not report them in bytes. */
   async stats(volumeId: string, volumePath: string, stagingTargetPath: string): Promise<FileSystemStats | undefined> {
     const request = { volumeId, volumePath, stagingTargetPath };
-    const { usage } = await this.#call(csiNode.getVolumeStats, request, statsTimeoutMs);
+    const { usage } = await this.#call(csiNodeService.getVolumeStats, request, statsTimeoutMs);
     const usageIn = (unit: number) => usage.find((each) => each.unit === unit);
     const [bytes, inodes] = [usageIn(usageUnits.bytes), usageIn(usageUnits.inodes)];
     if (bytes === undefined) return undefined;
@@ -89,7 +89,7 @@ export class CsiDriver {
     };
   }
 
-  #call<I, A>(call: Call<I, A>, request: I, timeoutMs = callTimeoutMs): Promise<A> {
+  #call<I, A>(call: RpcMethod<I, A>, request: I, timeoutMs = callTimeoutMs): Promise<A> {
     return callPlugin(this.#channel, call, request, timeoutMs);
   }
 }

@@ -1,20 +1,20 @@
 import { afterEach, expect, test } from "bun:test";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { csiNodeKind } from "../../kinds/storage/csi_node.ts";
-import { NodeInTest } from "../kubelet.test_support.ts";
+import { TestNode } from "../kubelet.test_support.ts";
 import { DriverOnNode, type DriverOptions } from "./csi_driver.test_support.ts";
 
-let node: NodeInTest;
+let node: TestNode;
 afterEach(() => node.stop());
 
 async function start(): Promise<void> {
-  node = new NodeInTest();
+  node = new TestNode();
   node.start();
   await node.until(() => node.nodeReady(), "a ready node");
 }
 
 const csiNodeDrivers = () => node.api.stored(csiNodeKind)[0]?.spec.drivers;
-const nodeMetadata = () => node.node()?.metadata;
+const nodeMetadata = () => node.nodeObject()?.metadata;
 const newDriver = (options: Omit<DriverOptions, "mounts" | "clock"> = {}) => new DriverOnNode(node, options);
 
 test("a node has a CSINode even without drivers, and a deleted CSINode is re-created", async () => {
@@ -34,8 +34,8 @@ test("a driver registers, and is deregistered when its socket is removed", async
   const topology = { "topology.example.com/quay": "east" };
   const driver = newDriver({ nodeId: "berth-7", maxVolumes: 12, topology });
   driver.start();
-  await node.until(() => driver.notifications.length > 0, "the registration status");
-  expect(driver.notifications).toEqual([{ pluginRegistered: true, error: "" }]);
+  await node.until(() => driver.registrationStatuses.length > 0, "the registration status");
+  expect(driver.registrationStatuses).toEqual([{ pluginRegistered: true, error: "" }]);
   const entry = { name: driver.name, nodeID: "berth-7", topologyKeys: ["topology.example.com/quay"] };
   expect(csiNodeDrivers()).toEqual([{ ...entry, allocatable: { count: 12 } }]);
   expect(nodeMetadata()?.labels).toMatchObject(topology);
@@ -67,11 +67,11 @@ test("drivers stay in CSINode during a kubelet restart, and register again after
   await start();
   const driver = newDriver();
   driver.start();
-  await node.until(() => driver.notifications.length === 1, "the driver");
+  await node.until(() => driver.registrationStatuses.length === 1, "the driver");
   await node.stop();
   expect(csiNodeDrivers()).toHaveLength(1);
   node.start();
-  await node.until(() => driver.notifications.length === 2, "the driver again");
+  await node.until(() => driver.registrationStatuses.length === 2, "the driver again");
   expect(csiNodeDrivers()).toHaveLength(1);
 });
 
@@ -80,18 +80,18 @@ test("a failed registration is reported to the registrar, and retried", async ()
   const driver = newDriver();
   driver.supportedVersions = ["2.0.0"];
   driver.start();
-  await node.until(() => driver.notifications.length > 0, "the registration status");
-  expect(driver.notifications[0]?.pluginRegistered).toBe(false);
-  expect(driver.notifications[0]?.error).toContain('none of the versions specified ["2.0.0"] are supported');
+  await node.until(() => driver.registrationStatuses.length > 0, "the registration status");
+  expect(driver.registrationStatuses[0]?.pluginRegistered).toBe(false);
+  expect(driver.registrationStatuses[0]?.error).toContain('none of the versions specified ["2.0.0"] are supported');
   driver.supportedVersions = ["v1.9"];
-  driver.failing.set("getInfo", "the harbour is closed");
+  driver.failingMethods.set("getInfo", "the harbour is closed");
   await node.until(
-    () => driver.notifications.at(-1)?.error.includes("harbour") === true,
+    () => driver.registrationStatuses.at(-1)?.error.includes("harbour") === true,
     "the next registration status",
   );
-  expect(driver.notifications.at(-1)?.error).toBe("rpc error: code = Internal desc = the harbour is closed");
+  expect(driver.registrationStatuses.at(-1)?.error).toBe("rpc error: code = Internal desc = the harbour is closed");
   expect(csiNodeDrivers()).toEqual([]);
-  driver.failing.clear();
+  driver.failingMethods.clear();
   await node.until(() => csiNodeDrivers()?.length === 1, "the driver");
 });
 
@@ -102,8 +102,8 @@ test("a driver is rejected if its topology conflicts with the node's labels", as
   await node.clock.complete(patch, 1000);
   const driver = newDriver({ topology: { "topology.example.com/quay": "east" } });
   driver.start();
-  await node.until(() => driver.notifications.length > 0, "the registration status");
-  expect(driver.notifications[0]?.error).toBe(
+  await node.until(() => driver.registrationStatuses.length > 0, "the registration status");
+  expect(driver.registrationStatuses[0]?.error).toBe(
     'detected topology value collision: driver reported "topology.example.com/quay":"east" but existing label is "topology.example.com/quay":"west"',
   );
 });

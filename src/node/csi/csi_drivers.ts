@@ -15,7 +15,7 @@ import { CsiDriver, type NodeInfo } from "./csi_driver.ts";
 import { pluginRegistration } from "./csi_messages.ts";
 import { CsiNodePublisher } from "./csi_node.ts";
 import { callPlugin } from "./plugin_call.ts";
-import type { PluginLink, PluginSocket } from "./plugin_link.ts";
+import type { PluginSocket, PluginSockets } from "./plugin_link.ts";
 
 export interface CsiDriversOptions {
   readonly client: Client;
@@ -23,7 +23,7 @@ export interface CsiDriversOptions {
   readonly log: Log;
   readonly nodeName: string;
   readonly kubeletRoot: KubeletRoot;
-  readonly plugins: PluginLink;
+  readonly plugins: PluginSockets;
   /**
    * Registers the device plugins that appear in the registry directory. They are not deregistered here, because the
    * device manager itself detects when a plugin exits.
@@ -37,7 +37,7 @@ export interface CsiDriversOptions {
 
 const syncIntervalMs = 10_000;
 const firstRetryMs = 500;
-const retryMs = 2000;
+const syncRetryMs = 2000;
 const maxRetryMs = 60_000;
 /** The timeout for calls to a registrar. It is short because a registrar responds from memory. */
 const registrarTimeoutMs = 10_000;
@@ -95,7 +95,7 @@ export class CsiDrivers {
         // NotFound, which is expected until the Node exists.
         const level = isFailing || isNotFound(error) ? "debug" : "warn";
         this.#log[level]("cannot sync CSI driver registrations; retrying", { error: describeError(error) });
-        delayMs = isFailing ? retryMs : firstRetryMs;
+        delayMs = isFailing ? syncRetryMs : firstRetryMs;
         isFailing = true;
       }
       await sleep(clock, delayMs, wakeController.signal);

@@ -17,7 +17,7 @@ import {
 
 // A map<string, string> is a list of entries on the wire.
 const Entry = message("Entry", { key: string(1), value: string(2) });
-const stringMap = (number: number) => repeated(number, Entry);
+const stringMap = (fieldNumber: number) => repeated(fieldNumber, Entry);
 
 export type StringMap = Readonly<Record<string, string>>;
 export const toEntries = (map: StringMap = {}) => Object.entries(map).map(([key, value]) => ({ key, value }));
@@ -66,7 +66,7 @@ const Topology = message("Topology", { segments: stringMap(1) });
 const Usage = message("VolumeUsage", { available: int64(1), total: int64(2), used: int64(3), unit: uint32(4) });
 const Condition = message("VolumeCondition", { abnormal: bool(1), message: string(2) });
 
-export const csiNode = {
+export const csiNodeService = {
   getInfo: {
     path: "/csi.v1.Node/NodeGetInfo",
     request: empty,

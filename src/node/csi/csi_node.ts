@@ -1,7 +1,7 @@
 /** Publishes this node's CSI drivers in the API: the CSINode object, and the Node's labels and annotation. */
 import type { Client } from "../../client/client.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
-import { editable, type Observed } from "../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { sameValue } from "../../kinds/machinery/equality.ts";
 import { isAlreadyExists, isConflict, isNotFound } from "../../kinds/meta/status_error.ts";
 import { type CSINode, type CSINodeDriver, csiNodeKind } from "../../kinds/storage/csi_node.ts";
@@ -9,7 +9,7 @@ import type { NodeInfo } from "./csi_driver.ts";
 
 const nodeIdAnnotation = "csi.volume.kubernetes.io/nodeid";
 /** The upper bound for a driver's volume limit, because the API field is an int32. */
-const maxVolumes = 2 ** 31 - 1;
+const maxVolumeLimit = 2 ** 31 - 1;
 const maxAttempts = 8;
 
 export class CsiNodePublisher {
@@ -54,7 +54,7 @@ export class CsiNodePublisher {
       return { nodeIds: { ...nodeIds, [driver]: info.nodeId }, labels: info.topology };
     });
     const topologyKeys = Object.keys(info.topology).sort();
-    const count = Math.min(info.maxVolumes, maxVolumes);
+    const count = Math.min(info.maxVolumes, maxVolumeLimit);
     const entry: CSINodeDriver = {
       name: driver,
       nodeID: info.nodeId,
@@ -80,7 +80,7 @@ export class CsiNodePublisher {
 
   async #changeDrivers(change: (drivers: readonly CSINodeDriver[]) => readonly CSINodeDriver[]): Promise<void> {
     await this.#retryOnConflict(async () => {
-      const csiNode = editable(await this.ensure());
+      const csiNode = mutableCopy(await this.ensure());
       const before = csiNode.spec.drivers ?? [];
       const after = change(before);
       // A driver's entry is immutable, so changing an entry takes two updates: a removal and then an addition.
@@ -89,7 +89,7 @@ export class CsiNodePublisher {
         await this.#client
           .update(csiNodeKind, { ...csiNode, spec: { drivers: [...unchangedDrivers] } })
           .then((written) => {
-            csiNode.metadata = editable(written).metadata;
+            csiNode.metadata = mutableCopy(written).metadata;
           });
       if (unchangedDrivers.length < after.length)
         await this.#client.update(csiNodeKind, { ...csiNode, spec: { drivers: [...after] } });

@@ -6,30 +6,30 @@ import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import type { Volume } from "../../kinds/core/pod/volume.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
-import { editable } from "../../kinds/kind.ts";
+import { mutableCopy } from "../../kinds/kind.ts";
 import { type CSIDriverSpec, csiDriverKind } from "../../kinds/storage/csi_driver.ts";
 import { inlineVolumeHandle } from "../../kinds/storage/csi_names.ts";
 import { csiNodeKind } from "../../kinds/storage/csi_node.ts";
-import { NodeInTest } from "../kubelet.test_support.ts";
+import { TestNode } from "../kubelet.test_support.ts";
 import { DriverOnNode, type DriverOptions } from "./csi_driver.test_support.ts";
 
-let node: NodeInTest;
+let node: TestNode;
 afterEach(() => node.stop());
 
-const complete = <T>(promise: Promise<T>) => node.clock.complete(promise, 1000);
+const runToCompletion = <T>(promise: Promise<T>) => node.clock.complete(promise, 1000);
 
 /** Starts a node, creates the CSIDriver object and registers the driver. */
-async function start(
+async function startNodeWithDriver(
   spec: CSIDriverSpec = { attachRequired: false },
   options: Omit<DriverOptions, "mounts" | "clock"> = {},
 ): Promise<DriverOnNode> {
-  node = new NodeInTest();
+  node = new TestNode();
   node.start();
   await node.until(() => node.nodeReady(), "a ready node");
   const driver = new DriverOnNode(node, options);
-  await complete(node.client.create(csiDriverKind, { metadata: { name: driver.name }, spec }));
+  await runToCompletion(node.client.create(csiDriverKind, { metadata: { name: driver.name }, spec }));
   driver.start();
-  await node.until(() => driver.notifications.length > 0, "the driver");
+  await node.until(() => driver.registrationStatuses.length > 0, "the driver");
   return driver;
 }
 
@@ -44,12 +44,12 @@ async function createBoundClaim(
   const csi = { driver: "boats.example.com", volumeHandle: `handle-${name}`, ...source };
   const claimName = { namespace: "default", name };
   const spec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } }, volumeName: name };
-  const claim = await complete(node.client.create(persistentVolumeClaimKind, { metadata: claimName, spec }));
+  const claim = await runToCompletion(node.client.create(persistentVolumeClaimKind, { metadata: claimName, spec }));
   const claimRef = { ...claimName, uid: claim.metadata.uid };
   const volume = { accessModes: ["ReadWriteOnce"], ...specOverrides, csi, claimRef };
-  await complete(node.client.create(persistentVolumeKind, { metadata: { name }, spec: volume }));
-  await complete(
-    node.client.updateStatus(persistentVolumeClaimKind, { ...editable(claim), status: { phase: "Bound" } }),
+  await runToCompletion(node.client.create(persistentVolumeKind, { metadata: { name }, spec: volume }));
+  await runToCompletion(
+    node.client.updateStatus(persistentVolumeClaimKind, { ...mutableCopy(claim), status: { phase: "Bound" } }),
   );
 }
 
@@ -62,10 +62,10 @@ async function createPod(name: string, volume: Volume, spec: Partial<PodSpec> = 
 
 const waitForEvent = (pod: string, text: string) =>
   node.until(() => node.events(pod).some((event) => event.includes(text)), text);
-const methods = (driver: DriverOnNode) => driver.calls.map(({ method }) => method);
+const calledMethods = (driver: DriverOnNode) => driver.calls.map(({ method }) => method);
 
 test("a volume is staged once per node, and published for each pod that uses it", async () => {
-  const driver = await start();
+  const driver = await startNodeWithDriver();
   await createBoundClaim(
     "data",
     { fsType: "ext4", volumeAttributes: { deck: "lower" } },
@@ -101,23 +101,23 @@ test("a volume is staged once per node, and published for each pod that uses it"
   await createPod("two", claimVolume("data"));
   await node.until(() => node.isReady("two"), "another ready pod");
   await node.deletePod("one");
-  expect(methods(driver)).toEqual(["stageVolume", "publishVolume", "publishVolume", "unpublishVolume"]);
+  expect(calledMethods(driver)).toEqual(["stageVolume", "publishVolume", "publishVolume", "unpublishVolume"]);
   expect(node.files.mounts.size).toBe(2);
   await node.deletePod("two");
-  expect(methods(driver).slice(4)).toEqual(["unpublishVolume", "unstageVolume"]);
+  expect(calledMethods(driver).slice(4)).toEqual(["unpublishVolume", "unstageVolume"]);
   expect(node.files.mounts.size).toBe(0);
   expect(await node.files.list("/data/kubelet/pods")).toEqual([]);
 });
 
 test("a driver receives the access mode, pod info, secrets and tokens", async () => {
   const tokenRequests = [{ audience: "harbour", expirationSeconds: 900 }];
-  const driver = await start(
+  const driver = await startNodeWithDriver(
     { attachRequired: false, podInfoOnMount: true, tokenRequests },
     { capabilities: ["stageUnstageVolume", "singleNodeMultiWriter", "volumeMountGroup"] },
   );
   for (const name of ["staging", "publishing"]) {
     const data = { password: Buffer.from(name).toString("base64") };
-    await complete(node.client.create(secretKind, { metadata: { namespace: "default", name }, data }));
+    await runToCompletion(node.client.create(secretKind, { metadata: { namespace: "default", name }, data }));
   }
   const secret = (name: string) => ({ namespace: "default", name });
   await createBoundClaim(
@@ -157,7 +157,7 @@ test.each([
 ])(
   "applies the fsGroup according to fsGroupPolicy %s, fsType '%s' and access modes %p (applied: %p)",
   async (policy, type, modes, isApplied) => {
-    await start({ attachRequired: false, fsGroupPolicy: policy }, { capabilities: [] });
+    await startNodeWithDriver({ attachRequired: false, fsGroupPolicy: policy }, { capabilities: [] });
     await createBoundClaim("data", { fsType: type }, { accessModes: modes });
     const uid = await createPod("one", claimVolume("data"), { securityContext: { fsGroup: 70 } });
     await node.until(() => node.isReady("one"), "a ready pod");
@@ -167,11 +167,11 @@ test.each([
 );
 
 test("an inline volume is published and unpublished with its pod, without staging", async () => {
-  const driver = await start({ volumeLifecycleModes: ["Ephemeral"], podInfoOnMount: true });
+  const driver = await startNodeWithDriver({ volumeLifecycleModes: ["Ephemeral"], podInfoOnMount: true });
   const csi = { driver: driver.name, volumeAttributes: { size: "1" }, readOnly: true };
   const uid = await createPod("one", { name: "scratch", csi });
   await node.until(() => node.isReady("one"), "a ready pod");
-  expect(methods(driver)).toEqual(["publishVolume"]);
+  expect(calledMethods(driver)).toEqual(["publishVolume"]);
   expect(driver.calls[0]?.request).toMatchObject({
     volumeId: inlineVolumeHandle(uid, "scratch"),
     stagingTargetPath: "",
@@ -179,11 +179,11 @@ test("an inline volume is published and unpublished with its pod, without stagin
     targetPath: `/var/lib/kubelet/pods/${uid}/volumes/kubernetes.io~csi/scratch/mount`,
   });
   await node.deletePod("one");
-  expect(methods(driver)).toEqual(["publishVolume", "unpublishVolume"]);
+  expect(calledMethods(driver)).toEqual(["publishVolume", "unpublishVolume"]);
 });
 
-test("a pod with an unregistered driver reports an event and can be deleted immediately", async () => {
-  const driver = await start({ attachRequired: false, volumeLifecycleModes: ["Persistent"] });
+test("if a volume's driver is not registered, the pod gets a FailedMount event and can be deleted immediately", async () => {
+  const driver = await startNodeWithDriver({ attachRequired: false, volumeLifecycleModes: ["Persistent"] });
   driver.stop();
   await node.until(() => node.api.stored(csiNodeKind)[0]?.spec.drivers?.length === 0, "the driver's deregistration");
   await createBoundClaim("data");
@@ -208,22 +208,22 @@ test("a pod with an unregistered driver reports an event and can be deleted imme
 });
 
 test("a driver's error is reported verbatim, and the call is retried until it succeeds", async () => {
-  const driver = await start();
-  driver.failing.set("stageVolume", "the hold is full");
+  const driver = await startNodeWithDriver();
+  driver.failingMethods.set("stageVolume", "the hold is full");
   await createBoundClaim("data");
   await createPod("one", claimVolume("data"));
   const problem = "rpc error: code = Internal desc = the hold is full";
   await waitForEvent("one", `Warning FailedMount: MountVolume.MountDevice failed for volume "data" : ${problem}`);
-  driver.failing.clear();
-  driver.failing.set("publishVolume", "no rope");
+  driver.failingMethods.clear();
+  driver.failingMethods.set("publishVolume", "no rope");
   await waitForEvent("one", 'MountVolume.SetUp failed for volume "data" : rpc error: code = Internal desc = no rope');
-  driver.failing.clear();
+  driver.failingMethods.clear();
   driver.delayMs = 20_000;
   await node.until(() => node.isReady("one"), "a ready pod", 120_000);
 });
 
-test("after a kubelet restart, a deleted pod's volume is released when its driver registers again", async () => {
-  const driver = await start();
+test("after a kubelet restart, a deleted pod's volume stays mounted until the driver registers again", async () => {
+  const driver = await startNodeWithDriver();
   await createBoundClaim("data");
   const uid = await createPod("one", claimVolume("data"));
   await node.until(() => node.isReady("one"), "a ready pod");
@@ -231,7 +231,7 @@ test("after a kubelet restart, a deleted pod's volume is released when its drive
   driver.stop();
   node.start();
   await node.until(() => node.nodeReady(), "a ready node");
-  await complete(node.client.delete(podKind, { namespace: "default", name: "one" }));
+  await runToCompletion(node.client.delete(podKind, { namespace: "default", name: "one" }));
   await node.clock.advance(60_000);
   // The pod must remain, because its volume is still mounted and no other node may use it yet.
   expect(node.pod("one")).toBeDefined();
@@ -244,54 +244,57 @@ test("after a kubelet restart, a deleted pod's volume is released when its drive
 });
 
 test("a pod's directory is removed even if the driver returns NotFound for its volume", async () => {
-  const driver = await start();
+  const driver = await startNodeWithDriver();
   await createBoundClaim("data");
   await createPod("one", claimVolume("data"));
   await node.until(() => node.isReady("one"), "a ready pod");
-  for (const method of ["unpublishVolume", "unstageVolume"] as const) driver.failing.set(method, "notFound");
+  for (const method of ["unpublishVolume", "unstageVolume"] as const) driver.failingMethods.set(method, "notFound");
   await node.deletePod("one");
   expect(await node.files.list("/data/kubelet/pods")).toEqual([]);
   expect(node.files.mounts.size).toBe(0);
 });
 
 test("an expanded volume is resized on the node while its pod runs", async () => {
-  const driver = await start({ attachRequired: false }, { capabilities: ["stageUnstageVolume", "expandVolume"] });
+  const driver = await startNodeWithDriver(
+    { attachRequired: false },
+    { capabilities: ["stageUnstageVolume", "expandVolume"] },
+  );
   await createBoundClaim("data", {}, { capacity: { storage: "1Gi" } });
   await createPod("one", claimVolume("data"));
   await node.until(() => node.isReady("one"), "a ready pod");
-  const volume = editable(await complete(node.client.get(persistentVolumeKind, { name: "data" })));
+  const volume = mutableCopy(await runToCompletion(node.client.get(persistentVolumeKind, { name: "data" })));
   const capacity = { storage: "2Gi" };
-  await complete(node.client.update(persistentVolumeKind, { ...volume, spec: { ...volume.spec, capacity } }));
+  await runToCompletion(node.client.update(persistentVolumeKind, { ...volume, spec: { ...volume.spec, capacity } }));
   const claimName = { namespace: "default", name: "data" };
-  const claim = editable(await complete(node.client.get(persistentVolumeClaimKind, claimName)));
+  const claim = mutableCopy(await runToCompletion(node.client.get(persistentVolumeClaimKind, claimName)));
   const status = {
     phase: "Bound",
     capacity: { storage: "1Gi" },
     conditions: [{ type: "FileSystemResizePending", status: "True" }],
     allocatedResourceStatuses: { storage: "NodeResizePending" },
   };
-  driver.failing.set("expandVolume", "it leaks");
-  await complete(node.client.updateStatus(persistentVolumeClaimKind, { ...claim, status }));
+  driver.failingMethods.set("expandVolume", "it leaks");
+  await runToCompletion(node.client.updateStatus(persistentVolumeClaimKind, { ...claim, status }));
   const failureEventPrefix = 'Warning VolumeResizeFailed: MountVolume.NodeExpandVolume failed for volume "data" : ';
   await node.until(
     () => node.events("one").some((event) => event.startsWith(failureEventPrefix)),
     "the failure",
     120_000,
   );
-  driver.failing.clear();
+  driver.failingMethods.clear();
   const successEvent =
     'Normal FileSystemResizeSuccessful: MountVolume.NodeExpandVolume succeeded for volume "data" boat';
   await node.until(() => node.events("one").includes(successEvent), "the new size", 120_000);
   expect(driver.calls.at(-1)?.request).toMatchObject({ capacityRange: { requiredBytes: 2 ** 31 } });
   const claimStatus = node.api.stored(persistentVolumeClaimKind)[0]?.status;
   expect(claimStatus).toEqual({ phase: "Bound", capacity });
-  const calls = driver.countOf("expandVolume");
+  const calls = driver.callCount("expandVolume");
   await node.clock.advance(300_000);
-  expect(driver.countOf("expandVolume")).toBe(calls);
+  expect(driver.callCount("expandVolume")).toBe(calls);
 });
 
 test("a mounted volume is republished periodically if the driver sets requiresRepublish", async () => {
-  const driver = await start({
+  const driver = await startNodeWithDriver({
     attachRequired: false,
     requiresRepublish: true,
     tokenRequests: [{ audience: "harbour" }],
@@ -299,12 +302,12 @@ test("a mounted volume is republished periodically if the driver sets requiresRe
   await createBoundClaim("data");
   await createPod("one", claimVolume("data"));
   await node.until(() => node.isReady("one"), "a ready pod");
-  await node.until(() => driver.countOf("publishVolume") >= 3, "two more calls", 180_000);
-  expect(driver.countOf("stageVolume")).toBe(1);
+  await node.until(() => driver.callCount("publishVolume") >= 3, "two more calls", 180_000);
+  expect(driver.callCount("stageVolume")).toBe(1);
 });
 
 test("a Block volume appears as a device in the container", async () => {
-  const driver = await start();
+  const driver = await startNodeWithDriver();
   await createBoundClaim("disk", {}, { volumeMode: "Block" });
   const containers = [{ name: "main", image: "nginx", volumeDevices: [{ name: "v", devicePath: "/dev/xvda" }] }];
   const uid = await node.createPod("one", { containers, volumes: [claimVolume("disk")] });
@@ -317,15 +320,15 @@ test("a Block volume appears as a device in the container", async () => {
   const main = [...node.docker.containers.values()].find(({ config }) => config.name === "main");
   expect(main?.config.devices).toEqual([{ hostPath: `/data${base}/publish/disk/${uid}`, containerPath: "/dev/xvda" }]);
   await node.deletePod("one");
-  expect(methods(driver)).toEqual(["stageVolume", "publishVolume", "unpublishVolume", "unstageVolume"]);
+  expect(calledMethods(driver)).toEqual(["stageVolume", "publishVolume", "unpublishVolume", "unstageVolume"]);
 });
 
 test("the stats summary has the volume usage that the driver reports", async () => {
-  await start({ attachRequired: false }, { capabilities: ["getVolumeStats"] });
+  await startNodeWithDriver({ attachRequired: false }, { capabilities: ["getVolumeStats"] });
   await createBoundClaim("data");
   await createPod("one", claimVolume("data"));
   await node.until(() => node.isReady("one"), "a ready pod");
-  const response = await complete((async () => node.kubelet?.link.serve("GET", "/stats/summary"))());
+  const response = await runToCompletion((async () => node.kubelet?.requestHandler.serve("GET", "/stats/summary"))());
   const summary = JSON.parse(await new Response(response?.body).text());
   const [volume] = summary.pods[0].volume.filter(({ pvcRef }: { pvcRef?: object }) => pvcRef !== undefined);
   expect(volume).toMatchObject({ capacityBytes: 100, usedBytes: 40, availableBytes: 60, pvcRef: { name: "data" } });

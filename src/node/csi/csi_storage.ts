@@ -33,7 +33,7 @@ import { KeyedMutex } from "./keyed_mutex.ts";
 import { DriverError } from "./plugin_call.ts";
 import { podVolumeContext, readSecret } from "./pod_context.ts";
 import type { VolumeData, VolumeDataFiles } from "./volume_data.ts";
-import { type ExpansionOptions, finishExpansion, pendingExpansion } from "./volume_expansion.ts";
+import { type ExpansionOptions, finishExpansion, pendingExpansionBytes } from "./volume_expansion.ts";
 
 export interface CsiStorageOptions extends ExpansionOptions {
   readonly files: PodFiles;
@@ -107,7 +107,7 @@ export class CsiStorage implements StoragePlugin {
 
     const driver = this.#driverFor(volume);
     // The staging path, or "" if the volume needs no staging.
-    const staging = await runStep("MountVolume.MountDevice failed", volume, async () => {
+    const staging = await withVolumeError("MountVolume.MountDevice failed", volume, async () => {
       if (volume.isInline || !(await driver.supports("stageUnstageVolume"))) return "";
       const path = stagingPath(kubeletRoot, volume);
       data = { ...data, stagingPath: path };
@@ -115,7 +115,7 @@ export class CsiStorage implements StoragePlugin {
       if (!(await files.isMounted(path))) await this.#stage(driver, mountContext, path);
       return path;
     });
-    await runStep("MountVolume.SetUp failed", volume, async () => {
+    await withVolumeError("MountVolume.SetUp failed", volume, async () => {
       await dataFiles.write(podDirectory, { ...data, targetPath: target });
       await this.#publish(driver, mountContext, staging, target);
       await this.#applyFsGroup(driver, mountContext, target);
@@ -132,7 +132,7 @@ export class CsiStorage implements StoragePlugin {
     const volume = csiVolumeOf(request);
     return this.#locks.run(attachedVolumeName(volume.driver, volume.handle), async () => {
       const driverSpec = await this.#driverSpec(volume.driver);
-      if (driverSpec?.requiresRepublish !== true && pendingExpansion(request) === undefined) return;
+      if (driverSpec?.requiresRepublish !== true && pendingExpansionBytes(request) === undefined) return;
       const { kubeletRoot, files } = this.#options;
       const target = targetPath(kubeletRoot, volume, {
         uid: request.pod.metadata.uid,
@@ -148,7 +148,9 @@ export class CsiStorage implements StoragePlugin {
         publishContext: await this.#waitForAttachment(request, volume, driverSpec),
       };
       if (driverSpec?.requiresRepublish && (await files.isMounted(target)))
-        await runStep("MountVolume.SetUp failed", volume, () => this.#publish(driver, mountContext, staging, target));
+        await withVolumeError("MountVolume.SetUp failed", volume, () =>
+          this.#publish(driver, mountContext, staging, target),
+        );
       await this.#expand(driver, mountContext, staging, target);
     });
   }
@@ -170,7 +172,7 @@ export class CsiStorage implements StoragePlugin {
 
   async #expand(driver: CsiDriver, { request, volume }: MountContext, staging: string, target: string): Promise<void> {
     const { client, kubeletRoot } = this.#options;
-    const requiredBytes = pendingExpansion(request);
+    const requiredBytes = pendingExpansionBytes(request);
     if (requiredBytes === undefined || !(await driver.supports("expandVolume"))) return;
     await finishExpansion(this.#options, request, async () =>
       driver.expand({
@@ -263,9 +265,9 @@ export class CsiStorage implements StoragePlugin {
     const { files, kubeletRoot, attachments, dataFiles } = this.#options;
     const { driverName, volumeHandle: handle, stagingPath: staging, targetPath: target } = data;
     const otherUsers = await this.#otherUsersOf(pod, data);
-    const isLastUser = staging !== undefined && !otherUsers.some((other) => other.stagingPath === staging);
+    const shouldUnstage = staging !== undefined && !otherUsers.some((other) => other.stagingPath === staging);
     const mounted = await Promise.all(
-      [target, isLastUser ? staging : undefined].map((path) => path && files.isMounted(path)),
+      [target, shouldUnstage ? staging : undefined].map((path) => path && files.isMounted(path)),
     );
     const driver = this.#options.drivers.find(driverName);
     // If the driver is not registered, fail only if a path is still mounted. If nothing is mounted, as after a reboot,
@@ -280,7 +282,7 @@ export class CsiStorage implements StoragePlugin {
       await files.unmount(target);
       if (target.startsWith(kubeletRoot.pluginsDir)) await this.#removeParentIfEmpty(target);
     }
-    if (isLastUser) {
+    if (shouldUnstage) {
       await ignoreNotFound(driver?.unstage(handle, kubeletRoot.toContainerPath(staging)));
       await files.unmount(staging);
       await this.#removeParentIfEmpty(staging);
@@ -311,11 +313,11 @@ function isAttachable({ isInline }: CsiVolume, driverSpec: DriverSpec): boolean 
   return !isInline && driverSpec?.attachRequired !== false;
 }
 
-async function runStep<T>(step: string, { name }: CsiVolume, run: () => Promise<T>): Promise<T> {
+async function withVolumeError<T>(errorPrefix: string, { name }: CsiVolume, run: () => Promise<T>): Promise<T> {
   try {
     return await run();
   } catch (error) {
-    throw new VolumeError(name, error instanceof Error ? error.message : String(error), error, step);
+    throw new VolumeError(name, error instanceof Error ? error.message : String(error), error, errorPrefix);
   }
 }
 

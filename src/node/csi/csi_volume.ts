@@ -84,10 +84,10 @@ export function csiVolumeOf({ pod, volume, name, persistent }: VolumeRequest): C
  * Maps a Kubernetes access mode to a CSI access mode. `supportsSingleNodeMultiWriter` is true if the driver has the
  * SINGLE_NODE_MULTI_WRITER capability.
  */
-export function driverAccessMode(mode: string, supportsWriterModes: boolean): keyof typeof csiAccessModes {
+export function driverAccessMode(mode: string, supportsSingleNodeMultiWriter: boolean): keyof typeof csiAccessModes {
   if (mode === "ReadOnlyMany") return "multiNodeReaderOnly";
   if (mode === "ReadWriteMany") return "multiNodeMultiWriter";
-  if (!supportsWriterModes) return "singleNodeWriter";
+  if (!supportsSingleNodeMultiWriter) return "singleNodeWriter";
   return mode === "ReadWriteOncePod" ? "singleNodeSingleWriter" : "singleNodeMultiWriter";
 }
 

@@ -1,14 +1,14 @@
 /** Serialises asynchronous operations by key. */
 export class KeyedMutex {
-  readonly #lastByKey = new Map<string, Promise<unknown>>();
+  readonly #lastOperationByKey = new Map<string, Promise<unknown>>();
 
   /** Runs `work` after all earlier operations with this key have settled, and returns its result. */
   run<T>(key: string, work: () => Promise<T>): Promise<T> {
-    const previous = this.#lastByKey.get(key) ?? Promise.resolve();
+    const previous = this.#lastOperationByKey.get(key) ?? Promise.resolve();
     const result = previous.then(work, work);
-    this.#lastByKey.set(key, result);
+    this.#lastOperationByKey.set(key, result);
     const release = () => {
-      if (this.#lastByKey.get(key) === result) this.#lastByKey.delete(key);
+      if (this.#lastOperationByKey.get(key) === result) this.#lastOperationByKey.delete(key);
     };
     result.then(release, release);
     return result;

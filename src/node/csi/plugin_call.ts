@@ -2,7 +2,7 @@
 import { type GrpcChannel, type GrpcCode, GrpcError, grpcCodes } from "../../protocols/grpc/grpc.ts";
 import type { Message } from "../../protocols/protobuf/schema.ts";
 
-export interface Call<Input, Output> {
+export interface RpcMethod<Input, Output> {
   readonly path: string;
   readonly request: Message<unknown, Input>;
   readonly response: Message<Output, never>;
@@ -34,7 +34,7 @@ export class DriverError extends Error {
 /** Calls a unary gRPC method. Throws DriverError if the call fails or times out. */
 export async function callPlugin<Input, Output>(
   channel: GrpcChannel,
-  { path, request, response }: Call<Input, Output>,
+  { path, request, response }: RpcMethod<Input, Output>,
   input: Input,
   timeoutMs: number,
 ): Promise<Output> {

@@ -10,7 +10,7 @@ export interface PluginSocket {
   readonly id: string;
 }
 
-export interface PluginLink {
+export interface PluginSockets {
   /** Lists the sockets in the directory, recursively. */
   listSockets(directory: string): Promise<readonly PluginSocket[]>;
   /** Calls `onChange` when the directory's contents may have changed. Returns a function that stops the watch. */

@@ -33,7 +33,9 @@ export async function podVolumeContext(
     const problem = `volume mode "${mode}" not supported by driver ${driver} (${detail})`;
     throw new Error(`kubernetes.io/csi: mounter.SetUpAt failed to check volume lifecycle mode: ${problem}`);
   }
-  const tokens = spec?.tokenRequests?.length ? { [tokensKey]: await tokensOf(client, pod, spec.tokenRequests) } : {};
+  const tokens = spec?.tokenRequests?.length
+    ? { [tokensKey]: await requestTokensAsJson(client, pod, spec.tokenRequests) }
+    : {};
   const passTokensAsSecrets = spec?.serviceAccountTokenInSecrets === true;
   const { name, namespace = "", uid } = pod.metadata;
   const info: StringMap = spec?.podInfoOnMount
@@ -48,7 +50,7 @@ export async function podVolumeContext(
   return { context: { ...info, ...(passTokensAsSecrets ? {} : tokens) }, secrets: passTokensAsSecrets ? tokens : {} };
 }
 
-async function tokensOf(
+async function requestTokensAsJson(
   client: Client,
   pod: Observed<Pod>,
   requests: NonNullable<DeepReadonly<CSIDriverSpec>["tokenRequests"]>,

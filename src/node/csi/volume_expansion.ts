@@ -5,7 +5,7 @@
 import type { Client } from "../../client/client.ts";
 import type { EventRecorder } from "../../client/events.ts";
 import { type PersistentVolumeClaim, persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
-import { editable } from "../../kinds/kind.ts";
+import { mutableCopy } from "../../kinds/kind.ts";
 import { compareQuantities, integerValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import type { VolumeRequest } from "../volumes/storage_plugin.ts";
 import { VolumeError } from "../volumes/volume_error.ts";
@@ -24,7 +24,7 @@ const resizeConditionTypes: readonly string[] = [
 ];
 
 /** The size in bytes to which the node must expand the volume, or undefined if no expansion is pending. */
-export function pendingExpansion({ persistent }: VolumeRequest): number | undefined {
+export function pendingExpansionBytes({ persistent }: VolumeRequest): number | undefined {
   if (persistent === undefined) return undefined;
   const { status } = persistent.claim;
   const isRequested =
@@ -54,16 +54,19 @@ export async function finishExpansion(
     throw new ExpansionError(name, error);
   }
   const { namespace = "" } = persistent.claim.metadata;
-  const claim = editable(
+  const claim = mutableCopy(
     await client.get(persistentVolumeClaimKind, { namespace, name: persistent.claim.metadata.name }),
   );
-  await client.updateStatus(persistentVolumeClaimKind, withSize(claim, persistent.volume.spec.capacity?.storage ?? ""));
+  await client.updateStatus(
+    persistentVolumeClaimKind,
+    withResizeCompleted(claim, persistent.volume.spec.capacity?.storage ?? ""),
+  );
   const message = `MountVolume.NodeExpandVolume succeeded for volume "${name}" ${nodeName}`;
   for (const subject of [pod, persistent.claim])
     events.report(subject, "Normal", "FileSystemResizeSuccessful", message);
 }
 
-function withSize(claim: PersistentVolumeClaim, storage: string): PersistentVolumeClaim {
+function withResizeCompleted(claim: PersistentVolumeClaim, storage: string): PersistentVolumeClaim {
   const { allocatedResourceStatuses = {}, conditions = [], ...status } = claim.status ?? {};
   const { storage: _, ...statuses } = allocatedResourceStatuses;
   const otherConditions = conditions.filter(({ type }) => !resizeConditionTypes.includes(type));

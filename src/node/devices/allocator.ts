@@ -116,14 +116,14 @@ export class Allocator {
   #candidates(pod: Observed<Pod>, container: string, resource: string, plugin: DevicePlugin, count: number) {
     const { checkpoint, isPodActive } = this.#options;
     const healthy = healthyDevices(plugin).map(({ id }) => id);
-    const candidatesWith = (assignments: readonly Assignment[]) =>
+    const candidatesGiven = (assignments: readonly Assignment[]) =>
       candidatesFor({ uid: pod.metadata.uid, spec: pod.spec }, container, healthy, assignments);
     const assignments = checkpoint.state.assignments.filter((one) => one.resource === resource);
-    const current = candidatesWith(assignments);
+    const current = candidatesGiven(assignments);
     const needed = count - current.reusable.length;
     if (current.free.length >= needed) return current;
     // Make the pod wait if enough devices will be free once the inactive pods have released their devices.
-    if (candidatesWith(assignments.filter(({ podUid }) => isPodActive(podUid))).free.length >= needed)
+    if (candidatesGiven(assignments.filter(({ podUid }) => isPodActive(podUid))).free.length >= needed)
       throw new DevicesPending(`a terminating pod still holds ${resource}`);
     throw new Error(
       `requested number of devices unavailable for ${resource}. Requested: ${needed}, Available: ${current.free.length}`,

@@ -18,7 +18,7 @@ export function requestedDevices(container: AnyContainer, resources: readonly st
  * True if containers `a` and `b` never run at the same time. That is the case if the earlier container is an init
  * container and not a sidecar.
  */
-function neverOverlap({ initContainers = [] }: DeepReadonly<PodSpec>, a: string, b: string): boolean {
+function neverRunConcurrently({ initContainers = [] }: DeepReadonly<PodSpec>, a: string, b: string): boolean {
   const first = initContainers.find(({ name }) => name === a || name === b);
   return first !== undefined && first.restartPolicy !== "Always";
 }
@@ -45,19 +45,20 @@ export function candidatesFor(
   const idsOf = (matches: (one: Assignment) => boolean) =>
     new Set(assignments.filter(matches).flatMap(({ deviceIds }) => deviceIds));
   const isOwn = (one: Assignment) => one.podUid === pod.uid && one.container === container;
-  const isShared = (one: Assignment) => one.podUid === pod.uid && neverOverlap(pod.spec, container, one.container);
-  const [alreadyAssigned, shared, taken] = [
+  const isShareable = (one: Assignment) =>
+    one.podUid === pod.uid && neverRunConcurrently(pod.spec, container, one.container);
+  const [alreadyAssigned, shareable, takenByOthers] = [
     idsOf(isOwn),
-    idsOf(isShared),
-    idsOf((one) => !isOwn(one) && !isShared(one)),
+    idsOf(isShareable),
+    idsOf((one) => !isOwn(one) && !isShareable(one)),
   ];
-  const usable = healthy.filter((id) => !taken.has(id));
+  const usable = healthy.filter((id) => !takenByOthers.has(id));
   return {
     reusable: [
       ...usable.filter((id) => alreadyAssigned.has(id)),
-      ...usable.filter((id) => !alreadyAssigned.has(id) && shared.has(id)),
+      ...usable.filter((id) => !alreadyAssigned.has(id) && shareable.has(id)),
     ],
-    free: usable.filter((id) => !alreadyAssigned.has(id) && !shared.has(id)),
+    free: usable.filter((id) => !alreadyAssigned.has(id) && !shareable.has(id)),
   };
 }
 

@@ -2,9 +2,9 @@
 import type { GrpcChannel, GrpcMethods, ServerStream, StreamMethod, UnaryMethod } from "../../protocols/grpc/grpc.ts";
 import { pluginRegistration } from "../csi/csi_messages.ts";
 import { callPlugin } from "../csi/plugin_call.ts";
-import { devicePlugin, register } from "./messages.ts";
+import { devicePlugin, registerRpc } from "./messages.ts";
 
-export const widget = "example.com/widget";
+export const widgetResource = "example.com/widget";
 
 export class TestPlugin {
   /** The calls received, such as "Allocate a,b". */
@@ -23,9 +23,9 @@ export class TestPlugin {
     for (const stream of this.#streams) stream.send(devicePlugin.listAndWatch.response.encode({ devices }));
   }
 
-  async register(kubelet: GrpcChannel, changes: { version?: string; endpoint?: string; resourceName?: string } = {}) {
-    const request = { version: "v1beta1", endpoint: "widget.sock", resourceName: widget, ...changes };
-    await callPlugin(kubelet, register, request, 30_000).finally(() => kubelet.close());
+  async register(kubelet: GrpcChannel, overrides: { version?: string; endpoint?: string; resourceName?: string } = {}) {
+    const request = { version: "v1beta1", endpoint: "widget.sock", resourceName: widgetResource, ...overrides };
+    await callPlugin(kubelet, registerRpc, request, 30_000).finally(() => kubelet.close());
   }
 
   get methods(): GrpcMethods {
@@ -60,7 +60,7 @@ export class TestPlugin {
       this.calls.push(`PreStartContainer ${preStart.request.decode(bytes).deviceIds}`);
       return new Uint8Array();
     };
-    const info = { type: "DevicePlugin", name: widget, supportedVersions: ["v1beta1"] };
+    const info = { type: "DevicePlugin", name: widgetResource, supportedVersions: ["v1beta1"] };
     return new Map<string, UnaryMethod | StreamMethod>([
       [getOptions.path, unary(() => getOptions.response.encode(this.options))],
       [listAndWatch.path, { kind: "stream", open: watch }],

@@ -4,11 +4,12 @@ import { bool, int64, list, message, nested, repeated, string, uint32 } from "..
 export const apiVersion = "v1beta1";
 
 const empty = message("Empty", {});
-const stringMap = (number: number) => repeated(number, message("Entry", { key: string(1), value: string(2) }));
+const stringMap = (fieldNumber: number) =>
+  repeated(fieldNumber, message("Entry", { key: string(1), value: string(2) }));
 const Topology = message("TopologyInfo", { nodes: repeated(1, message("NUMANode", { id: int64(1) })) });
 const DeviceIds = message("DeviceIds", { deviceIds: list(string(1)) });
 
-export const register = {
+export const registerRpc = {
   path: "/v1beta1.Registration/Register",
   request: message("RegisterRequest", { version: string(1), endpoint: string(2), resourceName: string(3) }),
   response: empty,
@@ -25,7 +26,7 @@ const ContainerAllocation = message("ContainerAllocateResponse", {
   cdiDevices: repeated(5, message("CDIDevice", { name: string(1) })),
 });
 
-const Preference = message("ContainerPreferredAllocationRequest", {
+const PreferredAllocationRequest = message("ContainerPreferredAllocationRequest", {
   available: list(string(1)),
   mustInclude: list(string(2)),
   size: uint32(3),
@@ -47,7 +48,7 @@ export const devicePlugin = {
   },
   getPreferredAllocation: {
     path: "/v1beta1.DevicePlugin/GetPreferredAllocation",
-    request: message("PreferredAllocationRequest", { containers: repeated(1, Preference) }),
+    request: message("PreferredAllocationRequest", { containers: repeated(1, PreferredAllocationRequest) }),
     response: message("PreferredAllocationResponse", { containers: repeated(1, DeviceIds) }),
   },
   allocate: {

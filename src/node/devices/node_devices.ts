@@ -8,7 +8,7 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { GrpcError, type GrpcMethods, grpcCodes } from "../../protocols/grpc/grpc.ts";
 import { type AnyContainer, ConfigError } from "../container/environment.ts";
-import type { PluginLink } from "../csi/plugin_link.ts";
+import type { PluginSockets } from "../csi/plugin_link.ts";
 import type { HostInfo, PodFiles } from "../host.ts";
 import type { KubeletRoot } from "../kubelet_root.ts";
 import type { AdmissionRejection } from "../pod/admission.ts";
@@ -16,7 +16,7 @@ import type { DeviceCounts } from "../status/node_resources.ts";
 import { Allocator, DevicesPending } from "./allocator.ts";
 import { type Assignment, Checkpoint } from "./checkpoint.ts";
 import { requestedDevices } from "./choice.ts";
-import { register } from "./messages.ts";
+import { registerRpc } from "./messages.ts";
 import { DevicePlugins, disconnectedGraceMs, healthyDevices } from "./plugins.ts";
 import { podResourcesMethods } from "./pod_resources.ts";
 
@@ -29,7 +29,7 @@ export interface NodeDevicesOptions {
   readonly hostInfo: HostInfo;
   readonly kubeletRoot: KubeletRoot;
   readonly files: PodFiles;
-  readonly plugins: PluginLink;
+  readonly plugins: PluginSockets;
   /** This node's pods that are not deleted. */
   pods(): readonly Observed<Pod>[];
   /** Called when the node's capacity may have changed. */
@@ -54,7 +54,11 @@ export class NodeDevices {
     const checkpoint = new Checkpoint(files, `${kubeletRoot.path}/devices.json`, this.#log);
     this.#checkpoint = checkpoint;
     this.loaded = checkpoint.load();
-    this.#plugins = new DevicePlugins({ ...options, checkpoint, recordEvent: (...event) => this.#report(...event) });
+    this.#plugins = new DevicePlugins({
+      ...options,
+      checkpoint,
+      recordEvent: (...event) => this.#recordNodeEvent(...event),
+    });
     this.#allocator = new Allocator({
       plugins: this.#plugins,
       checkpoint,
@@ -169,16 +173,16 @@ export class NodeDevices {
   #registrationMethods(): GrpcMethods {
     const handle = async (bytes: Uint8Array) => {
       try {
-        const { version, endpoint, resourceName } = register.request.decode(bytes);
+        const { version, endpoint, resourceName } = registerRpc.request.decode(bytes);
         if (endpoint === "" || endpoint.split("/").includes(".."))
           throw new Error(`the endpoint "${endpoint}" is invalid: it must name a socket beside kubelet.sock`);
         await this.register(resourceName, `${this.#options.kubeletRoot.devicePluginsDir}/${endpoint}`, [version]);
       } catch (error) {
         throw new GrpcError(grpcCodes.unknown, describeError(error));
       }
-      return register.response.encode({});
+      return registerRpc.response.encode({});
     };
-    return new Map([[register.path, { kind: "unary", handle }]]);
+    return new Map([[registerRpc.path, { kind: "unary", handle }]]);
   }
 
   /**
@@ -200,7 +204,7 @@ export class NodeDevices {
     }
   }
 
-  #report(type: "Normal" | "Warning", reason: string, message: string): void {
+  #recordNodeEvent(type: "Normal" | "Warning", reason: string, message: string): void {
     const { client, events, nodeName } = this.#options;
     this.#log[type === "Warning" ? "warn" : "info"](message.charAt(0).toLowerCase() + message.slice(1));
     client.get(nodeKind, { name: nodeName }).then(

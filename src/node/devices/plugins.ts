@@ -4,7 +4,7 @@ import { describeError } from "../../env/log.ts";
 import { isExtendedResource } from "../../kinds/core/pod/resource_validation.ts";
 import { type GrpcChannel, grpcCodes } from "../../protocols/grpc/grpc.ts";
 import { callPlugin, DriverError } from "../csi/plugin_call.ts";
-import type { PluginLink } from "../csi/plugin_link.ts";
+import type { PluginSockets } from "../csi/plugin_link.ts";
 import type { Checkpoint } from "./checkpoint.ts";
 import { apiVersion, devicePlugin } from "./messages.ts";
 
@@ -30,7 +30,7 @@ export interface DevicePlugin {
 }
 
 export interface DevicePluginsOptions {
-  readonly plugins: PluginLink;
+  readonly plugins: PluginSockets;
   readonly clock: Clock;
   readonly checkpoint: Checkpoint;
   /** Called when the node's capacity may have changed. */
@@ -87,7 +87,7 @@ export class DevicePlugins {
     const { plugins, checkpoint } = this.#options;
     const channel = plugins.connect(socket);
     try {
-      const options = await this.#optionsOf(channel);
+      const options = await this.#fetchPluginOptions(channel);
       // Write the resource to the checkpoint before the Node advertises it. Otherwise, after a restart, the kubelet
       // might not know that the resource belongs to a device plugin.
       if (!checkpoint.state.resources.includes(resource))
@@ -115,7 +115,7 @@ export class DevicePlugins {
     }
   }
 
-  async #optionsOf(channel: GrpcChannel) {
+  async #fetchPluginOptions(channel: GrpcChannel) {
     const { clock } = this.#options;
     const deadlineMs = clock.monotonicMs() + connectTimeoutMs;
     for (;;) {

@@ -5,7 +5,7 @@ const capabilityNames =
   "SYS_TTY_CONFIG MKNOD LEASE AUDIT_WRITE AUDIT_CONTROL SETFCAP MAC_OVERRIDE MAC_ADMIN SYSLOG WAKE_ALARM BLOCK_SUSPEND AUDIT_READ";
 
 /** The capabilities that are missing from a process's effective set, given the text of its /proc/PID/status. */
-export function capabilitiesMissing(status: string): string[] {
+export function parseMissingCapabilities(status: string): string[] {
   const effective = BigInt(`0x${/^CapEff:\s*([0-9a-f]+)/m.exec(status)?.[1] ?? "0"}`);
   return capabilityNames.split(" ").filter((_, bit) => (effective & (1n << BigInt(bit))) === 0n);
 }

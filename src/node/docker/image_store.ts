@@ -5,7 +5,7 @@
 
 export type ImageStore = "classic" | "containerd";
 
-export interface StoreSwitch {
+export interface ImageStoreSwitch {
   readonly from: ImageStore;
   readonly to: ImageStore;
 }
@@ -16,7 +16,7 @@ export function imageStoreOf(driverStatus: readonly (readonly string[])[] | null
   return usesSnapshotter ? "containerd" : "classic";
 }
 
-export function storeSwitchMessage({ from, to }: StoreSwitch): string {
+export function storeSwitchMessage({ from, to }: ImageStoreSwitch): string {
   const setting = `"features": {"containerd-snapshotter": ${from === "containerd"}}`;
   return (
     `This node's Docker was switched from the ${from} image store to the ${to} image store, which hides the earlier ` +

@@ -84,7 +84,7 @@ a8 0b 80 d2   mov x8,#93
 2c ff ff 54   b.gt reap
 ec ff ff 17   b wait`;
 
-function assemble(listing: string): number[] {
+function machineCodeOf(listing: string): number[] {
   return listing
     .trim()
     .split("\n")
@@ -98,11 +98,11 @@ const targetsByArchitecture: Readonly<Record<string, { readonly elfMachine: numb
 };
 
 /** Builds the pause binary as a static ELF file: header, one loadable segment, code. */
-export function pauseProgram(architecture: string): Uint8Array {
+export function buildPauseBinary(architecture: string): Uint8Array {
   const target = targetsByArchitecture[architecture];
   if (target === undefined)
     throw new Error(`Cannot build the pause image for ${architecture}: only amd64 and arm64 are supported`);
-  const code = assemble(target.listing);
+  const code = machineCodeOf(target.listing);
   const headerSize = 64 + 56;
   const base = 0x400000n;
   const file = new Uint8Array(headerSize + code.length);
@@ -136,6 +136,6 @@ export function pauseArchive(architecture: string): Uint8Array {
       entrypoint: ["/pause"],
       labels: { "wherry.image": "pause" },
     },
-    [{ path: "pause", type: "file", mode: 0o755, content: pauseProgram(architecture) }],
+    [{ path: "pause", type: "file", mode: 0o755, content: buildPauseBinary(architecture) }],
   ).bytes;
 }

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { ContainerConfig } from "../container/runtime.ts";
-import { capabilitiesMissing } from "./capabilities.ts";
+import { parseMissingCapabilities } from "./capabilities.ts";
 import { pullError } from "./errors.ts";
 import { hostDevices } from "./real/host_devices.ts";
 import { containerBody } from "./requests.ts";
@@ -30,25 +30,25 @@ const config: ContainerConfig = {
   },
   labels: {},
 };
-const namespaces = { hostPid: false, hostIpc: false, shareProcessNamespace: false };
-const hostConfigWithout = (missingCapabilities: readonly string[]) => {
-  const limits = { lowestOomScore: 0, missingCapabilities, devices: ["/dev/fuse"], hasIpv6: true };
-  return containerBody("s", namespaces, config, "c", limits, "unconfined").HostConfig;
+const sandboxSettings = { hostPid: false, hostIpc: false, shareProcessNamespace: false };
+const hostConfigIfHostLacks = (missingCapabilities: readonly string[]) => {
+  const hostRestrictions = { lowestOomScore: 0, missingCapabilities, devices: ["/dev/fuse"], hasIpv6: true };
+  return containerBody("s", sandboxSettings, config, "c", hostRestrictions, "unconfined").HostConfig;
 };
 
 test("a privileged container gets all available capabilities, even if the host lacks some", () => {
-  expect(hostConfigWithout([])).toMatchObject({ Privileged: true, CgroupnsMode: "host" });
-  expect(hostConfigWithout(["SYS_RESOURCE"])).toMatchObject({ CgroupnsMode: "host" });
-  const hostConfig = hostConfigWithout(["SYS_RESOURCE"]);
+  expect(hostConfigIfHostLacks([])).toMatchObject({ Privileged: true, CgroupnsMode: "host" });
+  expect(hostConfigIfHostLacks(["SYS_RESOURCE"])).toMatchObject({ CgroupnsMode: "host" });
+  const hostConfig = hostConfigIfHostLacks(["SYS_RESOURCE"]);
   expect(hostConfig).toMatchObject({ CapAdd: ["ALL"], CapDrop: ["SYS_RESOURCE"], DeviceCgroupRules: ["a *:* rwm"] });
   expect(hostConfig).toMatchObject({ Devices: [{ PathOnHost: "/dev/fuse", PathInContainer: "/dev/fuse" }] });
   expect(hostConfig).not.toHaveProperty("Privileged");
 });
 
 test("missing capabilities are parsed from /proc/PID/status", () => {
-  expect(capabilitiesMissing("Name:\tbun\nCapEff:\t000001ffffffffff\n")).toEqual([]);
-  expect(capabilitiesMissing("CapEff:\t0000003ffeffffff\n")).toEqual(["SYS_RESOURCE"]);
-  expect(capabilitiesMissing("CapEff:\t0000003ffffffffe\n")).toEqual(["CHOWN"]);
+  expect(parseMissingCapabilities("Name:\tbun\nCapEff:\t000001ffffffffff\n")).toEqual([]);
+  expect(parseMissingCapabilities("CapEff:\t0000003ffeffffff\n")).toEqual(["SYS_RESOURCE"]);
+  expect(parseMissingCapabilities("CapEff:\t0000003ffffffffe\n")).toEqual(["CHOWN"]);
 });
 
 test("the host devices of a privileged container exclude terminals", async () => {
@@ -57,11 +57,13 @@ test("the host devices of a privileged container exclude terminals", async () =>
   expect(devices.filter((path) => path.startsWith("/dev/pts"))).toEqual([]);
 });
 
-test("a read-only mount is recursive only on request, whatever Docker's default is", () => {
+test("a read-only mount is recursive only if recursiveReadOnly is set, regardless of Docker's default", () => {
   const mount = { hostPath: "/a", containerPath: "/a", readOnly: true };
   const mounts = [mount, { ...mount, recursiveReadOnly: true as const }];
-  const limits = { lowestOomScore: 0, missingCapabilities: [], hasIpv6: true };
-  expect(containerBody("s", namespaces, { ...config, mounts }, "c", limits, undefined).HostConfig).toMatchObject({
+  const hostRestrictions = { lowestOomScore: 0, missingCapabilities: [], hasIpv6: true };
+  expect(
+    containerBody("s", sandboxSettings, { ...config, mounts }, "c", hostRestrictions, undefined).HostConfig,
+  ).toMatchObject({
     Mounts: [{ BindOptions: { ReadOnlyNonRecursive: true } }, { BindOptions: { ReadOnlyForceRecursive: true } }],
   });
 });
@@ -82,13 +84,27 @@ test("a registry's rate limit is a temporary failure", () => {
 });
 
 test("a request to Docker 23 or later does not name the capabilities that the host lacks", () => {
-  const limits = { lowestOomScore: 0, missingCapabilities: ["SYS_RESOURCE"], hasIpv6: true };
-  const body = containerBody("s", namespaces, config, "c", { ...limits, detectsMissingCapabilities: true }, undefined);
+  const hostRestrictions = { lowestOomScore: 0, missingCapabilities: ["SYS_RESOURCE"], hasIpv6: true };
+  const body = containerBody(
+    "s",
+    sandboxSettings,
+    config,
+    "c",
+    { ...hostRestrictions, detectsMissingCapabilities: true },
+    undefined,
+  );
   expect(body.HostConfig).toMatchObject({ CapAdd: ["ALL"], CapDrop: [] });
 });
 
 test("CDI devices become a device request", () => {
-  const limits = { lowestOomScore: 0, missingCapabilities: [], hasIpv6: true };
-  const body = containerBody("s", namespaces, { ...config, cdiDevices: ["a.com/b=0"] }, "c", limits, undefined);
+  const hostRestrictions = { lowestOomScore: 0, missingCapabilities: [], hasIpv6: true };
+  const body = containerBody(
+    "s",
+    sandboxSettings,
+    { ...config, cdiDevices: ["a.com/b=0"] },
+    "c",
+    hostRestrictions,
+    undefined,
+  );
   expect(body.HostConfig).toMatchObject({ DeviceRequests: [{ Driver: "cdi", DeviceIDs: ["a.com/b=0"] }] });
 });

@@ -95,7 +95,7 @@ export function sandboxBody(
 }
 
 /** The settings that a pod's containers inherit from their sandbox: namespaces, cgroup and containerd shim. */
-export interface SandboxNamespaces {
+export interface SandboxSettings {
   readonly hostPid: boolean;
   readonly hostIpc: boolean;
   readonly shareProcessNamespace: boolean;
@@ -109,14 +109,21 @@ function deviceBody({ hostPath, containerPath, permissions }: NonNullable<Contai
   return { PathOnHost: hostPath, PathInContainer: containerPath, CgroupPermissions: permissions || "rwm" };
 }
 
-function mountBody({ hostPath, containerPath, readOnly, recursiveReadOnly, defaultReadOnly, propagation }: Mount) {
+function mountBody({
+  hostPath,
+  containerPath,
+  readOnly,
+  recursiveReadOnly,
+  recursiveReadOnlyIfPossible,
+  propagation,
+}: Mount) {
   const options = {
     // If propagation is unset, Docker chooses the mode. It uses rprivate, unless the directory contains Docker's data
     // root.
     ...(propagation === undefined ? {} : { Propagation: propagation }),
     // Set the recursion explicitly, because Docker 25 and later make read-only mounts recursive by default and
-    // Kubernetes does not. A mount with `defaultReadOnly` keeps Docker's default.
-    ...(readOnly && !defaultReadOnly
+    // Kubernetes does not. A mount with `recursiveReadOnlyIfPossible` keeps Docker's default.
+    ...(readOnly && !recursiveReadOnlyIfPossible
       ? { [recursiveReadOnly ? "ReadOnlyForceRecursive" : "ReadOnlyNonRecursive"]: true }
       : {}),
   };
@@ -191,7 +198,7 @@ function privilegedHostConfig(
  */
 export function containerBody(
   sandboxId: string,
-  namespaces: SandboxNamespaces,
+  sandboxSettings: SandboxSettings,
   config: ContainerConfig,
   clusterUid: string,
   hostRestrictions: HostRestrictions,
@@ -230,8 +237,8 @@ export function containerBody(
     HostConfig: {
       ...(config.runtimeHandler ? { Runtime: config.runtimeHandler } : {}),
       NetworkMode: config.noNetwork ? "none" : sandboxMode,
-      IpcMode: namespaces.hostIpc ? "host" : sandboxMode,
-      PidMode: namespaces.hostPid ? "host" : namespaces.shareProcessNamespace ? sandboxMode : targetPidMode,
+      IpcMode: sandboxSettings.hostIpc ? "host" : sandboxMode,
+      PidMode: sandboxSettings.hostPid ? "host" : sandboxSettings.shareProcessNamespace ? sandboxMode : targetPidMode,
       LogConfig: { Type: "json-file", Config: { "max-size": "10m", "max-file": "5" } },
       RestartPolicy: { Name: "no" },
       Mounts: [
@@ -252,7 +259,7 @@ export function containerBody(
       ...(config.pidsLimit === undefined ? {} : { PidsLimit: config.pidsLimit }),
       ...(config.init ? { Init: true } : {}),
       ...limitsBody(resources),
-      ...(namespaces.cgroupParent === undefined ? {} : { CgroupParent: namespaces.cgroupParent }),
+      ...(sandboxSettings.cgroupParent === undefined ? {} : { CgroupParent: sandboxSettings.cgroupParent }),
       OomScoreAdj: Math.max(resources.oomScoreAdjust, hostRestrictions.lowestOomScore),
       ReadonlyRootfs: security.readOnlyRootFilesystem,
       CapAdd: security.addCapabilities,

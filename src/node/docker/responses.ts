@@ -1,6 +1,6 @@
 /** Schemas for the parts of Docker's API responses that Wherry reads, and conversions to the kubelet's types. */
 import { z } from "zod";
-import { contentDigestOf, ImageInspection, sourcesOf } from "../../lib/images/inspection.ts";
+import { contentDigestOf, ImageInspection, sourceRepositoriesOf } from "../../lib/images/inspection.ts";
 import { labels, sandboxName } from "../container/names.ts";
 import type { ObservedContainer, ObservedImage, ObservedSandbox } from "../container/runtime.ts";
 
@@ -214,7 +214,10 @@ export function listedImage({ Id, RepoTags, Size }: z.infer<typeof ImageSummarie
 }
 
 export function observedImage(inspected: z.infer<typeof InspectedImage>, reportsImageSources: boolean): ObservedImage {
-  const [content, sources] = [contentDigestOf(inspected), sourcesOf(inspected, reportsImageSources)];
+  const [contentDigest, sourceRepositories] = [
+    contentDigestOf(inspected),
+    sourceRepositoriesOf(inspected, reportsImageSources),
+  ];
   const exposedPorts = Object.keys(inspected.Config?.ExposedPorts ?? {})
     .filter((port) => /^\d+(\/tcp)?$/i.test(port))
     .map((port) => Number.parseInt(port, 10))
@@ -223,8 +226,8 @@ export function observedImage(inspected: z.infer<typeof InspectedImage>, reports
     id: inspected.Id,
     tags: tagsOf(inspected.RepoTags),
     sizeBytes: inspected.Size,
-    ...(content === undefined ? {} : { content }),
-    ...(sources === undefined ? {} : { sources }),
+    ...(contentDigest === undefined ? {} : { content: contentDigest }),
+    ...(sourceRepositories === undefined ? {} : { sources: sourceRepositories }),
     ...(inspected.RepoDigests.length === 0 ? {} : { digests: inspected.RepoDigests }),
     user: inspected.Config?.User ?? "",
     ...(inspected.Architecture ? { architecture: inspected.Architecture } : {}),

@@ -1,10 +1,10 @@
 /** Runs a complete kubelet on a simulated host that is low on resources. */
 import { afterEach, expect, test } from "bun:test";
 import { simHostInfo } from "../../sim/devices/host.ts";
-import { NodeInTest } from "../kubelet.test_support.ts";
+import { TestNode } from "../kubelet.test_support.ts";
 import type { NodeSettings } from "../node_settings.ts";
 
-let node: NodeInTest;
+let node: TestNode;
 afterEach(() => node.stop());
 
 /** Sets the host's free memory, regardless of what its containers use. */
@@ -13,23 +13,23 @@ function setFreeMemory(mebibytes: number): void {
   node.kernelFiles.texts.set("/proc/meminfo", text);
 }
 
-const startNode = (...pods: readonly PodRequest[]) => startNodeWith({}, ...pods);
-type PodRequest = readonly [name: string, request?: string];
+const startNode = (...pods: readonly PodToCreate[]) => startNodeWith({}, ...pods);
+type PodToCreate = readonly [name: string, memoryRequest?: string];
 
-async function startNodeWith(settings: Partial<NodeSettings>, ...pods: readonly PodRequest[]): Promise<void> {
-  node = new NodeInTest();
+async function startNodeWith(settings: Partial<NodeSettings>, ...pods: readonly PodToCreate[]): Promise<void> {
+  node = new TestNode();
   node.settings = { ...node.settings, ...settings };
   setFreeMemory(2000);
   node.start();
   await node.until(() => node.nodeReady(), "a ready node");
-  for (const [name, request] of pods) {
-    const resources = request === undefined ? {} : { requests: { memory: request } };
+  for (const [name, memoryRequest] of pods) {
+    const resources = memoryRequest === undefined ? {} : { requests: { memory: memoryRequest } };
     await node.createPod(name, { containers: [{ name: "main", image: "nginx", resources }] });
   }
   await node.until(() => pods.every(([name]) => node.isReady(name)), "ready pods");
 }
 
-const nodeCondition = (type: string) => node.node()?.status.conditions?.find((each) => each.type === type);
+const nodeCondition = (type: string) => node.nodeObject()?.status.conditions?.find((each) => each.type === type);
 
 test("low memory evicts one pod and sets MemoryPressure for five minutes", async () => {
   await startNode(["greedy", "10Mi"], ["modest", "1Gi"]);
@@ -110,7 +110,7 @@ test("a pod is evicted if its emptyDir exceeds its sizeLimit, even if the disk h
 test("with reserved memory, a pod is evicted when the pods' cgroup is nearly full", async () => {
   const reserved = { cpuMillis: 0, storageBytes: 0, memoryBytes: simHostInfo.memoryBytes - 500 * 2 ** 20 };
   await startNodeWith({ reserved, maxPods: 1 }, ["greedy"]);
-  expect(node.node()?.status.allocatable).toMatchObject({ memory: "400Mi", pods: "1" });
+  expect(node.nodeObject()?.status.allocatable).toMatchObject({ memory: "400Mi", pods: "1" });
   await node.createPod("surplus", { containers: [{ name: "main", image: "nginx" }] });
   await node.until(() => node.pod("surplus")?.status.reason === "OutOfpods", "the rejection of the second pod");
   node.kernelFiles.texts.set("/sys/fs/cgroup/wherry.slice/memory.current", String(450 * 2 ** 20));
@@ -143,19 +143,19 @@ test("a pod gets a warning event if its storage usage cannot be measured", async
   expect(node.isReady("writer")).toBe(true);
 });
 
-test("the image file system is monitored for disk pressure, with a warning if it cannot be measured", async () => {
+test("an unmeasurable image file system causes a warning, and a full image file system causes DiskPressure", async () => {
   await startNode(["web"]);
   const { stats } = node.diskStats;
   let imageFsStats: typeof stats | undefined;
   node.diskStats.fileSystem = async (path?: string) =>
     (path === "/var/lib/containerd" ? imageFsStats : stats) as typeof stats;
-  const nodeName = node.node()?.metadata.name ?? "";
+  const nodeName = node.nodeObject()?.metadata.name ?? "";
   await node.until(() => node.events(nodeName).some((event) => event.includes("InvalidDiskCapacity")), "the warning");
   imageFsStats = { ...stats, availableBytes: 0 };
   await node.until(() => nodeCondition("DiskPressure")?.status === "True", "the condition");
 });
 
-test("evicts a pod if stopping an image build hangs", async () => {
+test("under memory pressure, a pod is evicted if the attempt to stop an image build never finishes", async () => {
   await startNode(["web", "10Mi"]);
   // Before it evicts a pod, the kubelet calls `reclaimBuilds` to stop any image build that is running on the node.
   node.reclaimBuilds = () => new Promise(() => {});

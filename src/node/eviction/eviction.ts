@@ -15,16 +15,16 @@ import type { Cgroups } from "../metrics/cgroups.ts";
 import type { DiskStats, FileSystemStats } from "../metrics/disk_stats.ts";
 import { hostProcesses, hostWorkingSetBytes } from "../metrics/host_stats.ts";
 import type { KernelFiles } from "../metrics/kernel_files.ts";
-import type { KubeletMeters } from "../metrics/kubelet_meters.ts";
+import type { KubeletOperationMetrics } from "../metrics/kubelet_meters.ts";
 import type { PodDiskUsage, PodDiskUsageMeter } from "../metrics/pod_disk_usage.ts";
 import type { RuntimeCache } from "../pod/runtime_cache.ts";
 import type { PodFailure } from "../pod/status.ts";
 import type { ImageGc } from "./image_gc.ts";
-import { assess, noPressure, type PressureCondition, type PressureState, resourceOf } from "./pressure.ts";
+import { assessPressure, noPressure, type PressureCondition, type PressureState, resourceOf } from "./pressure.ts";
 import { type Candidate, evictionMessage, isCritical, rankForEviction } from "./ranking.ts";
 import type { EvictionSettings } from "./settings.ts";
 import { hasStorageLimit, storageLimitViolation } from "./storage_limits.ts";
-import { amountOf, type Observations, type Threshold } from "./thresholds.ts";
+import { absoluteAmount, type Observations, type Threshold } from "./thresholds.ts";
 
 /** How long to wait for image builds to free their resources. After that, pods are evicted as usual. */
 const buildReclaimTimeoutMs = 60_000;
@@ -40,11 +40,11 @@ export interface EvictionOptions {
   readonly files: KernelFiles;
   readonly cgroups: Cgroups;
   readonly disks: DiskStats;
-  readonly podDisks: PodDiskUsageMeter;
+  readonly podDiskUsage: PodDiskUsageMeter;
   readonly runtimeCache: RuntimeCache;
   readonly runtime: Pick<ContainerRuntime, "removeContainer" | "imageDirectory">;
   readonly imageGc: ImageGc;
-  readonly meters: KubeletMeters;
+  readonly metrics: KubeletOperationMetrics;
   readonly nodeName: string;
   readonly dataDir: string;
   /**
@@ -65,7 +65,7 @@ const intervalMs = 10_000;
 /** The shorter interval that applies while memory is close to a threshold. */
 const lowMemoryIntervalMs = 1000;
 const imageGcIntervalMs = 300_000;
-const repeatWarningMs = 1_800_000;
+const warningRepeatIntervalMs = 1_800_000;
 const cleanupTimeoutMs = 30_000;
 const immediateGraceSeconds = 1;
 /** The maximum age of the disk usage data that eviction decisions use. */
@@ -100,7 +100,7 @@ export class Eviction {
       try {
         const observations = await this.#observeAfterReclaimingBuilds();
         const evicted = await this.#sync(observations);
-        if (this.#isMemoryLow(observations) && !this.#hasNoCandidate) delayMs = lowMemoryIntervalMs;
+        if (this.#isMemoryNearThreshold(observations) && !this.#hasNoCandidate) delayMs = lowMemoryIntervalMs;
         if (evicted.length > 0) {
           await this.#waitForCleanup(evicted, signal);
           delayMs = 0;
@@ -123,11 +123,11 @@ export class Eviction {
     // The first pass may stop a build, and the second may delete the caches.
     for (let pass = 0; pass < 2 && reclaimBuilds !== undefined; pass++) {
       const { thresholds, transitionMs } = settings;
-      const signal = assess(thresholds, observations, this.#state, clock.monotonicMs(), transitionMs).starved?.threshold
-        .signal;
-      if (signal === undefined || signal === "pid.available") break;
-      const reclaiming = reclaimBuilds(signal === "memory.available" ? "memory" : "disk").catch((error: unknown) =>
-        log.warn("cannot free the resources of image builds", { error: describeError(error) }),
+      const evictionSignal = assessPressure(thresholds, observations, this.#state, clock.monotonicMs(), transitionMs)
+        .mostUrgentShortage?.threshold.signal;
+      if (evictionSignal === undefined || evictionSignal === "pid.available") break;
+      const reclaiming = reclaimBuilds(evictionSignal === "memory.available" ? "memory" : "disk").catch(
+        (error: unknown) => log.warn("cannot free the resources of image builds", { error: describeError(error) }),
       );
       const cancelTimeout = new AbortController();
       const timeout = sleep(clock, buildReclaimTimeoutMs, cancelTimeout.signal).then(() => "timed out" as const);
@@ -196,17 +196,18 @@ export class Eviction {
 
   #reportUnmeasured(target: string, failureReason: string): void {
     const message = `Cannot measure ${target}, so the node does not notice if it fills up: ${failureReason}`;
-    this.#warn(this.#nodeSubject, "InvalidDiskCapacity", message);
+    this.#warnAboutMeasurement(this.#nodeSubject, "InvalidDiskCapacity", message);
   }
 
   /**
    * Reports a warning event, at most once per `warningRepeatIntervalMs` for the same message. The warning is repeated
    * so that the event does not expire while the problem lasts.
    */
-  #warn(subject: EventSubject, reason: string, message: string): void {
+  #warnAboutMeasurement(subject: EventSubject, reason: string, message: string): void {
     const { clock, events, log } = this.#options;
     const nowMs = clock.monotonicMs();
-    for (const [key, atMs] of this.#warnedAtMs) if (nowMs - atMs >= repeatWarningMs) this.#warnedAtMs.delete(key);
+    for (const [key, atMs] of this.#warnedAtMs)
+      if (nowMs - atMs >= warningRepeatIntervalMs) this.#warnedAtMs.delete(key);
     const key = `${subject.metadata.uid} ${message}`;
     if (this.#warnedAtMs.has(key)) return;
     this.#warnedAtMs.set(key, nowMs);
@@ -214,11 +215,11 @@ export class Eviction {
     events.report(subject, "Warning", reason, message);
   }
 
-  #isMemoryLow({ "memory.available": memory }: Observations): boolean {
+  #isMemoryNearThreshold({ "memory.available": memory }: Observations): boolean {
     if (memory === undefined) return false;
     return this.#options.settings.thresholds.some(
       ({ signal, minAvailable }) =>
-        signal === "memory.available" && memory.available < 3 * amountOf(minAvailable, memory.capacity),
+        signal === "memory.available" && memory.available < 3 * absoluteAmount(minAvailable, memory.capacity),
     );
   }
 
@@ -226,28 +227,28 @@ export class Eviction {
   async #sync(observations: Observations): Promise<string[]> {
     const { settings, clock, onConditionsChanged } = this.#options;
     const evaluate = (measured: Observations) =>
-      assess(settings.thresholds, measured, this.#state, clock.monotonicMs(), settings.transitionMs);
-    const { state, conditions, starved } = evaluate(observations);
+      assessPressure(settings.thresholds, measured, this.#state, clock.monotonicMs(), settings.transitionMs);
+    const { state, conditions, mostUrgentShortage } = evaluate(observations);
     this.#state = state;
     const before = this.#conditions;
     this.#conditions = conditions;
     if (before.join() !== conditions.join()) onConditionsChanged();
 
     const evictedUids = await this.#evictOverStorageLimits();
-    if (evictedUids.length > 0 || starved === undefined) return evictedUids;
-    const { threshold } = starved;
+    if (evictedUids.length > 0 || mostUrgentShortage === undefined) return evictedUids;
+    const { threshold } = mostUrgentShortage;
     const resource = resourceOf(threshold.signal);
     const { events, log } = this.#options;
     events.report(this.#nodeSubject, "Warning", "EvictionThresholdMet", `Attempting to reclaim ${resource}`);
     if (resource === "ephemeral-storage" || resource === "inodes") {
       await this.#removeTerminatedContainers();
       await this.#options.imageGc.removeUnused();
-      const stillStarved = evaluate(await this.#observe()).starved;
-      if (stillStarved === undefined) return [];
-      await this.#options.emptyTrash?.(stillStarved.threshold);
+      const remainingShortage = evaluate(await this.#observe()).mostUrgentShortage;
+      if (remainingShortage === undefined) return [];
+      await this.#options.emptyTrash?.(remainingShortage.threshold);
       // If a different threshold is now the most urgent, do not evict yet. The next pass first tries to reclaim the
       // resource of that threshold.
-      if (evaluate(await this.#observe()).starved?.threshold !== stillStarved.threshold) return [];
+      if (evaluate(await this.#observe()).mostUrgentShortage?.threshold !== remainingShortage.threshold) return [];
     }
     const candidates = rankForEviction(await this.#candidates(), resource);
     const [first] = candidates;
@@ -257,7 +258,7 @@ export class Eviction {
       return [];
     }
     this.#hasNoCandidate = false;
-    const message = evictionMessage(first, threshold, starved.observation);
+    const message = evictionMessage(first, threshold, mostUrgentShortage.observation);
     const graceSeconds = threshold.graceMs === 0 ? immediateGraceSeconds : settings.maxGraceSeconds;
     this.#evict(first.pod, threshold.signal, { message, isDisruption: true, graceSeconds });
     return [first.pod.metadata.uid];
@@ -273,15 +274,15 @@ export class Eviction {
   }
 
   async #evictOverStorageLimits(): Promise<string[]> {
-    const { podDisks } = this.#options;
+    const { podDiskUsage } = this.#options;
     const podsWithLimits = this.#runningPods().filter((pod) => hasStorageLimit(pod) && !isCritical(pod));
     if (podsWithLimits.length === 0) return [];
-    const usage = await podDisks.usage(maxDiskUsageAgeMs);
+    const usage = await podDiskUsage.usage(maxDiskUsageAgeMs);
     return podsWithLimits.flatMap((pod) => {
       const disk = usage.get(pod.metadata.uid);
       if (disk !== undefined && disk.problems.length > 0) {
         const message = `The ephemeral storage limit may be exceeded: cannot measure ${disk.problems.join(", ")}`;
-        this.#warn(pod, "DiskUsageUnknown", message);
+        this.#warnAboutMeasurement(pod, "DiskUsageUnknown", message);
       }
       const violation = disk && storageLimitViolation(pod, disk);
       if (violation === undefined) return [];
@@ -290,27 +291,29 @@ export class Eviction {
     });
   }
 
-  #evict(pod: Observed<Pod>, signal: string, failure: Omit<PodFailure, "reason">): void {
-    const { events, meters, failPod, log } = this.#options;
+  #evict(pod: Observed<Pod>, evictionSignal: string, failure: Omit<PodFailure, "reason">): void {
+    const { events, metrics, failPod, log } = this.#options;
     const { namespace, name, uid } = pod.metadata;
     log.warn("evicting a pod", { pod: `${namespace}/${name}`, why: failure.message.trim() });
     events.report(pod, "Warning", "Evicted", failure.message);
-    meters.evictions.add({ eviction_signal: signal });
+    metrics.evictions.add({ eviction_signal: evictionSignal });
     failPod(uid, { reason: "Evicted", ...failure });
   }
 
   #runningPods(): Observed<Pod>[] {
     const { pods, runtimeCache } = this.#options;
     return pods().filter(({ metadata, status }) => {
-      const isTerminated =
+      const isTerminatedOrDeleting =
         status.phase === "Succeeded" || status.phase === "Failed" || metadata.deletionTimestamp !== undefined;
-      return !isTerminated && runtimeCache.forPod(metadata.uid).containers.some(({ state }) => state === "running");
+      return (
+        !isTerminatedOrDeleting && runtimeCache.forPod(metadata.uid).containers.some(({ state }) => state === "running")
+      );
     });
   }
 
   async #candidates(): Promise<Candidate[]> {
-    const { runtimeCache, cgroups, podDisks } = this.#options;
-    const usage = await podDisks.usage(maxDiskUsageAgeMs);
+    const { runtimeCache, cgroups, podDiskUsage } = this.#options;
+    const usage = await podDiskUsage.usage(maxDiskUsageAgeMs);
     return this.#runningPods().map((pod) => {
       const { uid } = pod.metadata;
       const containers = runtimeCache.forPod(uid).containers.filter(({ state }) => state === "running");

@@ -10,7 +10,7 @@ import type { ImageOrigins } from "../images/origins.ts";
 import { normalizedName } from "../images/reference.ts";
 import type { FileSystemStats } from "../metrics/disk_stats.ts";
 
-export interface ImageSettings {
+export interface ImageGcSettings {
   /** Collection starts when disk usage reaches `highPercent`, and frees space down to `lowPercent`. */
   readonly highPercent: number;
   readonly lowPercent: number;
@@ -30,7 +30,7 @@ export interface KnownImage {
 /** Selects the images to remove, in order: enough to free `targetBytes`, plus those that exceed `maxAgeMs`. Pure. */
 export function imagesToRemove(
   unused: readonly KnownImage[],
-  { minAgeMs, maxAgeMs }: Pick<ImageSettings, "minAgeMs" | "maxAgeMs">,
+  { minAgeMs, maxAgeMs }: Pick<ImageGcSettings, "minAgeMs" | "maxAgeMs">,
   targetBytes: number,
   nowMs: number,
 ): KnownImage[] {
@@ -38,15 +38,15 @@ export function imagesToRemove(
   return unused
     .toSorted((a, b) => a.lastUsedAtMs - b.lastUsedAtMs || a.firstSeenAtMs - b.firstSeenAtMs)
     .filter((image) => {
-      const isOld = maxAgeMs > 0 && nowMs - image.lastUsedAtMs > maxAgeMs;
-      if (!isOld && (remainingBytes <= 0 || nowMs - image.firstSeenAtMs < minAgeMs)) return false;
+      const exceedsMaxAge = maxAgeMs > 0 && nowMs - image.lastUsedAtMs > maxAgeMs;
+      if (!exceedsMaxAge && (remainingBytes <= 0 || nowMs - image.firstSeenAtMs < minAgeMs)) return false;
       remainingBytes -= image.sizeBytes;
       return true;
     });
 }
 
 /** The number of bytes to free, or 0 if usage is below the high threshold. Pure. */
-export function bytesToFree({ highPercent, lowPercent }: ImageSettings, disk: FileSystemStats): number {
+export function bytesToFree({ highPercent, lowPercent }: ImageGcSettings, disk: FileSystemStats): number {
   const used = disk.sizeBytes - disk.availableBytes;
   if (disk.sizeBytes === 0 || (100 * used) / disk.sizeBytes < highPercent) return 0;
   return Math.ceil(used - (disk.sizeBytes * lowPercent) / 100);
@@ -56,7 +56,7 @@ export interface ImageGcOptions {
   readonly runtime: ContainerRuntime;
   /** The node's record of the images that Wherry pulled. */
   readonly origins: ImageOrigins;
-  readonly settings: ImageSettings;
+  readonly settings: ImageGcSettings;
   /**
    * Lists the IDs, digests and names of the images that must be kept for rollbacks. If the list cannot be read, this
    * resolves to undefined and no image is removed.
@@ -87,16 +87,16 @@ export class ImageGc {
     const select = (images: readonly KnownImage[]) =>
       imagesToRemove(images, settings, targetBytes, clock.monotonicMs());
     // Listing the images to keep needs an API request, so do it only if an image is due for removal.
-    const selected = select(unused).length === 0 ? [] : select(await this.#withoutKept(unused));
+    const selected = select(unused).length === 0 ? [] : select(await this.#excludeKeptImages(unused));
     return { targetBytes, freedBytes: await this.#remove(selected) };
   }
 
   /** Removes all unused images regardless of age, to avoid evicting pods. Returns the number of bytes freed. */
   async removeUnused(): Promise<number> {
-    return this.#remove(await this.#withoutKept(await this.#listUnused()));
+    return this.#remove(await this.#excludeKeptImages(await this.#listUnused()));
   }
 
-  async #withoutKept(images: readonly KnownImage[]): Promise<KnownImage[]> {
+  async #excludeKeptImages(images: readonly KnownImage[]): Promise<KnownImage[]> {
     const { runtime, origins, keptImages } = this.#options;
     const references = images.length === 0 ? undefined : await keptImages();
     if (references === undefined) return [];

@@ -27,31 +27,31 @@ test("usage above the high threshold is reduced to the low threshold", () => {
 
 test("images are selected least recently used first, subject to the minimum and maximum age", () => {
   const images = [image("new", 950_000, 0), image("late", 0, 500_000), image("early", 0, 100_000)];
-  const ids = (freeBytes: number, maxAgeMs = 0) =>
-    imagesToRemove(images, { minAgeMs: 120_000, maxAgeMs }, freeBytes, 1_000_000).map(({ id }) => id);
-  expect(ids(0)).toEqual([]);
-  expect(ids(1)).toEqual(["early"]);
-  expect(ids(1000)).toEqual(["early", "late"]);
-  expect(ids(0, 600_000)).toEqual(["new", "early"]);
+  const idsToRemove = (targetBytes: number, maxAgeMs = 0) =>
+    imagesToRemove(images, { minAgeMs: 120_000, maxAgeMs }, targetBytes, 1_000_000).map(({ id }) => id);
+  expect(idsToRemove(0)).toEqual([]);
+  expect(idsToRemove(1)).toEqual(["early"]);
+  expect(idsToRemove(1000)).toEqual(["early", "late"]);
+  expect(idsToRemove(0, 600_000)).toEqual(["new", "early"]);
 });
 
-test("collects only images that Wherry pulled and no user has tagged, even after a restart", async () => {
+test("removes an image only if Wherry pulled it and no user has tagged it, even after a restart", async () => {
   const clock = new VirtualClock();
   const files = new SimPodFiles();
   const docker = new SimDocker({ clock, random: new SeededRandom(1), images: ["built:1"] });
   const runtime = docker.forCluster("cluster");
   const origins = new ImageOrigins(files, "/data", runtime);
   for (const name of ["present:1", "tool:1", "moved:1", "shop:1", "db:1"]) {
-    docker.addImage(name, true);
-    const pull = { isPublic: true, digest: undefined, isAdded: name !== "present:1" };
+    docker.addImage(name, /* isPulled */ true);
+    const pull = { isPublic: true, digest: undefined, isNewToNode: name !== "present:1" };
     await origins.record(name, { id: docker.image(name)?.id ?? "" }, pull);
   }
   docker.moveTag("moved:1");
   docker.tagImage("db:1", "db:known-good");
   docker.tagImage("shop:1", "shop-known-good:1");
   docker.moveTag("shop:1");
-  const restarted = new ImageOrigins(files, "/data", runtime);
-  const gc = new ImageGc({ runtime, origins: restarted, settings, keptImages: async () => [], clock, log });
+  const originsAfterRestart = new ImageOrigins(files, "/data", runtime);
+  const gc = new ImageGc({ runtime, origins: originsAfterRestart, settings, keptImages: async () => [], clock, log });
   expect(await clock.complete(gc.removeUnused(), 10_000)).toBe(2_000_000);
   const remainingTags = docker.images().map(({ tags }) => tags.join());
   expect(remainingTags.sort()).toEqual([
@@ -68,14 +68,14 @@ test("collects only images that Wherry pulled and no user has tagged, even after
   expect(await clock.complete(gc.removeUnused(), 10_000)).toBe(0);
 });
 
-test("does not collect the images of recent releases, or any image while their list is unknown", async () => {
+test("keeps the images that rollbacks need, and removes nothing if the list of those images cannot be read", async () => {
   const clock = new VirtualClock();
   const docker = new SimDocker({ clock, random: new SeededRandom(1), images: [] });
   const runtime = docker.forCluster("cluster");
   const origins = new ImageOrigins(new SimPodFiles(), "/data", runtime);
   for (const name of ["id:1", "digest:1", "name:1", "unused:1"]) {
-    docker.addImage(name, true);
-    const pull = { isPublic: true, digest: undefined, isAdded: true };
+    docker.addImage(name, /* isPulled */ true);
+    const pull = { isPublic: true, digest: undefined, isNewToNode: true };
     await origins.record(name, { id: docker.image(name)?.id ?? "" }, pull);
   }
   let kept: string[] | undefined;

@@ -1,50 +1,56 @@
 import { describe, expect, test } from "bun:test";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { assess, noPressure } from "./pressure.ts";
+import { assessPressure, noPressure } from "./pressure.ts";
 import { type Candidate, evictionMessage, rankForEviction } from "./ranking.ts";
 import { storageLimitViolation } from "./storage_limits.ts";
 import { type Observations, parseThresholds } from "./thresholds.ts";
 
 const mebibyte = 2 ** 20;
 const emptyFlags = { hard: "", soft: "", softGracePeriod: "", minimumReclaim: "" };
-const memory = (available: number): Observations => ({
+const withAvailableMebibytes = (available: number): Observations => ({
   "memory.available": { available: available * mebibyte, capacity: 1000 * mebibyte },
 });
 
 describe("node pressure", () => {
   test("a hard threshold triggers eviction immediately, and its condition lasts for the transition period", () => {
     const thresholds = parseThresholds({ ...emptyFlags, hard: "memory.available<100Mi" });
-    const belowThreshold = assess(thresholds, memory(99), noPressure, 0, 300_000);
+    const belowThreshold = assessPressure(thresholds, withAvailableMebibytes(99), noPressure, 0, 300_000);
     expect(belowThreshold.conditions).toEqual(["MemoryPressure"]);
-    expect(belowThreshold.starved?.threshold.signal).toBe("memory.available");
-    const recovered = assess(thresholds, memory(100), belowThreshold.state, 10_000, 300_000);
+    expect(belowThreshold.mostUrgentShortage?.threshold.signal).toBe("memory.available");
+    const recovered = assessPressure(thresholds, withAvailableMebibytes(100), belowThreshold.state, 10_000, 300_000);
     expect(recovered.conditions).toEqual(["MemoryPressure"]);
-    expect(recovered.starved).toBeUndefined();
-    expect(assess(thresholds, memory(100), recovered.state, 300_001, 300_000).conditions).toEqual([]);
+    expect(recovered.mostUrgentShortage).toBeUndefined();
+    expect(
+      assessPressure(thresholds, withAvailableMebibytes(100), recovered.state, 300_001, 300_000).conditions,
+    ).toEqual([]);
   });
 
-  test("a soft threshold triggers eviction after its grace period, until the minimum reclaim is free", () => {
+  test("a soft threshold starts eviction after its grace period, and eviction continues until the minimum reclaim is reached", () => {
     const soft = { soft: "memory.available<20%", softGracePeriod: "memory.available=1m30s" };
     const thresholds = parseThresholds({ ...emptyFlags, ...soft, minimumReclaim: "memory.available=100Mi" });
-    const first = assess(thresholds, memory(150), noPressure, 0, 0);
-    expect(first.starved).toBeUndefined();
+    const first = assessPressure(thresholds, withAvailableMebibytes(150), noPressure, 0, 0);
+    expect(first.mostUrgentShortage).toBeUndefined();
     expect(first.conditions).toEqual(["MemoryPressure"]);
-    const interrupted = assess(thresholds, memory(250), first.state, 60_000, 0);
-    expect(assess(thresholds, memory(150), interrupted.state, 90_000, 0).starved).toBeUndefined();
-    const later = assess(thresholds, memory(150), first.state, 90_000, 0);
-    expect(later.starved).toBeDefined();
-    const partlyReclaimed = assess(thresholds, memory(250), later.state, 100_000, 0);
-    expect(partlyReclaimed.starved).toBeDefined();
-    expect(assess(thresholds, memory(300), partlyReclaimed.state, 110_000, 0).starved).toBeUndefined();
+    const brieflyRecovered = assessPressure(thresholds, withAvailableMebibytes(250), first.state, 60_000, 0);
+    expect(
+      assessPressure(thresholds, withAvailableMebibytes(150), brieflyRecovered.state, 90_000, 0).mostUrgentShortage,
+    ).toBeUndefined();
+    const afterGracePeriod = assessPressure(thresholds, withAvailableMebibytes(150), first.state, 90_000, 0);
+    expect(afterGracePeriod.mostUrgentShortage).toBeDefined();
+    const partlyReclaimed = assessPressure(thresholds, withAvailableMebibytes(250), afterGracePeriod.state, 100_000, 0);
+    expect(partlyReclaimed.mostUrgentShortage).toBeDefined();
+    expect(
+      assessPressure(thresholds, withAvailableMebibytes(300), partlyReclaimed.state, 110_000, 0).mostUrgentShortage,
+    ).toBeUndefined();
   });
 
   test("memory pressure is handled before disk pressure", () => {
     const thresholds = parseThresholds({ ...emptyFlags, hard: "nodefs.available<10%,memory.available<100Mi" });
-    const lowMemoryAndDisk = { ...memory(1), "nodefs.available": { available: 0, capacity: 100 } };
-    const { conditions, starved } = assess(thresholds, lowMemoryAndDisk, noPressure, 0, 0);
+    const lowMemoryAndDisk = { ...withAvailableMebibytes(1), "nodefs.available": { available: 0, capacity: 100 } };
+    const { conditions, mostUrgentShortage } = assessPressure(thresholds, lowMemoryAndDisk, noPressure, 0, 0);
     expect(conditions.toSorted()).toEqual(["DiskPressure", "MemoryPressure"]);
-    expect(starved?.threshold.signal).toBe("memory.available");
+    expect(mostUrgentShortage?.threshold.signal).toBe("memory.available");
   });
 
   test("thresholds with invalid syntax are rejected with the kubelet's messages", () => {
@@ -87,8 +93,8 @@ test("pods are ranked by whether they exceed their request, then by priority, th
   ];
   expect(namesOf(rankForEviction(candidates, "memory"))).toEqual(["greedy", "small", "vital", "modest"]);
   expect(namesOf(rankForEviction(candidates, "ephemeral-storage"))).toEqual(["greedy", "small", "vital", "modest"]);
-  const forks = [candidate("one", 1, undefined, 0, 1), candidate("many", 1, undefined, 0, 900)];
-  expect(namesOf(rankForEviction(forks, "pids"))).toEqual(["many", "one"]);
+  const pidCandidates = [candidate("one", 1, undefined, 0, 1), candidate("many", 1, undefined, 0, 900)];
+  expect(namesOf(rankForEviction(pidCandidates, "pids"))).toEqual(["many", "one"]);
 });
 
 test("the eviction message names the resource, and the containers that exceeded their request", () => {
@@ -114,14 +120,14 @@ test("storage limits are checked in the order volume, pod, container", () => {
     ],
     volumes: [{ name: "cache", emptyDir: { sizeLimit: "5Mi" } }],
   };
-  const evictionMessageFor = (layer: number, volume: number) =>
+  const evictionMessageFor = (layerMebibytes: number, volumeMebibytes: number) =>
     storageLimitViolation(
       { ...pod, spec },
       {
         problems: [],
-        layers: new Map([["main", layer * mebibyte]]),
+        layers: new Map([["main", layerMebibytes * mebibyte]]),
         logs: new Map(),
-        volumes: new Map([["cache", volume * mebibyte]]),
+        volumes: new Map([["cache", volumeMebibytes * mebibyte]]),
       },
     )?.message;
   expect(evictionMessageFor(30, 6)).toBe('Usage of EmptyDir volume "cache" exceeds the limit "5Mi". ');

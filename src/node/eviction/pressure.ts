@@ -2,7 +2,7 @@
  * Evaluates the eviction thresholds against the available resources, to determine the Node's pressure conditions and
  * which resource to reclaim. Pure: the state is passed in and returned.
  */
-import { amountOf, type Observation, type Observations, type Signal, type Threshold } from "./thresholds.ts";
+import { absoluteAmount, type Observation, type Observations, type Signal, type Threshold } from "./thresholds.ts";
 
 export type PressureCondition = "MemoryPressure" | "DiskPressure" | "PIDPressure";
 /** The pod resource that an eviction signal corresponds to. */
@@ -39,24 +39,24 @@ export interface Assessment {
   /** A condition stays set for the transition period after it was last true, so that it does not flap. */
   readonly conditions: readonly PressureCondition[];
   /** The most urgent threshold whose grace period has expired, if any. It determines which resource to reclaim. */
-  readonly starved: { readonly threshold: Threshold; readonly observation: Observation } | undefined;
+  readonly mostUrgentShortage: { readonly threshold: Threshold; readonly observation: Observation } | undefined;
 }
 
 export function isMet(
-  { minAvailable, reclaim }: Threshold,
+  { minAvailable, minimumReclaim }: Threshold,
   { available, capacity }: Observation,
   isPastGracePeriod = false,
 ): boolean {
-  const extraReclaim = isPastGracePeriod && reclaim !== undefined ? amountOf(reclaim, capacity) : 0;
-  return available < amountOf(minAvailable, capacity) + extraReclaim;
+  const extraReclaim = isPastGracePeriod && minimumReclaim !== undefined ? absoluteAmount(minimumReclaim, capacity) : 0;
+  return available < absoluteAmount(minAvailable, capacity) + extraReclaim;
 }
 
-export function assess(
+export function assessPressure(
   thresholds: readonly Threshold[],
   observations: Observations,
   previous: PressureState,
   nowMs: number,
-  transitionMs: number,
+  transitionPeriodMs: number,
 ): Assessment {
   const metThresholds = thresholds.filter((threshold) => {
     const observation = observations[threshold.signal];
@@ -70,14 +70,14 @@ export function assess(
   );
   const lastTrueMs = new Map(previous.lastTrueMs);
   for (const { signal } of metThresholds) lastTrueMs.set(conditionOf(signal), nowMs);
-  for (const [condition, seenMs] of lastTrueMs) if (nowMs - seenMs > transitionMs) lastTrueMs.delete(condition);
+  for (const [condition, seenMs] of lastTrueMs) if (nowMs - seenMs > transitionPeriodMs) lastTrueMs.delete(condition);
   // Memory comes first, because reclaiming anything else needs memory.
   const [mostUrgent] = [...pastGracePeriod].sort((a, b) => rankOf(a) - rankOf(b));
   const observation = mostUrgent && observations[mostUrgent.signal];
   return {
     state: { metSinceMs, pastGracePeriod: new Set(pastGracePeriod), lastTrueMs },
     conditions: [...lastTrueMs.keys()],
-    starved: mostUrgent && observation && { threshold: mostUrgent, observation },
+    mostUrgentShortage: mostUrgent && observation && { threshold: mostUrgent, observation },
   };
 }
 

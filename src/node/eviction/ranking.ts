@@ -5,7 +5,7 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { formatQuantity, integerValue, quantityOf, tryParseQuantity } from "../../kinds/machinery/quantity.ts";
 import { resourceOf, type StarvedResource } from "./pressure.ts";
-import { amountOf, type Observation, type Threshold } from "./thresholds.ts";
+import { absoluteAmount, type Observation, type Threshold } from "./thresholds.ts";
 
 export interface Candidate {
   readonly pod: Observed<Pod>;
@@ -64,7 +64,7 @@ export function evictionMessage(
   { available, capacity }: Observation,
 ): string {
   const resource = resourceOf(signal);
-  const quantity = formatBytes(amountOf(minAvailable, capacity));
+  const quantity = formatBytes(absoluteAmount(minAvailable, capacity));
   const messagePrefix = `The node was low on resource: ${resource}. Threshold quantity: ${quantity}, available: ${formatBytes(available)}. `;
   const used =
     resource === "memory"
@@ -73,7 +73,7 @@ export function evictionMessage(
         ? diskBytesByContainer
         : new Map<string, number>();
   const containers = [...pod.spec.containers, ...(pod.spec.initContainers ?? [])];
-  const texts = containers.flatMap(({ name, resources }) => {
+  const containerMessages = containers.flatMap(({ name, resources }) => {
     const bytes = used.get(name);
     const request = resources?.requests?.[resource] ?? "0";
     const requested = tryParseQuantity(request);
@@ -82,5 +82,5 @@ export function evictionMessage(
       `Container ${name} was using ${formatBytes(bytes)}, request is ${request}, has larger consumption of ${resource}. `,
     ];
   });
-  return messagePrefix + texts.join("");
+  return messagePrefix + containerMessages.join("");
 }

@@ -1,5 +1,5 @@
 import { durationMs } from "../../kinds/meta/timestamp.ts";
-import type { ImageSettings } from "./image_gc.ts";
+import type { ImageGcSettings } from "./image_gc.ts";
 import { parseThresholds, type Threshold, type ThresholdFlags } from "./thresholds.ts";
 
 export interface EvictionSettings {
@@ -8,7 +8,7 @@ export interface EvictionSettings {
   readonly transitionMs: number;
   /** The maximum grace period of a pod that is evicted at a soft threshold. */
   readonly maxGraceSeconds: number;
-  readonly images: ImageSettings;
+  readonly images: ImageGcSettings;
 }
 
 /** The Kubernetes kubelet's defaults. */

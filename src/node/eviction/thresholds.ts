@@ -23,7 +23,7 @@ export interface Threshold {
   /** How long the threshold may be met before pods are evicted; 0 for a hard threshold. */
   readonly graceMs: number;
   /** How much must be free in addition to `minAvailable` before eviction stops. */
-  readonly reclaim?: Amount;
+  readonly minimumReclaim?: Amount;
 }
 
 export interface Observation {
@@ -33,7 +33,7 @@ export interface Observation {
 /** Signals that could not be measured are absent. */
 export type Observations = Readonly<Partial<Record<Signal, Observation>>>;
 
-export function amountOf(amount: Amount, capacity: number): number {
+export function absoluteAmount(amount: Amount, capacity: number): number {
   return "percent" in amount ? Math.floor((capacity * amount.percent) / 100) : amount.quantity;
 }
 
@@ -50,16 +50,18 @@ export interface ThresholdFlags {
 
 /** Throws an Error with the Kubernetes kubelet's message if a flag is invalid. */
 export function parseThresholds(flags: ThresholdFlags): Threshold[] {
-  const gracePeriods = pairsOf(flags.softGracePeriod, "=");
-  const minimumReclaims = pairsOf(flags.minimumReclaim, "=");
-  const read = (text: string, graceOf: (signal: Signal) => number) =>
-    [...pairsOf(text, "<")].map(([signal, value]): Threshold => {
+  const gracePeriods = parseValuesBySignal(flags.softGracePeriod, "=");
+  const minimumReclaims = parseValuesBySignal(flags.minimumReclaim, "=");
+  const parseThresholdList = (text: string, graceOf: (signal: Signal) => number) =>
+    [...parseValuesBySignal(text, "<")].map(([signal, value]): Threshold => {
       const reclaim = minimumReclaims.get(signal);
       return {
         signal,
         minAvailable: parseAmount(`eviction threshold ${signal}`, value),
         graceMs: graceOf(signal),
-        ...(reclaim === undefined ? {} : { reclaim: parseAmount(`eviction minimum reclaim ${signal}`, reclaim) }),
+        ...(reclaim === undefined
+          ? {}
+          : { minimumReclaim: parseAmount(`eviction minimum reclaim ${signal}`, reclaim) }),
       };
     });
   const graceOf = (signal: Signal) => {
@@ -70,10 +72,10 @@ export function parseThresholds(flags: ThresholdFlags): Threshold[] {
       throw new Error(`invalid eviction grace period specified: ${text}, must be a positive value`);
     return graceMs;
   };
-  return [...read(flags.hard, () => 0), ...read(flags.soft, graceOf)];
+  return [...parseThresholdList(flags.hard, () => 0), ...parseThresholdList(flags.soft, graceOf)];
 }
 
-function pairsOf(text: string, separator: "<" | "="): Map<Signal, string> {
+function parseValuesBySignal(text: string, separator: "<" | "="): Map<Signal, string> {
   const pairs = new Map<Signal, string>();
   for (const part of text.split(",").filter((each) => each.trim() !== "")) {
     const at = part.indexOf(separator);

@@ -67,19 +67,20 @@ export async function volumesOfCluster(connection: Connection, clusterUid: strin
 
 export function dockerVolumes(connection: Connection, clusterUid: string): DockerVolumes {
   /** Sends a request to Docker. If `mayBeAbsent` is true, a 404 returns undefined instead of throwing. */
-  const request = async (action: string, call: Parameters<Connection["request"]>, mayBeAbsent = false) => {
+  const request = async (action: string, requestArguments: Parameters<Connection["request"]>, mayBeAbsent = false) => {
     try {
-      return await connection.request(...call);
+      return await connection.request(...requestArguments);
     } catch (error) {
       if (mayBeAbsent && statusOf(error) === 404) return undefined;
       throw dockerError(action, error);
     }
   };
-  const containers = async (filters: Readonly<Record<string, readonly string[]>>) =>
+  const listContainers = async (filters: Readonly<Record<string, readonly string[]>>) =>
     Containers.parse(
       await request("list the containers", ["GET", "/containers/json", { query: { all: true, filters } }]),
     );
-  const inspect = (volume: string) => request(`inspect the volume ${volume}`, ["GET", `/volumes/${volume}`], true);
+  const inspect = (volume: string) =>
+    request(`inspect the volume ${volume}`, ["GET", `/volumes/${volume}`], /* mayBeAbsent */ true);
 
   return {
     async declaredVolumePaths(image) {
@@ -88,7 +89,7 @@ export function dockerVolumes(connection: Connection, clusterUid: string): Docke
     },
 
     async newestContainer(podUid, name) {
-      const found = await containers({
+      const found = await listContainers({
         label: [`${labels.cluster}=${clusterUid}`, `${labels.podUid}=${podUid}`, `${labels.containerName}=${name}`],
       });
       const attemptOf = ({ Labels }: (typeof found)[number]) => Number(Labels?.[labels.attempt] ?? 0);
@@ -100,7 +101,7 @@ export function dockerVolumes(connection: Connection, clusterUid: string): Docke
     },
 
     containersUsing: async (volume) =>
-      (await containers({ volume: [volume] })).map(({ Id, State }) => ({ id: Id, state: State })),
+      (await listContainers({ volume: [volume] })).map(({ Id, State }) => ({ id: Id, state: State })),
     exists: async (volume) => (await inspect(volume)) !== undefined,
 
     async ensure(volume) {
@@ -115,13 +116,17 @@ export function dockerVolumes(connection: Connection, clusterUid: string): Docke
       await request(
         `remove the volume ${volume}`,
         ["DELETE", `/volumes/${volume}`, { timeoutMs: removalTimeoutMs }],
-        true,
+        /* mayBeAbsent */ true,
       );
     },
 
     async removeContainerOnly(id) {
-      const call = { query: { force: true }, timeoutMs: removalTimeoutMs };
-      await request(`remove the container ${id}`, ["DELETE", `/containers/${id}`, call], true);
+      const requestOptions = { query: { force: true }, timeoutMs: removalTimeoutMs };
+      await request(
+        `remove the container ${id}`,
+        ["DELETE", `/containers/${id}`, requestOptions],
+        /* mayBeAbsent */ true,
+      );
     },
   };
 }

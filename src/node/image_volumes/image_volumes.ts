@@ -29,9 +29,9 @@ import {
   dockerVolumesOn,
   ensureClaim,
   ensureRecreateStrategy,
+  listRecordedVolumes,
   markUsed,
   type RecordedVolume,
-  recordsOf,
   unavailableSlots,
 } from "./records.ts";
 
@@ -58,7 +58,7 @@ const retryMs = 5000;
  */
 const rejectionRetryMs = 15_000;
 /** Slots that were released within this interval of each other are treated as equally recent. */
-const releasedTogetherMs = 5000;
+const recencyToleranceMs = 5000;
 
 /** Normalises a path as Docker does when it compares mount points. */
 const cleanPath = (path: string) =>
@@ -102,7 +102,7 @@ export class ImageVolumes {
     const service = composeServiceOf(pod);
     if (service === undefined || !this.#podsWithSlot.delete(uid)) return;
     this.#withServiceLock(service, async () => {
-      for (const record of await recordsOf(client, service, nodeName))
+      for (const record of await listRecordedVolumes(client, service, nodeName))
         if (record.lastPodUid === uid) await markUsed(client, record, uid, clock.now());
     }).catch((error: unknown) =>
       log.warn("cannot record the last use of an image volume", { error: describeError(error) }),
@@ -185,7 +185,7 @@ export class ImageVolumes {
 
   async #adopt({ pod, service, volumes }: ExistingVolumes): Promise<void> {
     const { client, clock, nodeName } = this.#options;
-    const records = await recordsOf(client, service, nodeName);
+    const records = await listRecordedVolumes(client, service, nodeName);
     this.#podsWithSlot.add(pod.metadata.uid);
     const recorded = records.filter(({ dockerVolume }) => volumes.some(({ name }) => name === dockerVolume));
     // A `lastUsedMs` of 0 means that no time has been recorded yet.
@@ -211,8 +211,8 @@ export class ImageVolumes {
     const pod = pods.get(config.pod.namespace, config.pod.name);
     const service = pod?.metadata.uid === config.pod.uid ? composeServiceOf(pod) : undefined;
     if (pod === undefined || service === undefined) return [];
-    const sharesPod = service.service !== config.name;
-    if (sharesPod && composeSettingsOf(pod)?.containers[config.name] === undefined) return [];
+    const runsInOtherServicePod = service.service !== config.name;
+    if (runsInOtherServicePod && composeSettingsOf(pod)?.containers[config.name] === undefined) return [];
     const declared = await docker.declaredVolumePaths(config.image);
     const mounted = new Set(config.mounts.map(({ containerPath }) => cleanPath(containerPath)));
     const paths = [...new Set(declared.map(cleanPath))].filter((path) => !mounted.has(path));
@@ -226,9 +226,9 @@ export class ImageVolumes {
     try {
       // With `network_mode: service:OTHER`, a container runs in the pod of OTHER and shares that pod's slot. Its
       // volumes are recorded under "CONTAINER:/PATH" instead of "/PATH".
-      const prefix = sharesPod ? `${config.name}:` : "";
+      const prefix = runsInOtherServicePod ? `${config.name}:` : "";
       const keys = paths.map((path) => prefix + path);
-      const assigned = await this.#withServiceLock(service, () => this.#assign(pod, service, keys));
+      const assigned = await this.#withServiceLock(service, () => this.#assignVolumes(pod, service, keys));
       return assigned.map(({ name, containerPath }) => ({ name, containerPath: containerPath.slice(prefix.length) }));
     } catch (error) {
       if (error instanceof RuntimeError) throw error;
@@ -239,7 +239,11 @@ export class ImageVolumes {
     }
   }
 
-  async #assign(pod: Observed<Pod>, service: ComposeService, paths: readonly string[]): Promise<MountedVolume[]> {
+  async #assignVolumes(
+    pod: Observed<Pod>,
+    service: ComposeService,
+    paths: readonly string[],
+  ): Promise<MountedVolume[]> {
     const { client, clock, docker, nodeName } = this.#options;
     const { uid } = pod.metadata;
     const rejection = this.#rejections.get(uid);
@@ -247,7 +251,9 @@ export class ImageVolumes {
     // A slot is unavailable, for example, while a backup is being restored into it. Read the unavailable slots before
     // the records, so that a volume is not missed if it becomes available between the two reads.
     const unavailable = await unavailableSlots(client, service);
-    const records = (await recordsOf(client, service, nodeName)).filter(({ hasActiveClaim }) => hasActiveClaim);
+    const records = (await listRecordedVolumes(client, service, nodeName)).filter(
+      ({ hasActiveClaim }) => hasActiveClaim,
+    );
     const existingSlot = await this.#chooseSlot(records, uid);
     const [blockedReason] = existingSlot === undefined ? unavailable.values() : [unavailable.get(existingSlot)];
     if (blockedReason !== undefined)
@@ -267,7 +273,7 @@ export class ImageVolumes {
           this.#events.report(pod, "Warning", "ImageVolumeLost", message);
         }
       }
-      const name = record?.dockerVolume ?? (await this.#create(pod, service, slot, path));
+      const name = record?.dockerVolume ?? (await this.#createVolumeAndClaim(pod, service, slot, path));
       volumes.push({ name, containerPath: path });
     }
     return volumes;
@@ -297,12 +303,14 @@ export class ImageVolumes {
     // If several replicas stopped together and fewer start again, prefer the oldest slot. Slot names sort by creation
     // time.
     const [slot] = freeRecords
-      .flatMap((record) => (lastUsedMs - record.lastUsedMs <= releasedTogetherMs ? record.slot : []))
+      .flatMap((record) => (lastUsedMs - record.lastUsedMs <= recencyToleranceMs ? record.slot : []))
       .sort();
     if (slot === undefined) return undefined;
     const volumes = freeRecords.filter((record) => record.slot === slot);
-    const users = await Promise.all(volumes.map(({ dockerVolume }) => docker.containersUsing(dockerVolume)));
-    if (!users.flat().some(({ state }) => state === "running" || state === "paused")) return slot;
+    const mountingContainers = await Promise.all(
+      volumes.map(({ dockerVolume }) => docker.containersUsing(dockerVolume)),
+    );
+    if (!mountingContainers.flat().some(({ state }) => state === "running" || state === "paused")) return slot;
     throw new RuntimeError("Unknown", "waiting for the previous pod to release the image's volumes");
   }
 
@@ -320,11 +328,12 @@ export class ImageVolumes {
     service: ComposeService,
     slot: string,
     path: string,
-    existing?: string,
+    existingDockerVolume?: string,
   ): Promise<{ readonly volume: Observed<PersistentVolume>; readonly record: ImageVolume }> {
     const { client, clock, docker, random, nodeName } = this.#options;
     const id = nameSuffix(random, 12);
-    const dockerVolume = existing ?? `wherry_${service.namespace}_${service.project}_${service.service}_${id}`;
+    const dockerVolume =
+      existingDockerVolume ?? `wherry_${service.namespace}_${service.project}_${service.service}_${id}`;
     const record = { ...service, slot, path, node: nodeName, dockerVolume };
     const hostPath = await docker.ensure(dockerVolume);
     const volume = await createVolume(client, record, { id, hostPath, podUid: pod.metadata.uid, nowMs: clock.now() });
@@ -334,7 +343,12 @@ export class ImageVolumes {
   /**
    * Creates a volume with its claim, and returns its name in Docker. Leaves nothing behind if the claim is rejected.
    */
-  async #create(pod: Observed<Pod>, service: ComposeService, slot: string, path: string): Promise<string> {
+  async #createVolumeAndClaim(
+    pod: Observed<Pod>,
+    service: ComposeService,
+    slot: string,
+    path: string,
+  ): Promise<string> {
     const { client, docker } = this.#options;
     const { volume, record } = await this.#createPersistentVolume(pod, service, slot, path);
     try {

@@ -45,7 +45,11 @@ const mergePatch = "application/merge-patch+json";
  * Lists a service's volumes on a node. Reads directly from the API, because a stale cache could assign deleted data
  * or an empty volume to a pod.
  */
-export async function recordsOf(client: Client, service: ComposeService, node: string): Promise<RecordedVolume[]> {
+export async function listRecordedVolumes(
+  client: Client,
+  service: ComposeService,
+  node: string,
+): Promise<RecordedVolume[]> {
   const labelSelector = `${imageVolumeKey},${composeProjectLabel}=${service.project}`;
   const { items } = await client.list(persistentVolumeKind, { labelSelector });
   const claims = await client.list(persistentVolumeClaimKind, { namespace: service.namespace, labelSelector });

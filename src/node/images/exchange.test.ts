@@ -18,8 +18,8 @@ type OfferModifier = (offer: PeerOffer) => PeerOffer;
  */
 function createNode(
   name: string,
-  others: readonly { offers(image: string): Promise<PeerOffer[]> }[] = [],
-  change?: OfferModifier,
+  peerNodes: readonly { offers(image: string): Promise<PeerOffer[]> }[] = [],
+  modifyOffer?: OfferModifier,
   architecture = "amd64",
 ) {
   const docker = new SimDocker({ clock, random: new SeededRandom(1) });
@@ -31,7 +31,7 @@ function createNode(
   };
   const [events, served]: [string[], string[]] = [[], []];
   const offers = async (image: string) =>
-    (await Promise.all(others.map((other) => other.offers(image)))).flat().map(change ?? ((offer) => offer));
+    (await Promise.all(peerNodes.map((other) => other.offers(image)))).flat().map(modifyOffer ?? ((offer) => offer));
   let origins = new ImageOrigins(files, "data", runtime);
   const createExchange = () => new ImageExchange({ runtime, clock, architecture, origins, peers: { offers } });
   let exchange = createExchange();
@@ -45,9 +45,9 @@ function createNode(
     );
   return {
     ...{ docker, events, served, ensure },
-    wasAdded: (image: string) => origins.wasAddedByPull(docker.image(image)?.id ?? ""),
+    isGcCandidate: (image: string) => origins.wasAddedByPull(docker.image(image)?.id ?? ""),
     policy: (image: string) => origins.policy(docker.image(image) ?? { id: "", tags: [] }, image),
-    has: async (...args: Parameters<typeof ensure>) => "image" in (await clock.complete(ensure(...args), 600_000)),
+    tryPull: async (...args: Parameters<typeof ensure>) => "image" in (await clock.complete(ensure(...args), 600_000)),
     restart() {
       origins = new ImageOrigins(files, "data", runtime);
       exchange = createExchange();
@@ -64,11 +64,11 @@ function createNode(
   };
 }
 
-test("a locally built or public image is fetched from another node, once for all pods", async () => {
+test("a locally built or public image is fetched from another node, and concurrent pulls share one transfer", async () => {
   const first = createNode("n1");
   first.docker.addImage("built:1");
   first.docker.addRegistryImage("open:1");
-  await first.has("open:1");
+  await first.tryPull("open:1");
   first.restart();
   const second = createNode("n2", [first]);
   const pulls = ["built:1", "built:1", "open:1"].map((image) => second.ensure(image));
@@ -76,7 +76,7 @@ test("a locally built or public image is fetched from another node, once for all
   expect(first.served.sort()).toEqual(["built:1", "open:1"]);
   expect(second.events).toContainEqual(expect.stringMatching(/^Successfully pulled image "open:1" from the node n1 /));
   // Only an image that can be pulled again may be garbage-collected.
-  expect([await second.wasAdded("open:1"), await second.wasAdded("built:1")]).toEqual([true, false]);
+  expect([await second.isGcCandidate("open:1"), await second.isGcCandidate("built:1")]).toEqual([true, false]);
   const { digest } = await first.policy("open:1");
   expect(digest).toStartWith("docker.io/library/open@sha256:");
   expect(await second.policy("open:1")).toMatchObject({ isPullable: true, digest });
@@ -85,32 +85,36 @@ test("a locally built or public image is fetched from another node, once for all
 test("an image that needed credentials or was pulled manually is not served", async () => {
   const first = createNode("n1");
   first.docker.addRegistryImage("private:1");
-  expect(await first.has("private:1", "IfNotPresent", [credentials])).toBe(true);
-  first.docker.addImage("by-hand:1", true);
+  expect(await first.tryPull("private:1", "IfNotPresent", [credentials])).toBe(true);
+  first.docker.addImage("by-hand:1", /* isPulled */ true);
   const second = createNode("n2", [first]);
-  expect([await second.has("private:1"), await second.has("by-hand:1"), first.served]).toEqual([false, false, []]);
+  expect([await second.tryPull("private:1"), await second.tryPull("by-hand:1"), first.served]).toEqual([
+    false,
+    false,
+    [],
+  ]);
 });
 
 test("the pull policies Always and Never do not fetch from other nodes", async () => {
   const first = createNode("n1");
   first.docker.addRegistryImage("open:1");
-  await first.has("open:1");
+  await first.tryPull("open:1");
   const second = createNode("n2", [first]);
   // The second node's registry does not have the image.
-  expect([await second.has("open:1", "Always"), await second.has("open:1", "Never")]).toEqual([false, false]);
-  expect(await second.has("open:1")).toBe(true);
+  expect([await second.tryPull("open:1", "Always"), await second.tryPull("open:1", "Never")]).toEqual([false, false]);
+  expect(await second.tryPull("open:1")).toBe(true);
   second.restart();
-  expect(await second.has("open:1", "Always")).toBe(false);
+  expect(await second.tryPull("open:1", "Always")).toBe(false);
 });
 
 test("an image is fetched even if its ID differs between the nodes' image stores", async () => {
-  const others = [createNode("n1"), createNode("n2")];
-  for (const { docker } of others) docker.addImage("shop:1");
-  const third = createNode("n3", others, (offer) => ({ ...offer, id: offer.node, content: "same" }));
-  expect(await third.has("shop:1")).toBe(true);
+  const peerNodes = [createNode("n1"), createNode("n2")];
+  for (const { docker } of peerNodes) docker.addImage("shop:1");
+  const third = createNode("n3", peerNodes, (offer) => ({ ...offer, id: offer.node, content: "same" }));
+  expect(await third.tryPull("shop:1")).toBe(true);
 });
 
-const brokenOffers: Readonly<Record<string, OfferModifier>> = {
+const offerFaultsByMessage: Readonly<Record<string, OfferModifier>> = {
   "have different images with that name": (offer) => ({ ...offer, id: offer.node }),
   "failed: broken": (offer) => ({ ...offer, archive: () => Promise.reject(new Error("broken")) }),
   "failed: silent": (offer) => ({
@@ -119,13 +123,13 @@ const brokenOffers: Readonly<Record<string, OfferModifier>> = {
       new Promise((_, reject) => signal.addEventListener("abort", () => reject(new Error("silent")))),
   }),
 };
-for (const [reason, change] of Object.entries(brokenOffers))
-  test(`falls back to the registry: ${reason}`, async () => {
-    const others = [createNode("n1"), createNode("n2")];
-    for (const { docker } of others) docker.addImage("shop:1");
-    const third = createNode("n3", others, change);
+for (const [reason, modifyOffer] of Object.entries(offerFaultsByMessage))
+  test(`pulls from the registry if no peer's copy is usable, and reports "${reason}"`, async () => {
+    const peerNodes = [createNode("n1"), createNode("n2")];
+    for (const { docker } of peerNodes) docker.addImage("shop:1");
+    const third = createNode("n3", peerNodes, modifyOffer);
     third.docker.addRegistryImage("shop:1");
-    expect(await third.has("shop:1")).toBe(true);
+    expect(await third.tryPull("shop:1")).toBe(true);
     expect(third.docker.image("shop:1")?.sources).toEqual(["shop"]);
     expect(third.events).toContainEqual(expect.stringContaining(reason));
   });
@@ -138,11 +142,11 @@ test.each([
   ["arm64", "arm64", true],
   [undefined, "amd64", true],
   ["386", "amd64", true],
-])("an image for %p is transferred to an %s node: %p", async (architecture, nodeArchitecture, isSent) => {
+])("image architecture %p, node architecture %s: transferred = %p", async (architecture, nodeArchitecture, isSent) => {
   const first = createNode("n1");
   first.docker.addImage("built:1");
   const second = createNode("n2", [first], (offer) => ({ ...offer, architecture }), nodeArchitecture);
-  expect(await second.has("built:1")).toBe(isSent);
+  expect(await second.tryPull("built:1")).toBe(isSent);
   expect(first.served).toEqual(isSent ? ["built:1"] : []);
   expect(second.events.some((event) => event.includes(`Build it with --platform linux/${nodeArchitecture}`))).toBe(
     !isSent,
@@ -155,8 +159,8 @@ test("in a mixed cluster, an image is fetched only from a node with the same arc
   arm64.docker.moveTag("built:1");
   const third = createNode("n3", [amd64, arm64], undefined, "arm64");
   for (const { docker } of [amd64, third]) docker.addRegistryImage("open:1");
-  await amd64.has("open:1");
-  expect([await third.has("built:1"), await third.has("open:1")]).toEqual([true, true]);
+  await amd64.tryPull("open:1");
+  expect([await third.tryPull("built:1"), await third.tryPull("open:1")]).toEqual([true, true]);
   expect([amd64.served, arm64.served]).toEqual([[], ["built:1"]]);
   expect(third.events.filter((event) => event.includes("instead of another node"))).toEqual([]);
 });

@@ -55,7 +55,7 @@ export class ImageExchange {
     const found = await this.#options.runtime.imageStatus(image);
     const tag = found?.tags.find((one) => normalizedTag(one) === name);
     if (found === undefined || tag === undefined) return undefined;
-    const { isShareable, isPublic, digest } = await this.#options.origins.fullPolicy(found, name);
+    const { isShareable, isPublic, digest } = await this.#options.origins.policyWithSourceLookup(found, name);
     if (!isShareable) return undefined;
     const { id, content, architecture = this.#options.architecture } = found;
     return { id, content, architecture, isPublic, digest: isPublic ? digest : undefined, tag };
@@ -129,7 +129,7 @@ export class ImageExchange {
     const imagesBefore = await runtime.listImages();
     const { isPublic, digest } = offer;
     // Record the origin first. Otherwise, after a crash during the load, the image would appear to be locally built.
-    if (isPublic) await origins.record(name, offer, { isPublic, digest, isAdded: false });
+    if (isPublic) await origins.record(name, offer, { isPublic, digest, isNewToNode: false });
     const controller = new AbortController();
     const abort = () => controller.abort();
     let idleTimer = clock.schedule(idleTimeoutMs, abort);
@@ -156,8 +156,8 @@ export class ImageExchange {
     if (loaded === undefined) throw new Error("its archive contains no image with that name");
     // Record the pull again with the loaded image's ID. That ID differs from the offered ID if the two nodes use
     // different Docker image stores (classic or containerd).
-    const isAdded = !imagesBefore.some(({ id }) => id === loaded.id);
-    if (isPublic) await origins.record(name, loaded, { isPublic, digest, isAdded });
+    const isNewToNode = !imagesBefore.some(({ id }) => id === loaded.id);
+    if (isPublic) await origins.record(name, loaded, { isPublic, digest, isNewToNode });
     return loaded;
   }
 }

@@ -10,7 +10,7 @@ import { normalizedName } from "./reference.ts";
  * The record of one registry pull by Wherry. If the image was copied from another node, the record describes that
  * node's pull.
  */
-export interface Pull {
+export interface PullRecord {
   readonly id: string;
   /**
    * A digest of the image's layers and config. Unlike `id`, it is the same in Docker's classic and containerd image
@@ -28,7 +28,7 @@ export interface Pull {
   readonly isPublic: boolean;
 }
 
-export type PolicyImage = Pick<ObservedImage, "id" | "content" | "tags" | "digests" | "sources">;
+export type ImageForPolicy = Pick<ObservedImage, "id" | "content" | "tags" | "digests" | "sources">;
 
 export interface ImagePolicy {
   /** True if the image can be pulled again under this name, so backups omit it. */
@@ -48,11 +48,11 @@ export interface ImagePolicy {
   readonly digest: string | undefined;
 }
 
-export const isSameImage = (a: Pick<Pull, "id" | "content">, b: Pick<Pull, "id" | "content">): boolean =>
+export const isSameImage = (a: Pick<PullRecord, "id" | "content">, b: Pick<PullRecord, "id" | "content">): boolean =>
   a.id === b.id || (a.content !== undefined && a.content === b.content);
 
 /** Returns the image's normalized REPOSITORY@DIGEST references that have the same repository as `name`. */
-export const digestsIn = (name: string, { digests = [] }: PolicyImage): string[] =>
+export const digestsInRepositoryOf = (name: string, { digests = [] }: ImageForPolicy): string[] =>
   digests.filter((one) => repositoryOf(one) === repositoryOf(name)).map(normalizedName);
 
 /**
@@ -66,7 +66,7 @@ function isSourceOf(source: string, name: string): boolean {
 }
 
 /** Computes the policy for an image. `name` is the reference by which a pod uses the image. */
-export function imagePolicy(pulls: readonly Pull[], image: PolicyImage, name: string = image.id): ImagePolicy {
+export function imagePolicy(pulls: readonly PullRecord[], image: ImageForPolicy, name: string = image.id): ImagePolicy {
   const imagePulls = pulls.filter((pull) => isSameImage(pull, image));
   const pullOf = (reference: string) => {
     const normalized = normalizedName(reference);
@@ -84,6 +84,7 @@ export function imagePolicy(pulls: readonly Pull[], image: PolicyImage, name: st
     followsRegistry: pull !== undefined || isFromRepository,
     isShareable: imagePulls.length > 0 ? imagePulls.some(({ isPublic }) => isPublic) : sources?.length === 0,
     isPublic: pull?.isPublic === true,
-    digest: pull?.digest ?? (pull !== undefined || isFromRepository ? digestsIn(name, image)[0] : undefined),
+    digest:
+      pull?.digest ?? (pull !== undefined || isFromRepository ? digestsInRepositoryOf(name, image)[0] : undefined),
   };
 }

@@ -1,6 +1,6 @@
 /** The kubelet's route /wherry/v1/images. The CLI and Wherry's deploy code use it to look up the node's images. */
 import type { ContainerRuntime, ObservedImage } from "../container/runtime.ts";
-import { digestsIn } from "./image_policy.ts";
+import { digestsInRepositoryOf } from "./image_policy.ts";
 import type { ImageOrigins } from "./origins.ts";
 import { imageNameProblem } from "./reference.ts";
 
@@ -50,6 +50,10 @@ async function recordPull(name: string, id: string | null, runtime: Runtime, ori
   if (image === undefined || image.id !== id)
     return new Response(`the name "${name}" does not refer to the image ${id} on this node\n`, { status: 409 });
   // Record the pull as private, because the Docker CLI may have used credentials.
-  await origins.record(name, image, { isPublic: false, digest: digestsIn(name, image)[0], isAdded: false });
+  await origins.record(name, image, {
+    isPublic: false,
+    digest: digestsInRepositoryOf(name, image)[0],
+    isNewToNode: false,
+  });
   return Response.json({});
 }

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { contentDigestOf, ImageInspection, sourcesOf } from "../../lib/images/inspection.ts";
+import { contentDigestOf, ImageInspection, sourceRepositoriesOf } from "../../lib/images/inspection.ts";
 import { SimPodFiles } from "../../sim/devices/host.ts";
 import type { ObservedImage } from "../container/runtime.ts";
 import { handleImagesRequest } from "./images_route.ts";
@@ -11,7 +11,7 @@ const image = (tags: readonly string[], overrides: Partial<ObservedImage> = {}):
 });
 const openOrigins = (files = new SimPodFiles(), sources?: readonly string[]) =>
   new ImageOrigins(files, "/data", { imageSources: async () => sources });
-const pullRecord = (isPublic: boolean) => ({ isPublic, digest: undefined, isAdded: true });
+const pullRecord = (isPublic: boolean) => ({ isPublic, digest: undefined, isNewToNode: true });
 
 /**
  * Returns the names of the true flags in the image's policy, separated by spaces. An image is backed up unless it has
@@ -23,7 +23,7 @@ async function policyFlags(
   observedImage: ObservedImage,
   name = observedImage.tags[0] ?? observedImage.id,
 ): Promise<string> {
-  const policy = await origins.fullPolicy(observedImage, name);
+  const policy = await origins.policyWithSourceLookup(observedImage, name);
   return Object.entries(policy)
     .flatMap(([flag, value]) => (value === true ? [flag] : []))
     .join(" ");
@@ -68,7 +68,7 @@ test("an image that needed credentials is not shared under any name", async () =
   expect(await policyFlags(origins, image(["mine:1"], { sources: [] }))).toBe("");
 });
 
-test("records from earlier releases are migrated to a backward-compatible format", async () => {
+test("records from earlier Wherry versions are migrated, and those versions can still read the new file", async () => {
   const files = new SimPodFiles();
   const write = (name: string, images: unknown) =>
     files.writeFile(`/data/${name}.json`, Buffer.from(JSON.stringify({ version: 1, images })), 0o600);
@@ -91,22 +91,25 @@ test("an image is not treated as pullable if the record is corrupt", async () =>
 
 test("the containerd store's digests do not prove that an image came from a registry", () => {
   const sources = (overrides: object) =>
-    sourcesOf(ImageInspection.parse({ Id: "sha256:1", RepoDigests: ["shop@sha256:1"], ...overrides }), false);
+    sourceRepositoriesOf(
+      ImageInspection.parse({ Id: "sha256:1", RepoDigests: ["shop@sha256:1"], ...overrides }),
+      false,
+    );
   expect(sources({})).toBeUndefined();
   expect(sources({ Parent: "sha256:0" })).toEqual([]);
   expect(sources({ Descriptor: { annotations: { "io.containerd.image.name": "shop:1" } } })).toEqual([]);
 });
 
 test("an image's content digest depends only on its layers and config", () => {
-  const content = (Id: string, Config: object, Layers = ["a"]) =>
+  const contentDigest = (Id: string, Config: object, Layers = ["a"]) =>
     contentDigestOf(ImageInspection.parse({ Id, Architecture: "amd64", Config, RootFS: { Layers } }));
-  const expected = content("1", { Cmd: ["sh"], Labels: { a: "1", b: "2" } });
+  const expected = contentDigest("1", { Cmd: ["sh"], Labels: { a: "1", b: "2" } });
   const olderConfig = { Hostname: "x", User: "", Env: null, Volumes: {}, Cmd: ["sh"], Labels: { b: "2", a: "1" } };
-  expect(content("2", olderConfig)).toBe(expected);
-  expect(content("1", { ...olderConfig, Cmd: ["bash"] })).not.toBe(expected);
-  expect(content("1", olderConfig, ["b"])).not.toBe(expected);
-  expect(content("1", { ...olderConfig, OnBuild: [] })).toBe(expected);
-  expect(content("1", { OnBuild: ["RUN a"] })).not.toBe(content("1", { OnBuild: ["RUN b"] }));
+  expect(contentDigest("2", olderConfig)).toBe(expected);
+  expect(contentDigest("1", { ...olderConfig, Cmd: ["bash"] })).not.toBe(expected);
+  expect(contentDigest("1", olderConfig, ["b"])).not.toBe(expected);
+  expect(contentDigest("1", { ...olderConfig, OnBuild: [] })).toBe(expected);
+  expect(contentDigest("1", { OnBuild: ["RUN a"] })).not.toBe(contentDigest("1", { OnBuild: ["RUN b"] }));
 });
 
 test("the images route reports a pulled image's digest even after the image has lost its tag", async () => {

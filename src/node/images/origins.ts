@@ -5,7 +5,7 @@
 import { z } from "zod";
 import type { ContainerRuntime, ObservedImage } from "../container/runtime.ts";
 import type { PodFiles } from "../host.ts";
-import { type ImagePolicy, imagePolicy, isSameImage, type PolicyImage, type Pull } from "./image_policy.ts";
+import { type ImageForPolicy, type ImagePolicy, imagePolicy, isSameImage, type PullRecord } from "./image_policy.ts";
 import { normalizedName } from "./reference.ts";
 
 const optionalString = z.string().optional();
@@ -34,7 +34,7 @@ const maxPulls = 1500;
 const maxFileBytes = 4 << 20;
 
 interface State {
-  pulls: readonly Pull[];
+  pulls: readonly PullRecord[];
   /** The IDs of the images that a pull added to the node. Garbage collection considers only these images. */
   readonly addedImageIds: Set<string>;
 }
@@ -43,7 +43,7 @@ export interface NewPull {
   readonly isPublic: boolean;
   readonly digest: string | undefined;
   /** True if the node did not have the image before this pull. */
-  readonly isAdded: boolean;
+  readonly isNewToNode: boolean;
 }
 
 export class ImageOrigins {
@@ -67,7 +67,7 @@ export class ImageOrigins {
    * Returns what may be done with the image, such as whether it can be pulled again. Uses only the recorded pulls and
    * `image.sources` (the repositories that Docker pulled the image from), and does not call Docker.
    */
-  async policy(image: PolicyImage, name?: string): Promise<ImagePolicy> {
+  async policy(image: ImageForPolicy, name?: string): Promise<ImagePolicy> {
     return imagePolicy((await this.#load()).pulls, image, name);
   }
 
@@ -75,7 +75,7 @@ export class ImageOrigins {
    * Like `policy`, but also looks up `image.sources` in Docker if that field is missing and no pull of `name` is
    * recorded. The lookup can be slow, because it may read the entire image.
    */
-  async fullPolicy(image: ObservedImage, name: string): Promise<ImagePolicy> {
+  async policyWithSourceLookup(image: ObservedImage, name: string): Promise<ImagePolicy> {
     const policy = await this.policy(image, name);
     if (policy.isPullable || image.sources !== undefined) return policy;
     const sources = await this.#runtime.imageSources(image.id);
@@ -94,7 +94,7 @@ export class ImageOrigins {
    * Returns the digest of the image's last recorded pull. Docker may no longer have this digest, because the containerd
    * image store drops it when the image loses its tag.
    */
-  async digestOf(image: Pick<Pull, "id" | "content">): Promise<string | undefined> {
+  async digestOf(image: Pick<PullRecord, "id" | "content">): Promise<string | undefined> {
     return (await this.#load()).pulls.findLast((pull) => pull.digest !== undefined && isSameImage(pull, image))?.digest;
   }
 
@@ -105,11 +105,11 @@ export class ImageOrigins {
   /**
    * Records a pull, and waits until it is on disk. If the write fails, the pull is still remembered until a restart.
    */
-  record(reference: string, image: Pick<Pull, "id" | "content">, { isPublic, digest, isAdded }: NewPull) {
+  record(reference: string, image: Pick<PullRecord, "id" | "content">, { isPublic, digest, isNewToNode }: NewPull) {
     const name = normalizedName(reference);
     const { id, content } = image;
-    return this.#change((state) => {
-      const isReplaced = (pull: Pull) => pull.name === name && isSameImage(pull, image);
+    return this.#updateAndSave((state) => {
+      const isReplaced = (pull: PullRecord) => pull.name === name && isSameImage(pull, image);
       const replacedPull = state.pulls.find(isReplaced);
       // In the registry, the name now refers to this image. Remove the name from the pull records of all other images.
       const others = state.pulls
@@ -123,13 +123,13 @@ export class ImageOrigins {
         isPublic: isPublic || !!replacedPull?.isPublic,
       };
       state.pulls = [...others, pull].slice(-maxPulls);
-      if (isAdded) state.addedImageIds.add(id);
+      if (isNewToNode) state.addedImageIds.add(id);
     });
   }
 
   /** Exempts the image from garbage collection. */
   exemptFromGc(id: string): Promise<void> {
-    return this.#change(({ addedImageIds }) => void addedImageIds.delete(id));
+    return this.#updateAndSave(({ addedImageIds }) => void addedImageIds.delete(id));
   }
 
   /**
@@ -137,13 +137,13 @@ export class ImageOrigins {
    * that it can still be pulled from a registry.
    */
   forget(id: string): Promise<void> {
-    return this.#change((state) => {
+    return this.#updateAndSave((state) => {
       state.pulls = state.pulls.filter((pull) => pull.id !== id);
       state.addedImageIds.delete(id);
     });
   }
 
-  async #change(change: (state: State) => void): Promise<void> {
+  async #updateAndSave(change: (state: State) => void): Promise<void> {
     const state = await this.#load();
     const serialize = () => JSON.stringify({ version: 1, images: [...state.addedImageIds], pulls: state.pulls });
     const before = serialize();
@@ -171,7 +171,7 @@ export class ImageOrigins {
     if (stored?.pulls !== undefined) return { pulls: stored.pulls, addedImageIds };
     const legacyFile = await this.#parse("public-images.json", LegacyPublicImagesFile);
     const publicPulls = Object.entries(legacyFile?.images ?? {}).map(
-      ([name, id]): Pull => ({ id, name, isPublic: true }),
+      ([name, id]): PullRecord => ({ id, name, isPublic: true }),
     );
     const otherIds = [...addedImageIds].filter((id) => !publicPulls.some((pull) => pull.id === id));
     return { pulls: [...otherIds.map((id) => ({ id, isPublic: false })), ...publicPulls], addedImageIds };

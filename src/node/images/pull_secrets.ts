@@ -4,13 +4,13 @@ import type { Secret } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { RegistryCredentials } from "../container/runtime.ts";
 
-const Entry = z.object({
+const AuthEntry = z.object({
   username: z.string().optional(),
   password: z.string().optional(),
   auth: z.string().optional(),
   identitytoken: z.string().optional(),
 });
-const DockerConfig = z.object({ auths: z.record(z.string(), Entry).default({}) });
+const DockerConfig = z.object({ auths: z.record(z.string(), AuthEntry).default({}) });
 
 const dockerHub = "docker.io";
 
@@ -76,7 +76,7 @@ function parse(text: string): unknown {
   }
 }
 
-function credentialsOf(key: string, entry: z.infer<typeof Entry>): RegistryCredentials | undefined {
+function credentialsOf(key: string, entry: z.infer<typeof AuthEntry>): RegistryCredentials | undefined {
   const decoded = Buffer.from(entry.auth ?? "", "base64").toString("utf8");
   const colon = decoded.indexOf(":");
   const username = entry.username ?? (colon < 0 ? "" : decoded.slice(0, colon));
@@ -89,7 +89,7 @@ function credentialsOf(key: string, entry: z.infer<typeof Entry>): RegistryCrede
 const withoutScheme = (key: string) => key.replace(/^https?:\/\//, "");
 const descending = (a: string, b: string) => (a === b ? 0 : a < b ? 1 : -1);
 
-function entriesOf(secrets: readonly Observed<Secret>[]): [key: string, entry: z.infer<typeof Entry>][] {
+function entriesOf(secrets: readonly Observed<Secret>[]): [key: string, entry: z.infer<typeof AuthEntry>][] {
   return secrets.flatMap(({ data = {} }) => {
     const configJson = data[".dockerconfigjson"];
     const content = parse(Buffer.from(configJson ?? data[".dockercfg"] ?? "", "base64").toString("utf8"));

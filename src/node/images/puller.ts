@@ -13,9 +13,9 @@ import {
   RuntimeError,
 } from "../container/runtime.ts";
 import { isRateLimited } from "../docker/errors.ts";
-import type { Waiting } from "../pod/status.ts";
+import type { WaitingState } from "../pod/status.ts";
 import type { ImageExchange } from "./exchange.ts";
-import { digestsIn } from "./image_policy.ts";
+import { digestsInRepositoryOf } from "./image_policy.ts";
 import type { ImageOrigins } from "./origins.ts";
 import { imageNameProblem, normalizedName } from "./reference.ts";
 
@@ -26,7 +26,7 @@ export type ImageOutcome =
   /**
    * The container must wait. Retry after `retryMs`; if that is absent, a retry cannot succeed until the pod changes.
    */
-  | { readonly waiting: Waiting; readonly retryMs?: number };
+  | { readonly waiting: WaitingState; readonly retryMs?: number };
 
 const errorRetryMs = 2000;
 
@@ -56,7 +56,7 @@ export class ImagePuller {
     recordEvent: ImageEventRecorder,
     signal: AbortSignal,
     /** Called only if a pull is needed. The credentials are tried in order. */
-    credentials: (image: string) => Promise<readonly RegistryCredentials[]>,
+    getCredentials: (image: string) => Promise<readonly RegistryCredentials[]>,
   ): Promise<ImageOutcome> {
     const image = container.image ?? "";
     const problem = imageNameProblem(image);
@@ -70,7 +70,10 @@ export class ImagePuller {
     const localImage = await this.#runtime.imageStatus(image);
     // Even with the policy Always, use the local image if it did not come from this name's repository, such as a
     // locally built image.
-    if (localImage && (policy !== "Always" || !(await this.#origins.fullPolicy(localImage, image)).followsRegistry)) {
+    if (
+      localImage &&
+      (policy !== "Always" || !(await this.#origins.policyWithSourceLookup(localImage, image)).followsRegistry)
+    ) {
       recordEvent(
         "Normal",
         "Pulled",
@@ -84,19 +87,19 @@ export class ImagePuller {
       recordEvent("Warning", "Failed", "Error: ErrImageNeverPull");
       return { waiting: { reason: "ErrImageNeverPull", message }, retryMs: 10_000 };
     }
-    const key = `${podUid} ${image}`;
+    const backOffKey = `${podUid} ${image}`;
     const nowMs = this.#clock.monotonicMs();
-    const waitMs = this.#backOff.remainingDelayMs(key, this.#failedAtMs.get(key) ?? nowMs, nowMs);
+    const waitMs = this.#backOff.remainingDelayMs(backOffKey, this.#failedAtMs.get(backOffKey) ?? nowMs, nowMs);
     if (waitMs > 0) {
       recordEvent("Normal", "BackOff", `Back-off pulling image "${image}"`);
       recordEvent("Warning", "Failed", "Error: ImagePullBackOff");
-      const reason = this.#lastError.get(key) ?? "";
+      const reason = this.#lastError.get(backOffKey) ?? "";
       const message = `Back-off pulling image "${image}"${reason === "" ? "" : `: ErrImagePull: ${reason}`}`;
       return { waiting: { reason: "ImagePullBackOff", message }, retryMs: waitMs };
     }
     recordEvent("Normal", "Pulling", `Pulling image "${image}"`);
-    const fetched = policy === "Always" ? undefined : await this.#fetchFromPeer(key, image, recordEvent, signal);
-    return fetched ?? this.#pull(key, image, localImage, recordEvent, signal, credentials);
+    const fetched = policy === "Always" ? undefined : await this.#fetchFromPeer(backOffKey, image, recordEvent, signal);
+    return fetched ?? this.#pull(backOffKey, image, localImage, recordEvent, signal, getCredentials);
   }
 
   /**
@@ -109,7 +112,7 @@ export class ImagePuller {
 
   /** Fetches the image from another node. Returns undefined if no node serves it. */
   async #fetchFromPeer(
-    key: string,
+    backOffKey: string,
     image: string,
     recordEvent: ImageEventRecorder,
     signal: AbortSignal,
@@ -123,11 +126,17 @@ export class ImagePuller {
       );
     const fetched = await this.#exchange.fetch(image, signal, reportFailure);
     if (fetched === undefined) return undefined;
-    return this.#reportPulled(key, `"${image}" from the node ${fetched.node}`, fetched.image, startedMs, recordEvent);
+    return this.#reportPulled(
+      backOffKey,
+      `"${image}" from the node ${fetched.node}`,
+      fetched.image,
+      startedMs,
+      recordEvent,
+    );
   }
 
   #reportPulled(
-    key: string,
+    backOffKey: string,
     description: string,
     image: ObservedImage,
     startedMs: number,
@@ -140,39 +149,39 @@ export class ImagePuller {
       "Pulled",
       `Successfully pulled image ${description} in ${duration} (${duration} including waiting). ${size}`,
     );
-    this.#backOff.forget(key);
+    this.#backOff.forget(backOffKey);
     return { image };
   }
 
   async #pull(
-    key: string,
+    backOffKey: string,
     image: string,
     localImage: ObservedImage | undefined,
     recordEvent: ImageEventRecorder,
     signal: AbortSignal,
-    credentials: (image: string) => Promise<readonly RegistryCredentials[]>,
+    getCredentials: (image: string) => Promise<readonly RegistryCredentials[]>,
   ): Promise<ImageOutcome> {
     const startedMs = this.#clock.monotonicMs();
     try {
-      const logins = await credentials(image);
+      const credentials = await getCredentials(image);
       const imagesBeforePull = await this.#runtime.listImages();
-      await this.#pullWithCredentials(image, signal, logins);
+      await this.#pullWithCredentials(image, signal, credentials);
       const pulledImage = await this.#runtime.imageStatus(image);
       if (pulledImage === undefined)
         throw new RuntimeError("ImageNotFound", `the image "${image}" was removed right after it was pulled`);
-      const digests = digestsIn(image, pulledImage);
+      const digests = digestsInRepositoryOf(image, pulledImage);
       // Pick the digest that this pull added. There may be several to choose from, because Docker's classic
       // (non-containerd) image store also lists the digests of earlier pulls of the same image.
       const isNew = (digest: string) =>
-        localImage?.id !== pulledImage.id || !digestsIn(image, localImage).includes(digest);
+        localImage?.id !== pulledImage.id || !digestsInRepositoryOf(image, localImage).includes(digest);
       const digest = image.includes("@") ? normalizedName(image) : digests.find(isNew);
-      const isAdded = !imagesBeforePull.some(({ id }) => id === pulledImage.id);
+      const isNewToNode = !imagesBeforePull.some(({ id }) => id === pulledImage.id);
       // Ignore a failure to record the pull, so that a full disk does not fail the pull. An unrecorded image is simply
       // never garbage-collected.
       await this.#origins
-        .record(image, pulledImage, { isPublic: logins.length === 0, digest, isAdded })
+        .record(image, pulledImage, { isPublic: credentials.length === 0, digest, isNewToNode })
         .catch(() => {});
-      return this.#reportPulled(key, `"${image}"`, pulledImage, startedMs, recordEvent);
+      return this.#reportPulled(backOffKey, `"${image}"`, pulledImage, startedMs, recordEvent);
     } catch (error) {
       const code = error instanceof RuntimeError ? error.code : "Unknown";
       if (code === "Unavailable") throw error;
@@ -191,9 +200,9 @@ export class ImagePuller {
       }
       recordEvent("Warning", "Failed", "Error: ErrImagePull");
       const nowMs = this.#clock.monotonicMs();
-      this.#backOff.recordRetry(key, this.#failedAtMs.get(key) ?? nowMs, nowMs);
-      this.#failedAtMs.set(key, nowMs);
-      this.#lastError.set(key, reason);
+      this.#backOff.recordRetry(backOffKey, this.#failedAtMs.get(backOffKey) ?? nowMs, nowMs);
+      this.#failedAtMs.set(backOffKey, nowMs);
+      this.#lastError.set(backOffKey, reason);
       return { waiting: { reason: "ErrImagePull", message: reason }, retryMs: errorRetryMs };
     }
   }
@@ -205,25 +214,25 @@ export class ImagePuller {
     credentials: readonly RegistryCredentials[],
   ): Promise<void> {
     const candidates = credentials.length === 0 ? [undefined] : credentials;
-    for (const [at, attempt] of candidates.entries()) {
+    for (const [at, candidate] of candidates.entries()) {
       try {
-        return await this.#runtime.pullImage(image, signal, attempt);
+        return await this.#runtime.pullImage(image, signal, candidate);
       } catch (error) {
         const code = error instanceof RuntimeError ? error.code : "Unknown";
         // Rate limits are per account, so other credentials may succeed.
-        const isDown = code === "RegistryUnavailable" && !isRateLimited(describeError(error));
-        if (at + 1 === candidates.length || code === "Unavailable" || isDown) throw error;
+        const isRegistryDown = code === "RegistryUnavailable" && !isRateLimited(describeError(error));
+        if (at + 1 === candidates.length || code === "Unavailable" || isRegistryDown) throw error;
       }
     }
   }
 
   /** Drops the back-off state of a deleted pod. */
   forget(podUid: string): void {
-    for (const key of [...this.#failedAtMs.keys()]) {
-      if (!key.startsWith(`${podUid} `)) continue;
-      this.#backOff.forget(key);
-      this.#failedAtMs.delete(key);
-      this.#lastError.delete(key);
+    for (const backOffKey of [...this.#failedAtMs.keys()]) {
+      if (!backOffKey.startsWith(`${podUid} `)) continue;
+      this.#backOff.forget(backOffKey);
+      this.#failedAtMs.delete(backOffKey);
+      this.#lastError.delete(backOffKey);
     }
   }
 }

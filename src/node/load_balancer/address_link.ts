@@ -2,7 +2,7 @@
  * The host operations that the LoadBalancer IP announcer uses. The real implementation is in
  * env/real/net/load_balancer_addresses.ts, and the simulated one is in sim/.
  */
-export interface AddressLink {
+export interface HostAddressManager {
   /**
    * Configures exactly these IPs on this host, and sends gratuitous ARP for each new IP. Idempotent. IPs left over from
    * an earlier run of the process are adopted or released.

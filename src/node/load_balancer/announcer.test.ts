@@ -6,7 +6,7 @@ import {
 } from "../../additions/wherry_api/networking/address_lease.ts";
 import { Client } from "../../client/client.ts";
 import { type Lease, leaseKind } from "../../kinds/coordination/lease.ts";
-import { editable } from "../../kinds/kind.ts";
+import { mutableCopy } from "../../kinds/kind.ts";
 import { SimAddresses } from "../../sim/devices/load_balancer_addresses.ts";
 import { FakeApi } from "../../sim/fake_api.ts";
 import { type Simulation, simulate } from "../../sim/simulation.ts";
@@ -57,97 +57,97 @@ function startAnnouncers(sim: Simulation, names: readonly string[]) {
     );
     return { name, address: `192.0.2.${11 + at}`, addresses, stop };
   });
-  const connected = new Set(names);
-  for (const { name, addresses: link, stop } of hosts)
+  const hostsWithQuorum = new Set(names);
+  for (const { name, addresses: addressManager, stop } of hosts)
     runAddressAnnouncer(
       {
         client,
-        link,
+        addressManager,
         clock,
         random: sim.random.fork(),
         log,
         nodeName: name,
-        checkQuorum: () => (connected.has(name) ? Promise.resolve() : new Promise(() => undefined)),
+        checkQuorum: () => (hostsWithQuorum.has(name) ? Promise.resolve() : new Promise(() => undefined)),
         neighbours: () => hosts.map((host) => host.address),
       },
       AbortSignal.any([stop.signal, sim.signal]),
     );
   const writeLease = async (roles: Omit<AddressLease, "address">) => {
     const { items } = await client.list(leaseKind, { labelSelector: addressLabel });
-    const lease: Lease = items[0] === undefined ? {} : editable(items[0]);
+    const lease: Lease = items[0] === undefined ? {} : mutableCopy(items[0]);
     setAddressLease(lease, { address, ...roles });
     await (items[0] === undefined ? client.create(leaseKind, lease) : client.update(leaseKind, lease));
   };
-  const holders = () =>
+  const hostsWithIp = () =>
     hosts
       .filter(({ addresses }) => addresses.held.includes(address))
       .map(({ name }) => name)
       .join();
-  const waitForHolders = (expectedHolders: string, timeoutMs: number) =>
-    clock.runUntil(() => holders() === expectedHolders, timeoutMs, expectedHolders);
-  return { unplugged, connected, hosts, writeLease, holders, waitForHolders };
+  const waitForIpOn = (expectedHosts: string, timeoutMs: number) =>
+    clock.runUntil(() => hostsWithIp() === expectedHosts, timeoutMs, expectedHosts);
+  return { unplugged, hostsWithQuorum, hosts, writeLease, hostsWithIp, waitForIpOn };
 }
 
 test("the standby takes over about a second after the holder fails, even without a Raft leader", () =>
   simulate(1, async (sim) => {
-    const { unplugged, connected, writeLease, holders, waitForHolders } = startAnnouncers(sim, ["a", "b", "c"]);
+    const { unplugged, hostsWithQuorum, writeLease, hostsWithIp, waitForIpOn } = startAnnouncers(sim, ["a", "b", "c"]);
     await writeLease({ holder: "a", standby: "b" });
-    await waitForHolders("a", 500);
+    await waitForIpOn("a", 500);
     await sim.clock.advance(10_000);
-    expect(holders()).toBe("a");
+    expect(hostsWithIp()).toBe("a");
     // Unplug the holder. It was also the Raft leader, so the other nodes lose the quorum for a while.
-    for (const name of ["a", "b", "c"]) connected.delete(name);
+    for (const name of ["a", "b", "c"]) hostsWithQuorum.delete(name);
     unplugged.add("a");
-    await sim.clock.runUntil(() => holders().includes("b"), 1100, "the standby");
-    await waitForHolders("b", 900);
-    for (const name of ["b", "c"]) connected.add(name);
+    await sim.clock.runUntil(() => hostsWithIp().includes("b"), 1100, "the standby");
+    await waitForIpOn("b", 900);
+    for (const name of ["b", "c"]) hostsWithQuorum.add(name);
     await writeLease({ holder: "b", standby: "c" });
     unplugged.delete("a");
-    connected.add("a");
+    hostsWithQuorum.add("a");
     await sim.clock.advance(10_000);
-    expect(holders()).toBe("b");
+    expect(hostsWithIp()).toBe("b");
   }));
 
 test("the holder keeps the IP during a loss of quorum if all hosts are reachable", () =>
   simulate(2, async (sim) => {
-    const { connected, writeLease, holders, waitForHolders } = startAnnouncers(sim, ["a", "b", "c"]);
+    const { hostsWithQuorum, writeLease, hostsWithIp, waitForIpOn } = startAnnouncers(sim, ["a", "b", "c"]);
     await writeLease({ holder: "a", standby: "b" });
-    await waitForHolders("a", 500);
-    connected.clear();
+    await waitForIpOn("a", 500);
+    hostsWithQuorum.clear();
     for (let round = 0; round < 50; round++) {
       await sim.clock.advance(100);
-      expect(holders()).toBe("a");
+      expect(hostsWithIp()).toBe("a");
     }
   }));
 
 test("with two servers, the standby takes over without a quorum", () =>
   simulate(3, async (sim) => {
-    const { unplugged, connected, writeLease, waitForHolders } = startAnnouncers(sim, ["a", "b", "outside"]);
+    const { unplugged, hostsWithQuorum, writeLease, waitForIpOn } = startAnnouncers(sim, ["a", "b", "outside"]);
     await writeLease({ holder: "a", standby: "b" });
-    await waitForHolders("a", 500);
-    connected.clear();
+    await waitForIpOn("a", 500);
+    hostsWithQuorum.clear();
     unplugged.add("a");
-    await waitForHolders("b", 2500);
+    await waitForIpOn("b", 2500);
     // When "a" returns, quorum is restored. The Lease still names "a" as the holder, so "a" takes the IP back.
     unplugged.delete("a");
-    connected.add("a").add("b");
-    await waitForHolders("a", 1500);
+    hostsWithQuorum.add("a").add("b");
+    await waitForIpOn("a", 1500);
   }));
 
-test("a planned handover leaves no gap, and a shutdown releases only IPs with a standby", () =>
+test("a Lease change moves the IP at once, and a shutdown releases an IP only if it has a standby", () =>
   simulate(4, async (sim) => {
-    const { hosts, writeLease, waitForHolders } = startAnnouncers(sim, ["a", "b"]);
+    const { hosts, writeLease, waitForIpOn } = startAnnouncers(sim, ["a", "b"]);
     await writeLease({ holder: "a", standby: "b" });
-    await waitForHolders("a", 500);
+    await waitForIpOn("a", 500);
     await writeLease({ holder: "b", standby: "a" });
-    await waitForHolders("b", 100);
+    await waitForIpOn("b", 100);
     hosts[1]?.stop.abort();
-    await waitForHolders("", 100);
-    await waitForHolders("a", 1200);
+    await waitForIpOn("", 100);
+    await waitForIpOn("a", 1200);
     // An IP without a standby stays configured after the process stops, just as the node's pods keep running.
     await writeLease({ holder: "a" });
     await sim.clock.advance(1000);
     hosts[0]?.stop.abort();
     await sim.clock.advance(1000);
-    await waitForHolders("a", 0);
+    await waitForIpOn("a", 0);
   }));

@@ -15,11 +15,11 @@ import { type Clock, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
 import { leaseKind } from "../../kinds/coordination/lease.ts";
-import type { AddressLink } from "./address_link.ts";
+import type { HostAddressManager } from "./address_link.ts";
 
 export interface AddressAnnouncerOptions {
   readonly client: Client;
-  readonly link: AddressLink;
+  readonly addressManager: HostAddressManager;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
@@ -47,7 +47,7 @@ const probeNeighboursAfterMs = 1200;
  */
 const cutOffMs = { cluster: 1600, network: 1000 };
 /** A quorum check that hangs is repeated after this long. */
-const retryMs = 1000;
+const quorumRetryMs = 1000;
 /** Gratuitous ARP is repeated this many ticks after taking an IP, in case a neighbour missed it. */
 const announceAgainTicks: ReadonlySet<number> = new Set([1, 5, 25]);
 
@@ -81,7 +81,7 @@ export function shouldHold(state: AnnouncerState): boolean {
  * throws. On shutdown it releases the IPs that have a standby, and leaves the others configured.
  */
 export async function runAddressAnnouncer(options: AddressAnnouncerOptions, signal: AbortSignal): Promise<void> {
-  const { clock, link, nodeName } = options;
+  const { clock, addressManager, nodeName } = options;
   const select = { namespace: addressLeaseNamespace, labelSelector: addressLabel };
   const leases = new Informer(leaseKind, { ...options, select });
   let wake = () => {};
@@ -109,20 +109,20 @@ export async function runAddressAnnouncer(options: AddressAnnouncerOptions, sign
     ]);
   }
   await reconciler.setAddresses(assignedLeases.filter(({ standby }) => standby === undefined));
-  link.close();
+  addressManager.close();
   await informerRun;
 }
 
 class AddressReconciler {
   readonly #options: AddressAnnouncerOptions;
   /** For each IP, when another host last replied for it, or when it was first probed. */
-  readonly #lastReplyMs = new Map<string, number>();
+  readonly #lastReplyMsByAddress = new Map<string, number>();
   /** For each IP that this host holds, the number of ticks since it took the IP. */
   readonly #ticksByHeldAddress = new Map<string, number>();
   #hasAddressWithStandby = false;
   #lastQuorumMs = Number.NEGATIVE_INFINITY;
-  #lastArpReplyMs = Number.NEGATIVE_INFINITY;
-  #quorumCheckMs = Number.NEGATIVE_INFINITY;
+  #lastReplyFromAnyHostMs = Number.NEGATIVE_INFINITY;
+  #quorumCheckStartMs = Number.NEGATIVE_INFINITY;
   #appliedJson: string | undefined;
   #lastError = "";
 
@@ -136,7 +136,7 @@ class AddressReconciler {
   }
 
   async sync(assignedLeases: readonly AddressLease[]): Promise<void> {
-    const { clock, nodeName, link } = this.#options;
+    const { clock, nodeName, addressManager } = this.#options;
     const leasesWithStandby = assignedLeases.filter(({ standby }) => standby !== undefined);
     // Quorum checks run only while an assigned IP has a standby. When the first such Lease arrives, no recent check
     // exists, so treat the Lease's arrival as proof of a quorum.
@@ -145,11 +145,11 @@ class AddressReconciler {
     if (this.#hasAddressWithStandby) this.#checkQuorum();
     const hasQuorum = clock.monotonicMs() - this.#lastQuorumMs < cutOffMs.cluster;
     const nowMs = await this.#pollArp(leasesWithStandby, hasQuorum);
-    const isOnNetwork = nowMs - this.#lastArpReplyMs < cutOffMs.network;
+    const isOnNetwork = nowMs - this.#lastReplyFromAnyHostMs < cutOffMs.network;
     const wanted = assignedLeases.filter(({ address, holder, standby }) => {
       if (standby === undefined) return true;
       const role = holder === nodeName ? "holder" : "standby";
-      const msSinceArpReply = nowMs - (this.#lastReplyMs.get(address) ?? nowMs);
+      const msSinceArpReply = nowMs - (this.#lastReplyMsByAddress.get(address) ?? nowMs);
       return shouldHold({
         role,
         isHolding: this.#ticksByHeldAddress.has(address),
@@ -160,7 +160,7 @@ class AddressReconciler {
     });
     await this.setAddresses(wanted);
     for (const [address, ticks] of this.#ticksByHeldAddress) {
-      if (announceAgainTicks.has(ticks)) link.announce(address);
+      if (announceAgainTicks.has(ticks)) addressManager.announce(address);
       this.#ticksByHeldAddress.set(address, ticks + 1);
     }
   }
@@ -170,23 +170,23 @@ class AddressReconciler {
    * current time.
    */
   async #pollArp(leasesWithStandby: readonly AddressLease[], hasQuorum: boolean): Promise<number> {
-    const { clock, link, neighbours, nodeName } = this.#options;
+    const { clock, addressManager, neighbours, nodeName } = this.#options;
     const addressesWithStandby = new Set(leasesWithStandby.map(({ address }) => address));
-    for (const address of this.#lastReplyMs.keys())
-      if (!addressesWithStandby.has(address)) this.#lastReplyMs.delete(address);
+    for (const address of this.#lastReplyMsByAddress.keys())
+      if (!addressesWithStandby.has(address)) this.#lastReplyMsByAddress.delete(address);
     if (leasesWithStandby.length === 0) return clock.monotonicMs();
     const addressesToProbe = leasesWithStandby
       .filter(({ holder }) => !hasQuorum || holder !== nodeName)
       .map(({ address }) => address);
-    const probesNeighbours = clock.monotonicMs() - this.#lastQuorumMs >= probeNeighboursAfterMs;
-    const pollResult = await link.poll(addressesToProbe, probesNeighbours ? neighbours() : undefined);
+    const shouldProbeNeighbours = clock.monotonicMs() - this.#lastQuorumMs >= probeNeighboursAfterMs;
+    const pollResult = await addressManager.poll(addressesToProbe, shouldProbeNeighbours ? neighbours() : undefined);
     const nowMs = clock.monotonicMs();
-    if (pollResult.addresses.size > 0) this.#lastArpReplyMs = nowMs;
+    if (pollResult.addresses.size > 0) this.#lastReplyFromAnyHostMs = nowMs;
     for (const address of addressesWithStandby) {
       const hasReply = pollResult.addresses.has(address);
       // Also reset the timer if the IP could not be probed, because a missing reply then proves nothing.
-      if (hasReply || !pollResult.probed.has(address) || !this.#lastReplyMs.has(address))
-        this.#lastReplyMs.set(address, nowMs);
+      if (hasReply || !pollResult.probed.has(address) || !this.#lastReplyMsByAddress.has(address))
+        this.#lastReplyMsByAddress.set(address, nowMs);
       // If another host still replies for an IP that this node holds, reset the tick count so that gratuitous ARP is
       // repeated.
       if (hasReply && this.#ticksByHeldAddress.has(address)) this.#ticksByHeldAddress.set(address, 0);
@@ -201,9 +201,9 @@ class AddressReconciler {
   #checkQuorum(): void {
     const { clock, checkQuorum } = this.#options;
     const nowMs = clock.monotonicMs();
-    const didLastCheckSucceed = this.#lastQuorumMs >= this.#quorumCheckMs;
-    if (nowMs - this.#quorumCheckMs < (didLastCheckSucceed ? quorumCheckIntervalMs : retryMs)) return;
-    this.#quorumCheckMs = nowMs;
+    const didLastCheckSucceed = this.#lastQuorumMs >= this.#quorumCheckStartMs;
+    if (nowMs - this.#quorumCheckStartMs < (didLastCheckSucceed ? quorumCheckIntervalMs : quorumRetryMs)) return;
+    this.#quorumCheckStartMs = nowMs;
     const onConfirmed = () => {
       // A success proves the quorum only for the time at which the check began.
       this.#lastQuorumMs = Math.max(this.#lastQuorumMs, nowMs);
@@ -212,12 +212,12 @@ class AddressReconciler {
   }
 
   async setAddresses(assignedLeases: readonly AddressLease[]): Promise<void> {
-    const { link, log } = this.#options;
+    const { addressManager, log } = this.#options;
     const wanted = assignedLeases.map(({ address, standby }) => ({ address, hasStandby: standby !== undefined }));
     const text = JSON.stringify(wanted);
     if (text === this.#appliedJson) return;
     try {
-      await link.setAddresses(wanted);
+      await addressManager.setAddresses(wanted);
       this.#appliedJson = text;
       this.#lastError = "";
     } catch (error) {

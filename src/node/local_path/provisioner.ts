@@ -21,7 +21,7 @@ import {
   persistentVolumeClaimKind,
   storageClassAnnotation,
 } from "../../kinds/core/persistent_volume_claim.ts";
-import { editable, type Observed } from "../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { compareQuantities, integerValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import { isAlreadyExists, isNotFound } from "../../kinds/meta/status_error.ts";
 import { type StorageClass, storageClassKind } from "../../kinds/storage/storage_class.ts";
@@ -115,7 +115,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
     const storageClass = classes.get(undefined, classOf(claim));
     if (storageClass === undefined || claim.metadata.uid !== cached.metadata.uid || !needsProvisioning(claim, nodeName))
       return;
-    const fail = (reason: string) => {
+    const reportFailure = (reason: string) => {
       const message = `failed to provision volume with StorageClass "${storageClass.metadata.name}": ${reason}`;
       events.report(claim, "Warning", "ProvisioningFailed", message);
     };
@@ -124,7 +124,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
     if (await volumeExists(volume.metadata.name)) return;
     const problem = unsupportedReason(claim, storageClass);
     if (problem !== undefined) {
-      fail(problem);
+      reportFailure(problem);
       return;
     }
     events.report(
@@ -138,9 +138,9 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
       await directories.create(path);
       await directories.setQuota(path, integerValue(parseQuantity(volume.spec?.capacity?.storage ?? "0")));
     } catch (error) {
-      fail(describeError(error));
+      reportFailure(describeError(error));
       // Remove the selected node, so that the scheduler can choose another one.
-      const copy = editable(claim);
+      const copy = mutableCopy(claim);
       delete copy.metadata.annotations?.[volumeAnnotations.selectedNode];
       await client.update(persistentVolumeClaimKind, copy);
       return;
@@ -179,12 +179,12 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
         events.report(claim, "Warning", "VolumeResizeFailed", message);
         throw error;
       }
-      const copy = editable(volume);
+      const copy = mutableCopy(volume);
       copy.spec.capacity = { storage: requestedSize };
       await client.update(persistentVolumeKind, copy);
     }
     if (!isRequestLargerThan(claim.status.capacity?.storage)) return;
-    const copy = editable(claim);
+    const copy = mutableCopy(claim);
     copy.status.capacity = { storage: requestedSize };
     await client.updateStatus(persistentVolumeClaimKind, copy);
     events.report(claim, "Normal", "VolumeResizeSuccessful", "Resize volume succeeded");
@@ -199,9 +199,9 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
     if (volume.metadata.uid !== cached.metadata.uid || !isReleased(volume)) return undefined;
     const { uid, resourceVersion } = volume.metadata;
     // As in Kubernetes, the data of a manually created hostPath volume is deleted only if it is under /tmp.
-    const temporaryPath = deletableHostPath(volume);
-    if (temporaryPath !== undefined) {
-      await directories.remove(temporaryPath);
+    const hostPathUnderTmp = deletableHostPath(volume);
+    if (hostPathUnderTmp !== undefined) {
+      await directories.remove(hostPathUnderTmp);
       await client.delete(persistentVolumeKind, { name }, { preconditions: { uid } });
       return undefined;
     }
@@ -221,7 +221,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
       queue.add(capacityKey);
       log.info("deleted a released volume because its reclaim policy is Delete", { volume: name, path: location.path });
     } else if (volume.metadata.deletionTimestamp === undefined) return undefined;
-    const latest = editable(await client.get(persistentVolumeKind, { name }));
+    const latest = mutableCopy(await client.get(persistentVolumeKind, { name }));
     latest.metadata.finalizers = latest.metadata.finalizers?.filter((each) => each !== localPathFinalizer);
     await client.update(persistentVolumeKind, latest);
     return undefined;

@@ -1,5 +1,5 @@
 import type { Client } from "../../client/client.ts";
-import { editable } from "../../kinds/kind.ts";
+import { mutableCopy } from "../../kinds/kind.ts";
 import { formatQuantity, integerValue, parseQuantity, quantityOf } from "../../kinds/machinery/quantity.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { csiStorageCapacityKind } from "../../kinds/storage/csi_storage_capacity.ts";
@@ -24,7 +24,7 @@ export async function reportStorageCapacity(
     const found = await client.get(csiStorageCapacityKind, { namespace, name });
     const publishedBytes = integerValue(parseQuantity(found.capacity ?? "0"));
     if (Math.abs(freeBytes - publishedBytes) <= publishedBytes * minRelativeChange) return;
-    await client.update(csiStorageCapacityKind, { ...editable(found), capacity });
+    await client.update(csiStorageCapacityKind, { ...mutableCopy(found), capacity });
   } catch (error) {
     if (!isNotFound(error)) throw error;
     const nodeTopology = { matchLabels: { "kubernetes.io/hostname": nodeName } };

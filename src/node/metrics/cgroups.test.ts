@@ -6,12 +6,12 @@ import { realKernelFiles } from "../../env/real/host/kernel_files.ts";
 import { Cgroups } from "./cgroups.ts";
 
 const id = "1931a839d479ac58cd76449b261a5ed8054d38e4a00b9a5cb93fddc8fa4363c5";
-const version2 = {
+const cgroupV2Files = {
   "cpu.stat": "usage_usec 2500000\nuser_usec 2000000\nsystem_usec 500000\n",
   "memory.current": "5000000\n",
   "memory.stat": "anon 3000000\nfile 2000000\ninactive_file 1000000\n",
 };
-const version1 = {
+const cgroupV1Files = {
   "cpuacct/PATH/cpuacct.usage": "2500000000\n",
   "memory/PATH/memory.usage_in_bytes": "5000000\n",
   "memory/PATH/memory.stat": "inactive_file 7\ntotal_inactive_file 1000000\n",
@@ -53,7 +53,7 @@ describe("a container's CPU and memory usage is found", () => {
   };
   for (const [description, layout] of Object.entries(layouts)) {
     test(`${description}, in cgroups v2`, () => {
-      const entries = Object.entries({ "cgroup.procs": "1\n", ...version2 });
+      const entries = Object.entries({ "cgroup.procs": "1\n", ...cgroupV2Files });
       const files = Object.fromEntries(entries.map(([name, text]) => [`${layout}/${name}`, text]));
       return withCgroups({ "cgroup.controllers": "cpu memory\n", ...files }, (cgroups) => {
         expect(cgroups.cpuAndMemory(id)).toEqual({ cpuMicros: 2_500_000, workingSetBytes: 4_000_000 });
@@ -61,7 +61,7 @@ describe("a container's CPU and memory usage is found", () => {
     });
 
     test(`${description}, in cgroups v1`, () => {
-      const entries = Object.entries({ "memory/PATH/cgroup.procs": "1\n", ...version1 });
+      const entries = Object.entries({ "memory/PATH/cgroup.procs": "1\n", ...cgroupV1Files });
       const files = Object.fromEntries(entries.map(([name, text]) => [name.replace("PATH", layout), text]));
       return withCgroups(files, (cgroups) => {
         expect(cgroups.cpuAndMemory(id)).toEqual({ cpuMicros: 2_500_000, workingSetBytes: 4_000_000 });

@@ -1,37 +1,37 @@
 /** /metrics/cadvisor: container, pod network and host metrics, with the kubelet's names and labels. */
 
 import { integerValue, milliValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
-import type { Family, Labels, Sample } from "../../lib/prometheus_text.ts";
+import type { Labels, MetricFamily, Sample } from "../../lib/prometheus_text.ts";
 import { vethOf } from "../network/veth_name.ts";
 import { type ContainerStats, containerStats } from "./container_stats.ts";
 import {
   hostBlockDevices,
   hostCpuMicros,
-  hostLinks,
+  hostInterfaceStats,
   hostMemory,
   hostStartedAtMs,
   hostWorkingSetBytes,
-  isHostLink,
-  type Link,
+  type InterfaceStats,
+  isHostInterface,
 } from "./host_stats.ts";
 import type { MetricsSources } from "./metrics_sources.ts";
 
-type SamplesOf = (stats: ContainerStats) => readonly (readonly [extra: Labels, value: number])[];
-type MetricRow = readonly [name: string, type: Family["type"], help: string, samples: SamplesOf];
+type SampleExtractor = (stats: ContainerStats) => readonly (readonly [extra: Labels, value: number])[];
+type MetricRow = readonly [name: string, type: MetricFamily["type"], help: string, samples: SampleExtractor];
 
 const singleSample =
-  (value: (stats: ContainerStats) => number): SamplesOf =>
+  (value: (stats: ContainerStats) => number): SampleExtractor =>
   (stats) => [[{}, value(stats)]];
 const cpuTotalSample =
-  (value: (stats: ContainerStats) => number): SamplesOf =>
+  (value: (stats: ContainerStats) => number): SampleExtractor =>
   (stats) => [[{ cpu: "total" }, value(stats)]];
 /** Omits the sample for a container without a CPU limit, which has no CFS periods. */
 const sampleIfCpuLimited =
-  (value: (stats: ContainerStats) => number): SamplesOf =>
+  (value: (stats: ContainerStats) => number): SampleExtractor =>
   (stats) =>
     stats.cfsPeriods === 0 ? [] : [[{}, value(stats)]];
 const perDiskSamples =
-  (value: (stats: ContainerStats["disks"][number]) => number): SamplesOf =>
+  (value: (stats: ContainerStats["disks"][number]) => number): SampleExtractor =>
   ({ disks }) =>
     disks.map((disk) => [{ device: disk.device }, value(disk)]);
 
@@ -176,28 +176,33 @@ const metricTable: readonly MetricRow[] = [
   ],
 ];
 
-const networkMetricTable: readonly (readonly [name: string, help: string, value: (link: Link) => number])[] = [
-  ["receive_bytes_total", "Cumulative count of bytes received", ({ received }) => received.bytes],
-  ["receive_packets_total", "Cumulative count of packets received", ({ received }) => received.packets],
+const networkMetricTable: readonly (readonly [name: string, help: string, value: (link: InterfaceStats) => number])[] =
   [
-    "receive_packets_dropped_total",
-    "Cumulative count of packets dropped while receiving",
-    ({ received }) => received.dropped,
-  ],
-  ["receive_errors_total", "Cumulative count of errors encountered while receiving", ({ received }) => received.errors],
-  ["transmit_bytes_total", "Cumulative count of bytes transmitted", ({ sent }) => sent.bytes],
-  ["transmit_packets_total", "Cumulative count of packets transmitted", ({ sent }) => sent.packets],
-  [
-    "transmit_packets_dropped_total",
-    "Cumulative count of packets dropped while transmitting",
-    ({ sent }) => sent.dropped,
-  ],
-  ["transmit_errors_total", "Cumulative count of errors encountered while transmitting", ({ sent }) => sent.errors],
-];
+    ["receive_bytes_total", "Cumulative count of bytes received", ({ received }) => received.bytes],
+    ["receive_packets_total", "Cumulative count of packets received", ({ received }) => received.packets],
+    [
+      "receive_packets_dropped_total",
+      "Cumulative count of packets dropped while receiving",
+      ({ received }) => received.dropped,
+    ],
+    [
+      "receive_errors_total",
+      "Cumulative count of errors encountered while receiving",
+      ({ received }) => received.errors,
+    ],
+    ["transmit_bytes_total", "Cumulative count of bytes transmitted", ({ sent }) => sent.bytes],
+    ["transmit_packets_total", "Cumulative count of packets transmitted", ({ sent }) => sent.packets],
+    [
+      "transmit_packets_dropped_total",
+      "Cumulative count of packets dropped while transmitting",
+      ({ sent }) => sent.dropped,
+    ],
+    ["transmit_errors_total", "Cumulative count of errors encountered while transmitting", ({ sent }) => sent.errors],
+  ];
 
 const hostLabels = { container: "", id: "/", image: "", name: "", namespace: "", pod: "" };
 
-export function* containerMetrics(sources: MetricsSources): Generator<Family> {
+export function* containerMetrics(sources: MetricsSources): Generator<MetricFamily> {
   const { files, cgroups, runtimeCache, clock } = sources;
   const devices = hostBlockDevices(files);
   const runningContainers = runtimeCache
@@ -220,8 +225,8 @@ export function* containerMetrics(sources: MetricsSources): Generator<Family> {
     });
 
   const hostSamples = new Map<string, Sample>();
-  const addHostSample = (name: string, value: number | undefined, extra: Labels = {}) => {
-    if (value !== undefined) hostSamples.set(name, { labels: { ...hostLabels, ...extra }, value });
+  const addHostSample = (name: string, value: number | undefined, extraLabels: Labels = {}) => {
+    if (value !== undefined) hostSamples.set(name, { labels: { ...hostLabels, ...extraLabels }, value });
   };
   const memory = hostMemory(files);
   const cpuMicros = hostCpuMicros(files);
@@ -233,7 +238,7 @@ export function* containerMetrics(sources: MetricsSources): Generator<Family> {
 
   for (const [name, type, help, samplesOf] of metricTable) {
     const samples = runningContainers.flatMap(({ labels, stats }) =>
-      samplesOf(stats).map(([extra, value]) => ({ labels: { ...labels, ...extra }, value })),
+      samplesOf(stats).map(([extraLabels, value]) => ({ labels: { ...labels, ...extraLabels }, value })),
     );
     const hostSample = hostSamples.get(name);
     yield { name, type, help, samples: hostSample === undefined ? samples : [hostSample, ...samples] };
@@ -259,7 +264,10 @@ export function* containerMetrics(sources: MetricsSources): Generator<Family> {
 }
 
 /** The metrics for the containers' resource limits. */
-function* specMetrics({ pods }: MetricsSources, running: readonly { readonly labels: Labels }[]): Generator<Family> {
+function* specMetrics(
+  { pods }: MetricsSources,
+  running: readonly { readonly labels: Labels }[],
+): Generator<MetricFamily> {
   const limits = new Map(
     pods().flatMap(({ metadata, spec }) =>
       spec.containers.map(({ name, resources }) => [
@@ -299,13 +307,13 @@ function* specMetrics({ pods }: MetricsSources, running: readonly { readonly lab
  * The network metrics of the host and each pod. A pod's counters are read from the host's end of its veth pair, so sent
  * and received are swapped.
  */
-function* networkMetrics({ files, cgroups, runtimeCache }: MetricsSources): Generator<Family> {
-  const links = hostLinks(files);
-  const labelledLinks = [...links]
-    .filter(([name]) => isHostLink(name))
+function* networkMetrics({ files, cgroups, runtimeCache }: MetricsSources): Generator<MetricFamily> {
+  const statsByInterface = hostInterfaceStats(files);
+  const labelledStats = [...statsByInterface]
+    .filter(([name]) => isHostInterface(name))
     .map(([name, link]) => ({ labels: { ...hostLabels, interface: name }, link }));
   for (const pod of runtimeCache.pods()) {
-    const link = links.get(vethOf(pod.uid));
+    const link = statsByInterface.get(vethOf(pod.uid));
     const sandbox = runtimeCache.forPod(pod.uid).sandboxes.find(({ state }) => state === "running");
     if (link === undefined || sandbox === undefined) continue;
     const labels = {
@@ -317,20 +325,20 @@ function* networkMetrics({ files, cgroups, runtimeCache }: MetricsSources): Gene
       namespace: pod.namespace,
       pod: pod.name,
     };
-    labelledLinks.push({ labels, link: { received: link.sent, sent: link.received } });
+    labelledStats.push({ labels, link: { received: link.sent, sent: link.received } });
   }
   for (const [name, help, value] of networkMetricTable)
     yield {
       name: `container_network_${name}`,
       type: "counter",
       help,
-      samples: labelledLinks.map(({ labels, link }) => ({ labels, value: value(link) })),
+      samples: labelledStats.map(({ labels, link }) => ({ labels, value: value(link) })),
     };
 }
 
-function* machineMetrics({ hostInfo }: MetricsSources): Generator<Family> {
+function* machineMetrics({ hostInfo }: MetricsSources): Generator<MetricFamily> {
   const labels = { boot_id: hostInfo.bootId, machine_id: hostInfo.machineId, system_uuid: hostInfo.systemUuid };
-  const gauge = (name: string, help: string, value: number, sampleLabels: Labels = labels): Family => ({
+  const gauge = (name: string, help: string, value: number, sampleLabels: Labels = labels): MetricFamily => ({
     name,
     type: "gauge",
     help,

@@ -47,7 +47,7 @@ export function containerStats(cgroups: Cgroups, id: string): ContainerStats | u
   if (cpuAndMemory === undefined) return undefined;
   const read = (controller: string, file: string) => cgroups.readContainerFile(id, controller, file);
   const readNumber = (controller: string, file: string) => Number(read(controller, file)) || 0;
-  const readTable = (controller: string, file: string) => parseFlatKeyed(read(controller, file));
+  const readKeyValues = (controller: string, file: string) => parseFlatKeyed(read(controller, file));
   const common = {
     cpuSeconds: cpuAndMemory.cpuMicros / 1e6,
     processes: (read("memory", "cgroup.procs") ?? "").split("\n").length - 1,
@@ -55,9 +55,9 @@ export function containerStats(cgroups: Cgroups, id: string): ContainerStats | u
   };
   if (cgroups.version === 2) {
     // The controller argument is empty, because cgroup v2 has no separate directory per controller.
-    const cpu = readTable("", "cpu.stat");
-    const memory = readTable("", "memory.stat");
-    const events = readTable("", "memory.events");
+    const cpu = readKeyValues("", "cpu.stat");
+    const memory = readKeyValues("", "memory.stat");
+    const events = readKeyValues("", "memory.events");
     const usage = readNumber("", "memory.current");
     return {
       ...common,
@@ -85,8 +85,8 @@ export function containerStats(cgroups: Cgroups, id: string): ContainerStats | u
       disks: parseIoStat(read("", "io.stat")),
     };
   }
-  const cpu = readTable("cpu", "cpu.stat");
-  const memory = readTable("memory", "memory.stat");
+  const cpu = readKeyValues("cpu", "cpu.stat");
+  const memory = readKeyValues("memory", "memory.stat");
   return {
     ...common,
     userSeconds: readNumber("cpuacct", "cpuacct.usage_user") / 1e9,
@@ -108,7 +108,7 @@ export function containerStats(cgroups: Cgroups, id: string): ContainerStats | u
       pageFaults: memory.total_pgfault ?? 0,
       majorPageFaults: memory.total_pgmajfault ?? 0,
       limitHits: readNumber("memory", "memory.failcnt"),
-      oomKills: readTable("memory", "memory.oom_control").oom_kill ?? 0,
+      oomKills: readKeyValues("memory", "memory.oom_control").oom_kill ?? 0,
     },
     disks: parseBlkioStats(
       read("blkio", "blkio.throttle.io_serviced"),

@@ -29,20 +29,20 @@ export function hostWorkingSetBytes(files: KernelFiles): number | undefined {
   return total === undefined ? undefined : total - free - inactive;
 }
 
-export interface Traffic {
+export interface TrafficCounters {
   readonly bytes: number;
   readonly packets: number;
   readonly errors: number;
   readonly dropped: number;
 }
 
-export interface Link {
-  readonly received: Traffic;
-  readonly sent: Traffic;
+export interface InterfaceStats {
+  readonly received: TrafficCounters;
+  readonly sent: TrafficCounters;
 }
 
 /** The network interfaces in the host's network namespace, by name. */
-export function hostLinks(files: KernelFiles): ReadonlyMap<string, Link> {
+export function hostInterfaceStats(files: KernelFiles): ReadonlyMap<string, InterfaceStats> {
   const lines = (files.read("/proc/self/net/dev") ?? "").matchAll(/^ *([^:\s]+): *(.+)$/gm);
   return new Map(
     [...lines].map(([, name = "", stats = ""]) => {
@@ -53,11 +53,11 @@ export function hostLinks(files: KernelFiles): ReadonlyMap<string, Link> {
 }
 
 /** True for the host's own network interfaces. Excludes loopback and the virtual interfaces of pods and containers. */
-export function isHostLink(name: string): boolean {
+export function isHostInterface(name: string): boolean {
   return !/^(lo|whr|veth|wherry|docker|br-|cni|ifb|dummy)/.test(name);
 }
 
-function trafficOf([bytes = 0, packets = 0, errors = 0, dropped = 0]: readonly number[]): Traffic {
+function trafficOf([bytes = 0, packets = 0, errors = 0, dropped = 0]: readonly number[]): TrafficCounters {
   return { bytes, packets, errors, dropped };
 }
 

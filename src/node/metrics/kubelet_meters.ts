@@ -4,14 +4,14 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { Counter, Histogram } from "../../lib/prometheus_metrics.ts";
 import type { PodIdentity } from "../container/names.ts";
-import { RuntimeMeters } from "./metered_runtime.ts";
+import { RuntimeMetrics } from "./metered_runtime.ts";
 
-const startBuckets = [
+const podStartBucketsSeconds = [
   0.5, 1, 2, 3, 4, 5, 6, 8, 10, 20, 30, 45, 60, 120, 180, 240, 300, 360, 480, 600, 900, 1200, 1800, 2700, 3600,
 ];
 
-export class KubeletMeters {
-  readonly runtime = new RuntimeMeters();
+export class KubeletOperationMetrics {
+  readonly runtime = new RuntimeMetrics();
   readonly podSyncDurations = new Histogram(
     "kubelet_pod_worker_duration_seconds",
     "Duration in seconds to sync a single pod. Broken down by operation type: create, update, or sync",
@@ -19,7 +19,7 @@ export class KubeletMeters {
   readonly podStartDurations = new Histogram(
     "kubelet_pod_start_duration_seconds",
     "Duration in seconds from kubelet seeing a pod for the first time to the pod starting to run",
-    startBuckets,
+    podStartBucketsSeconds,
   );
   readonly evictions = new Counter("kubelet_evictions", "Cumulative number of pod evictions by eviction signal");
   readonly probeResults = new Counter(

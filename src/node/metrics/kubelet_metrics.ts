@@ -1,20 +1,20 @@
 /** /metrics: the kubelet's own operations, and volume statistics of PersistentVolumeClaims. */
 
 import { processArchitecture } from "../../env/architecture.ts";
-import type { Family, Sample } from "../../lib/prometheus_text.ts";
+import type { MetricFamily, Sample } from "../../lib/prometheus_text.ts";
 import { mountedVolumes } from "../volumes/pod_volumes.ts";
 import type { DiskStats, FileSystemStats } from "./disk_stats.ts";
-import type { KubeletMeters } from "./kubelet_meters.ts";
+import type { KubeletOperationMetrics } from "./kubelet_meters.ts";
 import { type MeteredStorage, pluginOf } from "./metered_storage.ts";
 import type { MetricsSources } from "./metrics_sources.ts";
 import { processMetrics } from "./process_metrics.ts";
 
 export interface KubeletMetricsSources extends MetricsSources {
-  readonly meters: KubeletMeters;
+  readonly metrics: KubeletOperationMetrics;
   readonly storage: MeteredStorage;
   readonly disks: DiskStats;
   readonly kubeletVersion: string;
-  requestMetrics(): readonly Family[] | Promise<readonly Family[]>;
+  apiClientMetrics(): readonly MetricFamily[] | Promise<readonly MetricFamily[]>;
 }
 
 const volumeStatMetrics: readonly (readonly [name: string, help: string, value: (stats: FileSystemStats) => number])[] =
@@ -27,14 +27,15 @@ const volumeStatMetrics: readonly (readonly [name: string, help: string, value: 
     ["inodes_used", "Number of used inodes in the volume", ({ inodes, freeInodes }) => inodes - freeInodes],
   ];
 
-export async function kubeletMetrics(sources: KubeletMetricsSources): Promise<readonly Family[]> {
-  const { meters, storage, runtimeCache, files, nodeName, kubeletVersion } = sources;
-  const states = new Map<string, number>();
-  for (const { state } of runtimeCache.containers()) states.set(state, (states.get(state) ?? 0) + 1);
+export async function kubeletMetrics(sources: KubeletMetricsSources): Promise<readonly MetricFamily[]> {
+  const { metrics, storage, runtimeCache, files, nodeName, kubeletVersion } = sources;
+  const containerCountByState = new Map<string, number>();
+  for (const { state } of runtimeCache.containers())
+    containerCountByState.set(state, (containerCountByState.get(state) ?? 0) + 1);
   const runningPods = runtimeCache
     .pods()
     .filter(({ uid }) => runtimeCache.forPod(uid).sandboxes.some(({ state }) => state === "running")).length;
-  const gauge = (name: string, help: string, ...samples: readonly Sample[]): Family => ({
+  const gauge = (name: string, help: string, ...samples: readonly Sample[]): MetricFamily => ({
     name,
     type: "gauge",
     help,
@@ -50,20 +51,20 @@ export async function kubeletMetrics(sources: KubeletMetricsSources): Promise<re
     gauge(
       "kubelet_running_containers",
       "Number of containers currently running",
-      ...[...states].map(([state, value]) => ({ labels: { container_state: state }, value })),
+      ...[...containerCountByState].map(([state, value]) => ({ labels: { container_state: state }, value })),
     ),
-    meters.runtime.calls.family(),
-    meters.runtime.errors.family(),
-    meters.runtime.durations.family(),
-    meters.runtime.relists.family(),
-    meters.runtime.relistIntervals.family(),
-    meters.podSyncDurations.family(),
-    meters.podStartDurations.family(),
-    meters.evictions.family(),
-    storage.operations.family(),
+    metrics.runtime.calls.family(),
+    metrics.runtime.errors.family(),
+    metrics.runtime.durations.family(),
+    metrics.runtime.relistDurations.family(),
+    metrics.runtime.relistIntervals.family(),
+    metrics.podSyncDurations.family(),
+    metrics.podStartDurations.family(),
+    metrics.evictions.family(),
+    storage.operationDurations.family(),
     gauge("volume_manager_total_volumes", "Number of volumes in Volume Manager", ...volumeCounts(sources)),
     ...(await claimMetrics(sources)),
-    ...(await sources.requestMetrics()),
+    ...(await sources.apiClientMetrics()),
     ...processMetrics(files),
   ];
 }
@@ -80,7 +81,7 @@ function volumeCounts({ pods }: MetricsSources): Sample[] {
 }
 
 /** Builds the `kubelet_volume_stats_*` metrics. Each claim is reported once, even if several pods use it. */
-async function claimMetrics({ storage, disks }: KubeletMetricsSources): Promise<Family[]> {
+async function claimMetrics({ storage, disks }: KubeletMetricsSources): Promise<MetricFamily[]> {
   const claims = new Map(storage.claims().map((mounted) => [`${mounted.namespace}/${mounted.claim}`, mounted]));
   const statsPerClaim = await Promise.all(
     [...claims.values()].map(async ({ namespace, claim, path }) => {

@@ -2,13 +2,13 @@
 import type { Clock } from "../../env/clock.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import type { Family } from "../../lib/prometheus_text.ts";
+import type { MetricFamily } from "../../lib/prometheus_text.ts";
 import type { ContainerRuntime } from "../container/runtime.ts";
 import type { HostInfo, PodFiles } from "../host.ts";
 import type { RuntimeCache } from "../pod/runtime_cache.ts";
 import type { DiskStats } from "./disk_stats.ts";
 import type { KernelFiles } from "./kernel_files.ts";
-import type { KubeletMeters } from "./kubelet_meters.ts";
+import type { KubeletOperationMetrics } from "./kubelet_meters.ts";
 import type { MeteredStorage } from "./metered_storage.ts";
 import { handleMetricsRequest, type MetricsRoutesSources } from "./metrics_routes.ts";
 import { PodDiskUsageMeter } from "./pod_disk_usage.ts";
@@ -24,11 +24,11 @@ export interface KubeletStatsOptions {
   readonly disks: DiskStats;
   readonly hostInfo: HostInfo;
   readonly storage: MeteredStorage;
-  readonly meters: KubeletMeters;
+  readonly metrics: KubeletOperationMetrics;
   readonly nodeName: string;
   readonly kubeletVersion: string;
   readonly dataDir: string;
-  requestMetrics(): readonly Family[] | Promise<readonly Family[]>;
+  apiClientMetrics(): readonly MetricFamily[] | Promise<readonly MetricFamily[]>;
   readonly traffic?: MetricsRoutesSources["traffic"];
   readonly podsDir: string;
   pods(): readonly Observed<Pod>[];
@@ -40,16 +40,16 @@ export class KubeletStats {
   /** Docker's data root, which holds the containers' logs; undefined until Docker has responded. */
   readonly dockerRootDir: () => Promise<string | undefined>;
   readonly #sources: MetricsRoutesSources;
-  #dockerRoot: string | undefined;
+  #cachedDockerRootDir: string | undefined;
 
   constructor(options: KubeletStatsOptions) {
     const { clock, runtime, runtimeCache, kernelFiles } = options;
     const dockerRootDir = async () => {
-      this.#dockerRoot ??= await runtime.version().then(
+      this.#cachedDockerRootDir ??= await runtime.version().then(
         ({ dataDir }) => dataDir,
         () => undefined,
       );
-      return this.#dockerRoot;
+      return this.#cachedDockerRootDir;
     };
     const usage = new UsageTracker({ files: kernelFiles, clock, containers: () => runtimeCache.containers() });
     this.usage = usage;
@@ -58,13 +58,13 @@ export class KubeletStats {
     this.#sources = {
       ...options,
       pods: () => options.pods(),
-      requestMetrics: () => options.requestMetrics(),
+      apiClientMetrics: () => options.apiClientMetrics(),
       files: kernelFiles,
       cgroups: usage.cgroups,
       usage: () => usage.report(),
       history: (minutes) => usage.history(minutes),
       timeSeries: (...args) => usage.timeSeries(...args),
-      podDisks: this.podDisks,
+      podDiskMeter: this.podDisks,
       dockerRootDir,
       imageDirectory: () => runtime.imageDirectory().catch(() => undefined),
     };
@@ -72,7 +72,7 @@ export class KubeletStats {
 
   /** Clears the cached data root, because Docker may have restarted with a different data root. */
   forgetDockerRoot(): void {
-    this.#dockerRoot = undefined;
+    this.#cachedDockerRootDir = undefined;
   }
 
   /** Handles a metrics request. Returns undefined if the path is not a metrics route. */

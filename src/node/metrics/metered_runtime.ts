@@ -26,7 +26,7 @@ const operations: Readonly<Record<string, string>> = {
   exec: "exec",
 };
 
-export class RuntimeMeters {
+export class RuntimeMetrics {
   readonly calls = new Counter(
     "kubelet_runtime_operations_total",
     "Cumulative number of runtime operations by operation type.",
@@ -43,7 +43,7 @@ export class RuntimeMeters {
       19.073486328125,
     ],
   );
-  readonly relists = new Histogram(
+  readonly relistDurations = new Histogram(
     "kubelet_pleg_relist_duration_seconds",
     "Duration in seconds for relisting pods in PLEG.",
   );
@@ -54,14 +54,14 @@ export class RuntimeMeters {
 }
 
 /** Wraps `runtime` so that its calls are recorded in `metrics`. */
-export function meteredRuntime(runtime: ContainerRuntime, clock: Clock, meters: RuntimeMeters): ContainerRuntime {
+export function meteredRuntime(runtime: ContainerRuntime, clock: Clock, metrics: RuntimeMetrics): ContainerRuntime {
   let lastListStartMs: number | undefined;
   const recordDuration = (operation: string, startedAt: number) => {
     const seconds = (clock.monotonicMs() - startedAt) / 1000;
-    meters.durations.observe(seconds, { operation_type: operation });
+    metrics.durations.observe(seconds, { operation_type: operation });
     if (operation !== "list_containers") return;
-    meters.relists.observe(seconds);
-    if (lastListStartMs !== undefined) meters.relistIntervals.observe((startedAt - lastListStartMs) / 1000);
+    metrics.relistDurations.observe(seconds);
+    if (lastListStartMs !== undefined) metrics.relistIntervals.observe((startedAt - lastListStartMs) / 1000);
     lastListStartMs = startedAt;
   };
   return new Proxy(runtime, {
@@ -72,11 +72,11 @@ export function meteredRuntime(runtime: ContainerRuntime, clock: Clock, meters: 
       if (operation === undefined) return value.bind(target);
       return async (...args: unknown[]) => {
         const startedAt = clock.monotonicMs();
-        meters.calls.add({ operation_type: operation });
+        metrics.calls.add({ operation_type: operation });
         try {
           return await value.apply(target, args);
         } catch (error) {
-          meters.errors.add({ operation_type: operation });
+          metrics.errors.add({ operation_type: operation });
           throw error;
         } finally {
           recordDuration(operation, startedAt);

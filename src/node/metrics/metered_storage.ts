@@ -16,7 +16,7 @@ export interface MountedClaim {
 }
 
 export class MeteredStorage extends PodStorage {
-  readonly operations = new Histogram(
+  readonly operationDurations = new Histogram(
     "storage_operation_duration_seconds",
     "Storage operation duration",
     [0.1, 0.25, 0.5, 1, 2.5, 5, 10, 15, 25, 50, 120, 300, 600],
@@ -58,7 +58,7 @@ export class MeteredStorage extends PodStorage {
       return mounted;
     } finally {
       const labels = { migrated: "false", operation_name: "volume_mount", status, volume_plugin: pluginOf(volume) };
-      this.operations.observe((this.#clock.monotonicMs() - startedAt) / 1000, labels);
+      this.operationDurations.observe((this.#clock.monotonicMs() - startedAt) / 1000, labels);
     }
   }
 

@@ -8,7 +8,7 @@ import {
   usageReportPath,
   usageTimeSeriesPath,
 } from "../../additions/wherry_api/metrics/usage_report.ts";
-import { exposition, type Family } from "../../lib/prometheus_text.ts";
+import { formatPrometheusText, type MetricFamily } from "../../lib/prometheus_text.ts";
 import { containerMetrics } from "./container_metrics.ts";
 import { type KubeletMetricsSources, kubeletMetrics } from "./kubelet_metrics.ts";
 import { processMetrics } from "./process_metrics.ts";
@@ -50,7 +50,7 @@ export async function handleMetricsRequest(sources: MetricsRoutesSources, url: U
     case "/metrics/resource":
       return prometheusResponse(resourceMetrics(sources));
     case "/metrics/probes":
-      return prometheusResponse([sources.meters.probeResults.family(), ...processMetrics(sources.files)]);
+      return prometheusResponse([sources.metrics.probeResults.family(), ...processMetrics(sources.files)]);
     case "/metrics/slis":
       return prometheusResponse([healthCheckMetric()]);
     case "/stats/summary":
@@ -60,12 +60,12 @@ export async function handleMetricsRequest(sources: MetricsRoutesSources, url: U
   }
 }
 
-function prometheusResponse(families: Iterable<Family>): Response {
+function prometheusResponse(families: Iterable<MetricFamily>): Response {
   const headers = { "content-type": "text/plain; version=0.0.4; charset=utf-8" };
-  return new Response(exposition(families), { headers });
+  return new Response(formatPrometheusText(families), { headers });
 }
 
-function healthCheckMetric(): Family {
+function healthCheckMetric(): MetricFamily {
   return {
     name: "kubernetes_healthcheck",
     type: "gauge",

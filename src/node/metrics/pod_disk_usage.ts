@@ -40,11 +40,11 @@ export interface PodDiskUsage {
   readonly problems: readonly string[];
 }
 
-type Part = "layers" | "logs" | "volumes";
+type UsageCategory = "layers" | "logs" | "volumes";
 
-interface Measurement {
+interface MeasureTarget {
   readonly uid: string;
-  readonly part: Part;
+  readonly category: UsageCategory;
   readonly name: string;
   /**
    * True for a running container, whose directories must exist. An exited container's directories may have just been
@@ -55,7 +55,11 @@ interface Measurement {
   readonly source: WritableLayer | { readonly problem: string };
 }
 
-const partNames = { layers: "the writable layer of container", logs: "the log of container", volumes: "the volume" };
+const categoryDescriptions = {
+  layers: "the writable layer of container",
+  logs: "the log of container",
+  volumes: "the volume",
+};
 
 export class PodDiskUsageMeter {
   readonly #options: PodDiskUsageOptions;
@@ -79,36 +83,36 @@ export class PodDiskUsageMeter {
   }
 
   async #measure(): Promise<ReadonlyMap<string, PodDiskUsage>> {
-    const measurements = [...(await this.#containerMeasurements()), ...this.#volumeMeasurements()];
-    const directories = measurements.flatMap(({ source }) => ("directory" in source ? [source.directory] : []));
+    const targets = [...(await this.#containerTargets()), ...this.#volumeTargets()];
+    const directories = targets.flatMap(({ source }) => ("directory" in source ? [source.directory] : []));
     const sizes = await this.#options.disks.usedBytes(directories);
-    const usageByPod = new Map<string, Record<Part, Map<string, number>> & { problems: string[] }>();
-    for (const { uid, part, name, mustExist, source } of measurements) {
-      const disk = usageByPod.get(uid) ?? {
+    const usageByPod = new Map<string, Record<UsageCategory, Map<string, number>> & { problems: string[] }>();
+    for (const { uid, category, name, mustExist, source } of targets) {
+      const podUsage = usageByPod.get(uid) ?? {
         layers: new Map(),
         logs: new Map(),
         volumes: new Map(),
         problems: [] as string[],
       };
-      usageByPod.set(uid, disk);
+      usageByPod.set(uid, podUsage);
       const bytes = "directory" in source ? sizes.get(source.directory) : "bytes" in source ? source.bytes : undefined;
       // Add up the sizes by name, because a restarted container still has the files of its previous instance.
-      if (bytes !== undefined) disk[part].set(name, (disk[part].get(name) ?? 0) + bytes);
+      if (bytes !== undefined) podUsage[category].set(name, (podUsage[category].get(name) ?? 0) + bytes);
       else if (mustExist) {
         const reason =
           "directory" in source ? `cannot read ${source.directory}` : "problem" in source && source.problem;
-        disk.problems.push(`${partNames[part]} ${name} (${reason})`);
+        podUsage.problems.push(`${categoryDescriptions[category]} ${name} (${reason})`);
       }
     }
     return usageByPod;
   }
 
-  async #containerMeasurements(): Promise<Measurement[]> {
+  async #containerTargets(): Promise<MeasureTarget[]> {
     const root = await this.#options.dockerRootDir();
     const containers = this.#options.runtimeCache.containers();
     const present = new Set(containers.map(({ id }) => id));
     for (const id of this.#layers.keys()) if (!present.has(id)) this.#layers.delete(id);
-    const measurements: Measurement[] = [];
+    const targets: MeasureTarget[] = [];
     for (const container of containers.filter(({ state }) => state !== "created")) {
       const { id, name, pod, state } = container;
       const layer = await this.#layerOf(container);
@@ -116,13 +120,13 @@ export class PodDiskUsageMeter {
       const logs =
         root === undefined ? { problem: "Docker's data root is unknown" } : { directory: `${root}/containers/${id}` };
       const item = { uid: pod.uid, name, mustExist: state === "running" };
-      measurements.push({ ...item, part: "layers", source: layer }, { ...item, part: "logs", source: logs });
+      targets.push({ ...item, category: "layers", source: layer }, { ...item, category: "logs", source: logs });
     }
-    return measurements;
+    return targets;
   }
 
   /** Locates or measures the container's writable layer. Returns undefined if the container was removed. */
-  async #layerOf({ id, state }: ObservedContainer): Promise<Measurement["source"] | undefined> {
+  async #layerOf({ id, state }: ObservedContainer): Promise<MeasureTarget["source"] | undefined> {
     try {
       const layer = this.#layers.get(id) ?? (await this.#options.runtime.writableLayer(id));
       if ("directory" in layer || state === "exited") this.#layers.set(id, layer);
@@ -132,22 +136,22 @@ export class PodDiskUsageMeter {
     }
   }
 
-  #volumeMeasurements(): Measurement[] {
+  #volumeTargets(): MeasureTarget[] {
     const { podsDir, pods } = this.#options;
     return pods().flatMap(({ metadata: { uid }, spec }) =>
       (spec.volumes ?? [])
         .filter(({ emptyDir }) => emptyDir !== undefined && emptyDir.medium !== "Memory")
-        .map(({ name }): Measurement => {
+        .map(({ name }): MeasureTarget => {
           const directory = `${podsDir}/${uid}/volumes/kubernetes.io~empty-dir/${name}`;
-          return { uid, part: "volumes", name, mustExist: false, source: { directory } };
+          return { uid, category: "volumes", name, mustExist: false, source: { directory } };
         }),
     );
   }
 }
 
-export function totalDiskBytes(disk: PodDiskUsage | undefined): number {
-  if (disk === undefined) return 0;
-  return [disk.layers, disk.logs, disk.volumes]
-    .flatMap((part) => [...part.values()])
+export function totalDiskBytes(podUsage: PodDiskUsage | undefined): number {
+  if (podUsage === undefined) return 0;
+  return [podUsage.layers, podUsage.logs, podUsage.volumes]
+    .flatMap((category) => [...category.values()])
     .reduce((sum, bytes) => sum + bytes, 0);
 }

@@ -1,11 +1,11 @@
 /** The standard process metrics that every Prometheus client exports. */
-import type { Family } from "../../lib/prometheus_text.ts";
+import type { MetricFamily } from "../../lib/prometheus_text.ts";
 import { hostStartedAtMs } from "./host_stats.ts";
 import type { KernelFiles } from "./kernel_files.ts";
 
 const ticksPerSecond = 100;
 
-export function* processMetrics(files: KernelFiles): Generator<Family> {
+export function* processMetrics(files: KernelFiles): Generator<MetricFamily> {
   const text = files.read("/proc/self/stat");
   if (text === undefined) return;
   // The command name is in parentheses and may contain any character, so parse from the last ")".
@@ -17,7 +17,7 @@ export function* processMetrics(files: KernelFiles): Generator<Family> {
   const [startedTicks = 0, virtualBytes = 0] = [fields[19], fields[20]];
   // Use VmRSS, because /proc/self/stat reports pages and the page size varies on arm64.
   const residentKib = /^VmRSS:\s+(\d+) kB$/m.exec(files.read("/proc/self/status") ?? "")?.[1];
-  const family = (name: string, type: Family["type"], help: string, value: number): Family => ({
+  const family = (name: string, type: MetricFamily["type"], help: string, value: number): MetricFamily => ({
     name,
     type,
     help,

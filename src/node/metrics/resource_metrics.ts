@@ -1,9 +1,9 @@
 /** /metrics/resource: the CPU and memory metrics that metrics-server scrapes. */
-import type { Family, Sample } from "../../lib/prometheus_text.ts";
+import type { MetricFamily, Sample } from "../../lib/prometheus_text.ts";
 import { hostCpuMicros, hostWorkingSetBytes } from "./host_stats.ts";
 import type { MetricsSources } from "./metrics_sources.ts";
 
-export function* resourceMetrics({ files, cgroups, runtimeCache, clock }: MetricsSources): Generator<Family> {
+export function* resourceMetrics({ files, cgroups, runtimeCache, clock }: MetricsSources): Generator<MetricFamily> {
   const runningContainers = runtimeCache
     .containers()
     .filter(({ state }) => state === "running")

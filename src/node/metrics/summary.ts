@@ -7,13 +7,13 @@ import { containerStats } from "./container_stats.ts";
 import type { DiskStats, FileSystemStats } from "./disk_stats.ts";
 import {
   hostCpuMicros,
-  hostLinks,
+  hostInterfaceStats,
   hostMemory,
   hostProcesses,
   hostStartedAtMs,
   hostWorkingSetBytes,
-  isHostLink,
-  type Link,
+  type InterfaceStats,
+  isHostInterface,
 } from "./host_stats.ts";
 import type { MeteredStorage } from "./metered_storage.ts";
 import type { MetricsSources } from "./metrics_sources.ts";
@@ -21,7 +21,7 @@ import { type PodDiskUsageMeter, totalDiskBytes } from "./pod_disk_usage.ts";
 
 export interface SummarySources extends MetricsSources {
   readonly disks: DiskStats;
-  readonly podDisks: PodDiskUsageMeter;
+  readonly podDiskMeter: PodDiskUsageMeter;
   readonly storage: MeteredStorage;
   readonly dataDir: string;
   dockerRootDir(): Promise<string | undefined>;
@@ -34,8 +34,19 @@ const maxDiskUsageAgeMs = 60_000;
 
 /** Builds the stats summary. With `onlyCpuAndMemory`, the more expensive disk and network statistics are omitted. */
 export async function statsSummary(sources: SummarySources, onlyCpuAndMemory: boolean): Promise<object> {
-  const { files, cgroups, runtimeCache, clock, nodeName, disks, podDisks, storage, dataDir, dockerRootDir, hostInfo } =
-    sources;
+  const {
+    files,
+    cgroups,
+    runtimeCache,
+    clock,
+    nodeName,
+    disks,
+    podDiskMeter,
+    storage,
+    dataDir,
+    dockerRootDir,
+    hostInfo,
+  } = sources;
   const time = rfc3339(clock.now());
   const usage = sources.usage();
   const cpuRates = new Map(
@@ -43,7 +54,7 @@ export async function statsSummary(sources: SummarySources, onlyCpuAndMemory: bo
       containers.map((container) => [`${namespace}/${name}/${container.name}`, container.cpuNanoCores] as const),
     ),
   );
-  const links = hostLinks(files);
+  const statsByInterface = hostInterfaceStats(files);
   const memory = hostMemory(files);
   const cpuMicros = hostCpuMicros(files) ?? 0;
   const workingSetBytes = hostWorkingSetBytes(files) ?? 0;
@@ -54,7 +65,7 @@ export async function statsSummary(sources: SummarySources, onlyCpuAndMemory: bo
         disks.fileSystem(dataDir),
         dockerRootDir().then(fileSystemOf),
         sources.imageDirectory().then(fileSystemOf),
-        podDisks.usage(maxDiskUsageAgeMs),
+        podDiskMeter.usage(maxDiskUsageAgeMs),
       ]);
   const fsStats = (stats: FileSystemStats | undefined, usedBytes?: number) =>
     stats && {
@@ -117,7 +128,7 @@ export async function statsSummary(sources: SummarySources, onlyCpuAndMemory: bo
       const sum = (value: (container: (typeof containerSummaries)[number]) => number) =>
         containerSummaries.reduce((total, one) => total + value(one), 0);
       // These counters are from the host's end of the veth pair, so sent and received are swapped below.
-      const link = links.get(vethOf(uid));
+      const vethStats = statsByInterface.get(vethOf(uid));
       return [
         {
           podRef: { name, namespace, uid },
@@ -134,8 +145,8 @@ export async function statsSummary(sources: SummarySources, onlyCpuAndMemory: bo
             workingSetBytes: sum((one) => one.memory.workingSetBytes),
             rssBytes: sum((one) => one.memory.rssBytes),
           },
-          ...(link && !onlyCpuAndMemory
-            ? { network: { time, ...linkStats("eth0", { received: link.sent, sent: link.received }) } }
+          ...(vethStats && !onlyCpuAndMemory
+            ? { network: { time, ...interfaceSummary("eth0", { received: vethStats.sent, sent: vethStats.received }) } }
             : {}),
           ...(volume.length > 0 ? { volume } : {}),
           ...(disk?.problems.length === 0 && nodeFs
@@ -145,8 +156,8 @@ export async function statsSummary(sources: SummarySources, onlyCpuAndMemory: bo
       ];
     }),
   );
-  const interfaces = [...links].filter(([name]) => isHostLink(name));
-  const [first] = interfaces;
+  const interfaces = [...statsByInterface].filter(([name]) => isHostInterface(name));
+  const [firstInterface] = interfaces;
   const processes = hostProcesses(files);
   return {
     node: {
@@ -163,12 +174,12 @@ export async function statsSummary(sources: SummarySources, onlyCpuAndMemory: bo
       ...(onlyCpuAndMemory
         ? {}
         : {
-            ...(first
+            ...(firstInterface
               ? {
                   network: {
                     time,
-                    ...linkStats(...first),
-                    interfaces: interfaces.map((each) => linkStats(...each)),
+                    ...interfaceSummary(...firstInterface),
+                    interfaces: interfaces.map((each) => interfaceSummary(...each)),
                   },
                 }
               : {}),
@@ -181,6 +192,6 @@ export async function statsSummary(sources: SummarySources, onlyCpuAndMemory: bo
   };
 }
 
-function linkStats(name: string, { received, sent }: Link) {
+function interfaceSummary(name: string, { received, sent }: InterfaceStats) {
   return { name, rxBytes: received.bytes, rxErrors: received.errors, txBytes: sent.bytes, txErrors: sent.errors };
 }

@@ -6,27 +6,27 @@ const mebibyte = 1 << 20;
 const web = { namespace: "default", pod: "web", container: "nginx" };
 
 test("the last 24 hours of samples are retained, and minutes without a sample are absent", () => {
-  const minutes = new MinuteSamples(100);
+  const samples = new MinuteSamples(100);
   for (let minute = 100; minute < 5000; minute++)
-    if (minute % 7 !== 0) minutes.record(minute, { cpuMillis: minute, memoryBytes: minute * mebibyte });
-  expect(minutes.at(4999)).toEqual({ cpuMillis: 4999, memoryBytes: 4999 * mebibyte });
-  expect(minutes.at(5000 - 1440)).toEqual({ cpuMillis: 3560, memoryBytes: 3560 * mebibyte });
-  expect(minutes.at(5000 - 1441)).toBeUndefined();
-  expect(minutes.at(4998)).toBeUndefined();
-  expect(minutes.at(5000)).toBeUndefined();
+    if (minute % 7 !== 0) samples.record(minute, { cpuMillis: minute, memoryBytes: minute * mebibyte });
+  expect(samples.at(4999)).toEqual({ cpuMillis: 4999, memoryBytes: 4999 * mebibyte });
+  expect(samples.at(5000 - 1440)).toEqual({ cpuMillis: 3560, memoryBytes: 3560 * mebibyte });
+  expect(samples.at(5000 - 1441)).toBeUndefined();
+  expect(samples.at(4998)).toBeUndefined();
+  expect(samples.at(5000)).toBeUndefined();
 });
 
 test("a pod's average and peak are computed from the sum of its containers", () => {
   const history = new UsageHistory();
-  const log = { ...web, container: "log" };
+  const logContainer = { ...web, container: "log" };
   const node = { cpuMillis: 500, memoryBytes: 0 };
   history.record(10, node, [{ ...web, cpuMillis: 100, memoryBytes: 2 * mebibyte }]);
   history.record(11, node, [
     { ...web, cpuMillis: 300, memoryBytes: 4 * mebibyte },
-    { ...log, cpuMillis: 200, memoryBytes: 0 },
+    { ...logContainer, cpuMillis: 200, memoryBytes: 0 },
   ]);
-  const { node: host, pods } = history.report(11, 60);
-  expect(host?.cpuMillis).toEqual({ average: 500, highest: 500 });
+  const { node: nodeUsage, pods } = history.report(11, 60);
+  expect(nodeUsage?.cpuMillis).toEqual({ average: 500, highest: 500 });
   expect(pods).toMatchObject([
     {
       name: "web",
@@ -60,9 +60,9 @@ test("a time series has one value per step, and null for steps without samples",
       node,
       minute < 1030 ? [] : [{ ...web, cpuMillis: minute < 1045 ? 100 : 300, memoryBytes: 0 }],
     );
-  const { stepMinutes, node: host, pods } = history.timeSeries(1059, 80, 4, "default");
+  const { stepMinutes, node: nodeUsage, pods } = history.timeSeries(1059, 80, 4, "default");
   expect(stepMinutes).toBe(20);
-  expect(host.cpuMillis).toEqual([null, 500, 500, 500]);
+  expect(nodeUsage.cpuMillis).toEqual([null, 500, 500, 500]);
   expect(pods).toEqual([{ name: "web", cpuMillis: [null, null, 100, 250], memoryBytes: [null, null, 0, 0] }]);
   expect(history.timeSeries(1059, 80, 4, "other").pods).toEqual([]);
   expect(history.timeSeries(1059, 1_000_000, 96, undefined).node.cpuMillis).toHaveLength(96);

@@ -9,7 +9,7 @@ import type {
 import { deleteNamespace, evictFairly } from "../../lib/namespaced_map.ts";
 import { type MinuteSample, MinuteSamples, maxMinutes } from "./minute_samples.ts";
 
-export interface ContainerMinute extends MinuteSample {
+export interface ContainerSample extends MinuteSample {
   readonly namespace: string;
   readonly pod: string;
   readonly container: string;
@@ -27,14 +27,14 @@ export class UsageHistory {
   readonly #containers = new Map<string, MinuteSamples>();
 
   /** Records one minute's samples. `minute` is a counter that increases by one every minute. */
-  record(minute: number, node: MinuteSample | undefined, containers: readonly ContainerMinute[]): void {
+  record(minute: number, node: MinuteSample | undefined, containers: readonly ContainerSample[]): void {
     if (node !== undefined) this.#node.record(minute, node);
     for (const container of containers) {
       const key = `${container.namespace}/${container.pod}/${container.container}`;
-      const minutes = this.#containers.get(key) ?? new MinuteSamples(minute);
-      minutes.record(minute, container);
+      const samples = this.#containers.get(key) ?? new MinuteSamples(minute);
+      samples.record(minute, container);
       this.#containers.delete(key);
-      this.#containers.set(key, minutes);
+      this.#containers.set(key, samples);
     }
     for (const [key, { endMinute }] of this.#containers) {
       if (endMinute > minute - maxMinutes) break;
@@ -43,7 +43,7 @@ export class UsageHistory {
     evictFairly(this.#containers, maxContainers);
   }
 
-  forget(namespace: string): void {
+  forgetNamespace(namespace: string): void {
     deleteNamespace(this.#containers, namespace);
   }
 
@@ -51,17 +51,18 @@ export class UsageHistory {
    * Returns a time series for the node and for the pods of one namespace. It covers the last `minuteCount` minutes,
    * divided into `steps` intervals of whole minutes.
    */
-  timeSeries(minute: number, minuteCount: number, steps: number, namespace: string | undefined): UsageTimeSeries {
+  timeSeries(lastMinute: number, minuteCount: number, steps: number, namespace: string | undefined): UsageTimeSeries {
     const stepCount = Math.max(1, Math.min(steps, minuteCount, maxMinutes));
     const stepMinutes = Math.ceil(Math.min(minuteCount, maxMinutes) / stepCount);
-    const from = minute - stepMinutes * stepCount;
+    const from = lastMinute - stepMinutes * stepCount;
     const pods = new Map<string, MinuteSamples[]>();
-    for (const [key, minutes] of this.#containers) {
+    for (const [key, samples] of this.#containers) {
       const [podNamespace, pod = ""] = key.split("/");
-      if (podNamespace !== namespace || minutes.endMinute <= from) continue;
-      pods.set(pod, [...(pods.get(pod) ?? []), minutes]);
+      if (podNamespace !== namespace || samples.endMinute <= from) continue;
+      pods.set(pod, [...(pods.get(pod) ?? []), samples]);
     }
-    const toSeries = (series: readonly MinuteSamples[]) => seriesOf(series, minute, stepMinutes * stepCount, stepCount);
+    const toSeries = (sampleBuffers: readonly MinuteSamples[]) =>
+      seriesOf(sampleBuffers, lastMinute, stepMinutes * stepCount, stepCount);
     return {
       stepMinutes,
       node: toSeries([this.#node]),
@@ -70,29 +71,29 @@ export class UsageHistory {
   }
 
   /** Returns the average and peak usage over a window that is `minuteCount` minutes long and ends at `lastMinute`. */
-  report(minute: number, minuteCount: number): UsageHistoryReport {
-    const from = minute - Math.min(minuteCount, maxMinutes) + 1;
-    const pods = new Map<string, { readonly name: string; readonly minutes: MinuteSamples }[]>();
-    for (const [key, minutes] of this.#containers) {
-      if (minutes.endMinute <= from) continue;
+  report(lastMinute: number, minuteCount: number): UsageHistoryReport {
+    const from = lastMinute - Math.min(minuteCount, maxMinutes) + 1;
+    const pods = new Map<string, { readonly name: string; readonly samples: MinuteSamples }[]>();
+    for (const [key, samples] of this.#containers) {
+      if (samples.endMinute <= from) continue;
       const [namespace, pod, name = ""] = key.split("/");
       const containers = pods.get(`${namespace}/${pod}`) ?? [];
-      containers.push({ name, minutes });
+      containers.push({ name, samples });
       pods.set(`${namespace}/${pod}`, containers);
     }
-    const node = summarize([this.#node], from, minute);
+    const node = summarize([this.#node], from, lastMinute);
     return {
       ...(node === undefined ? {} : { node }),
       pods: [...pods].flatMap(([key, containers]) => {
         const [namespace = "", name = ""] = key.split("/");
         const usage = summarize(
-          containers.map(({ minutes }) => minutes),
+          containers.map(({ samples }) => samples),
           from,
-          minute,
+          lastMinute,
         );
         if (usage === undefined) return [];
-        const containerUsages = containers.flatMap(({ name: container, minutes }) => {
-          const containerUsage = summarize([minutes], from, minute);
+        const containerUsages = containers.flatMap(({ name: container, samples }) => {
+          const containerUsage = summarize([samples], from, lastMinute);
           return containerUsage === undefined ? [] : [{ name: container, ...containerUsage }];
         });
         return [{ namespace, name, ...usage, containers: containerUsages }];
@@ -105,14 +106,25 @@ export class UsageHistory {
  * Splits a time window into `steps` intervals, and averages each interval. The window is `minuteCount` minutes long and
  * ends at `lastMinute`.
  */
-function seriesOf(series: readonly MinuteSamples[], to: number, minuteCount: number, steps: number): UsageSeries {
+function seriesOf(
+  sampleBuffers: readonly MinuteSamples[],
+  lastMinute: number,
+  minuteCount: number,
+  steps: number,
+): UsageSeries {
   const stepMinutes = minuteCount / steps;
-  const parts = Array.from({ length: steps }, (_, step) =>
-    summarize(series, to - minuteCount + 1 + step * stepMinutes, to - minuteCount + (step + 1) * stepMinutes),
+  const stepSummaries = Array.from({ length: steps }, (_, step) =>
+    summarize(
+      sampleBuffers,
+      lastMinute - minuteCount + 1 + step * stepMinutes,
+      lastMinute - minuteCount + (step + 1) * stepMinutes,
+    ),
   );
   return {
-    cpuMillis: parts.map((part) => part && Math.round(part.cpuMillis.average)).map((value) => value ?? null),
-    memoryBytes: parts.map((part) => part && Math.round(part.memoryBytes.average)).map((value) => value ?? null),
+    cpuMillis: stepSummaries.map((part) => part && Math.round(part.cpuMillis.average)).map((value) => value ?? null),
+    memoryBytes: stepSummaries
+      .map((part) => part && Math.round(part.memoryBytes.average))
+      .map((value) => value ?? null),
   };
 }
 
@@ -120,14 +132,18 @@ function seriesOf(series: readonly MinuteSamples[], to: number, minuteCount: num
  * Adds up the buffers' samples minute by minute, and returns the average and peak of those totals. The range includes
  * both ends. Returns undefined if the range has no samples.
  */
-function summarize(series: readonly MinuteSamples[], from: number, to: number): PastUsage | undefined {
+function summarize(
+  sampleBuffers: readonly MinuteSamples[],
+  firstMinute: number,
+  lastMinute: number,
+): PastUsage | undefined {
   const [cpu, memory] = [
     { sum: 0, highest: 0 },
     { sum: 0, highest: 0 },
   ];
   let minutes = 0;
-  for (let minute = Math.max(0, from); minute <= to; minute++) {
-    const samples = series.flatMap((each) => each.at(minute) ?? []);
+  for (let minute = Math.max(0, firstMinute); minute <= lastMinute; minute++) {
+    const samples = sampleBuffers.flatMap((each) => each.at(minute) ?? []);
     if (samples.length === 0) continue;
     minutes++;
     const cpuMillis = samples.reduce((sum, one) => sum + one.cpuMillis, 0);

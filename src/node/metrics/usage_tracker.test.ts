@@ -1,23 +1,23 @@
 import { expect, test } from "bun:test";
 import { UsageHistoryReport } from "../../additions/wherry_api/metrics/usage_report.ts";
-import { NodeInTest } from "../kubelet.test_support.ts";
+import { TestNode } from "../kubelet.test_support.ts";
 
 const isWeb = ({ name }: { readonly name: string }) => name === "web";
 
 async function nodeWithPod() {
-  const node = new NodeInTest();
+  const node = new TestNode();
   node.start();
   await node.until(() => node.nodeReady(), "the node to be ready");
   await node.createPod("web", { containers: [{ name: "nginx", image: "nginx" }] });
   await node.until(() => node.isReady("web"), "the pod to be ready");
   const usage = async () => {
-    const response = await node.kubelet?.link.serve("GET", "/wherry/v1/usage");
+    const response = await node.kubelet?.requestHandler.serve("GET", "/wherry/v1/usage");
     return Object(await response?.json()).pods;
   };
   return { node, usage };
 }
 
-test("a pod's usage is available two seconds after its start, and follows changes in load", async () => {
+test("a pod's usage is available two seconds after the pod starts, and changes with the load", async () => {
   const { node, usage } = await nodeWithPod();
   node.kernelFiles.setUsage("web", { cores: 0.5, memoryBytes: 64 << 20 });
   await node.clock.advance(2000);
@@ -36,7 +36,7 @@ test("a pod's usage is available two seconds after its start, and follows change
   await node.stop();
 });
 
-test("rates cover at least ten seconds, even if they are requested every second", async () => {
+test("CPU usage is averaged over at least ten seconds, even if it is requested every second", async () => {
   const { node, usage } = await nodeWithPod();
   await node.clock.advance(60_000);
   for (let second = 0; second < 30; second++) {
@@ -55,7 +55,7 @@ test("the history is accurate from the first minute, and outlives the pod", asyn
   await node.deletePod("web");
   await node.clock.advance(60_000);
   const history = async (minutes: number) => {
-    const response = await node.kubelet?.link.serve("GET", `/wherry/v1/usage-history?minutes=${minutes}`);
+    const response = await node.kubelet?.requestHandler.serve("GET", `/wherry/v1/usage-history?minutes=${minutes}`);
     return UsageHistoryReport.parse(await response?.json()).pods.find(isWeb);
   };
   const found = await history(60);

@@ -103,8 +103,8 @@ export class UsageTracker {
   }
 
   /** Deletes the history of a namespace that no longer exists. */
-  forget(namespace: string): void {
-    this.#history.forget(namespace);
+  forgetNamespace(namespace: string): void {
+    this.#history.forgetNamespace(namespace);
   }
 
   #minuteNow(): number {

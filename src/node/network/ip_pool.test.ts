@@ -12,7 +12,7 @@ describe("pod IPs", () => {
     expect(nextAddress("10.42.3.0/24", new Set(), "10.99.0.4/24")).toBe("10.42.3.2/24");
   });
 
-  test("exhaust the CIDR without using the network, gateway or broadcast address", () => {
+  test("can use every address in the CIDR except the network, gateway and broadcast addresses", () => {
     fc.assert(
       fc.property(fc.integer({ min: 24, max: 30 }), fc.integer({ min: 0, max: 255 }), (prefix, last) => {
         const cidr = `10.42.0.0/${prefix}`;

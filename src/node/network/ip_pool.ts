@@ -33,11 +33,15 @@ export function gatewayOf(podCidr: string): string {
  * Returns the next free IP after `lastAllocated`, wrapping around, or undefined if all are taken. All IPs include a
  * prefix length, as in "10.42.0.7/24". The network, gateway and broadcast addresses are never returned.
  */
-export function nextAddress(podCidr: string, taken: ReadonlySet<string>, last: string | undefined): string | undefined {
+export function nextAddress(
+  podCidr: string,
+  taken: ReadonlySet<string>,
+  lastAllocated: string | undefined,
+): string | undefined {
   const { first, size, prefix } = parseNetwork(podCidr);
   const lowest = first + 2;
   const usableCount = size - 3;
-  const lastValue = last === undefined ? undefined : parseAddress(last.split("/")[0] ?? "");
+  const lastValue = lastAllocated === undefined ? undefined : parseAddress(lastAllocated.split("/")[0] ?? "");
   const start = lastValue !== undefined && lastValue >= lowest && lastValue < first + size - 1 ? lastValue + 1 : lowest;
   for (let step = 0; step < usableCount; step++) {
     const candidate = `${formatIpv4(lowest + ((start - lowest + step) % usableCount))}/${prefix}`;

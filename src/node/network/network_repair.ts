@@ -46,7 +46,7 @@ export class NetworkRepair {
     const { podNetwork, policies, endpointGate } = this.#options;
     try {
       const network = await podNetwork.restore();
-      const rules = await policies.restore(network.rulesMayDiffer === true);
+      const rules = await policies.restore(network.rulesMayHaveChanged === true);
       const serviceProblem = endpointGate.problem?.();
       return {
         restored: [...network.restored, ...rules.restored],

@@ -1,13 +1,13 @@
 import { expect, test } from "bun:test";
 import { chainChange, type FirewallChain, firewallChains, manualFixFor, mentionsPods } from "./nftables_firewall.ts";
 
-const names = { bridge: "wherry0", proxyAddress: "169.254.43.1", clusterCidr: "10.42.0.0/16", ipv6Ports: [] };
-const missingAccepts = (chain: FirewallChain, listing: string, firewallNames = names) =>
-  chainChange(chain, listing, firewallNames).missing;
-const input = { family: "inet", table: "site", name: "in1", hook: "input" } as const;
-const forward = { ...input, name: "through", hook: "forward" } as const;
+const config = { bridge: "wherry0", proxyAddress: "169.254.43.1", clusterCidr: "10.42.0.0/16", ipv6Ports: [] };
+const missingAcceptRules = (chain: FirewallChain, listing: string, firewallConfig = config) =>
+  chainChange(chain, listing, firewallConfig).missing;
+const inputChain = { family: "inet", table: "site", name: "in1", hook: "input" } as const;
+const forwardChain = { ...inputChain, name: "through", hook: "forward" } as const;
 
-test("firewallChains returns only other software's input and forward filter chains", () => {
+test("firewallChains returns only the input and forward filter chains that belong to other software", () => {
   const chain = (name: string, type: string) => `\tchain ${name} {\n\t\t${type}\n\t}\n`;
   const tableListings = [
     `table inet site {\n${chain("in1", "type filter hook input priority filter; policy drop;")}${chain("extra", "")}`,
@@ -20,27 +20,27 @@ test("firewallChains returns only other software's input and forward filter chai
     `table ip6 filter {\n${chain("INPUT", "type filter hook input priority filter; policy drop;")}}\n`,
     `table ip nat {\n${chain("pre", "type nat hook prerouting priority dstnat; policy accept;")}}\n`,
   ];
-  expect(firewallChains(tableListings.join(""))).toEqual([input, forward, { ...input, family: "ip6" }]);
+  expect(firewallChains(tableListings.join(""))).toEqual([inputChain, forwardChain, { ...inputChain, family: "ip6" }]);
 });
 
 test("a chain that could drop pod traffic gets the accept rules once", () => {
   const acceptPolicy = "type filter hook input priority filter; policy accept;\n";
   const dropPolicy = "type filter hook input priority filter; policy drop;\n";
-  expect(missingAccepts(input, acceptPolicy, names)).toEqual([]);
-  const rules = missingAccepts(input, dropPolicy, names);
+  expect(missingAcceptRules(inputChain, acceptPolicy, config)).toEqual([]);
+  const rules = missingAcceptRules(inputChain, dropPolicy, config);
   expect(rules).toEqual([
     'ip daddr 169.254.43.1 ct status dnat ct mark & 0x1000 == 0x0 accept comment "wherry pods"',
     'ct mark & 0x9000 == 0x8000 accept comment "wherry pods"',
   ]);
-  expect(missingAccepts(input, `${acceptPolicy}jump zones\n`, names)).toEqual(rules);
-  expect(missingAccepts(input, `${dropPolicy}${rules.join("\n")}`, names)).toEqual([]);
+  expect(missingAcceptRules(inputChain, `${acceptPolicy}jump zones\n`, config)).toEqual(rules);
+  expect(missingAcceptRules(inputChain, `${dropPolicy}${rules.join("\n")}`, config)).toEqual([]);
   // The rules are recognized although nft pads marks with zeroes in its listing.
   const paddedListing = `${dropPolicy}${rules.join("\n").replaceAll("0x8000", "0x00008000")}`;
-  expect(missingAccepts(input, paddedListing, names)).toEqual([]);
+  expect(missingAcceptRules(inputChain, paddedListing, config)).toEqual([]);
   // Earlier Wherry versions inserted only the first rule.
-  expect(missingAccepts(input, `${dropPolicy}${rules[0]}`, names)).toEqual(rules.slice(1));
-  expect(missingAccepts(input, `${dropPolicy}\t\tct status dnat accept\n`, names)).toEqual([]);
-  expect(missingAccepts(forward, dropPolicy, names)).toHaveLength(3);
+  expect(missingAcceptRules(inputChain, `${dropPolicy}${rules[0]}`, config)).toEqual(rules.slice(1));
+  expect(missingAcceptRules(inputChain, `${dropPolicy}\t\tct status dnat accept\n`, config)).toEqual([]);
+  expect(missingAcceptRules(forwardChain, dropPolicy, config)).toHaveLength(3);
 });
 
 test("Wherry's outdated and duplicate rules are deleted, and other rules are kept", () => {
@@ -53,15 +53,15 @@ test("Wherry's outdated and duplicate rules are deleted, and other rules are kep
     'oifname "wherry0" ct mark & 0x00001000 == 0x00000000 accept comment "wherry pods" # handle 8',
     'oifname "wherry0" accept # handle 9',
   ];
-  expect(chainChange(forward, listing.join("\n"), names)).toEqual({
+  expect(chainChange(forwardChain, listing.join("\n"), config)).toEqual({
     missing: ['ct mark & 0x9000 == 0x8000 accept comment "wherry pods"'],
     outdated: ["5", "6", "7"],
   });
 });
 
-test("a read-only chain produces manual instructions, and a manual fix is detected", () => {
-  expect(manualFixFor({ ...forward, table: "firewalld" }, [], names)).toContain("--add-source=10.42.0.0/16");
-  expect(manualFixFor(input, ["RULE"], names)).toEndWith("add to that chain, before any drop rule: RULE");
-  expect(mentionsPods("ip saddr 10.42.0.0/16 accept", names)).toBe(true);
-  expect(mentionsPods("ip saddr 192.0.2.0/24 accept", names)).toBe(false);
+test("the administrator gets instructions for a chain that Wherry cannot change, and a manual fix is detected", () => {
+  expect(manualFixFor({ ...forwardChain, table: "firewalld" }, [], config)).toContain("--add-source=10.42.0.0/16");
+  expect(manualFixFor(inputChain, ["RULE"], config)).toEndWith("add to that chain, before any drop rule: RULE");
+  expect(mentionsPods("ip saddr 10.42.0.0/16 accept", config)).toBe(true);
+  expect(mentionsPods("ip saddr 192.0.2.0/24 accept", config)).toBe(false);
 });

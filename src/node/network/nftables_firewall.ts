@@ -95,10 +95,10 @@ export function chainChange(chain: FirewallChain, listing: string, config: Firew
 }
 
 /** Builds a single nft transaction, so that traffic is never without its accept rule. */
-export function changeScript(chain: FirewallChain, { missing, outdated }: ChainChange): string {
+export function scriptForChange(chain: FirewallChain, { missing, outdated }: ChainChange): string {
   const { family, table, name } = chain;
   const deletions = outdated.map((handle) => `delete rule ${family} ${table} ${name} handle ${handle}\n`);
-  return insertRules(chain, missing) + deletions.join("");
+  return scriptToInsertRules(chain, missing) + deletions.join("");
 }
 
 /**
@@ -109,7 +109,7 @@ export function publishedPorts(listing: string): number[] {
   return /elements = \{([^}]*)\}/.exec(listing)?.[1]?.split(",").map(Number) ?? [];
 }
 
-export function insertRules({ family, table, name }: FirewallChain, rules: readonly string[]): string {
+export function scriptToInsertRules({ family, table, name }: FirewallChain, rules: readonly string[]): string {
   return rules.map((rule) => `insert rule ${family} ${table} ${name} ${rule}\n`).join("");
 }
 

@@ -30,7 +30,7 @@ test("two nodes on one network use a direct route, unless a tunnel is configured
   );
 });
 
-test("a route is limited to the path MTU if that is below the link MTU", () => {
+test("a route uses the path MTU if it is smaller than the link MTU", () => {
   expect(routeFor("auto", { mtu: 1400 })).toEndWith("proto 199 mtu 1400");
   expect(routeFor("vxlan", { mtu: 1400 })).toEndWith("mtu 1350");
   expect(routeFor("auto", { linkMtu: 9000, mtu: 9000 })).not.toContain("mtu");
@@ -69,16 +69,16 @@ test("the WireGuard configuration has each peer's key, allowed IPs and endpoint"
   expect(publicKeyOf(privateKey ?? "")).toBe(expectedPublicKey ?? "");
 });
 
-test("an agent sends WireGuard keepalives, and its peers do not overwrite its learned endpoint", () => {
+test("a node that may be behind NAT (mayRoam) sends WireGuard keepalives, and peers keep the endpoint they learned for it", () => {
   const underlay = { isOnLink: false, device: "eth0", mtu: 1500, linkMtu: 1500 };
   const peer = (publicKey: string, mayRoam: boolean) =>
     nodePathOf(
       { nodeName: "n", podCidr: "10.42.1.0/24", via: "192.0.2.8", mode: "wireguard", publicKey, mayRoam },
       underlay,
     );
-  const known = peersWithHandshake("agent=\t1790000000\nnew=\t0\nserver=\t1790000000\n");
+  const handshakenPeers = peersWithHandshake("agent=\t1790000000\nnew=\t0\nserver=\t1790000000\n");
   const hasEndpoint = (key: string, mayRoam: boolean) =>
-    wireguardConfig("k", [peer(key, mayRoam)], { handshakenPeers: known }).includes("Endpoint");
+    wireguardConfig("k", [peer(key, mayRoam)], { handshakenPeers }).includes("Endpoint");
   expect([hasEndpoint("agent=", true), hasEndpoint("new=", true), hasEndpoint("server=", false)]).toEqual([
     false,
     true,

@@ -24,7 +24,7 @@ test("there is a route to every other node that has a pod CIDR and an IP", () =>
   ]);
 });
 
-test("two nodes with different network modes choose the same mode", () => {
+test("two nodes that prefer different network modes agree on one mode", () => {
   const nodeWithMode = (name: string, preference: string) => {
     const plain = node(name, `10.42.${name.slice(1)}.0/24`, "192.0.2.9");
     return { ...plain, metadata: { ...plain.metadata, annotations: { "wherry.io/pod-network": preference } } };
@@ -33,7 +33,7 @@ test("two nodes with different network modes choose the same mode", () => {
     nodeWithMode("n1", "vxlan"),
     nodeWithMode("n2", "wireguard"),
     nodeWithMode("n3", "auto"),
-    nodeWithMode("n4", "pigeons"),
+    nodeWithMode("n4", "unknown-mode"),
   ];
   const modes = (ownName: string, mode: PodNetworkMode) => routesOf(nodes, ownName, mode).map((route) => route.mode);
   expect(modes("n1", "vxlan")).toEqual(["wireguard", "vxlan", "vxlan"]);

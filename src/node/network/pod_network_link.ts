@@ -31,7 +31,7 @@ export interface PodNetwork {
    */
   restore(): Promise<NetworkRepairResult>;
   /** Removes everything that `prepareNode` created. */
-  removeNode(): Promise<void>;
+  tearDownNode(): Promise<void>;
 }
 
 export interface NodeNetworkConfig {
@@ -70,5 +70,5 @@ export interface NetworkRepairResult {
   /** Problems that an administrator must fix. Each message includes instructions. */
   readonly problems: readonly string[];
   /** True if another process may have changed the firewall rules since the last call. */
-  readonly rulesMayDiffer?: boolean;
+  readonly rulesMayHaveChanged?: boolean;
 }

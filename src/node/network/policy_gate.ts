@@ -16,7 +16,7 @@ export interface PolicyGate {
    * Restores the NetworkPolicy rules if they are missing. `rulesMayHaveChanged` is true if another process may have
    * changed the firewall rules.
    */
-  restore(rulesMayDiffer: boolean): Promise<NetworkRepairResult>;
+  restore(rulesMayHaveChanged: boolean): Promise<NetworkRepairResult>;
 }
 
 /** For a node that does not enforce NetworkPolicies. */

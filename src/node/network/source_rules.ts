@@ -14,7 +14,7 @@ export const sourceTable = "wherry_sources";
  */
 export const externalConnectionMark = "0x1000";
 
-export interface Sources {
+export interface SourceFilterConfig {
   readonly clusterCidr: string;
   readonly serviceCidr: string;
   /** Addresses of the nodes that route to this node's pods without a tunnel. */
@@ -52,9 +52,9 @@ export function acceptsAllDnat(rules: string): boolean {
  * Returns an nft script that replaces the table, and a digest of `config`. The digest appears in the table's listing,
  * so that callers can tell whether the table is up to date.
  */
-export function sourceRules(sources: Sources): { readonly script: string; readonly digest: string } {
-  const { clusterCidr, serviceCidr, nodes, dockerBridges } = sources;
-  const digest = createHash("sha256").update(JSON.stringify(sources)).digest("hex").slice(0, 16);
+export function sourceRules(config: SourceFilterConfig): { readonly script: string; readonly digest: string } {
+  const { clusterCidr, serviceCidr, nodes, dockerBridges } = config;
+  const digest = createHash("sha256").update(JSON.stringify(config)).digest("hex").slice(0, 16);
   const deviceSet = (devices: readonly string[]) => `{ ${devices.map((name) => `"${name}"`).join(", ")} }`;
   const podDevices = [bridgeName, vxlan.device, wireguard.device];
   const setMark = `ct mark set ct mark | ${externalConnectionMark}`;
@@ -62,7 +62,7 @@ export function sourceRules(sources: Sources): { readonly script: string; readon
     (from) => `ip saddr ${from} fib saddr . iif oif exists return`,
   );
   const skipInternalRules = [`ct mark & ${externalConnectionMark} == 0 return`, "ct direction reply return"];
-  const dropDnatRules = sources.acceptsAllDnat ? ["ct status dnat drop"] : [];
+  const dropDnatRules = config.acceptsAllDnat ? ["ct status dnat drop"] : [];
   const chain = (hook: string, priority: string, rules: readonly string[]) =>
     `  chain ${hook} {\n    type filter hook ${hook} priority ${priority}; policy accept;\n    ${rules.join("\n    ")}\n  }\n`;
   const chains = [

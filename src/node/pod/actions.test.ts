@@ -67,7 +67,7 @@ const plannedStarts = (planInput: PlanInput) =>
 describe("the plan for a pod", () => {
   test("creates a sandbox and starts all containers for a new pod", () => {
     const plan = planPod(input(podOf(), [], []));
-    expect(plan).toMatchObject({ createSandbox: 0, kill: [], stopSandboxes: [], finished: false });
+    expect(plan).toMatchObject({ newSandboxAttempt: 0, kill: [], stopSandboxes: [], finished: false });
     expect(plan.start).toMatchObject([{ container: { name: "main" }, attempt: 0 }]);
   });
 
@@ -76,7 +76,7 @@ describe("the plan for a pod", () => {
       stopSandboxes: [],
       kill: [],
       resize: [],
-      discard: [],
+      removeUnstarted: [],
       start: [],
       backingOff: [],
       removeContainers: [],
@@ -109,13 +109,13 @@ describe("the plan for a pod", () => {
 
   test("creates a new sandbox if the old sandbox has exited", () => {
     const plan = planPod(input(podOf(), [sandbox({ state: "exited" })], [exited(137)]));
-    expect(plan).toMatchObject({ createSandbox: 1, stopSandboxes: [] });
+    expect(plan).toMatchObject({ newSandboxAttempt: 1, stopSandboxes: [] });
     expect(plan.start).toMatchObject([{ attempt: 1 }]);
   });
 
-  test("stops the containers of a dead sandbox before it creates another", () => {
+  test("stops the containers of a dead sandbox before creating a new sandbox", () => {
     const plan = planPod(input(podOf(), [sandbox({ state: "exited" })], [container()]));
-    expect(plan).toMatchObject({ createSandbox: 1, stopSandboxes: ["s0"] });
+    expect(plan).toMatchObject({ newSandboxAttempt: 1, stopSandboxes: ["s0"] });
   });
 
   test("does not rerun a pod with the restart policy Never after its sandbox died", () => {
@@ -124,7 +124,7 @@ describe("the plan for a pod", () => {
     const deadSandboxes = [sandbox({ state: "exited" })];
     const plan = planPod(input(neverRestartPod, deadSandboxes, [init, container()]));
     expect(plan).toMatchObject({ start: [], stopSandboxes: ["s0"] });
-    expect(plan.createSandbox).toBeUndefined();
+    expect(plan.newSandboxAttempt).toBeUndefined();
     expect(planPod(input(neverRestartPod, deadSandboxes, [init, exited(137)]))).toMatchObject({
       start: [],
       finished: true,
@@ -135,7 +135,7 @@ describe("the plan for a pod", () => {
 
   test("stops containers whose sandbox is gone before it starts new instances", () => {
     const plan = planPod(input(podOf(), [], [container()]));
-    expect(plan).toMatchObject({ createSandbox: 0, stopSandboxes: ["s0"], start: [{ attempt: 1 }] });
+    expect(plan).toMatchObject({ newSandboxAttempt: 0, stopSandboxes: ["s0"], start: [{ attempt: 1 }] });
     const replaced = planPod(input(podOf(), [sandbox({ id: "s1", attempt: 1 })], [container({ sandboxId: "s0" })]));
     expect(replaced).toMatchObject({ stopSandboxes: ["s0"], start: [{ attempt: 1 }] });
   });
@@ -150,15 +150,19 @@ describe("the plan for a pod", () => {
     );
     expect(withRunningSandbox).toMatchObject({ stopSandboxes: [], removeSandboxes: ["s1", "s3"], start: [] });
     const withoutRunningSandbox = planPod(input(podOf(), unstarted, []));
-    expect(withoutRunningSandbox).toMatchObject({ stopSandboxes: [], removeSandboxes: ["s1", "s3"], createSandbox: 4 });
+    expect(withoutRunningSandbox).toMatchObject({
+      stopSandboxes: [],
+      removeSandboxes: ["s1", "s3"],
+      newSandboxAttempt: 4,
+    });
   });
 
   test("reuses the attempt number of a container that was created but never ran", () => {
     const unstartedContainer = container({ state: "created" });
     const planForOldSandbox = planPod(input(podOf(), [sandbox({ state: "exited" })], [unstartedContainer]));
-    expect(planForOldSandbox).toMatchObject({ discard: ["c0"], start: [{ attempt: 0 }] });
+    expect(planForOldSandbox).toMatchObject({ removeUnstarted: ["c0"], start: [{ attempt: 0 }] });
     const inCurrentSandbox = planPod(input(podOf(), [sandbox()], [unstartedContainer]));
-    expect(inCurrentSandbox).toMatchObject({ discard: [], start: [{ attempt: 0 }] });
+    expect(inCurrentSandbox).toMatchObject({ removeUnstarted: [], start: [{ attempt: 0 }] });
   });
 
   test("does not rerun a succeeded container when the sandbox is replaced", () => {
@@ -190,8 +194,8 @@ describe("the plan for a pod", () => {
   test("holds main containers back until a sidecar has started", () => {
     const podWithSidecar = podOf({ initContainers: [{ name: "side", image: "nginx", restartPolicy: "Always" }] });
     const running = container({ id: "side", name: "side" });
-    const probeNotStarted = { probeStateOf: () => ({ started: false, ready: false }) };
-    expect(plannedStarts(input(podWithSidecar, [sandbox()], [running], probeNotStarted))).toEqual([]);
+    const startupProbePending = { probeStateOf: () => ({ started: false, ready: false }) };
+    expect(plannedStarts(input(podWithSidecar, [sandbox()], [running], startupProbePending))).toEqual([]);
     expect(plannedStarts(input(podWithSidecar, [sandbox()], [running]))).toEqual(["main/0"]);
     expect(
       plannedStarts(input(podWithSidecar, [sandbox()], [exited(1, { id: "side", name: "side" }), container()])),
@@ -232,17 +236,17 @@ describe("the plan for a pod", () => {
     const resources = { requests: { cpu: "1", memory: "2Gi" } };
     const resizePolicy = [{ resourceName: "memory", restartPolicy: "RestartContainer" }];
     const pod = podOf({ containers: [{ name: "main", image: "nginx", resources, resizePolicy }] });
-    const planAfter = (cpu: string, memory: string) =>
+    const planResizeFrom = (cpu: string, memory: string) =>
       planPod(input(pod, [sandbox()], [container()], { appliedResources: () => ({ requests: { cpu, memory } }) }));
-    expect(planAfter("1", "2Gi")).toMatchObject({ kill: [], resize: [] });
-    expect(planAfter("2", "2Gi")).toMatchObject({ kill: [], resize: [{ id: "c0", container: { resources } }] });
+    expect(planResizeFrom("1", "2Gi")).toMatchObject({ kill: [], resize: [] });
+    expect(planResizeFrom("2", "2Gi")).toMatchObject({ kill: [], resize: [{ id: "c0", container: { resources } }] });
     const message = "Container main resize requires restart";
-    expect(planAfter("2", "1Gi")).toMatchObject({ kill: [{ id: "c0", message }], resize: [] });
+    expect(planResizeFrom("2", "1Gi")).toMatchObject({ kill: [{ id: "c0", message }], resize: [] });
   });
 
-  test("restarts a container that was killed to be replaced, regardless of its exit code", () => {
+  test("restarts a container that the kubelet killed for a restart, even if it exited with 0", () => {
     const onFailure = podOf({ restartPolicy: "OnFailure" });
-    expect(plannedStarts(input(onFailure, [sandbox()], [exited(0, { replaced: true })]))).toEqual(["main/1"]);
+    expect(plannedStarts(input(onFailure, [sandbox()], [exited(0, { killedForRestart: true })]))).toEqual(["main/1"]);
     const never = podOf({ restartPolicy: "Never" });
     const probes: PlanInput["probeStateOf"] = () => ({
       started: true,

@@ -66,13 +66,13 @@ export interface PodPlan {
    */
   readonly stopSandboxes: readonly string[];
   /** The attempt number of the new sandbox. Set only if a sandbox must be created before the containers start. */
-  readonly createSandbox?: number;
+  readonly newSandboxAttempt?: number;
   readonly kill: readonly ContainerKill[];
   readonly resize: readonly ContainerResize[];
   /**
    * Containers that never ran and whose sandbox is gone. They are removed first, and their attempt numbers are reused.
    */
-  readonly discard: readonly string[];
+  readonly removeUnstarted: readonly string[];
   readonly start: readonly ContainerStart[];
   /** The names of the containers that are in back-off. */
   readonly backingOff: readonly string[];
@@ -112,9 +112,9 @@ export function shouldRestart(
   isInit: boolean,
   exited: ObservedContainer,
 ): boolean {
-  if (exited.replaced || (isInit && isSidecar(container))) return true;
+  if (exited.killedForRestart || (isInit && isSidecar(container))) return true;
   // Pods that were converted from Docker Compose can have their own restart policy (see final_exits.ts).
-  if (exited.isFinal) return false;
+  if (exited.isFinalExit) return false;
   const code = exited.exitCode ?? 0;
   for (const rule of container.restartPolicyRules ?? []) {
     const values = rule.exitCodes?.values ?? [];
@@ -133,7 +133,7 @@ export function planPod(input: PlanInput): PodPlan {
   const hasNoSandbox = sandbox === undefined;
   const kill: ContainerKill[] = [];
   const resize: ContainerResize[] = [];
-  const discard: string[] = [];
+  const removeUnstarted: string[] = [];
   const backingOff: string[] = [];
   let retryMs: number | undefined;
   const retryAfter = (ms: number) => {
@@ -144,7 +144,7 @@ export function planPod(input: PlanInput): PodPlan {
    * Returns the start action for a container, or undefined if the container must not start now. Call it only after all
    * preceding init containers are done.
    */
-  const startOf = (container: AnyContainer, isInit: boolean): ContainerStart | undefined => {
+  const planStart = (container: AnyContainer, isInit: boolean): ContainerStart | undefined => {
     const [latest] = instancesOf(observed, container.name);
     if (latest === undefined) return { container, attempt: 0, isInit };
     const isInSandbox = sandbox !== undefined && latest.sandboxId === sandbox.id;
@@ -152,7 +152,7 @@ export function planPod(input: PlanInput): PodPlan {
     // An earlier kubelet process created this container, but exited before starting it.
     if (isInSandbox && latest.state === "created") return { container, attempt: latest.attempt, isInit };
     if (latest.state === "created") {
-      discard.push(latest.id);
+      removeUnstarted.push(latest.id);
       return { container, attempt: latest.attempt, isInit };
     }
     const attempt = latest.attempt + 1;
@@ -179,24 +179,24 @@ export function planPod(input: PlanInput): PodPlan {
 
   if (
     completion === "running" &&
-    !(hasNoSandbox && mainContainers.every((container) => needsNoNewSandbox(pod, container, observed)))
+    !(hasNoSandbox && mainContainers.every((container) => willNotRestart(pod, container, observed)))
   ) {
     if (initialised) {
       for (const container of [...initContainers.filter(isSidecar), ...mainContainers]) {
-        const containerStart = startOf(container, initContainers.includes(container));
+        const containerStart = planStart(container, initContainers.includes(container));
         if (containerStart) start.push(containerStart);
       }
     } else {
       // Earlier sidecars keep running. Start the first init container that is not done.
       for (const container of initContainers) {
         const state = hasNoSandbox ? "absent" : initStateOf(container, observed, sandbox, input);
-        const containerStart = state === "done" ? undefined : startOf(container, true);
+        const containerStart = state === "done" ? undefined : planStart(container, true);
         if (containerStart) start.push(containerStart);
         if (state !== "done") break;
       }
       if (initContainers.length === 0)
         for (const container of mainContainers) {
-          const containerStart = startOf(container, false);
+          const containerStart = planStart(container, false);
           if (containerStart) start.push(containerStart);
         }
     }
@@ -238,7 +238,9 @@ export function planPod(input: PlanInput): PodPlan {
 
   const finished = completion !== "running";
   const obsoleteSandboxIds = observed.sandboxes
-    .filter(({ id, state }) => (finished || id !== sandbox?.id) && (state === "running" || hasRunning(observed, id)))
+    .filter(
+      ({ id, state }) => (finished || id !== sandbox?.id) && (state === "running" || hasRunningContainer(observed, id)),
+    )
     .map(({ id }) => id);
   // Also stop the containers of a manually removed sandbox. They would otherwise keep running in an unreachable network
   // namespace.
@@ -250,10 +252,10 @@ export function planPod(input: PlanInput): PodPlan {
   const attempts = observed.sandboxes.map(({ attempt }) => attempt);
   return {
     stopSandboxes,
-    ...(wantsSandbox ? { createSandbox: attempts.length === 0 ? 0 : Math.max(...attempts) + 1 } : {}),
+    ...(wantsSandbox ? { newSandboxAttempt: attempts.length === 0 ? 0 : Math.max(...attempts) + 1 } : {}),
     kill,
     resize,
-    discard,
+    removeUnstarted,
     start,
     backingOff,
     ...selectGarbage(pod, observed, sandbox),
@@ -277,13 +279,13 @@ function asKilled(container: ObservedContainer): ObservedContainer {
 }
 
 /** Whether this main container stays stopped after its sandbox is gone. Such a container needs no new sandbox. */
-function needsNoNewSandbox(pod: Observed<Pod>, container: AnyContainer, observed: PodObservation): boolean {
+function willNotRestart(pod: Observed<Pod>, container: AnyContainer, observed: PodObservation): boolean {
   const [latest] = instancesOf(observed, container.name);
   if (latest === undefined || latest.state === "created") return false;
   return !shouldRestart(pod, container, false, asKilled(latest));
 }
 
-function hasRunning({ containers }: PodObservation, sandboxId: string): boolean {
+function hasRunningContainer({ containers }: PodObservation, sandboxId: string): boolean {
   return containers.some((container) => container.sandboxId === sandboxId && container.state === "running");
 }
 
@@ -362,7 +364,7 @@ function selectGarbage(
       ({ id, state }) =>
         id !== current?.id &&
         (state === "created" || (state === "exited" && id !== newest?.id)) &&
-        !hasRunning(observed, id),
+        !hasRunningContainer(observed, id),
     )
     .map(({ id }) => id);
   return { removeContainers, removeSandboxes };

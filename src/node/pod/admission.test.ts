@@ -2,15 +2,15 @@ import { afterEach, describe, expect, test } from "bun:test";
 import { nodeKind } from "../../kinds/core/node.ts";
 import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
-import { editable } from "../../kinds/kind.ts";
-import { NodeInTest } from "../kubelet.test_support.ts";
+import { mutableCopy } from "../../kinds/kind.ts";
+import { TestNode } from "../kubelet.test_support.ts";
 import { forbiddenSysctl } from "./sysctls.ts";
 
 describe("a sysctl", () => {
   const problem = (name: string, overrides: Partial<PodSpec> = {}, allowed: string[] = []) =>
     forbiddenSysctl({ containers: [], securityContext: { sysctls: [{ name, value: "1" }] }, ...overrides }, allowed);
 
-  test("is admitted only if it is allowlisted and its namespace is not shared with the host", () => {
+  test("is admitted only if it is allowlisted and the pod does not share the affected kernel namespace with the host", () => {
     expect(problem("net.ipv4.tcp_syncookies")).toBeUndefined();
     expect(problem("net/ipv4/tcp_syncookies")).toBeUndefined();
     expect(problem("kernel.msgmax")).toBe('forbidden sysctl: "kernel.msgmax" not allowlisted');
@@ -22,11 +22,11 @@ describe("a sysctl", () => {
 });
 
 describe("a pod that bypasses the scheduler", () => {
-  let node: NodeInTest;
+  let node: TestNode;
   afterEach(() => node.stop());
 
-  async function startNode(): Promise<NodeInTest> {
-    node = new NodeInTest();
+  async function startNode(): Promise<TestNode> {
+    node = new TestNode();
     node.start();
     await node.until(() => node.nodeReady(), "a ready node");
     return node;
@@ -94,18 +94,18 @@ describe("a pod that bypasses the scheduler", () => {
 
   test("is checked against the node's current labels", async () => {
     await startNode();
-    const stored = node.node();
+    const stored = node.nodeObject();
     if (stored === undefined) throw new Error("no node");
     const labels = { ...stored.metadata.labels, disk: "fast" };
     await node.clock.complete(
-      node.client.update(nodeKind, editable({ ...stored, metadata: { ...stored.metadata, labels } })),
+      node.client.update(nodeKind, mutableCopy({ ...stored, metadata: { ...stored.metadata, labels } })),
       1000,
     );
     await node.createPod("picky", { containers: [container], nodeSelector: { disk: "fast" } });
     await node.until(() => node.isReady("picky"), "a pod that runs");
   });
 
-  test("gets the API's Service variables even with enableServiceLinks: false", async () => {
+  test("gets the environment variables of the `kubernetes` Service even with enableServiceLinks: false", async () => {
     await startNode();
     for (const [name, clusterIP] of [
       ["kubernetes", "10.43.0.1"],
@@ -122,7 +122,9 @@ describe("a pod that bypasses the scheduler", () => {
       const name = `links-${enableServiceLinks}`;
       await node.createPod(name, { containers: [{ ...container, name }], enableServiceLinks });
       await node.until(() => node.isReady(name), "a pod that runs");
-      const env = node.docker.containers.get(node.containerOf(name))?.config.env.map((variable) => variable.name);
+      const env = node.docker.containers
+        .get(node.runningContainerId(name))
+        ?.config.env.map((variable) => variable.name);
       expect(env).toContain("KUBERNETES_SERVICE_HOST");
       expect(env?.includes("OTHER_SERVICE_HOST")).toBe(enableServiceLinks);
     }
@@ -138,7 +140,7 @@ describe("a pod that bypasses the scheduler", () => {
       status: "False",
       message: "containers with unready status: [side]",
     });
-    node.http.set(`http://${node.pod("pair")?.status.podIP}:80/`, 200);
+    node.httpStatusByUrl.set(`http://${node.pod("pair")?.status.podIP}:80/`, 200);
     await node.until(() => node.isReady("pair"), "a ready pod");
   });
 });

@@ -6,7 +6,7 @@
 
 import { composeSettingsOf } from "../../additions/wherry_api/deploy/compose_settings.ts";
 import type { Node } from "../../kinds/core/node.ts";
-import { hostPortTaken, matchesNodeSelection, tolerates } from "../../kinds/core/pod/node_fit.ts";
+import { hasHostPortConflict, matchesNodeSelection, tolerates } from "../../kinds/core/pod/node_fit.ts";
 import { podResourcesWithOverhead } from "../../kinds/core/pod/resources.ts";
 import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
@@ -70,7 +70,7 @@ export function admissionRejection(input: AdmissionInput): AdmissionRejection | 
   if (node !== undefined && !matchesNodeSelection(spec, node))
     return predicateFailure("NodeAffinity", "node(s) didn't match Pod's node affinity/selector");
   const otherPodSpecs = otherPods.map((one) => one.spec);
-  if (hostPortTaken(spec, otherPodSpecs))
+  if (hasHostPortConflict(spec, otherPodSpecs))
     return predicateFailure("NodePorts", "node(s) didn't have free ports for the requested pod ports");
   const isTainted = (node?.spec.taints ?? []).some(
     (taint) => taint.effect === "NoExecute" && !tolerates(spec.tolerations ?? [], taint),

@@ -74,7 +74,7 @@ export class PodAdmitter {
       return { reason: "NodeShutdown", message: "Pod was rejected as the node is shutting down." };
     // Read the Node from the API, not from a cache, because the pod's node selector may use a label that was just
     // added.
-    const node = await this.#node().catch((error: unknown) => {
+    const node = await this.#fetchNode().catch((error: unknown) => {
       // A static pod must start even if the API is unavailable.
       if (isStaticPod(pod)) return undefined;
       throw error;
@@ -101,7 +101,7 @@ export class PodAdmitter {
     return undefined;
   }
 
-  async #node() {
+  async #fetchNode() {
     const { client, nodeName } = this.#options;
     try {
       return await client.get(nodeKind, { name: nodeName });

@@ -16,7 +16,7 @@ import { type AnyContainer, ConfigError, type EnvironmentSources } from "../cont
 import type { Mount } from "../container/runtime.ts";
 import { terminationFile } from "../container/termination_messages.ts";
 import { CertificateSources } from "../volumes/certificate_sources.ts";
-import { rejectHeldPaths } from "../volumes/path_holds.ts";
+import { throwIfPathsHeld } from "../volumes/path_holds.ts";
 import type { MountedStorage } from "../volumes/pod_storage.ts";
 import {
   type AnyVolume,
@@ -124,7 +124,7 @@ export class PodDirectory {
     await waitForPredecessors(this.#podContext, pod);
     // Check for holds before setting up the volumes, because setup would create a missing host path as an empty
     // directory. The first check waits for the API. Later checks give up after a timeout.
-    await (this.#hasCheckedPathHolds ? this.checkHolds(pod) : rejectHeldPaths(context.client, files, pod));
+    await (this.#hasCheckedPathHolds ? this.checkHolds(pod) : throwIfPathsHeld(context.client, files, pod));
     this.#hasCheckedPathHolds = true;
     const certificates = await this.#certificates.prepare(pod);
     const sources = {
@@ -166,7 +166,7 @@ export class PodDirectory {
       const sources = await readSources(this.#podContext.context, pod, podIp, (currentPod) =>
         this.#tokens.current(currentPod),
       );
-      await this.#update(pod, podIp, sources);
+      await this.#updateApiVolumes(pod, podIp, sources);
       return sources;
     })().finally(() => {
       this.#reloading = undefined;
@@ -184,7 +184,7 @@ export class PodDirectory {
     const storageVolumes = mountedVolumes(pod).filter((volume) => context.storage.handles(volume));
     if (storageVolumes.length === 0 && !pod.spec.volumes?.some(({ hostPath }) => hostPath !== undefined)) return;
     const done = new AbortController();
-    const hostPathCheck = rejectHeldPaths(context.client, context.files, pod).catch((error: unknown) => {
+    const hostPathCheck = throwIfPathsHeld(context.client, context.files, pod).catch((error: unknown) => {
       if (error instanceof VolumeError) throw error;
     });
     const checks = Promise.all([
@@ -198,7 +198,7 @@ export class PodDirectory {
    * Rewrites the API volumes if their inputs have changed. If a volume's source object was deleted, the volume keeps
    * its files.
    */
-  async #update(pod: Observed<Pod>, podIp: string, objects: EnvironmentSources): Promise<void> {
+  async #updateApiVolumes(pod: Observed<Pod>, podIp: string, objects: EnvironmentSources): Promise<void> {
     const { context, podDirectory } = this.#podContext;
     const sources = { ...objects, certificates: await this.#certificates.sync(pod) };
     const apiVolumes = mountedVolumes(pod).filter(isFromApi);
@@ -247,7 +247,7 @@ export class PodDirectory {
           const isImage = pod.spec.volumes?.some((volume) => volume.name === name && volume.image !== undefined);
           if (isImage && (await files.kindOf(`${mount.hostPath}/${subPath}`)) === undefined)
             throw new ConfigError(`subPath "${subPath}" does not exist in the image of the volume "${name}"`);
-          await files.mountInside(mount.hostPath, subPath, target).catch((cause: unknown) => {
+          await files.mountSubPath(mount.hostPath, subPath, target).catch((cause: unknown) => {
             const mountDescription = `volumeMount "${name}" of container "${container.name}"`;
             throw new ConfigError(`failed to prepare subPath for ${mountDescription}: ${describeError(cause)}`, {
               cause,
@@ -289,7 +289,7 @@ export class PodDirectory {
     this.#scheduleRefresh(pod);
     try {
       if (apiVolumes.length > 0)
-        await this.#update(
+        await this.#updateApiVolumes(
           pod,
           podIp,
           await readVolumeSources(context, pod, podIp, (currentPod) => this.#tokens.current(currentPod)),

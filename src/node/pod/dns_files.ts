@@ -109,12 +109,12 @@ function unique(values: readonly string[]): string[] {
 export function hostsFile(
   pod: Observed<Pod>,
   podIp: string | undefined,
-  nodeHosts: string,
+  nodeHostsFile: string,
   clusterDomain: string,
 ): string {
   const aliases = (pod.spec.hostAliases ?? []).map(({ ip, hostnames }) => `${ip}\t${(hostnames ?? []).join("\t")}\n`);
   const tail = aliases.length > 0 ? `\n# Entries added by HostAliases.\n${aliases.join("")}` : "";
-  if (pod.spec.hostNetwork) return `# Kubernetes-managed hosts file (host network).\n${nodeHosts}${tail}`;
+  if (pod.spec.hostNetwork) return `# Kubernetes-managed hosts file (host network).\n${nodeHostsFile}${tail}`;
   const name = hostnameOf(pod);
   const fqdn = qualifiedNameOf(pod, clusterDomain);
   const podLine = podIp === undefined ? "" : `${podIp}\t${fqdn === undefined ? "" : `${fqdn}\t`}${name}\n`;

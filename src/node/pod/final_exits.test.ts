@@ -8,17 +8,20 @@ import { FinalExits } from "./final_exits.ts";
 const annotations = { [composeSettingsAnnotation]: '{"containers":{"seed":{"staysExited":"on-success"}}}' };
 const pod = { metadata: { annotations }, status: {} } as unknown as Observed<Pod>;
 
-function isFinal(exits: FinalExits, exitCode: number, sandbox: "running" | "exited"): boolean {
+function staysExited(exits: FinalExits, exitCode: number, sandboxState: "running" | "exited"): boolean {
   const containers = [{ id: "c", sandboxId: "s", name: "seed", state: "exited", exitCode }];
-  const observed = { sandboxes: [{ id: "s", state: sandbox }], containers } as unknown as PodObservation;
-  return exits.mark(pod, observed).containers[0]?.isFinal === true;
+  const observed = { sandboxes: [{ id: "s", state: sandboxState }], containers } as unknown as PodObservation;
+  return exits.mark(pod, observed).containers[0]?.isFinalExit === true;
 }
 
 test("a Compose service that exits with 0 is not restarted, even after its sandbox stops", () => {
   const exits = new FinalExits();
-  expect([isFinal(exits, 0, "running"), isFinal(exits, 0, "exited")]).toEqual([true, true]);
+  expect([staysExited(exits, 0, "running"), staysExited(exits, 0, "exited")]).toEqual([true, true]);
 });
 
 test("a Compose service is restarted after a failure or a Docker shutdown", () => {
-  expect([isFinal(new FinalExits(), 1, "running"), isFinal(new FinalExits(), 0, "exited")]).toEqual([false, false]);
+  expect([staysExited(new FinalExits(), 1, "running"), staysExited(new FinalExits(), 0, "exited")]).toEqual([
+    false,
+    false,
+  ]);
 });

@@ -24,7 +24,7 @@ export class FinalExits {
     if (observed.containers.every(({ state }) => state !== "exited")) return observed;
     const settings = composeSettingsOf(pod)?.containers;
     if (settings === undefined) return observed;
-    const isRunning = (id: string) => observed.sandboxes.some((one) => one.id === id && one.state === "running");
+    const isSandboxRunning = (id: string) => observed.sandboxes.some((one) => one.id === id && one.state === "running");
     const containers = observed.containers.map((container) => {
       const { id, name, state, exitCode, sandboxId, lost } = container;
       const policy = settings[name]?.staysExited;
@@ -34,8 +34,8 @@ export class FinalExits {
       const reported = pod.status.containerStatuses?.find((status) => status.name === name)?.state?.terminated;
       // The pod's status may already record this exit as final, for example from before a kubelet restart.
       const isReported = pod.status.phase === "Succeeded" && reported?.containerID === `docker://${id}`;
-      if (isRunning(sandboxId) || isReported) this.#ids.add(id);
-      return this.#ids.has(id) ? { ...container, isFinal: true } : container;
+      if (isSandboxRunning(sandboxId) || isReported) this.#ids.add(id);
+      return this.#ids.has(id) ? { ...container, isFinalExit: true } : container;
     });
     return { ...observed, containers };
   }

@@ -14,18 +14,18 @@ const createCache = (get: (name: string) => ConfigMap) => {
       return get(name);
     },
   } as unknown as Client;
-  return { clock, requested: requestedNames, recent: new ObjectCache(client, clock) };
+  return { clock, requestedNames, cache: new ObjectCache(client, clock) };
 };
 
 test("an object is fetched once and cached for ten seconds", async () => {
-  const { clock, requested: requestedNames, recent: cache } = createCache((name) => ({ metadata: { name } }));
+  const { clock, requestedNames, cache } = createCache((name) => ({ metadata: { name } }));
   const find = (name: string) => cache.getCached(configMapKind, "default", name);
-  const [one, other] = await Promise.all([find("ca"), find("ca")]);
-  expect(one).toBe(other);
+  const [first, second] = await Promise.all([find("ca"), find("ca")]);
+  expect(first).toBe(second);
   await clock.advance(9999);
-  expect(await find("ca")).toBe(one);
+  expect(await find("ca")).toBe(first);
   await clock.advance(1);
-  expect(await find("ca")).not.toBe(one);
+  expect(await find("ca")).not.toBe(first);
   expect(requestedNames).toEqual(["ca", "ca"]);
 });
 
@@ -34,13 +34,13 @@ test("a missing object is cached, but a failed request is not", async () => {
     throw notFound(configMapKind, name);
   });
   for (let times = 0; times < 2; times++)
-    expect(await missing.recent.getCached(configMapKind, "default", "ca")).toBeUndefined();
-  expect(missing.requested).toHaveLength(1);
+    expect(await missing.cache.getCached(configMapKind, "default", "ca")).toBeUndefined();
+  expect(missing.requestedNames).toHaveLength(1);
 
   const unavailable = createCache(() => {
     throw new StatusError(503, "ServiceUnavailable", "no quorum");
   });
   for (let times = 0; times < 2; times++)
-    await expect(unavailable.recent.getCached(configMapKind, "default", "ca")).rejects.toThrow("no quorum");
-  expect(unavailable.requested).toHaveLength(2);
+    await expect(unavailable.cache.getCached(configMapKind, "default", "ca")).rejects.toThrow("no quorum");
+  expect(unavailable.requestedNames).toHaveLength(2);
 });

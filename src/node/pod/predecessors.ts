@@ -6,7 +6,7 @@
 
 import { composeProjectLabel } from "../../additions/wherry_api/deploy/compose_label.ts";
 import { sleep } from "../../env/clock.ts";
-import { sharesData, writableData } from "../../kinds/core/pod/writable_data.ts";
+import { storagePathsOverlap, writableStoragePaths } from "../../kinds/core/pod/writable_data.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { PodContext } from "./worker_context.ts";
@@ -20,12 +20,12 @@ const pollMs = 100;
 export async function waitForPredecessors(podContext: PodContext, pod: Observed<Pod>): Promise<void> {
   const { context, terminationSignal } = podContext;
   const { labels, namespace, uid } = pod.metadata;
-  const writableVolumes = labels?.[composeProjectLabel] === undefined ? [] : writableData(pod.spec);
+  const writableVolumes = labels?.[composeProjectLabel] === undefined ? [] : writableStoragePaths(pod.spec);
   // Do not wait if this pod already has containers, because they have been running alongside the terminating pod.
   if (writableVolumes.length === 0 || context.runtimeCache.forPod(uid).containers.length > 0) return;
   const isPredecessor = ({ metadata, spec }: Observed<Pod>) =>
     metadata.namespace === namespace &&
-    sharesData(writableData(spec), writableVolumes) &&
+    storagePathsOverlap(writableStoragePaths(spec), writableVolumes) &&
     context.runtimeCache.forPod(metadata.uid).containers.some(({ state }) => state === "running");
   let predecessor = context.terminatingPods().find(isPredecessor);
   if (predecessor !== undefined)

@@ -18,7 +18,7 @@ const container = (state: "running" | "exited"): ObservedContainer => ({
   labels: {},
 });
 
-test("an exit is seen promptly, even if Docker's event arrives before its list is updated", async () => {
+test("an exit is seen promptly, even if Docker sends the event before its container list shows the exit", async () => {
   await simulate(1, async ({ clock, log, signal }) => {
     let state: "running" | "exited" = "running";
     let observedState: string | undefined;
@@ -52,7 +52,7 @@ test("an exit is seen promptly, even if Docker's event arrives before its list i
   });
 });
 
-test("an idle runtime is rarely listed, but a missed exit event and an outage are still detected", async () => {
+test("containers are rarely listed while nothing changes, but an exit without an event and a runtime outage are still detected", async () => {
   await simulate(1, async ({ clock, log, signal }) => {
     let [listCount, isUp, isReachable] = [0, true, false];
     let state: "running" | "exited" = "running";
@@ -116,13 +116,13 @@ test("a container start event triggers a list call, unless a pod worker refreshe
   });
 });
 
-test("concurrent refreshes share one filtered list, and a failure forces a full list", async () => {
+test("concurrent refreshes share one list call for their pods, and the call after a failure lists all pods", async () => {
   await simulate(1, async ({ clock, log }) => {
-    const scopes: unknown[] = [];
+    const podFilters: unknown[] = [];
     const changed: string[] = [];
     let [running, isDown] = [["a", "b", "c", "d"], false];
     const list = async (podUids?: readonly string[]) => {
-      scopes.push(podUids);
+      podFilters.push(podUids);
       if (isDown) throw new Error("unreachable");
       const uids = running.filter((uid) => podUids?.includes(uid) ?? true);
       return { sandboxes: [], containers: uids.map((uid) => ({ ...container("running"), pod: { ...pod, uid } })) };
@@ -145,6 +145,6 @@ test("concurrent refreshes share one filtered list, and a failure forces a full 
     isDown = false;
     await cache.refresh("a");
     expect(cache.pods().map(({ uid }) => uid)).toEqual(["a"]);
-    expect(scopes).toEqual([undefined, ["a"], ["b", "c"], ["a"], undefined]);
+    expect(podFilters).toEqual([undefined, ["a"], ["b", "c"], ["a"], undefined]);
   });
 });

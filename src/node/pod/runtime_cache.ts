@@ -46,8 +46,8 @@ const eventRefreshDelayMs = 500;
 export class RuntimeCache {
   readonly #options: RuntimeCacheOptions;
   readonly #entries = new Map<string, Entry>();
-  #currentList: Promise<void> | undefined;
-  #nextList: Promise<void> | undefined;
+  #inFlightListCall: Promise<void> | undefined;
+  #queuedListCall: Promise<void> | undefined;
   #nextScope: Scope = new Set();
   /**
    * The timers of delayed refreshes, by pod UID. A pod's timer is cancelled when a list call that covers the pod
@@ -99,22 +99,22 @@ export class RuntimeCache {
   refresh(podUid?: string): Promise<void> {
     if (!podUid) this.#nextScope = "all";
     else if (this.#nextScope !== "all") this.#nextScope.add(podUid);
-    if (this.#nextList === undefined && this.#currentList === undefined) return this.#listNext();
+    if (this.#queuedListCall === undefined && this.#inFlightListCall === undefined) return this.#startListCall();
     // The list call in flight may have missed the caller's changes, so queue another call. All waiting callers share
     // the queued call.
-    this.#nextList ??= Promise.allSettled([this.#currentList]).then(() => this.#listNext());
-    return this.#nextList;
+    this.#queuedListCall ??= Promise.allSettled([this.#inFlightListCall]).then(() => this.#startListCall());
+    return this.#queuedListCall;
   }
 
-  #listNext(): Promise<void> {
+  #startListCall(): Promise<void> {
     // List all pods after the runtime was unreachable, because anything may have changed in the meantime.
     const scope = this.#reachable === true ? this.#nextScope : "all";
     this.#nextScope = new Set();
-    this.#nextList = undefined;
-    this.#currentList = this.#list(scope).finally(() => {
-      this.#currentList = undefined;
+    this.#queuedListCall = undefined;
+    this.#inFlightListCall = this.#list(scope).finally(() => {
+      this.#inFlightListCall = undefined;
     });
-    return this.#currentList;
+    return this.#inFlightListCall;
   }
 
   async #list(scope: Scope): Promise<void> {

@@ -1,10 +1,10 @@
 import { afterEach, beforeEach, expect, spyOn, test } from "bun:test";
 import { runtimeClassKind } from "../../kinds/node/runtime_class.ts";
-import { NodeInTest, web } from "../kubelet.test_support.ts";
+import { TestNode, web } from "../kubelet.test_support.ts";
 
-let node: NodeInTest;
+let node: TestNode;
 beforeEach(async () => {
-  node = new NodeInTest();
+  node = new TestNode();
   node.docker.handlers = [...node.docker.handlers, { name: "runsc", recursiveReadOnly: false }];
   node.start();
   for (const handler of ["runsc", "kata"])
@@ -22,7 +22,7 @@ test("containers keep their runtime after the RuntimeClass is deleted and the ku
   await node.clock.complete(node.client.delete(runtimeClassKind, { name: "runsc" }), 1000);
   await node.stop();
   node.start();
-  node.docker.kill(node.containerOf("web"));
+  node.docker.kill(node.runningContainerId("web"));
   await node.until(() => node.containers().includes("web/1 running"), "the restart");
   expect(handlers()).toEqual(["runsc", "runsc"]);
 });
@@ -32,8 +32,8 @@ test("a pod waits until Docker has its runtime handler", async () => {
   await waitForEvent("p", /FailedCreatePodSandBox.*no runtime for "kata" is configured/);
   expect(node.docker.sandboxes.size).toBe(0);
   await node.until(() => node.nodeReady(), "a ready node");
-  expect(node.node()?.status.features).toEqual({ supplementalGroupsPolicy: true });
-  expect(node.node()?.status.runtimeHandlers?.map(({ name = "" }) => name)).toEqual(["", "runc", "runsc"]);
+  expect(node.nodeObject()?.status.features).toEqual({ supplementalGroupsPolicy: true });
+  expect(node.nodeObject()?.status.runtimeHandlers?.map(({ name = "" }) => name)).toEqual(["", "runc", "runsc"]);
   node.docker.handlers = [...node.docker.handlers, { name: "kata", recursiveReadOnly: false }];
   await node.until(() => node.isReady("p"), "a ready pod");
   expect(handlers()).toEqual(["kata"]);
@@ -50,7 +50,7 @@ test("a gVisor pod's network is reattached only when its container restarts", as
   node.start();
   await node.clock.advance(5000);
   expect(attach).not.toHaveBeenCalled();
-  node.docker.kill(node.containerOf("web"));
+  node.docker.kill(node.runningContainerId("web"));
   await node.until(() => node.containers().includes("web/1 running"), "the restart");
   expect(attach).toHaveBeenCalled();
 

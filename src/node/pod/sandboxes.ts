@@ -35,7 +35,7 @@ export class PodSandboxes {
       const podIp = address?.split("/")[0] ?? nodeIp;
       const config = sandboxConfig(pod, attempt, address, context.dns.clusterDomain);
       const labels = { ...config.labels, ...(await this.#handlerLabel(pod)) };
-      const id = await this.#podContext.queueStart(() => runtime.createPodSandbox({ ...config, labels }));
+      const id = await this.#podContext.runInStartQueue(() => runtime.createPodSandbox({ ...config, labels }));
       return { id, podIp, ready: this.#startAndAttach(id, address) };
     } catch (error) {
       ipAllocator.free(identity.uid);
@@ -62,10 +62,10 @@ export class PodSandboxes {
   async #startAndAttach(id: string, address: string | undefined): Promise<void> {
     const { context, rejectsOnTermination } = this.#podContext;
     try {
-      const network = Promise.race([context.networkReady(), rejectsOnTermination]);
+      const networkReady = Promise.race([context.networkReady(), rejectsOnTermination]);
       const [{ pid }] = await Promise.all([
-        this.#podContext.queueStart(() => context.runtime.startPodSandbox(id)),
-        network,
+        this.#podContext.runInStartQueue(() => context.runtime.startPodSandbox(id)),
+        networkReady,
       ]);
       await this.attach(id, pid, address);
     } catch (error) {

@@ -53,12 +53,13 @@ export async function readSources(
   let services: readonly Observed<Service>[] = [];
   const readServices = async () => {
     // Every pod gets the `kubernetes` Service's variables, regardless of `enableServiceLinks`.
-    const [kubernetes, namespaceServices] = await Promise.all([
+    const [kubernetesService, namespaceServices] = await Promise.all([
       findObject(client, serviceKind, "default", "kubernetes"),
       pod.spec.enableServiceLinks === false ? undefined : client.list(serviceKind, { namespace }),
     ]);
-    const others = namespaceServices?.items.filter(({ metadata }) => metadata.uid !== kubernetes?.metadata.uid) ?? [];
-    services = [...(kubernetes ? [kubernetes] : []), ...others];
+    const others =
+      namespaceServices?.items.filter(({ metadata }) => metadata.uid !== kubernetesService?.metadata.uid) ?? [];
+    services = [...(kubernetesService ? [kubernetesService] : []), ...others];
   };
   const servicesRead = readServices().catch((error: unknown) => {
     // A static pod must start even if the API is unavailable.

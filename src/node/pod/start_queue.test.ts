@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
 import { VirtualClock } from "../../sim/clock.ts";
-import { concurrentStarts, StartQueue } from "./start_queue.ts";
+import { maxConcurrentSteps, StartQueue } from "./start_queue.ts";
 
-test("limits concurrency, and finishes earlier pods before it starts later pods", async () => {
+test("limits concurrency, and runs all start steps of earlier pods before those of later pods", async () => {
   const clock = new VirtualClock();
   const startQueue = new StartQueue(clock, 2);
   const order: string[] = [];
@@ -28,7 +28,7 @@ test("limits concurrency, and finishes earlier pods before it starts later pods"
   expect(clock.monotonicMs()).toBe(400);
 });
 
-test("frees a hung step's slot after ten seconds on a fast host, and a failed step's slot immediately", async () => {
+test("a hung step loses its slot after ten seconds if earlier steps were fast, and a failed step frees its slot immediately", async () => {
   const clock = new VirtualClock();
   const startQueue = new StartQueue(clock, 1);
   for (let step = 0; step < 8; step++) await startQueue.run(startQueue.newTicket(), async () => undefined);
@@ -52,7 +52,7 @@ test.each([0.5, 3, 6, 12])(
   "starts all pods without timeouts on one CPU if each step takes %d CPU seconds",
   async (seconds) => {
     const clock = new VirtualClock();
-    const startQueue = new StartQueue(clock, concurrentStarts(1));
+    const startQueue = new StartQueue(clock, maxConcurrentSteps(1));
     const [sliceMs, dockerTimeoutMs] = [500, 180_000];
     let running = 0;
     let maxRunning = 0;
@@ -69,6 +69,6 @@ test.each([0.5, 3, 6, 12])(
       for (let count = 0; count < 4; count++) await startQueue.run(ticket, step);
     };
     await clock.complete(Promise.all(Array.from({ length: 30 }, start)), 3_600_000);
-    expect(maxRunning).toBeLessThanOrEqual(2 * concurrentStarts(1));
+    expect(maxRunning).toBeLessThanOrEqual(2 * maxConcurrentSteps(1));
   },
 );

@@ -10,17 +10,17 @@
  */
 import type { Clock, Timer } from "../../env/clock.ts";
 
-const minSlotMs = 10_000;
+const minHangTimeoutMs = 10_000;
 /** A step counts as hung once it has run for this multiple of the slowest recent step's duration. */
 const hungFactor = 4;
 /** The number of recent steps whose duration is tracked. Starting two pods takes about this many steps. */
-const recentSteps = 8;
+const recentStepCount = 8;
 
 /**
  * The number of concurrent start steps. It exceeds the CPU count because Docker also waits for the disk and the kernel
  * during a start.
  */
-export const concurrentStarts = (cpus: number) => 2 * cpus + 2;
+export const maxConcurrentSteps = (cpus: number) => 2 * cpus + 2;
 
 export class StartQueue {
   readonly #clock: Clock;
@@ -30,7 +30,7 @@ export class StartQueue {
   /** The waiting steps, sorted by ticket, so that a partly started pod runs its next step before later pods. */
   readonly #waiting: { readonly ticket: number; readonly begin: () => void }[] = [];
   /** The durations of the latest successful steps. The initial value assumes a slow host. */
-  #recentDurationsMs = [minSlotMs];
+  #recentDurationsMs = [minHangTimeoutMs];
 
   constructor(clock: Clock, concurrency: number) {
     this.#clock = clock;
@@ -58,12 +58,12 @@ export class StartQueue {
     };
     const releaseIfHung = () => {
       if (elapsedMs() >= hungFactor * Math.max(...this.#recentDurationsMs)) release();
-      else timer = this.#clock.schedule(minSlotMs, releaseIfHung);
+      else timer = this.#clock.schedule(minHangTimeoutMs, releaseIfHung);
     };
-    let timer: Timer = this.#clock.schedule(minSlotMs, releaseIfHung);
+    let timer: Timer = this.#clock.schedule(minHangTimeoutMs, releaseIfHung);
     try {
       const result = await step();
-      this.#recentDurationsMs = [...this.#recentDurationsMs, elapsedMs()].slice(-recentSteps);
+      this.#recentDurationsMs = [...this.#recentDurationsMs, elapsedMs()].slice(-recentStepCount);
       return result;
     } finally {
       timer.cancel();

@@ -24,14 +24,14 @@ import {
 } from "./actions.ts";
 import type { ResourceGrant, Resources } from "./resize.ts";
 
-export interface Waiting {
+export interface WaitingState {
   readonly reason: string;
   readonly message?: string;
 }
 
 export interface StatusInput extends Omit<PlanInput, "backOffMs"> {
   /** Why the container's last start attempt did not succeed, such as ImagePullBackOff. */
-  waitingState(name: string): Waiting | undefined;
+  waitingState(name: string): WaitingState | undefined;
   /** The back-off delay of an exited container in milliseconds, or undefined if it is not in back-off. */
   crashLoopDelayMs(name: string): number | undefined;
   /** The text that the container wrote to its terminationMessagePath. */
@@ -151,7 +151,7 @@ function containerStatus(input: StatusInput, container: AnyContainer, isInit: bo
   if (latest?.state === "exited") {
     const terminatedState = terminatedStateOf(latest, messageOf(latest));
     const isCompletedInit = isInit && !isSidecar(container) && latest.exitCode === 0;
-    const waitingStatus = (waiting: Waiting) => ({
+    const waitingStatus = (waiting: WaitingState) => ({
       ...base,
       ready: false,
       started: false,
@@ -173,12 +173,12 @@ function containerStatus(input: StatusInput, container: AnyContainer, isInit: bo
     }
     // The kubelet can kill a container in order to restart it, even if the restart policy forbids restarts. Report such
     // a container as waiting. If it were reported as terminated, the API server would reject its later restart.
-    const isFinalByPolicy = !shouldRestart(pod, container, isInit, { ...latest, replaced: false });
+    const isFinalByPolicy = !shouldRestart(pod, container, isInit, { ...latest, killedForRestart: false });
     if (willRestart && isFinalByPolicy) return waitingStatus({ reason: "ContainerCreating" });
     return { ...base, ready: isCompletedInit, started: false, state: terminatedState, ...lastStateOf(previous) };
   }
   const reason = (pod.spec.initContainers ?? []).length > 0 ? "PodInitializing" : "ContainerCreating";
-  const waitingState: Waiting = startProblem ?? { reason };
+  const waitingState: WaitingState = startProblem ?? { reason };
   return {
     ...base,
     ready: false,
@@ -316,12 +316,12 @@ export function podStatus(input: StatusInput): PodStatus {
     ({ conditionType }) => (pod.status.conditions ?? []).find(({ type }) => type === conditionType)?.status !== "True",
   );
   if (containersReady && unmetGates.length > 0) {
-    const texts = unmetGates.map(({ conditionType }) =>
+    const gateMessages = unmetGates.map(({ conditionType }) =>
       (pod.status.conditions ?? []).some(({ type }) => type === conditionType)
         ? `the status of pod readiness gate "${conditionType}" is not "True", but False`
         : `corresponding condition of pod readiness gate "${conditionType}" does not exist.`,
     );
-    setCondition("Ready", false, "ReadinessGatesNotReady", texts.join(", "));
+    setCondition("Ready", false, "ReadinessGatesNotReady", gateMessages.join(", "));
   } else setCondition("Ready", containersReady, ...readyReason);
   setCondition("ContainersReady", containersReady, ...readyReason);
   setCondition("PodScheduled", true);

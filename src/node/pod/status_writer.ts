@@ -21,7 +21,7 @@ export interface PodStatusReporter {
   readonly pod: Observed<Pod>;
   observe(pod: Observed<Pod>): void;
   /** Schedules a write. `getStatus` is called at the time of the write, and must return the current status. */
-  write(status: () => PodStatus, signal: AbortSignal): void;
+  write(getStatus: () => PodStatus, signal: AbortSignal): void;
   /** Resolves when all scheduled writes have completed or were abandoned. */
   flushed(): Promise<void>;
   /** Deletes the pod object. Call it after the pod has terminated. */
@@ -53,8 +53,8 @@ export class PodStatusWriter implements PodStatusReporter {
     if (Number(pod.metadata.resourceVersion) >= Number(this.#latestPod.metadata.resourceVersion)) this.#latestPod = pod;
   }
 
-  write(status: () => PodStatus, signal: AbortSignal): void {
-    this.#pendingStatus = status;
+  write(getStatus: () => PodStatus, signal: AbortSignal): void {
+    this.#pendingStatus = getStatus;
     this.#writing ??= this.#run(signal).finally(() => {
       this.#writing = undefined;
       // A write may have been scheduled after the loop ended.

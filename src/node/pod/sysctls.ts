@@ -37,8 +37,8 @@ export function forbiddenSysctl(
 ): string | undefined {
   const isAllowed = (name: string) =>
     safeSysctls.has(name) ||
-    allowedUnsafeSysctls.some((one) =>
-      one.endsWith("*") ? name.startsWith(one.slice(0, -1)) : name === dottedSysctl(one),
+    allowedUnsafeSysctls.some((pattern) =>
+      pattern.endsWith("*") ? name.startsWith(pattern.slice(0, -1)) : name === dottedSysctl(pattern),
     );
   for (const { name: originalName } of spec.securityContext?.sysctls ?? []) {
     const name = dottedSysctl(originalName);

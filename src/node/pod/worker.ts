@@ -12,7 +12,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import { backoffDelayMs } from "../../lib/backoff.ts";
 import { BackOff, dockerBackOff } from "../container/back_off.ts";
 import type { PodIdentity } from "../container/names.ts";
-import { ContainerResizes } from "../container/resize.ts";
+import { ContainerResizer } from "../container/resize.ts";
 import type { ObservedContainer } from "../container/runtime.ts";
 import { ContainerStarter } from "../container/start.ts";
 import { stopContainer, stopContainers } from "../container/stop.ts";
@@ -51,7 +51,7 @@ export class PodWorker {
   readonly #sandboxes: PodSandboxes;
   readonly #containerStarter: ContainerStarter;
   readonly #terminationMessages: TerminationMessages;
-  readonly #resizes: ContainerResizes;
+  readonly #resizes: ContainerResizer;
   readonly #prober: Prober;
   readonly #restartBackOff: BackOff;
   #crashLoopingContainers: readonly string[] = [];
@@ -100,7 +100,7 @@ export class PodWorker {
     this.#sandboxes = new PodSandboxes(podContext);
     this.#containerStarter = new ContainerStarter(podContext, this.#directory, this.#restartBackOff);
     this.#terminationMessages = new TerminationMessages(podContext);
-    this.#resizes = new ContainerResizes(podContext);
+    this.#resizes = new ContainerResizer(podContext);
     this.#isDeletedFromApi = pod === undefined;
     // A pod that was started before a kubelet restart stays admitted.
     this.#isAdmissionDone = pod?.status.startTime !== undefined || podContext.observation().sandboxes.length > 0;
@@ -114,7 +114,7 @@ export class PodWorker {
     this.#prober = new Prober({
       effects: context.probeEffects,
       lastFrozenMs: () => context.lastFrozenMs?.(identity.uid),
-      onAttempt: (container, probe, passed) => context.meters.recordProbe(identity, container, probe, passed),
+      onAttempt: (container, probe, passed) => context.metrics.recordProbe(identity, container, probe, passed),
       onStateChanged: () => {
         // Sync immediately, even during a back-off, because probe results must not be delayed. This cannot loop,
         // because a failed sync never changes a probe result.
@@ -158,7 +158,7 @@ export class PodWorker {
     this.#podContext.statusReporter?.observe(pod);
     const grace = pod.metadata.deletionGracePeriodSeconds;
     if (grace !== undefined) this.#shortenGracePeriod(Number(grace));
-    if (pod.metadata.deletionTimestamp) this.#podContext.cancelStart();
+    if (pod.metadata.deletionTimestamp) this.#podContext.markTerminating();
     const { generation, deletionTimestamp } = pod.metadata;
     // A status change does not skip the back-off, because this worker may have written that status itself.
     if (generation !== oldMetadata?.generation || deletionTimestamp !== oldMetadata?.deletionTimestamp)
@@ -172,14 +172,14 @@ export class PodWorker {
    */
   fail(failure: PodFailure): void {
     this.#failure ??= failure;
-    this.#podContext.cancelStart();
+    this.#podContext.markTerminating();
     this.triggerImmediately();
   }
 
   /** Called when the pod object is gone. Terminates the pod, or shortens a termination that is in progress. */
   onDeletedFromApi(): void {
     this.#isDeletedFromApi = true;
-    this.#podContext.cancelStart();
+    this.#podContext.markTerminating();
     this.#shortenGracePeriod(forcedGraceSeconds);
     this.triggerImmediately();
   }
@@ -209,11 +209,11 @@ export class PodWorker {
       this.#dirty = false;
       this.#shouldSkipBackOff = false;
       let retryMs: number | undefined;
-      const { clock, meters } = this.#context;
+      const { clock, metrics } = this.#context;
       const startedAtMs = clock.monotonicMs();
       try {
         retryMs = await this.#sync(signal);
-        meters.podSyncDurations.observe((clock.monotonicMs() - startedAtMs) / 1000, { operation_type: "sync" });
+        metrics.podSyncDurations.observe((clock.monotonicMs() - startedAtMs) / 1000, { operation_type: "sync" });
         failures = 0;
       } catch (error) {
         if (signal.aborted) break;
@@ -279,7 +279,7 @@ export class PodWorker {
     if (this.#failure || phase === "Succeeded" || phase === "Failed") {
       await this.#stopEverything(pod, signal, this.#failure?.graceSeconds);
       this.#context.allocations.free(this.#podContext.identity.uid);
-      await this.#observe(signal);
+      await this.#refreshAndPublishStatus(signal);
       await this.#directory.release();
       return undefined;
     }
@@ -299,7 +299,7 @@ export class PodWorker {
     if (plan.finished) {
       await this.#stopEverything(pod, signal);
       this.#context.allocations.free(this.#podContext.identity.uid);
-      await this.#observe(signal);
+      await this.#refreshAndPublishStatus(signal);
       await this.#directory.release();
       return undefined;
     }
@@ -313,12 +313,12 @@ export class PodWorker {
       await this.#sandboxes.stop(plan.stopSandboxes);
     }
     // `plan.discard` lists containers that never ran and whose sandbox is gone.
-    for (const id of plan.discard) await this.#context.runtime.removeContainer(id);
+    for (const id of plan.removeUnstarted) await this.#context.runtime.removeContainer(id);
     // Remove old sandboxes before creating another, so that repeated failures do not accumulate sandboxes and IPs.
     for (const id of plan.removeSandboxes) await this.#context.runtime.removePodSandbox(id);
     const current = runningSandbox(this.#podContext.observation());
     const needsNetworkAttach = current !== undefined && !this.#sandboxes.isAttached(current.id);
-    if (plan.createSandbox !== undefined || plan.start.length > 0 || needsNetworkAttach) {
+    if (plan.newSandboxAttempt !== undefined || plan.start.length > 0 || needsNetworkAttach) {
       const startRetryMs = await this.#start(pod, plan, signal);
       retryMs = soonest(retryMs, startRetryMs);
     }
@@ -331,8 +331,11 @@ export class PodWorker {
       this.#podContext.forgetContainer(id);
     }
     retryMs = soonest(retryMs, await this.#resizes.apply(pod, plan.resize));
-    const steps = [plan.kill, plan.start, plan.discard, plan.removeContainers, plan.removeSandboxes];
-    await this.#observe(signal, plan.createSandbox !== undefined || steps.some(({ length }) => length > 0));
+    const steps = [plan.kill, plan.start, plan.removeUnstarted, plan.removeContainers, plan.removeSandboxes];
+    await this.#refreshAndPublishStatus(
+      signal,
+      plan.newSandboxAttempt !== undefined || steps.some(({ length }) => length > 0),
+    );
     return retryMs;
   }
 
@@ -360,7 +363,7 @@ export class PodWorker {
   }
 
   /** Lists the containers again if needed, reads termination messages, updates the probes and publishes the status. */
-  async #observe(signal: AbortSignal, mustRelist = true): Promise<void> {
+  async #refreshAndPublishStatus(signal: AbortSignal, mustRelist = true): Promise<void> {
     if (mustRelist) await this.#relist();
     const pod = this.pod;
     if (pod === undefined) return;
@@ -486,9 +489,9 @@ export class PodWorker {
     let sandboxId = existingSandbox?.id;
     let podIp = this.#podContext.podIp(pod);
     let sandboxReady: Promise<void> = Promise.resolve();
-    if (plan.createSandbox !== undefined) {
+    if (plan.newSandboxAttempt !== undefined) {
       this.#directory.reset();
-      const created = await this.#sandboxes.create(pod, plan.createSandbox);
+      const created = await this.#sandboxes.create(pod, plan.newSandboxAttempt);
       sandboxId = created.id;
       podIp = created.podIp;
       sandboxReady = created.ready;
@@ -510,7 +513,7 @@ export class PodWorker {
       // Wait until no container is still being created, then stop the new sandbox. Otherwise these leftovers could
       // conflict with the sandbox that the next sync creates.
       await Promise.allSettled(preparations);
-      if (plan.createSandbox !== undefined) await runtime.stopPodSandbox(targetSandboxId).catch(() => undefined);
+      if (plan.newSandboxAttempt !== undefined) await runtime.stopPodSandbox(targetSandboxId).catch(() => undefined);
       throw error;
     });
     let retryMs: number | undefined;
@@ -552,20 +555,20 @@ export class PodWorker {
     const { runtime, ipAllocator, puller } = this.#context;
     const { uid } = this.#podContext.identity;
     const pod = this.pod;
-    this.#podContext.cancelStart();
+    this.#podContext.markTerminating();
     // List again, because containers that were created since the last successful list must be stopped too.
     await this.#relist();
     const address = pod && !pod.spec.hostNetwork ? this.#podContext.podIp(pod) : undefined;
-    const graceOf = (currentPod = this.pod) =>
+    const currentGraceSeconds = (currentPod = this.pod) =>
       currentPod?.metadata.deletionGracePeriodSeconds ?? currentPod?.spec.terminationGracePeriodSeconds;
     if (address !== undefined && this.#podContext.observation().containers.some(({ state }) => state === "running"))
-      await waitForEndpointRemoval(this.#podContext, address, Number(graceOf() ?? 30), signal);
+      await waitForEndpointRemoval(this.#podContext, address, Number(currentGraceSeconds() ?? 30), signal);
     if (signal.aborted) return;
-    const graceSeconds = this.#isDeletedFromApi && pod !== undefined ? forcedGraceSeconds : graceOf();
+    const graceSeconds = this.#isDeletedFromApi && pod !== undefined ? forcedGraceSeconds : currentGraceSeconds();
     await this.#stopEverything(pod, signal, graceSeconds);
     const { sandboxes, containers } = this.#podContext.observation();
     if (pod !== undefined && !this.#isDeletedFromApi) {
-      await this.#observe(signal, false);
+      await this.#refreshAndPublishStatus(signal, /* mustRelist */ false);
       // Release the volumes before deleting the object, because a replacement pod expects them to be free.
       await this.#directory.release();
       await this.#podContext.statusReporter?.flushed();

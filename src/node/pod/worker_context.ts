@@ -19,7 +19,7 @@ import type { NodeDevices } from "../devices/node_devices.ts";
 import type { HostInfo, PodFiles } from "../host.ts";
 import type { ImagePuller } from "../images/puller.ts";
 import type { KubeletRoot } from "../kubelet_root.ts";
-import type { KubeletMeters } from "../metrics/kubelet_meters.ts";
+import type { KubeletOperationMetrics } from "../metrics/kubelet_meters.ts";
 import type { EndpointGate } from "../network/endpoint_gate.ts";
 import type { IpAllocator } from "../network/ip_allocator.ts";
 import type { PodNetwork } from "../network/pod_network_link.ts";
@@ -52,7 +52,7 @@ export interface WorkerContext extends SourcesOptions {
   readonly storage: PodStorage;
   readonly unpackedImages: UnpackedImages;
   readonly devices: NodeDevices;
-  readonly meters: KubeletMeters;
+  readonly metrics: KubeletOperationMetrics;
   readonly probeEffects: ProbeEffects;
   /** Returns when the pod was last frozen. A pod is frozen if this node's lease on one of its volumes expires. */
   readonly lastFrozenMs?: ((podUid: string) => number | undefined) | undefined;
@@ -132,12 +132,12 @@ export class PodContext {
     return this.#terminationController.signal;
   }
 
-  cancelStart(): void {
+  markTerminating(): void {
     this.#terminationController.abort();
   }
 
   /** Runs one step of the pod's start through the node's start queue. */
-  queueStart<T>(step: () => Promise<T>): Promise<T> {
+  runInStartQueue<T>(step: () => Promise<T>): Promise<T> {
     return this.context.startQueue.run(this.#startQueueTicket, step);
   }
 
@@ -154,9 +154,9 @@ export class PodContext {
     const observed = this.pod ? this.#finalExits.mark(this.pod, withRemovedContainers(this.pod, listed)) : listed;
     if (this.#idsToRestart.size === 0) return observed;
     // `replaced` means that the container must be restarted, regardless of the restart policy.
-    const markIfReplaced = (container: ObservedContainer) =>
-      this.#idsToRestart.has(container.id) ? { ...container, replaced: true } : container;
-    return { ...observed, containers: observed.containers.map(markIfReplaced) };
+    const withRestartFlag = (container: ObservedContainer) =>
+      this.#idsToRestart.has(container.id) ? { ...container, killedForRestart: true } : container;
+    return { ...observed, containers: observed.containers.map(withRestartFlag) };
   }
 
   /** Records that the container is being killed in order to be restarted. */

@@ -58,12 +58,12 @@ export class PodWorkers {
     this.#informer.on({
       add: (pod) => {
         if (isMirrorPod(pod)) return this.#staticPods.mirrorUpdated(pod);
-        this.#context.meters.observePod(pod);
+        this.#context.metrics.observePod(pod);
         this.#startOrUpdateWorker(pod);
       },
       update: (pod) => {
         if (isMirrorPod(pod)) return this.#staticPods.mirrorUpdated(pod);
-        this.#context.meters.observePod(pod);
+        this.#context.metrics.observePod(pod);
         this.#workers.get(pod.metadata.uid)?.update(pod);
       },
       delete: (pod) => {
@@ -125,7 +125,7 @@ export class PodWorkers {
   }
 
   terminatingPods(): Observed<Pod>[] {
-    return [...this.#workers.values()].flatMap((one) => (one.isTerminating && one.pod) || []);
+    return [...this.#workers.values()].flatMap((worker) => (worker.isTerminating && worker.pod) || []);
   }
 
   pod(uid: string): Observed<Pod> | undefined {
@@ -203,7 +203,7 @@ export class PodWorkers {
       if (worker.done) {
         this.#workers.delete(identity.uid);
         this.#context.admission.forget(identity.uid);
-        this.#context.meters.forget(identity.uid);
+        this.#context.metrics.forget(identity.uid);
       }
       this.#runningLoops.delete(running);
     });

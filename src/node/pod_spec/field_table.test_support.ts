@@ -15,7 +15,7 @@ export type Handling =
   | { readonly kind: "implemented"; readonly path: string; readonly value: Json; readonly base: Settings }
   /** The field and its subfields are unsupported: the container does not start, and an event matches `reason`. */
   | {
-      readonly kind: "stops";
+      readonly kind: "unsupported";
       readonly path: string;
       readonly value: Json;
       readonly reason: RegExp;
@@ -25,7 +25,12 @@ export type Handling =
    * Another component handles the field. `sources` lists that component's files or directories in src/. The test
    * searches them for the name of each leaf, or only for the field's own name if `skipLeaves` is true.
    */
-  | { readonly kind: "elsewhere"; readonly path: string; readonly sources: readonly string[]; readonly whole: boolean }
+  | {
+      readonly kind: "elsewhere";
+      readonly path: string;
+      readonly sources: readonly string[];
+      readonly skipLeaves: boolean;
+    }
   /** A Windows-only field, which by Kubernetes' definition has no effect on Linux. */
   | { readonly kind: "windows"; readonly path: string };
 
@@ -36,7 +41,7 @@ const implemented = (path: string, value: Json, base: Settings = {}): Handling =
   base,
 });
 const unsupported = (path: string, value: Json, reason: RegExp, base: Settings = {}): Handling => ({
-  kind: "stops",
+  kind: "unsupported",
   path,
   value,
   reason,
@@ -46,13 +51,13 @@ const handledElsewhere = (path: string, ...sources: string[]): Handling => ({
   kind: "elsewhere",
   path,
   sources,
-  whole: false,
+  skipLeaves: false,
 });
 const handledElsewhereAsWhole = (path: string, ...sources: string[]): Handling => ({
   kind: "elsewhere",
   path,
   sources,
-  whole: true,
+  skipLeaves: true,
 });
 
 /** Creates an "implemented" entry for each leaf in `values`. The field at `path` is first set to `initial`. */
@@ -63,10 +68,10 @@ function implementedLeaves(path: string, initial: Json, values: Settings, base: 
 }
 
 /** Creates the entries for a reference to a ConfigMap or Secret. The fixtures include objects named "a" and "b". */
-function referenceEntries(path: string, otherFields: Settings, base: Settings, name = "name"): Handling[] {
+function referenceEntries(path: string, otherFields: Settings, base: Settings, nameField = "name"): Handling[] {
   return [
-    implemented(`${path}.${name}`, "b", { ...base, [path]: { ...otherFields, [name]: "a" } }),
-    implemented(`${path}.optional`, true, { ...base, [path]: { ...otherFields, [name]: "missing" } }),
+    implemented(`${path}.${nameField}`, "b", { ...base, [path]: { ...otherFields, [nameField]: "a" } }),
+    implemented(`${path}.optional`, true, { ...base, [path]: { ...otherFields, [nameField]: "missing" } }),
   ];
 }
 
@@ -254,10 +259,10 @@ function nonEphemeralContainerEntries(path: string): Handling[] {
 
 const mountedVolume: Settings = { "volumes.name": "v", "containers.volumeMounts": [{ name: "v", mountPath: "/v" }] };
 
-function keyProjectionEntries(path: string, name = "name"): Handling[] {
-  const source = { [name]: "a", items: [{ key: "one", path: "f" }] };
+function keyProjectionEntries(path: string, nameField = "name"): Handling[] {
+  const source = { [nameField]: "a", items: [{ key: "one", path: "f" }] };
   return [
-    ...referenceEntries(path, {}, mountedVolume, name),
+    ...referenceEntries(path, {}, mountedVolume, nameField),
     ...implementedLeaves(path, source, { "items.key": "two", "items.path": "g", "items.mode": 0o400 }, mountedVolume),
   ];
 }
@@ -279,7 +284,7 @@ const unsupportedVolumes = `awsElasticBlockStore azureDisk azureFile cephfs cind
   vsphereVolume`.split(/\s+/);
 
 const projectedSources = "volumes.projected.sources";
-const volumes: Handling[] = [
+const volumeEntries: Handling[] = [
   handledElsewhere("volumes.name", "node/volumes/pod_volumes.ts"),
   ...keyProjectionEntries("volumes.configMap"),
   ...keyProjectionEntries("volumes.secret", "secretName"),
@@ -339,7 +344,7 @@ const schedulingSources = [
   "kinds/core/pod/label_keys.ts",
   "control/nodes/taint_eviction.ts",
 ];
-const pod: Handling[] = [
+const podLevelEntries: Handling[] = [
   ...Object.entries({
     activeDeadlineSeconds: 3,
     enableServiceLinks: false,
@@ -403,8 +408,8 @@ const forbiddenEphemeralFields =
   restartPolicyRules`.split(/\s+/);
 
 export const fieldTable: readonly Handling[] = [
-  ...pod,
-  ...volumes,
+  ...podLevelEntries,
+  ...volumeEntries,
   ...["containers", "initContainers"].flatMap((path) => [
     ...containerEntries(path),
     ...nonEphemeralContainerEntries(path),

@@ -70,7 +70,7 @@ function sourceText(source: string): string {
  * Returns true if the path can be skipped to save time. Init and ephemeral containers use the same code as regular
  * containers, so one subfield is enough to test each of their fields. Set `ALL_POD_FIELDS=1` to test all subfields.
  */
-function isRepetition(path: string, seen: Set<string>): boolean {
+function canSkipPath(path: string, seen: Set<string>): boolean {
   const field = /^(init|ephemeral)Containers\.\w+/.exec(path)?.[0];
   if (field === undefined || process.env.ALL_POD_FIELDS) return false;
   return seen.size === seen.add(field).size;
@@ -83,7 +83,7 @@ test("the table covers exactly the fields of the PodSpec schema", () => {
   expect(fieldTable.filter((entry) => !leaves.some((leaf) => covers(leaf)(entry)))).toEqual([]);
 });
 
-test("a field that the kubelet does not read leaves the trace unchanged", async () => {
+test("a field that the kubelet does not read has no effect on the recorded kubelet actions", async () => {
   for (const setting of [{ schedulerName: "other" }, { "containers.ports.containerPort": 80 }])
     expect((await run("", setting)).trace).toBe((await run("")).trace);
 });
@@ -94,7 +94,7 @@ test("each implemented field changes what the kubelet does", async () => {
   for (const entry of fieldTable) {
     if (entry.kind !== "implemented") continue;
     const { path, base, value } = entry;
-    if (isRepetition(path, seen)) continue;
+    if (canSkipPath(path, seen)) continue;
     const [withoutField, withField] = [await run(path, base), await run(path, base, { [path]: value })];
     if (!withField.started) problems.push(`${path}: the container did not start: ${withField.warnings}`);
     else if (withField.trace === withoutField.trace) problems.push(`${path} is ignored`);
@@ -105,7 +105,7 @@ test("each implemented field changes what the kubelet does", async () => {
 test("each unsupported field stops the pod with a reason", async () => {
   const problems: string[] = [];
   for (const entry of fieldTable) {
-    if (entry.kind !== "stops") continue;
+    if (entry.kind !== "unsupported") continue;
     const { started, warnings } = await run(entry.path, entry.base, { [entry.path]: entry.value });
     if (started || !entry.reason.test(warnings)) problems.push(`${entry.path}: started ${started}: ${warnings}`);
   }
@@ -116,7 +116,7 @@ test("each field handled by another component is mentioned in that component's s
   const unmentionedPaths = fieldTable.flatMap((entry) => {
     if (entry.kind !== "elsewhere") return [];
     const text = entry.sources.map(sourceText).join("\n");
-    const paths = entry.whole ? [entry.path] : leaves.filter((leaf) => isWithin(leaf, entry.path));
+    const paths = entry.skipLeaves ? [entry.path] : leaves.filter((leaf) => isWithin(leaf, entry.path));
     return paths.filter((path) => !new RegExp(`\\b${path.split(".").at(-1)}\\b`).test(text));
   });
   expect(unmentionedPaths).toEqual([]);
@@ -129,7 +129,7 @@ test.each([
     /OutOfhugepages-2Mi/,
   ],
   [
-    "an emptyDir in huge pages without requesting any",
+    "a HugePages emptyDir but no huge pages",
     {
       volumes: [{ name: "v", emptyDir: { medium: "HugePages" } }],
       "containers.volumeMounts": [{ name: "v", mountPath: "/v" }],

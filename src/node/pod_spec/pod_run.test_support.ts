@@ -6,7 +6,7 @@ import { serviceKind } from "../../kinds/core/service.ts";
 import { runtimeClassKind } from "../../kinds/node/runtime_class.ts";
 import type { ContainerConfig, SandboxConfig } from "../container/runtime.ts";
 import { containerBody, sandboxBody } from "../docker/requests.ts";
-import { NodeInTest } from "../kubelet.test_support.ts";
+import { TestNode } from "../kubelet.test_support.ts";
 
 export interface PodRun {
   /**
@@ -19,9 +19,9 @@ export interface PodRun {
   readonly warnings: string;
 }
 
-const limits = { lowestOomScore: -1000, missingCapabilities: [], hasIpv6: true };
+const hostLimits = { lowestOomScore: -1000, missingCapabilities: [], hasIpv6: true };
 
-async function createFixtures({ client, clock, files, docker }: NodeInTest): Promise<void> {
+async function createFixtures({ client, clock, files, docker }: TestNode): Promise<void> {
   const creations = ["a", "b"].flatMap((name) => {
     const metadata = { namespace: "default", name };
     return [
@@ -49,9 +49,12 @@ async function createFixtures({ client, clock, files, docker }: NodeInTest): Pro
 function dockerRequests(sandbox: SandboxConfig | undefined, containers: readonly ContainerConfig[]): unknown[] {
   if (sandbox === undefined) return [];
   const bodies = containers.map((config) =>
-    containerBody("sandbox", sandbox, config, "cluster", limits, JSON.stringify(config.security.seccompProfile)),
+    containerBody("sandbox", sandbox, config, "cluster", hostLimits, JSON.stringify(config.security.seccompProfile)),
   );
-  return [sandbox.limits, ...[sandboxBody(sandbox, "cluster", limits), ...bodies].map(({ Labels, ...body }) => body)];
+  return [
+    sandbox.limits,
+    ...[sandboxBody(sandbox, "cluster", hostLimits), ...bodies].map(({ Labels, ...body }) => body),
+  ];
 }
 
 /**
@@ -59,7 +62,7 @@ function dockerRequests(sandbox: SandboxConfig | undefined, containers: readonly
  * seconds.
  */
 export async function runPod(spec: PodSpec): Promise<PodRun> {
-  const node = new NodeInTest();
+  const node = new TestNode();
   const { clock, docker } = node;
   const trace: unknown[] = [];
   const record = <T extends object>(target: T, ...methods: (keyof T & string)[]) => {
@@ -75,7 +78,7 @@ export async function runPod(spec: PodSpec): Promise<PodRun> {
   const runtime = docker.forCluster("cluster");
   docker.forCluster = () => runtime;
   record(runtime, "startContainer", "stopContainer", "exec", "pullImage", "logs");
-  record(node.files, "writeFile", "writeDirectory", "makeDirectory", "mountTmpfs", "mountNetwork", "mountInside");
+  record(node.files, "writeFile", "writeDirectory", "makeDirectory", "mountTmpfs", "mountNetwork", "mountSubPath");
   record(node.dialer, "connect", "callGrpc");
   record(node.client, "requestToken");
   record(node, "fetch");

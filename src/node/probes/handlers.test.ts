@@ -3,7 +3,7 @@ import { VirtualClock } from "../../sim/clock.ts";
 import { SimDocker } from "../../sim/devices/docker.ts";
 import { SimDialer } from "../../sim/devices/host.ts";
 import { SeededRandom } from "../../sim/random.ts";
-import { runHandler, runProbe, withVariables } from "./handlers.ts";
+import { expandProbeCommand, runHandler, runProbe } from "./handlers.ts";
 
 test("an HTTP probe follows redirects only on the same host", async () => {
   const responses: Readonly<Record<string, number | string>> = {
@@ -35,29 +35,32 @@ test("an HTTP probe follows redirects only on the same host", async () => {
 
 test("the container's variables are expanded in a probe's command", () => {
   const container = { name: "main", image: "x", env: [{ name: "PORT", value: "80" }] };
-  const { exec } = withVariables({ exec: { command: ["check", "$(PORT)", "$$(hostname)", "$(date)"] } }, container);
+  const { exec } = expandProbeCommand(
+    { exec: { command: ["check", "$(PORT)", "$$(hostname)", "$(date)"] } },
+    container,
+  );
   expect(exec?.command).toEqual(["check", "80", "$(hostname)", "$(date)"]);
 });
 
-test("a probe that fails during a backup pause is retried after the pause", async () => {
-  const steps: string[] = [];
+test("a probe that fails while its container is paused for a backup is retried after the pause", async () => {
+  const statesAtAttempts: string[] = [];
   let state: "before" | "paused" | "after" = "before";
   const http = {
     async fetch() {
-      steps.push(state);
+      statesAtAttempts.push(state);
       if (state === "before") state = "paused";
       return new Response("", { status: state === "paused" ? 500 : 200 });
     },
   };
-  const thaw = async () => {
+  const unpause = async () => {
     await Promise.resolve();
     state = "after";
   };
-  const paused = { untilUnpaused: () => (state === "paused" ? thaw() : undefined), wasPausedSince: () => true };
+  const paused = { untilUnpaused: () => (state === "paused" ? unpause() : undefined), wasPausedSince: () => true };
   const clock = new VirtualClock();
   const runtime = new SimDocker({ clock, random: new SeededRandom(1), images: [] }).forCluster("c");
   const target = { container: { name: "main", image: "x" }, containerId: "c", podIp: "192.0.2.7" };
   const effects = { http, clock, runtime, dialer: new SimDialer(), paused };
   expect((await runProbe(effects, { httpGet: { port: 8080 } }, target, 1000)).ok).toBe(true);
-  expect(steps).toEqual(["before", "after"]);
+  expect(statesAtAttempts).toEqual(["before", "after"]);
 });

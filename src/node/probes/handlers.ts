@@ -57,7 +57,7 @@ export function portOf(container: AnyContainer, port: number | string): number {
  * Expands $(NAME) in a probe's command. As in the Kubernetes kubelet, only literal values from the container's spec are
  * used, and "$$" becomes "$".
  */
-export function withVariables(probe: AnyProbe, { env = [] }: AnyContainer): AnyProbe {
+export function expandProbeCommand(probe: AnyProbe, { env = [] }: AnyContainer): AnyProbe {
   if (probe.exec?.command === undefined) return probe;
   const variables = new Map(env.map(({ name, value = "" }) => [name, value]));
   return { ...probe, exec: { command: probe.exec.command.map((argument) => expand(argument, variables)) } };
@@ -67,7 +67,7 @@ export function withVariables(probe: AnyProbe, { env = [] }: AnyContainer): AnyP
  * The maximum number of attempts for a probe that keeps being interrupted by container pauses. Volume replication can
  * pause a container every 10 s, so a slow probe might otherwise be retried forever.
  */
-const maxPausedAttempts = 3;
+const maxAttemptsIfPaused = 3;
 
 /** Runs a probe. If it fails and Wherry paused the container in the meantime, it is retried after the pause. */
 export async function runProbe(...args: Parameters<typeof runHandler>): Promise<ProbeResult> {
@@ -75,7 +75,7 @@ export async function runProbe(...args: Parameters<typeof runHandler>): Promise<
   for (let attempt = 1; ; attempt++) {
     const startedMs = clock.monotonicMs();
     const result = await runHandler(...args);
-    if (result.ok || attempt === maxPausedAttempts || !paused?.wasPausedSince(containerId, startedMs)) return result;
+    if (result.ok || attempt === maxAttemptsIfPaused || !paused?.wasPausedSince(containerId, startedMs)) return result;
   }
 }
 

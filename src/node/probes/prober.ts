@@ -7,11 +7,11 @@ import type { ObservedContainer } from "../container/runtime.ts";
 import type { ProbeState } from "../pod/actions.ts";
 import {
   type AnyProbe,
+  expandProbeCommand,
   type ProbeEffects,
   type ProbeResult,
   type ProbeTarget,
   runProbe,
-  withVariables,
 } from "./handlers.ts";
 
 export interface ProberOptions {
@@ -139,7 +139,7 @@ export class Prober {
     const { clock } = effects;
     const delayMs = (probe.initialDelaySeconds ?? 0) * 1000 - Math.max(0, clock.now() - startedAtMs);
     if (delayMs > 0) await sleep(clock, delayMs, signal);
-    const handler = withVariables(probe, target.container);
+    const handler = expandProbeCommand(probe, target.container);
     let lastResult: boolean | undefined;
     let consecutiveCount = 0;
     while (!signal.aborted) {

@@ -8,7 +8,7 @@ import { describeError, type Log } from "../../env/log.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import type { PodStatus } from "../../kinds/core/pod/status.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
-import { editable, type Observed } from "../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { nextBackoffMs } from "../../lib/backoff.ts";
 import { statusPatch } from "../pod/status.ts";
@@ -20,7 +20,7 @@ const mirrorAnnotation = "kubernetes.io/config.mirror";
 const firstDelayMs = 250;
 const maxDelayMs = 10_000;
 
-export function mirroredUid({ metadata }: Observed<Pod>): string | undefined {
+export function staticPodUidOf({ metadata }: Observed<Pod>): string | undefined {
   return metadata.annotations?.[mirrorAnnotation];
 }
 
@@ -81,7 +81,7 @@ export class MirrorPod implements PodStatusReporter {
     const cachedMetadata = this.#mirror?.metadata;
     if (cachedMetadata && Number(cachedMetadata.resourceVersion) > Number(mirror.metadata.resourceVersion)) return;
     this.#mirror = mirror;
-    if (mirroredUid(mirror) !== this.#pod.metadata.uid || mirror.metadata.deletionTimestamp) this.#scheduleSync();
+    if (staticPodUidOf(mirror) !== this.#pod.metadata.uid || mirror.metadata.deletionTimestamp) this.#scheduleSync();
   }
 
   mirrorDeleted({ metadata }: Observed<Pod>): void {
@@ -110,7 +110,7 @@ export class MirrorPod implements PodStatusReporter {
     await this.#writing;
     try {
       const mirror = this.#mirror;
-      if (mirror !== undefined && mirroredUid(mirror) === this.#pod.metadata.uid)
+      if (mirror !== undefined && staticPodUidOf(mirror) === this.#pod.metadata.uid)
         await deleteMirror(this.#options.client, mirror);
     } catch (error) {
       this.#options.log.debug("cannot delete a mirror pod yet", { error: describeError(error) });
@@ -160,7 +160,7 @@ export class MirrorPod implements PodStatusReporter {
     const { name, namespace, labels, annotations, uid } = this.#pod.metadata;
     const found = this.#mirror;
     if (found !== undefined) {
-      if (mirroredUid(found) === uid && found.metadata.deletionTimestamp === undefined) return found;
+      if (staticPodUidOf(found) === uid && found.metadata.deletionTimestamp === undefined) return found;
       await deleteMirror(client, found);
     }
     const node = await client.get(nodeKind, { name: nodeName });
@@ -172,7 +172,7 @@ export class MirrorPod implements PodStatusReporter {
       annotations: { ...annotations, [mirrorAnnotation]: uid },
       ownerReferences: [owner],
     };
-    const created = await client.create(podKind, { metadata, spec: editable(this.#pod).spec });
+    const created = await client.create(podKind, { metadata, spec: mutableCopy(this.#pod).spec });
     this.#mirror = created;
     return created;
   }

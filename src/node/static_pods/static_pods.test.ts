@@ -1,20 +1,20 @@
 import { afterEach, expect, test } from "bun:test";
 import { podKind } from "../../kinds/core/pod.ts";
-import { NodeInTest } from "../kubelet.test_support.ts";
+import { TestNode } from "../kubelet.test_support.ts";
 import { readManifest } from "./manifest.ts";
 
 const manifest = (name: string, image = "nginx", extraYaml = "") =>
   `apiVersion: v1\nkind: Pod\nmetadata:\n  name: ${name}\nspec:\n  containers:\n  - name: ${name}\n    image: ${image}\n${extraYaml}`;
 
 /** The node is named "boat", so a static pod "web" gets the name "web-boat". */
-let node: NodeInTest;
+let node: TestNode;
 afterEach(() => node.stop());
 
 const write = (name: string, text: string) =>
   node.files.writeFile(`/static/${name}`, new TextEncoder().encode(text), 0o644);
 
 async function startNode(files: Readonly<Record<string, string>>): Promise<void> {
-  node = new NodeInTest();
+  node = new TestNode();
   node.settings = { ...node.settings, podManifestPath: "/static" };
   for (const [name, text] of Object.entries(files)) await write(name, text);
   node.start();
@@ -31,14 +31,14 @@ test("a static pod keeps running if its mirror pod is deleted", async () => {
     ownerReferences: [{ kind: "Node", name: "boat", controller: true }],
   });
   expect(mirror?.spec.tolerations).toContainEqual({ operator: "Exists", effect: "NoExecute" });
-  const container = node.containerOf("web");
+  const container = node.runningContainerId("web");
   await node.clock.complete(
     node.client.delete(podKind, { namespace: "default", name: "web-boat" }, { gracePeriodSeconds: 30 }),
     1000,
   );
   const isNew = () => node.pod("web-boat")?.metadata.uid !== mirror?.metadata.uid && node.isReady("web-boat");
   await node.until(isNew, "another mirror");
-  expect(node.containerOf("web")).toBe(container);
+  expect(node.runningContainerId("web")).toBe(container);
 
   // A restarted kubelet adopts the running pod.
   await node.stop();
@@ -72,7 +72,7 @@ test("static pods follow changes to their manifests, and ignore invalid edits", 
 });
 
 test("readManifest accepts a BOM, CRLF and JSON, and rejects invalid pods and API references", async () => {
-  node = new NodeInTest();
+  node = new TestNode();
   const read = (text: string) => readManifest(text, "/static/x", "boat", 0);
   const { pods } = await read(`\uFEFF${manifest("web").replaceAll("\n", "\r\n")}`);
   expect(pods.map(({ metadata }) => `${metadata.namespace}/${metadata.name}`)).toEqual(["default/web-boat"]);

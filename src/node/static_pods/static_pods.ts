@@ -19,7 +19,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import type { PodFiles } from "../host.ts";
 import type { PodStatusReporter } from "../pod/status_writer.ts";
 import { readManifest } from "./manifest.ts";
-import { deleteMirror, MirrorPod, mirroredUid } from "./mirror_pod.ts";
+import { deleteMirror, MirrorPod, staticPodUidOf } from "./mirror_pod.ts";
 
 export interface StaticPodsOptions {
   readonly client: Client;
@@ -89,13 +89,13 @@ export class StaticPods {
   /** Maps a mirror pod's UID to its static pod's UID. Other UIDs are returned unchanged. */
   localUid(uid: string): string {
     const mirror = this.#mirrors.get(uid);
-    return (mirror && mirroredUid(mirror)) ?? uid;
+    return (mirror && staticPodUidOf(mirror)) ?? uid;
   }
 
   /** Records an informer update of a mirror pod. */
   mirrorUpdated(mirror: Observed<Pod>): void {
     this.#mirrors.set(mirror.metadata.uid, mirror);
-    this.#checkMirror(mirror);
+    this.#updateOrDeleteMirror(mirror);
   }
 
   mirrorDeleted(mirror: Observed<Pod>): void {
@@ -103,7 +103,7 @@ export class StaticPods {
     this.#running.get(fullName(mirror))?.mirror.mirrorDeleted(mirror);
   }
 
-  #checkMirror(mirror: Observed<Pod>): void {
+  #updateOrDeleteMirror(mirror: Observed<Pod>): void {
     if (!this.#hasSynced) return;
     const running = this.#running.get(fullName(mirror));
     if (running !== undefined) {
@@ -135,7 +135,7 @@ export class StaticPods {
     if (this.#hasSynced && sameFiles(before, this.#files)) return;
     this.#reconcile();
     this.#hasSynced = true;
-    for (const mirror of this.#mirrors.values()) this.#checkMirror(mirror);
+    for (const mirror of this.#mirrors.values()) this.#updateOrDeleteMirror(mirror);
   }
 
   /** Runs until `signal` is aborted. Never throws. */
@@ -201,11 +201,11 @@ export class StaticPods {
     const { clock } = this.#options;
     const existingMirror = [...this.#mirrors.values()].find((mirror) => fullName(mirror) === name);
     const matchingMirror =
-      existingMirror && mirroredUid(existingMirror) === pod.metadata.uid ? existingMirror : undefined;
+      existingMirror && staticPodUidOf(existingMirror) === pod.metadata.uid ? existingMirror : undefined;
     // After a kubelet restart, resume from the mirror pod's status so that probe results are preserved. If a node
     // shutdown terminated the pod, start from scratch instead.
-    const isNew = matchingMirror === undefined || matchingMirror.status.reason === "Terminated";
-    const initialPod = isNew ? pod : { ...pod, status: matchingMirror.status };
+    const startsFromScratch = matchingMirror === undefined || matchingMirror.status.reason === "Terminated";
+    const initialPod = startsFromScratch ? pod : { ...pod, status: matchingMirror.status };
     const mirror = new MirrorPod(this.#options, initialPod, existingMirror);
     const { done, terminate } = this.#options.startWorker(initialPod, mirror);
     let isTerminating = false;

@@ -58,10 +58,10 @@ test("a flag does not take over an administrator's taint", () => {
     { labels: {}, taints: [{ ...adminTaint, value: "no" }] },
     false,
   );
-  expect([other.patch, other.overruled]).toEqual([undefined, ["quarantine=no:NoSchedule"]]);
+  expect([other.patch, other.conflictingTaints]).toEqual([undefined, ["quarantine=no:NoSchedule"]]);
 });
 
-test("an agent can neither remove nor claim an administrator's taint", () => {
+test("an agent can neither remove an administrator's taint nor mark it as declared", () => {
   const annotations = { "wherry.io/node-taints": "quarantine:NoSchedule" };
   expect(changesOnlyDeclaredTaints({}, nodeWithAdminMetadata)).toBe(false);
   expect(

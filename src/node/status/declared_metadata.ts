@@ -67,7 +67,7 @@ export function declaredMetadata(
      * Declared taints that are not applied, because an administrator's taint has the same key and effect with another
      * value.
      */
-    overruled: flagTaints.filter((text) => !resultingTaints.includes(text)),
+    conflictingTaints: flagTaints.filter((text) => !resultingTaints.includes(text)),
     /**
      * The labels and taints to remove, because they were declared by the flags of an earlier run but not by the current
      * flags.

@@ -1,4 +1,4 @@
-import { type HostReport, hostReportOf, reportPatch } from "../../additions/wherry_api/node/host_report.ts";
+import { type HostReport, hostReportOf, hostReportPatch } from "../../additions/wherry_api/node/host_report.ts";
 import type { Client } from "../../client/client.ts";
 import { type Clock, nextAlignedTick, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
@@ -85,7 +85,7 @@ export async function runHostReport(options: HostReportOptions, signal: AbortSig
         ...(otherAddresses.length > 0 && { otherAddresses }),
       };
       if (JSON.stringify(report) !== lastReportJson) {
-        const body = { metadata: { annotations: reportPatch(report) } };
+        const body = { metadata: { annotations: hostReportPatch(report) } };
         await client.patch(nodeKind, { name: nodeName }, "application/merge-patch+json", body);
         lastReportJson = JSON.stringify(report);
       }

@@ -9,7 +9,7 @@ import { type Clock, nextAlignedTick, rfc3339Micro, sleep } from "../../env/cloc
 import { describeError, type Log } from "../../env/log.ts";
 import { type Lease, leaseKind } from "../../kinds/coordination/lease.ts";
 import { type Node, nodeKind } from "../../kinds/core/node.ts";
-import { editable, type Observed } from "../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import type { ContainerRuntime, RuntimeVersion } from "../container/runtime.ts";
 import type { PressureCondition } from "../eviction/pressure.ts";
@@ -81,7 +81,7 @@ export class NodeRegistration {
    */
   #declaredMetadataNodeUid: string | undefined;
   /** The message of the last ImageStoreChanged event, so that the event is not repeated. */
-  #reportedStoreSwitch: string | undefined;
+  #lastImageStoreMessage: string | undefined;
   /** Whether the node was cordoned at the last check. */
   #cordoned: boolean | undefined;
 
@@ -153,17 +153,17 @@ export class NodeRegistration {
     if (isNodeReady !== (previousNode !== undefined && isReady(previousNode)))
       report(isNodeReady ? "NodeReady" : "NodeNotReady");
     for (const [type, [startReason, endReason]] of Object.entries(pressureReasons)) {
-      const isSet = (snapshot: Observed<Node> | undefined) => snapshot !== undefined && isTrue(snapshot, type);
+      const isSet = (snapshot: Observed<Node> | undefined) => snapshot !== undefined && isConditionTrue(snapshot, type);
       if (isSet(node) !== isSet(previousNode)) report(isSet(node) ? startReason : endReason);
     }
     const problem = networkProblemOf(node);
     if (problem !== undefined && problem !== (previousNode && networkProblemOf(previousNode)))
       this.#options.events.report(node, "Warning", networkProblemType, problem);
     // `storeSwitch` is a message that is set if Docker has switched between its classic and containerd image stores.
-    const storeSwitch = this.#runtimeVersion?.storeSwitch;
-    if (storeSwitch !== undefined && storeSwitch !== this.#reportedStoreSwitch) {
-      this.#options.events.report(node, "Warning", "ImageStoreChanged", storeSwitch);
-      this.#reportedStoreSwitch = storeSwitch;
+    const imageStoreMessage = this.#runtimeVersion?.imageStoreWarning;
+    if (imageStoreMessage !== undefined && imageStoreMessage !== this.#lastImageStoreMessage) {
+      this.#options.events.report(node, "Warning", "ImageStoreChanged", imageStoreMessage);
+      this.#lastImageStoreMessage = imageStoreMessage;
     }
     const cordoned = node.spec.unschedulable ?? false;
     if (cordoned !== (this.#cordoned ?? cordoned)) report(cordoned ? "NodeNotSchedulable" : "NodeSchedulable");
@@ -261,14 +261,14 @@ export class NodeRegistration {
    */
   async #applyDeclaredMetadata(node: Observed<Node>): Promise<Observed<Node>> {
     const { client, serverClient, settings, nodeName, log } = this.#options;
-    const { patch, overruled, removed } = declaredMetadata(node, settings, serverClient !== undefined);
+    const { patch, conflictingTaints, removed } = declaredMetadata(node, settings, serverClient !== undefined);
     const writer = serverClient ?? client;
     const written = patch && (await writer.patch(nodeKind, { name: nodeName }, "application/merge-patch+json", patch));
     for (const taint of removed.taints)
       log.warn("removed a taint that is no longer in --node-taint; to keep it, pass it at every start", { taint });
     for (const label of removed.labels)
       log.warn("removed a label that is no longer in --node-label; to keep it, pass it at every start", { label });
-    for (const taint of overruled)
+    for (const taint of conflictingTaints)
       log.warn("--node-taint is not applied, because the Node has this taint with another value; remove that first", {
         taint,
       });
@@ -312,7 +312,7 @@ export class NodeRegistration {
         });
       }
     }
-    const renewed = editable(lease);
+    const renewed = mutableCopy(lease);
     renewed.spec = { ...renewed.spec, holderIdentity: nodeName, leaseDurationSeconds: leaseSeconds, renewTime };
     return client.update(leaseKind, renewed);
   }
@@ -325,7 +325,7 @@ const pressureReasons: Readonly<Record<PressureCondition, readonly [startReason:
   PIDPressure: ["NodeHasInsufficientPID", "NodeHasSufficientPID"],
 };
 
-function isTrue({ status }: Observed<Node>, condition: string): boolean {
+function isConditionTrue({ status }: Observed<Node>, condition: string): boolean {
   return status.conditions?.find(({ type }) => type === condition)?.status === "True";
 }
 
@@ -334,5 +334,5 @@ function networkProblemOf({ status }: Observed<Node>): string | undefined {
 }
 
 function isReady(node: Observed<Node>): boolean {
-  return isTrue(node, "Ready");
+  return isConditionTrue(node, "Ready");
 }

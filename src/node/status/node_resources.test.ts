@@ -6,7 +6,7 @@ import { allocatableOf } from "./node_status.ts";
 
 const noResources = { capacity: {}, allocatable: {} };
 
-test("huge pages are allocatable by size, and are subtracted from allocatable memory", () => {
+test("each huge page size is an allocatable resource, and huge pages are subtracted from allocatable memory", () => {
   const host = { ...simHostInfo, hugePages: [{ pageBytes: 2 << 20, count: 4 }] };
   const { allocatable } = withExtendedResources(noResources, host, new Map(), { capacity: { "hugepages-1Gi": "1Gi" } });
   expect(allocatable).toEqual({ "hugepages-2Mi": "8Mi", "hugepages-1Gi": "0" });

@@ -6,7 +6,7 @@ import { canonicalQuantity } from "../../kinds/machinery/quantity.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { ObservedImage, RuntimeVersion } from "../container/runtime.ts";
 import type { PressureCondition } from "../eviction/pressure.ts";
-import { amountOf, type Signal } from "../eviction/thresholds.ts";
+import { absoluteAmount, type Signal } from "../eviction/thresholds.ts";
 import type { HostInfo } from "../host.ts";
 import type { NodeSettings } from "../node_settings.ts";
 import { type DeviceCounts, hugePagesOf, withExtendedResources } from "./node_resources.ts";
@@ -52,7 +52,9 @@ export function allocatableOf(hostInfo: HostInfo, { eviction, reserved, maxPods 
     );
     return Math.max(
       0,
-      capacity - reservedAmount - (hardThreshold === undefined ? 0 : amountOf(hardThreshold.minAvailable, capacity)),
+      capacity -
+        reservedAmount -
+        (hardThreshold === undefined ? 0 : absoluteAmount(hardThreshold.minAvailable, capacity)),
     );
   };
   const hugeBytes = [...hugePagesOf(hostInfo).values()].reduce((sum, bytes) => sum + bytes, 0);
@@ -68,7 +70,7 @@ export function allocatableOf(hostInfo: HostInfo, { eviction, reserved, maxPods 
  * Formats bytes, rounded down to KiB, in the API's canonical form (8Gi instead of 8388608Ki). The API stores that form,
  * so any other form would always look like a change.
  */
-const kibibytes = (bytes: number) => canonicalQuantity(`${Math.floor(bytes / 1024)}Ki`);
+const formatBytes = (bytes: number) => canonicalQuantity(`${Math.floor(bytes / 1024)}Ki`);
 
 export function nodeLabels(nodeName: string, hostInfo: HostInfo): Record<string, string> {
   return {
@@ -149,14 +151,14 @@ export function nodeStatus(input: NodeStatusInput, old: DeepReadonly<NodeStatus>
   const resources = {
     capacity: {
       cpu: String(hostInfo.cpus),
-      "ephemeral-storage": kibibytes(hostInfo.storageBytes),
-      memory: kibibytes(hostInfo.memoryBytes),
+      "ephemeral-storage": formatBytes(hostInfo.storageBytes),
+      memory: formatBytes(hostInfo.memoryBytes),
       pods: String(allocatable.pods),
     },
     allocatable: {
       cpu: canonicalQuantity(`${allocatable.cpuMillis}m`),
       "ephemeral-storage": canonicalQuantity(String(allocatable.storageBytes)),
-      memory: kibibytes(allocatable.memoryBytes),
+      memory: formatBytes(allocatable.memoryBytes),
       pods: String(allocatable.pods),
     },
   };

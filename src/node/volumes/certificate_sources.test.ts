@@ -4,10 +4,10 @@ import { clusterTrustBundleKind } from "../../kinds/certificates/cluster_trust_b
 import { podCertificateRequestKind } from "../../kinds/certificates/pod_certificate_request.ts";
 import type { VolumeProjection } from "../../kinds/core/pod/volume.ts";
 import { serviceAccountKind } from "../../kinds/core/service_account.ts";
-import { editable } from "../../kinds/kind.ts";
+import { mutableCopy } from "../../kinds/kind.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { writePem } from "../../lib/pem.ts";
-import { NodeInTest } from "../kubelet.test_support.ts";
+import { TestNode } from "../kubelet.test_support.ts";
 
 const minuteMs = 60_000;
 const signerName = "example.com/signer";
@@ -20,7 +20,7 @@ const podCertificate = {
   certificateChainPath: "chain",
 };
 
-let node: NodeInTest;
+let node: TestNode;
 let uid = "";
 const complete = <T>(work: Promise<T>) => node.clock.complete(work, 1000);
 const file = (name: string) => node.files.text(`/data/kubelet/memory/${uid}/tls/${name}`);
@@ -33,7 +33,7 @@ beforeEach(async () => {
   // Skip status validation, because the simulated certificates are not valid X.509.
   // api/admission/certificate_kinds.test.ts tests the validation with real certificates.
   spyOn(podCertificateRequestKind, "validateStatus").mockReturnValue([]);
-  node = new NodeInTest();
+  node = new TestNode();
   await complete(node.client.create(serviceAccountKind, { metadata: { namespace: "default", name: "default" } }));
   node.start();
   await node.until(() => node.nodeReady(), "the node");
@@ -56,9 +56,9 @@ const createBundle = (name: string, trustBundle: string, labels = { live: "yes" 
 /**
  * Acts as the signer: sets the condition `type` on the next pending PodCertificateRequest. Returns the request's key.
  */
-async function answerNextRequest(type: string, chain = ""): Promise<string> {
+async function respondToNextRequest(type: string, chain = ""): Promise<string> {
   await node.until(() => pendingRequests().length > 0, "a request", 40 * minuteMs);
-  const [request] = editable(pendingRequests());
+  const [request] = mutableCopy(pendingRequests());
   if (request === undefined) throw new Error("no request is pending");
   const at = (minutes: number) => rfc3339(node.clock.now() + minutes * minuteMs);
   request.status = {
@@ -72,7 +72,7 @@ async function answerNextRequest(type: string, chain = ""): Promise<string> {
   return atob(request.spec.stubPKCS10Request);
 }
 
-test("a pod waits for its trust bundles, and its file tracks their deduplicated certificates", async () => {
+test("a pod waits for its trust bundles, and the projected file is kept up to date without duplicate certificates", async () => {
   await createPod(
     { clusterTrustBundle: { signerName, labelSelector: { matchLabels: { live: "yes" } }, path: "ca" } },
     { clusterTrustBundle: { name: "absent", optional: true, path: "optional" } },
@@ -84,7 +84,7 @@ test("a pod waits for its trust bundles, and its file tracks their deduplicated 
   await node.until(() => node.isReady("web"), "the pod", 3 * minuteMs);
   expect([file("ca"), file("optional")]).toEqual([pem("one"), ""]);
   await createBundle("b", pem("two") + pem("one"));
-  await node.until(() => file("ca") === pem("one") + pem("two"), "the second anchor", 2 * minuteMs);
+  await node.until(() => file("ca") === pem("one") + pem("two"), "the second certificate", 2 * minuteMs);
 });
 
 test("an optional bundle keeps its content if the API server does not serve ClusterTrustBundles", async () => {
@@ -107,14 +107,14 @@ test("a pod starts when its certificate is issued, and gets a new key at the ref
   await waitForEvent("waiting for the signer example.com/signer");
   expect(node.containers()).toEqual([]);
   expect(requests().map(({ spec }) => spec)).toMatchObject([
-    { podUID: uid, nodeUID: node.node()?.metadata.uid, unverifiedUserAnnotations: { "example.com/a": "b" } },
+    { podUID: uid, nodeUID: node.nodeObject()?.metadata.uid, unverifiedUserAnnotations: { "example.com/a": "b" } },
   ]);
-  const key = await answerNextRequest("Issued", "first");
+  const key = await respondToNextRequest("Issued", "first");
   await node.until(() => node.isReady("web"), "the pod");
   expect([file("key"), file("chain"), file("both")]).toEqual([key, pem("first"), key + pem("first")]);
   await node.clock.advance(28 * minuteMs);
   expect(requests()).toHaveLength(1);
-  const renewedKey = await answerNextRequest("Issued", "second");
+  const renewedKey = await respondToNextRequest("Issued", "second");
   expect(renewedKey).not.toBe(key);
   await node.until(() => file("both") === renewedKey + pem("second"), "the renewal", 2 * minuteMs);
   expect(node.containers()).toEqual(["main/0 running"]);
@@ -124,7 +124,7 @@ test("pending requests and issued certificates survive a kubelet restart", async
   await createPod({ podCertificate });
   await waitForEvent("waiting for the signer");
   await node.stop();
-  const key = await answerNextRequest("Issued", "first");
+  const key = await respondToNextRequest("Issued", "first");
   node.start();
   await node.until(() => node.isReady("web"), "the pod");
   await node.stop();
@@ -137,12 +137,12 @@ test.each(["Denied", "Failed"])(
   "a %s request is reported and retried, and the old certificate is kept",
   async (type) => {
     await createPod({ podCertificate });
-    await answerNextRequest(type);
+    await respondToNextRequest(type);
     await waitForEvent(`Warning ${type}: PodCertificateRequest`);
     await node.clock.advance(4 * minuteMs);
     expect([requests().length, node.containers()]).toEqual([1, []]);
-    const key = await answerNextRequest("Issued", "first");
-    await answerNextRequest(type);
+    const key = await respondToNextRequest("Issued", "first");
+    await respondToNextRequest(type);
     await waitForEvent("CertificateOverdueForRefresh", 15 * minuteMs);
     await waitForEvent("CertificateExpired", 25 * minuteMs);
     expect(file("both")).toBe(key + pem("first"));
@@ -155,6 +155,6 @@ test("a request that was deleted is replaced", async () => {
   await complete(
     node.client.delete(podCertificateRequestKind, { namespace: "default", name: requests()[0]?.metadata.name ?? "" }),
   );
-  await answerNextRequest("Issued", "first");
+  await respondToNextRequest("Issued", "first");
   await node.until(() => node.isReady("web"), "the pod");
 });

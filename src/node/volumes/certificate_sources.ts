@@ -11,7 +11,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { CertificateFiles } from "../container/environment.ts";
 import type { PodContext } from "../pod/worker_context.ts";
-import { advanceCertificate, CertificateState, lateRenewalEvent, waitingProblem } from "./pod_certificate.ts";
+import { advanceCertificate, CertificateState, lateRenewalEvent, notIssuedMessage } from "./pod_certificate.ts";
 import { mountedVolumes, sourceKey } from "./pod_volumes.ts";
 import { missingBundleProblem, readTrustAnchors } from "./trust_bundles.ts";
 
@@ -74,14 +74,17 @@ export class CertificateSources {
     for (const { name, projected } of mountedVolumes(pod))
       for (const [index, { clusterTrustBundle, podCertificate }] of (projected?.sources ?? []).entries()) {
         const key = sourceKey(name, index);
-        if (clusterTrustBundle) files.set(key, await this.#bundle(key, clusterTrustBundle));
-        if (podCertificate) files.set(key, await this.#certificate(key, pod, podCertificate));
+        if (clusterTrustBundle) files.set(key, await this.#trustBundleFiles(key, clusterTrustBundle));
+        if (podCertificate) files.set(key, await this.#podCertificateFiles(key, pod, podCertificate));
       }
     if (files.size > 0) await this.#save();
     return files;
   }
 
-  async #bundle(key: string, projection: DeepReadonly<ClusterTrustBundleProjection>): Promise<CertificateFiles> {
+  async #trustBundleFiles(
+    key: string,
+    projection: DeepReadonly<ClusterTrustBundleProjection>,
+  ): Promise<CertificateFiles> {
     const { anchors } = await this.#load();
     try {
       anchors[key] = await readTrustAnchors(this.#podContext.context.client, projection);
@@ -94,7 +97,7 @@ export class CertificateSources {
     return { files: [{ path: projection.path, text }] };
   }
 
-  async #certificate(
+  async #podCertificateFiles(
     key: string,
     pod: Observed<Pod>,
     projection: DeepReadonly<PodCertificateProjection>,
@@ -108,7 +111,7 @@ export class CertificateSources {
       if (state.issued === undefined) return { problem: `cannot request a certificate: ${describeError(error)}` };
       this.#podContext.log.warn("cannot renew the pod's certificate; retrying", { error: describeError(error) });
     }
-    if (state.issued === undefined) return { problem: waitingProblem(projection, state) };
+    if (state.issued === undefined) return { problem: notIssuedMessage(projection, state) };
     const renewalWarning = lateRenewalEvent(projection, state, this.#podContext.context.clock.now());
     if (renewalWarning && renewalWarning.reason !== this.#reportedReasons.get(key))
       this.#podContext.recordEvent("Warning", renewalWarning.reason, renewalWarning.message);

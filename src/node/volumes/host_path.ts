@@ -15,7 +15,7 @@ const hostPathKinds: Readonly<Record<string, { readonly kind: string; readonly l
 };
 
 /** The dependencies for resolving and checking host paths. */
-export interface HostPaths {
+export interface HostPathContext {
   readonly files: PodFiles;
   readonly kubeletRoot: KubeletRoot;
 }
@@ -24,8 +24,8 @@ export interface HostPaths {
  * Checks that the path has the requested type, and returns its location on this host. A missing path is created if the
  * type is empty or ends in "OrCreate".
  */
-export async function checkHostPath(
-  { files, kubeletRoot }: HostPaths,
+export async function prepareHostPath(
+  { files, kubeletRoot }: HostPathContext,
   name: string,
   source: DeepReadonly<HostPathVolumeSource>,
 ): Promise<string> {
@@ -51,13 +51,13 @@ export async function checkHostPath(
   return path;
 }
 
-export function hostPathStorage(paths: HostPaths): StoragePlugin {
+export function hostPathStorage(context: HostPathContext): StoragePlugin {
   return {
     source: "hostPath",
     async setUp({ name, persistent }) {
       const source = persistent?.volume.spec.hostPath;
       if (source === undefined) throw new VolumeError(name, "the volume has no hostPath");
-      return checkHostPath(paths, name, source);
+      return prepareHostPath(context, name, source);
     },
   };
 }

@@ -53,7 +53,7 @@ export function localStorage(files: PodFiles): StoragePlugin {
    * Marks the volume as in use and bind-mounts it in the pod's directory. If the mount fails, returns the error instead
    * of throwing it.
    */
-  function publish(request: VolumeRequest, kind: string): Promise<VolumeError | undefined> {
+  function markAndMount(request: VolumeRequest, kind: string): Promise<VolumeError | undefined> {
     const { name, podDirectory, signal } = request;
     return podLocks.run(podDirectory, async () => {
       signal.throwIfAborted();
@@ -75,7 +75,7 @@ export function localStorage(files: PodFiles): StoragePlugin {
     async setUp(request) {
       const kind = await requireFileKind(request);
       if (kind === "directory") await applyFsGroup(request);
-      const failure = await publish(request, kind);
+      const failure = await markAndMount(request, kind);
       // Without mountOptions, containers mount the volume's path directly. A failed bind mount then does not block the
       // pod, and `refresh` reports it.
       if (kind !== "directory" || mountOptionsOf(request).length === 0) return pathOf(request);
@@ -91,7 +91,7 @@ export function localStorage(files: PodFiles): StoragePlugin {
       const { name, podDirectory } = request;
       if (await files.isMounted(`${mountsDir(podDirectory)}/${name}`)) return;
       if ((await files.list(devicesDir(podDirectory))).includes(name)) return;
-      const failure = await publish(request, await requireFileKind(request));
+      const failure = await markAndMount(request, await requireFileKind(request));
       if (failure !== undefined) throw failure;
     },
     tearDown({ podDirectory }) {

@@ -8,7 +8,7 @@ import {
   describePathHold,
   type PathHold,
   parsePathHolds,
-  pathHoldsObject,
+  pathHoldsConfigMapRef,
 } from "../../additions/wherry_api/storage/path_hold.ts";
 import type { Client } from "../../client/client.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
@@ -44,7 +44,7 @@ export async function volumeUsingPath(files: Resolver, { spec }: Observed<Pod>, 
 
 export async function readPathHolds(client: Client, nodeName: string): Promise<PathHold[]> {
   try {
-    return [...parsePathHolds((await client.get(configMapKind, pathHoldsObject(nodeName))).data).values()];
+    return [...parsePathHolds((await client.get(configMapKind, pathHoldsConfigMapRef(nodeName))).data).values()];
   } catch (error) {
     // Servers from earlier releases respond with 403, because they do not let agents (worker nodes) read the holds. An
     // agent cannot restore a backup through such a server either, so it is safe to assume that there are no holds.
@@ -54,7 +54,7 @@ export async function readPathHolds(client: Client, nodeName: string): Promise<P
 }
 
 /** Throws VolumeError if the pod uses a path that is on hold, or the API's error if the holds cannot be read. */
-export async function rejectHeldPaths(client: Client, files: Resolver, pod: Observed<Pod>): Promise<void> {
+export async function throwIfPathsHeld(client: Client, files: Resolver, pod: Observed<Pod>): Promise<void> {
   if (!pod.spec.volumes?.some(({ hostPath }) => hostPath !== undefined)) return;
   for (const hold of await readPathHolds(client, pod.spec.nodeName ?? "")) {
     const volume = await volumeUsingPath(files, pod, hold.path);

@@ -114,7 +114,7 @@ async function checkRequest(
 }
 
 /** Why the projection has no certificate yet. */
-export function waitingProblem({ signerName }: Projection, { rejected }: CertificateState): string {
+export function notIssuedMessage({ signerName }: Projection, { rejected }: CertificateState): string {
   return (
     rejected?.problem ??
     `credential bundle is not issued yet: waiting for the signer ${signerName}. Check that its controller is running`

@@ -4,15 +4,15 @@ import { configMapKind } from "../../kinds/core/config_map.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import type { Volume } from "../../kinds/core/pod/volume.ts";
-import { editable } from "../../kinds/kind.ts";
-import { NodeInTest } from "../kubelet.test_support.ts";
+import { mutableCopy } from "../../kinds/kind.ts";
+import { TestNode } from "../kubelet.test_support.ts";
 import { isLocalVolumeInUse } from "./local_storage.ts";
 
-let node: NodeInTest;
+let node: TestNode;
 afterEach(() => node.stop());
 
 async function startNode(): Promise<void> {
-  node = new NodeInTest();
+  node = new TestNode();
   node.start();
   await node.until(() => node.nodeReady(), "a ready node");
 }
@@ -32,11 +32,11 @@ async function createBoundClaim(
   const claimRef = { ...dataClaimName, uid: claim.metadata.uid };
   const volume = { metadata: { name: "pv", annotations }, spec: { ...source, claimRef } };
   await clock.complete(client.create(persistentVolumeKind, volume), 1000);
-  const bound = { ...editable(claim), status: { phase: "Bound" } };
+  const bound = { ...mutableCopy(claim), status: { phase: "Bound" } };
   await clock.complete(client.updateStatus(persistentVolumeClaimKind, bound), 1000);
 }
 
-const mountsOfMain = () => {
+const mainContainerMount = () => {
   const main = [...node.docker.containers.values()].find(({ config }) => config.name === "main");
   return main?.config.mounts.find(({ containerPath }) => containerPath === "/v");
 };
@@ -47,7 +47,7 @@ test("a claim's directory is mounted, and its contents outlive the pod", async (
   await createBoundClaim({ local: { path: "/srv/data" } });
   const uid = await node.createPod("web", { containers: [containerWithMount], volumes: [claimVolume] });
   await node.until(() => node.isReady("web"), "a ready pod");
-  expect(mountsOfMain()).toEqual({ hostPath: "/srv/data", containerPath: "/v", readOnly: false });
+  expect(mainContainerMount()).toEqual({ hostPath: "/srv/data", containerPath: "/v", readOnly: false });
   await node.deletePod("web");
   expect(await node.files.list("/data/kubelet/pods")).not.toContain(uid);
   expect(await node.files.list("/srv/data")).toEqual(["file"]);
@@ -104,7 +104,7 @@ test("a claim with readOnly is mounted read-only in containers", async () => {
   const volumes: Volume[] = [{ name: "v", persistentVolumeClaim: { claimName: "data", readOnly: true } }];
   await node.createPod("web", { containers: [containerWithMount], volumes });
   await node.until(() => node.isReady("web"), "a ready pod");
-  expect(mountsOfMain()?.readOnly).toBe(true);
+  expect(mainContainerMount()?.readOnly).toBe(true);
 });
 
 test("an unused volume is set up only when an ephemeral container mounts it", async () => {
@@ -176,7 +176,7 @@ test("a local volume is bind-mounted in the pod's directory, even if an older ve
   expect(await isInUse()).toBe(false);
 });
 
-test("a pod runs, with a warning, if its local volume cannot be mounted in its directory", async () => {
+test("a pod runs with a warning if a local volume cannot be bind-mounted in the pod's directory", async () => {
   await startWithLocalVolume();
   node.files.bindMount = () => Promise.reject(new Error("not permitted"));
   await node.createPod("web", { containers: [containerWithMount], volumes: [claimVolume] });
@@ -192,7 +192,7 @@ test("containers get a local volume with its mountOptions", async () => {
   const uid = await node.createPod("web", { containers: [containerWithMount], volumes: [claimVolume] });
   await node.until(() => node.isReady("web"), "a ready pod");
   expect(bindMount).toHaveBeenCalledWith("/srv/data", mountPathInPod(uid), ["noexec"]);
-  expect(mountsOfMain()?.hostPath).toBe(mountPathInPod(uid));
+  expect(mainContainerMount()?.hostPath).toBe(mountPathInPod(uid));
 });
 
 test.each(["applyFsGroup", "bindMount"] as const)("a pod deleted during %s leaves no mount behind", async (step) => {

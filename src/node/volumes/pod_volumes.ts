@@ -18,7 +18,7 @@ import {
 import type { Mount } from "../container/runtime.ts";
 import type { PodFile } from "../host.ts";
 import { ephemeralContainers } from "../pod/actions.ts";
-import { checkHostPath, type HostPaths } from "./host_path.ts";
+import { type HostPathContext, prepareHostPath } from "./host_path.ts";
 import { hugePagesOfMedium } from "./huge_pages.ts";
 import type { MountedStorage } from "./pod_storage.ts";
 import { VolumeError } from "./volume_error.ts";
@@ -263,7 +263,7 @@ export function fsGroupOf({ spec }: Observed<Pod>): number | undefined {
  * The size of a memory-backed emptyDir: the smallest of its `sizeLimit`, the pod's memory limit and the node's
  * allocatable memory.
  */
-function memorySize({ pod, allocatable }: EnvironmentSources, sizeLimit: string | undefined): number {
+function tmpfsSizeBytes({ pod, allocatable }: EnvironmentSources, sizeLimit: string | undefined): number {
   const limits = pod.spec.containers.map(({ resources }) => resources?.limits?.memory);
   const bytes = (text: string | undefined) => integerValue(parseQuantity(text ?? "0"));
   const isLimited = limits.every((limit) => limit !== undefined);
@@ -273,15 +273,15 @@ function memorySize({ pod, allocatable }: EnvironmentSources, sizeLimit: string 
 
 /** Creates or updates the volume, and returns the host path that containers mount. Throws VolumeError on failure. */
 export async function setUpVolume(
-  paths: HostPaths,
+  context: HostPathContext,
   podDirectory: string,
   volume: AnyVolume,
   sources: EnvironmentSources,
 ): Promise<string> {
-  const { files } = paths;
+  const { files } = context;
   const group = fsGroupOf(sources.pod);
   try {
-    if (volume.hostPath) return await checkHostPath(paths, volume.name, volume.hostPath);
+    if (volume.hostPath) return await prepareHostPath(context, volume.name, volume.hostPath);
     if (volume.emptyDir) {
       const path = `${podDirectory}/volumes/kubernetes.io~empty-dir/${volume.name}`;
       const { medium, sizeLimit } = volume.emptyDir;
@@ -292,7 +292,7 @@ export async function setUpVolume(
           `unknown storage medium "${medium}": use "Memory" or "HugePages", or omit it`,
         );
       await files.makeDirectory(path, group === undefined ? 0o777 : 0o2777, group);
-      if (medium === "Memory") await files.mountTmpfs(path, memorySize(sources, sizeLimit));
+      if (medium === "Memory") await files.mountTmpfs(path, tmpfsSizeBytes(sources, sizeLimit));
       if (hugePages !== undefined) {
         const sizeBytes = Math.min(
           hugePages.limitBytes,
@@ -312,7 +312,7 @@ export async function setUpVolume(
       const usesLegacyPath = (await files.kindOf(legacyPath)) !== undefined;
       const path = usesLegacyPath
         ? legacyPath
-        : `${paths.kubeletRoot.tmpfsDirectoryOf(sources.pod.metadata.uid)}/${volume.name}`;
+        : `${context.kubeletRoot.tmpfsDirectoryOf(sources.pod.metadata.uid)}/${volume.name}`;
       // Use the same directory modes as the Kubernetes kubelet: 0777 (a directory on disk) for a ConfigMap, and 1777 (a
       // tmpfs root) for the other types. These permissive modes are safe, because the mounts are read-only.
       const mode = volume.configMap === undefined ? 0o1777 : 0o777;

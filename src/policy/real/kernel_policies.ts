@@ -1,9 +1,9 @@
 /** Applies NetworkPolicies to this host's kernel by running nft. */
 import { run, runOrThrow } from "../../env/real/host/run_tool.ts";
 import { fullTableScript, policyTable, removeTableScript, tableDiffScript } from "../kernel_table.ts";
-import type { PolicyLink, PolicyView } from "../policy_view.ts";
+import type { PolicyFirewall, PolicyView } from "../policy_view.ts";
 
-export class KernelPolicies implements PolicyLink {
+export class KernelPolicies implements PolicyFirewall {
   /**
    * The last applied state, or "nothing" if the table was removed. Undefined until the first apply, because the kernel
    * may still have unknown rules from a previous run.

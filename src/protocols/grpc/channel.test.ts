@@ -73,15 +73,15 @@ test("endpoints are tried in order, and again after the connection is lost", asy
   const deadUrl = (await rawServer(({ socket }) => socket.destroy())).url;
   const channel = open({ endpoints: [deadUrl, first.url, second.url] });
   expect(text(await channel.unary("/t.T/Echo", bytes("a")))).toBe("a");
-  const heldCall = errorOfCall(channel.unary("/t.T/Hold", bytes("")));
-  await until(() => first.held.length === 1, "the call");
+  const pendingCall = errorOfCall(channel.unary("/t.T/Hold", bytes("")));
+  await until(() => first.pendingCalls.length === 1, "the call");
   await first.server.close(0);
-  expect(await heldCall).toMatchObject({ code: grpcCodes.unavailable, sent: true });
+  expect(await pendingCall).toMatchObject({ code: grpcCodes.unavailable, sent: true });
   expect(text(await channel.unary("/t.T/Echo", bytes("b")))).toBe("b");
-  const secondHeldCall = errorOfCall(channel.unary("/t.T/Hold", bytes("")));
-  await until(() => second.held.length === 1, "the call at the other");
+  const secondPendingCall = errorOfCall(channel.unary("/t.T/Hold", bytes("")));
+  await until(() => second.pendingCalls.length === 1, "the call to the second server");
   await second.server.close(0);
-  await secondHeldCall;
+  await secondPendingCall;
   const error = await errorOfCall(channel.unary("/t.T/Echo", bytes("c")));
   expect(error).toMatchObject({ code: grpcCodes.unavailable, sent: false });
   for (const url of [deadUrl, first.url, second.url]) expect(error.message).toContain(url);
@@ -157,7 +157,7 @@ test("after GOAWAY, unprocessed calls are reported as not sent and new calls rec
   connections[1]?.socket.write(responseFrames(1, "third"));
   connections[0]?.socket.write(responseFrames(1, "first"));
   expect([text(await third), text((await calls[0]) ?? bytes(""))]).toEqual(["third", "first"]);
-  await until(() => connections[0]?.socket.destroyed === true, "the end of the old one");
+  await until(() => connections[0]?.socket.destroyed === true, "the old connection to close");
 });
 
 test.each<[string, number, number, boolean]>([
@@ -302,17 +302,17 @@ test("reconnecting backs off exponentially, and a success resets the backoff", a
 
 test("the client resets a stream if the server ends it first", async () => {
   const { url, connections } = await rawServer(({ socket }) => socket.write(settingsFrame));
-  const ends: (GrpcError | undefined)[] = [];
+  const endErrors: (GrpcError | undefined)[] = [];
   const stream = open({ endpoints: [url] }).stream("/t.T/Stream", {
     message: () => undefined,
-    ended: (error) => void ends.push(error),
+    ended: (error) => void endErrors.push(error),
   });
   stream.send(bytes("x"));
   await until(() => connections[0] !== undefined && hasRequested(connections[0], 1), "the request");
   connections[0]?.socket.write(responseFrames(1, "bye"));
-  await until(() => ends.length === 1, "the end");
+  await until(() => endErrors.length === 1, "the end");
   await until(() => connections[0]?.received.includes(frame(rstStream, 0, 1, uint32(0))) === true, "the reset");
-  expect(ends).toEqual([undefined]);
+  expect(endErrors).toEqual([undefined]);
 });
 
 test("a call fails with UNAVAILABLE if the TLS server does not support HTTP/2", async () => {
@@ -334,33 +334,33 @@ test("a stream can be used before it is connected, and `ended` is called once", 
   const { url } = await serve();
   const channel = open({ endpoints: [url] });
   const received: string[] = [];
-  const ends: (GrpcError | undefined)[] = [];
+  const endErrors: (GrpcError | undefined)[] = [];
   const receiver = {
     message: (message: Uint8Array) => void received.push(text(message)),
-    ended: (error: GrpcError | undefined) => void ends.push(error),
+    ended: (error: GrpcError | undefined) => void endErrors.push(error),
   };
   const stream = channel.stream("/t.T/Stream", receiver);
   stream.send(bytes("early"));
   stream.halfClose();
   stream.send(bytes("too late"));
-  await until(() => ends.length === 1, "the end");
+  await until(() => endErrors.length === 1, "the end");
   stream.cancel();
   expect(received).toEqual(["early"]);
-  expect(ends).toEqual([undefined]);
+  expect(endErrors).toEqual([undefined]);
 
   const unreachableChannel = open({ endpoints: ["http://127.0.0.1:1"] });
   unreachableChannel.stream("/t.T/Stream", receiver);
-  await until(() => ends.length === 2, "the failure");
-  expect(ends[1]).toMatchObject({ code: grpcCodes.unavailable, sent: false });
+  await until(() => endErrors.length === 2, "the failure");
+  expect(endErrors[1]).toMatchObject({ code: grpcCodes.unavailable, sent: false });
   unreachableChannel.stream("/t.T/Stream", receiver).cancel();
-  expect(ends[2]).toMatchObject({ code: grpcCodes.cancelled });
+  expect(endErrors[2]).toMatchObject({ code: grpcCodes.cancelled });
 });
 
 test("closing a channel fails its calls and rejects new ones", async () => {
-  const { url, held } = await serve();
+  const { url, pendingCalls } = await serve();
   const channel = open({ endpoints: [url] });
   const running = errorOfCall(channel.unary("/t.T/Hold", bytes("")));
-  await until(() => held.length === 1, "the call");
+  await until(() => pendingCalls.length === 1, "the call");
   channel.close();
   expect(await running).toMatchObject({ code: grpcCodes.unavailable, sent: true });
   expect(await errorOfCall(channel.unary("/t.T/Echo", bytes("")))).toMatchObject({

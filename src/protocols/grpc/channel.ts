@@ -46,8 +46,8 @@ class Channel implements GrpcChannel, ChannelResources, ConnectionOwner {
   #waitingCalls: Call[] = [];
   /** The index of the next endpoint to try. */
   #endpointIndex = 0;
-  #stopAttempt: (() => void) | undefined;
-  #timer: Timer | undefined;
+  #cancelConnect: (() => void) | undefined;
+  #backoffTimer: Timer | undefined;
   #backoffMs = 0;
   #isClosed = false;
 
@@ -83,8 +83,8 @@ class Channel implements GrpcChannel, ChannelResources, ConnectionOwner {
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#timer?.cancel();
-    this.#stopAttempt?.();
+    this.#backoffTimer?.cancel();
+    this.#cancelConnect?.();
     this.#failWaiting(unavailable("The channel was closed", undefined));
     for (const connection of [...this.#connections]) connection.end("the client closed the connection");
     this.deadlines.close();
@@ -114,7 +114,7 @@ class Channel implements GrpcChannel, ChannelResources, ConnectionOwner {
 
   // Events from connections
 
-  changed(connection: ClientConnection): void {
+  onCapacityChanged(connection: ClientConnection): void {
     if (this.#connection === connection && this.#waitingCalls.length === 0 && connection.http2.acceptsStreams) return;
     const current = this.#usableConnection();
     if (this.#waitingCalls.length === 0) return;
@@ -131,7 +131,7 @@ class Channel implements GrpcChannel, ChannelResources, ConnectionOwner {
     this.#waitingCalls.splice(0, dequeuedCount);
   }
 
-  ended(connection: ClientConnection): void {
+  onConnectionClosed(connection: ClientConnection): void {
     this.#connections.delete(connection);
     if (this.#connection === connection) this.#connection = undefined;
     if (this.#waitingCalls.length > 0) this.#connect();
@@ -140,12 +140,12 @@ class Channel implements GrpcChannel, ChannelResources, ConnectionOwner {
   // Connecting
 
   #connect(): void {
-    if (this.#isClosed || this.#timer !== undefined || this.#stopAttempt !== undefined) return;
-    if (this.#backoffMs === 0) this.#attempt(this.#endpoints.length, []);
+    if (this.#isClosed || this.#backoffTimer !== undefined || this.#cancelConnect !== undefined) return;
+    if (this.#backoffMs === 0) this.#tryNextEndpoint(this.#endpoints.length, []);
     else
-      this.#timer = this.options.clock.schedule(this.#backoffMs, () => {
-        this.#timer = undefined;
-        this.#attempt(this.#endpoints.length, []);
+      this.#backoffTimer = this.options.clock.schedule(this.#backoffMs, () => {
+        this.#backoffTimer = undefined;
+        this.#tryNextEndpoint(this.#endpoints.length, []);
       });
   }
 
@@ -153,18 +153,18 @@ class Channel implements GrpcChannel, ChannelResources, ConnectionOwner {
    * Tries to connect to the next endpoint, then to the following ones until `attemptsLeft` is used up. `reasons` holds
    * the errors of the earlier attempts.
    */
-  #attempt(attemptsLeft: number, reasons: readonly string[]): void {
+  #tryNextEndpoint(attemptsLeft: number, reasons: readonly string[]): void {
     const endpoint = this.#endpoints[this.#endpointIndex % this.#endpoints.length];
     if (endpoint === undefined || this.#isClosed) return;
     this.#waitingCalls = this.#waitingCalls.filter((call) => !call.isEnded);
     const { clock, tls, connectTimeoutMs = defaultConnectTimeoutMs } = this.options;
     const onFailure = (reason: string) => {
-      this.#stopAttempt = undefined;
+      this.#cancelConnect = undefined;
       settingsTimer?.cancel();
       this.#endpointIndex++;
       const allReasons = [...reasons, `${endpoint.url}: ${reason}`];
       if (attemptsLeft > 1) {
-        this.#attempt(attemptsLeft - 1, allReasons);
+        this.#tryNextEndpoint(attemptsLeft - 1, allReasons);
         return;
       }
       this.#backoffMs = nextBackoffMs(this.#backoffMs, maxBackoffMs, initialBackoffMs);
@@ -172,7 +172,7 @@ class Channel implements GrpcChannel, ChannelResources, ConnectionOwner {
       this.#failWaiting(unavailable("Cannot connect", allReasons.join("; ")));
     };
     let settingsTimer: Timer | undefined;
-    this.#stopAttempt = connectSocket(
+    this.#cancelConnect = connectSocket(
       endpoint,
       tls,
       connectTimeoutMs,
@@ -181,14 +181,14 @@ class Channel implements GrpcChannel, ChannelResources, ConnectionOwner {
         const connection = new ClientConnection(this, transport, endpoint, {
           onReady: () => {
             settingsTimer?.cancel();
-            this.#stopAttempt = undefined;
+            this.#cancelConnect = undefined;
             this.#backoffMs = 0;
             this.#connections.add(connection);
             this.#connection = connection;
           },
           onConnectFailed: onFailure,
         });
-        this.#stopAttempt = () => {
+        this.#cancelConnect = () => {
           settingsTimer?.cancel();
           connection.end("the client closed the connection");
         };

@@ -15,7 +15,7 @@ import {
   type OpenChannelOptions,
 } from "./grpc.ts";
 import { type ByteBudget, isOneMessage, MessageReader, prefixBytes } from "./message_reader.ts";
-import { codeOfHttpStatus, codeOfReset, contentType, grpcCode } from "./status.ts";
+import { codeOfHttpStatus, codeOfReset, contentType, parseGrpcCode } from "./status.ts";
 import { decodeMessage } from "./status_message.ts";
 import type { CallWithDeadline, Deadlines } from "./timeouts.ts";
 
@@ -38,7 +38,7 @@ export interface ChannelResources {
 }
 
 /** The base class of unary and streaming calls. It parses the response from the HTTP/2 stream. */
-abstract class ResponseReader implements Call, StreamOwner {
+abstract class BaseCall implements Call, StreamOwner {
   isEnded = false;
   protected readonly channel: ChannelResources;
   protected readonly path: string;
@@ -60,11 +60,11 @@ abstract class ResponseReader implements Call, StreamOwner {
   headers(headers: HeaderList, isEnd: boolean): void {
     if (this.isEnded || this.connection === undefined) return;
     if (isEnd) {
-      if (headers === this.connection.lastOkTrailers) this.#finish(undefined);
-      else this.#trailers(headers);
+      if (headers === this.connection.lastOkTrailers) this.#onServerEnd(undefined);
+      else this.#onTrailers(headers);
     } else if (this.#hasHeaders) this.#failMalformed("it has duplicate headers");
     else if (headers === this.connection.lastValidHeaders) this.#hasHeaders = true;
-    else this.#firstHeaders(headers);
+    else this.#onResponseHeaders(headers);
   }
 
   data(bytes: Uint8Array, from: number, to: number, isEnd: boolean): void {
@@ -89,7 +89,7 @@ abstract class ResponseReader implements Call, StreamOwner {
         });
       }
     } catch (error) {
-      this.abandon(
+      this.failAndCancel(
         error instanceof GrpcError
           ? error
           : new GrpcError(grpcCodes.internal, "Cannot process a message", { cause: error }),
@@ -101,33 +101,35 @@ abstract class ResponseReader implements Call, StreamOwner {
 
   closed(code: number, reason: string, mayBeProcessed: boolean): void {
     if (this.isEnded) return;
-    const isLost = this.connection?.http2.isClosed === true || !mayBeProcessed;
-    this.#end(new GrpcCallError(isLost ? grpcCodes.unavailable : codeOfReset(code), reason, { sent: mayBeProcessed }));
+    const isUnavailable = this.connection?.http2.isClosed === true || !mayBeProcessed;
+    this.#endAndNotify(
+      new GrpcCallError(isUnavailable ? grpcCodes.unavailable : codeOfReset(code), reason, { sent: mayBeProcessed }),
+    );
   }
 
   writable(): void {}
 
   fail(error: GrpcCallError): void {
-    if (!this.isEnded) this.#end(error);
+    if (!this.isEnded) this.#endAndNotify(error);
   }
 
   /** Fails the call and cancels its stream on the server. */
-  protected abandon(error: GrpcError): void {
+  protected failAndCancel(error: GrpcError): void {
     if (this.isEnded) return;
     const { connection, stream } = this;
     const { code, message } = error;
-    this.#end(new GrpcCallError(code, message, { sent: stream !== undefined, cause: error.cause }));
+    this.#endAndNotify(new GrpcCallError(code, message, { sent: stream !== undefined, cause: error.cause }));
     if (connection !== undefined && stream !== undefined) connection.http2.reset(stream, errorCode.cancel);
   }
 
   /** Marks the call as ended and releases its resources. */
-  protected settle(): void {
+  protected markEnded(): void {
     this.isEnded = true;
     this.#reader?.drop();
   }
 
-  #end(error: GrpcError | undefined): void {
-    this.settle();
+  #endAndNotify(error: GrpcError | undefined): void {
+    this.markEnded();
     try {
       this.onEnd(error);
     } catch (thrown) {
@@ -137,49 +139,49 @@ abstract class ResponseReader implements Call, StreamOwner {
   }
 
   /** Ends the call after the server has ended the stream. If the client is still sending, the stream is reset. */
-  #finish(error: GrpcError | undefined): void {
+  #onServerEnd(error: GrpcError | undefined): void {
     if (error === undefined && this.#reader?.hasPartialMessage === true) {
       this.#failMalformed("it ends in the middle of a message");
       return;
     }
     const { connection, stream } = this;
-    this.#end(error);
+    this.#endAndNotify(error);
     if (connection !== undefined && stream !== undefined && !stream.localEnded)
       connection.http2.reset(stream, errorCode.noError);
   }
 
   #failMalformed(description: string): void {
-    this.abandon(
+    this.failAndCancel(
       new GrpcError(grpcCodes.internal, `The server's response to ${this.path} is malformed: ${description}`),
     );
   }
 
-  #firstHeaders(headers: HeaderList): void {
+  #onResponseHeaders(headers: HeaderList): void {
     const status = headerValue(headers, ":status");
     if (status?.startsWith("1")) return;
     const type = headerValue(headers, "content-type");
     if (status !== "200" || !type?.startsWith(contentType)) {
-      this.abandon(notGrpcError(this.path, status, type));
+      this.failAndCancel(notGrpcError(this.path, status, type));
       return;
     }
     if (this.connection !== undefined) this.connection.lastValidHeaders = headers;
     this.#hasHeaders = true;
   }
 
-  #trailers(headers: HeaderList): void {
+  #onTrailers(headers: HeaderList): void {
     const status = headerValue(headers, "grpc-status");
     if (status === undefined) {
-      this.#finish(notGrpcError(this.path, headerValue(headers, ":status"), headerValue(headers, "content-type")));
+      this.#onServerEnd(notGrpcError(this.path, headerValue(headers, ":status"), headerValue(headers, "content-type")));
       return;
     }
     if (status === "0") {
       if (this.connection !== undefined) this.connection.lastOkTrailers = headers;
-      this.#finish(undefined);
+      this.#onServerEnd(undefined);
       return;
     }
-    const code: GrpcCode = grpcCode(status);
+    const code: GrpcCode = parseGrpcCode(status);
     const message = Buffer.from(decodeMessage(headerValue(headers, "grpc-message") ?? "")).toString();
-    this.#finish(new GrpcCallError(code, message, { sent: true }));
+    this.#onServerEnd(new GrpcCallError(code, message, { sent: true }));
   }
 }
 
@@ -196,7 +198,7 @@ function notGrpcError(path: string, status = "none", type = "none"): GrpcError {
   );
 }
 
-export class UnaryCall extends ResponseReader implements CallWithDeadline {
+export class UnaryCall extends BaseCall implements CallWithDeadline {
   readonly deadlineMs: number;
   readonly #request: Uint8Array;
   readonly #timeoutMs: number | undefined;
@@ -228,7 +230,9 @@ export class UnaryCall extends ResponseReader implements CallWithDeadline {
   }
 
   expired(): void {
-    this.abandon(new GrpcError(grpcCodes.deadlineExceeded, `No response to ${this.path} within ${this.#timeoutMs} ms`));
+    this.failAndCancel(
+      new GrpcError(grpcCodes.deadlineExceeded, `No response to ${this.path} within ${this.#timeoutMs} ms`),
+    );
   }
 
   protected override message(message: Uint8Array): void {
@@ -236,8 +240,8 @@ export class UnaryCall extends ResponseReader implements CallWithDeadline {
     this.#response = message;
   }
 
-  protected override settle(): void {
-    super.settle();
+  protected override markEnded(): void {
+    super.markEnded();
     if (this.#timeoutMs !== undefined) this.channel.deadlines.unwatch(this);
   }
 
@@ -248,7 +252,7 @@ export class UnaryCall extends ResponseReader implements CallWithDeadline {
   }
 }
 
-export class StreamCall extends ResponseReader implements ClientStream {
+export class StreamCall extends BaseCall implements ClientStream {
   readonly #receiver: ClientReceiver;
   /** Messages queued before there was a connection. */
   #queuedMessages: Uint8Array[] = [];
@@ -284,7 +288,7 @@ export class StreamCall extends ResponseReader implements ClientStream {
   }
 
   cancel(): void {
-    this.abandon(new GrpcError(grpcCodes.cancelled, "The call was cancelled"));
+    this.failAndCancel(new GrpcError(grpcCodes.cancelled, "The call was cancelled"));
   }
 
   protected override message(message: Uint8Array): void {

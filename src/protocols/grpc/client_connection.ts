@@ -18,8 +18,8 @@ const maxCachedHeaderBlocks = 256;
 export interface ConnectionOwner {
   readonly options: OpenChannelOptions;
   /** Called when a connection may have capacity for more streams, or has stopped accepting streams. */
-  changed(connection: ClientConnection): void;
-  ended(connection: ClientConnection): void;
+  onCapacityChanged(connection: ClientConnection): void;
+  onConnectionClosed(connection: ClientConnection): void;
 }
 
 /** An HTTP/2 connection to one endpoint, with the header caches and keepalive timer that its calls share. */
@@ -81,7 +81,7 @@ export class ClientConnection implements Http2ConnectionOwner {
       this.#hasReceivedSettings = true;
       this.#callbacks.onReady();
     }
-    this.channel.changed(this);
+    this.channel.onCapacityChanged(this);
   }
 
   ended(reason: string, isFault: boolean): void {
@@ -91,7 +91,7 @@ export class ClientConnection implements Http2ConnectionOwner {
         endpoint: this.#endpoint.url,
         reason,
       });
-    if (this.#hasReceivedSettings) this.channel.ended(this);
+    if (this.#hasReceivedSettings) this.channel.onConnectionClosed(this);
     else this.#callbacks.onConnectFailed(reason);
   }
 

@@ -61,11 +61,11 @@ export function testPki(): Promise<TestPki> {
 /** The events recorded by the test methods, and the open calls that the test must complete. */
 export interface CallRecord {
   /** The events that the test methods recorded, such as "half-closed". */
-  readonly lines: string[];
+  readonly events: string[];
   /** The lines that the server and its channels logged. */
   readonly log: string[];
   /** The calls to the Hold method, which stay pending until the test resolves or rejects them. */
-  readonly held: { resolve(response: Uint8Array): void; reject(error: Error): void }[];
+  readonly pendingCalls: { resolve(response: Uint8Array): void; reject(error: Error): void }[];
   /** The server side of each stream that the Manual method has opened. */
   readonly streams: ServerStream[];
 }
@@ -115,8 +115,8 @@ function testMethods(record: CallRecord): GrpcMethods {
         kind: "unary",
         handle: (_request, call) =>
           new Promise((resolve, reject) => {
-            record.held.push({ resolve, reject });
-            call.onCancel(() => record.lines.push("unary cancelled"));
+            record.pendingCalls.push({ resolve, reject });
+            call.onCancel(() => record.events.push("unary cancelled"));
           }),
       },
     ],
@@ -127,12 +127,12 @@ function testMethods(record: CallRecord): GrpcMethods {
         open: (call) => ({
           message: (message) => void call.send(message),
           halfClosed: () => call.end(),
-          cancelled: () => record.lines.push("stream cancelled"),
+          cancelled: () => record.events.push("stream cancelled"),
         }),
       },
     ],
     [
-      "/t.T/Give",
+      "/t.T/Count",
       {
         kind: "stream",
         open: (call) => ({
@@ -147,15 +147,15 @@ function testMethods(record: CallRecord): GrpcMethods {
       },
     ],
     [
-      "/t.T/Keep",
+      "/t.T/Manual",
       {
         kind: "stream",
         open: (call) => {
           record.streams.push(call);
           return {
-            message: (message) => record.lines.push(`message ${text(message)}`),
-            halfClosed: () => record.lines.push("half-closed"),
-            cancelled: () => record.lines.push("stream cancelled"),
+            message: (message) => record.events.push(`message ${text(message)}`),
+            halfClosed: () => record.events.push("half-closed"),
+            cancelled: () => record.events.push("stream cancelled"),
           };
         },
       },
@@ -170,15 +170,15 @@ function testMethods(record: CallRecord): GrpcMethods {
       },
     ],
     [
-      "/t.T/Trip",
+      "/t.T/ThrowOnMessage",
       {
         kind: "stream",
         open: () => ({
           message: () => {
-            throw new TypeError("tripped");
+            throw new TypeError("receiver bug");
           },
           halfClosed: () => undefined,
-          cancelled: () => record.lines.push("trip cancelled"),
+          cancelled: () => record.events.push("throwing stream cancelled"),
         }),
       },
     ],
@@ -197,7 +197,7 @@ export async function startServer(
   options: Partial<ServeGrpcOptions> & { readonly isSecure?: boolean } = {},
 ): Promise<TestServer> {
   const { isSecure = false, ...serverOptions } = options;
-  const record: CallRecord = { lines: [], log: [], held: [], streams: [] };
+  const record: CallRecord = { events: [], log: [], pendingCalls: [], streams: [] };
   const log = createLog({ level: "debug", format: "text", clock: realClock, write: (line) => record.log.push(line) });
   const credentials = await testPki();
   const server = await serveGrpc({

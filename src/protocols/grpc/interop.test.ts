@@ -212,7 +212,7 @@ describe("our channel", () => {
           stream.end("<html>");
           return;
         }
-        if (path === "/x/Silent") {
+        if (path === "/x/NoTrailers") {
           stream.respond({ ":status": 200, "content-type": "application/grpc" });
           stream.end(withLengthPrefix(bytes("x")));
           return;
@@ -234,22 +234,22 @@ describe("our channel", () => {
       code: grpcCodes.unavailable,
       sent: true,
     });
-    expect(await errorOfCall(channel.unary("/x/Silent", bytes("")))).toMatchObject({ code: grpcCodes.internal });
+    expect(await errorOfCall(channel.unary("/x/NoTrailers", bytes("")))).toMatchObject({ code: grpcCodes.internal });
     expect(text(await channel.unary("/x/Echo", bytes("still")))).toBe("still");
   });
 
   /** Encodes the values as protobuf bytes fields 1, 2 and so on. */
-  const fields = (...values: string[]) =>
+  const encodeFields = (...values: string[]) =>
     Buffer.concat(
       values.map((value, at) => Buffer.concat([Uint8Array.of((at + 1) * 8 + 2, value.length), bytes(value)])),
     );
 
   async function startEtcd(isSecure: boolean): Promise<string> {
-    const [client, peer] = [await freePort(), await freePort()];
+    const [clientPort, peerPort] = [await freePort(), await freePort()];
     const data = mkdtempSync(join(directory, "etcd-"));
     const scheme = isSecure ? "https" : "http";
-    const url = `${scheme}://127.0.0.1:${client}`;
-    const peerUrl = `http://127.0.0.1:${peer}`;
+    const url = `${scheme}://127.0.0.1:${clientPort}`;
+    const peerUrl = `http://127.0.0.1:${peerPort}`;
     const tls = [
       "--client-cert-auth",
       "--trusted-ca-file",
@@ -292,7 +292,7 @@ describe("our channel", () => {
     let isUp = false;
     const endMs = realClock.monotonicMs() + 15_000;
     while (!isUp && realClock.monotonicMs() < endMs)
-      isUp = await channel.unary("/etcdserverpb.KV/Put", fields("k", "v"), { timeoutMs: 2000 }).then(
+      isUp = await channel.unary("/etcdserverpb.KV/Put", encodeFields("k", "v"), { timeoutMs: 2000 }).then(
         () => true,
         () => false,
       );
@@ -306,15 +306,15 @@ describe("our channel", () => {
         endError = error;
       },
     });
-    const create = Buffer.concat([Uint8Array.of(0x0a, 1), bytes("k"), Uint8Array.of(0x18, 1)]);
-    watch.send(Buffer.concat([Uint8Array.of(0x0a, create.length), create]));
+    const createRequest = Buffer.concat([Uint8Array.of(0x0a, 1), bytes("k"), Uint8Array.of(0x18, 1)]);
+    watch.send(Buffer.concat([Uint8Array.of(0x0a, createRequest.length), createRequest]));
     const puts = Array.from({ length: 300 }, (_, at) =>
-      channel.unary("/etcdserverpb.KV/Put", fields("k", `value-${at}-`)),
+      channel.unary("/etcdserverpb.KV/Put", encodeFields("k", `value-${at}-`)),
     );
     expect(await Promise.all(puts)).toHaveLength(300);
     const eventText = () => Buffer.concat(events).toString("latin1");
     await until(() => new Set(eventText().match(/value-\d+-/g)).size === 300, "all events");
-    const range = await channel.unary("/etcdserverpb.KV/Range", fields("k"));
+    const range = await channel.unary("/etcdserverpb.KV/Range", encodeFields("k"));
     expect(text(range)).toMatch(/value-\d+-/);
     watch.cancel();
     expect(endError).toMatchObject({ code: grpcCodes.cancelled });

@@ -34,14 +34,14 @@ async function serve(...options: Parameters<typeof startServer>): Promise<TestSe
 
 /** Records a stream's messages and its end. */
 function recordStream() {
-  const received = { messages: [] as string[], error: undefined as GrpcError | undefined, ends: 0 };
+  const received = { messages: [] as string[], error: undefined as GrpcError | undefined, endCount: 0 };
   return {
     received,
     receiver: {
       message: (message: Uint8Array) => void received.messages.push(text(message)),
       ended: (error: GrpcError | undefined) => {
         received.error = error;
-        received.ends++;
+        received.endCount++;
       },
     },
   };
@@ -99,76 +99,79 @@ describe.each([false, true])("calls (TLS: %p)", (isSecure) => {
     const stream = channel.stream("/t.T/Stream", receiver);
     for (const payloadText of ["one", "two", ""]) stream.send(bytes(payloadText));
     await until(() => received.messages.length === 3, "the echo");
-    expect(received.ends).toBe(0);
+    expect(received.endCount).toBe(0);
     stream.send(bytes("x".repeat(100_000)));
     stream.halfClose();
-    await until(() => received.ends > 0, "the end");
+    await until(() => received.endCount > 0, "the end");
     expect(received.messages.map((message) => message.length)).toEqual([3, 3, 0, 100_000]);
     expect(received.error).toBeUndefined();
 
     const recorder = recordStream();
-    channel.stream("/t.T/Give", recorder.receiver).send(bytes("5000"));
-    await until(() => recorder.received.ends > 0, "the end");
+    channel.stream("/t.T/Count", recorder.receiver).send(bytes("5000"));
+    await until(() => recorder.received.endCount > 0, "the end");
     expect(recorder.received.messages).toEqual(Array.from({ length: 5000 }, (_, at) => `${at}`));
     expect(recorder.received.error).toMatchObject({ code: grpcCodes.outOfRange, message: "no more" });
 
     const rejected = recordStream();
     channel.stream("/t.T/Reject", rejected.receiver);
-    await until(() => rejected.received.ends > 0, "the refusal");
+    await until(() => rejected.received.endCount > 0, "the rejection");
     expect(rejected.received.error).toMatchObject({ code: grpcCodes.permissionDenied, message: "not for you" });
   });
 });
 
 test("a stream ends with status UNKNOWN if its receiver throws", async () => {
-  const { open, lines, log } = await serve();
+  const { open, events, log } = await serve();
   const { received, receiver } = recordStream();
-  open().stream("/t.T/Trip", receiver).send(bytes("x"));
-  await until(() => received.ends > 0, "the end");
-  expect(received.error).toMatchObject({ code: grpcCodes.unknown, message: "tripped" });
-  expect(lines).toEqual(["trip cancelled"]);
-  expect(log.filter((line) => line.includes("tripped"))).toHaveLength(1);
+  open().stream("/t.T/ThrowOnMessage", receiver).send(bytes("x"));
+  await until(() => received.endCount > 0, "the end");
+  expect(received.error).toMatchObject({ code: grpcCodes.unknown, message: "receiver bug" });
+  expect(events).toEqual(["throwing stream cancelled"]);
+  expect(log.filter((line) => line.includes("receiver bug"))).toHaveLength(1);
 });
 
 test("a call is cancelled on the server when the client abandons it", async () => {
-  const { open, lines, held, streams } = await serve();
+  const { open, events, pendingCalls, streams } = await serve();
   const channel = open();
   await channel.unary("/t.T/Echo", bytes(""));
   expect(await errorOfCall(channel.unary("/t.T/Hold", bytes(""), { timeoutMs: 100 }))).toMatchObject({
     code: grpcCodes.deadlineExceeded,
     sent: true,
   });
-  await until(() => lines.length === 1, "the cancel");
-  held[0]?.resolve(bytes("late"));
+  await until(() => events.length === 1, "the cancel");
+  pendingCalls[0]?.resolve(bytes("late"));
   const { received, receiver } = recordStream();
-  const stream = channel.stream("/t.T/Keep", receiver);
+  const stream = channel.stream("/t.T/Manual", receiver);
   stream.send(bytes("a"));
-  await until(() => lines.includes("message a"), "the message");
+  await until(() => events.includes("message a"), "the message");
   stream.cancel();
-  expect(received).toMatchObject({ ends: 1, error: { code: grpcCodes.cancelled } });
-  await until(() => lines.includes("stream cancelled"), "the cancel");
+  expect(received).toMatchObject({ endCount: 1, error: { code: grpcCodes.cancelled } });
+  await until(() => events.includes("stream cancelled"), "the cancel");
   expect(streams[0]?.send(bytes("nobody"))).toBe(true);
   streams[0]?.end();
-  channel.stream("/t.T/Keep", receiver).send(bytes("b"));
-  await until(() => lines.includes("message b"), "the message");
+  channel.stream("/t.T/Manual", receiver).send(bytes("b"));
+  await until(() => events.includes("message b"), "the message");
   channel.close();
-  await until(() => lines.filter((line) => line === "stream cancelled").length === 2, "the cancel of the other");
-  expect(lines[0]).toBe("unary cancelled");
+  await until(
+    () => events.filter((line) => line === "stream cancelled").length === 2,
+    "the second stream's cancellation",
+  );
+  expect(events[0]).toBe("unary cancelled");
 });
 
-test("a cancelled call counts against the limit until its handler finishes", async () => {
-  const { open, held, lines } = await serve({ maxConcurrentCalls: 2 });
+test("a cancelled call counts against maxConcurrentCalls until its handler finishes", async () => {
+  const { open, pendingCalls, events } = await serve({ maxConcurrentCalls: 2 });
   const channel = open();
   await channel.unary("/t.T/Echo", bytes(""));
   const calls = [1, 2].map(() => errorOfCall(channel.unary("/t.T/Hold", bytes(""), { timeoutMs: 100 })));
   await Promise.all(calls);
-  await until(() => lines.length === 2, "the cancels");
-  expect(held).toHaveLength(2);
+  await until(() => events.length === 2, "the cancels");
+  expect(pendingCalls).toHaveLength(2);
   expect(await errorOfCall(channel.unary("/t.T/Echo", bytes("")))).toMatchObject({
     code: grpcCodes.unavailable,
     sent: false,
   });
-  held[0]?.resolve(bytes(""));
-  held[1]?.reject(new Error("nobody hears this"));
+  pendingCalls[0]?.resolve(bytes(""));
+  pendingCalls[1]?.reject(new Error("ignored, because the call was cancelled"));
   await Promise.resolve();
   for (let at = 0; at < 3; at++) expect(text(await channel.unary("/t.T/Echo", bytes("again")))).toBe("again");
 });
@@ -180,7 +183,7 @@ test("a unary call must have exactly one request message", async () => {
     const stream = channel.stream("/t.T/Echo", receiver);
     for (const message of messages) stream.send(bytes(message));
     stream.halfClose();
-    await until(() => received.ends > 0, "the end");
+    await until(() => received.endCount > 0, "the end");
     expect(received.error).toMatchObject({ code: grpcCodes.internal });
   }
 });
@@ -192,7 +195,7 @@ test.each([false, true])(
     const channel = open();
     const sizes: number[] = [];
     channel
-      .stream("/t.T/Keep", { message: (message) => void sizes.push(message.length), ended: () => undefined })
+      .stream("/t.T/Manual", { message: (message) => void sizes.push(message.length), ended: () => undefined })
       .send(bytes("go"));
     await until(() => streams.length === 1, "the stream");
     const [stream] = streams;
@@ -247,7 +250,7 @@ describe("a silent client", () => {
     const received = await rawExchange(server.port, greeting);
     expect(received.includes(pingFrame)).toBe(true);
     expect(received.includes("silent for too long")).toBe(true);
-    await until(() => pings === 4, "two minutes");
+    await until(() => pings === 4, "four pings");
     expect(isClosed).toBe(false);
     socket.destroy();
   });
@@ -282,10 +285,10 @@ describe("a silent client", () => {
     }
     const closed: number[] = [];
     for (let at = 0; at < 8; at++) void rawExchange(port).then(() => closed.push(at));
-    await until(() => closed.length === 5, "the end of the oldest");
+    await until(() => closed.length === 5, "the five oldest connections to close");
     expect(closedEstablishedCount).toBe(0);
     listener.stop();
-    await until(() => closed.length === 8, "the end of the others");
+    await until(() => closed.length === 8, "the remaining connections to close");
     listener.destroyAll();
     await listener.allClosed();
   });
@@ -293,7 +296,7 @@ describe("a silent client", () => {
 
 describe("TLS", () => {
   test("a client without a certificate from the CA is not served", async () => {
-    const { server, lines } = await serve({ isSecure: true });
+    const { server, events } = await serve({ isSecure: true });
     const { untrustedClient, client } = await testPki();
     for (const credentials of [untrustedClient, { ...client, certificate: undefined, key: undefined }]) {
       const ended = new Promise<string>((resolve) => {
@@ -316,7 +319,7 @@ describe("TLS", () => {
       });
       expect(await ended).toBe("");
     }
-    expect(lines).toEqual([]);
+    expect(events).toEqual([]);
   });
 
   test("a client rejects a server certificate from another CA or for another name", async () => {
@@ -342,23 +345,23 @@ describe("TLS", () => {
     const { client } = await testPki();
     const oldChannel = open();
     await oldChannel.unary("/t.T/Echo", bytes(""));
-    const authority = await pki.createCa("next", 1);
-    const next = await pki.issue(authority, {
+    const newCa = await pki.createCa("next", 1);
+    const renewed = await pki.issue(newCa, {
       commonName: "next",
       ipAddresses: ["127.0.0.1"],
       usages: ["server", "client"],
       validDays: 1,
     });
     server.setTls({
-      certificate: next.certificatePem,
-      key: next.privateKeyPem,
-      clientCa: authority.certificatePem,
+      certificate: renewed.certificatePem,
+      key: renewed.privateKeyPem,
+      clientCa: newCa.certificatePem,
     });
     expect(text(await oldChannel.unary("/t.T/Echo", bytes("old")))).toBe("old");
     await errorOfCall(open().unary("/t.T/Echo", bytes("")));
-    await errorOfCall(open({ tls: { ...client, authority: authority.certificatePem } }).unary("/t.T/Echo", bytes("")));
+    await errorOfCall(open({ tls: { ...client, authority: newCa.certificatePem } }).unary("/t.T/Echo", bytes("")));
     const newChannel = open({
-      tls: { authority: authority.certificatePem, certificate: next.certificatePem, key: next.privateKeyPem },
+      tls: { authority: newCa.certificatePem, certificate: renewed.certificatePem, key: renewed.privateKeyPem },
     });
     expect(text(await newChannel.unary("/t.T/Echo", bytes("new")))).toBe("new");
   });
@@ -432,7 +435,7 @@ describe("HTTP/1.1 on the same port", () => {
       return new Promise<void>((resolve) => socket.on("close", () => resolve()));
     };
     const idle = rawExchange("/");
-    await until(() => received.join("").includes("done"), "the answer");
+    await until(() => received.join("").includes("done"), "the response");
     const running = rawExchange("/wait");
     await until(() => waiting.length === 1, "the request");
     const closing = server.close(60_000);
@@ -537,33 +540,33 @@ test("random frames affect only their own connection", async () => {
 
 describe("close", () => {
   test("lets unary calls finish, ends streams, and rejects new calls", async () => {
-    const { server, open, held, streams, lines, url } = await serve();
+    const { server, open, pendingCalls, streams, events, url } = await serve();
     const channel = open();
     const running = channel.unary("/t.T/Hold", bytes(""));
     const { received, receiver } = recordStream();
-    channel.stream("/t.T/Keep", receiver);
-    await until(() => held.length === 1 && streams.length === 1, "the calls");
+    channel.stream("/t.T/Manual", receiver);
+    await until(() => pendingCalls.length === 1 && streams.length === 1, "the calls");
     const closing = server.close(5000);
-    await until(() => received.ends > 0, "the stream's end");
+    await until(() => received.endCount > 0, "the stream's end");
     expect(received.error).toMatchObject({ code: grpcCodes.unavailable, message: "The server is shutting down" });
-    expect(lines).toEqual(["stream cancelled"]);
+    expect(events).toEqual(["stream cancelled"]);
     expect(await errorOfCall(open({ endpoints: [url] }).unary("/t.T/Echo", bytes("")))).toMatchObject({
       code: grpcCodes.unavailable,
       sent: false,
     });
-    held[0]?.resolve(bytes("in time"));
+    pendingCalls[0]?.resolve(bytes("in time"));
     expect(text(await running)).toBe("in time");
     await closing;
   });
 
   test("aborts calls that are still running after the grace period", async () => {
-    const { server, open, held, lines } = await serve();
+    const { server, open, pendingCalls, events } = await serve();
     const running = errorOfCall(open().unary("/t.T/Hold", bytes("")));
-    await until(() => held.length === 1, "the call");
+    await until(() => pendingCalls.length === 1, "the call");
     await server.close(100);
     expect(await running).toMatchObject({ code: grpcCodes.unavailable, sent: true });
-    expect(lines).toEqual(["unary cancelled"]);
-    held[0]?.reject(new Error("nobody hears this"));
+    expect(events).toEqual(["unary cancelled"]);
+    pendingCalls[0]?.reject(new Error("ignored, because the call was cancelled"));
     await server.close();
   });
 });

@@ -68,7 +68,7 @@ class Server implements GrpcServer {
       budget: new ByteBudget(partialRequestBudgetBytes),
       deadlines: new Deadlines(clock),
     };
-    this.#listener = new Listener({ listen, tls, http1, log, clock, accept: (bytes) => this.#accept(bytes) });
+    this.#listener = new Listener({ listen, tls, http1, log, clock, accept: (transport) => this.#accept(transport) });
   }
 
   async listen(): Promise<void> {
@@ -104,8 +104,8 @@ class Server implements GrpcServer {
     this.#shared.deadlines.close();
   }
 
-  #accept(bytes: ByteDuplex): ByteReceiver {
-    const connection = new ServerConnection(bytes, this.#shared, () => this.#connections.delete(connection));
+  #accept(transport: ByteDuplex): ByteReceiver {
+    const connection = new ServerConnection(transport, this.#shared, () => this.#connections.delete(connection));
     this.#connections.add(connection);
     return connection.http2;
   }
@@ -128,19 +128,19 @@ const malformedHead: RequestHead = {
 
 class ServerConnection implements Http2ConnectionOwner, CallConnection {
   readonly http2: Http2Connection;
-  readonly shared: ServerState;
+  readonly server: ServerState;
   readonly calls = new Set<StreamCall>();
   readonly #onEnded: () => void;
   #lastHeaders: HeaderList | undefined;
-  #lastHead: RequestHead = malformedHead;
+  #lastParsedHead: RequestHead = malformedHead;
   #silentTicks = 0;
 
-  constructor(bytes: ByteDuplex, shared: ServerState, onEnded: () => void) {
-    this.shared = shared;
+  constructor(transport: ByteDuplex, server: ServerState, onEnded: () => void) {
+    this.server = server;
     this.#onEnded = onEnded;
-    const { clock, maxConcurrentCalls } = shared.options;
+    const { clock, maxConcurrentCalls } = server.options;
     this.http2 = new Http2Connection(
-      bytes,
+      transport,
       {
         role: "server",
         defer: afterTick,
@@ -154,14 +154,14 @@ class ServerConnection implements Http2ConnectionOwner, CallConnection {
   opened(stream: Http2Stream, headers: HeaderList, isEnd: boolean): StreamOwner {
     // The HTTP/2 layer reuses the same array for repeated headers, so parse them only if the array differs.
     if (headers !== this.#lastHeaders) {
-      this.#lastHead = this.#parse(headers);
+      this.#lastParsedHead = this.#parse(headers);
       this.#lastHeaders = headers;
     }
-    const head = this.#lastHead;
+    const head = this.#lastParsedHead;
     const { method } = head;
     if (method === undefined) {
       if (head.errorResponse === undefined)
-        this.http2.reset(stream, head.isForHttp1 ? errorCode.http11Required : errorCode.protocolError);
+        this.http2.reset(stream, head.requiresHttp1 ? errorCode.http11Required : errorCode.protocolError);
       else this.http2.finish(stream, head.errorResponse);
       return discardingOwner;
     }
@@ -178,7 +178,7 @@ class ServerConnection implements Http2ConnectionOwner, CallConnection {
 
   ended(reason: string, isFault: boolean): void {
     this.#onEnded();
-    if (isFault) this.shared.options.log.warn("closed a gRPC client's connection after an error", { reason });
+    if (isFault) this.server.options.log.warn("closed a gRPC client's connection after an error", { reason });
   }
 
   /** Starts a graceful shutdown of the connection: sends GOAWAY and ends all streaming calls. */
@@ -228,10 +228,10 @@ class ServerConnection implements Http2ConnectionOwner, CallConnection {
       }
     }
     const isGrpc = type === contentType || /^application\/grpc[+;]/.test(type);
-    if (!isGrpc && this.shared.options.http1 !== undefined) return { ...malformedHead, path, isForHttp1: true };
+    if (!isGrpc && this.server.options.http1 !== undefined) return { ...malformedHead, path, requiresHttp1: true };
     if (httpMethod !== "POST") return { ...malformedHead, path, errorResponse: httpErrorResponse(405) };
     if (!isGrpc) return { ...malformedHead, path, errorResponse: httpErrorResponse(415) };
-    const method = this.shared.methods.get(path);
+    const method = this.server.methods.get(path);
     return {
       path,
       method,
@@ -243,7 +243,7 @@ class ServerConnection implements Http2ConnectionOwner, CallConnection {
 
   #unknownMethodResponse(path: string): Uint8Array {
     const [, service = "", method = ""] = path.split("/");
-    const description = this.shared.services.has(service)
+    const description = this.server.services.has(service)
       ? `unknown method ${method} for service ${service}`
       : `unknown service ${service}`;
     return trailersOnlyResponse(new GrpcError(grpcCodes.unimplemented, description));

@@ -36,7 +36,7 @@ export interface ServerState {
 /** The connection that a call runs on. */
 export interface CallConnection {
   readonly http2: Http2Connection;
-  readonly shared: ServerState;
+  readonly server: ServerState;
   /** The open streaming calls, which a shutdown must end. */
   readonly calls: Set<StreamCall>;
 }
@@ -56,7 +56,7 @@ export interface RequestHead {
    * True if the request is not gRPC. The stream is reset with HTTP_1_1_REQUIRED, so that the client retries over
    * HTTP/1.1 (RFC 9113, section 7).
    */
-  readonly isForHttp1?: boolean;
+  readonly requiresHttp1?: boolean;
 }
 
 export const noBytes = new Uint8Array();
@@ -82,7 +82,7 @@ abstract class ServerCall implements StreamOwner, CallWithDeadline {
 
   begin(): void {
     if (this.#timeoutMs === undefined) return;
-    const { options, deadlines } = this.connection.shared;
+    const { options, deadlines } = this.connection.server;
     this.deadlineMs = options.clock.monotonicMs() + this.#timeoutMs;
     deadlines.watch(this);
   }
@@ -101,7 +101,7 @@ abstract class ServerCall implements StreamOwner, CallWithDeadline {
 
   data(bytes: Uint8Array, from: number, to: number, isEnd: boolean): void {
     if (this.isEnded) return;
-    const { maxRequestBytes, budget } = this.connection.shared;
+    const { maxRequestBytes, budget } = this.connection.server;
     try {
       if (
         (this.#reader === undefined || !this.#reader.hasPartialMessage) &&
@@ -121,7 +121,7 @@ abstract class ServerCall implements StreamOwner, CallWithDeadline {
         throw new GrpcError(grpcCodes.internal, "The request ends in the middle of a message");
       this.halfClosed();
     } catch (error) {
-      this.failUnexpected(error);
+      this.failWithThrownError(error);
       this.notifyCancelled();
     }
   }
@@ -143,12 +143,12 @@ abstract class ServerCall implements StreamOwner, CallWithDeadline {
     this.notifyCancelled();
   }
 
-  protected failUnexpected(error: unknown): void {
+  protected failWithThrownError(error: unknown): void {
     if (error instanceof GrpcError) {
       this.fail(error);
       return;
     }
-    this.connection.shared.options.log.error("unexpected error in a gRPC call", {
+    this.connection.server.options.log.error("unexpected error in a gRPC call", {
       path: this.path,
       error: describeError(error),
     });
@@ -156,14 +156,14 @@ abstract class ServerCall implements StreamOwner, CallWithDeadline {
   }
 
   /** After this call, nothing more is sent or delivered. */
-  protected settle(): void {
+  protected markEnded(): void {
     this.isEnded = true;
     this.#reader?.drop();
-    if (this.#timeoutMs !== undefined) this.connection.shared.deadlines.unwatch(this);
+    if (this.#timeoutMs !== undefined) this.connection.server.deadlines.unwatch(this);
   }
 
   #cancel(): void {
-    this.settle();
+    this.markEnded();
     this.notifyCancelled();
   }
 
@@ -171,7 +171,7 @@ abstract class ServerCall implements StreamOwner, CallWithDeadline {
     try {
       this.cancelled();
     } catch (error) {
-      this.connection.shared.options.log.error("unexpected error while finishing a gRPC call", {
+      this.connection.server.options.log.error("unexpected error while finishing a gRPC call", {
         path: this.path,
         error: describeError(error),
       });
@@ -213,18 +213,18 @@ export class UnaryServerCall extends ServerCall implements UnaryCall {
         if (this.#finishHandler()) this.#respond(message);
       },
       (error: unknown) => {
-        if (this.#finishHandler()) this.failUnexpected(error);
+        if (this.#finishHandler()) this.failWithThrownError(error);
       },
     );
   }
 
   #respond(message: Uint8Array): void {
-    this.settle();
+    this.markEnded();
     this.connection.http2.respondUnary(this.stream, responseHeaders, message, okTrailers);
   }
 
   protected override fail(error: GrpcError): void {
-    this.settle();
+    this.markEnded();
     this.connection.http2.finish(this.stream, trailersOnlyResponse(error));
   }
 
@@ -259,14 +259,14 @@ export class StreamCall extends ServerCall implements ServerStream {
     try {
       this.#receiver = this.#method.open(this);
     } catch (error) {
-      this.failUnexpected(error);
+      this.failWithThrownError(error);
     }
   }
 
   /** Ends the call because the server is shutting down. */
   stop(): void {
     if (this.isEnded) return;
-    const { shutdownMessage = "The server is shutting down" } = this.connection.shared.options;
+    const { shutdownMessage = "The server is shutting down" } = this.connection.server.options;
     this.fail(new GrpcError(grpcCodes.unavailable, shutdownMessage));
     this.notifyCancelled();
   }
@@ -289,7 +289,7 @@ export class StreamCall extends ServerCall implements ServerStream {
 
   end(error?: GrpcError): void {
     if (this.isEnded) return;
-    this.settle();
+    this.markEnded();
     const { http2 } = this.connection;
     if (error === undefined) this.#sendHeaders();
     http2.finish(
@@ -320,8 +320,8 @@ export class StreamCall extends ServerCall implements ServerStream {
     this.end(error);
   }
 
-  protected override settle(): void {
-    super.settle();
+  protected override markEnded(): void {
+    super.markEnded();
     this.connection.calls.delete(this);
     this.writable();
   }

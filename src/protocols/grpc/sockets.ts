@@ -27,7 +27,7 @@ export interface ListenerOptions {
   /** The maximum number of pending handshakes. Default 1024. */
   readonly maxHandshakes?: number;
   /** Accepts an HTTP/2 connection, and returns the receiver for its input. */
-  accept(bytes: ByteDuplex): ByteReceiver;
+  accept(transport: ByteDuplex): ByteReceiver;
 }
 
 /** Accepts connections and detects the protocol of each. */
@@ -204,8 +204,8 @@ export class Listener {
     this.#endHandshake(socket);
     socket.setNoDelay(true);
     socket.setKeepAlive(true, kernelKeepAliveMs);
-    const bytes = new SocketDuplex(socket, this.#options.clock);
-    bytes.pipeTo(this.#options.accept(bytes), firstBytes);
+    const transport = new SocketDuplex(socket, this.#options.clock);
+    transport.pipeTo(this.#options.accept(transport), firstBytes);
   }
 
   #useHttp1(socket: Socket, firstBytes: Uint8Array | undefined): void {
@@ -306,7 +306,7 @@ export function connectSocket(
   tls: OpenChannelOptions["tls"],
   timeoutMs: number,
   clock: Clock,
-  onConnected: (bytes: SocketDuplex) => void,
+  onConnected: (transport: SocketDuplex) => void,
   onFailed: (reason: string) => void,
 ): () => void {
   const socket = connect(endpoint, tls);

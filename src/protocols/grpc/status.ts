@@ -38,7 +38,7 @@ export function httpErrorResponse(status: number): Uint8Array {
 
 const codes: readonly GrpcCode[] = Object.values(grpcCodes);
 
-export function grpcCode(text: string): GrpcCode {
+export function parseGrpcCode(text: string): GrpcCode {
   return (/^\d{1,2}$/.test(text) ? codes[Number(text)] : undefined) ?? grpcCodes.unknown;
 }
 

@@ -48,8 +48,8 @@ test("expires tracked calls on time using a single timer", () => {
     return call;
   };
   for (const ms of [5000, 100, 3000, 101, 102]) watch(ms);
-  const forgotten = watch(50);
-  deadlines.unwatch(forgotten);
+  const unwatchedCall = watch(50);
+  deadlines.unwatch(unwatchedCall);
   expect(clock.timers.size).toBe(1);
   clock.advance(10_000);
   expect(expired.map(([deadline]) => deadline)).toEqual([100, 101, 102, 3000, 5000]);

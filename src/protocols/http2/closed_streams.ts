@@ -8,14 +8,14 @@ const maxRemembered = 64;
 export class ClosedStreams {
   readonly #resetIds: number[] = [];
   /** The highest ID that was evicted from `#resetIds`. Any stream up to this ID may have been reset. */
-  #forgottenUpTo = 0;
+  #highestEvictedId = 0;
   #highestSkipped = 0;
 
   /** Records that the server sent RST_STREAM for this stream. */
   recordReset(id: number): void {
     this.#resetIds.push(id);
     if (this.#resetIds.length > maxRemembered)
-      this.#forgottenUpTo = Math.max(this.#forgottenUpTo, this.#resetIds.shift() ?? 0);
+      this.#highestEvictedId = Math.max(this.#highestEvictedId, this.#resetIds.shift() ?? 0);
   }
 
   /** Records that the client skipped this ID by opening a stream with a higher ID. */
@@ -24,7 +24,7 @@ export class ClosedStreams {
   }
 
   mayHaveBeenReset(id: number): boolean {
-    return id <= this.#forgottenUpTo || this.#resetIds.includes(id);
+    return id <= this.#highestEvictedId || this.#resetIds.includes(id);
   }
 
   mayHaveBeenSkipped(id: number): boolean {

@@ -45,7 +45,7 @@ test("a server sends its SETTINGS, and acknowledges the client's SETTINGS and PI
   expect(values.get(setting.maxHeaderListSize)).toBe(defaultHeaderListBytes);
 });
 
-test("the output of one tick is sent in one write", () => {
+test("the output of one event-loop tick is sent in one write", () => {
   const { wire, receive, connection, ticks } = connectedServer();
   const before = wire.writes;
   receive(
@@ -68,7 +68,7 @@ test("a server responds to a complete request with data and trailers", () => {
   receive(openingFrame(1), frame(data, 0, 1, Buffer.from("ab")), frame(data, endStream, 1));
   // Each event starts with the stream ID. "opened" is followed by the number of headers, and "data" by the number of
   // bytes.
-  expect(owner.lines).toEqual(["1 opened 6", "1 data 2", "1 data 0 end"]);
+  expect(owner.events).toEqual(["1 opened 6", "1 data 2", "1 data 0 end"]);
   expect(wire.framesOfType(data)[0]?.payload.toString()).toBe("ab");
   expect(wire.framesOfType(headers).map(headersOf)).toEqual([["grpc-status: 0"]]);
   expect(wire.framesOfType(headers)[0]?.flags).toBe(endStream | endHeaders);
@@ -87,7 +87,7 @@ test("a server resets the stream with NO_ERROR if the response ends before the r
     frame(rstStream, 0, 1, uint32(8)),
   );
   expect(wire.resets()).toEqual(new Map([[1, errorCode.noError]]));
-  expect(owner.lines).toEqual(["1 opened 6"]);
+  expect(owner.events).toEqual(["1 opened 6"]);
   expect(wire.goaway).toBeUndefined();
 });
 
@@ -106,11 +106,11 @@ test("padding and priorities are ignored", () => {
     frame(data, padded | endStream, 1, Buffer.concat([Uint8Array.of(4), Buffer.from("abc"), padding])),
     frame(0xfe, 0xff, 77, Buffer.from("unknown")),
   );
-  expect(owner.lines).toEqual(["1 opened 6", "1 data 3 end"]);
+  expect(owner.events).toEqual(["1 opened 6", "1 data 3 end"]);
   expect(wire.goaway).toBeUndefined();
 });
 
-test("identical header blocks are decoded with the current dynamic table", () => {
+test("a repeated header block is decoded again if the dynamic table has changed", () => {
   const { receive, owner } = connectedServer();
   const insertEntry = (letter: string) =>
     Buffer.concat([Uint8Array.of(0x40, 1), Buffer.from(letter), Uint8Array.of(0)]);
@@ -139,7 +139,7 @@ test("a header block may span CONTINUATION frames", () => {
     frame(continuation, 0, 1, requestHeaders.subarray(10, 11)),
     frame(continuation, endHeaders, 1, requestHeaders.subarray(11)),
   );
-  expect(owner.lines).toEqual(["1 opened 6 end"]);
+  expect(owner.events).toEqual(["1 opened 6 end"]);
 });
 
 describe("a connection error causes GOAWAY", () => {
@@ -208,7 +208,7 @@ describe("a connection error causes GOAWAY", () => {
     expect(connection.isClosed).toBe(true);
     expect(owner.closeReasons).toHaveLength(1);
     expect(owner.closeReasons[0]).toStartWith("fault: ");
-    for (const { id } of owner.streams) expect(owner.lines.at(-1)).toBe(`${id} closed ${code} true`);
+    for (const { id } of owner.streams) expect(owner.events.at(-1)).toBe(`${id} closed ${code} true`);
     // Later frames are ignored, and nothing more is sent.
     const written = wire.bytesWritten;
     receive(openingFrame(99));
@@ -233,11 +233,11 @@ describe("a stream error resets only that stream", () => {
     ["a window above 2^31 - 1", errorCode.flowControlError, [frame(windowUpdate, 0, 1, uint32(2 ** 31 - 1))]],
   ])("%s", (_, code, frames) => {
     const server = connectedServer();
-    server.owner.isEcho = false;
+    server.owner.shouldEcho = false;
     server.receive(openingFrame(1), ...frames);
     expect(server.wire.resets()).toEqual(new Map([[1, code]]));
-    expect(server.owner.lines.at(-1)).toBe(`1 closed ${code} true`);
-    server.owner.isEcho = true;
+    expect(server.owner.events.at(-1)).toBe(`1 closed ${code} true`);
+    server.owner.shouldEcho = true;
     server.receive(openingFrame(3), frame(data, endStream, 3, Buffer.from("x")));
     expect(server.wire.framesOfType(data)).toHaveLength(1);
     expect(server.wire.goaway).toBeUndefined();
@@ -262,7 +262,7 @@ describe("abusive peers are limited", () => {
     ["cancelled requests", (at) => [completeRequest(at * 2 + 3), frame(rstStream, 0, at * 2 + 3, uint32(8))]],
   ])("a flood of %s", (_, frames) => {
     const { wire, receive, owner, time } = connectedServer();
-    owner.isEcho = false;
+    owner.shouldEcho = false;
     receive(openingFrame(1));
     let sent = 0;
     for (; sent < 10_000 && wire.goaway === undefined; sent++) receive(...frames(sent));
@@ -272,7 +272,7 @@ describe("abusive peers are limited", () => {
     expect(time.now).toBe(0);
   });
 
-  test("the same frames are allowed at a low rate", () => {
+  test("PINGs and cancelled requests are allowed at a low rate", () => {
     const { wire, receive, time } = connectedServer();
     for (let sent = 0; sent < 10_000; sent++) {
       time.now += 5;
@@ -308,9 +308,9 @@ describe("abusive peers are limited", () => {
       Buffer.alloc(10_000, 0xbe),
     ]);
     receive(frame(headers, endHeaders | endStream, 1, bomb));
-    expect(owner.lines[0]).toBe("1 opened 0 end");
+    expect(owner.events[0]).toBe("1 opened 0 end");
     receive(openingFrame(3));
-    expect(owner.lines.at(-1)).toBe("3 opened 6");
+    expect(owner.events.at(-1)).toBe("3 opened 6");
     expect(wire.goaway).toBeUndefined();
   });
 
@@ -354,7 +354,7 @@ describe("abusive peers are limited", () => {
 describe("flow control", () => {
   test("never sends more than the stream and connection windows allow", () => {
     const { receive, wire, owner } = connectedServer({}, [setting.initialWindowSize, 10]);
-    owner.isEcho = false;
+    owner.shouldEcho = false;
     receive(openingFrame(1));
     const [stream] = owner.streams;
     const connection = owner.connection;
@@ -384,7 +384,7 @@ describe("flow control", () => {
 
   test("the connection's window is used to the last byte", () => {
     const { receive, wire, owner, connection } = connectedServer({}, [setting.initialWindowSize, 1 << 20]);
-    owner.isEcho = false;
+    owner.shouldEcho = false;
     receive(openingFrame(1), openingFrame(3));
     const [first, second] = owner.streams;
     if (!first || !second) throw new Error("no streams");
@@ -404,7 +404,7 @@ describe("flow control", () => {
 
   test("data waiting for the transport is sent before newer data", () => {
     const { receive, wire, owner, connection } = connectedServer();
-    owner.isEcho = false;
+    owner.shouldEcho = false;
     receive(openingFrame(1), openingFrame(3));
     const [first, second] = owner.streams;
     if (!first || !second) throw new Error("no streams");
@@ -418,7 +418,7 @@ describe("flow control", () => {
 
   test("blocked streams share the connection window round-robin", () => {
     const { receive, wire, owner, connection } = connectedServer({}, [setting.initialWindowSize, 1 << 20]);
-    owner.isEcho = false;
+    owner.shouldEcho = false;
     receive(openingFrame(1), openingFrame(3));
     for (const stream of owner.streams) connection.sendMessage(stream, Buffer.alloc(100_000));
     receive();
@@ -431,7 +431,7 @@ describe("flow control", () => {
 
   test("a stream is reset if the peer exceeds its window", () => {
     const server = connectedServer({ streamWindowBytes: 1000 });
-    server.owner.isEcho = false;
+    server.owner.shouldEcho = false;
     server.receive(openingFrame(1), frame(data, 0, 1, Buffer.alloc(400)), frame(data, 0, 1, Buffer.alloc(600)));
     expect(
       server.wire
@@ -446,7 +446,7 @@ describe("flow control", () => {
   test("unread data keeps the windows closed until it is read or its stream ends", () => {
     const limits = { usesManualFlowControl: true, streamWindowBytes: 100_000, connectionWindowBytes: 100_000 };
     const { receive, wire, owner, connection, ticks } = connectedServer(limits);
-    owner.isEcho = false;
+    owner.shouldEcho = false;
     receive(openingFrame(1), openingFrame(3));
     const windowIncrements = (id: number) =>
       wire
@@ -472,7 +472,7 @@ describe("flow control", () => {
 
   test("window updates are sent in large batches", () => {
     const { receive, wire, owner } = connectedServer({ connectionWindowBytes: 100_000 });
-    owner.isEcho = false;
+    owner.shouldEcho = false;
     receive(openingFrame(1));
     for (let sent = 0; sent < 100; sent++) receive(frame(data, 0, 1, Buffer.alloc(10_000)));
     const updates = wire.framesOfType(windowUpdate).filter(({ streamId }) => streamId === 0);
@@ -491,7 +491,7 @@ test("a smaller header table size is acknowledged once, before the next headers"
 
 test("headers larger than a frame are split into CONTINUATION frames", () => {
   const { receive, wire, owner, connection } = connectedServer({}, [setting.headerTableSize, 0]);
-  owner.isEcho = false;
+  owner.shouldEcho = false;
   receive(openingFrame(1));
   const [stream] = owner.streams;
   if (stream) connection.finish(stream, encodeHeaders([["grpc-message", "x".repeat(40_000)]]));
@@ -513,7 +513,7 @@ describe("shutdown", () => {
     connection.closeGracefully("over");
     receive(openingFrame(3), frame(data, endStream, 3, Buffer.from("x")));
     expect(wire.framesOfType(goaway).map(({ payload }) => readUint32(payload, 0))).toEqual([1]);
-    expect(owner.lines).toEqual(["1 opened 6"]);
+    expect(owner.events).toEqual(["1 opened 6"]);
     expect(wire.isEnded).toBe(false);
     receive(frame(data, endStream, 1, Buffer.from("y")));
     expect(wire.framesOfType(headers)).toHaveLength(1);
@@ -526,16 +526,16 @@ describe("shutdown", () => {
     receive(openingFrame(1), openingFrame(3));
     connection.lost("reset");
     connection.lost("again");
-    expect(owner.lines.slice(2)).toEqual(["1 closed 0 true", "3 closed 0 true"]);
+    expect(owner.events.slice(2)).toEqual(["1 closed 0 true", "3 closed 0 true"]);
     expect(owner.closeReasons).toEqual(["reset"]);
   });
 });
 
 test("an output buffer is not reused until the transport has released it", () => {
-  const written: { readonly bytes: Uint8Array; readonly taken: (() => void) | undefined }[] = [];
+  const written: { readonly bytes: Uint8Array; readonly onReleased: (() => void) | undefined }[] = [];
   const { receive, wire, owner, connection } = connectedServer({}, [setting.initialWindowSize, 1 << 20]);
-  wire.write = (bytes: Uint8Array, taken?: () => void) => void written.push({ bytes, taken });
-  owner.isEcho = false;
+  wire.write = (bytes: Uint8Array, onReleased?: () => void) => void written.push({ bytes, onReleased });
+  owner.shouldEcho = false;
   receive(frame(windowUpdate, 0, 0, uint32(1 << 20)), openingFrame(1));
   const [stream] = owner.streams;
   if (!stream) throw new Error("no stream");
@@ -552,7 +552,7 @@ test("an output buffer is not reused until the transport has released it", () =>
   const containsPayload = ({ bytes }: typeof first, letter: string) =>
     Buffer.from(bytes).includes(payloadOf(letter).subarray(0, 9000));
   expect([containsPayload(first, "a"), containsPayload(second, "b")]).toEqual([true, true]);
-  first.taken?.();
+  first.onReleased?.();
   // The released buffer is reused.
   expect(sendAndGetWrite("c").bytes.buffer).toBe(first.bytes.buffer);
   expect([containsPayload(first, "a"), containsPayload(first, "c"), containsPayload(second, "b")]).toEqual([
@@ -606,7 +606,7 @@ function connectedPair(
       const directions = [queue.toServer, queue.toClient].filter((bytes) => bytes.length > 0);
       const bytes = directions[choose(directions.length)];
       if (bytes === undefined) return;
-      if (steps > 1_000_000) throw new Error("It never ends");
+      if (steps > 1_000_000) throw new Error("The transfer does not finish");
       const all = Buffer.concat(bytes.splice(0));
       const length = 1 + choose(all.length);
       if (length < all.length) bytes.push(all.subarray(length));
@@ -628,13 +628,15 @@ test("a client and a server interoperate with any windows and any split of the b
       fc.record({ serverWindow: window, clientWindow: window, connectionWindow: fc.constantFrom(65_535, 200_000) }),
       fc.integer({ min: 1, max: 2 ** 31 }),
       fc.boolean(),
-      (streams, windows, seed, isCoarse) => {
+      (streams, windows, seed, prefersLargeChunks) => {
         // Tiny windows cause tiny frames, so use small messages to keep the test fast.
         const isTiny = Math.min(windows.serverWindow, windows.clientWindow) < 1000;
         let state = seed;
         const choose = (upperBound: number) => {
           state = (Math.imul(state, 1_103_515_245) + 12_345) & 0x7fffffff;
-          return Math.floor((isCoarse ? 1 - (state / 2 ** 31) ** 4 : state / 2 ** 31) * upperBound * 0.999999);
+          return Math.floor(
+            (prefersLargeChunks ? 1 - (state / 2 ** 31) ** 4 : state / 2 ** 31) * upperBound * 0.999999,
+          );
         };
         const { client, serverOwner, server, run } = connectedPair(windows, choose);
         serverOwner.connection = server;
@@ -704,7 +706,7 @@ describe("a client", () => {
         {
           headers: (_, isEnd) => void events.push(`${name} headers${isEnd ? " end" : ""}`),
           data: (_, from, to) => void events.push(`${name} data ${to - from}`),
-          closed: (code, _, wasSeen) => void events.push(`${name} closed ${code} ${wasSeen}`),
+          closed: (code, _, mayBeProcessed) => void events.push(`${name} closed ${code} ${mayBeProcessed}`),
           writable: () => undefined,
         },
         requestHeaders,
@@ -790,7 +792,7 @@ describe("arbitrary bytes", () => {
           ticks.run();
           expect(wire.bytesWritten).toBeLessThan(1000 + 4 * bytes.length + 40 * frames.length);
           expect(owner.closeReasons.length).toBe(connection.isClosed ? 1 : 0);
-          for (const ending of owner.closeReasons) expect(ending).not.toContain("internal error:");
+          for (const reason of owner.closeReasons) expect(reason).not.toContain("internal error:");
           connection.lost("the end");
           expect(connection.streamCount).toBe(0);
         },
@@ -826,7 +828,7 @@ describe("arbitrary bytes", () => {
         connection.receive(frame(settings, 0, 0));
         for (const bytes of frames) connection.receive(bytes);
         ticks.run();
-        for (const ending of closeReasons) expect(ending).not.toContain("internal error:");
+        for (const reason of closeReasons) expect(reason).not.toContain("internal error:");
         connection.lost("the end");
         expect(closeReasons).toHaveLength(1);
       }),

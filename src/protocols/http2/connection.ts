@@ -114,7 +114,7 @@ export interface StreamOwner {
 /** The default header limit. The decoded size counts names, values and 32 bytes per field. */
 export const defaultHeaderListBytes = 16_384;
 /** How many extra CONTINUATION frames a header block may have, beyond those needed for a block of the maximum size. */
-const maxContinuations = 31;
+const maxExtraContinuations = 31;
 const maxCachedBlocks = 4;
 const defaultMaxStreams = 4096;
 const streamWindowBytes = 1 << 20;
@@ -380,12 +380,12 @@ export class Http2Connection implements FrameSink, HeaderSink {
       this.#isPaused = false;
       this.#transport.resume();
     }
-    this.#pump();
+    this.#sendQueuedData();
   }
 
   /** The transport has closed. */
   lost(reason: string): void {
-    this.#finish(errorCode.noError, reason, false);
+    this.#closeConnection(errorCode.noError, reason, false);
   }
 
   // Operations for the owner
@@ -416,7 +416,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   end(code: number, reason: string): void {
     if (this.#isClosed) return;
     this.#writeGoaway(code, reason);
-    this.#finish(code, reason, false);
+    this.#closeConnection(code, reason, false);
   }
 
   /** Client: opens a stream with an encoded header block. Check `acceptsStreams` and `hasStreamCapacity` first. */
@@ -476,14 +476,14 @@ export class Http2Connection implements FrameSink, HeaderSink {
     }
     if (stream.queuedBytes > highWaterBytes || this.#isCongested) stream.isBackpressured = true;
     this.#readyStreams.add(stream);
-    this.#pump();
+    this.#sendQueuedData();
   }
 
   /** Ends this side of a stream after its queued data, with or without trailers. */
   finish(stream: Http2Stream, last: Uint8Array | "end"): void {
     if (stream.isClosed || stream.localEnded || stream.pendingEnd !== undefined) return;
     stream.pendingEnd = last;
-    if (stream.queuedBytes === 0) this.#sendLast(stream);
+    if (stream.queuedBytes === 0) this.#sendPendingEnd(stream);
   }
 
   /** Server: sends a unary gRPC response, which is headers, one message and trailers. */
@@ -681,7 +681,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     onSent?.();
   }
 
-  #sendLast(stream: Http2Stream): void {
+  #sendPendingEnd(stream: Http2Stream): void {
     const { pendingEnd } = stream;
     if (pendingEnd === undefined) return;
     stream.pendingEnd = undefined;
@@ -716,7 +716,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   }
 
   /** Sends queued data round-robin, one frame per stream, as far as the windows and the transport allow. */
-  #pump(): void {
+  #sendQueuedData(): void {
     // A stream that is re-added to the set is visited again by this loop.
     for (const stream of this.#readyStreams) {
       if (this.#sendWindow <= 0 || this.#isClosed || this.#transport.bufferedAmount >= this.#maxTransportBytes) return;
@@ -755,7 +755,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     if (endsStream) {
       stream.pendingEnd = undefined;
       this.#onLocalEnd(stream);
-    } else if (isLast) this.#sendLast(stream);
+    } else if (isLast) this.#sendPendingEnd(stream);
     else this.#readyStreams.add(stream);
     if (
       stream.isBackpressured &&
@@ -802,21 +802,22 @@ export class Http2Connection implements FrameSink, HeaderSink {
     if (this.#isGoingAway) this.#endIfEmpty();
   }
 
-  #abort(stream: Http2Stream, code: number, reason: string, mayBeProcessed: boolean): void {
+  #abortStream(stream: Http2Stream, code: number, reason: string, mayBeProcessed: boolean): void {
     this.#releaseStream(stream);
     stream.owner.closed(code, reason, mayBeProcessed);
     this.#afterStreamRemoved();
   }
 
   #endIfEmpty(): void {
-    if (this.#streams.size === 0 && !this.#isClosed) this.#finish(errorCode.noError, "no stream is left", false);
+    if (this.#streams.size === 0 && !this.#isClosed)
+      this.#closeConnection(errorCode.noError, "no stream is left", false);
   }
 
   /** Resets a stream after a stream error by the peer. */
   #failStream(stream: Http2Stream, code: number, reason: string): void {
     this.#countReset();
     this.#writeResetFrame(stream.id, code);
-    this.#abort(stream, code, reason, true);
+    this.#abortStream(stream, code, reason, true);
   }
 
   /**
@@ -830,10 +831,10 @@ export class Http2Connection implements FrameSink, HeaderSink {
   #fail(code: number, reason: string): void {
     if (this.#isClosed) return;
     this.#writeGoaway(code, reason);
-    this.#finish(code, `${errorName(code)}: ${reason}`, true);
+    this.#closeConnection(code, `${errorName(code)}: ${reason}`, true);
   }
 
-  #finish(code: number, reason: string, isFault: boolean): void {
+  #closeConnection(code: number, reason: string, isFault: boolean): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#isGoingAway = true;
@@ -916,7 +917,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     this.#refillConnectionWindow();
     if (stream === undefined) {
       this.#checkNotIdle(streamId, "DATA");
-      if (this.#wasClosedByClient(streamId)) this.#writeResetFrame(streamId, errorCode.streamClosed);
+      if (this.#clientKnowsClosed(streamId)) this.#writeResetFrame(streamId, errorCode.streamClosed);
       return;
     }
     if (stream.remoteEnded) {
@@ -952,7 +953,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
    * Server only: whether the client must know that the stream is closed. If so, a further frame on the stream is an
    * error. If the server reset the stream, the client may have sent the frame before it saw the reset.
    */
-  #wasClosedByClient(streamId: number): boolean {
+  #clientKnowsClosed(streamId: number): boolean {
     return this.#isServer && streamId <= this.#lastClientStreamId && !this.#closedStreams.mayHaveBeenReset(streamId);
   }
 
@@ -1012,7 +1013,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     if (this.#blockStreamId === 0 || streamId !== this.#blockStreamId)
       throw new Http2Error(errorCode.protocolError, `CONTINUATION on stream ${streamId} without its HEADERS`);
     this.#blockBytes += to - from;
-    const maxParts = maxContinuations + this.#maxHeaderListBytes / defaultFrameBytes;
+    const maxParts = maxExtraContinuations + this.#maxHeaderListBytes / defaultFrameBytes;
     if (this.#blockBytes > this.#maxHeaderListBytes || this.#block.length > maxParts)
       throw new Http2Error(errorCode.enhanceYourCalm, `a header block has more than ${this.#maxHeaderListBytes} bytes`);
     this.#block.push(copyOf(bytes, from, to));
@@ -1039,7 +1040,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     }
     if (!this.#isServer || streamId <= this.#lastClientStreamId) {
       this.#checkNotIdle(streamId, "HEADERS");
-      if (!this.#wasClosedByClient(streamId)) return;
+      if (!this.#clientKnowsClosed(streamId)) return;
       const code = this.#closedStreams.mayHaveBeenSkipped(streamId) ? errorCode.protocolError : errorCode.streamClosed;
       throw new Http2Error(code, `HEADERS on stream ${streamId}, which is closed`);
     }
@@ -1100,7 +1101,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
       this.#sendWindow += increment;
       if (this.#sendWindow > maxWindowBytes)
         throw new Http2Error(errorCode.flowControlError, "a window above 2^31 - 1");
-      this.#pump();
+      this.#sendQueuedData();
       return;
     }
     const stream = this.#streams.get(streamId);
@@ -1114,7 +1115,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
       this.#failStream(stream, errorCode.flowControlError, "a window above 2^31 - 1");
     else if (stream.queuedBytes > 0) {
       this.#readyStreams.add(stream);
-      this.#pump();
+      this.#sendQueuedData();
     }
   }
 
@@ -1128,7 +1129,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     if (this.#isServer && !this.#resetLimiter.take())
       throw new Http2Error(errorCode.enhanceYourCalm, "too many cancelled requests");
     const code = readUint32(bytes, from);
-    this.#abort(stream, code, `${errorName(code)} from the peer`, code !== errorCode.refusedStream);
+    this.#abortStream(stream, code, `${errorName(code)} from the peer`, code !== errorCode.refusedStream);
   }
 
   #onPing(flags: number, streamId: number, bytes: Uint8Array, from: number, to: number): void {
@@ -1160,7 +1161,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     const at = this.#reserve(frameHeaderBytes);
     putFrameHeader(this.#out, at, 0, frameType.settings, flag.ack, 0);
     this.#hasPeerSettings = true;
-    this.#pump();
+    this.#sendQueuedData();
     this.#owner.changed();
   }
 
@@ -1196,7 +1197,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     if (!this.#isServer) {
       const unprocessed = this.#streams.list().filter(({ id }) => id > lastProcessedId);
       const reason = `the server sent GOAWAY (${errorName(code)}${text === "" ? "" : `: ${text}`})`;
-      for (const stream of unprocessed) this.#abort(stream, errorCode.refusedStream, reason, false);
+      for (const stream of unprocessed) this.#abortStream(stream, errorCode.refusedStream, reason, false);
     }
     if (this.#isClosed) return;
     this.#owner.changed();

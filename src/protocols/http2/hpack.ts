@@ -104,9 +104,9 @@ export class HpackDecoder {
   }
 
   /** Reads an integer (RFC 7541, 5.1). `prefixMask` selects the bits of the first byte that belong to the integer. */
-  #readInteger(prefix: number): number {
-    let value = (this.#bytes[this.#at++] ?? 0) & prefix;
-    if (value < prefix) return value;
+  #readInteger(prefixMask: number): number {
+    let value = (this.#bytes[this.#at++] ?? 0) & prefixMask;
+    if (value < prefixMask) return value;
     for (let factor = 1; factor <= 0x20_0000; factor *= 0x80) {
       if (this.#at >= this.#end) throw new HpackError("A header block ends in the middle of a number");
       const byte = this.#bytes[this.#at++] ?? 0;
@@ -116,8 +116,8 @@ export class HpackDecoder {
     throw new HpackError("A number in a header block is too large");
   }
 
-  #readName(prefix: number): string {
-    const index = this.#readInteger(prefix);
+  #readName(prefixMask: number): string {
+    const index = this.#readInteger(prefixMask);
     return index === 0 ? this.#readString() : this.#nameAt(index);
   }
 
@@ -235,14 +235,14 @@ export function encodeHeaderList(list: readonly string[]): Uint8Array {
 export const zeroTableSizeUpdate = 0x20;
 
 /** Writes an integer (RFC 7541, 5.1) and returns the offset after it. */
-function putInteger(bytes: Buffer, from: number, flags: number, prefix: number, value: number): number {
+function putInteger(bytes: Buffer, from: number, flags: number, prefixMask: number, value: number): number {
   let at = from;
-  if (value < prefix) {
+  if (value < prefixMask) {
     bytes[at++] = flags | value;
     return at;
   }
-  bytes[at++] = flags | prefix;
-  let remainder = value - prefix;
+  bytes[at++] = flags | prefixMask;
+  let remainder = value - prefixMask;
   for (; remainder >= 0x80; remainder = Math.floor(remainder / 0x80)) bytes[at++] = (remainder % 0x80) | 0x80;
   bytes[at++] = remainder;
   return at;

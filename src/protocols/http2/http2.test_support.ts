@@ -134,24 +134,24 @@ export class EchoOwner implements Http2ConnectionOwner {
   /** The headers of each opened stream. */
   readonly headers: HeaderList[] = [];
   /** One line of text for each stream event. */
-  readonly lines: string[] = [];
+  readonly events: string[] = [];
   readonly closeReasons: string[] = [];
-  isEcho = true;
+  shouldEcho = true;
   connection: Http2Connection | undefined;
 
   opened(stream: Http2Stream, headers: HeaderList, isEnd: boolean): StreamOwner {
     this.streams.push(stream);
     this.headers.push(headers);
-    this.lines.push(`${stream.id} opened ${headers.length / 2}${isEnd ? " end" : ""}`);
+    this.events.push(`${stream.id} opened ${headers.length / 2}${isEnd ? " end" : ""}`);
     return {
-      headers: (_headers, isEnd) => void this.lines.push(`${stream.id} headers${isEnd ? " end" : ""}`),
+      headers: (_headers, isEnd) => void this.events.push(`${stream.id} headers${isEnd ? " end" : ""}`),
       data: (bytes, from, to, isEnd) => {
-        this.lines.push(`${stream.id} data ${to - from}${isEnd ? " end" : ""}`);
-        if (this.isEcho && to > from) this.connection?.send(stream, bytes.slice(from, to));
-        if (this.isEcho && isEnd) this.connection?.finish(stream, encodeHeaders([["grpc-status", "0"]]));
+        this.events.push(`${stream.id} data ${to - from}${isEnd ? " end" : ""}`);
+        if (this.shouldEcho && to > from) this.connection?.send(stream, bytes.slice(from, to));
+        if (this.shouldEcho && isEnd) this.connection?.finish(stream, encodeHeaders([["grpc-status", "0"]]));
       },
-      closed: (code, _reason, wasSeen) => void this.lines.push(`${stream.id} closed ${code} ${wasSeen}`),
-      writable: () => void this.lines.push(`${stream.id} writable`),
+      closed: (code, _reason, mayBeProcessed) => void this.events.push(`${stream.id} closed ${code} ${mayBeProcessed}`),
+      writable: () => void this.events.push(`${stream.id} writable`),
     };
   }
 

@@ -76,18 +76,18 @@ const transitions: Int32Array = (() => {
   for (let from = 0; from < children.length / 2; from++) {
     for (let nibble = 0; nibble < 16; nibble++) {
       let node = from;
-      let step = 0;
-      for (let bit = 3; bit >= 0 && step !== isInvalid; bit--) {
+      let transition = 0;
+      for (let bit = 3; bit >= 0 && transition !== isInvalid; bit--) {
         const next = children[node * 2 + ((nibble >> bit) & 1)] ?? 0;
         if (next >= 0) node = next;
-        else if (next === -1 - endOfString) step = isInvalid;
+        else if (next === -1 - endOfString) transition = isInvalid;
         else {
-          step = hasSymbol | (-1 - next);
+          transition = hasSymbol | (-1 - next);
           node = 0;
         }
       }
       table[from * 16 + nibble] =
-        step === isInvalid ? isInvalid : step | (node << 8) | (paddingNodes.has(node) ? mayEnd : 0);
+        transition === isInvalid ? isInvalid : transition | (node << 8) | (paddingNodes.has(node) ? mayEnd : 0);
     }
   }
   return table;
@@ -101,15 +101,15 @@ export function decodeHuffman(bytes: Uint8Array, from: number, to: number): stri
   if (decodeBuffer.length < maxLength) decodeBuffer = Buffer.allocUnsafe(maxLength);
   const out = decodeBuffer;
   let length = 0;
-  let step = mayEnd;
+  let transition = mayEnd;
   for (let at = from; at < to; at++) {
     const byte = bytes[at] ?? 0;
-    step = transitions[((step >> 4) & 0xff0) | (byte >> 4)] ?? isInvalid;
-    if ((step & hasSymbol) !== 0) out[length++] = step & 0xff;
-    else if (step === isInvalid) return undefined;
-    step = transitions[((step >> 4) & 0xff0) | (byte & 15)] ?? isInvalid;
-    if ((step & hasSymbol) !== 0) out[length++] = step & 0xff;
-    else if (step === isInvalid) return undefined;
+    transition = transitions[((transition >> 4) & 0xff0) | (byte >> 4)] ?? isInvalid;
+    if ((transition & hasSymbol) !== 0) out[length++] = transition & 0xff;
+    else if (transition === isInvalid) return undefined;
+    transition = transitions[((transition >> 4) & 0xff0) | (byte & 15)] ?? isInvalid;
+    if ((transition & hasSymbol) !== 0) out[length++] = transition & 0xff;
+    else if (transition === isInvalid) return undefined;
   }
-  return (step & mayEnd) === 0 ? undefined : Buffer.prototype.latin1Slice.call(out, 0, length);
+  return (transition & mayEnd) === 0 ? undefined : Buffer.prototype.latin1Slice.call(out, 0, length);
 }

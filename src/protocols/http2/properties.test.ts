@@ -171,8 +171,8 @@ describe("a server receiving random frames", () => {
         data(chunk, from, to, isLast) {
           expect(stream.isClosed).toBe(false);
           bodies.update(chunk.subarray(from, to));
-          owner.isEcho = stream.id === 1;
-          if (owner.isEcho) connection.markRead(stream, to - from);
+          owner.shouldEcho = stream.id === 1;
+          if (owner.shouldEcho) connection.markRead(stream, to - from);
           else unread.set(stream, (unread.get(stream) ?? 0) + to - from);
           const unreadBytes = [...unread].reduce(
             (sum, [heldStream, count]) => sum + (heldStream.isClosed ? 0 : count),
@@ -195,7 +195,7 @@ describe("a server receiving random frames", () => {
     expect(connection.bufferedBytes).toBe(0);
     expect(wire.bytesWritten).toBeLessThan(500 + 3 * bytes.length);
     expect(owner.closeReasons.join()).not.toContain("internal error:");
-    return { frames: wire.frames, lines: owner.lines, heads: owner.headers, bodies: bodies.digest("hex") };
+    return { frames: wire.frames, events: owner.events, headers: owner.headers, bodies: bodies.digest("hex") };
   }
 
   test("behaves the same however the input is split into chunks", () => {
@@ -215,10 +215,10 @@ describe("with node:http2 as the client", () => {
   /** Starts a server that echoes the x- headers, the body and the trailers. */
   beforeAll(async () => {
     server = createServer({ noDelay: true }, (socket) => {
-      const bytes = new SocketDuplex(socket, realClock);
+      const transport = new SocketDuplex(socket, realClock);
       const options = { defer: afterTick, monotonicMs: realClock.monotonicMs, maxHeaderListBytes: 60_000 };
       const connection: Http2Connection = new Http2Connection(
-        bytes,
+        transport,
         { ...options, role: "server", usesManualFlowControl: true, streamWindowBytes: 65_535 },
         {
           opened(stream, list) {
@@ -237,7 +237,7 @@ describe("with node:http2 as the client", () => {
           ended() {},
         },
       );
-      bytes.pipeTo(connection);
+      transport.pipeTo(connection);
     });
     await once(server.listen(0, "127.0.0.1"), "listening");
     const address = server.address();

@@ -22,17 +22,17 @@ const dependsOn = (id: number) => Buffer.concat([uint32(id), Uint8Array.of(16)])
 /** Creates a server that sends a response only when the test calls `respond`. */
 function server(options: Partial<Http2Options> = {}, ...peerSettings: [number, number][]) {
   const connected = connectedServer(options, ...peerSettings);
-  connected.owner.isEcho = false;
-  const latest = (): Http2Stream => {
+  connected.owner.shouldEcho = false;
+  const latestStream = (): Http2Stream => {
     const stream = connected.owner.streams.at(-1);
     if (stream === undefined) throw new Error("no stream was opened");
     return stream;
   };
   const respond = () => {
-    connected.connection.respond(latest(), encodeHeaderList([":status", "413"]), Buffer.from("too large"));
+    connected.connection.respond(latestStream(), encodeHeaderList([":status", "413"]), Buffer.from("too large"));
     connected.ticks.run();
   };
-  return { ...connected, latest, respond };
+  return { ...connected, latestStream, respond };
 }
 
 test.each<[string, number, Uint8Array[]]>([
@@ -78,11 +78,11 @@ describe("closed streams", () => {
     expect([wire.goaway, owner.streams.length]).toEqual([streamClosed, 1]);
   });
 
-  test("in-flight frames on streams reset by the server are ignored, even after many resets", () => {
-    const { wire, receive, connection, latest } = server();
+  test("after the server resets a stream, frames still in flight are ignored, even after many resets", () => {
+    const { wire, receive, connection, latestStream } = server();
     for (let id = 1; id < 1000; id += 2) {
       receive(open(id));
-      connection.reset(latest(), errorCode.internalError);
+      connection.reset(latestStream(), errorCode.internalError);
     }
     for (let id = 1; id < 1000; id += 2) receive(body(id, 1), frame(headers, endHeaders | endStream, id));
     expect([wire.goaway, wire.framesOfType(rstStream).length]).toEqual([undefined, 500]);
@@ -98,12 +98,12 @@ describe("malformed requests", () => {
     ["oversized trailers", [open(1), trailers(endStream, ...oversized)]],
     ["a body longer than Content-Length", [openWithLength(1, 3), body(1, 4)]],
     ["a body shorter than Content-Length", [openWithLength(1, 3), body(1, 2, endStream)]],
-    ["trailers before the declared body", [openWithLength(1, 3), trailers(endStream, "x", "y")]],
-  ])("%s: the stream is reset before its owner sees the frame", (_, frames) => {
+    ["trailers before the body is complete", [openWithLength(1, 3), trailers(endStream, "x", "y")]],
+  ])("%s: the stream is reset before the request handler sees the frame", (_, frames) => {
     const { wire, receive, owner } = server();
     receive(...frames);
     expect(wire.resets()).toEqual(new Map([[1, protocolError]]));
-    expect(owner.lines.slice(1)).toEqual([`1 closed ${protocolError} true`]);
+    expect(owner.events.slice(1)).toEqual([`1 closed ${protocolError} true`]);
     expect(wire.goaway).toBeUndefined();
   });
 
@@ -135,16 +135,16 @@ describe("when the response ends before the upload", () => {
   }
 
   test("the rest of the upload is discarded without resetting the stream", async () => {
-    const { wire, receive, owner, connection, clock, ticks, latest } = earlyResponse();
-    expect(latest().isClosed).toBe(true);
-    const lineCount = owner.lines.length;
+    const { wire, receive, owner, connection, clock, ticks, latestStream } = earlyResponse();
+    expect(latestStream().isClosed).toBe(true);
+    const lineCount = owner.events.length;
     for (let count = 0; count < 100; count++) receive(body(1, 16_000));
     expect(connection.bufferedBytes).toBe(0);
     receive(body(1, 0, endStream));
     expect(connection.streamCount).toBe(0);
     await clock.advance(discardMs);
     ticks.run();
-    expect([wire.resets().size, wire.goaway, owner.lines.length]).toEqual([0, undefined, lineCount]);
+    expect([wire.resets().size, wire.goaway, owner.events.length]).toEqual([0, undefined, lineCount]);
   });
 
   test("the flow-control windows are opened fully for the rest of the upload", () => {
@@ -194,10 +194,10 @@ describe("floods", () => {
   });
 
   test("resets of malformed requests count against the reset rate limit", () => {
-    const { wire, receive, connection, latest } = server({ maxStreams: 100 });
+    const { wire, receive, connection, latestStream } = server({ maxStreams: 100 });
     for (let id = 1; id < 2000; id += 2) {
       receive(open(id));
-      connection.reset(latest(), protocolError);
+      connection.reset(latestStream(), protocolError);
     }
     expect(wire.goaway).toBe(enhanceYourCalm);
   });
@@ -205,7 +205,7 @@ describe("floods", () => {
   test.each<[string, (count: number) => Uint8Array]>([
     ["DATA frames of padding only", () => frame(data, flag.padded, 1, Uint8Array.of(0))],
     ["requests after GOAWAY", (count) => open(2 * count + 3)],
-  ])("%s end the connection", (_, next) => {
+  ])("a flood of %s closes the connection", (_, next) => {
     const { wire, receive, connection } = server();
     receive(open(1));
     connection.closeGracefully("shutdown");
@@ -216,29 +216,29 @@ describe("floods", () => {
 
 describe("memory", () => {
   test("streams blocked by flow control share one buffer budget", () => {
-    const { receive, connection, owner, latest } = server({}, [setting.initialWindowSize, 0]);
+    const { receive, connection, owner, latestStream } = server({}, [setting.initialWindowSize, 0]);
     const piece = new Uint8Array(16_384);
     for (let id = 1; id < 256; id += 2) {
       receive(open(id, endStream));
-      while (!latest().isBackpressured) connection.send(latest(), piece);
+      while (!latestStream().isBackpressured) connection.send(latestStream(), piece);
     }
     expect(connection.bufferedBytes).toBeGreaterThan(connectionHighWaterBytes);
     expect(connection.bufferedBytes).toBeLessThanOrEqual(connectionHighWaterBytes + 128 * piece.length);
     // Stalled streams do not block a stream that the client is reading.
     receive(frame(windowUpdate, 0, 255, uint32(piece.length)));
-    expect(owner.lines.at(-1)).toBe("255 writable");
+    expect(owner.events.at(-1)).toBe("255 writable");
     receive(frame(windowUpdate, 0, 0, uint32(2 ** 30)));
     receive(frame(settings, 0, 0, settingsPayload([setting.initialWindowSize, 2 ** 20])));
-    expect(owner.lines.filter((line) => line.endsWith("writable"))).toHaveLength(128);
+    expect(owner.events.filter((line) => line.endsWith("writable"))).toHaveLength(128);
     expect(connection.bufferedBytes).toBe(0);
   });
 
   test("small unread DATA frames do not retain their large network chunks", () => {
-    const { receive, latest } = server({ usesManualFlowControl: true });
+    const { receive, latestStream } = server({ usesManualFlowControl: true });
     receive(open(1));
     let retained = 0;
-    latest().owner = {
-      ...latest().owner,
+    latestStream().owner = {
+      ...latestStream().owner,
       data: (bytes) => {
         retained += bytes.length;
       },

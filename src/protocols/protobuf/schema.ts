@@ -29,10 +29,10 @@ interface Codec {
 export type FieldType =
   | { readonly type: "bytes" | "string" | "bool" | "uint32" }
   /**
-   * If `big` is true, the value is decoded as a bigint, which 64-bit IDs need. Otherwise it is decoded as a number,
-   * which is enough for counts and revisions.
+   * If `isBigInt` is true, the value is decoded as a bigint, which 64-bit IDs need. Otherwise it is decoded as a
+   * number, which is enough for counts and revisions.
    */
-  | { readonly type: "int64" | "uint64"; readonly big: boolean }
+  | { readonly type: "int64" | "uint64"; readonly isBigInt: boolean }
   | { readonly type: "enum"; readonly name: string; readonly names: readonly string[] }
   | { readonly type: "message"; readonly message: () => Message };
 
@@ -77,18 +77,18 @@ export function uint32(number: number): Field<number, number> {
 }
 /** An int64 as a number, for counts and revisions. */
 export function int64(number: number, protoName?: string): Field<number, number> {
-  return { ...numberAndName(number, protoName), valueType: { type: "int64", big: false }, ...singular };
+  return { ...numberAndName(number, protoName), valueType: { type: "int64", isBigInt: false }, ...singular };
 }
 export function uint64(number: number, protoName?: string): Field<number, number> {
-  return { ...numberAndName(number, protoName), valueType: { type: "uint64", big: false }, ...singular };
+  return { ...numberAndName(number, protoName), valueType: { type: "uint64", isBigInt: false }, ...singular };
 }
 /** An int64 as a bigint, for lease IDs. */
 export function bigInt64(number: number, protoName?: string): Field<bigint, bigint> {
-  return { ...numberAndName(number, protoName), valueType: { type: "int64", big: true }, ...singular };
+  return { ...numberAndName(number, protoName), valueType: { type: "int64", isBigInt: true }, ...singular };
 }
 /** A uint64 as a bigint, for member and cluster IDs. */
 export function bigUint64(number: number, protoName?: string): Field<bigint, bigint> {
-  return { ...numberAndName(number, protoName), valueType: { type: "uint64", big: true }, ...singular };
+  return { ...numberAndName(number, protoName), valueType: { type: "uint64", isBigInt: true }, ...singular };
 }
 /** An enum field. `names` lists the enum's values in numeric order, starting at 0. */
 export function enumeration<Name extends string>(
@@ -258,10 +258,10 @@ function codecOf(valueType: FieldType): ValueCodec {
     case "uint32":
       return numberCodec("uint32", (reader) => reader.uint64() % 0x1_0000_0000);
     case "int64":
-      if (valueType.big) return bigCodec("int64", (reader) => reader.bigInt64());
+      if (valueType.isBigInt) return bigintCodec("int64", (reader) => reader.bigInt64());
       return numberCodec("int64", (reader) => reader.int64());
     case "uint64":
-      if (valueType.big) return bigCodec("uint64", (reader) => reader.bigUint64());
+      if (valueType.isBigInt) return bigintCodec("uint64", (reader) => reader.bigUint64());
       return numberCodec("uint64", (reader) => reader.uint64());
   }
 }
@@ -279,7 +279,7 @@ function numberCodec(type: string, read: (reader: WireReader) => number): ValueC
   };
 }
 
-function bigCodec(type: string, read: (reader: WireReader) => bigint): ValueCodec {
+function bigintCodec(type: string, read: (reader: WireReader) => bigint): ValueCodec {
   // Cache the last encoded value. Every etcd response header repeats the same cluster and member IDs, and without the
   // cache, bigint arithmetic would take most of the header's encoding time.
   let lastValue = 0n;
@@ -422,7 +422,7 @@ function fieldWriter(
       writer.varint(fieldValue.length);
       writer.u8(tag);
     };
-  if (tag < 0x80 && (valueType.type === "int64" || valueType.type === "uint64") && !valueType.big)
+  if (tag < 0x80 && (valueType.type === "int64" || valueType.type === "uint64") && !valueType.isBigInt)
     return (writer, fieldValue) => {
       if (typeof fieldValue !== "number") throw typeMismatchError(valueType.type, fieldValue);
       if (fieldValue === 0 && !inOneof) return;

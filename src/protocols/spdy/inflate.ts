@@ -58,7 +58,7 @@ class BitReader {
   get done(): boolean {
     return this.#byteOffset >= this.#bytes.length;
   }
-  take(count: number): number {
+  readBits(count: number): number {
     let value = 0;
     for (let index = 0; index < count; index++) {
       const byte = this.#bytes[this.#byteOffset];
@@ -76,12 +76,12 @@ class BitReader {
     this.#bitOffset = 0;
     this.#byteOffset++;
   }
-  symbol({ counts, symbols }: Huffman): number {
+  readSymbol({ counts, symbols }: Huffman): number {
     let code = 0;
     let first = 0;
     let index = 0;
     for (let length = 1; length <= 15; length++) {
-      code |= this.take(1);
+      code |= this.readBits(1);
       const count = counts[length] ?? 0;
       if (code - count < first) {
         const symbol = symbols[index + (code - first)];
@@ -110,81 +110,82 @@ export class Inflate {
   push(bytes: Uint8Array): Uint8Array {
     const bits = new BitReader(bytes);
     if (this.#isFirstChunk) {
-      if ((bits.take(8) & 0x0f) !== 8) throw new InflateError("not a zlib stream");
-      if ((bits.take(8) & 0x20) !== 0) {
+      if ((bits.readBits(8) & 0x0f) !== 8) throw new InflateError("not a zlib stream");
+      if ((bits.readBits(8) & 0x20) !== 0) {
         // Skip the four-byte ID of the preset dictionary.
-        bits.take(16);
-        bits.take(16);
+        bits.readBits(16);
+        bits.readBits(16);
         this.#window = [...this.#dictionary];
       }
       this.#isFirstChunk = false;
     }
-    const start = this.#window.length;
+    const outputStart = this.#window.length;
     let final = false;
     while (!bits.done && !final) {
-      final = bits.take(1) === 1;
-      const type = bits.take(2);
-      if (type === 0) this.#readStoredBlock(bits, start);
-      else if (type === 1) this.#readCompressedBlock(bits, fixedLiterals, fixedDistances, start);
+      final = bits.readBits(1) === 1;
+      const type = bits.readBits(2);
+      if (type === 0) this.#readStoredBlock(bits, outputStart);
+      else if (type === 1) this.#readCompressedBlock(bits, fixedLiterals, fixedDistances, outputStart);
       else if (type === 2) {
-        const { literals, distances } = dynamicCodes(bits);
-        this.#readCompressedBlock(bits, literals, distances, start);
+        const { literals, distances } = readDynamicCodes(bits);
+        this.#readCompressedBlock(bits, literals, distances, outputStart);
       } else throw new InflateError("invalid block type");
       // A flush ends with an empty stored block, which leaves the reader on a byte boundary.
     }
-    const output = Uint8Array.from(this.#window.slice(start));
+    const output = Uint8Array.from(this.#window.slice(outputStart));
     if (this.#window.length > windowSize) this.#window = this.#window.slice(-windowSize);
     return output;
   }
 
-  #emit(byte: number, start: number): void {
-    if (this.#window.length - start >= maxBlockBytes) throw new InflateError(`more than ${maxBlockBytes} bytes`);
+  #emit(byte: number, outputStart: number): void {
+    if (this.#window.length - outputStart >= maxBlockBytes) throw new InflateError(`more than ${maxBlockBytes} bytes`);
     this.#window.push(byte);
   }
 
-  #readStoredBlock(bits: BitReader, start: number): void {
+  #readStoredBlock(bits: BitReader, outputStart: number): void {
     bits.align();
-    const length = bits.take(16);
-    if ((length ^ bits.take(16)) !== 0xffff) throw new InflateError("invalid stored block length");
-    for (let index = 0; index < length; index++) this.#emit(bits.take(8), start);
+    const length = bits.readBits(16);
+    if ((length ^ bits.readBits(16)) !== 0xffff) throw new InflateError("invalid stored block length");
+    for (let index = 0; index < length; index++) this.#emit(bits.readBits(8), outputStart);
   }
 
-  #readCompressedBlock(bits: BitReader, literals: Huffman, distances: Huffman, start: number): void {
+  #readCompressedBlock(bits: BitReader, literals: Huffman, distances: Huffman, outputStart: number): void {
     for (;;) {
-      const symbol = bits.symbol(literals);
+      const symbol = bits.readSymbol(literals);
       if (symbol === 256) return;
       if (symbol < 256) {
-        this.#emit(symbol, start);
+        this.#emit(symbol, outputStart);
         continue;
       }
       const base = lengthBase[symbol - 257];
       if (base === undefined) throw new InflateError("invalid length code");
-      const length = base + bits.take(lengthExtra[symbol - 257] ?? 0);
-      const code = bits.symbol(distances);
-      const distance = (distanceBase[code] ?? 0) + bits.take(code < 2 ? 0 : (code >> 1) - 1);
+      const length = base + bits.readBits(lengthExtra[symbol - 257] ?? 0);
+      const code = bits.readSymbol(distances);
+      const distance = (distanceBase[code] ?? 0) + bits.readBits(code < 2 ? 0 : (code >> 1) - 1);
       if (distance === 0 || distance > this.#window.length) throw new InflateError("invalid distance: too far back");
-      for (let index = 0; index < length; index++) this.#emit(this.#window[this.#window.length - distance] ?? 0, start);
+      for (let index = 0; index < length; index++)
+        this.#emit(this.#window[this.#window.length - distance] ?? 0, outputStart);
     }
   }
 }
 
-function dynamicCodes(bits: BitReader): { readonly literals: Huffman; readonly distances: Huffman } {
-  const literalCount = bits.take(5) + 257;
-  const distanceCount = bits.take(5) + 1;
-  const codeCount = bits.take(4) + 4;
+function readDynamicCodes(bits: BitReader): { readonly literals: Huffman; readonly distances: Huffman } {
+  const literalCount = bits.readBits(5) + 257;
+  const distanceCount = bits.readBits(5) + 1;
+  const codeCount = bits.readBits(4) + 4;
   const codeLengths = new Array<number>(19).fill(0);
-  for (const position of codeLengthOrder.slice(0, codeCount)) codeLengths[position] = bits.take(3);
+  for (const position of codeLengthOrder.slice(0, codeCount)) codeLengths[position] = bits.readBits(3);
   const codes = huffman(codeLengths);
   const lengths: number[] = [];
   while (lengths.length < literalCount + distanceCount) {
-    const symbol = bits.symbol(codes);
+    const symbol = bits.readSymbol(codes);
     if (symbol < 16) {
       lengths.push(symbol);
       continue;
     }
     const previous = lengths.at(-1);
     if (symbol === 16 && previous === undefined) throw new InflateError("invalid repeat: no previous code length");
-    const times = symbol === 16 ? 3 + bits.take(2) : symbol === 17 ? 3 + bits.take(3) : 11 + bits.take(7);
+    const times = symbol === 16 ? 3 + bits.readBits(2) : symbol === 17 ? 3 + bits.readBits(3) : 11 + bits.readBits(7);
     for (let index = 0; index < times; index++) lengths.push(symbol === 16 ? (previous ?? 0) : 0);
   }
   return {

@@ -12,7 +12,7 @@ export class SpdyError extends Error {
 
 const frameType = { synStream: 1, synReply: 2, rstStream: 3, ping: 6, goAway: 7 } as const;
 const finFlag = 1;
-const headBytes = 8;
+const frameHeaderBytes = 8;
 /** The maximum frame size. The length field allows up to 16 MiB, but real clients send at most 32 KiB. */
 const maxFrameBytes = 1 << 20;
 const maxStreams = 1000;
@@ -52,7 +52,7 @@ export class SpdySession {
    * Buffers an incomplete frame. The buffer is allocated at the frame's full length, so that small chunks are not
    * copied repeatedly.
    */
-  #partialFrame = new Uint8Array(headBytes);
+  #partialFrame = new Uint8Array(frameHeaderBytes);
   #partialBytes = 0;
 
   constructor(options: SpdySessionOptions) {
@@ -68,23 +68,23 @@ export class SpdySession {
     }
     const input =
       this.#partialBytes === 0 ? bytes : concatBytes([this.#partialFrame.subarray(0, this.#partialBytes), bytes]);
-    let neededBytes = headBytes;
+    let neededBytes = frameHeaderBytes;
     let at = 0;
-    while (input.length - at >= headBytes) {
+    while (input.length - at >= frameHeaderBytes) {
       const view = new DataView(input.buffer, input.byteOffset + at);
       const length = view.getUint32(4) & 0xffffff;
       if (length > maxFrameBytes) throw new SpdyError(`a frame of ${length} bytes is too long`);
-      if (input.length - at < headBytes + length) {
-        neededBytes = headBytes + length;
+      if (input.length - at < frameHeaderBytes + length) {
+        neededBytes = frameHeaderBytes + length;
         break;
       }
-      const payload = input.subarray(at + headBytes, at + headBytes + length);
-      at += headBytes + length;
-      const head = view.getUint32(0);
+      const payload = input.subarray(at + frameHeaderBytes, at + frameHeaderBytes + length);
+      at += frameHeaderBytes + length;
+      const firstWord = view.getUint32(0);
       const flags = view.getUint8(4);
       // The top bit marks a control frame. In a data frame, the first 32-bit word is the stream ID.
-      if (head < 0x80000000) await this.#handleDataFrame(head, flags, payload);
-      else await this.#handleControlFrame(head, flags, payload);
+      if (firstWord < 0x80000000) await this.#handleDataFrame(firstWord, flags, payload);
+      else await this.#handleControlFrame(firstWord, flags, payload);
     }
     this.#partialFrame = new Uint8Array(neededBytes);
     this.#partialFrame.set(input.subarray(at));
@@ -97,10 +97,10 @@ export class SpdySession {
     this.#streams.clear();
   }
 
-  async #handleControlFrame(head: number, flags: number, payload: Uint8Array): Promise<void> {
-    if (((head >>> 16) & 0x7fff) !== 3) throw new SpdyError("only SPDY/3.1 is supported");
+  async #handleControlFrame(firstWord: number, flags: number, payload: Uint8Array): Promise<void> {
+    if (((firstWord >>> 16) & 0x7fff) !== 3) throw new SpdyError("only SPDY/3.1 is supported");
     const id = payload.length >= 4 ? new DataView(payload.buffer, payload.byteOffset).getUint32(0) & 0x7fffffff : 0;
-    switch (head & 0xffff) {
+    switch (firstWord & 0xffff) {
       case frameType.synStream:
         await this.#openStream(id, flags, payload.subarray(10));
         break;
@@ -167,9 +167,9 @@ function dataFrame(id: number, flags: number, payload: Uint8Array): Uint8Array {
   return frame(uint32(id), flags, payload);
 }
 
-function frame(head: readonly number[], flags: number, payload: Uint8Array): Uint8Array {
+function frame(firstWord: readonly number[], flags: number, payload: Uint8Array): Uint8Array {
   const bytes = new Uint8Array(8 + payload.length);
-  bytes.set(head);
+  bytes.set(firstWord);
   bytes.set(uint32(((flags << 24) | payload.length) >>> 0), 4);
   bytes.set(payload, 8);
   return bytes;

@@ -15,8 +15,8 @@ function connect(serve: TunnelOptions["serve"]) {
     link,
     dialer,
     acceptor,
-    raw: dialerConnection,
-    now: <T>(work: Promise<T>) => clock.complete(work, 60_000),
+    dialerConnection,
+    runToCompletion: <T>(work: Promise<T>) => clock.complete(work, 60_000),
   };
 }
 
@@ -31,8 +31,8 @@ const echo: TunnelOptions["serve"] = async (header, stream) => {
   for await (const { bytes, channel } of stream.chunks()) await stream.write(bytes, channel);
 };
 
-test("streams opened by either side deliver more than one window of data in order", async () => {
-  const { dialer, acceptor, now: runToCompletion } = connect(echo);
+test("a stream opened by either side delivers data in order, even beyond one flow-control window", async () => {
+  const { dialer, acceptor, runToCompletion } = connect(echo);
   const sent = Buffer.from(Array.from({ length: 3_000_000 }, (_, at) => at % 251));
   for (const tunnel of [dialer, acceptor]) {
     const stream = tunnel.open({ hello: 1 });
@@ -43,8 +43,8 @@ test("streams opened by either side deliver more than one window of data in orde
 });
 
 test("writeLast uses a single write only if the message is short", async () => {
-  const { dialer, raw, now: runToCompletion } = connect(echo);
-  const writes = spyOn(raw, "write");
+  const { dialer, dialerConnection, runToCompletion } = connect(echo);
+  const writes = spyOn(dialerConnection, "write");
   for (const length of [0, 100, 3_000_000]) {
     writes.mockClear();
     const sent = Buffer.alloc(length, 7);
@@ -55,13 +55,9 @@ test("writeLast uses a single write only if the message is short", async () => {
   }
 });
 
-test("an unread stream blocks its writer but no other stream", async () => {
+test("a stream that is not read blocks only its own writer", async () => {
   let written = 0;
-  const {
-    dialer,
-    clock,
-    now: runToCompletion,
-  } = connect(async (header, stream) => {
+  const { dialer, clock, runToCompletion } = connect(async (header, stream) => {
     if (header !== "flood") return echo(header, stream);
     for (; ; written += 65_536) await stream.write(new Uint8Array(65_536));
   });
@@ -72,7 +68,7 @@ test("an unread stream blocks its writer but no other stream", async () => {
 });
 
 test("a reader receives the data sent before a failure, and then the error", async () => {
-  const { dialer, now: runToCompletion } = connect(async (_header, stream) => {
+  const { dialer, runToCompletion } = connect(async (_header, stream) => {
     await stream.write(Buffer.from("half"));
     throw new Error("the disk failed");
   });
@@ -82,7 +78,7 @@ test("a reader receives the data sent before a failure, and then the error", asy
 });
 
 test("an idle tunnel stays open, and a silent peer is detected within 13 seconds", async () => {
-  const { dialer, acceptor, clock, link, now: runToCompletion } = connect(echo);
+  const { dialer, acceptor, clock, link, runToCompletion } = connect(echo);
   const stream = dialer.open(null);
   await clock.advance(600_000);
   expect(stream.signal.aborted).toBe(false);
@@ -94,7 +90,7 @@ test("an idle tunnel stays open, and a silent peer is detected within 13 seconds
 });
 
 test("invalid frames close the tunnel", async () => {
-  const { acceptor, raw, now: runToCompletion } = connect(echo);
-  await raw.write(Buffer.from("GET / HTTP/1.1\r\n\r\n"));
+  const { acceptor, dialerConnection, runToCompletion } = connect(echo);
+  await dialerConnection.write(Buffer.from("GET / HTTP/1.1\r\n\r\n"));
   expect(await runToCompletion(acceptor.closed)).toStartWith("the peer sent a frame of");
 });

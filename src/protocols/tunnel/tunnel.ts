@@ -40,7 +40,7 @@ export class Tunnel {
   readonly #closing = Promise.withResolvers<string>();
   readonly #streams = new Map<number, TunnelStream>();
   #closeReason: string | undefined;
-  #hasEnded = false;
+  #isHalfClosed = false;
   #nextId: number;
   #silentPings = 0;
   #pingTimer: Timer | undefined;
@@ -67,7 +67,7 @@ export class Tunnel {
     this.#nextId += 2;
     if (id >= 2 ** 32) this.close("the stream IDs are used up");
     const payload = Buffer.from(JSON.stringify(header));
-    const stream = this.#add(id);
+    const stream = this.#addStream(id);
     if (this.#closeReason !== undefined) stream.fail(this.#closeReason);
     else if (payload.length > maxPayloadBytes) stream.fail(`the request is longer than ${maxPayloadBytes} bytes`);
     else void this.#send(frameType.open, 0, id, payload);
@@ -86,12 +86,12 @@ export class Tunnel {
     for (const stream of [...this.#streams.values()]) stream.fail(reason);
   }
 
-  #add(id: number): TunnelStream {
+  #addStream(id: number): TunnelStream {
     const stream = new TunnelStream(
       (type, channel, payload) => this.#send(type, channel, id, payload),
       () => {
         this.#streams.delete(id);
-        if (this.#options.isSingleUse) this.#end();
+        if (this.#options.isSingleUse) this.#halfClose();
       },
     );
     this.#streams.set(id, stream);
@@ -102,9 +102,9 @@ export class Tunnel {
    * Half-closes the connection after the pending writes, so that the peer can still read everything that was sent. The
    * peer then closes the connection.
    */
-  #end(): void {
-    if (this.#hasEnded) return;
-    this.#hasEnded = true;
+  #halfClose(): void {
+    if (this.#isHalfClosed) return;
+    this.#isHalfClosed = true;
     void this.#lastWrite.then(() => {
       if (this.#closeReason === undefined) this.#options.connection.end();
     });
@@ -112,7 +112,7 @@ export class Tunnel {
 
   /** Queues a frame. Frames queued while a write is in flight are batched into the next write. Never throws. */
   #send(type: number, channel: number, id: number, payload: Uint8Array): Promise<void> {
-    if (this.#closeReason !== undefined || this.#hasEnded) return Promise.resolve();
+    if (this.#closeReason !== undefined || this.#isHalfClosed) return Promise.resolve();
     if (this.#batch === undefined) {
       const frames: Uint8Array[] = [];
       const written = this.#lastWrite
@@ -172,7 +172,7 @@ export class Tunnel {
     }
     if (id % 2 === this.#nextId % 2 || this.#streams.has(id)) throw new Error(`the peer reused the stream ID ${id}`);
     const header: unknown = JSON.parse(payload.toString());
-    const stream = this.#add(id);
+    const stream = this.#addStream(id);
     if (this.#streams.size > maxStreams) stream.reset(`more than ${maxStreams} streams are open`);
     else
       this.#options.serve(header, stream).then(

@@ -20,7 +20,7 @@ type Send = (type: number, channel: number, payload: Uint8Array) => Promise<void
 export class TunnelStream {
   readonly #send: Send;
   readonly #onFinished: () => void;
-  readonly #reset = new AbortController();
+  readonly #resetController = new AbortController();
   readonly #reply = Promise.withResolvers<unknown>();
   readonly #received: Chunk[] = [];
   #stateChange = Promise.withResolvers<void>();
@@ -37,7 +37,7 @@ export class TunnelStream {
 
   /** Aborted if either side resets the stream, or the tunnel closes. */
   get signal(): AbortSignal {
-    return this.#reset.signal;
+    return this.#resetController.signal;
   }
 
   /**
@@ -70,11 +70,11 @@ export class TunnelStream {
       yield chunk;
       unacknowledged += chunk.bytes.length;
       if (unacknowledged < windowBytes / 4 || this.#hasPeerEnded || this.signal.aborted) continue;
-      const grant = Buffer.alloc(4);
-      grant.writeUInt32BE(unacknowledged);
+      const windowUpdate = Buffer.alloc(4);
+      windowUpdate.writeUInt32BE(unacknowledged);
       this.#receiveWindow += unacknowledged;
       unacknowledged = 0;
-      void this.#send(frameType.window, 0, grant);
+      void this.#send(frameType.window, 0, windowUpdate);
     }
   }
 
@@ -132,7 +132,7 @@ export class TunnelStream {
     const error = new Error(reason);
     this.#onFinished();
     this.#reply.reject(error);
-    this.#reset.abort(error);
+    this.#resetController.abort(error);
     this.#notify();
   }
 

@@ -2,7 +2,7 @@
 export const opcodes = { continuation: 0, text: 1, binary: 2, close: 8, ping: 9, pong: 10 } as const;
 
 /** Encodes a masked client frame. `mask` must be four unpredictable bytes. */
-export function clientFrame(opcode: number, payload: Uint8Array, mask: Uint8Array): Uint8Array {
+export function encodeClientFrame(opcode: number, payload: Uint8Array, mask: Uint8Array): Uint8Array {
   const { length } = payload;
   const sizeBytes = length < 126 ? 0 : length < 1 << 16 ? 2 : 8;
   const start = 2 + sizeBytes + 4;
@@ -24,7 +24,7 @@ export interface ServerFrame {
   readonly payload: Uint8Array;
 }
 
-export async function* serverFrames(input: AsyncIterable<Uint8Array>): AsyncGenerator<ServerFrame> {
+export async function* readServerFrames(input: AsyncIterable<Uint8Array>): AsyncGenerator<ServerFrame> {
   let buffered: Uint8Array = new Uint8Array();
   for await (const chunk of input) {
     const joined = new Uint8Array(buffered.length + chunk.length);

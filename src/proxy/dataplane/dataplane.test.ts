@@ -13,9 +13,9 @@ import type { EndpointAddress, Listener } from "../state.ts";
 import { Dataplane, type DataplaneOptions } from "./dataplane.ts";
 import { upstreamExchange } from "./dns/upstream.ts";
 import { IngressProxy } from "./http/ingress_proxy.ts";
-import { bunWires } from "./http/transport/wire_bun.ts";
+import { bunSocketProvider } from "./http/transport/wire_bun.ts";
 import type { HostNetwork } from "./nftables/host_network.ts";
-import type { KernelView } from "./nftables/table.ts";
+import type { TableSpec } from "./nftables/table.ts";
 import { PrivatePorts } from "./private_ports.ts";
 import { bunTcp } from "./relay/tcp_bun.ts";
 import { until } from "./relay/tcp_contract.ts";
@@ -26,7 +26,7 @@ const address = "127.0.0.1";
 
 /** A fake host network that records each applied set of nftables rules, and can be made to fail. */
 class RecordingNetwork implements HostNetwork {
-  readonly views: KernelView[] = [];
+  readonly appliedTables: TableSpec[] = [];
   prepareCalls = 0;
   restoreCalls = 0;
   removeCalls = 0;
@@ -40,9 +40,9 @@ class RecordingNetwork implements HostNetwork {
   async prepare(): Promise<void> {
     this.prepareCalls++;
   }
-  async apply(view: KernelView): Promise<void> {
+  async apply(view: TableSpec): Promise<void> {
     if (this.failure) throw this.failure;
-    this.views.push(view);
+    this.appliedTables.push(view);
   }
   async restore(): Promise<readonly string[]> {
     this.restoreCalls++;
@@ -56,14 +56,14 @@ class RecordingNetwork implements HostNetwork {
    * Returns the private port for a frontend such as "10.43.0.1 . tcp . 80". The userspace proxy listens on that port,
    * and nftables redirects the frontend's traffic to it.
    */
-  port(frontend: string): number | undefined {
-    const elements = [...(this.views.at(-1)?.parts.values() ?? [])].flat();
+  privatePortOf(frontend: string): number | undefined {
+    const elements = [...(this.appliedTables.at(-1)?.elementGroups.values() ?? [])].flat();
     const found = elements.find(({ setName, key }) => setName.endsWith("relays") && key === frontend);
     return found && Number(found.value);
   }
 }
 
-const entry = join(import.meta.dirname, "../../main.ts");
+const workerEntryPoint = join(import.meta.dirname, "../../main.ts");
 
 describe.each(["without a worker thread", "with a worker thread"])("the data plane, %s", (mode) => {
   const cleanUps: (() => unknown)[] = [];
@@ -118,8 +118,13 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
     });
     let thread: ThreadRelays | undefined;
     const startThread: DataplaneOptions["startThread"] = async (budget) => {
-      const failed = (error: Error) => recordWarning(error.message);
-      thread = await ThreadRelays.start({ entry: options.entry ?? entry, clock: realClock, budget, onFailure: failed });
+      const onFailure = (error: Error) => recordWarning(error.message);
+      thread = await ThreadRelays.start({
+        entry: options.entry ?? workerEntryPoint,
+        clock: realClock,
+        budget,
+        onFailure,
+      });
       return thread;
     };
     const proxy = new Dataplane({
@@ -135,7 +140,7 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
         const clock = options.clock ?? realClock;
         return new IngressProxy({
           lookup: async () => ({ addresses: [] }),
-          wires: bunWires,
+          socketProvider: bunSocketProvider,
           clock,
           random: realRandom,
           log,
@@ -152,9 +157,9 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
     cleanUps.push(async () => {
       await proxy.stop({ removeRules: false });
       await proxy.abort();
-      await thread?.end();
+      await thread?.shutDown();
     });
-    return { subject: proxy, network };
+    return { proxy, network };
   }
 
   let generation = 0;
@@ -166,31 +171,31 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
     endpoints,
   });
 
-  test("forwards a Service through a private socket of the userspace proxy", async () => {
-    const { subject: proxy, network } = createDataplane();
+  test("forwards a Service's traffic through the userspace proxy", async () => {
+    const { proxy, network } = createDataplane();
     await proxy.apply(stateOf(service(1, [await startEchoBackend("a")])));
-    expect(await roundTrip(await connect(network.port("10.43.0.1 . tcp . 80")), "x")).toBe("a x");
+    expect(await roundTrip(await connect(network.privatePortOf("10.43.0.1 . tcp . 80")), "x")).toBe("a x");
     expect(proxy.status).toMatchObject({ listeners: 1, connections: 1 });
   });
 
   test("a removed endpoint gets no new connections even if updating nftables fails", async () => {
-    const { subject: proxy, network } = createDataplane();
+    const { proxy, network } = createDataplane();
     const [a, b] = [await startEchoBackend("a"), await startEchoBackend("b")];
     await proxy.apply(stateOf(service(1, [a, b])));
     network.failure = new Error("nft: no space");
     await expect(proxy.apply(stateOf(service(1, [b]), service(2, [a])))).rejects.toThrow(
       "Cannot apply part of the state: kernel rules: nft: no space",
     );
-    const port = network.port("10.43.0.1 . tcp . 80");
+    const port = network.privatePortOf("10.43.0.1 . tcp . 80");
     for (let n = 0; n < 4; n++) expect(await roundTrip(await connect(port), "x")).toBe("b x");
     network.failure = undefined;
     await proxy.apply(stateOf(service(1, [b]), service(2, [a])));
-    expect(await roundTrip(await connect(network.port("10.43.0.2 . tcp . 80")), "x")).toBe("a x");
+    expect(await roundTrip(await connect(network.privatePortOf("10.43.0.2 . tcp . 80")), "x")).toBe("a x");
   });
 
   test("loads the ingress proxy when the first HTTP port is added", async () => {
     const warnings: string[] = [];
-    const { subject: proxy } = createDataplane({ warnings });
+    const { proxy } = createDataplane({ warnings });
     await proxy.apply({ ...stateOf(), http: { listeners: [], certificates: [] } });
     expect([warnings, proxy.status.http]).toEqual([[], undefined]);
     const port = await freePort();
@@ -208,7 +213,7 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
 
   test("an HTTP port has a DNAT rule only while the proxy listens on it", async () => {
     const clock = new VirtualClock();
-    const { subject: proxy, network } = createDataplane({ clock });
+    const { proxy, network } = createDataplane({ clock });
     const portOccupant = net.createServer();
     await new Promise<void>((resolve) => portOccupant.listen(0, resolve));
     const occupantAddress = portOccupant.address();
@@ -217,7 +222,7 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
       listeners: [{ port, tls: false, hosts: [], ...overrides }],
       certificates: [],
     });
-    const elements = () => [...(network.views.at(-1)?.parts.values() ?? [])].flat();
+    const elements = () => [...(network.appliedTables.at(-1)?.elementGroups.values() ?? [])].flat();
     await proxy.apply({ ...stateOf(), http: http({}) });
     expect(proxy.status.http?.listeners[0]?.problem).toContain("cannot listen");
     expect(elements()).toEqual([]);
@@ -232,13 +237,13 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
   });
 
   test("a removed Service refuses new connections, but existing connections stay open", async () => {
-    const { subject: proxy, network } = createDataplane();
+    const { proxy, network } = createDataplane();
     await proxy.apply(stateOf(service(1, [await startEchoBackend("a")])));
-    const port = network.port("10.43.0.1 . tcp . 80");
+    const port = network.privatePortOf("10.43.0.1 . tcp . 80");
     const existing = await connect(port);
     expect(await roundTrip(existing, "1")).toBe("a 1");
     await proxy.apply(stateOf());
-    expect(network.port("10.43.0.1 . tcp . 80")).toBeUndefined();
+    expect(network.privatePortOf("10.43.0.1 . tcp . 80")).toBeUndefined();
     await expect(connect(port)).rejects.toThrow("ECONNREFUSED");
     expect(await roundTrip(existing, "2")).toBe("a 2");
     expect(proxy.status).toMatchObject({ listeners: 0, connections: 1 });
@@ -247,7 +252,7 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
   });
 
   test("no request fails during a rolling replacement of endpoints", async () => {
-    const { subject: proxy, network } = createDataplane();
+    const { proxy, network } = createDataplane();
     const startBackend = async (name: string) => {
       const open = new Set<net.Socket>();
       const server = net.createServer((socket) => {
@@ -262,7 +267,7 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
     };
     let current = await startBackend("0");
     await proxy.apply(stateOf(service(1, [current])));
-    const port = network.port("10.43.0.1 . tcp . 80");
+    const port = network.privatePortOf("10.43.0.1 . tcp . 80");
     const outcomes = new Map<string, number>();
     let isDone = false;
     const client = async () => {
@@ -298,10 +303,10 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
 
   test("does not acknowledge an endpoint's removal until 100 ms after the endpoint was last picked", async () => {
     const clock = new VirtualClock();
-    const { subject: proxy, network } = createDataplane({ clock });
+    const { proxy, network } = createDataplane({ clock });
     const [a, b] = [await startEchoBackend("a"), await startEchoBackend("b")];
     await proxy.apply(stateOf(service(1, [a])));
-    await roundTrip(await connect(network.port("10.43.0.1 . tcp . 80")), "x");
+    await roundTrip(await connect(network.privatePortOf("10.43.0.1 . tcp . 80")), "x");
     await clock.advance(30);
     let acknowledged = false;
     const applied = proxy.apply(stateOf(service(1, [b]))).then(() => {
@@ -318,24 +323,24 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
   test("a frontend reuses its previous private port, even after a restart", async () => {
     const ports = new PrivatePorts();
     const first = createDataplane({ ports });
-    await first.subject.apply(stateOf(service(1, [await startEchoBackend("a")], "UDP")));
-    const port = first.network.port("10.43.0.1 . udp . 80");
-    await first.subject.apply(stateOf());
-    await first.subject.apply(stateOf(service(1, [await startEchoBackend("b")], "UDP")));
-    expect(first.network.port("10.43.0.1 . udp . 80")).toBe(port);
-    await first.subject.stop({ removeRules: false });
+    await first.proxy.apply(stateOf(service(1, [await startEchoBackend("a")], "UDP")));
+    const port = first.network.privatePortOf("10.43.0.1 . udp . 80");
+    await first.proxy.apply(stateOf());
+    await first.proxy.apply(stateOf(service(1, [await startEchoBackend("b")], "UDP")));
+    expect(first.network.privatePortOf("10.43.0.1 . udp . 80")).toBe(port);
+    await first.proxy.stop({ removeRules: false });
     const second = createDataplane({ ports: new PrivatePorts(ports.entries()) });
-    await second.subject.apply(stateOf(service(1, [await startEchoBackend("a")], "UDP")));
-    expect(second.network.port("10.43.0.1 . udp . 80")).toBe(port);
+    await second.proxy.apply(stateOf(service(1, [await startEchoBackend("a")], "UDP")));
+    expect(second.network.privatePortOf("10.43.0.1 . udp . 80")).toBe(port);
   });
 
-  test("uses a free private port if the previous one is taken", async () => {
+  test("picks a free private port if the previous port is taken", async () => {
     const portOccupant = await startEchoBackend("stranger");
-    const { subject: proxy, network } = createDataplane({
+    const { proxy, network } = createDataplane({
       ports: new PrivatePorts([["10.43.0.1:80/TCP", portOccupant.port]]),
     });
     await proxy.apply(stateOf(service(1, [await startEchoBackend("a")])));
-    const port = network.port("10.43.0.1 . tcp . 80");
+    const port = network.privatePortOf("10.43.0.1 . tcp . 80");
     expect(port).not.toBe(portOccupant.port);
     expect(await roundTrip(await connect(port), "x")).toBe("a x");
   });
@@ -348,10 +353,10 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
     });
 
     test("least-connections picks the endpoint with the fewest connections", async () => {
-      const { subject: proxy, network } = createDataplane();
+      const { proxy, network } = createDataplane();
       const [a, b] = [await startEchoBackend("a"), await startEchoBackend("b")];
       await proxy.apply(stateOf(userspaceService([a, b], { balance: "leastConnections" })));
-      const port = network.port("10.43.0.1 . tcp . 80");
+      const port = network.privatePortOf("10.43.0.1 . tcp . 80");
       const existing = [];
       for (let n = 0; n < 4; n++) {
         const socket = await connect(port);
@@ -364,25 +369,25 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
     });
 
     test("enabling the PROXY protocol takes effect on an existing socket", async () => {
-      const { subject: proxy, network } = createDataplane();
+      const { proxy, network } = createDataplane();
       const a = await startEchoBackend("a");
       await proxy.apply(stateOf(userspaceService([a], {})));
-      const port = network.port("10.43.0.1 . tcp . 80");
+      const port = network.privatePortOf("10.43.0.1 . tcp . 80");
       expect(await roundTrip(await connect(port), "x")).toBe("a x");
       await proxy.apply(stateOf(userspaceService([a], { proxyProtocol: 1 })));
-      const direct = await connect(port);
-      const received = await roundTrip(direct, "x");
-      expect(received).toStartWith(`a PROXY TCP4 127.0.0.1 10.43.0.1 ${direct.localPort} 80\r\n`);
+      const socket = await connect(port);
+      const received = await roundTrip(socket, "x");
+      expect(received).toStartWith(`a PROXY TCP4 127.0.0.1 10.43.0.1 ${socket.localPort} 80\r\n`);
     });
 
     test("after a switch to in-kernel forwarding, the socket stays open briefly", async () => {
       const clock = new VirtualClock();
-      const { subject: proxy, network } = createDataplane({ clock });
+      const { proxy, network } = createDataplane({ clock });
       const podEndpoint = { address: "10.42.0.5", port: 8080 };
       await proxy.apply(stateOf(userspaceService([podEndpoint], {})));
-      const port = network.port("10.43.0.1 . tcp . 80");
+      const port = network.privatePortOf("10.43.0.1 . tcp . 80");
       await proxy.apply(stateOf(userspaceService([podEndpoint], undefined)));
-      expect(network.port("10.43.0.1 . tcp . 80")).toBeUndefined();
+      expect(network.privatePortOf("10.43.0.1 . tcp . 80")).toBeUndefined();
       (await connect(port)).destroy();
       await clock.advance(101);
       // The worker thread executes commands in order, so the socket has closed by the time `abort` returns.
@@ -391,34 +396,34 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
     });
 
     test("existing connections survive when a NodePort switches to the userspace proxy", async () => {
-      const { subject: proxy, network } = createDataplane();
+      const { proxy, network } = createDataplane();
       const frontend = { type: "nodePort", port: 30080 } as const;
       const endpoints = [await startEchoBackend("a")];
-      const port = () => network.port("tcp . 30080");
+      const port = () => network.privatePortOf("tcp . 30080");
       await proxy.apply(stateOf({ ...userspaceService(endpoints, undefined), frontend }));
-      const [before, existing] = [port(), await connect(port())];
+      const [previousPort, existing] = [port(), await connect(port())];
       expect(await roundTrip(existing, "1")).toBe("a 1");
       await proxy.apply(stateOf({ ...userspaceService(endpoints, {}), frontend }));
-      expect(port()).not.toBe(before);
+      expect(port()).not.toBe(previousPort);
       expect([await roundTrip(await connect(port()), "2"), await roundTrip(existing, "3")]).toEqual(["a 2", "a 3"]);
       expect(proxy.status.connections).toBe(2);
     });
 
     test("acknowledges the removal of a recently picked endpoint after 100 ms", async () => {
-      const { subject: proxy, network } = createDataplane();
+      const { proxy, network } = createDataplane();
       const [a, b] = [await startEchoBackend("a"), await startEchoBackend("b")];
       await proxy.apply(stateOf(userspaceService([a], {})));
       const beforeMs = realClock.monotonicMs();
-      await roundTrip(await connect(network.port("10.43.0.1 . tcp . 80")), "x");
+      await roundTrip(await connect(network.privatePortOf("10.43.0.1 . tcp . 80")), "x");
       await proxy.apply(stateOf(userspaceService([b], {})));
       expect(realClock.monotonicMs() - beforeMs).toBeGreaterThan(95);
-      expect(await roundTrip(await connect(network.port("10.43.0.1 . tcp . 80")), "x")).toBe("b x");
+      expect(await roundTrip(await connect(network.privatePortOf("10.43.0.1 . tcp . 80")), "x")).toBe("b x");
     });
 
     test("abort resets all connections, including those of a removed Service", async () => {
-      const { subject: proxy, network } = createDataplane();
+      const { proxy, network } = createDataplane();
       await proxy.apply(stateOf(userspaceService([await startEchoBackend("a")], {})));
-      const existing = await connect(network.port("10.43.0.1 . tcp . 80"));
+      const existing = await connect(network.privatePortOf("10.43.0.1 . tcp . 80"));
       await roundTrip(existing, "x");
       await proxy.apply(stateOf());
       const reset = new Promise((resolve) => existing.on("error", resolve));
@@ -430,17 +435,17 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
     if (mode !== "without a worker thread")
       test("forwards on the main thread if the worker thread cannot start", async () => {
         const warnings: string[] = [];
-        const { subject: proxy, network } = createDataplane({ warnings, entry: "/no/such/file.ts" });
+        const { proxy, network } = createDataplane({ warnings, entry: "/no/such/file.ts" });
         const a = await startEchoBackend("a");
         await proxy.apply(stateOf(userspaceService([a], {}), { ...service(2, [a]), relay: {} }));
-        expect(await roundTrip(await connect(network.port("10.43.0.2 . tcp . 80")), "x")).toBe("a x");
+        expect(await roundTrip(await connect(network.privatePortOf("10.43.0.2 . tcp . 80")), "x")).toBe("a x");
         expect(warnings).toEqual([expect.stringContaining("cannot start the userspace proxy's thread")]);
       });
 
     test("resets connections beyond maxConnections", async () => {
-      const { subject: proxy, network } = createDataplane();
+      const { proxy, network } = createDataplane();
       await proxy.apply(stateOf(userspaceService([await startEchoBackend("a")], { maxConnections: 1 })));
-      const port = network.port("10.43.0.1 . tcp . 80");
+      const port = network.privatePortOf("10.43.0.1 . tcp . 80");
       const first = await connect(port);
       expect(await roundTrip(first, "x")).toBe("a x");
       await expect(connect(port).then((socket) => roundTrip(socket, "x"))).rejects.toThrow(/ECONNRESET|EPIPE/);
@@ -453,19 +458,21 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
 
   test("falls back to the userspace proxy if in-kernel forwarding is not supported", async () => {
     const warnings: string[] = [];
-    const { subject: proxy, network } = createDataplane({ warnings });
+    const { proxy, network } = createDataplane({ warnings });
     network.supportsForwarding = false;
     await proxy.apply(stateOf(service(1, [{ address: "10.42.0.5", port: 8080 }])));
-    expect(network.port("10.43.0.1 . tcp . 80")).toBeGreaterThan(0);
+    expect(network.privatePortOf("10.43.0.1 . tcp . 80")).toBeGreaterThan(0);
     expect(warnings).toHaveLength(1);
     expect(warnings[0]).toContain("nftables 1.0");
   });
 
   test("the health check port reports the number of local endpoints", async () => {
-    const { subject: proxy, network } = createDataplane();
+    const { proxy, network } = createDataplane();
     const check = (localEndpoints: number) => ({ port: 32000, namespace: "shop", name: "web", localEndpoints });
     const portOf = () => {
-      const found = [...(network.views.at(-1)?.parts.values() ?? [])].flat().find(({ key }) => key === "tcp . 32000");
+      const found = [...(network.appliedTables.at(-1)?.elementGroups.values() ?? [])]
+        .flat()
+        .find(({ key }) => key === "tcp . 32000");
       return Number(found?.value);
     };
     for (const [count, status] of [
@@ -489,10 +496,12 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
   });
 
   test("applies states one at a time, in order", async () => {
-    const { subject: proxy, network } = createDataplane();
+    const { proxy, network } = createDataplane();
     const endpoint = await startEchoBackend("a");
     await Promise.all([1, 2, 3, 4].map((n) => proxy.apply(stateOf(service(n, [endpoint])))));
-    const relays = network.views.map(({ parts }) => [...parts.values()].flat().map(({ key }) => key));
+    const relays = network.appliedTables.map(({ elementGroups }) =>
+      [...elementGroups.values()].flat().map(({ key }) => key),
+    );
     expect(relays).toEqual([1, 2, 3, 4].map((n) => [`10.43.0.${n} . tcp . 80`]));
     expect(network.prepareCalls).toBe(1);
     expect(proxy.status.listeners).toBe(1);
@@ -501,7 +510,7 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
   test("checks the nftables rules every 5 s, even after a failed check", async () => {
     const clock = new VirtualClock();
     const warnings: string[] = [];
-    const { subject: proxy, network } = createDataplane({ clock, warnings });
+    const { proxy, network } = createDataplane({ clock, warnings });
     await proxy.apply(stateOf());
     await clock.advance(4900);
     expect(network.restoreCalls).toBe(0);

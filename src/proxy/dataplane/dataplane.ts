@@ -9,7 +9,7 @@ import { type DnsServer, startDnsServer } from "./dns/server.ts";
 import { HealthChecks } from "./health_checks.ts";
 import { type Element, elementsOf, httpElements, type Relay, relaysOf } from "./nftables/forwarding.ts";
 import { defaultPrivateAddress, type HostNetwork } from "./nftables/host_network.ts";
-import type { KernelView } from "./nftables/table.ts";
+import type { TableSpec } from "./nftables/table.ts";
 import type { PrivatePorts } from "./private_ports.ts";
 import { type LiveRelay, LocalTcpRelays, openUdpRelay, type RelayTargets, type TcpRelays } from "./relay/relays.ts";
 import { SharedBudget } from "./relay/shared_budget.ts";
@@ -112,8 +112,8 @@ export class Dataplane {
   readonly #options: DataplaneOptions;
   readonly #address: string;
   readonly #budget: SharedBudget;
-  readonly #relays: TcpRelays;
-  #thread: Promise<TcpRelays> | undefined;
+  readonly #mainThreadRelays: TcpRelays;
+  #workerThreadRelays: Promise<TcpRelays> | undefined;
   readonly #flowBudget: FlowBudget;
   readonly #listeners = new Map<string, LiveListener>();
   /** Sockets that will close shortly, because the kernel or the worker thread now forwards their Service. */
@@ -140,7 +140,7 @@ export class Dataplane {
     this.#address = options.privateAddress ?? defaultPrivateAddress;
     this.#health = new HealthChecks(options.tcp, this.#address);
     this.#budget = new SharedBudget(options.maxConnections);
-    this.#relays = new LocalTcpRelays(options.tcp, options.clock, this.#budget);
+    this.#mainThreadRelays = new LocalTcpRelays(options.tcp, options.clock, this.#budget);
     this.#flowBudget = { limit: options.maxFlows, open: 0 };
     this.#scheduleRestore();
   }
@@ -200,8 +200,8 @@ export class Dataplane {
   /** Resets every connection. */
   async abort(): Promise<void> {
     this.#http?.abort();
-    await this.#relays.abort();
-    await (await this.#thread)?.abort();
+    await this.#mainThreadRelays.abort();
+    await (await this.#workerThreadRelays)?.abort();
   }
 
   #enqueue<T>(work: () => Promise<T>): Promise<T> {
@@ -222,8 +222,9 @@ export class Dataplane {
       });
 
     // Update endpoints first, so that a removed endpoint gets no new connections even if a later step fails.
-    const { removedKernelEndpoint, idle, takenOver, ...replaced } = await this.#replaceEndpoints(wantedListeners);
-    let { lastPickMs } = replaced;
+    const { removedKernelEndpoint, orphanedSockets, supersededSockets, ...endpointUpdate } =
+      await this.#replaceEndpoints(wantedListeners);
+    let { lastPickMs } = endpointUpdate;
     await runStep("HTTP", async () => {
       // Without Ingresses and Gateways, `http` is usually present but empty.
       if ((state.http?.listeners ?? []).length === 0 && this.#http === undefined) return;
@@ -248,8 +249,8 @@ export class Dataplane {
       await this.#programKernel(state);
       this.#isKernelStale = false;
     });
-    await Promise.all(idle.map(({ relay }) => relay.stop()));
-    for (const socket of takenOver) {
+    await Promise.all(orphanedSockets.map(({ relay }) => relay.stop()));
+    for (const socket of supersededSockets) {
       this.#closingSockets.add(socket);
       this.#options.clock.schedule(acceptGraceMs, () => {
         if (this.#closingSockets.delete(socket)) void socket.relay.stop();
@@ -281,8 +282,8 @@ export class Dataplane {
   async #replaceEndpoints(wantedListeners: ReadonlyMap<string, Listener>) {
     const lastPicks: Promise<number>[] = [];
     let removedKernelEndpoint = false;
-    const idle: PrivateSocket[] = [];
-    const takenOver: PrivateSocket[] = [];
+    const orphanedSockets: PrivateSocket[] = [];
+    const supersededSockets: PrivateSocket[] = [];
     for (const { key, relay } of this.#closingSockets) {
       const listener = wantedListeners.get(key);
       lastPicks.push(relay.setTargets(targetsOf(listener, listener?.endpoints ?? [])));
@@ -303,7 +304,7 @@ export class Dataplane {
         )
           continue;
         liveListener.relays.delete(audience);
-        (listener === undefined ? idle : takenOver).push(socket);
+        (listener === undefined ? orphanedSockets : supersededSockets).push(socket);
       }
       removedKernelEndpoint ||=
         liveListener.elements.some(({ setName }) => setName.endsWith("endpoints") || setName === "other_ports") &&
@@ -311,7 +312,7 @@ export class Dataplane {
       if (listener === undefined) this.#listeners.delete(key);
     }
     const lastPickMs = (await Promise.all(lastPicks)).reduce((a, b) => Math.max(a, b), Number.NEGATIVE_INFINITY);
-    return { lastPickMs, removedKernelEndpoint, idle, takenOver };
+    return { lastPickMs, removedKernelEndpoint, orphanedSockets, supersededSockets };
   }
 
   #takesAllTraffic({ protocol, relay }: Listener): boolean {
@@ -320,7 +321,7 @@ export class Dataplane {
 
   async #programKernel(state: ProxyState): Promise<void> {
     const httpPorts = String([...this.#httpElements(state.http).keys()]);
-    await this.#options.network.apply(this.#kernelView(state));
+    await this.#options.network.apply(this.#buildTableSpec(state));
     this.#state = state;
     this.#programmedHttpPorts = httpPorts;
   }
@@ -329,7 +330,7 @@ export class Dataplane {
     return httpElements(http, this.#http?.status.listeners ?? []);
   }
 
-  #kernelView(state: ProxyState): KernelView {
+  #buildTableSpec(state: ProxyState): TableSpec {
     // `keptPorts` belong to host processes and are not forwarded. `ownEndpoints` are the endpoint IPs on this node.
     // `names` holds the DNS records.
     const { serviceCidr, otherClusterIps = [], clusterCidr, keptPorts = [], ownEndpoints = [], names, http } = state;
@@ -383,7 +384,7 @@ export class Dataplane {
       serviceCidr,
       clusterCidr,
       privateAddress: this.#address,
-      parts: elementGroups,
+      elementGroups,
       ipv6Ports,
     };
   }
@@ -434,7 +435,7 @@ export class Dataplane {
     const address = this.#address;
     const targets = targetsOf(listener, endpoints);
     const takesAllTraffic = this.#takesAllTraffic(listener);
-    const tcp = takesAllTraffic ? await this.#threadRelays() : this.#relays;
+    const tcp = takesAllTraffic ? await this.#ensureWorkerThread() : this.#mainThreadRelays;
     const open = (port: number) =>
       listener.protocol === "TCP"
         ? tcp.open({ address, port, frontend: { address, ...listener.frontend } }, targets)
@@ -447,15 +448,15 @@ export class Dataplane {
     return { key: listener.key, relay, takesAllTraffic };
   }
 
-  #threadRelays(): Promise<TcpRelays> {
+  #ensureWorkerThread(): Promise<TcpRelays> {
     const { startThread, log } = this.#options;
-    this.#thread ??= startThread?.(this.#budget).catch((error: unknown) => {
+    this.#workerThreadRelays ??= startThread?.(this.#budget).catch((error: unknown) => {
       log.warn("cannot start the userspace proxy's thread; Services that use the userspace proxy will be slower", {
         error: describeError(error),
       });
-      return this.#relays;
+      return this.#mainThreadRelays;
     });
-    return this.#thread ?? Promise.resolve(this.#relays);
+    return this.#workerThreadRelays ?? Promise.resolve(this.#mainThreadRelays);
   }
 
   #scheduleRestore(): void {
@@ -497,8 +498,8 @@ function frontendKey({ protocol, frontend, otherPorts }: Listener): string {
 }
 
 /** Whether any endpoint of `old` is missing from `current`. */
-function hasRemovedEndpoint(old: Listener, now: Listener | undefined): boolean {
-  const currentKeys = new Set([...(now?.endpoints ?? []), ...(now?.inside ?? [])].map(endpointKey));
+function hasRemovedEndpoint(old: Listener, current: Listener | undefined): boolean {
+  const currentKeys = new Set([...(current?.endpoints ?? []), ...(current?.inside ?? [])].map(endpointKey));
   return [...old.endpoints, ...(old.inside ?? [])].some((endpoint) => !currentKeys.has(endpointKey(endpoint)));
 }
 

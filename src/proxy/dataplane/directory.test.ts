@@ -21,16 +21,16 @@ test("reads back the last state and its changes, ignoring partial lines and stal
   const state = (generation: number, ...ports: number[]) => proxyState({ generation, listeners: ports.map(listener) });
   const read = () => new ProxyDirectory(path).readState(silentLog);
   let directory = new ProxyDirectory(path);
-  const change = (from: ProxyState, to: ProxyState) => {
+  const writeChange = (from: ProxyState, to: ProxyState) => {
     const difference = changeBetween(from, to);
-    if (difference === undefined) throw new Error("only lists differ");
+    if (difference === undefined) throw new Error("expected an incremental change");
     directory.writeChange(difference, to);
     return to;
   };
   try {
     directory.writeState(state(1, 1));
-    let last = change(state(1, 1), state(2, 1, 2));
-    last = change(last, state(3, 2));
+    let last = writeChange(state(1, 1), state(2, 1, 2));
+    last = writeChange(last, state(3, 2));
     expect(read()).toEqual(last);
     // Simulate a partially written line. Such a change was never acknowledged.
     for (const name of readdirSync(path).filter((file) => file.startsWith("changes")))

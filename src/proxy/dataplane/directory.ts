@@ -15,7 +15,7 @@ import { describeError, type Log } from "../../env/log.ts";
 import type { ProxyState } from "../state.ts";
 import { checkChange, checkState } from "./control/protocol.ts";
 import { applyStateChange, type StateChange } from "./control/state_change.ts";
-import { object } from "./control/validation.ts";
+import { checkObject } from "./control/validation.ts";
 import { TlsKeyStore } from "./tls_key_store.ts";
 
 /** When the log of changes exceeds this size, the full state is rewritten. */
@@ -62,7 +62,7 @@ export class ProxyDirectory {
     try {
       const saved: unknown = JSON.parse(readFileSync(path, "utf8"));
       // `changesIn` is the number of the change log that belongs to this state.
-      const { changesIn: changeLogNumber } = object(saved, "state");
+      const { changesIn: changeLogNumber } = checkObject(saved, "state");
       if (typeof changeLogNumber === "number") this.#changeLogNumber = changeLogNumber;
       const state = this.#readChanges().reduce(applyStateChange, checkState(saved));
       return state.http === undefined ? state : { ...state, http: this.#keyStore().restore(state.http) };
@@ -190,7 +190,7 @@ export class ProxyDirectory {
    * If this directory is a copy, returns the original directory's proxy. Returns undefined if that proxy runs in
    * another network namespace, because its rules then cannot conflict with a new proxy's rules.
    */
-  predecessor(): { readonly pid: number; readonly directory: ProxyDirectory } | undefined {
+  proxyOfOriginalDirectory(): { readonly pid: number; readonly directory: ProxyDirectory } | undefined {
     const pid = this.lockHolderPid();
     if (pid === undefined || !this.isCopy() || networkNamespaceOf(pid) !== networkNamespaceOf("self")) return undefined;
     const directory = proxyDirectoryOf(pid);
@@ -214,11 +214,11 @@ export class ProxyDirectory {
   }
 
   remove(): void {
-    this.removeKeys();
+    this.removeTlsKeys();
     rmSync(this.path, { recursive: true, force: true });
   }
 
-  removeKeys(): void {
+  removeTlsKeys(): void {
     this.#keyStore().remove();
   }
 

@@ -7,7 +7,7 @@ interface HealthCheckServer {
 }
 
 /** The maximum size of a request's headers. Real health check requests are much smaller. */
-const headLimitBytes = 8192;
+const maxHeaderBytes = 8192;
 
 /**
  * Serves healthCheckNodePort, where load balancers check whether this node has ready endpoints of a Service. The
@@ -59,13 +59,13 @@ export class HealthChecks {
       data: (chunk: Uint8Array) => {
         if (hasResponded) return;
         head += Buffer.from(chunk).toString("latin1");
-        if (head.length > headLimitBytes) stream.reset();
+        if (head.length > maxHeaderBytes) stream.reset();
         if (!head.includes("\r\n\r\n")) return;
         hasResponded = true;
         const check = this.#servers.get(port)?.check;
         if (check === undefined) return stream.reset();
         stream.write(Buffer.from(healthResponse(check)));
-        stream.finish();
+        stream.halfClose();
       },
       drained() {},
       ended: () => stream.close(),

@@ -34,7 +34,7 @@ export class PrivatePorts {
   }
 
   /** Returns all entries if any has changed since the last call, and undefined otherwise. */
-  changedEntries(): [string, number][] | undefined {
+  takeEntriesIfChanged(): [string, number][] | undefined {
     if (!this.#hasChanged) return undefined;
     this.#hasChanged = false;
     return this.entries();

@@ -70,7 +70,7 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
   const ports = new PrivatePorts(directory.readPorts());
   const tcp = isBun ? (await import("./relay/tcp_bun.ts")).bunTcp : (await import("./relay/tcp_node.ts")).nodeTcp;
   const udp = isBun ? bunUdp : nodeUdp;
-  const forwarder = new Forwarder({ exchange: upstreamExchange(udp, tcp), clock, random: options.random });
+  const dnsForwarder = new Forwarder({ exchange: upstreamExchange(udp, tcp), clock, random: options.random });
   const exitRequested = Promise.withResolvers<void>();
   const { entry } = options;
   let thread: ThreadRelays | undefined;
@@ -88,7 +88,7 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
     });
     return thread;
   };
-  const resolver = new Resolver({ clock, forwarder, servers: options.dnsServers });
+  const resolver = new Resolver({ clock, forwarder: dnsForwarder, servers: options.dnsServers });
   const dataplane = new Dataplane({
     tcp,
     udp,
@@ -98,15 +98,15 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
     // Loaded lazily, to save memory on nodes without Ingresses.
     loadHttp: async (budget) => {
       const { IngressProxy } = await import("./http/ingress_proxy.ts");
-      const wires = isBun
-        ? (await import("./http/transport/wire_bun.ts")).bunWires
-        : (await import("./http/transport/wire_node.ts")).nodeWires;
+      const socketProvider = isBun
+        ? (await import("./http/transport/wire_bun.ts")).bunSocketProvider
+        : (await import("./http/transport/wire_node.ts")).nodeSocketProvider;
       const accessLogPath = join(options.directory, "access.log");
       const lookup = (name: string) => resolver.lookup(name);
       const localAddresses = () =>
         Object.values(cachedInterfaces()).flatMap((all = []) => all.map(({ address }) => address));
       return new IngressProxy({
-        wires,
+        socketProvider,
         clock,
         random: options.random,
         log,
@@ -160,8 +160,8 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
     });
     // Save the state even after a failure, so that removed endpoints do not return after a restart.
     saveState();
-    const changedPorts = ports.changedEntries();
-    if (changedPorts !== undefined) directory.writePorts(changedPorts);
+    const portsToSave = ports.takeEntriesIfChanged();
+    if (portsToSave !== undefined) directory.writePorts(portsToSave);
     if (failure !== undefined) throw failure;
     log.debug("state applied", { generation: state.generation, listeners: state.listeners.length });
     return { generation: state.generation };
@@ -221,7 +221,7 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
   }
   await dataplane.stop({ removeRules: false });
   await dataplane.abort();
-  await thread?.end();
+  await thread?.shutDown();
   if (threadFailure !== undefined) throw threadFailure;
   log.info("proxy stopped");
 }

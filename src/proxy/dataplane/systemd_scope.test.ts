@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
-import { inScope } from "./systemd_scope.ts";
+import { wrapInSystemdScope } from "./systemd_scope.ts";
 
-test("inScope wraps the command in a dedicated scope unit that is collected when it exits", () => {
+test("wrapInSystemdScope runs the command in a dedicated scope unit, which systemd unloads after the command exits", () => {
   const command = { executable: "/usr/local/bin/wherry", args: ["proxy", "--directory", "/data/proxy"] };
-  const { executable, args } = inScope(command, "12-345", "/data/100%/proxy");
+  const { executable, args } = wrapInSystemdScope(command, "12-345", "/data/100%/proxy");
   expect(executable).toBe("systemd-run");
   const end = args.indexOf("--");
   expect(args.slice(end + 1)).toEqual([command.executable, ...command.args]);

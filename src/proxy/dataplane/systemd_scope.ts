@@ -9,7 +9,7 @@ export interface Command {
 }
 
 /** This path exists if the host was booted with systemd (sd_booted(3)). It is normally absent in a container. */
-export const bootedPath = "/run/systemd/system";
+export const systemdMarkerPath = "/run/systemd/system";
 
 /** The prefix of the names of all proxy scopes. */
 const scopePrefix = "wherry-proxy-";
@@ -19,7 +19,7 @@ const scopePrefix = "wherry-proxy-";
  * the same PID, output and environment. `id` must be unique, because the previous proxy may still be running in an
  * older scope.
  */
-export function inScope({ executable, args }: Command, id: string, directory: string): Command {
+export function wrapInSystemdScope({ executable, args }: Command, id: string, directory: string): Command {
   const options = [
     "--scope",
     "--quiet",

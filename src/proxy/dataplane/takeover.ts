@@ -18,7 +18,7 @@ export async function takeOver(
   proxyDirectory: ProxyDirectory,
   { clock, log }: { readonly clock: Clock; readonly log: Log },
 ) {
-  const predecessor = proxyDirectory.predecessor();
+  const predecessor = proxyDirectory.proxyOfOriginalDirectory();
   if (predecessor === undefined) return;
   const { pid, directory } = predecessor;
   log.info("replacing the proxy of the data directory that this one was copied from", {

@@ -15,8 +15,14 @@ describe("private keys", () => {
   afterEach(() => directory.remove());
 
   test("are never written to the proxy's directory, but are restored when the state is read", () => {
-    const pair = (name: string) => ({ hosts: [name], certificate: `certificate of ${name}`, key: `secret of ${name}` });
-    const state = proxyState({ http: { listeners: [], certificates: [pair("a"), pair("b")] } });
+    const certificateWithKey = (name: string) => ({
+      hosts: [name],
+      certificate: `certificate of ${name}`,
+      key: `secret of ${name}`,
+    });
+    const state = proxyState({
+      http: { listeners: [], certificates: [certificateWithKey("a"), certificateWithKey("b")] },
+    });
     directory.writeState(state);
     for (const name of readdirSync(proxyPath))
       expect(readFileSync(join(proxyPath, name), "utf8")).not.toContain("secret");
@@ -39,7 +45,7 @@ describe("private keys", () => {
     expect(existsSync(keyDirectory)).toBe(false);
   });
 
-  test("leave no shared directory behind once the last proxy removes its keys", () => {
+  test("share a parent directory, which is deleted when the last proxy removes its keys", () => {
     const tmpfsDirectory = mkdtempSync("/dev/shm/wherry-keys-");
     const stores = ["one", "other"].map((id) => new TlsKeyStore(id, [tmpfsDirectory]));
     for (const store of stores)

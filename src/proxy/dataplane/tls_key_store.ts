@@ -14,7 +14,7 @@ import { dirname, join } from "node:path";
 import type { HttpState } from "../../ingress/http_state.ts";
 
 /** The statfs(2) type numbers of in-memory file systems: tmpfs and ramfs. */
-const memoryTypes: ReadonlySet<number> = new Set([0x01021994, 0x858458f6]);
+const inMemoryFsTypes: ReadonlySet<number> = new Set([0x01021994, 0x858458f6]);
 const candidateDirectories = ["/run", "/dev/shm"];
 
 /**
@@ -89,7 +89,7 @@ const certificateHash = (certificate: string) => createHash("sha256").update(cer
 
 function isInMemory(path: string): boolean {
   try {
-    return memoryTypes.has(statfsSync(path).type);
+    return inMemoryFsTypes.has(statfsSync(path).type);
   } catch {
     return false;
   }

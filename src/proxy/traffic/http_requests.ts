@@ -17,7 +17,7 @@ export function withHttpObserver(link: ProxyLink, observe: (http: HttpState | un
   };
 }
 
-export interface ServiceRequests {
+export interface ServiceHttpTotals {
   readonly requests: number;
   readonly bytes: number;
 }
@@ -29,15 +29,15 @@ export interface ServiceRequests {
 export function requestsByService(
   http: HttpState | undefined,
   metrics: Readonly<Record<string, HttpMetrics>>,
-): Map<string, ServiceRequests> {
-  const totals = new Map<string, ServiceRequests>();
+): Map<string, ServiceHttpTotals> {
+  const totals = new Map<string, ServiceHttpTotals>();
   const countedRoutes = new Set<string>();
   for (const { key, backends } of (http?.listeners ?? []).flatMap(({ hosts }) =>
     hosts.flatMap(({ routes }) => routes),
   )) {
-    const route = metrics[key];
+    const routeMetrics = metrics[key];
     // A route can appear on several ports, and is counted only once.
-    if (route === undefined || countedRoutes.has(key)) continue;
+    if (routeMetrics === undefined || countedRoutes.has(key)) continue;
     countedRoutes.add(key);
     const totalWeight = backends.reduce((sum, { weight }) => sum + weight, 0);
     for (const backend of backends) {
@@ -45,8 +45,8 @@ export function requestsByService(
       const share = totalWeight === 0 ? 0 : backend.weight / totalWeight;
       const { requests, bytes } = totals.get(service) ?? { requests: 0, bytes: 0 };
       totals.set(service, {
-        requests: requests + route.requests * share,
-        bytes: bytes + (route.receivedBytes + route.sentBytes) * share,
+        requests: requests + routeMetrics.requests * share,
+        bytes: bytes + (routeMetrics.receivedBytes + routeMetrics.sentBytes) * share,
       });
     }
   }

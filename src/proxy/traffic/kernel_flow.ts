@@ -31,11 +31,11 @@ export function parseKernelFlow(payload: Uint8Array): KernelFlow | undefined {
   const view = new DataView(payload.buffer, payload.byteOffset, payload.byteLength);
   const originalTuple = parseTuple(view, originalTupleAttribute);
   const replyTuple = parseTuple(view, replyTupleAttribute);
-  const id = attributeOffset(view, [idAttribute]);
-  if (originalTuple === undefined || replyTuple === undefined || id === undefined) return undefined;
+  const idOffset = attributeOffset(view, [idAttribute]);
+  if (originalTuple === undefined || replyTuple === undefined || idOffset === undefined) return undefined;
   const bytes = bytesIn(view, originalCounters) + bytesIn(view, replyCounters);
   return {
-    id: view.getUint32(id),
+    id: view.getUint32(idOffset),
     from: originalTuple.from,
     to: originalTuple.to,
     port: originalTuple.port,
@@ -46,11 +46,15 @@ export function parseKernelFlow(payload: Uint8Array): KernelFlow | undefined {
 
 function parseTuple(view: DataView, tuple: number) {
   // The innermost attribute types are CTA_IP_V4_SRC (1), CTA_IP_V4_DST (2) and CTA_PROTO_DST_PORT (3).
-  const from = attributeOffset(view, [tuple, addressesAttribute, 1]);
-  const to = attributeOffset(view, [tuple, addressesAttribute, 2]);
-  const port = attributeOffset(view, [tuple, protocolAttribute, 3]);
-  if (from === undefined || to === undefined || port === undefined) return undefined;
-  return { from: view.getUint32(from), to: view.getUint32(to), port: view.getUint16(port) };
+  const sourceOffset = attributeOffset(view, [tuple, addressesAttribute, 1]);
+  const destinationOffset = attributeOffset(view, [tuple, addressesAttribute, 2]);
+  const portOffset = attributeOffset(view, [tuple, protocolAttribute, 3]);
+  if (sourceOffset === undefined || destinationOffset === undefined || portOffset === undefined) return undefined;
+  return {
+    from: view.getUint32(sourceOffset),
+    to: view.getUint32(destinationOffset),
+    port: view.getUint16(portOffset),
+  };
 }
 
 /** Returns the byte count (CTA_COUNTERS_BYTES = 2) from a counters attribute, or 0 if byte accounting is off. */

@@ -2,9 +2,9 @@ import type { NodeTraffic } from "../../additions/wherry_api/metrics/traffic_rep
 import type { Clock, Timer } from "../../env/clock.ts";
 import type { HttpState } from "../../ingress/http_state.ts";
 import type { HttpMetrics } from "../http_metrics.ts";
-import { requestsByService, type ServiceRequests } from "./http_requests.ts";
+import { requestsByService, type ServiceHttpTotals } from "./http_requests.ts";
 import type { ReadFlows } from "./kernel_flow.ts";
-import { RecentSums } from "./recent_sums.ts";
+import { SlidingWindowSums } from "./recent_sums.ts";
 import { retentionMs, TrafficCounter, type TrafficNetworks } from "./traffic_counter.ts";
 
 export interface NodeTrafficOptions {
@@ -26,7 +26,7 @@ export class NodeTrafficCollector {
   readonly #options: NodeTrafficOptions;
   #sampler: Sampler | undefined;
   #expiryTimer: Timer | undefined;
-  #sampling: Promise<NodeTraffic> | undefined;
+  #latestSample: Promise<NodeTraffic> | undefined;
   /**
    * The time at which the last sample finished. It is Infinity while a sample is in progress, which makes `report`
    * reuse that sample instead of starting another.
@@ -44,22 +44,23 @@ export class NodeTrafficCollector {
       this.#sampler = undefined;
     });
     const nowMs = clock.monotonicMs();
-    if (this.#sampling !== undefined && nowMs - this.#lastSampleEndMs < minSampleIntervalMs) return this.#sampling;
+    if (this.#latestSample !== undefined && nowMs - this.#lastSampleEndMs < minSampleIntervalMs)
+      return this.#latestSample;
     this.#lastSampleEndMs = Number.POSITIVE_INFINITY;
     this.#sampler ??= new Sampler(this.#options);
-    this.#sampling = this.#sampler.sample(nowMs).finally(() => {
+    this.#latestSample = this.#sampler.sample(nowMs).finally(() => {
       this.#lastSampleEndMs = clock.monotonicMs();
     });
-    return this.#sampling;
+    return this.#latestSample;
   }
 }
 
 class Sampler {
   readonly #options: NodeTrafficOptions;
   readonly #counter: TrafficCounter;
-  readonly #requests = new RecentSums(retentionMs);
-  readonly #bytes = new RecentSums(retentionMs);
-  #last: { readonly atMs: number; readonly totals: ReadonlyMap<string, ServiceRequests> } | undefined;
+  readonly #requests = new SlidingWindowSums(retentionMs);
+  readonly #bytes = new SlidingWindowSums(retentionMs);
+  #previousSample: { readonly atMs: number; readonly totals: ReadonlyMap<string, ServiceHttpTotals> } | undefined;
 
   constructor(options: NodeTrafficOptions) {
     this.#options = options;
@@ -71,22 +72,22 @@ class Sampler {
     await this.#counter.sample(readFlows(), nowMs);
     // Metrics are briefly unavailable while the proxy process is being replaced.
     const totals = requestsByService(http(), await httpMetrics().catch(() => ({})));
-    const last = this.#last;
-    if (last !== undefined) {
-      const increases = (select: (totals: ServiceRequests) => number) =>
-        new Map([...totals].map(([key, total]) => [key, counterIncrease(select, total, last.totals.get(key))]));
+    const previous = this.#previousSample;
+    if (previous !== undefined) {
+      const increases = (select: (totals: ServiceHttpTotals) => number) =>
+        new Map([...totals].map(([key, total]) => [key, counterIncrease(select, total, previous.totals.get(key))]));
       this.#requests.add(
-        last.atMs,
+        previous.atMs,
         nowMs,
         increases(({ requests }) => requests),
       );
       this.#bytes.add(
-        last.atMs,
+        previous.atMs,
         nowMs,
         increases(({ bytes }) => bytes),
       );
     }
-    this.#last = { atMs: nowMs, totals };
+    this.#previousSample = { atMs: nowMs, totals };
     const bytes = this.#bytes.sums();
     const requests = [...this.#requests.sums()].flatMap(([key, count]) => {
       const [namespace = "", service = ""] = key.split("/");

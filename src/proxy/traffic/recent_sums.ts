@@ -1,5 +1,5 @@
 /** Sums values by key over a sliding time window. */
-export class RecentSums {
+export class SlidingWindowSums {
   readonly #windowMs: number;
   readonly #intervals: {
     readonly fromMs: number;

@@ -7,7 +7,7 @@
 import type { NodeTraffic } from "../../additions/wherry_api/metrics/traffic_report.ts";
 import { formatIp, parseCidr } from "../../lib/ip.ts";
 import type { KernelFlow } from "./kernel_flow.ts";
-import { RecentSums } from "./recent_sums.ts";
+import { SlidingWindowSums } from "./recent_sums.ts";
 
 export interface TrafficNetworks {
   /** This node's pod CIDR, such as "10.42.0.0/24". */
@@ -22,19 +22,19 @@ export const retentionMs = 120_000;
 /**
  * A source and a destination. Connections are grouped by path, and the report lists the groups in its `calls` field.
  */
-type Call = Omit<NodeTraffic["calls"][number], "connections" | "bytes">;
+type TrafficPath = Omit<NodeTraffic["calls"][number], "connections" | "bytes">;
 
-interface CountedCall {
-  readonly call: Call;
+interface CountedPath {
+  readonly path: TrafficPath;
   connections: number;
 }
 
 export class TrafficCounter {
-  readonly #classifyFlow: (flow: KernelFlow) => Call | undefined;
-  readonly #bytes = new RecentSums(retentionMs);
+  readonly #classifyFlow: (flow: KernelFlow) => TrafficPath | undefined;
+  readonly #bytes = new SlidingWindowSums(retentionMs);
   /** The byte count of each connection at the last sample. Undefined before the first sample. */
-  #lastSample: { readonly atMs: number; readonly flows: ReadonlyMap<number, number> } | undefined;
-  #calls: ReadonlyMap<string, CountedCall> = new Map();
+  #lastSample: { readonly atMs: number; readonly bytesByFlow: ReadonlyMap<number, number> } | undefined;
+  #paths: ReadonlyMap<string, CountedPath> = new Map();
 
   constructor(networks: TrafficNetworks) {
     this.#classifyFlow = flowClassifier(networks);
@@ -42,31 +42,31 @@ export class TrafficCounter {
 
   async sample(flows: AsyncIterable<readonly KernelFlow[]>, nowMs: number): Promise<void> {
     const bytesByFlow = new Map<number, number>();
-    const calls = new Map<string, CountedCall>();
-    const newBytesByCall = new Map<string, number>();
+    const paths = new Map<string, CountedPath>();
+    const newBytesByPath = new Map<string, number>();
     for await (const batch of flows)
       for (const flow of batch) {
-        const call = this.#classifyFlow(flow);
-        if (call === undefined) continue;
-        const key = `${call.from} ${call.to} ${call.port} ${call.endpoint ?? ""}`;
-        const existing = calls.get(key);
-        if (existing === undefined) calls.set(key, { call, connections: 1 });
+        const path = this.#classifyFlow(flow);
+        if (path === undefined) continue;
+        const key = `${path.from} ${path.to} ${path.port} ${path.endpoint ?? ""}`;
+        const existing = paths.get(key);
+        if (existing === undefined) paths.set(key, { path, connections: 1 });
         else existing.connections++;
         bytesByFlow.set(flow.id, flow.bytes);
         // Bytes from before the first sample were transferred at an unknown time, so they are not counted.
-        const increase = flow.bytes - (this.#lastSample?.flows.get(flow.id) ?? 0);
+        const increase = flow.bytes - (this.#lastSample?.bytesByFlow.get(flow.id) ?? 0);
         if (this.#lastSample !== undefined && increase > 0)
-          newBytesByCall.set(key, (newBytesByCall.get(key) ?? 0) + increase);
+          newBytesByPath.set(key, (newBytesByPath.get(key) ?? 0) + increase);
       }
-    if (this.#lastSample !== undefined) this.#bytes.add(this.#lastSample.atMs, nowMs, newBytesByCall);
-    this.#lastSample = { atMs: nowMs, flows: bytesByFlow };
-    this.#calls = calls;
+    if (this.#lastSample !== undefined) this.#bytes.add(this.#lastSample.atMs, nowMs, newBytesByPath);
+    this.#lastSample = { atMs: nowMs, bytesByFlow };
+    this.#paths = paths;
   }
 
   report(): Omit<NodeTraffic, "requests"> {
     const bytes = this.#bytes.sums();
-    const calls = [...this.#calls].map(([key, { call, connections }]) => ({
-      ...call,
+    const calls = [...this.#paths].map(([key, { path, connections }]) => ({
+      ...path,
       connections,
       bytes: bytes.get(key) ?? 0,
     }));
@@ -78,7 +78,7 @@ export class TrafficCounter {
  * Returns a function that classifies a flow by source and destination. That function returns undefined if the flow is
  * not application traffic or if another node counts it.
  */
-function flowClassifier(networks: TrafficNetworks): (flow: KernelFlow) => Call | undefined {
+function flowClassifier(networks: TrafficNetworks): (flow: KernelFlow) => TrafficPath | undefined {
   const isLocalPod = cidrMatcher(networks.podCidr);
   const isPod = cidrMatcher(networks.clusterCidr);
   const isService = cidrMatcher(networks.serviceCidr);

@@ -3,8 +3,8 @@
  * module too, with a simulated clock, disk and network.
  */
 import { createHash } from "node:crypto";
-import { nodeCaller } from "../../additions/rpc/caller.ts";
-import { NodeOperations } from "../../additions/rpc/handlers.ts";
+import { createNodeRpcClient } from "../../additions/rpc/caller.ts";
+import { NodeRpcServer } from "../../additions/rpc/handlers.ts";
 import type { NodeOperationRequest } from "../../additions/wherry_api/storage/node_operations.ts";
 import { Client } from "../../client/client.ts";
 import { ClientMetrics } from "../../client/metered_transport.ts";
@@ -26,7 +26,7 @@ import { fetchViaTunnel } from "../tunnel/http_stream.ts";
 import { operationBody } from "../tunnel/operation_stream.ts";
 import { offlineCacheDirectory } from "./agent_files.ts";
 import { AgentIdentity, wantsIngress } from "./identity.ts";
-import { imagePeers } from "./image_peers.ts";
+import { createImagePeers } from "./image_peers.ts";
 import { OfflineCache } from "./offline_cache.ts";
 import { poolTransport, tunnelClient } from "./pool_transport.ts";
 import { serveStreamFromServer } from "./serve_server.ts";
@@ -67,7 +67,7 @@ async function startComponents(flagConfig: Config, env: ServerEnv, lifecycle: Li
   const nodeStarted = Promise.withResolvers<RunningNode>();
   const { bootId } = await env.readHostInfo();
   const rejection = Promise.withResolvers<ConfigError>();
-  const handlers = new NodeOperations(config.nodeName, clock, stopSignal);
+  const handlers = new NodeRpcServer(config.nodeName, clock, stopSignal);
   const pool = new ServerPool(
     {
       ...env,
@@ -91,20 +91,20 @@ async function startComponents(flagConfig: Config, env: ServerEnv, lifecycle: Li
     directory: offlineCacheDirectory(config.dataDir),
     epoch: `${bootId} ${identity.settings.clusterUid}`,
   });
-  const failure = rejection.promise.then((error) => cache.clear().then(() => error));
+  const rejectionAfterCleanup = rejection.promise.then((error) => cache.clear().then(() => error));
   // Wait until a server accepts or rejects this agent, because a rejected agent must not start pods from its cache. If
   // no server is reachable, startup continues after a few seconds.
-  const serverOrError = await Promise.race([failure, pool.preferredServer().catch(() => undefined)]);
+  const serverOrError = await Promise.race([rejectionAfterCleanup, pool.preferredServer().catch(() => undefined)]);
   if (serverOrError instanceof ConfigError) throw serverOrError;
-  void failure.then(env.onFatalError);
+  void rejectionAfterCleanup.then(env.onFatalError);
   lifecycle.run("cluster settings", syncWithCluster(pool, identity, config, { ...env, log }, stopSignal));
 
-  const caller = nodeCaller(async (request) => {
+  const nodeRpc = createNodeRpcClient(async (request) => {
     if (request.nodeName === config.nodeName) return handlers.open({ ...request, access: "servers" });
     return callThroughServer(pool, request);
   }, clock);
-  const access = agentAccess(pool, cache, identity.settings, env);
-  const node = await startNode(access, { handlers, caller }, config, env, lifecycle);
+  const access = createNodeAccess(pool, cache, identity.settings, env);
+  const node = await startNode(access, { handlers, nodeRpc }, config, env, lifecycle);
   if (node === undefined) throw new ConfigError("an agent cannot run with --disable kubelet");
   nodeStarted.resolve(node);
   return {
@@ -132,9 +132,9 @@ function serverUrls({ server }: Config, { servers, entryPoint }: AgentSettings):
   return [...new Set([...(joinUrl === undefined ? [] : [joinUrl]), ...servers])];
 }
 
-function agentAccess(pool: ServerPool, cache: OfflineCache, settings: AgentSettings, env: ServerEnv): NodeAccess {
-  const requests = new ClientMetrics(env.clock, "tunnel");
-  const clientOver = (transport: Transport) => new Client(requests.instrument(transport));
+function createNodeAccess(pool: ServerPool, cache: OfflineCache, settings: AgentSettings, env: ServerEnv): NodeAccess {
+  const clientMetrics = new ClientMetrics(env.clock, "tunnel");
+  const clientOver = (transport: Transport) => new Client(clientMetrics.instrument(transport));
   const client = clientOver(poolTransport(pool, "wherry"));
   const toAgentPodsPath = (path: string) => (path === "/api/v1/pods" ? agentPaths.pods : path);
   return {
@@ -144,7 +144,7 @@ function agentAccess(pool: ServerPool, cache: OfflineCache, settings: AgentSetti
     storageClient: client,
     policyClient: clientOver(poolTransport(pool, "wherry", toAgentPodsPath)),
     client,
-    imagePeers: imagePeers({
+    imagePeers: createImagePeers({
       clock: env.clock,
       serverUrls: () => pool.connectedServers().map(({ url }) => url),
       async request(url, signal) {
@@ -157,8 +157,8 @@ function agentAccess(pool: ServerPool, cache: OfflineCache, settings: AgentSetti
     podCidr: async () => settings.podCidr,
     confirmQuorum: () => client.get(namespaceKind, { name: "default" }),
     otherServerUrls: () => pool.urls(),
-    revision: () => 0,
-    requestMetrics: () => requests.families(),
+    storeRevision: () => 0,
+    requestMetrics: () => clientMetrics.families(),
   };
 }
 

@@ -17,7 +17,7 @@ export const offlineCacheDirectory = (dataDir: string) =>
   `/run/wherry-agent-${createHash("sha256").update(dataDir).digest("hex").slice(0, 16)}`;
 
 /** Throws ConfigError if a server or a witness is about to use an agent's data directory. */
-export async function rejectAgentDirectory(disk: Disk, dataDir: string, role: "server" | "witness"): Promise<void> {
+export async function assertNotAgentDirectory(disk: Disk, dataDir: string, role: "server" | "witness"): Promise<void> {
   if (!(await disk.exists(agentStatePath(dataDir)))) return;
   throw new ConfigError(
     `${dataDir} belongs to an agent, and cannot be used by a ${role}. To start the agent, run wherry up --agent, or set ` +
@@ -26,7 +26,7 @@ export async function rejectAgentDirectory(disk: Disk, dataDir: string, role: "s
 }
 
 /** Throws ConfigError if an agent is about to use the data directory of a server or a witness. */
-export async function rejectMemberDirectory(disk: Disk, dataDir: string): Promise<void> {
+export async function assertNotServerOrWitnessDirectory(disk: Disk, dataDir: string): Promise<void> {
   const has = (entry: string) => disk.exists(`${dataDir}/${entry}`);
   const isServer = (await has("store")) || (await has("pki/ca.key"));
   if (!isServer && !(await has("witness"))) return;

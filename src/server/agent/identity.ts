@@ -14,8 +14,8 @@ import { ConfigError } from "../config/settings.ts";
 import { saveClusterUid } from "../datastore/cluster_uid.ts";
 import { fetchCa, requestJoin } from "../members/join.ts";
 import { checkTokenAfterJoin } from "../members/token_flag.ts";
-import { AgentGrant, AgentSettings, agentPaths } from "../tunnel/agent_protocol.ts";
-import { agentStatePath, rejectMemberDirectory } from "./agent_files.ts";
+import { AgentJoinResponse, AgentSettings, agentPaths } from "../tunnel/agent_protocol.ts";
+import { agentStatePath, assertNotServerOrWitnessDirectory } from "./agent_files.ts";
 
 type IdentityEnv = Pick<Env, "disk" | "pki" | "clock" | "log" | "httpClient">;
 
@@ -24,7 +24,7 @@ const AgentState = z.object({ version: z.literal(1), nodeName: z.string(), setti
  * An agent gives up its permission to serve Ingresses when it runs with ingress disabled, and must join again to get it
  * back. This is the timeout for that join. If it expires, the agent starts without the permission.
  */
-const regainTimeoutMs = 10_000;
+const ingressRejoinTimeoutMs = 10_000;
 const probeTimeoutMs = 3000;
 
 export const wantsIngress = ({ disable }: Config) => !disable.includes("ingress") && !disable.includes("proxy");
@@ -35,7 +35,12 @@ export class AgentIdentity {
   #tls: Required<Pick<ClientTls, "caPem" | "certificatePem" | "privateKeyPem">>;
   #settings: AgentSettings;
 
-  private constructor(config: Config, env: IdentityEnv, privateKeyPem: string, { settings, ...pems }: AgentGrant) {
+  private constructor(
+    config: Config,
+    env: IdentityEnv,
+    privateKeyPem: string,
+    { settings, ...pems }: AgentJoinResponse,
+  ) {
     this.#config = config;
     this.#env = env;
     this.#tls = { ...pems, privateKeyPem };
@@ -47,16 +52,16 @@ export class AgentIdentity {
    */
   static async open(config: Config, env: IdentityEnv, signal: AbortSignal): Promise<AgentIdentity> {
     const { dataDir } = config;
-    await rejectMemberDirectory(env.disk, dataDir);
+    await assertNotServerOrWitnessDirectory(env.disk, dataDir);
     if (!(await env.disk.exists(agentStatePath(dataDir)))) {
-      const key = await loadKey(dataDir, env);
+      const key = await loadOrCreateKey(dataDir, env);
       return new AgentIdentity(config, env, key, await join(config, env, key, signal));
     }
     const { key, grant } = await load(config, env);
-    const warning = await checkTokenAfterJoin(config, env.disk);
-    await rejectForeignServer(config, env, grant);
-    if (warning !== undefined) env.log.warn(warning);
-    const canJoin = warning === undefined && config.server !== undefined && config.token !== undefined;
+    const tokenWarning = await checkTokenAfterJoin(config, env.disk);
+    await assertServerInSameCluster(config, env, grant);
+    if (tokenWarning !== undefined) env.log.warn(tokenWarning);
+    const canJoin = tokenWarning === undefined && config.server !== undefined && config.token !== undefined;
     if ((await env.pki.inspect(grant.certificatePem)).notAfter <= env.clock.now()) {
       if (canJoin) return new AgentIdentity(config, env, key, await join(config, env, key, signal));
       throw new ConfigError(
@@ -65,7 +70,7 @@ export class AgentIdentity {
       );
     }
     if (!canJoin || !wantsIngress(config) || grant.settings.ingress) return new AgentIdentity(config, env, key, grant);
-    const timeout = abortAfter(env.clock, regainTimeoutMs);
+    const timeout = abortAfter(env.clock, ingressRejoinTimeoutMs);
     const newGrant = await join(config, env, key, timeout.signal).catch((error: unknown) => {
       env.log.warn("cannot regain the right to serve Ingresses", { error: describeError(error) });
       return grant;
@@ -119,7 +124,7 @@ function saveState({ dataDir, nodeName }: Config, env: IdentityEnv, settings: Ag
  * Reads the agent's private key, or creates it. A new key is saved before it is used to join, so that an interrupted
  * join can be repeated with the same key.
  */
-async function loadKey(dataDir: string, env: IdentityEnv): Promise<string> {
+async function loadOrCreateKey(dataDir: string, env: IdentityEnv): Promise<string> {
   const path = `${dataDir}/pki/node.key`;
   if (await env.disk.exists(path)) return readText(env, path);
   const key = await env.pki.createKey();
@@ -153,10 +158,10 @@ async function load({ dataDir, nodeName }: Config, env: IdentityEnv) {
  * Throws ConfigError if `--server` belongs to another cluster. The server's CA is fetched and compared only if the URL
  * is not in the agent's saved settings, or if the token names a different CA.
  */
-async function rejectForeignServer(
+async function assertServerInSameCluster(
   { server, token, dataDir }: Config,
   env: IdentityEnv,
-  { caPem, settings }: AgentGrant,
+  { caPem, settings }: AgentJoinResponse,
 ) {
   if (server === undefined) return;
   const tokenCaHash = parseJoinToken(token ?? "")?.caSha256;
@@ -173,7 +178,7 @@ async function rejectForeignServer(
   );
 }
 
-async function join(config: Config, env: IdentityEnv, key: string, signal: AbortSignal): Promise<AgentGrant> {
+async function join(config: Config, env: IdentityEnv, key: string, signal: AbortSignal): Promise<AgentJoinResponse> {
   const { server, token, nodeName, dataDir } = config;
   if (server === undefined)
     throw new ConfigError(
@@ -182,7 +187,7 @@ async function join(config: Config, env: IdentityEnv, key: string, signal: Abort
     );
   const joiningNode = { nodeName, publicKeyPem: await env.pki.publicKeyOf(key), ingress: wantsIngress(config) };
   const grant = await requestJoin(
-    { server, token, role: "agent", path: agentPaths.join, joiningNode, responseSchema: AgentGrant },
+    { server, token, role: "agent", path: agentPaths.join, joiningNode, responseSchema: AgentJoinResponse },
     env,
     signal,
   );

@@ -25,7 +25,7 @@ const Offer = z.object({
   digest: z.string().optional(),
 });
 
-export function imagePeers({ clock, serverUrls, request }: ImagePeersOptions): ImagePeers {
+export function createImagePeers({ clock, serverUrls, request }: ImagePeersOptions): ImagePeers {
   const get = async (server: string, query: Record<string, string>, signal: AbortSignal) => {
     const url = `${server}${imagePath}?${new URLSearchParams(query)}`;
     const response = await request(url, signal);

@@ -4,22 +4,22 @@ import type { Transport } from "../../client/transport.ts";
 import type { HttpClient } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
-import { abortedWith } from "../../lib/abort.ts";
+import { childAbortController } from "../../lib/abort.ts";
 import { fetchViaTunnel } from "../tunnel/http_stream.ts";
 import type { ConnectedServer, ServerPool } from "./server_pool.ts";
 
 /** The statuses with which a server reports that it has no quorum, or that its disk is full. */
-const serverFailures: ReadonlySet<number> = new Set([503, 504, 507]);
+const serverFailureStatusCodes: ReadonlySet<number> = new Set([503, 504, 507]);
 
 /**
  * An HTTP client that sends every request through one server's tunnel. `rewritePath` can change the path, but not the
  * query.
  */
-export function tunnelClient({ tunnel }: ConnectedServer, rewrite = (path: string) => path): HttpClient {
+export function tunnelClient({ tunnel }: ConnectedServer, rewritePath = (path: string) => path): HttpClient {
   return {
     fetch(url, init = {}) {
       const { pathname, search } = new URL(url);
-      return fetchViaTunnel(tunnel, "api", rewrite(pathname) + search, init);
+      return fetchViaTunnel(tunnel, "api", rewritePath(pathname) + search, init);
     },
   };
 }
@@ -28,9 +28,9 @@ export function tunnelClient({ tunnel }: ConnectedServer, rewrite = (path: strin
  * Returns a transport that sends each request to the pool's preferred server. `userAgent` becomes the field manager of
  * writes.
  */
-export function poolTransport(pool: ServerPool, userAgent: string, rewrite?: (path: string) => string): Transport {
+export function poolTransport(pool: ServerPool, userAgent: string, rewritePath?: (path: string) => string): Transport {
   const transportTo = (server: ConnectedServer) =>
-    httpTransport({ http: tunnelClient(server, rewrite), server: server.url, userAgent });
+    httpTransport({ http: tunnelClient(server, rewritePath), server: server.url, userAgent });
   return {
     async send(call, signal) {
       // A request with a `limit` is an informer's list. Let it wait for a connection instead of failing, so that the
@@ -45,7 +45,7 @@ export function poolTransport(pool: ServerPool, userAgent: string, rewrite?: (pa
           const message = `no complete response from ${server.url}: ${describeError(error)}`;
           throw new StatusError(503, "ServiceUnavailable", message, undefined, error);
         }
-        if (serverFailures.has(error.code)) pool.reportFailure(server);
+        if (serverFailureStatusCodes.has(error.code)) pool.reportFailure(server);
         throw error;
       }
     },
@@ -55,7 +55,7 @@ export function poolTransport(pool: ServerPool, userAgent: string, rewrite?: (pa
       await pool.untilConnected(signal);
       if (signal.aborted) return;
       const server = await pool.preferredServer();
-      const watch = abortedWith(signal);
+      const watch = childAbortController(signal);
       const end = () => watch.abort();
       server.supersededSignal.addEventListener("abort", end);
       if (server.supersededSignal.aborted) end();

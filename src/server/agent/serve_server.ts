@@ -1,4 +1,4 @@
-import type { NodeOperations } from "../../additions/rpc/handlers.ts";
+import type { NodeRpcServer } from "../../additions/rpc/handlers.ts";
 import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_link.ts";
 import type { TunnelStream } from "../../protocols/tunnel/tunnel_stream.ts";
 import { HttpStreamHeader, serveHttpStream } from "../tunnel/http_stream.ts";
@@ -10,7 +10,7 @@ export function serveStreamFromServer(
   header: unknown,
   stream: TunnelStream,
   kubelet: KubeletLink,
-  handlers: NodeOperations,
+  handlers: NodeRpcServer,
 ) {
   const httpHeader = HttpStreamHeader.safeParse(header).data;
   if (httpHeader === undefined) return serveKubeletStream(KubeletStreamHeader.parse(header), stream, kubelet);

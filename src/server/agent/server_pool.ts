@@ -7,7 +7,7 @@ import { readStatus } from "../../kinds/meta/read_status.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { backoffDelayMs } from "../../lib/backoff.ts";
 import { Tunnel, type TunnelOptions } from "../../protocols/tunnel/tunnel.ts";
-import { agentPaths, clonedReason, hostHeader, removedReason, tunnelProtocol } from "../tunnel/agent_protocol.ts";
+import { agentPaths, clonedReason, hostIdHeader, removedReason, tunnelProtocol } from "../tunnel/agent_protocol.ts";
 
 export interface ServerPoolOptions extends Pick<Env, "clock" | "random" | "log" | "httpRelay"> {
   /** The agent's current credentials. */
@@ -128,10 +128,10 @@ export class ServerPool {
     const urls = [...this.#connected.keys()];
     if (server.supersededSignal.aborted || urls.length < 2) return;
     if (this.#options.clock.monotonicMs() - this.#preferredSinceMs < minSwitchIntervalMs) return;
-    this.#prefer(urls[(urls.indexOf(server.url) + 1) % urls.length]);
+    this.#setPreferred(urls[(urls.indexOf(server.url) + 1) % urls.length]);
   }
 
-  #prefer(url: string | undefined): void {
+  #setPreferred(url: string | undefined): void {
     const { clock, log } = this.#options;
     const previous = this.#preferred;
     const tunnel = url === undefined ? undefined : this.#connected.get(url);
@@ -177,14 +177,14 @@ export class ServerPool {
     signal.addEventListener("abort", close);
     if (signal.aborted) close();
     this.#connected.set(url, tunnel);
-    if (this.#preferred === undefined) this.#prefer(url);
+    if (this.#preferred === undefined) this.#setPreferred(url);
     const reason = await tunnel.closed;
     signal.removeEventListener("abort", close);
     if (this.#connected.get(url) === tunnel) this.#connected.delete(url);
     if (this.#preferred?.server.tunnel === tunnel) {
       // Pick the next server at random, so that the agents of a failed server spread over the remaining ones.
       const urls = [...this.#connected.keys()];
-      this.#prefer(urls[Math.floor(random.fraction() * urls.length)]);
+      this.#setPreferred(urls[Math.floor(random.fraction() * urls.length)]);
     }
     return reason;
   }
@@ -197,15 +197,15 @@ export class ServerPool {
     const timeout = clock.schedule(dialTimeoutMs, cancel);
     signal.addEventListener("abort", cancel);
     try {
-      const { status, body, switched } = await httpRelay.send({
+      const { status, body, upgradedConnection } = await httpRelay.send({
         url: url + agentPaths.tunnel,
         method: "GET",
-        headers: new Headers({ connection: "Upgrade", upgrade: tunnelProtocol, [hostHeader]: hostId }),
+        headers: new Headers({ connection: "Upgrade", upgrade: tunnelProtocol, [hostIdHeader]: hostId }),
         body: null,
         tls: tls(),
         signal: attempt.signal,
       });
-      if (switched !== undefined) return switched;
+      if (upgradedConnection !== undefined) return upgradedConnection;
       throw readStatus(status, await readBodyText(body, 64 * 1024));
     } catch (error) {
       throw attempt.signal.aborted ? new Error(`no response within ${dialTimeoutMs / 1000} s`) : error;

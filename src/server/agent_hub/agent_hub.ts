@@ -3,7 +3,7 @@
 import type { ClusterService } from "../../api/cluster_service.ts";
 import type { NodeIndex } from "../../api/rbac/node_index.ts";
 import type { ApiCoreOptions } from "../../api/registry/api_core.ts";
-import type { VolumeService } from "../../api/volume_service.ts";
+import type { RunNodeOperation } from "../../api/volume_service.ts";
 import type { Client } from "../../client/client.ts";
 import type { Env } from "../../env/env.ts";
 import type { HttpHandler } from "../../env/http.ts";
@@ -37,19 +37,19 @@ export interface AgentHub {
   readonly podCidrs: PodCidrs;
   readonly tunnels: AgentTunnels;
   readonly volumeCalls: AgentVolumeCalls;
-  readonly nodeRules: NonNullable<ApiCoreOptions["createNodeAccessControl"]>;
+  readonly createNodeAccessControl: NonNullable<ApiCoreOptions["createNodeAccessControl"]>;
   /** Connects the hub to the API, and returns the handlers for agents. Call it once, after the API has opened. */
   connect(
     api: { readonly admin: Client; readonly ca: KeyPair },
     clusterUid: string,
-    volumes: VolumeService,
+    volumes: RunNodeOperation,
   ): AgentApiWrappers;
 }
 
 /** Adds the agents' routes and member operations to the API port. */
 export interface AgentApiWrappers {
   wrapHandler(api: HttpHandler): HttpHandler;
-  wrapClusterService(members: ClusterService): ClusterService;
+  wrapClusterService(clusterService: ClusterService): ClusterService;
 }
 
 /** Loads the registry of agents and starts the hub. Throws ConfigError if an agent has this server's name. */
@@ -70,7 +70,7 @@ export async function openAgentHub(
   lifecycle.onStop(() => tunnels.closeAll("this server is shutting down"));
 
   let admin: Client | undefined;
-  let references: RouteReferences | undefined;
+  let routeReferences: RouteReferences | undefined;
   let nodeIndex: NodeIndex | undefined;
   const client = () => {
     if (admin === undefined) throw new StatusError(503, "ServiceUnavailable", "this server is starting", {});
@@ -89,13 +89,13 @@ export async function openAgentHub(
     podCidrs,
     tunnels,
     volumeCalls,
-    nodeRules(index) {
+    createNodeAccessControl(index) {
       nodeIndex = index;
       return {
         authorizer: new AgentAuthorizer({
           registry,
           index,
-          isRouteReference: (...object) => references?.has("configmaps", ...object) === true,
+          isConfigMapUsedByRoutes: (...object) => routeReferences?.has("configmaps", ...object) === true,
         }),
         admission: new AgentRestriction({
           registry,
@@ -111,8 +111,8 @@ export async function openAgentHub(
       admin = api.admin;
       // RouteReferences starts watches, so create it only once an agent serves Ingresses.
       const watchRoutes = () => {
-        if (references === undefined && registry.list().some(({ ingress }) => ingress))
-          references = new RouteReferences({ ...env, client: api.admin, clusterDomain }, lifecycle.stopSignal);
+        if (routeReferences === undefined && registry.list().some(({ ingress }) => ingress))
+          routeReferences = new RouteReferences({ ...env, client: api.admin, clusterDomain }, lifecycle.stopSignal);
       };
       watchRoutes();
       registry.onChange(watchRoutes);
@@ -134,9 +134,9 @@ export async function openAgentHub(
       const routeSecrets = new RouteSecrets({
         client: admin,
         clock: env.clock,
-        references: () => references,
+        references: () => routeReferences,
         servesIngress: (agent) => registry.get(agent)?.ingress === true,
-        isForPod: (...secret) => nodeIndex?.needsSecret(...secret) === true,
+        isUsedByCachedPod: (...secret) => nodeIndex?.needsSecret(...secret) === true,
       });
       const routeOptions = {
         ...env,
@@ -151,13 +151,13 @@ export async function openAgentHub(
       };
       return {
         wrapHandler: (inner) => withAgentRoutes(inner, routeOptions),
-        wrapClusterService: (members) => ({
-          ...members,
+        wrapClusterService: (clusterService) => ({
+          ...clusterService,
           // An agent needs a join token even with an external etcd, where servers join without a token.
           createToken: (request) =>
             request.role === "agent"
               ? createJoinToken({ ...routeOptions, ca: api.ca }, request)
-              : members.createToken(request),
+              : clusterService.createToken(request),
           agents: () =>
             registry.list().map(({ name, ingress, joinedAt, clone }) => ({
               name,
@@ -169,7 +169,7 @@ export async function openAgentHub(
           // Try to remove an agent first. Earlier releases allowed a server or a witness to have the same name as an
           // agent, and in that case only the agent is removed.
           async remove(name) {
-            if (!(await withStatusErrors(removeAgent(name)))) await members.remove(name);
+            if (!(await withStatusErrors(removeAgent(name)))) await clusterService.remove(name);
           },
         }),
       };

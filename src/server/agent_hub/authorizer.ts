@@ -7,19 +7,19 @@ import { keptImagesConfigMap } from "../../additions/wherry_api/deploy/kept_imag
 import type { Attributes, Authorizer, Decision, EffectiveRules, ResourceAttributes } from "../../api/authorization.ts";
 import { agentNameOf } from "../../api/rbac/node_authorizer.ts";
 import type { NodeIndex } from "../../api/rbac/node_index.ts";
-import { allow, eventsRule, read } from "../../api/rbac/rule_builders.ts";
+import { allow, eventsRule, readVerbs } from "../../api/rbac/rule_builders.ts";
 import { ruleAllows } from "../../api/rbac/rules.ts";
 import { dnsConfigMapNames } from "../../proxy/observed_dns.ts";
 import type { AgentRegistry } from "./registry.ts";
 
 /** The rules that apply to every agent. None of these resources holds credentials. */
 const rules = [
-  allow(read, "", "nodes namespaces services persistentvolumes persistentvolumeclaims"),
-  allow(read, "discovery.k8s.io", "endpointslices"),
-  allow(read, "networking.k8s.io", "ingresses ingressclasses networkpolicies"),
-  allow(read, "gateway.networking.k8s.io", "gatewayclasses gateways httproutes grpcroutes referencegrants"),
-  allow(read, "gateway.networking.k8s.io", "tlsroutes tcproutes udproutes listenersets backendtlspolicies"),
-  allow(read, "storage.k8s.io", "storageclasses"),
+  allow(readVerbs, "", "nodes namespaces services persistentvolumes persistentvolumeclaims"),
+  allow(readVerbs, "discovery.k8s.io", "endpointslices"),
+  allow(readVerbs, "networking.k8s.io", "ingresses ingressclasses networkpolicies"),
+  allow(readVerbs, "gateway.networking.k8s.io", "gatewayclasses gateways httproutes grpcroutes referencegrants"),
+  allow(readVerbs, "gateway.networking.k8s.io", "tlsroutes tcproutes udproutes listenersets backendtlspolicies"),
+  allow(readVerbs, "storage.k8s.io", "storageclasses"),
   eventsRule,
   allow("create update patch delete", "", "persistentvolumes"),
   allow("create update", "", "persistentvolumeclaims"),
@@ -35,7 +35,7 @@ export interface AgentAuthorizerOptions {
   /**
    * Whether the ConfigMap is referenced by an Ingress or Gateway that Wherry serves. For Secrets, see route_secrets.ts.
    */
-  isRouteReference(namespace: string, name: string): boolean;
+  isConfigMapUsedByRoutes(namespace: string, name: string): boolean;
 }
 
 export class AgentAuthorizer implements Authorizer {
@@ -52,11 +52,11 @@ export class AgentAuthorizer implements Authorizer {
   }
 
   #allows(agent: string, attributes: ResourceAttributes): boolean {
-    const { registry, index, isRouteReference } = this.#options;
+    const { registry, index, isConfigMapUsedByRoutes } = this.#options;
     const { verb, group, resource, subresource, namespace = "", name = "" } = attributes;
     if (subresource) return false;
     const isRead = verb === "get" || verb === "list" || verb === "watch";
-    const isUsedByRoutes = () => registry.get(agent)?.ingress === true && isRouteReference(namespace, name);
+    const isUsedByRoutes = () => registry.get(agent)?.ingress === true && isConfigMapUsedByRoutes(namespace, name);
     switch (`${group}/${resource}`) {
       case "/configmaps":
         return isRead && ((namespace === "kube-system" && systemConfigMaps.includes(name)) || isUsedByRoutes());

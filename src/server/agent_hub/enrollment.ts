@@ -2,7 +2,7 @@
 
 import { agentsGroup } from "../../api/rbac/node_authorizer.ts";
 import type { Client } from "../../client/client.ts";
-import { useFormat } from "../../client/stored_formats.ts";
+import { markFormatInUse } from "../../client/stored_formats.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import type { Peer } from "../../env/http.ts";
@@ -14,7 +14,12 @@ import type { Config } from "../config/config.ts";
 import { type Datastore, withStatusErrors } from "../members/membership.ts";
 import { claimName } from "../records/names.ts";
 import type { PodCidrs } from "../records/pod_cidrs.ts";
-import { type AgentGrant, type AgentJoinRequest, type AgentSettings, removedReason } from "../tunnel/agent_protocol.ts";
+import {
+  type AgentJoinRequest,
+  type AgentJoinResponse,
+  type AgentSettings,
+  removedReason,
+} from "../tunnel/agent_protocol.ts";
 import type { AgentRecord, AgentRegistry } from "./registry.ts";
 
 export interface EnrollmentOptions extends Pick<Env, "clock" | "random" | "log" | "pki"> {
@@ -51,11 +56,11 @@ export class Enrollment {
    * Registers an agent and issues its certificate. The caller must have checked the join token. An existing agent may
    * join again with the same key, which renews its certificate and its rights.
    */
-  async join(request: AgentJoinRequest): Promise<AgentGrant> {
+  async join(request: AgentJoinRequest): Promise<AgentJoinResponse> {
     const { datastore, client, ca, log } = this.#options;
     const { nodeName: name, publicKeyPem: publicKey } = request;
     // This throws if a node runs a release that is too old to support agents.
-    await useFormat(client, "agents");
+    await markFormatInUse(client, "agents");
     // Validate the key by issuing a throwaway certificate, so that a request with an unusable key does not reserve the
     // name.
     await this.issueCertificate({ name, id: "", publicKeyPem: publicKey }).catch((cause: unknown) => {
@@ -98,7 +103,9 @@ export class Enrollment {
       ingress,
       joinedAt,
     });
-    return recordWith(await podCidrs.allocate(name, (podCidr, stale) => registry.add(recordWith(podCidr), stale)));
+    return recordWith(
+      await podCidrs.allocate(name, (podCidr, staleClaim) => registry.add(recordWith(podCidr), staleClaim)),
+    );
   }
 
   issueCertificate({ name, id, publicKeyPem }: Pick<AgentRecord, "name" | "id" | "publicKeyPem">): Promise<string> {
@@ -115,7 +122,7 @@ export class Enrollment {
     const { config, clusterUid, datastore } = this.#options;
     const { clusterCidr, serviceCidr, nodePortRange, clusterDomain, clusterDns } = config;
     const ownUrl = `https://${config.nodeIp}:${config.httpsListenPort}`;
-    const servers = [...new Set([ownUrl, ...datastore.servers.others()])].sort();
+    const servers = [...new Set([ownUrl, ...datastore.servers.otherUrls()])].sort();
     return {
       clusterUid,
       clusterCidr,

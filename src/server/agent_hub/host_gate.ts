@@ -64,7 +64,7 @@ export class HostGate {
   async admit(agent: AgentRecord, host: AgentHost): Promise<void> {
     const { registry, tunnels } = this.#options;
     const { name } = agent;
-    await this.#probe(agent, host);
+    await this.#probeOtherHosts(agent, host);
     if (tunnels.hasOtherHost(name, host.id))
       throw retryLaterError(
         `the agent "${name}" is still connected from another host, or from before its host restarted`,
@@ -90,11 +90,11 @@ export class HostGate {
    * If another host is connected to this server as the same agent, waits up to `probeMs` for its tunnels to close.
    * Throws 409 if that host proves to be alive, because `host` is then a clone.
    */
-  async #probe(agent: AgentRecord, host: AgentHost): Promise<void> {
+  async #probeOtherHosts(agent: AgentRecord, host: AgentHost): Promise<void> {
     const { tunnels, clock } = this.#options;
     const probeStartMs = clock.monotonicMs();
     while (clock.monotonicMs() - probeStartMs < probeMs) {
-      const others = tunnels.tunnelsTo(agent.name).filter((held) => held.host.id !== host.id);
+      const others = tunnels.tunnelsTo(agent.name).filter((openTunnel) => openTunnel.host.id !== host.id);
       if (others.length === 0) return;
       const alive = others.find(({ tunnel }) => tunnel.lastReceivedMs > probeStartMs + inTransitMs);
       if (alive !== undefined) return this.#rejectClone(agent, alive.host, host);

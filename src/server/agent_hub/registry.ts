@@ -132,7 +132,7 @@ export class AgentRegistry {
     return [...this.#tunnels].flatMap(([server, agents]) => (agents.has(name) ? [server] : []));
   }
 
-  tunnelsOf(server: string): ConnectedAgents {
+  agentsConnectedTo(server: string): ConnectedAgents {
     return this.#tunnels.get(server) ?? new Map();
   }
 
@@ -155,12 +155,15 @@ export class AgentRegistry {
 
   /** Reads the pod CIDR claims of all nodes with linearizable reads. */
   async readPodCidrs(): Promise<PodCidrClaim[]> {
-    const readClaimsUnder = async (start: string) => {
-      const { kvs } = await this.#store.range({ key: keyBytes(start), end: keyBytes(`${start.slice(0, -1)}0`) });
+    const readClaimsUnder = async (keyPrefix: string) => {
+      const { kvs } = await this.#store.range({
+        key: keyBytes(keyPrefix),
+        end: keyBytes(`${keyPrefix.slice(0, -1)}0`),
+      });
       return kvs.map((kv) => ({
-        podCidr: decodeText(kv.key).slice(start.length),
+        podCidr: decodeText(kv.key).slice(keyPrefix.length),
         name: nodeNameOf(kv),
-        isAgent: start === agentClaimsPrefix,
+        isAgent: keyPrefix === agentClaimsPrefix,
         modRevision: kv.modRevision,
       }));
     };

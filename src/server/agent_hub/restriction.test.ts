@@ -15,7 +15,7 @@ const restriction = new AgentRestriction({ client: () => ({ get }) } as unknown 
 const identity = { name: "system:node:worker", groups: ["system:nodes", agentsGroup] };
 
 /** Validates the agent's update of a volume. Resolves with "allowed", or with the error message. */
-async function update(old: object | undefined, object: object): Promise<string> {
+async function validateUpdate(old: object | undefined, object: object): Promise<string> {
   const request = { kind: persistentVolumeKind, operation: "UPDATE", name: "pv", identity, old, object };
   const result = restriction.validate(request as unknown as AdmissionRequest);
   expect(result).toBeDefined();
@@ -50,15 +50,15 @@ describe("an agent's write to another node's replicated volume", () => {
 
   const standby = { standby: "worker" };
 
-  test("can report a conflict only if the agent is the standby or the target of a request", async () => {
-    expect(await update(replicatedVolume("n1", standby), replicatedVolume("n1", { ...standby, ...conflict }))).toBe(
-      "allowed",
-    );
-    expect(await update(replicatedVolume("n1", holderChangeRequests[0]), replicatedVolume("n1", conflict))).toBe(
-      "allowed",
-    );
-    expect(await update(replicatedVolume("n1"), replicatedVolume("n1", conflict))).toContain("on its own disk");
-    expect(await update(replicatedVolume("n1"), replicatedVolume("n1", { ...standby, ...conflict }))).toContain(
+  test("can report a conflict only if the agent is the standby or was requested as the next holder", async () => {
+    expect(
+      await validateUpdate(replicatedVolume("n1", standby), replicatedVolume("n1", { ...standby, ...conflict })),
+    ).toBe("allowed");
+    expect(
+      await validateUpdate(replicatedVolume("n1", holderChangeRequests[0]), replicatedVolume("n1", conflict)),
+    ).toBe("allowed");
+    expect(await validateUpdate(replicatedVolume("n1"), replicatedVolume("n1", conflict))).toContain("on its own disk");
+    expect(await validateUpdate(replicatedVolume("n1"), replicatedVolume("n1", { ...standby, ...conflict }))).toContain(
       "on its own disk",
     );
   });
@@ -74,20 +74,20 @@ describe("an agent's write to another node's replicated volume", () => {
     { state: "Fencing" },
   ])("cannot add %j to a conflict report", async (change) => {
     const report = replicatedVolume("n1", { ...standby, ...conflict, ...change });
-    expect(await update(replicatedVolume("n1", standby), report)).toContain('agent "worker"');
+    expect(await validateUpdate(replicatedVolume("n1", standby), report)).toContain('agent "worker"');
   });
 });
 
 describe("an agent's write to its own replicated volume", () => {
-  test("can change the state, and keep or clear a request", async () => {
+  test("can change the state, and keep or clear a pending request for a new holder", async () => {
     const [request] = holderChangeRequests;
     const old = replicatedVolume("worker", request);
-    expect(await update(old, replicatedVolume("worker", { ...request, armed: false }))).toBe("allowed");
-    expect(await update(old, replicatedVolume("worker", { state: "Behind" }))).toBe("allowed");
+    expect(await validateUpdate(old, replicatedVolume("worker", { ...request, armed: false }))).toBe("allowed");
+    expect(await validateUpdate(old, replicatedVolume("worker", { state: "Behind" }))).toBe("allowed");
   });
 
   test.each([...holderChangeRequests, { standby: "n3" }, { holder: "n3" }])("cannot set %j", async (change) => {
-    expect(await update(replicatedVolume("worker"), replicatedVolume("worker", change))).toContain("cannot");
+    expect(await validateUpdate(replicatedVolume("worker"), replicatedVolume("worker", change))).toContain("cannot");
   });
 });
 
@@ -98,14 +98,14 @@ describe("an agent's write to the group or promotion field of its own volume", (
   const promotion = (volume: string) => ({ from: "n1", at: "", kind: "switchover", followers: [{ volume }] });
   const old = { group, promotion: promotion("foreign") };
   const updateOwnVolume = (before: object, after: object) =>
-    update(replicatedVolume("worker", before), replicatedVolume("worker", after));
+    validateUpdate(replicatedVolume("worker", before), replicatedVolume("worker", after));
 
   test.each([{ group: ["other", "pv"] }, { epoch: 9 }, { state: "Promoting" }, { promotion: promotion("other") }])(
     "cannot affect another node's volume by setting %j",
     async (fields) => expect(await updateOwnVolume(old, { ...old, ...fields })).toContain("cannot"),
   );
 
-  test("can finish a promotion even if an earlier release drops the group field", async () => {
+  test("can finish a promotion, even if the agent runs an earlier release that omits the group field", async () => {
     const promoting = { ...old, state: "Promoting" };
     expect(await updateOwnVolume(promoting, { ...promoting, reason: "no copy" })).toBe("allowed");
     expect(await updateOwnVolume(promoting, { ...old, state: "Copying" })).toBe("allowed");
@@ -126,7 +126,7 @@ describe("an agent's write to the group or promotion field of its own volume", (
     async (fields) => {
       const volume = replicatedVolume("worker", { standby: undefined, ...fields });
       const spec = { ...volume.spec, claimRef: { namespace: "shop", name: "data" } };
-      expect(await update(undefined, { ...volume, spec })).toContain("without a standby");
+      expect(await validateUpdate(undefined, { ...volume, spec })).toContain("without a standby");
     },
   );
 });
@@ -134,9 +134,13 @@ describe("an agent's write to the group or promotion field of its own volume", (
 // The hold annotation blocks pods from using a volume during a move or a restore. It is unrelated to the holder.
 test("an agent can resize its local volume, but cannot change its hold annotation, node or path", async () => {
   const old = localVolume("worker");
-  expect(await update(old, localVolume("worker", { capacity: { storage: "2Gi" } }))).toBe("allowed");
-  expect(await update(old, localVolume("worker", {}, { [holdAnnotation]: "{}" }))).toContain("cannot change the hold");
-  expect(await update(old, localVolume("n1"))).toContain("can only change the capacity");
-  expect(await update(old, localVolume("worker", { local: { path: "/" } }))).toContain("can only change the capacity");
-  expect(await update(localVolume("n1"), localVolume("worker"))).toContain("on its own disk");
+  expect(await validateUpdate(old, localVolume("worker", { capacity: { storage: "2Gi" } }))).toBe("allowed");
+  expect(await validateUpdate(old, localVolume("worker", {}, { [holdAnnotation]: "{}" }))).toContain(
+    "cannot change the hold",
+  );
+  expect(await validateUpdate(old, localVolume("n1"))).toContain("can only change the capacity");
+  expect(await validateUpdate(old, localVolume("worker", { local: { path: "/" } }))).toContain(
+    "can only change the capacity",
+  );
+  expect(await validateUpdate(localVolume("n1"), localVolume("worker"))).toContain("on its own disk");
 });

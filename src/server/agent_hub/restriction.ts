@@ -15,7 +15,7 @@ import {
 import { imageVolumeOf } from "../../additions/wherry_api/storage/image_volumes.ts";
 import { deletableHostPath } from "../../additions/wherry_api/storage/local_path.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "../../api/admission/admission.ts";
-import { forbiddenObject } from "../../api/authorization.ts";
+import { forbiddenObjectError } from "../../api/authorization.ts";
 import { agentNameOf } from "../../api/rbac/node_authorizer.ts";
 import type { NodeIndex } from "../../api/rbac/node_index.ts";
 import { equalJson } from "../../api/registry/object.ts";
@@ -97,7 +97,7 @@ export class AgentRestriction implements AdmissionPlugin {
     const problem = await this.#problem(agent, request);
     if (problem === undefined) return;
     const { group, plural } = request.kind;
-    throw forbiddenObject({ group, resource: plural }, request.name, `agent "${agent}" ${problem}`);
+    throw forbiddenObjectError({ group, resource: plural }, request.name, `agent "${agent}" ${problem}`);
   }
 
   #problem(agent: string, request: AdmissionRequest): Problem | Promise<Problem> {
@@ -247,11 +247,13 @@ export class AgentRestriction implements AdmissionPlugin {
     const { namespace = "", name } = claim.metadata;
     if (old !== undefined && subresource === undefined) {
       const { [volumeAnnotations.selectedNode]: _, ...annotations } = old.metadata.annotations ?? {};
-      const isHandedBack = equalJson(
+      const onlyClearsSelectedNode = equalJson(
         [writableMetadata(claim), claim.spec],
         [{ ...writableMetadata(old), annotations }, old.spec],
       );
-      return selectedNodeOf(old) === agent && isHandedBack ? undefined : "can only hand a claim back to the scheduler";
+      return selectedNodeOf(old) === agent && onlyClearsSelectedNode
+        ? undefined
+        : "can only hand a claim back to the scheduler";
     }
     if (old !== undefined && this.#options.index.anyPodUses(agent, namespace, ({ claims }) => claims.has(name)))
       return undefined;

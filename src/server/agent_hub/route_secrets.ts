@@ -20,7 +20,7 @@ export interface RouteSecretsOptions {
   references(): RouteReferences | undefined;
   servesIngress(agent: string): boolean;
   /** Whether a pod on the agent uses the Secret, according to a cache. If so, the agent may read the whole Secret. */
-  isForPod(agent: string, namespace: string, name: string): boolean;
+  isUsedByCachedPod(agent: string, namespace: string, name: string): boolean;
 }
 
 interface Target {
@@ -70,18 +70,18 @@ export class RouteSecrets {
    * the cache may lag, and a new pod must not start with a filtered Secret.
    */
   async #isUsedByPod({ agent, namespace, name }: Target): Promise<boolean> {
-    const { client, isForPod } = this.#options;
-    if (isForPod(agent, namespace, name)) return true;
+    const { client, isUsedByCachedPod } = this.#options;
+    if (isUsedByCachedPod(agent, namespace, name)) return true;
     const { items } = await client.listAll(podKind, { namespace, fieldSelector: `spec.nodeName=${agent}` });
     return items.some(({ metadata, spec }) => podReferences(spec, metadata.name).secrets.has(name));
   }
 
   async #read({ agent, namespace, name }: Target) {
-    const { references, isForPod } = this.#options;
+    const { references, isUsedByCachedPod } = this.#options;
     const usedSecret = await references()?.usedSecret(namespace, name);
     if (usedSecret === undefined) return undefined;
     const { secret, data } = usedSecret;
-    if (isForPod(agent, namespace, name)) return { ...secret, ...typeMeta };
+    if (isUsedByCachedPod(agent, namespace, name)) return { ...secret, ...typeMeta };
     // Omit the annotations: they can contain a copy of the data, such as the one that `kubectl apply` writes.
     const { uid, resourceVersion, creationTimestamp } = secret.metadata;
     return {

@@ -5,7 +5,7 @@ import { pullStream } from "../../api/http/streams/pull_stream.ts";
 import { readJson } from "../../api/http/wherry/json_body.ts";
 import { operationResponse } from "../../api/http/wherry/volume_route.ts";
 import { storeUnavailable } from "../../api/registry/storage/object_storage.ts";
-import type { VolumeService } from "../../api/volume_service.ts";
+import type { RunNodeOperation } from "../../api/volume_service.ts";
 import type { Client } from "../../client/client.ts";
 import type { Clock } from "../../env/clock.ts";
 import { type HttpHandler, notifyWritten, type Peer, type ProtocolSwitch, whenWritten } from "../../env/http.ts";
@@ -18,7 +18,7 @@ import {
   AgentSyncRequest,
   AgentVolumeCall,
   agentPaths,
-  hostHeader,
+  hostIdHeader,
   tunnelProtocol,
 } from "../tunnel/agent_protocol.ts";
 import { HttpStreamHeader, serveHttpStream } from "../tunnel/http_stream.ts";
@@ -37,7 +37,7 @@ export interface AgentRoutesOptions {
   readonly tunnels: AgentTunnels;
   readonly hostGate: HostGate;
   readonly volumeCalls: AgentVolumeCalls;
-  readonly volumes: VolumeService;
+  readonly volumes: RunNodeOperation;
   /** A client with administrator rights. */
   readonly client: Client;
   readonly clock: Clock;
@@ -87,7 +87,7 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
   };
 
   /** Calls `revoke` once a host other than `hostId` is admitted as this agent. Returns a function that unsubscribes. */
-  const onReplaced = ({ name, host: initialHost }: AgentRecord, hostId: string, revoke: () => void) => {
+  const onHostReplaced = ({ name, host: initialHost }: AgentRecord, hostId: string, revoke: () => void) => {
     let lastHostId = initialHost?.id;
     const check = () => {
       const currentHostId = registry.get(name)?.host?.id;
@@ -114,7 +114,7 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
     const { origin, pathname } = new URL(request.url);
     if (pathname !== agentPaths.tunnel || request.headers.get("upgrade") !== tunnelProtocol)
       throw badRequest(`an agent can upgrade a connection only to ${tunnelProtocol}, at ${agentPaths.tunnel}`);
-    const host = { id: request.headers.get(hostHeader)?.slice(0, 64) ?? "", address: peer.address };
+    const host = { id: request.headers.get(hostIdHeader)?.slice(0, 64) ?? "", address: peer.address };
     await hostGate.admit(agent, host);
     return {
       switchTo: new Headers({ connection: "Upgrade", upgrade: tunnelProtocol }),
@@ -129,7 +129,7 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
             ),
         });
         const unsubscribe = onRevoked(agent, () => tunnel.close("its rights were revoked"));
-        const unsubscribeHost = onReplaced(agent, host.id, () => tunnel.close("another host has taken its place"));
+        const unsubscribeHost = onHostReplaced(agent, host.id, () => tunnel.close("another host has taken its place"));
         await tunnels.registerUntilClosed(agent.name, host, tunnel).finally(unsubscribe).finally(unsubscribeHost);
       },
     };

@@ -72,7 +72,7 @@ export class AgentTunnels {
     const otherServers = this.serversOf(agent).filter((server) => server !== nodeName);
     return [
       ...this.tunnelsTo(agent).map(({ host }) => host.id),
-      ...otherServers.flatMap((server) => registry.tunnelsOf(server).get(agent) ?? []),
+      ...otherServers.flatMap((server) => registry.agentsConnectedTo(server).get(agent) ?? []),
     ].some((id) => id !== hostId);
   }
 
@@ -89,11 +89,11 @@ export class AgentTunnels {
   }
 
   /** The URL of another server that can reach the agent. */
-  forwardUrl(agent: string): string | undefined {
+  forwardingUrlFor(agent: string): string | undefined {
     const { registry, servers, nodeName } = this.#options;
     // Do not forward while the store still lists this server as connected to the agent. Other servers then forward
     // their requests here, so forwarding again could create a loop.
-    if (registry.tunnelsOf(nodeName).has(agent)) return undefined;
+    if (registry.agentsConnectedTo(nodeName).has(agent)) return undefined;
     const server = this.serversOf(agent).find((name) => name !== nodeName);
     return server === undefined ? undefined : servers.urlOf(server);
   }
@@ -108,7 +108,7 @@ export class AgentTunnels {
       const connected = new Map(
         [...this.#tunnels].map(([agent, openTunnels]) => [agent, openTunnels.at(-1)?.host.id ?? ""]),
       );
-      const published = registry.tunnelsOf(nodeName);
+      const published = registry.agentsConnectedTo(nodeName);
       if (connected.size === published.size && [...connected].every(([agent, host]) => published.get(agent) === host)) {
         await new Promise<void>((resolve) => {
           this.#wake = resolve;

@@ -5,7 +5,7 @@
 
 import { z } from "zod";
 import { backupProblem } from "../../additions/backup/backup_problem.ts";
-import { BackupState, scheduleObject } from "../../additions/backup/schedule.ts";
+import { BackupState, scheduleObjectRef } from "../../additions/backup/schedule.ts";
 import { isUnreachable } from "../../additions/diagnosis/causes/node_causes.ts";
 import type { Finding } from "../../additions/diagnosis/finding.ts";
 import { applicationFindings } from "../../additions/diagnosis/findings/application_findings.ts";
@@ -18,10 +18,10 @@ import {
 } from "../../additions/diagnosis/findings/cluster_findings.ts";
 import { diskFindings } from "../../additions/diagnosis/findings/host_findings.ts";
 import { sourceFindings } from "../../additions/diagnosis/findings/source_findings.ts";
-import type { NodeCaller } from "../../additions/rpc/operation.ts";
+import type { NodeRpcClient } from "../../additions/rpc/operation.ts";
 import { readBackupObjects } from "../../additions/volumes/backup/read_protection.ts";
 import { readNodeHealth } from "../../additions/volumes/health/node_health.ts";
-import type { KubeletDirectory } from "../../additions/wherry_api/node/kubelet_link.ts";
+import type { KubeletLookup } from "../../additions/wherry_api/node/kubelet_link.ts";
 import type { Client } from "../../client/client.ts";
 import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
@@ -42,15 +42,15 @@ import { reachabilityFindings } from "./reachability_findings.ts";
 
 export interface FindingSources extends Pick<Env, "clock" | "pki"> {
   readonly client: Client;
-  readonly kubelets: KubeletDirectory;
-  readonly caller: NodeCaller;
+  readonly kubelets: KubeletLookup;
+  readonly nodeRpc: NodeRpcClient;
   readonly servers: () => ClusterSnapshot["servers"];
   /** The cluster's CA certificate. Server certificates are not checked, because servers renew them automatically. */
   readonly caPem: string;
 }
 
 /** Collects the current findings. Throws if the cluster cannot be read. */
-export async function alertFindings(sources: FindingSources): Promise<Finding[]> {
+export async function collectAlertFindings(sources: FindingSources): Promise<Finding[]> {
   const { client, clock, servers } = sources;
   const [
     nodes,
@@ -116,14 +116,14 @@ async function gitSourceFindings(client: Client): Promise<Finding[]> {
 
 async function backupState(client: Client, nowMs: number): Promise<ClusterSnapshot["backups"]> {
   try {
-    const { data } = await client.get(configMapKind, scheduleObject);
+    const { data } = await client.get(configMapKind, scheduleObjectRef);
     const state = BackupState.safeParse(data);
     return state.success ? { problem: backupProblem(state.data, nowMs), state: state.data } : undefined;
   } catch (error) {
     if (!isNotFound(error)) throw error;
     // There is no backup state yet, but a schedule may exist that has not run. Return "none" (backups are not
     // configured) only if the schedule's Secret is missing too.
-    const hasSchedule = await client.get(secretKind, scheduleObject).then(
+    const hasSchedule = await client.get(secretKind, scheduleObjectRef).then(
       () => true,
       () => false,
     );

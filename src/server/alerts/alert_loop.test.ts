@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { readReport, testAlertAnnotation } from "../../additions/alerts/report.ts";
-import { alertsObject, settingsKey } from "../../additions/alerts/settings.ts";
+import { alertsObjectRef, settingsKey } from "../../additions/alerts/settings.ts";
 import type { Finding } from "../../additions/diagnosis/finding.ts";
 import { type TestCluster, testCluster } from "../../control/cluster.test_support.ts";
 import { sleep } from "../../env/clock.ts";
@@ -71,19 +71,19 @@ class AlertHarness {
   async setSettings(text: string): Promise<void> {
     const data = { [settingsKey]: btoa(text) };
     const { client } = this.cluster;
-    await client.delete(secretKind, alertsObject).catch(() => undefined);
-    await client.create(secretKind, { metadata: alertsObject, data });
+    await client.delete(secretKind, alertsObjectRef).catch(() => undefined);
+    await client.create(secretKind, { metadata: alertsObjectRef, data });
   }
 
   requestsTo(host: string): string[] {
     return this.requests.filter((request) => request.startsWith(host));
   }
 
-  async problem(): Promise<string | undefined> {
-    return (await this.cluster.client.get(configMapKind, alertsObject)).data?.problem;
+  async reportedProblem(): Promise<string | undefined> {
+    return (await this.cluster.client.get(configMapKind, alertsObjectRef)).data?.problem;
   }
 
-  advance(minutes: number): Promise<void> {
+  advanceMinutes(minutes: number): Promise<void> {
     return this.cluster.clock.advance(minutes * minuteMs);
   }
 }
@@ -95,16 +95,16 @@ test("sends an alert and its resolution once to every target, even across a lead
   withHarness(async (harness) => {
     await harness.setSettings(settings);
     const endTerm = harness.startLeader();
-    await harness.advance(10);
+    await harness.advanceMinutes(10);
     harness.findings = [nodeNotReady];
-    await harness.advance(5);
+    await harness.advanceMinutes(5);
     endTerm();
-    await harness.advance(1);
+    await harness.advanceMinutes(1);
     harness.startLeader();
-    await harness.advance(30);
+    await harness.advanceMinutes(30);
     expect(harness.requestsTo("hooks")).toEqual(["hooks.example.com harbour: the node n2 is not ready"]);
     harness.findings = [];
-    await harness.advance(10);
+    await harness.advanceMinutes(10);
     expect(harness.requestsTo("hooks")).toHaveLength(2);
     expect(harness.mails.map(({ subject }) => subject)).toEqual([
       "harbour: the node n2 is not ready",
@@ -113,14 +113,14 @@ test("sends an alert and its resolution once to every target, even across a lead
     expect(harness.mails[0]).toMatchObject({ to: ["ops@example.com"], requireTls: true });
   }));
 
-test("still writes the legacy severity field in webhook payloads and in the stored state", () =>
+test("writes the legacy name of `severity` in webhook payloads and in the stored state", () =>
   withHarness(async (harness) => {
     await harness.setSettings(settings);
     harness.startLeader();
     harness.findings = [nodeNotReady];
-    await harness.advance(5);
+    await harness.advanceMinutes(5);
     expect(harness.payloads).toMatchObject([{ version: 1, alerts: [{ severity: "high", gravity: "high" }] }]);
-    const { data } = await harness.cluster.client.get(configMapKind, alertsObject);
+    const { data } = await harness.cluster.client.get(configMapKind, alertsObjectRef);
     const [alert] = JSON.parse(data?.["state.json"] ?? "{}").alerts;
     expect(Object.keys(alert).sort()).toEqual(["command", "finding", "gravity", "key", "risk", "sinceMs", "told"]);
     // `told` records when each target was last notified.
@@ -133,9 +133,9 @@ test("retries an unreachable target without delaying the other targets", () =>
     harness.startLeader();
     harness.unreachable.add("hooks.example.com");
     harness.findings = [nodeNotReady];
-    await harness.advance(60);
+    await harness.advanceMinutes(60);
     expect(harness.mails).toHaveLength(1);
-    expect(await harness.problem()).toBe("webhook at hooks.example.com: hooks.example.com does not respond");
+    expect(await harness.reportedProblem()).toBe("webhook at hooks.example.com: hooks.example.com does not respond");
     const events = harness.cluster.api.stored(eventKind).map(({ reason, count }) => [reason, count]);
     expect(events).toEqual([["AlertNotSent", 1]]);
     // The first delivery fails after three minutes. After ten more minutes of failures, the loop deliberately stops its
@@ -144,9 +144,9 @@ test("retries an unreachable target without delaying the other targets", () =>
     expect(heartbeatCount).toBeGreaterThanOrEqual(2);
     expect(heartbeatCount).toBeLessThanOrEqual(4);
     harness.unreachable.clear();
-    await harness.advance(20);
+    await harness.advanceMinutes(20);
     expect(harness.requestsTo("hooks")).toEqual(["hooks.example.com harbour: the node n2 is not ready"]);
-    expect(await harness.problem()).toBeUndefined();
+    expect(await harness.reportedProblem()).toBeUndefined();
     expect(harness.requestsTo("alive").length).toBeGreaterThan(heartbeatCount);
     expect(harness.mails).toHaveLength(1);
   }));
@@ -155,29 +155,29 @@ test("a healthy cluster sends heartbeats on schedule, and writes nothing", () =>
   withHarness(async (harness) => {
     await harness.setSettings(settings);
     harness.startLeader();
-    await harness.advance(1);
-    const version = (await harness.cluster.client.get(configMapKind, alertsObject)).metadata.resourceVersion;
-    await harness.advance(60);
+    await harness.advanceMinutes(1);
+    const version = (await harness.cluster.client.get(configMapKind, alertsObjectRef)).metadata.resourceVersion;
+    await harness.advanceMinutes(60);
     expect(harness.requestsTo("alive")).toHaveLength(13);
-    expect((await harness.cluster.client.get(configMapKind, alertsObject)).metadata.resourceVersion).toBe(version);
+    expect((await harness.cluster.client.get(configMapKind, alertsObjectRef)).metadata.resourceVersion).toBe(version);
   }));
 
 test("invalid settings are reported in an event and in the ConfigMap until they are fixed", () =>
   withHarness(async (harness) => {
     harness.startLeader();
-    await harness.advance(1);
+    await harness.advanceMinutes(1);
     await harness.setSettings("to: [{ntfy: https://ntfy.sh}]");
-    await harness.advance(10);
+    await harness.advanceMinutes(10);
     const problem = "invalid alert settings: to[0].ntfy: must end with the topic, as in https://ntfy.sh/TOPIC";
-    expect(await harness.problem()).toBe(problem);
+    expect(await harness.reportedProblem()).toBe(problem);
     const events = harness.cluster.api.stored(eventKind).map(({ reason, message, count }) => [reason, message, count]);
     expect(events).toEqual([["AlertsMisconfigured", problem, 1]]);
     expect(harness.requests).toEqual([]);
     await harness.setSettings(settings);
-    await harness.advance(1);
-    expect(await harness.problem()).toBeUndefined();
-    await harness.cluster.client.delete(secretKind, alertsObject);
-    await harness.advance(1);
+    await harness.advanceMinutes(1);
+    expect(await harness.reportedProblem()).toBeUndefined();
+    await harness.cluster.client.delete(secretKind, alertsObjectRef);
+    await harness.advanceMinutes(1);
     expect(harness.cluster.api.stored(configMapKind)).toEqual([]);
   }));
 
@@ -189,9 +189,9 @@ test.each(["hooks", "alive"])(
       await harness.setSettings(settings);
       harness.startLeader();
       harness.findings = [nodeNotReady];
-      await harness.advance(10);
+      await harness.advanceMinutes(10);
       harness.findings = [];
-      await harness.advance(11);
+      await harness.advanceMinutes(11);
       expect(harness.mails).toHaveLength(2);
       expect([harness.requestsTo("hooks").length, harness.requestsTo("alive").length]).toEqual(
         stuckHost === "hooks" ? [1, 5] : [2, 1],
@@ -199,7 +199,7 @@ test.each(["hooks", "alive"])(
     }),
 );
 
-test("a slow delivery is recorded once, even if the fault has cleared meanwhile", () =>
+test("a slow target gets an alert only once, even if the problem is resolved during the delivery", () =>
   withHarness(async (harness) => {
     harness.responses.set("hooks.example.com", () =>
       sleep(harness.cluster.clock, 18_000).then(() => new Response("ok")),
@@ -207,9 +207,9 @@ test("a slow delivery is recorded once, even if the fault has cleared meanwhile"
     await harness.setSettings("{name: harbour, wait: 5s, pause: 5s, to: [{webhook: 'https://hooks.example.com/'}]}");
     harness.startLeader();
     harness.findings = [nodeNotReady];
-    while (harness.requests.length === 0) await harness.advance(1 / 60);
+    while (harness.requests.length === 0) await harness.advanceMinutes(1 / 60);
     harness.findings = [];
-    await harness.advance(5);
+    await harness.advanceMinutes(5);
     expect(harness.requests).toEqual([
       "hooks.example.com harbour: the node n2 is not ready",
       "hooks.example.com harbour: resolved: the node n2 is not ready",
@@ -222,11 +222,11 @@ test("a test message is sent once and reported, even if its target is slow", () 
     harness.responses.set("hooks.example.com", () => sleep(clock, 18_000).then(() => new Response("ok")));
     await harness.setSettings(settings);
     harness.startLeader();
-    await client.patch(secretKind, alertsObject, "application/merge-patch+json", {
+    await client.patch(secretKind, alertsObjectRef, "application/merge-patch+json", {
       metadata: { annotations: { [testAlertAnnotation]: "1" } },
     });
-    await harness.advance(0.5);
-    const { testResult } = readReport((await client.get(configMapKind, alertsObject)).data);
+    await harness.advanceMinutes(0.5);
+    const { testResult } = readReport((await client.get(configMapKind, alertsObjectRef)).data);
     expect(testResult?.results).toEqual([{ to: "webhook at hooks.example.com" }, { to: "mail to ops@example.com" }]);
     expect(harness.requestsTo("hooks")).toHaveLength(1);
   }));
@@ -240,8 +240,8 @@ test("a target's Retry-After is honoured", () =>
     await harness.setSettings(settings);
     harness.startLeader();
     harness.findings = [nodeNotReady];
-    await harness.advance(20);
+    await harness.advanceMinutes(20);
     expect(harness.requestsTo("hooks")).toHaveLength(1);
-    await harness.advance(5);
+    await harness.advanceMinutes(5);
     expect(harness.requestsTo("hooks")).toHaveLength(2);
   }));

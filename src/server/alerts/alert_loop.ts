@@ -3,11 +3,11 @@
  * Secret, and saves its state (the "report") in a ConfigMap of the same name.
  */
 import { type DeliveryContext, sendHeartbeat } from "../../additions/alerts/deliver.ts";
-import { mergeFindings, withTargets } from "../../additions/alerts/plan.ts";
+import { mergeFindings, withOnlyTargets } from "../../additions/alerts/plan.ts";
 import { type AlertReport, readReport, reportData, testAlertAnnotation } from "../../additions/alerts/report.ts";
 import {
   type AlertSettings,
-  alertsObject,
+  alertsObjectRef,
   InvalidSettingsError,
   readSettings,
 } from "../../additions/alerts/settings.ts";
@@ -77,11 +77,11 @@ class AlertLoop {
 
   async sync(signal: AbortSignal): Promise<void> {
     const { client, clock } = this.#options;
-    const secret = await client.get(secretKind, alertsObject).catch(ignoreNotFound);
-    if (this.#storedJson === undefined) await this.#read();
+    const secret = await client.get(secretKind, alertsObjectRef).catch(ignoreNotFound);
+    if (this.#storedJson === undefined) await this.#loadReport();
     if (secret === undefined) return this.#deleteState();
     const settings = this.#settingsOf(secret);
-    if (settings === undefined) return this.#write();
+    if (settings === undefined) return this.#saveReport();
     await this.#startTest(secret, settings);
     await this.#recordDeliveries(secret, settings);
     // `settings.for` is how long a problem must last before an alert is sent.
@@ -91,12 +91,17 @@ class AlertLoop {
     if (signal.aborted) return;
     this.#lastEvaluationMs = clock.monotonicMs();
     const targets = settings.to.map((target) => this.#notifier.idOf(target));
-    const state = mergeFindings(withTargets(this.#report.state ?? noAlerts, targets), findings, settings, clock.now());
+    const state = mergeFindings(
+      withOnlyTargets(this.#report.state ?? noAlerts, targets),
+      findings,
+      settings,
+      clock.now(),
+    );
     this.#report = { ...this.#report, state };
     await this.#waitBriefly(this.#notifier.startDueDeliveries(state, settings));
     await this.#recordDeliveries(secret, settings);
     // Skip the heartbeat while deliveries keep failing, so that the external monitor raises an alarm.
-    if (!this.#notifier.isStuck()) void this.#sendHeartbeat(settings, secret);
+    if (!this.#notifier.hasPersistentFailure()) void this.#sendHeartbeat(settings, secret);
   }
 
   /** Waits for `work` for at most `deliveryGraceMs`. */
@@ -112,7 +117,7 @@ class AlertLoop {
     const { state, problem } = this.#notifier.collectResults(this.#report.state ?? noAlerts, settings);
     if (problem !== undefined && problem !== this.#report.problem) this.#warn(secret, "AlertNotSent", problem);
     this.#report = { ...this.#report, state, problem };
-    await this.#write();
+    await this.#saveReport();
   }
 
   /** Parses the alert settings in the Secret. If they are invalid, reports a warning event and returns undefined. */
@@ -170,8 +175,8 @@ class AlertLoop {
     this.#events.report({ ...secret, apiVersion: "v1", kind: "Secret" }, "Warning", reason, message);
   }
 
-  async #read(): Promise<void> {
-    const configMap = await this.#options.client.get(configMapKind, alertsObject).catch(ignoreNotFound);
+  async #loadReport(): Promise<void> {
+    const configMap = await this.#options.client.get(configMapKind, alertsObjectRef).catch(ignoreNotFound);
     this.#report = readReport(configMap?.data);
     this.#storedJson = configMap === undefined ? "" : JSON.stringify(reportData(this.#report));
   }
@@ -180,7 +185,7 @@ class AlertLoop {
    * Saves the report in the ConfigMap if it has changed. Alerts that were not sent yet are left out, because the next
    * leader detects them again.
    */
-  async #write(): Promise<void> {
+  async #saveReport(): Promise<void> {
     const { client } = this.#options;
     const { state } = this.#report;
     // `told` has an entry for each target that was notified of the alert.
@@ -188,7 +193,7 @@ class AlertLoop {
     const data = reportData({ ...this.#report, state: { ...(state ?? noAlerts), alerts } });
     const text = JSON.stringify(data);
     if (text === this.#storedJson) return;
-    const object = { metadata: { ...alertsObject }, data };
+    const object = { metadata: { ...alertsObjectRef }, data };
     const create = () => client.create(configMapKind, object);
     if (this.#storedJson === "") await create();
     else
@@ -202,7 +207,8 @@ class AlertLoop {
 
   /** Deletes the alert state after the Secret was deleted. */
   async #deleteState(): Promise<void> {
-    if (this.#storedJson !== "") await this.#options.client.delete(configMapKind, alertsObject).catch(ignoreNotFound);
+    if (this.#storedJson !== "")
+      await this.#options.client.delete(configMapKind, alertsObjectRef).catch(ignoreNotFound);
     this.#storedJson = "";
     this.#startedTestId = undefined;
     this.#report = { state: undefined, problem: undefined, testResult: undefined };

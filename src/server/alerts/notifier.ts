@@ -26,7 +26,7 @@ const [minBackoffMs, maxBackoffMs] = [30_000, 600_000];
  * How long deliveries to a target may fail before the failure counts as persistent. The alert loop then stops sending
  * heartbeats to the user's external monitor, which makes that monitor raise an alarm.
  */
-const stuckAfterMs = 600_000;
+const persistentFailureMs = 600_000;
 
 const maxRetryAfterMs = 3_600_000;
 
@@ -49,9 +49,9 @@ export class Notifier {
     return createHash("sha256").update(addressOf(target)).digest("hex").slice(0, 12);
   }
 
-  isStuck(): boolean {
+  hasPersistentFailure(): boolean {
     const nowMs = this.#context.clock.monotonicMs();
-    return [...this.#failures.values()].some(({ sinceMs }) => nowMs - sinceMs >= stuckAfterMs);
+    return [...this.#failures.values()].some(({ sinceMs }) => nowMs - sinceMs >= persistentFailureMs);
   }
 
   /** Starts the deliveries that are due. Resolves when they have finished, and never throws. */
@@ -59,16 +59,21 @@ export class Notifier {
     const { clock } = this.#context;
     const timeZone = clock.timeZone ?? "UTC";
     const ms = clock.now();
-    const time = new Intl.DateTimeFormat("en-GB", { timeZone, hour: "2-digit", minute: "2-digit", hourCycle: "h23" });
-    const now = { ms, isQuiet: isWithinQuietHours(settings.quiet, time.format(ms)) };
+    const timeFormat = new Intl.DateTimeFormat("en-GB", {
+      timeZone,
+      hour: "2-digit",
+      minute: "2-digit",
+      hourCycle: "h23",
+    });
+    const now = { ms, isQuiet: isWithinQuietHours(settings.quiet, timeFormat.format(ms)) };
     const ids = new Set(settings.to.map((target) => this.idOf(target)));
     for (const id of this.#failures.keys()) if (!ids.has(id)) this.#failures.delete(id);
-    const busy = new Set(this.#deliveries.keys());
+    const busyTargetIds = new Set(this.#deliveries.keys());
     await Promise.all(
       settings.to.map(async (target) => {
         const id = this.idOf(target);
         const isBackingOff = clock.monotonicMs() < (this.#failures.get(id)?.retryAtMs ?? 0);
-        const message = busy.has(id) || isBackingOff ? undefined : messageFor(id, state, settings, now);
+        const message = busyTargetIds.has(id) || isBackingOff ? undefined : messageFor(id, state, settings, now);
         if (message === undefined) return;
         const delivery: Delivery = { message, startedMs: ms, status: "pending" };
         this.#deliveries.set(id, delivery);

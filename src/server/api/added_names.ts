@@ -14,7 +14,7 @@ import { configMapKind } from "../../kinds/core/config_map.ts";
 const maxNames = 100;
 const pathOf = (dataDir: string) => `${dataDir}/pki/added-names`;
 
-export async function readAddedNames(disk: Disk, dataDir: string): Promise<string[]> {
+export async function readAddedSans(disk: Disk, dataDir: string): Promise<string[]> {
   if (!(await disk.exists(pathOf(dataDir)))) return [];
   return new TextDecoder()
     .decode(await disk.readFile(pathOf(dataDir)))
@@ -22,13 +22,13 @@ export async function readAddedNames(disk: Disk, dataDir: string): Promise<strin
     .filter(isCertificateName);
 }
 
-export async function saveAddedNames(disk: Disk, dataDir: string, names: readonly string[]): Promise<void> {
-  if ((await readAddedNames(disk, dataDir)).join() === names.join()) return;
+export async function saveAddedSans(disk: Disk, dataDir: string, names: readonly string[]): Promise<void> {
+  if ((await readAddedSans(disk, dataDir)).join() === names.join()) return;
   await disk.writeFileAtomic(pathOf(dataDir), new TextEncoder().encode(names.join("\n")), { mode: 0o600 });
 }
 
 /** Calls `onChange` with the initial names, and again after each change, until `signal` is aborted. */
-export async function watchAddedNames(
+export async function watchAddedSans(
   client: Client,
   { clock, random, log }: Env,
   onChange: (names: readonly string[]) => void,

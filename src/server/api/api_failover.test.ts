@@ -5,7 +5,7 @@ import { endpointsKind } from "../../kinds/core/endpoints.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { podKind } from "../../kinds/core/pod.ts";
-import { fleet, membersAt } from "../../sim/fleet.ts";
+import { fetchMembers, startThreeServers } from "../../sim/fleet.ts";
 import { type Simulation, simulate } from "../../sim/simulation.ts";
 
 const inDefaultNamespace = (name: string) => ({ namespace: "default", name });
@@ -19,7 +19,7 @@ const podOnSecondServer = (name: string) => ({
  */
 async function startWithFullDisk(sim: Simulation) {
   const { clock } = sim;
-  const [first, second, third] = await fleet(sim);
+  const [first, second, third] = await startThreeServers(sim);
   if (!first || !second || !third) throw new Error("expected three servers");
   const run = <T>(work: Promise<T>) => clock.complete(work, 20_000);
   const until = async (description: string, condition: () => Promise<boolean>, limitMs = 10_000) => {
@@ -46,17 +46,17 @@ async function startWithFullDisk(sim: Simulation) {
     await clock.advance(100);
   }
   await clock.advance(3000);
-  const rejection = await run(
+  const writeError = await run(
     second.client.create(configMapKind, { metadata: inDefaultNamespace("refused") }).catch(String),
   );
-  expect(rejection).toContain("is full");
+  expect(writeError).toContain("is full");
   return { first, second, third, client, run, until, statusOf, isReady, nodeStatus };
 }
 
 test("a node with a full disk keeps running its pods and reporting their status", async () => {
   await simulate(1, async (sim) => {
     const { first, second, client, run, until, statusOf, isReady, nodeStatus } = await startWithFullDisk(sim);
-    const servers = await membersAt(first, sim);
+    const servers = await fetchMembers(first, sim);
     // `tolerates` is the number of further server failures that the cluster can survive.
     expect(servers).toMatchObject({ tolerates: 0, hasQuorum: true });
     const emptySnapshot = {
@@ -77,7 +77,7 @@ test("a node with a full disk keeps running its pods and reporting their status"
       );
     expect(await apiAddresses()).toEqual(["192.0.2.1", "192.0.2.3"]);
 
-    for (const id of second.runningContainerIds()) second.engine.kill(id, 1);
+    for (const id of second.runningContainerIds()) second.docker.kill(id, 1);
     await until("the dead pod is reported", async () => (await statusOf("web")).phase === "Failed");
     await run(client.create(podKind, podOnSecondServer("new")));
     await until("a new pod is started", () => isReady("new"));
@@ -90,7 +90,7 @@ test("a node with a full disk keeps running its pods and reporting their status"
     expect(events.filter(({ reason }) => reason === "NodeNotReady")).toEqual([]);
 
     second.disk.capacityBytes = Number.POSITIVE_INFINITY;
-    await until("all three can write", async () => (await membersAt(first, sim)).tolerates === 1);
+    await until("all three can write", async () => (await fetchMembers(first, sim)).tolerates === 1);
     await until("the API has three endpoints", async () => (await apiAddresses())?.length === 3);
     first.kill();
     await run(client.delete(podKind, inDefaultNamespace("new")));

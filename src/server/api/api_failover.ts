@@ -14,7 +14,7 @@ import type { ApiUser } from "../rpc/legacy_servers.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
 
 export interface ApiFailoverOptions extends Pick<Env, "clock" | "log"> {
-  readonly servers: Pick<Servers, "failoverUrl" | "others">;
+  readonly servers: Pick<Servers, "failoverUrl" | "otherUrls">;
   readonly rpc: Pick<Rpc, "apiClientFor">;
 }
 
@@ -64,7 +64,7 @@ export class ApiFailover {
         previous = url;
       }
       for (const [watch, source] of this.#watches) if (source !== url) watch.abort();
-      await nextAlignedTick(clock, servers.others().length === 0 ? singleServerCheckEveryMs : checkEveryMs, signal);
+      await nextAlignedTick(clock, servers.otherUrls().length === 0 ? singleServerCheckEveryMs : checkEveryMs, signal);
     }
   }
 

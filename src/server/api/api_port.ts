@@ -20,16 +20,16 @@ import type { HistoryService } from "../../api/history_service.ts";
 import { type ApiHandler, createHttpHandler } from "../../api/http/app.ts";
 import { createAuthenticator } from "../../api/http/authentication.ts";
 import type { ImageService } from "../../api/image_service.ts";
-import { createJsonBytes } from "../../api/registry/storage/json_bytes.ts";
+import { createCachingJsonSerializer } from "../../api/registry/storage/json_bytes.ts";
 import type { ControllerMetrics } from "../../client/controller_meters.ts";
 import { sleep } from "../../env/clock.ts";
 import type { Disk } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
-import type { Listening } from "../../env/http.ts";
+import type { HttpListener } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
-import { abortedWith } from "../../lib/abort.ts";
+import { childAbortController } from "../../lib/abort.ts";
 import { formatIpv4, ipv4ToNumber } from "../../lib/ipv4.ts";
-import { exposition } from "../../lib/prometheus_text.ts";
+import { formatPrometheusText } from "../../lib/prometheus_text.ts";
 import type { AgentApiWrappers } from "../agent_hub/agent_hub.ts";
 import type { Config } from "../config/config.ts";
 import { clusterStats } from "../console/cluster_stats.ts";
@@ -40,13 +40,13 @@ import { createClusterService, type Datastore } from "../members/membership.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
 import { type ReceiveWebhook, withWebhooks } from "../sources/webhook_handler.ts";
 import { volumeMetricsText } from "../volumes/volume_metrics.ts";
-import { readAddedNames, saveAddedNames, watchAddedNames } from "./added_names.ts";
+import { readAddedSans, saveAddedSans, watchAddedSans } from "./added_names.ts";
 import type { ApiServer } from "./api_server.ts";
 import { oidcSettings, readOidcClientSecret } from "./authentication.ts";
-import { type CallerRoute, type CallerRoutesEnv, callerRoutes, withCallerClient } from "./caller_routes.ts";
-import { clusterTraffic } from "./cluster_traffic.ts";
+import { type CallerRoute, type CallerRoutesEnv, createCallerRoutes, withCallerClient } from "./caller_routes.ts";
+import { collectClusterTraffic } from "./cluster_traffic.ts";
 import { healthChecks } from "./health_checks.ts";
-import { type ClientAs, identityClient } from "./identity_client.ts";
+import { type IdentityClientFactory, identityClient } from "./identity_client.ts";
 import type { RequestFilters } from "./request_filters.ts";
 
 export interface ApiPortEnv extends CallerRoutesEnv {
@@ -78,7 +78,7 @@ export async function serveApi(
   config: Config,
   env: ApiPortEnv,
   lifecycle: Lifecycle,
-): Promise<{ readonly port: number; readonly clientAs: ClientAs }> {
+): Promise<{ readonly port: number; readonly clientAs: IdentityClientFactory }> {
   const { api, requestFilters, datastore, rpc } = options;
   const { core, ca } = api;
   const { clock, disk, random, log } = env;
@@ -87,7 +87,7 @@ export async function serveApi(
   void api.defaultRolesReady.then(() => {
     isCreatingDefaultRoles = false;
   });
-  const clientAs: ClientAs = (identity, options) =>
+  const clientAs: IdentityClientFactory = (identity, options) =>
     identityClient(handler, identity, { signal: lifecycle.stopSignal, ...options });
   const handler: ApiHandler = createHttpHandler({
     core,
@@ -100,7 +100,7 @@ export async function serveApi(
     authorizer: core.authorizer,
     issuer: core.authentication,
     kubelets: rpc.kubelets,
-    traffic: (isVisible) => clusterTraffic({ client: api.admin, kubelets: rpc.kubelets, clock }, isVisible),
+    traffic: (isVisible) => collectClusterTraffic({ client: api.admin, kubelets: rpc.kubelets, clock }, isVisible),
     stats: clusterStats({
       ...env,
       client: api.admin,
@@ -130,7 +130,7 @@ export async function serveApi(
     upgrades: options.upgrades,
     images: options.images,
     volumes: rpc.route,
-    routes: withCallerClient([...callerRoutes(env, lifecycle), ...options.routes], clientAs),
+    routes: withCallerClient([...createCallerRoutes(env, lifecycle), ...options.routes], clientAs),
     checks: healthChecks({
       store: datastore.store,
       externalEtcdProblem: datastore.problem,
@@ -139,7 +139,7 @@ export async function serveApi(
       stopSignal: lifecycle.stopSignal,
     }),
     metrics: async () =>
-      exposition([
+      formatPrometheusText([
         ...options.controllerMetrics.families(),
         ...api.requestMetrics.families(),
         ...requestFilters.metricFamilies(),
@@ -147,23 +147,23 @@ export async function serveApi(
       // If the store cannot be read, omit the volume metrics instead of failing. The other metrics matter most in an
       // outage.
       (await volumeMetricsText(api.admin, env.clock).catch(() => "")),
-    jsonBytes: createJsonBytes(),
+    jsonBytes: createCachingJsonSerializer(),
   });
   const { consoleApp } = env;
   const oidc = await oidcSettings(config.oidc, disk);
   const clientSecret = await readOidcClientSecret(config, disk);
-  const cookieKey = { caKeyPem: ca.privateKeyPem, clock, random };
+  const cookieOptions = { caKeyPem: ca.privateKeyPem, clock, random };
   const handlerWithConsole =
     consoleApp === undefined
       ? handler
       : withConsole({
           api: handler,
-          app: consoleApp,
+          loadAppFiles: consoleApp,
           address: `${config.nodeIp}:${config.httpsListenPort}`,
           issuer: oidc && { ...oidc, clientSecret, httpClient: env.httpClient, log: log.with({ area: "console" }) },
           publicHost: () => readConsoleHost(api.admin, clock.now()).catch(() => undefined),
           isValidToken: async (token) => (await core.authentication.tokens.identityOf(token)) !== undefined,
-          ...cookieKey,
+          ...cookieOptions,
         });
   const listening = await env.http.listen(
     {
@@ -175,7 +175,7 @@ export async function serveApi(
     withWebhooks(
       withPublicHost(
         rpc.withRpcRoute(options.agents.wrapHandler(handlerWithConsole), handler),
-        sessionCookie(cookieKey),
+        sessionCookie(cookieOptions),
       ),
       options.receiveWebhook,
     ),
@@ -183,7 +183,7 @@ export async function serveApi(
   lifecycle.closeFirst("https", () => listening.close(1000));
   lifecycle.run(
     "certificates",
-    renewCertificate(
+    runCertificateRenewal(
       listening,
       certificate.certificatePem,
       { ...options, admin: api.admin },
@@ -195,8 +195,8 @@ export async function serveApi(
 
   const localAddress = config.bindAddress === "0.0.0.0" ? "127.0.0.1" : config.bindAddress;
   const server = `https://${localAddress}:${listening.port}`;
-  const access = { server, caPem: ca.certificatePem, token: api.adminToken };
-  await writeKubeconfig(disk, config.writeKubeconfig, access);
+  const kubeconfigOptions = { server, caPem: ca.certificatePem, token: api.adminToken };
+  await writeKubeconfig(disk, config.writeKubeconfig, kubeconfigOptions);
   return { port: listening.port, clientAs };
 }
 
@@ -209,10 +209,13 @@ function firstAddress(cidr: string): string {
  * Writes the kubeconfig, unless the existing file already matches `kubeconfigOptions`. Needless writes are avoided
  * because users edit the file, and because the disk may be full.
  */
-async function writeKubeconfig(disk: Disk, path: string, access: KubeconfigOptions): Promise<void> {
-  if ((await disk.exists(path)) && kubeconfigMatches(new TextDecoder().decode(await disk.readFile(path)), access))
+async function writeKubeconfig(disk: Disk, path: string, kubeconfigOptions: KubeconfigOptions): Promise<void> {
+  if (
+    (await disk.exists(path)) &&
+    kubeconfigMatches(new TextDecoder().decode(await disk.readFile(path)), kubeconfigOptions)
+  )
     return;
-  await disk.writeFileAtomic(path, new TextEncoder().encode(kubeconfigYaml(access)), { mode: 0o600 });
+  await disk.writeFileAtomic(path, new TextEncoder().encode(kubeconfigYaml(kubeconfigOptions)), { mode: 0o600 });
 }
 
 interface CertificateOptions {
@@ -235,7 +238,7 @@ export async function loadCertificate(
     extraNames: [
       ...tlsSans,
       ...(apiAddress === undefined ? [] : [apiAddress]),
-      ...(await readAddedNames(disk, config.dataDir)),
+      ...(await readAddedSans(disk, config.dataDir)),
     ],
   };
   return loadServerCertificate(pki, api.ca, names, { ...credentials, nowMs: clock.now() });
@@ -245,8 +248,8 @@ export async function loadCertificate(
  * Renews the certificate periodically, until `signal` is aborted. If `options.admin` is set, also watches the names
  * that `wherry connect` adds to the certificate, and applies changes immediately.
  */
-export async function renewCertificate(
-  listening: Listening,
+export async function runCertificateRenewal(
+  listening: HttpListener,
   certificatePem: string,
   options: CertificateOptions & { readonly admin?: ApiServer["admin"] },
   config: Config,
@@ -255,20 +258,20 @@ export async function renewCertificate(
 ): Promise<void> {
   const { clock, disk, log } = env;
   let currentPem = certificatePem;
-  let addedNames: readonly string[] = await readAddedNames(disk, config.dataDir);
-  let pause = abortedWith(signal);
+  let addedNames: readonly string[] = await readAddedSans(disk, config.dataDir);
+  let sleepAbort = childAbortController(signal);
   const onNamesChanged = (names: readonly string[]) => {
     if (names.join() === addedNames.join()) return;
     addedNames = names;
-    pause.abort();
+    sleepAbort.abort();
   };
-  const watching = options.admin && watchAddedNames(options.admin, env, onNamesChanged, signal);
+  const watching = options.admin && watchAddedSans(options.admin, env, onNamesChanged, signal);
   while (!signal.aborted) {
-    await sleep(clock, certificateCheckMs, pause.signal);
+    await sleep(clock, certificateCheckMs, sleepAbort.signal);
     if (signal.aborted) break;
-    if (pause.signal.aborted) pause = abortedWith(signal);
+    if (sleepAbort.signal.aborted) sleepAbort = childAbortController(signal);
     try {
-      if (watching !== undefined) await saveAddedNames(disk, config.dataDir, addedNames);
+      if (watching !== undefined) await saveAddedSans(disk, config.dataDir, addedNames);
       const renewed = await loadCertificate(options, config, env);
       if (renewed.certificatePem === currentPem) continue;
       listening.replaceCertificate(renewed);

@@ -1,7 +1,7 @@
 /** Sets up the API on top of the store, without HTTP. In-process components call it directly. */
 
-import { takeoverIdentity } from "../../api/admission/matching.ts";
-import { signingKeysStoreKey } from "../../api/authentication/signing_keys.ts";
+import { restoreIdentity } from "../../api/admission/matching.ts";
+import { signingKeysStorePath } from "../../api/authentication/signing_keys.ts";
 import { type CredentialOptions, loadAdminToken, loadCa } from "../../api/credentials.ts";
 import { ensureDefaultRoles } from "../../api/rbac/ensure_default_roles.ts";
 import { createApiCore, type RunningApiCore } from "../../api/registry/api_core.ts";
@@ -18,7 +18,7 @@ import { loadGatewayDefinitions } from "../../kinds/gateway/definitions.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
 import type { AgentHub } from "../agent_hub/agent_hub.ts";
 import type { Config } from "../config/config.ts";
-import { KeyRing, keyBytes, loadEncryptionKeys } from "../datastore/encryption.ts";
+import { decodeKeys, KeyRing, loadEncryptionKeys } from "../datastore/encryption.ts";
 import { rejectBackupSchedules } from "../datastore/unsupported_schedule.ts";
 import { recordChanges } from "../history/changes.ts";
 import { runWhileLeader } from "../leadership.ts";
@@ -29,7 +29,7 @@ import type { Rpc } from "../rpc/open_rpc.ts";
 import { adoptEncryptionKeys } from "../rpc/server_operations.ts";
 import { ApiFailover } from "./api_failover.ts";
 import { authenticationOptions } from "./authentication.ts";
-import { frontProxyCaKey } from "./front_proxy.ts";
+import { frontProxyCaStorePath } from "./front_proxy.ts";
 import { componentIdentity, fieldManagerOf, inProcessTransport } from "./in_process_transport.ts";
 
 export interface ApiServer {
@@ -48,7 +48,7 @@ export interface ApiServer {
    * Like `admin`, but exempt from admission webhooks and policies. It is used only to adapt the objects of a restored
    * backup to this host.
    */
-  readonly takeoverClient: Client;
+  readonly restoreClient: Client;
   /** Resolves when the default RBAC roles are up to date, or when updating them has failed. */
   readonly defaultRolesReady: Promise<void>;
   /**
@@ -72,17 +72,17 @@ export async function openApiServer(
   env: Env,
   credentials: CredentialOptions,
   rpc: Rpc,
-  agents: Pick<AgentHub, "nodeRules" | "tunnels">,
+  agents: Pick<AgentHub, "createNodeAccessControl" | "tunnels">,
   lifecycle: Lifecycle,
 ): Promise<ApiServer> {
   const { clock, random, log } = env;
   // Load the encryption keys first, because sensitive values are encrypted before they reach the store.
   const ca = await loadCa(env.pki, credentials);
   const encryptionKeys = await loadEncryptionKeys(credentials, ca.privateKeyPem);
-  const cipher = new ValueCipher(random, keyBytes(encryptionKeys), [
+  const cipher = new ValueCipher(random, decodeKeys(encryptionKeys), [
     ...config.encryptResources.map((resource) => collectionPrefix(resource)),
-    frontProxyCaKey,
-    signingKeysStoreKey,
+    frontProxyCaStorePath,
+    signingKeysStorePath,
   ]);
   const adminToken = await loadAdminToken(credentials, adminTokenOf(config));
 
@@ -97,14 +97,14 @@ export async function openApiServer(
     nodePortRange: { first: config.nodePortRange.from, last: config.nodePortRange.to },
     tolerationSeconds: config.tolerationSeconds,
     isServerReachable: (nodeName) => agents.tunnels.isConnected(nodeName) ?? servers.isReachable(nodeName),
-    createNodeAccessControl: agents.nodeRules,
+    createNodeAccessControl: agents.createNodeAccessControl,
     admission: cluster === undefined ? [rejectBackupSchedules] : [],
     cipher,
     httpClient: env.httpClient,
     kubelets: rpc.kubelets,
     authentication: {
       ...(await authenticationOptions(config, adminToken, env)),
-      runsOlderRelease: rpc.isEarlierServer,
+      runsOlderRelease: rpc.runsOlderRelease,
     },
     builtInDefinitions: loadGatewayDefinitions,
     onUpdated: config.history.maxDays === 0 ? undefined : recordChanges(store, env),
@@ -155,7 +155,7 @@ export async function openApiServer(
     cipher,
     encryption,
     admin: clientOf("system:wherry", "system:masters"),
-    takeoverClient: new Client(inProcessTransport(core, takeoverIdentity, fieldManagerOf(takeoverIdentity.name))),
+    restoreClient: new Client(inProcessTransport(core, restoreIdentity, fieldManagerOf(restoreIdentity.name))),
     defaultRolesReady,
     requestMetrics,
     clientOf,

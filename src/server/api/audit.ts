@@ -1,6 +1,6 @@
 /** Opens the audit log if the server has an audit policy. */
 import { parse as parseYaml } from "yaml";
-import { Audit } from "../../api/audit/audit.ts";
+import { Auditor } from "../../api/audit/audit.ts";
 import { AuditFile } from "../../api/audit/audit_file.ts";
 import { AuditPolicy } from "../../api/audit/policy.ts";
 import type { ApiCore } from "../../api/core.ts";
@@ -14,7 +14,7 @@ export async function openAudit(
   config: NonNullable<Config["audit"]>,
   core: ApiCore,
   { disk, clock, log }: Pick<Env, "disk" | "clock" | "log">,
-): Promise<{ readonly audit: Audit; readonly file: AuditFile }> {
+): Promise<{ readonly audit: Auditor; readonly file: AuditFile }> {
   const { policyFile } = config;
   let document: unknown;
   try {
@@ -30,5 +30,5 @@ export async function openAudit(
     );
   }
   const file = new AuditFile({ ...config, disk, clock, log: log.with({ area: "audit" }) });
-  return { audit: new Audit({ clock, policy: policy.data, core, write: (line) => file.write(line) }), file };
+  return { audit: new Auditor({ clock, policy: policy.data, core, write: (line) => file.write(line) }), file };
 }

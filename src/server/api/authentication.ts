@@ -2,7 +2,7 @@
 import type { AuthenticationOptions } from "../../api/authentication/authentication.ts";
 import { type StaticToken, staticToken, type TokenVerifier } from "../../api/authentication/bearer_tokens.ts";
 import { type OidcSettings, OidcVerifier } from "../../api/authentication/oidc_verifier.ts";
-import { readTokenFile } from "../../api/authentication/token_file.ts";
+import { parseTokenFile } from "../../api/authentication/token_file.ts";
 import type { Disk } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
@@ -38,7 +38,7 @@ async function staticTokens(path: string | undefined, disk: Disk): Promise<reado
   if (path === undefined) return [];
   const text = await readText(disk, path, "token-auth-file");
   try {
-    return readTokenFile(text);
+    return parseTokenFile(text);
   } catch (error) {
     throw new ConfigError(`${path} (--token-auth-file), ${describeError(error)}`);
   }

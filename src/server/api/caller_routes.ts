@@ -8,7 +8,7 @@ import type { RestClient } from "../../client/rest/api_connection.ts";
 import type { Env } from "../../env/env.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Lifecycle } from "../lifecycle.ts";
-import type { ClientAs } from "./identity_client.ts";
+import type { IdentityClientFactory } from "./identity_client.ts";
 
 export interface Caller {
   readonly identity: Identity;
@@ -31,7 +31,7 @@ export interface CallerRoutesEnv extends Env {
 }
 
 /** Returns the routes. Each route loads its code on first use. */
-export function callerRoutes(env: CallerRoutesEnv, lifecycle: Lifecycle): CallerRoute[] {
+export function createCallerRoutes(env: CallerRoutesEnv, lifecycle: Lifecycle): CallerRoute[] {
   let deployHandler: Promise<CallerRoute["handle"]> | undefined;
   return [
     {
@@ -52,7 +52,10 @@ const isNonUserGroup = (group: string) => /^system:(unauthenticated|nodes|bootst
  * Gives each route an API client with its caller's rights. Only users and ServiceAccounts may call these routes; nodes,
  * join tokens and anonymous requests are rejected.
  */
-export function withCallerClient(routes: readonly CallerRoute[], clientAs: ClientAs): AuthenticatedRoute[] {
+export function withCallerClient(
+  routes: readonly CallerRoute[],
+  clientAs: IdentityClientFactory,
+): AuthenticatedRoute[] {
   return routes.map(({ path, handle }) => ({
     path,
     handle: (request, identity, { address, forwardedFor }) => {

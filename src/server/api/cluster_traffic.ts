@@ -5,7 +5,7 @@ import {
   NodeTraffic,
   nodeTrafficPath,
 } from "../../additions/wherry_api/metrics/traffic_report.ts";
-import type { KubeletDirectory } from "../../additions/wherry_api/node/kubelet_link.ts";
+import type { KubeletLookup } from "../../additions/wherry_api/node/kubelet_link.ts";
 import type { Client } from "../../client/client.ts";
 import { abortAfter, type Clock } from "../../env/clock.ts";
 import { replicaSetKind } from "../../kinds/apps/replica_set.ts";
@@ -17,7 +17,7 @@ import { resolveTrafficFlows } from "./traffic_names.ts";
 
 export interface ClusterTrafficOptions {
   readonly client: Client;
-  readonly kubelets: KubeletDirectory;
+  readonly kubelets: KubeletLookup;
   readonly clock: Clock;
 }
 
@@ -29,7 +29,7 @@ const cachedRead = { resourceVersion: "0" };
  * Queries every node, and returns the traffic between workloads. `isVisible` returns whether the requesting user may
  * see the pods of a namespace.
  */
-export async function clusterTraffic(
+export async function collectClusterTraffic(
   { client, kubelets, clock }: ClusterTrafficOptions,
   isVisible: (namespace: string) => boolean,
 ): Promise<ClusterTraffic> {

@@ -3,7 +3,7 @@
  * progress events are streamed to the client.
  */
 
-import { maxRequestBytes, runParameter } from "../../additions/deploy/route/protocol.ts";
+import { maxRequestBytes, operationIdParameter } from "../../additions/deploy/route/protocol.ts";
 import {
   parseProjectRequest,
   parseReleaseRequest,
@@ -12,7 +12,7 @@ import {
   parseRollbackRequest,
   parseStartRequest,
 } from "../../additions/deploy/route/request.ts";
-import { NamedRuns, type Run } from "../../additions/deploy/route/runs.ts";
+import { type Run, RunRegistry } from "../../additions/deploy/route/runs.ts";
 import { DeployService, type DeployServiceOptions } from "../../additions/deploy/route/service.ts";
 import { findOwningSource } from "../../additions/sources/owning_source.ts";
 import type { Identity } from "../../api/core.ts";
@@ -23,21 +23,22 @@ import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 
 export function deployRoute(options: Omit<DeployServiceOptions, "findSource">) {
   const service = new DeployService({ ...options, findSource: findOwningSource });
-  const runs = new NamedRuns();
+  const runs = new RunRegistry();
   return async (request: Request, { identity, api }: { readonly identity: Identity; readonly api: RestClient }) => {
     const url = new URL(request.url);
     const action = /([\w-]+)\/?$/.exec(url.pathname)?.[1] ?? "";
     const caller = { name: identity.name, api };
     // The client may choose an ID for its run, so that it can reconnect to the run later.
-    const id = url.searchParams.get(runParameter) ?? "";
-    if (!/^[\w-]{0,64}$/.test(id)) throw badRequest(`${runParameter} must be at most 64 letters, digits and hyphens`);
+    const runId = url.searchParams.get(operationIdParameter) ?? "";
+    if (!/^[\w-]{0,64}$/.test(runId))
+      throw badRequest(`${operationIdParameter} must be at most 64 letters, digits and hyphens`);
     const respond = (run: Run) => streamResponse(run.stream(), [], "application/x-ndjson");
     const streamRunEvents = (start: () => Run) =>
-      respond(id === "" ? start() : runs.findOrStart(identity.name, id, start));
-    const follow = () => {
-      const run = runs.find(identity.name, id);
+      respond(runId === "" ? start() : runs.findOrStart(identity.name, runId, start));
+    const reattachToRun = () => {
+      const run = runs.find(identity.name, runId);
       if (run === undefined)
-        throw new StatusError(404, "NotFound", `this server has no run "${id}" of yours. It may have restarted`);
+        throw new StatusError(404, "NotFound", `this server has no run "${runId}" of yours. It may have restarted`);
       return respond(run);
     };
     const handle = new Map<string, (body: Uint8Array) => Response | Promise<Response>>([
@@ -57,7 +58,7 @@ export function deployRoute(options: Omit<DeployServiceOptions, "findSource">) {
         async (body) => jsonResponse(200, await service.previewRollback(caller, parseRollbackRequest(body))),
       ],
       ["rollback", (body) => streamRunEvents(() => service.rollBack(caller, parseRollbackRequest(body)))],
-      ["follow", follow],
+      ["follow", reattachToRun],
     ]).get(action);
     if (handle === undefined) return pathNotFound();
     if (request.method !== "POST") throw methodNotAllowed();

@@ -13,9 +13,9 @@ import type { Store } from "../../store/store.ts";
 import { loadStoredCa } from "../datastore/stored_ca.ts";
 
 /** The store key of the front-proxy CA. */
-export const frontProxyCaKey = "/wherry/front-proxy-authority";
+export const frontProxyCaStorePath = "/wherry/front-proxy-authority";
 const frontProxyCa = {
-  key: frontProxyCaKey,
+  key: frontProxyCaStorePath,
   commonName: "wherry-front-proxy-ca",
   purpose: "extension servers",
 };
@@ -28,7 +28,7 @@ const cacheMs = 3_600_000;
 /**
  * Returns a function that loads the certificate. The certificate is issued on first use, and renewed before it expires.
  */
-export function frontProxyCertificate(
+export function createFrontProxyCertificateLoader(
   store: Store,
   cipher: ValueCipher,
   { pki, clock, ...credentials }: CredentialOptions & Pick<Env, "pki" | "clock">,
@@ -51,7 +51,7 @@ export function frontProxyCertificate(
 }
 
 /** Publishes the ConfigMap from which extension servers read the trusted CAs and the names of the identity headers. */
-export async function publishFrontProxy(
+export async function publishFrontProxyConfigMap(
   store: Store,
   cipher: ValueCipher,
   pki: Env["pki"],

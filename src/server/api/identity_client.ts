@@ -17,7 +17,7 @@ export interface IdentityClientOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-export type ClientAs = (identity: Identity, options?: IdentityClientOptions) => RestClient;
+export type IdentityClientFactory = (identity: Identity, options?: IdentityClientOptions) => RestClient;
 
 const server = "https://localhost";
 

@@ -9,7 +9,7 @@ import { describeError } from "../../env/log.ts";
 import { isAgent } from "../agent_hub/enrollment.ts";
 import type { Config } from "../config/config.ts";
 import type { Lifecycle } from "../lifecycle.ts";
-import { type ApiPortOptions, loadCertificate, renewCertificate } from "./api_port.ts";
+import { type ApiPortOptions, loadCertificate, runCertificateRenewal } from "./api_port.ts";
 
 const retryMs = 30_000;
 
@@ -45,7 +45,7 @@ export async function serveKubelet(
       const tls = { ...certificate, clientCaPem: ca.certificatePem };
       const listening = await env.http.listen({ address: config.bindAddress, port: config.kubeletPort, tls }, handler);
       lifecycle.closeFirst("kubelet port", () => listening.close(1000));
-      await renewCertificate(listening, certificate.certificatePem, options, config, env, stopSignal);
+      await runCertificateRenewal(listening, certificate.certificatePem, options, config, env, stopSignal);
     } catch (error) {
       const { kubeletPort: port } = config;
       if (!hasWarned)

@@ -10,7 +10,7 @@ import {
   type ExtensionOptions,
   fetchExtensionJson,
 } from "../../api/aggregation/extension_server.ts";
-import type { Audit } from "../../api/audit/audit.ts";
+import type { Auditor } from "../../api/audit/audit.ts";
 import type { CredentialOptions } from "../../api/credentials.ts";
 import { FlowControl } from "../../api/flowcontrol/flow_control.ts";
 import type { HttpOptions } from "../../api/http/options.ts";
@@ -22,19 +22,19 @@ import { flowSchemaKind } from "../../kinds/flowcontrol/flow_schema.ts";
 import { priorityLevelConfigurationKind } from "../../kinds/flowcontrol/priority_level_configuration.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { Counter } from "../../lib/prometheus_metrics.ts";
-import type { Family } from "../../lib/prometheus_text.ts";
+import type { MetricFamily } from "../../lib/prometheus_text.ts";
 import type { Store } from "../../store/store.ts";
 import type { Config } from "../config/config.ts";
 import type { ApiServer } from "./api_server.ts";
 import { openAudit } from "./audit.ts";
-import { frontProxyCertificate, publishFrontProxy } from "./front_proxy.ts";
+import { createFrontProxyCertificateLoader, publishFrontProxyConfigMap } from "./front_proxy.ts";
 
 export interface RequestFilters {
   /** The options to pass to `createHttpHandler`. */
   readonly httpOptions: {
     readonly aggregator: Aggregator;
     readonly flowControl: FlowControl;
-    readonly audit?: Audit;
+    readonly audit?: Auditor;
   } & Required<Pick<HttpOptions, "readPod">>;
   /** Checks whether an APIService's extension server is available. The APIService controller calls this. */
   checkExtension(apiService: Observed<APIService>): Promise<Availability>;
@@ -42,9 +42,9 @@ export interface RequestFilters {
    * Sends a GET request for `path` to the extension server that serves it. Returns undefined if there is no such
    * server. Autoscalers use this to read metrics.
    */
-  readExtension(path: string): Promise<unknown>;
+  getFromExtensionServer(path: string): Promise<unknown>;
   /** Prometheus metrics on the availability of APIServices. */
-  metricFamilies(): readonly Family[];
+  metricFamilies(): readonly MetricFamily[];
   /** Flushes the audit log. */
   close(): Promise<void>;
 }
@@ -67,7 +67,7 @@ export async function createRequestFilters(
 ): Promise<RequestFilters> {
   const { clock, random, log, pki } = env;
   const { core, cipher, admin: client } = api;
-  await publishFrontProxy(store, cipher, pki, client, api.ca.certificatePem);
+  await publishFrontProxyConfigMap(store, cipher, pki, client, api.ca.certificatePem);
   const auditing = config.audit === undefined ? undefined : await openAudit(config.audit, core, env);
 
   // Cache the objects that are needed to route and classify every request.
@@ -92,14 +92,14 @@ export async function createRequestFilters(
     "aggregator_unavailable_apiservice_total",
     "Counter of APIServices which are marked as unavailable broken down by APIService name and reason.",
   );
-  const availability = ({ status }: Observed<APIService>) =>
+  const availableConditionOf = ({ status }: Observed<APIService>) =>
     status.conditions?.find(({ type }) => type === "Available");
   apiServices.on({
     add: syncAggregatedGroupVersions,
     update: (apiService, before) => {
       syncAggregatedGroupVersions();
-      const { status, reason = "" } = availability(apiService) ?? {};
-      if (status === "False" && availability(before)?.status !== "False")
+      const { status, reason = "" } = availableConditionOf(apiService) ?? {};
+      if (status === "False" && availableConditionOf(before)?.status !== "False")
         unavailableCount.add({ name: apiService.metadata.name, reason });
     },
     delete: syncAggregatedGroupVersions,
@@ -111,7 +111,7 @@ export async function createRequestFilters(
     relay: env.httpRelay,
     random,
     clock,
-    credentials: frontProxyCertificate(store, cipher, { ...credentials, pki, clock }),
+    credentials: createFrontProxyCertificateLoader(store, cipher, { ...credentials, pki, clock }),
   };
   const aggregator = new Aggregator({ ...extensions, apiServices: () => apiServices.list() });
   return {
@@ -128,13 +128,13 @@ export async function createRequestFilters(
         help: "Gauge of APIServices which are marked as unavailable broken down by APIService name.",
         samples: apiServices.list().map((apiService) => ({
           labels: { name: apiService.metadata.name },
-          value: availability(apiService)?.status === "False" ? 1 : 0,
+          value: availableConditionOf(apiService)?.status === "False" ? 1 : 0,
         })),
       },
       unavailableCount.family(),
     ],
     checkExtension: (apiService) => checkExtensionServer(extensions, apiService),
-    async readExtension(path) {
+    async getFromExtensionServer(path) {
       const [, , group = "", version = ""] = path.split("/");
       const apiService = aggregator.find(group, version);
       return apiService && fetchExtensionJson(extensions, apiService, path);

@@ -37,7 +37,7 @@ const objects = {
   })),
 } as unknown as TrafficObjects;
 
-const call = (from: string, to: string, endpoint?: string) => ({
+const connection = (from: string, to: string, endpoint?: string) => ({
   from,
   to,
   port: 80,
@@ -49,12 +49,12 @@ const reports: NodeTraffic[] = [
   {
     seconds: 10,
     calls: [
-      call("10.42.0.2", "10.43.0.3", "10.42.0.3"),
+      connection("10.42.0.2", "10.43.0.3", "10.42.0.3"),
       // The endpoint's pod no longer exists, so the Service's selector identifies the workload.
-      call("10.42.0.2", "10.43.0.3", "10.42.0.99"),
-      call("10.42.0.3", "10.42.0.4", "10.42.0.4"),
-      call("10.42.0.4", "10.43.0.1"),
-      call("10.42.0.2", "10.43.0.10"),
+      connection("10.42.0.2", "10.43.0.3", "10.42.0.99"),
+      connection("10.42.0.3", "10.42.0.4", "10.42.0.4"),
+      connection("10.42.0.4", "10.43.0.1"),
+      connection("10.42.0.2", "10.43.0.10"),
     ],
     requests: [{ namespace: "shop", service: "cart", requests: 50, bytes: 1000 }],
   },

@@ -1,5 +1,5 @@
 /** Maps the IP addresses in the nodes' traffic reports to workloads and Services. Performs no I/O. */
-import { isDone } from "../../additions/diagnosis/pod_view.ts";
+import { isSucceededOrDeleting } from "../../additions/diagnosis/pod_view.ts";
 import type { NodeTraffic, TrafficFlow, TrafficPeer } from "../../additions/wherry_api/metrics/traffic_report.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Service } from "../../kinds/core/service.ts";
@@ -74,32 +74,32 @@ const isDnsService = ({ metadata }: Observed<Service>) =>
   metadata.namespace === "kube-system" && metadata.name === "kube-dns";
 
 class WorkloadIndex {
-  readonly #pods = new Map<string, NamedPeer>();
-  readonly #services = new Map<string, Observed<Service>>();
+  readonly #workloadsByPodIp = new Map<string, NamedPeer>();
+  readonly #servicesByIp = new Map<string, Observed<Service>>();
   readonly #objects: TrafficObjects;
-  readonly #owners: ReadonlyMap<string, NamedPeer>;
+  readonly #workloadsByControllerUid: ReadonlyMap<string, NamedPeer>;
 
   constructor(objects: TrafficObjects) {
     this.#objects = objects;
-    this.#owners = new Map(
+    this.#workloadsByControllerUid = new Map(
       objects.controllers.flatMap(({ metadata }) => {
         const owner = ownerOf(metadata);
         return owner === undefined ? [] : [[metadata.uid ?? "", owner] as const];
       }),
     );
     for (const pod of objects.pods)
-      if (pod.status.podIP && pod.spec.hostNetwork !== true && !isDone(pod))
-        this.#pods.set(pod.status.podIP, this.#workloadOf(pod));
+      if (pod.status.podIP && pod.spec.hostNetwork !== true && !isSucceededOrDeleting(pod))
+        this.#workloadsByPodIp.set(pod.status.podIP, this.#workloadOf(pod));
     for (const service of objects.services)
       for (const address of [
         service.spec.clusterIP,
         ...(service.status.loadBalancer?.ingress ?? []).map(({ ip }) => ip),
       ])
-        if (address && address !== "None") this.#services.set(address, service);
+        if (address && address !== "None") this.#servicesByIp.set(address, service);
   }
 
   workloadAt(address: string): NamedPeer | undefined {
-    return this.#pods.get(address);
+    return this.#workloadsByPodIp.get(address);
   }
 
   /**
@@ -107,9 +107,9 @@ class WorkloadIndex {
    * workload that the destination Service currently selects.
    */
   targetOf({ to, endpoint }: ConnectionStats): NamedPeer | undefined {
-    const service = this.#services.get(to);
+    const service = this.#servicesByIp.get(to);
     if (service !== undefined && isDnsService(service)) return undefined;
-    const pod = endpoint === undefined ? undefined : this.#pods.get(endpoint);
+    const pod = endpoint === undefined ? undefined : this.#workloadsByPodIp.get(endpoint);
     if (pod !== undefined || service === undefined) return pod;
     return this.#workloadSelectedBy(service);
   }
@@ -127,7 +127,7 @@ class WorkloadIndex {
       (candidate) =>
         selector.length > 0 &&
         candidate.metadata.namespace === metadata.namespace &&
-        !isDone(candidate) &&
+        !isSucceededOrDeleting(candidate) &&
         selector.every(([key, value]) => candidate.metadata.labels?.[key] === value),
     );
     if (pod !== undefined) return this.#workloadOf(pod);
@@ -137,7 +137,7 @@ class WorkloadIndex {
   #workloadOf({ metadata }: Observed<Pod>): NamedPeer {
     const podItself = { kind: "Pod", namespace: metadata.namespace ?? "default", name: metadata.name };
     const controller = metadata.ownerReferences?.find(({ controller }) => controller === true);
-    return this.#owners.get(controller?.uid ?? "") ?? ownerOf(metadata) ?? podItself;
+    return this.#workloadsByControllerUid.get(controller?.uid ?? "") ?? ownerOf(metadata) ?? podItself;
   }
 }
 

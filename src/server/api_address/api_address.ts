@@ -19,7 +19,7 @@ import type { FloatingAddressLink } from "./link.ts";
 
 export interface ApiAddressEnv extends Env {
   /** Opens the host's network interface for a floating address. Absent in the simulator. */
-  readonly floatingAddress?: (address: string) => Promise<FloatingAddressLink>;
+  readonly openFloatingAddress?: (address: string) => Promise<FloatingAddressLink>;
 }
 
 const keyPrefix = "/wherry/api-address/";
@@ -27,11 +27,11 @@ const requestTimeoutMs = 2000;
 const verifyHolderEveryMs = 30_000;
 const encode = (text: string) => new TextEncoder().encode(text);
 const decode = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
-const markerPath = ({ dataDir }: Config) => `${dataDir}/api-address`;
+const lastAddressPath = ({ dataDir }: Config) => `${dataDir}/api-address`;
 
 /** Returns the `--api-address` with which this server last started, or "" if it had none. */
 async function previousAddress(config: Config, { disk }: Env): Promise<string> {
-  return (await disk.exists(markerPath(config))) ? decode(await disk.readFile(markerPath(config))) : "";
+  return (await disk.exists(lastAddressPath(config))) ? decode(await disk.readFile(lastAddressPath(config))) : "";
 }
 
 /**
@@ -46,7 +46,7 @@ export async function openApiAddress(
 ): Promise<FloatingAddressLink | undefined> {
   const { apiAddress } = config;
   if (apiAddress === undefined) return undefined;
-  const link = await env.floatingAddress?.(apiAddress);
+  const link = await env.openFloatingAddress?.(apiAddress);
   if (link === undefined) throw new ConfigError("--api-address is not supported in this environment");
   lifecycle.closeLast("API address", async () => link.close());
   await link.release();
@@ -79,7 +79,7 @@ export async function startApiAddress(
   const isChanged = (await previousAddress(config, env)) !== address;
   if (link === undefined && !isChanged) return;
   const log = env.log.with({ area: "api-address", address });
-  if (link !== undefined && isChanged && servers.others().length === 0) await rejectIfInUse(link, address, env);
+  if (link !== undefined && isChanged && servers.otherUrls().length === 0) await rejectIfInUse(link, address, env);
   const recordingDone = recordAddress(datastore, config, { ...env, log }, isChanged).catch((error: unknown) =>
     log.warn("cannot compare --api-address with the other servers", { error: describeError(error) }),
   );
@@ -104,7 +104,7 @@ export async function startApiAddress(
       clock,
       log,
       ownAddress: config.nodeIp,
-      otherAddresses: () => servers.others().map((url) => new URL(url).hostname),
+      otherAddresses: () => servers.otherUrls().map((url) => new URL(url).hostname),
       isEligible: () =>
         servers.failoverUrl() === undefined && (cluster === undefined || listMembers(cluster, clock).hasQuorum),
       confirmOwnQuorum,
@@ -166,7 +166,7 @@ async function recordAddress(
   if (isChanged) {
     const put = { type: "put", key: encode(keyPrefix + nodeName), value: encode(apiAddress) } as const;
     await store.txn({ compare: [], success: [put], failure: [] });
-    await disk.writeFileAtomic(markerPath(config), encode(apiAddress), { mode: 0o600 });
+    await disk.writeFileAtomic(lastAddressPath(config), encode(apiAddress), { mode: 0o600 });
   }
   const { kvs } = await store.range({ key: encode(keyPrefix), end: encode(`${keyPrefix}\x7f`) });
   const serversWithOtherAddress = kvs

@@ -25,7 +25,7 @@ export interface ElectionOptions {
 }
 
 const tickMs = 200;
-const confirmEveryMs = 400;
+const quorumCheckIntervalMs = 400;
 /** How long the address must have no holder before the server with the highest priority (`rank` 0) takes it. */
 const takeAfterMs = 600;
 /** A server whose last quorum-confirmed read is older than this may be partitioned from the others. */
@@ -81,7 +81,7 @@ class RepeatedCheck {
   }
 
   runIfDue(nowMs: number): void {
-    if (nowMs - this.#startedMs < confirmEveryMs) return;
+    if (nowMs - this.#startedMs < quorumCheckIntervalMs) return;
     this.#startedMs = nowMs;
     const recordSuccess = () => {
       this.lastSuccessMs = Math.max(this.lastSuccessMs, nowMs);
@@ -95,7 +95,7 @@ export async function runElection(options: ElectionOptions, signal: AbortSignal)
   const { link, clock, ownAddress } = options;
   const ownQuorum = new RepeatedCheck(options.confirmOwnQuorum);
   const otherQuorum = new RepeatedCheck(options.confirmOtherQuorum);
-  const localAddress = new AddressHolder(options);
+  const floatingAddress = new LocalFloatingAddress(options);
   let unclaimedTicks = 0;
   let unclaimedSinceMs = clock.monotonicMs();
   let neighbourSeenMs = Number.NEGATIVE_INFINITY;
@@ -106,17 +106,17 @@ export async function runElection(options: ElectionOptions, signal: AbortSignal)
     const isEligible = options.isEligible();
     const sinceQuorumMs = nowMs - ownQuorum.lastSuccessMs;
     ownQuorum.runIfDue(nowMs);
-    if (localAddress.isHeld && isEligible && sinceQuorumMs >= staleQuorumMs) otherQuorum.runIfDue(nowMs);
-    const { holderMac, sawOtherHost } = link.poll(!localAddress.isHeld && unclaimedTicks > 0 ? otherAddresses : []);
+    if (floatingAddress.isHeld && isEligible && sinceQuorumMs >= staleQuorumMs) otherQuorum.runIfDue(nowMs);
+    const { holderMac, sawOtherHost } = link.poll(!floatingAddress.isHeld && unclaimedTicks > 0 ? otherAddresses : []);
     if (sawOtherHost) neighbourSeenMs = nowMs;
     // Count polls instead of elapsed time. Otherwise, a process that resumes after a pause would take the address
     // without first listening for a holder.
-    unclaimedTicks = holderMac === undefined && !localAddress.isHeld ? unclaimedTicks + 1 : 0;
+    unclaimedTicks = holderMac === undefined && !floatingAddress.isHeld ? unclaimedTicks + 1 : 0;
     if (unclaimedTicks === 0) unclaimedSinceMs = nowMs;
-    conflicts = holderMac !== undefined && localAddress.isHeld ? conflicts + 1 : 0;
+    conflicts = holderMac !== undefined && floatingAddress.isHeld ? conflicts + 1 : 0;
     if (holderMac !== undefined) options.onHolderDetected(holderMac);
     const wantsAddress = shouldHold({
-      isHolding: localAddress.isHeld,
+      isHolding: floatingAddress.isHeld,
       // This server is also ineligible if it has lost contact with the quorum while another server has not.
       isEligible: isEligible && otherQuorum.lastSuccessMs - ownQuorum.lastSuccessMs < staleQuorumMs,
       rank: otherAddresses.filter((other) => other < ownAddress).length,
@@ -126,14 +126,14 @@ export async function runElection(options: ElectionOptions, signal: AbortSignal)
       isOnNetwork: Math.max(neighbourSeenMs, ownQuorum.lastSuccessMs) > unclaimedSinceMs,
       conflicts,
     });
-    await localAddress.setHeld(wantsAddress, conflicts > 0);
+    await floatingAddress.setHeld(wantsAddress, conflicts > 0);
     await sleep(clock, tickMs, signal);
   }
-  await localAddress.setHeld(false, false);
+  await floatingAddress.setHeld(false, /* isContested */ false);
 }
 
 /** Adds the address to this host or removes it. After a failure, the next call to `setHeld` tries again. */
-class AddressHolder {
+class LocalFloatingAddress {
   readonly #options: Pick<ElectionOptions, "link" | "log">;
   /** The ticks since the address was taken or last contested. Undefined while the address is not held. */
   #heldTicks: number | undefined;

@@ -15,7 +15,7 @@ import { describeError, type Log } from "../../env/log.ts";
 import { type Random, uuid } from "../../env/random.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
-import { abortedWith } from "../../lib/abort.ts";
+import { childAbortController } from "../../lib/abort.ts";
 import type { ServerEnv } from "../server_env.ts";
 
 export interface BuildRouteOptions extends CoordinatorOptions {
@@ -68,7 +68,7 @@ export async function serveBuild(options: BuildRouteOptions, request: Request, i
 }
 
 /** Forwards one chunk of the uploaded Docker build context to the node that runs the build. */
-export async function serveContext(options: BuildRouteOptions, request: Request, identity: Identity) {
+export async function serveContextUpload(options: BuildRouteOptions, request: Request, identity: Identity) {
   const namespace = authorizedNamespace(options, request, identity);
   const piece = await readJson(request, ContextPiece, bodyOptions);
   const { searchParams } = new URL(request.url);
@@ -78,7 +78,7 @@ export async function serveContext(options: BuildRouteOptions, request: Request,
   // own handler counts them instead.
   if (node !== options.nodeName) options.collectTransferGarbage?.(piece.data.length);
   const body = { id, user: identity.name, namespace, piece };
-  return jsonResponse(200, await options.caller.call(node, writeContext, body, { signal: request.signal }));
+  return jsonResponse(200, await options.nodeRpc.call(node, writeContext, body, { signal: request.signal }));
 }
 
 /**
@@ -89,7 +89,7 @@ function eventStream(
   { clock, stopSignal }: BuildRouteOptions,
   work: (send: (event: BuildEvent) => void, signal: AbortSignal) => Promise<void>,
 ): ReadableStream<Uint8Array> {
-  const stop = abortedWith(stopSignal);
+  const stop = childAbortController(stopSignal);
   let timer: Timer | undefined;
   let isClosed = false;
   const close = () => {

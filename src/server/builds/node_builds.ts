@@ -6,7 +6,7 @@ import type { BuilderHost } from "../../additions/builds/node/builder.ts";
 import { BuiltImages } from "../../additions/builds/node/built_images.ts";
 import { BuildCaches } from "../../additions/builds/node/cache.ts";
 import { BuildQueue } from "../../additions/builds/node/queue.ts";
-import { diskShortageOf, type NodeResources } from "../../additions/builds/node/resources.ts";
+import { diskShortageError, type NodeResources } from "../../additions/builds/node/resources.ts";
 import {
   copyImage,
   downloadBuiltImage,
@@ -16,7 +16,7 @@ import {
   writeContext,
 } from "../../additions/builds/operations.ts";
 import { pieceBytes } from "../../additions/builds/protocol.ts";
-import type { NodeCaller, OperationContext } from "../../additions/rpc/operation.ts";
+import type { NodeRpcClient, OperationContext } from "../../additions/rpc/operation.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
 import type { ImageExchange } from "../../node/images/exchange.ts";
 import { hostMemory } from "../../node/metrics/host_stats.ts";
@@ -43,37 +43,37 @@ type BuildOperationName = (
 )["name"];
 
 interface Dependencies {
-  readonly caller: NodeCaller;
+  readonly nodeRpc: NodeRpcClient;
   readonly runtime: ContainerRuntime;
   readonly images: ImageExchange;
   readonly cacheDirectory: string;
 }
 
-const noBuilderHost: BuilderHost = {
+const unsupportedBuilderHost: BuilderHost = {
   problem: async () => "its container runtime cannot build images",
   start: () => Promise.reject(new Error("its container runtime cannot build images")),
 };
 
 export async function openNodeBuilds(
-  { caller, runtime, images, cacheDirectory }: Dependencies,
+  { nodeRpc, runtime, images, cacheDirectory }: Dependencies,
   config: Config,
   env: ServerEnv,
 ): Promise<NodeBuilds> {
   const { clock } = env;
-  const measure = resourceMeter(runtime, config, env);
-  const builtImages = new BuiltImages(runtime, caller, async (pendingBytes) =>
-    diskShortageOf(config.nodeName, await measure(), pendingBytes),
+  const measureResources = resourceMeter(runtime, config, env);
+  const builtImages = new BuiltImages(runtime, nodeRpc, async (pendingBytes) =>
+    diskShortageError(config.nodeName, await measureResources(), pendingBytes),
   );
   const queue = new BuildQueue({
     nodeName: config.nodeName,
     settings: config.builds,
-    host: (await env.builderHost?.()) ?? noBuilderHost,
+    builderHost: (await env.builderHost?.()) ?? unsupportedBuilderHost,
     caches: new BuildCaches({ directory: cacheDirectory, files: env.podFiles, disks: env.diskStats, clock }),
     runtime,
     images,
     clock,
     log: env.log.with({ area: "builds" }),
-    measure,
+    measureResources,
   });
   return {
     operations: {
@@ -91,7 +91,7 @@ export async function openNodeBuilds(
         }),
       "build-context": async (body) => {
         const { piece, ...sender } = writeContext.request.parse(body);
-        await queue.write(sender, piece);
+        await queue.writeContextPiece(sender, piece);
         // Count the received bytes towards the next memory garbage collection.
         env.collectTransferGarbage?.(pieceBytes);
         return {};

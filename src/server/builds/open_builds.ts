@@ -7,10 +7,10 @@ import type { Datastore } from "../members/membership.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
 import type { ServerEnv } from "../server_env.ts";
 
-export function buildRoutes(
+export function imageBuildRoutes(
   api: ApiServer,
   { servers }: Datastore,
-  { caller }: Rpc,
+  { nodeRpc }: Rpc,
   config: Config,
   { clock, random, log, collectTransferGarbage }: ServerEnv,
   { stopSignal }: Lifecycle,
@@ -18,7 +18,7 @@ export function buildRoutes(
   const options = {
     client: api.admin,
     authorizer: api.core.authorizer,
-    caller,
+    nodeRpc,
     clock,
     random,
     collectTransferGarbage,
@@ -29,7 +29,7 @@ export function buildRoutes(
     clusterDns: config.clusterDns,
     serverNames: () => [config.nodeName, ...servers.otherNames()],
     apiAddresses: () => [
-      ...[config.nodeIp, ...servers.others().map((url) => new URL(url).hostname)],
+      ...[config.nodeIp, ...servers.otherUrls().map((url) => new URL(url).hostname)],
       ...(config.apiAddress === undefined ? [] : [config.apiAddress]),
     ],
   };
@@ -41,7 +41,7 @@ export function buildRoutes(
     },
     {
       path: "/wherry/v1/builds/:namespace/context",
-      handle: async (request, { identity }) => (await load()).serveContext(options, request, identity),
+      handle: async (request, { identity }) => (await load()).serveContextUpload(options, request, identity),
     },
   ];
 }

@@ -1,6 +1,6 @@
 /** Registers a node's RPC operations for image builds. Their code and schemas are loaded on the first call. */
 import { z } from "zod";
-import type { NodeCaller, OperationHandlers } from "../../additions/rpc/operation.ts";
+import type { NodeRpcClient, OperationHandlers } from "../../additions/rpc/operation.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
 import type { EvictionOptions } from "../../node/eviction/eviction.ts";
@@ -11,7 +11,7 @@ import type { NodeBuilds } from "./node_builds.ts";
 
 export interface BuildDependencies {
   readonly handlers: OperationHandlers;
-  readonly caller: NodeCaller;
+  readonly nodeRpc: NodeRpcClient;
   readonly runtime: ContainerRuntime;
   /** Returns the service that transfers images between nodes, or undefined until the kubelet runs. */
   images(): ImageExchange | undefined;
@@ -57,7 +57,7 @@ export function startBuilds(
     (await load()).archive(body, signal),
   );
   return async (resource) => {
-    const isUnused = builds === undefined && (await env.podFiles.list(cacheDirectory)).length === 0;
-    return !isUnused && (await load()).reclaim(resource);
+    const hasNothingToReclaim = builds === undefined && (await env.podFiles.list(cacheDirectory)).length === 0;
+    return !hasNothingToReclaim && (await load()).reclaim(resource);
   };
 }

@@ -5,7 +5,7 @@ const acmeOf = (...argv: string[]) =>
   readConfig({ argv, environment: {}, readYaml: () => undefined, hostName: () => "n1", hostAddress: () => "192.0.2.7" })
     .acme;
 
-test("the contact and the external account binding are read from flags", () => {
+test("the ACME contact email and the external account binding are read from flags", () => {
   expect(acmeOf("--acme-email=ops@example.com", "--acme-eab-kid=k", "--acme-eab-hmac-key=c2Vj-_cmV0")).toMatchObject({
     email: "ops@example.com",
     externalAccount: { keyId: "k", hmacKey: "c2Vj-_cmV0" },

@@ -31,7 +31,7 @@ export const addressFlagShapes = {
   "api-address": ipv4.optional(),
 };
 
-const Values = z.object(addressFlagShapes);
+const FlagValues = z.object(addressFlagShapes);
 
 export interface AddressSettings {
   readonly tlsSans?: readonly string[];
@@ -40,21 +40,22 @@ export interface AddressSettings {
 
 /** Converts the flag values into address settings. Throws ConfigError if they are invalid. */
 export function addressSettingsOf(
-  values: z.infer<typeof Values> & { readonly "bind-address": string },
+  values: z.infer<typeof FlagValues> & { readonly "bind-address": string },
   { clusterCidr, serviceCidr, loadBalancerPool }: NetworkSettings,
   sourceOf: (name: string) => string,
 ): AddressSettings {
   const { "tls-san": tlsSans, "api-address": apiAddress } = values;
   if (apiAddress === undefined) return { tlsSans };
-  const reject = (why: string) => new ConfigError(`${sourceOf("api-address")} ${apiAddress} ${why}`);
+  const apiAddressError = (why: string) => new ConfigError(`${sourceOf("api-address")} ${apiAddress} ${why}`);
   const advice = "choose an unused address on the servers' subnet";
   if (!isValidEndpointAddress(apiAddress))
-    throw reject(`is a loopback, link-local, multicast or zero address: ${advice}`);
+    throw apiAddressError(`is a loopback, link-local, multicast or zero address: ${advice}`);
   for (const cidr of [clusterCidr, serviceCidr])
-    if (cidrsOverlap(cidr, `${apiAddress}/32`)) throw reject(`is in the cluster's internal range ${cidr}: ${advice}`);
+    if (cidrsOverlap(cidr, `${apiAddress}/32`))
+      throw apiAddressError(`is in the cluster's internal range ${cidr}: ${advice}`);
   if (loadBalancerPool?.overlaps(`${apiAddress}/32`))
-    throw reject("is in --load-balancer-pool, so a Service could take it: choose an address outside the pool");
+    throw apiAddressError("is in --load-balancer-pool, so a Service could take it: choose an address outside the pool");
   if (values["bind-address"] !== "0.0.0.0")
-    throw reject(`needs the API server to listen on all addresses: remove ${sourceOf("bind-address")}`);
+    throw apiAddressError(`needs the API server to listen on all addresses: remove ${sourceOf("bind-address")}`);
   return { tlsSans, apiAddress };
 }

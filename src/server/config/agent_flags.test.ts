@@ -13,7 +13,7 @@ test("--agent is off by default, and can be set by flag or environment variable"
   expect(() => read([], { WHERRY_AGENT: "yes" })).toThrow('WHERRY_AGENT "yes" must be true or false');
 });
 
-test("an agent rejects the settings that it would ignore", () => {
+test("an agent (worker node) rejects settings that would have no effect on it", () => {
   expect(() => read(["--agent", "--etcd-port", "2379"])).toThrow(
     "--etcd-port cannot be used with --agent: it applies only to servers",
   );

@@ -8,15 +8,28 @@ export const agentSetting: Setting = {
   help: "Run a worker node, which has no store, no vote and none of the cluster's keys; needs --server and --token at its first start",
 };
 
-export const agentShape = z
+export const agentFlagSchema = z
   .union([z.boolean(), z.enum(["true", "false"]).transform((text) => text === "true")], {
     error: "must be true or false",
   })
   .default(false);
 
-const serverGroups = ["Listeners", "Datastore", "ACME certificates", "Authentication", "Node failure", "Audit log"];
-const serverSettings = ["write-kubeconfig", "recover", "load-balancer-pool", "history-maxage", "history-maxsize"];
-const clusterSettings = ["cluster-cidr", "service-cidr", "service-node-port-range", "cluster-dns", "cluster-domain"];
+const serverOnlyGroupTitles = [
+  "Listeners",
+  "Datastore",
+  "ACME certificates",
+  "Authentication",
+  "Node failure",
+  "Audit log",
+];
+const serverOnlySettings = ["write-kubeconfig", "recover", "load-balancer-pool", "history-maxage", "history-maxsize"];
+const clusterWideSettings = [
+  "cluster-cidr",
+  "service-cidr",
+  "service-node-port-range",
+  "cluster-dns",
+  "cluster-domain",
+];
 
 /** Throws ConfigError if a setting was given that an agent would ignore. */
 export function checkAgentSettings(
@@ -25,19 +38,19 @@ export function checkAgentSettings(
   disabled: readonly string[],
   sourceOf: (name: string) => string,
 ): void {
-  const settingError = (what: string, why: string) =>
-    new ConfigError(`${what} cannot be used with ${sourceOf("agent")}: ${why}`);
+  const settingError = (settingDescription: string, why: string) =>
+    new ConfigError(`${settingDescription} cannot be used with ${sourceOf("agent")}: ${why}`);
   const serverGroupSettings = groups
-    .filter(({ title }) => serverGroups.includes(title))
+    .filter(({ title }) => serverOnlyGroupTitles.includes(title))
     .flatMap(({ settings }) => settings)
     // --watchdog-device is in a server-only group, but agents need it too: their watchdog resets the host if its pods
     // cannot be stopped before a volume fails over.
     .filter(({ name }) => name !== "watchdog-device");
   for (const name of givenSettingNames) {
-    if (clusterSettings.includes(name))
+    if (clusterWideSettings.includes(name))
       throw settingError(sourceOf(name), "an agent gets this setting from the servers");
     if (
-      serverSettings.includes(name) ||
+      serverOnlySettings.includes(name) ||
       name.startsWith("restore") ||
       serverGroupSettings.some((setting) => setting.name === name)
     )

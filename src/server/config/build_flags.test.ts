@@ -4,7 +4,7 @@ import { buildFlagShapes, buildSettingsOf } from "./build_flags.ts";
 
 const read = (values: Readonly<Record<string, unknown>>) => buildSettingsOf(z.object(buildFlagShapes).parse(values));
 
-test("reads the limits of builds", () => {
+test("parses the memory, time and cache limits for image builds", () => {
   expect(read({})).toEqual({ memoryBytes: undefined, timeoutMs: 1_800_000, cacheBytes: 5 * 1024 ** 3 });
   expect(read({ "build-memory": "2Gi", "build-timeout": "1h", "build-cache-size": 0 })).toEqual({
     memoryBytes: 2 * 1024 ** 3,

@@ -3,7 +3,7 @@ import { z } from "zod";
 import { integerValue, milliValue, tryParseQuantity } from "../../kinds/machinery/quantity.ts";
 import { formatCapacity } from "../../lib/byte_size.ts";
 import type { HostInfo } from "../../node/host.ts";
-import { defaultNodeSettings, type NodeSettings, type Reserved } from "../../node/node_settings.ts";
+import { defaultNodeSettings, type NodeSettings, type ReservedResources } from "../../node/node_settings.ts";
 import { allocatableOf } from "../../node/status/node_status.ts";
 import { ConfigError, type Setting, stringList } from "./settings.ts";
 
@@ -36,8 +36,8 @@ export const capacityFlagShapes = {
   "kube-reserved": stringList.default([]),
 };
 
-const Values = z.object(capacityFlagShapes);
-const fieldByResourceName = new Map<string, keyof Reserved>([
+const FlagValues = z.object(capacityFlagShapes);
+const fieldByResourceName = new Map<string, keyof ReservedResources>([
   ["cpu", "cpuMillis"],
   ["memory", "memoryBytes"],
   ["ephemeral-storage", "storageBytes"],
@@ -45,7 +45,7 @@ const fieldByResourceName = new Map<string, keyof Reserved>([
 
 /** Converts the flag values into the node's reservations and pod limit. Throws ConfigError if they are invalid. */
 export function capacitySettingsOf(
-  values: z.infer<typeof Values>,
+  values: z.infer<typeof FlagValues>,
 ): Pick<NodeSettings, "reserved" | "reservedBy" | "maxPods"> {
   const reserved = { ...defaultNodeSettings.reserved };
   const reservedBy = { system: { ...reserved }, kube: { ...reserved } };
@@ -87,7 +87,7 @@ export function checkReserved(settings: NodeSettings, host: HostInfo): void {
  * kubelet, the eviction threshold is not subtracted from the memory limit, so that pods are evicted before the OOM
  * killer acts.
  */
-export function podsLimitsOf(settings: NodeSettings, host: HostInfo) {
+export function podsCgroupLimitsOf(settings: NodeSettings, host: HostInfo) {
   const { reserved } = settings;
   if (reserved.memoryBytes === 0 && reserved.cpuMillis === 0) return undefined;
   // Reject excessive reservations, because a limit near zero would kill the running pods.

@@ -23,7 +23,7 @@ describe("readConfig", () => {
     expect(config.nodePortRange).toEqual({ from: 30000, to: 32767 });
   });
 
-  test("a flag overrides a variable, and a variable overrides the file", () => {
+  test("a flag overrides an environment variable, which overrides the configuration file", () => {
     const environment = { WHERRY_HTTPS_LISTEN_PORT: "7000", WHERRY_NODE_NAME: "fromvar" };
     const file = { "https-listen-port": 8000, "node-name": "fromfile", "log-level": "warn" };
     const config = read(["--https-listen-port=6000", "--config", "/etc/w.yaml"], environment, file);
@@ -161,11 +161,14 @@ describe("readConfig", () => {
     const flags = ["--oidc-issuer-url=https://id.example.com", "--oidc-client-id=wherry", "--oidc-groups-claim=groups"];
     expect(read(flags).oidc).toMatchObject({ usernameClaim: "sub", groupsClaim: "groups", groupsPrefix: "" });
     expect(read([]).oidc).toBeUndefined();
-    const [file, variable] = ["--oidc-client-secret-file=/etc/secret", { WHERRY_OIDC_CLIENT_SECRET: "hunter2" }];
-    expect(read([...flags, file]).oidcClientSecret).toEqual({ file: "/etc/secret" });
-    expect(read(flags, variable).oidcClientSecret).toEqual({ value: "hunter2" });
-    expect(() => read([...flags, file], variable)).toThrow("set only one of them");
-    expect(() => read([], variable)).toThrow("WHERRY_OIDC_CLIENT_SECRET requires --oidc-issuer-url");
+    const [secretFileFlag, secretEnvironment] = [
+      "--oidc-client-secret-file=/etc/secret",
+      { WHERRY_OIDC_CLIENT_SECRET: "hunter2" },
+    ];
+    expect(read([...flags, secretFileFlag]).oidcClientSecret).toEqual({ file: "/etc/secret" });
+    expect(read(flags, secretEnvironment).oidcClientSecret).toEqual({ value: "hunter2" });
+    expect(() => read([...flags, secretFileFlag], secretEnvironment)).toThrow("set only one of them");
+    expect(() => read([], secretEnvironment)).toThrow("WHERRY_OIDC_CLIENT_SECRET requires --oidc-issuer-url");
     expect(() => read([...flags, "--oidc-client-secret=hunter2"])).toThrow(
       /^unknown setting --oidc-client-secret(?!.*hunter2)/s,
     );

@@ -86,10 +86,10 @@ export const evictionFlagShapes = {
   "image-maximum-gc-age": durationSchema.default(0),
 };
 
-const Values = z.object(evictionFlagShapes);
+const FlagValues = z.object(evictionFlagShapes);
 
 /** Converts the flag values into eviction settings. Throws ConfigError if they are invalid. */
-export function evictionSettingsOf(values: z.infer<typeof Values>): EvictionSettings {
+export function evictionSettingsOf(values: z.infer<typeof FlagValues>): EvictionSettings {
   const [highPercent, lowPercent] = [values["image-gc-high-threshold"], values["image-gc-low-threshold"]];
   if (lowPercent >= highPercent)
     throw new ConfigError(
@@ -108,7 +108,7 @@ export function evictionSettingsOf(values: z.infer<typeof Values>): EvictionSett
   };
 }
 
-function thresholdsOf(values: z.infer<typeof Values>): EvictionSettings["thresholds"] {
+function thresholdsOf(values: z.infer<typeof FlagValues>): EvictionSettings["thresholds"] {
   try {
     return parseThresholds({
       hard: values["eviction-hard"],

@@ -118,9 +118,12 @@ export const ingressFlagShapes = {
   "ingress-max-buffer-per-client": size.default(defaults.maxBufferedBytesPerClient),
 };
 
-const Values = z.object(ingressFlagShapes);
+const FlagValues = z.object(ingressFlagShapes);
 
-export function ingressSettingsOf(values: z.infer<typeof Values>, clusterNetworks: readonly string[]): HttpSettings {
+export function ingressSettingsOf(
+  values: z.infer<typeof FlagValues>,
+  clusterNetworks: readonly string[],
+): HttpSettings {
   return {
     trustedProxies: values["ingress-trusted-proxies"],
     proxyProtocolFrom: values["ingress-proxy-protocol-from"],

@@ -20,14 +20,14 @@ export const labelFlagShapes = { "node-label": stringList.default([]), "node-tai
 const Effect = z.enum(["NoSchedule", "PreferNoSchedule", "NoExecute"]);
 const builtInLabel = /^(beta\.)?kubernetes\.io\/(arch|os|hostname)$/;
 
-interface Values {
+interface FlagValues {
   readonly "node-label": readonly string[];
   readonly "node-taint": readonly string[];
   readonly agent: boolean;
 }
 
 /** Parses the node's labels and taints. Throws ConfigError if they are invalid. */
-export function labelSettingsOf(values: Values): Pick<NodeSettings, "labels" | "taints"> {
+export function labelSettingsOf(values: FlagValues): Pick<NodeSettings, "labels" | "taints"> {
   const taints = values["node-taint"].map(taintOf);
   const duplicate = taints.find(
     (taint, index) =>

@@ -8,7 +8,7 @@ import { dnsSubdomainProblems } from "../../kinds/machinery/names.ts";
 import { cidrsOverlap, parseIpv4 } from "../../lib/ipv4.ts";
 import { type PodNetworkMode, podNetworkModes } from "../../node/network/pod_network_mode.ts";
 import { ingressFlagShapes, ingressSettingsOf } from "./ingress_flags.ts";
-import { ConfigError, dnsLabel, ipv4, type Setting, stringList } from "./settings.ts";
+import { ConfigError, dnsNameSchema, ipv4, type Setting, stringList } from "./settings.ts";
 
 export const networkFlags: readonly Setting[] = [
   { name: "cluster-cidr", value: "CIDR", help: "IP range for pods", default: "10.42.0.0/16" },
@@ -41,17 +41,19 @@ export const networkFlags: readonly Setting[] = [
 ];
 
 /** Returns a schema for an IPv4 network whose host bits are zero, and whose prefix length is within `prefixLengths`. */
-function networkSchema(bits: { readonly from: number; readonly to: number }) {
+function networkSchema(prefixLengths: { readonly from: number; readonly to: number }) {
   return z.string().refine(
     (text) => {
       const match = /^(\d+)\.(\d+)\.(\d+)\.(\d+)\/(\d+)$/.exec(text);
       if (!match) return false;
       const address = parseIpv4(match.slice(1, 5).join("."), { allowLeadingZeros: true });
       const prefix = Number(match[5]);
-      if (address === undefined || prefix < bits.from || prefix > bits.to) return false;
+      if (address === undefined || prefix < prefixLengths.from || prefix > prefixLengths.to) return false;
       return address % 2 ** (32 - prefix) === 0;
     },
-    { error: `must be an IPv4 network with zero host bits and a prefix of /${bits.from} to /${bits.to}` },
+    {
+      error: `must be an IPv4 network with zero host bits and a prefix of /${prefixLengths.from} to /${prefixLengths.to}`,
+    },
   );
 }
 
@@ -91,11 +93,11 @@ export const networkFlagShapes = {
   "dns-forward": stringList.pipe(z.array(forwardedZone)).default([]),
   "pod-network": z.enum(podNetworkModes, { error: `must be ${podNetworkModes.join(", ")}` }).default("auto"),
   "load-balancer-pool": addressPool.optional(),
-  "cluster-domain": dnsLabel.default("cluster.local"),
+  "cluster-domain": dnsNameSchema.default("cluster.local"),
   ...ingressFlagShapes,
 };
 
-const Values = z.object(networkFlagShapes);
+const FlagValues = z.object(networkFlagShapes);
 
 export interface NetworkSettings {
   readonly clusterCidr: string;
@@ -113,7 +115,10 @@ export interface NetworkSettings {
 }
 
 /** Converts the flag values into network settings. Throws ConfigError if they are invalid. */
-export function networkSettingsOf(values: z.infer<typeof Values>, sourceOf: (name: string) => string): NetworkSettings {
+export function networkSettingsOf(
+  values: z.infer<typeof FlagValues>,
+  sourceOf: (name: string) => string,
+): NetworkSettings {
   const [clusterCidr, serviceCidr] = [values["cluster-cidr"], values["service-cidr"]];
   if (cidrsOverlap(clusterCidr, serviceCidr)) {
     const bothRanges = `cluster-cidr ${clusterCidr} and service-cidr ${serviceCidr}`;
@@ -134,7 +139,7 @@ export function networkSettingsOf(values: z.infer<typeof Values>, sourceOf: (nam
   };
 }
 
-function clusterDnsOf(values: z.infer<typeof Values>, sourceOf: (name: string) => string): string {
+function clusterDnsOf(values: z.infer<typeof FlagValues>, sourceOf: (name: string) => string): string {
   const { "service-cidr": cidr, "cluster-dns": clusterDnsFlag } = values;
   const [network = ""] = cidr.split("/");
   // The default address is x.y.z.10. Replacing the last octet is safe: the prefix is at most /24, so that octet is 0.
@@ -151,7 +156,7 @@ function clusterDnsOf(values: z.infer<typeof Values>, sourceOf: (name: string) =
 }
 
 function loadBalancerPoolOf(
-  values: z.infer<typeof Values>,
+  values: z.infer<typeof FlagValues>,
   sourceOf: (name: string) => string,
 ): AddressPool | undefined {
   const pool = values["load-balancer-pool"];

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { allocatableOf } from "../../node/status/node_status.ts";
 import { simHostInfo } from "../../sim/devices/host.ts";
-import { checkReserved, podsLimitsOf } from "./capacity_flags.ts";
+import { checkReserved, podsCgroupLimitsOf } from "./capacity_flags.ts";
 import { readConfig } from "./read_config.ts";
 
 const sources = { environment: {}, readYaml: () => undefined, hostName: () => "host", hostAddress: () => "192.0.2.7" };
@@ -12,13 +12,13 @@ const host = { ...simHostInfo, cpus: 2, memoryBytes: 1024 * mebibyte };
 test("system and kube reservations reduce the allocatable resources and the pods' cgroup limits", () => {
   const settings = read("--system-reserved cpu=100m,memory=100Mi --kube-reserved cpu=0.4,memory=300Mi --max-pods 40");
   expect(allocatableOf(host, settings)).toMatchObject({ pods: 40, cpuMillis: 1500, memoryBytes: 524 * mebibyte });
-  expect(podsLimitsOf(settings, host)).toEqual({ memoryBytes: 624 * mebibyte, cpuShares: 1536 });
-  expect(podsLimitsOf(read("--max-pods 253"), host)).toBeUndefined();
+  expect(podsCgroupLimitsOf(settings, host)).toEqual({ memoryBytes: 624 * mebibyte, cpuShares: 1536 });
+  expect(podsCgroupLimitsOf(read("--max-pods 253"), host)).toBeUndefined();
 });
 
 test("a reservation that leaves nothing for pods is rejected", () => {
   expect(() => checkReserved(read("--kube-reserved memory=950Mi"), host)).toThrow("leave no memory for pods");
-  expect(() => podsLimitsOf(read("--kube-reserved cpu=2"), host)).toThrow("2000m of this host's 2000m");
+  expect(() => podsCgroupLimitsOf(read("--kube-reserved cpu=2"), host)).toThrow("2000m of this host's 2000m");
 });
 
 test("labels and taints can be repeated", () => {

@@ -55,9 +55,9 @@ export const nodeFlagShapes = {
   ...labelFlagShapes,
 };
 
-const Values = z.object(nodeFlagShapes);
+const FlagValues = z.object(nodeFlagShapes);
 
-export function nodeSettingsOf(values: z.infer<typeof Values> & { readonly agent: boolean }): NodeSettings {
+export function nodeSettingsOf(values: z.infer<typeof FlagValues> & { readonly agent: boolean }): NodeSettings {
   return {
     ...capacitySettingsOf(values),
     ...labelSettingsOf(values),

@@ -4,7 +4,7 @@ import { z } from "zod";
 import { parseNonNegativeDurationMs } from "../../node/eviction/settings.ts";
 import { acmeFlagShapes, acmeSettingsOf } from "./acme_flags.ts";
 import { addressFlagShapes, addressSettingsOf } from "./address_flags.ts";
-import { agentShape, checkAgentSettings } from "./agent_flags.ts";
+import { agentFlagSchema, checkAgentSettings } from "./agent_flags.ts";
 import { buildFlagShapes, buildSettingsOf } from "./build_flags.ts";
 import { type Config, componentNames, type DatastoreConfig } from "./config.ts";
 import { networkFlagShapes, networkSettingsOf } from "./network_flags.ts";
@@ -14,13 +14,13 @@ import { restoreArgumentsOf, restoreFlagShapes } from "./restore_flags.ts";
 import {
   absolutePath,
   ConfigError,
-  dnsLabel,
+  dnsNameSchema,
   ipv4,
-  memberShapes,
   NoAddressYet,
   port,
   readSettings,
   type SettingSources,
+  sharedFlagShapes,
   stringList,
   toNodeName,
 } from "./settings.ts";
@@ -44,10 +44,10 @@ const tolerationSeconds = z
   .default(300);
 
 const Settings = z.strictObject({
-  ...memberShapes,
-  agent: agentShape,
+  ...sharedFlagShapes,
+  agent: agentFlagSchema,
   "data-dir": absolutePath.default("/var/lib/wherry"),
-  "node-name": dnsLabel.optional(),
+  "node-name": dnsNameSchema.optional(),
   "https-listen-port": port.default(6443),
   "node-ip": ipv4.optional(),
   "docker-host": z
@@ -267,9 +267,9 @@ function datastoreOf(
   sourceOf: (name: string) => string,
 ): DatastoreConfig | undefined {
   const endpoints = values["datastore-endpoint"];
-  const files = ["datastore-cafile", "datastore-certfile", "datastore-keyfile"] as const;
+  const tlsFileSettings = ["datastore-cafile", "datastore-certfile", "datastore-keyfile"] as const;
   if (endpoints === undefined) {
-    const unusedSetting = files.find((name) => values[name] !== undefined);
+    const unusedSetting = tlsFileSettings.find((name) => values[name] !== undefined);
     if (unusedSetting === undefined) return undefined;
     throw new ConfigError(`${sourceOf(unusedSetting)} requires --datastore-endpoint`);
   }
@@ -277,7 +277,7 @@ function datastoreOf(
   if (new Set(endpoints.map((url) => new URL(url).protocol)).size > 1)
     throw new ConfigError(`${endpointSource} mixes http and https URLs: use the same scheme for all`);
   // These settings apply only to the embedded store, so they are rejected with an external etcd.
-  const conflicts = {
+  const adviceBySetting = {
     server: "to add a server, start it with the same --datastore-endpoint",
     "etcd-port": "connect etcd clients to the external etcd directly",
     recover: "restore an external etcd with etcdctl snapshot restore",
@@ -286,11 +286,11 @@ function datastoreOf(
   };
   for (const name of ["server", "etcd-port", "recover", "restore", "store-reads"] as const)
     if (values[name] !== undefined)
-      throw new ConfigError(`${sourceOf(name)} cannot be used with ${endpointSource}: ${conflicts[name]}`);
-  const [caFile, certFile, keyFile] = files.map((name) => values[name]);
+      throw new ConfigError(`${sourceOf(name)} cannot be used with ${endpointSource}: ${adviceBySetting[name]}`);
+  const [caFile, certFile, keyFile] = tlsFileSettings.map((name) => values[name]);
   if ((certFile === undefined) !== (keyFile === undefined))
     throw new ConfigError("--datastore-certfile and --datastore-keyfile must be set together");
-  const tlsFileSetting = files.find((name) => values[name] !== undefined);
+  const tlsFileSetting = tlsFileSettings.find((name) => values[name] !== undefined);
   if (tlsFileSetting !== undefined && endpoints.some((url) => url.startsWith("http:")))
     throw new ConfigError(`${sourceOf(tlsFileSetting)} requires https URLs in ${endpointSource}`);
   return { endpoints, caFile, certFile, keyFile };

@@ -42,14 +42,14 @@ export const restoreFlagShapes = {
   "restore-map-node": stringList.optional(),
 };
 
-const Values = z.object(restoreFlagShapes);
+const FlagValues = z.object(restoreFlagShapes);
 
 /**
  * Returns the arguments for `wherry restore`, or undefined without `--restore`. Throws ConfigError if another restore
  * flag is set without `--restore`.
  */
 export function restoreArgumentsOf(
-  values: z.infer<typeof Values>,
+  values: z.infer<typeof FlagValues>,
   sourceOf: (name: string) => string,
 ): string[] | undefined {
   const options = ["at", "passphrase-file", "identity", "map-node"] as const;

@@ -64,7 +64,7 @@ export const port = z.coerce
   .min(1, "must be at least 1")
   .max(65535, "must be at most 65535");
 const labelPattern = "[a-z0-9]([-a-z0-9]*[a-z0-9])?";
-export const dnsLabel = z.string().regex(new RegExp(`^(?=.{1,63}$)${labelPattern}(\\.${labelPattern})*$`), {
+export const dnsNameSchema = z.string().regex(new RegExp(`^(?=.{1,63}$)${labelPattern}(\\.${labelPattern})*$`), {
   error: "must be lower-case letters, digits, '-' or '.', at most 63 characters (RFC 1123)",
 });
 
@@ -111,7 +111,7 @@ export const serverSetting: Setting = {
 };
 
 /** The schemas of the settings that `wherry up` and `wherry witness` share. */
-export const memberShapes = {
+export const sharedFlagShapes = {
   config: z.string().optional(),
   server: serverUrl.optional(),
   token: token.optional(),
@@ -192,7 +192,7 @@ function fromFile(command: ServerCommand, path: string, readYaml: SettingSources
 /**
  * Returns the settings from this process's own flags and environment variables. Throws ConfigError for an invalid flag.
  */
-export function commandLineSettings(command: ServerCommand, { argv, environment }: SettingSources): Settings {
+export function flagAndEnvSettings(command: ServerCommand, { argv, environment }: SettingSources): Settings {
   const values = { ...fromEnvironment(command, environment), ...fromFlags(command, argv) };
   return Object.fromEntries(Object.entries(values).map(([name, value]) => [name, settingText(value)]));
 }
@@ -230,14 +230,18 @@ export function readSettings<T>(
   // process sets --config itself, the file overrides the service's settings.
   const fileAndInherited = ownConfigPath === undefined ? { ...file, ...inherited } : { ...inherited, ...file };
   const merged: Record<string, unknown> = { ...sources.defaults, ...fileAndInherited, ...variables, ...flags };
-  const fileOf = (name: string) =>
+  const storedSourceOf = (name: string) =>
     name in inherited && fileAndInherited[name] === inherited[name]
       ? `the settings of ${sources.inherited?.source}`
       : name in file
         ? String(path)
         : "the restored backup";
   const sourceOf = (name: string) =>
-    name in flags ? `--${name}` : name in variables ? environmentVariableOf(name) : `"${name}" in ${fileOf(name)}`;
+    name in flags
+      ? `--${name}`
+      : name in variables
+        ? environmentVariableOf(name)
+        : `"${name}" in ${storedSourceOf(name)}`;
   const parsed = schema.safeParse(merged);
   if (parsed.success) return { values: parsed.data, givenNames: Object.keys(merged), sourceOf };
   const texts = parsed.error.issues.map((issue) => {
@@ -249,7 +253,7 @@ export function readSettings<T>(
   throw new ConfigError(texts.join("; "));
 }
 
-export function flagTerm({ name, value }: Setting): string {
+export function flagUsage({ name, value }: Setting): string {
   return `--${name} ${value}`.trimEnd();
 }
 
@@ -263,13 +267,13 @@ export function settingHelp({ name, help }: Setting): string {
 export function serverHelp(command: ServerCommand, columns: number | undefined): string {
   const { usage, description, groups, notes, example } = command;
   const item = (setting: Setting) => ({
-    term: flagTerm(setting),
+    term: flagUsage(setting),
     text: withDefault(settingHelp(setting), setting.default ?? setting.defaultDescription),
   });
-  const sources =
+  const sourcesNote =
     "Each flag is also an environment variable (--data-dir is WHERRY_DATA_DIR) and a key in the --config file " +
     "(data-dir). Flags override variables, and variables override the file.";
   const sections = groups.map(({ title, settings }) => ({ title, items: settings.map(item) }));
   const width = textWidth({ size: () => (columns ? { columns } : undefined) });
-  return renderHelp({ usage, description, sections, notes: [sources, ...notes], examples: [example] }, width);
+  return renderHelp({ usage, description, sections, notes: [sourcesNote, ...notes], examples: [example] }, width);
 }

@@ -21,7 +21,10 @@ interface UpgradeSettings {
 }
 
 /** Returns the reason why a process with these settings must not be upgraded, or undefined if an upgrade is allowed. */
-export function whyNoUpgrade({ disableUpgrade, recover }: UpgradeSettings, isCompiled: boolean): string | undefined {
+export function upgradeBlockedReason(
+  { disableUpgrade, recover }: UpgradeSettings,
+  isCompiled: boolean,
+): string | undefined {
   if (disableUpgrade === true)
     return "upgrades are turned off on this node (--disable-upgrade, which the container image sets); upgrade it manually";
   if (!isCompiled) return "this node runs from source; update the sources there, and restart Wherry";

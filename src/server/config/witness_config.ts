@@ -4,15 +4,15 @@ import {
   absolutePath,
   ConfigError,
   configSetting,
-  dnsLabel,
+  dnsNameSchema,
   ipv4,
   logSettings,
-  memberShapes,
   NoAddressYet,
   readSettings,
   type ServerCommand,
   type SettingSources,
   serverSetting,
+  sharedFlagShapes,
   toNodeName,
 } from "./settings.ts";
 import { disableUpgradeSetting, upgradeFlagShapes } from "./upgrade_flags.ts";
@@ -54,10 +54,10 @@ export const witnessCommand: ServerCommand = {
 };
 
 const Settings = z.strictObject({
-  ...memberShapes,
+  ...sharedFlagShapes,
   ...upgradeFlagShapes,
   "data-dir": absolutePath.default("/var/lib/wherry-witness"),
-  name: dnsLabel.optional(),
+  name: dnsNameSchema.optional(),
   address: ipv4.optional(),
 });
 

@@ -5,7 +5,7 @@ import { secretKind } from "../../kinds/core/secret.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { checkedReader } from "./checked_reader.ts";
 
-test("an object is read only after its permission has been checked", async () => {
+test("an object is read only after the user's permission has been checked", async () => {
   const reads: string[] = [];
   const read = async ({ plural }: { readonly plural: string }) => ({ items: [reads.push(plural)] });
   const check: ReadCheck = (request) => {

@@ -5,7 +5,7 @@ import {
   legacyForecastPath,
   legacyTimeSeriesPath,
 } from "../../additions/wherry_api/metrics/forecast.ts";
-import type { KubeletDirectory } from "../../additions/wherry_api/node/kubelet_link.ts";
+import type { KubeletLookup } from "../../additions/wherry_api/node/kubelet_link.ts";
 import type { StatsService } from "../../api/stats_service.ts";
 import type { Client } from "../../client/client.ts";
 import { abortAfter } from "../../env/clock.ts";
@@ -17,7 +17,7 @@ import { checkedReader } from "./checked_reader.ts";
 
 export interface ClusterStatsOptions extends Pick<Env, "clock" | "pki"> {
   readonly client: Client;
-  readonly kubelets: KubeletDirectory;
+  readonly kubelets: KubeletLookup;
   readonly caPem: string;
 }
 
@@ -70,7 +70,7 @@ export function clusterStats(options: ClusterStatsOptions): StatsService {
        * Returns how far a node's clock is ahead of this server's. Returns 0 if the node's time lies between the start
        * and the end of the request.
        */
-      const aheadMs = (nowMs: number) => nowMs - Math.min(endMs, Math.max(startMs, nowMs));
+      const aheadMs = (nodeTimeMs: number) => nodeTimeMs - Math.min(endMs, Math.max(startMs, nodeTimeMs));
       const nodes = reports.map(({ name, report }) => ({ name, ...report, clockAheadMs: aheadMs(report.nowMs) }));
       return { nodes, silent, certificates };
     },

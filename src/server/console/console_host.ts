@@ -1,7 +1,7 @@
 import { tlsSecretName } from "../../additions/diagnosis/app_settings/certificate_status.ts";
 import { consoleHosts, consoleIngress } from "../../additions/wherry_api/networking/console_ingress.ts";
 import type { Client } from "../../client/client.ts";
-import { certificateIn, matchesHost } from "../../ingress/certificates.ts";
+import { matchesHost, parseTlsSecret } from "../../ingress/certificates.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 
@@ -17,7 +17,7 @@ export async function readConsoleHost(client: Client, nowMs: number): Promise<st
   const secretName = ingress && host && tlsSecretName(ingress, host);
   if (!secretName || host === undefined) return undefined;
   const [secret] = (await client.list(secretKind, selectByName(secretName))).items;
-  const certificate = secret && certificateIn(secret);
+  const certificate = secret && parseTlsSecret(secret);
   if (certificate === undefined || "problem" in certificate) return undefined;
   return certificate.notAfterMs > nowMs && matchesHost(certificate.names, host) ? host : undefined;
 }

@@ -36,7 +36,7 @@ test(
   simulationTimeoutMs,
 );
 
-test("only the counts of the deleted namespace are forgotten", () => {
+test("forgetting a namespace keeps the counters of other namespaces with the same prefix", () => {
   const counts = new DayCounts();
   for (const minute of [0, 1]) counts.record(minute, new Map(["team/web", "teams/web"].map((key) => [key, minute])));
   counts.forget("team");

@@ -1,11 +1,11 @@
 import { expect, test } from "bun:test";
-import { fleet } from "../../sim/fleet.ts";
+import { startThreeServers } from "../../sim/fleet.ts";
 import { simulate } from "../../sim/simulation.ts";
 
 test("a server without quorum serves everything that the console reads", async () => {
   await simulate(1, async (sim) => {
     const { clock } = sim;
-    const [first, ...others] = await fleet(sim);
+    const [first, ...others] = await startThreeServers(sim);
     if (!first) throw new Error("expected three servers");
     const token = new TextDecoder().decode(await first.disk.readFile("/var/lib/wherry/pki/admin.token")).trim();
     const get = (path: string) => {

@@ -59,7 +59,7 @@ function setUpNode() {
   };
   return {
     stats,
-    now: readings,
+    readings,
     advance,
     signal,
     timeSeries: () => stats.timeSeries({ namespace: "shop", minutes: 15, steps: 3 }, signal),
@@ -67,20 +67,20 @@ function setUpNode() {
 }
 
 test("disk growth is estimated from the last day's samples, once there are enough", async () => {
-  const { stats, now: readings, advance } = setUpNode();
-  const fill = () => {
+  const { stats, readings, advance } = setUpNode();
+  const consumeDiskSpace = () => {
     readings.availableBytes -= 1e6;
   };
-  await advance(5, fill);
+  await advance(5, consumeDiskSpace);
   expect((await stats.forecast()).disks).toMatchObject([{ path: "/data", growthBytesPerDay: undefined }]);
-  await advance(60, fill);
+  await advance(60, consumeDiskSpace);
   expect(await stats.forecast()).toMatchObject({ watchedMinutes: 65, disks: [{ growthBytesPerDay: 1440e6 }] });
   await advance(1441);
   expect(await stats.forecast()).toMatchObject({ watchedMinutes: 1440, disks: [{ growthBytesPerDay: 0 }] });
 });
 
 test("the count of bytes written covers only the last day", async () => {
-  const { stats, now: readings, advance } = setUpNode();
+  const { stats, readings, advance } = setUpNode();
   await advance(2000, () => {
     readings.writtenBytes += 100;
   });
@@ -88,7 +88,7 @@ test("the count of bytes written covers only the last day", async () => {
 });
 
 test("restart and request counts survive a reset of the proxy's counters", async () => {
-  const { now: readings, advance, timeSeries } = setUpNode();
+  const { readings, advance, timeSeries } = setUpNode();
   await advance(4);
   expect(await timeSeries()).toMatchObject({ restarts: [], requests: [] });
   Object.assign(readings, { restarts: 9, requests: 1030 });

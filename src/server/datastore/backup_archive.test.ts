@@ -5,7 +5,7 @@ import { caHash, formatJoinToken } from "../../additions/wherry_api/cluster/boot
 import { bodyChunks } from "../../env/http.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { SimulatedPki } from "../../sim/devices/pki.ts";
-import { firstServer, joinToken, membersAt } from "../../sim/fleet.ts";
+import { fetchMembers, joinToken, startFirstServer } from "../../sim/fleet.ts";
 import { SharedNetwork, SimulatedNode } from "../../sim/node.ts";
 import { simulate } from "../../sim/simulation.ts";
 
@@ -15,7 +15,7 @@ const dataDir = "/var/lib/wherry";
 test("a cluster is restored on a host with another address, and two more servers can join it", async () => {
   await simulate(1, async (sim) => {
     const { clock } = sim;
-    const { first: originalServer } = await firstServer(sim, new SharedNetwork(sim));
+    const { first: originalServer } = await startFirstServer(sim, new SharedNetwork(sim));
     await clock.complete(originalServer.server.client.create(secretKind, secret), 1000);
     const token = new TextDecoder().decode(await originalServer.disk.readFile(`${dataDir}/pki/admin.token`)).trim();
     const requestBackup = (headers: Record<string, string>) =>
@@ -44,7 +44,7 @@ test("a cluster is restored on a host with another address, and two more servers
       expect((await clock.complete(node.client.get(secretKind, secret.metadata), 1000)).data).toEqual(secret.data);
     }
     // Wait until the cluster can tolerate the failure of a server.
-    while ((await membersAt(restored, sim)).tolerates === 0) await clock.advance(100);
-    expect((await membersAt(restored, sim)).members.map(({ name }) => name).sort()).toEqual(["m1", "m2", "m3"]);
+    while ((await fetchMembers(restored, sim)).tolerates === 0) await clock.advance(100);
+    expect((await fetchMembers(restored, sim)).members.map(({ name }) => name).sort()).toEqual(["m1", "m2", "m3"]);
   });
 });

@@ -24,7 +24,7 @@ export interface BackupSource {
  * Streams a backup archive of the cluster's state and credentials. Starts with a consistent read, which ensures that
  * this server's copy of the store is current.
  */
-export async function* backupArchive(source: BackupSource, hasVolumeData?: boolean): AsyncGenerator<Uint8Array> {
+export async function* streamBackupArchive(source: BackupSource, hasVolumeData?: boolean): AsyncGenerator<Uint8Array> {
   const { store, clock, client, config, ca, adminToken, encryption, version } = source;
   const { metadata } = await client.get(namespaceKind, { name: "kube-system" });
   const info: BackupInfo = {

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { BackupError } from "../../additions/backup/backup_error.ts";
 import { backupProblem } from "../../additions/backup/backup_problem.ts";
-import { type BackupSchedule, BackupState, scheduleKey, scheduleObject } from "../../additions/backup/schedule.ts";
+import { type BackupSchedule, BackupState, scheduleKey, scheduleObjectRef } from "../../additions/backup/schedule.ts";
 import { type TestCluster, testCluster } from "../../control/cluster.test_support.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
@@ -9,7 +9,7 @@ import { eventKind } from "../../kinds/core/event.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { simulate } from "../../sim/simulation.ts";
 import { runBackupSchedule } from "./backup_schedule.ts";
-import type { Attempt, BackupResult } from "./scheduled_backup.ts";
+import type { BackupAttempt, BackupResult } from "./scheduled_backup.ts";
 
 const minuteMs = 60_000;
 
@@ -35,7 +35,7 @@ async function withSchedule(
       seal: { passphrase: "correct horse" },
     };
     const data = { [scheduleKey]: btoa(JSON.stringify(schedule)) };
-    await client.create(secretKind, { metadata: scheduleObject, data });
+    await client.create(secretKind, { metadata: scheduleObjectRef, data });
     const saved: string[] = [];
     const destination = { isBroken: false };
     const save = async () => {
@@ -47,21 +47,21 @@ async function withSchedule(
     const failIfCalled = () => {
       throw new Error("nothing here reads the archive");
     };
-    const effects = {
+    const unusedDependencies = {
       storeClusterId: failIfCalled,
       disk: failIfCalled as never,
       httpClient: { fetch: failIfCalled },
       streamArchive: failIfCalled,
-      caller: { call: failIfCalled, stream: failIfCalled },
+      nodeRpc: { call: failIfCalled, stream: failIfCalled },
     };
     const startScheduler = () =>
-      void runBackupSchedule({ ...effects, clock, client, log, save, nodeName: "n1" }, sim.signal);
+      void runBackupSchedule({ ...unusedDependencies, clock, client, log, save, nodeName: "n1" }, sim.signal);
     await check(cluster, saved, destination, startScheduler);
   });
 }
 
 async function stateOf({ client }: TestCluster): Promise<BackupState> {
-  return BackupState.parse((await client.get(configMapKind, scheduleObject)).data);
+  return BackupState.parse((await client.get(configMapKind, scheduleObjectRef)).data);
 }
 
 describe("a backup schedule", () => {
@@ -118,8 +118,8 @@ describe("a hung destination", () => {
   async function withStuckDestination(
     check: (
       cluster: TestCluster,
-      attempts: readonly Attempt[],
-      controls: { moveTo(to: string): Promise<unknown>; loseLeadership(): Promise<void> },
+      attempts: readonly BackupAttempt[],
+      controls: { changeDestination(to: string): Promise<unknown>; loseLeadership(): Promise<void> },
     ) => Promise<void>,
   ) {
     await simulate(1, async (sim) => {
@@ -135,11 +135,11 @@ describe("a hung destination", () => {
           keep: 3,
           seal,
         };
-        return { metadata: scheduleObject, data: { [scheduleKey]: btoa(JSON.stringify(schedule)) } };
+        return { metadata: scheduleObjectRef, data: { [scheduleKey]: btoa(JSON.stringify(schedule)) } };
       };
       await client.create(secretKind, secretFor("/stuck"));
-      const attempts: Attempt[] = [];
-      const save = (attempt: Attempt): Promise<BackupResult> => {
+      const attempts: BackupAttempt[] = [];
+      const save = (attempt: BackupAttempt): Promise<BackupResult> => {
         attempts.push(attempt);
         const { to } = attempt.schedule;
         const pruned = { unadoptedCount: 0, ...(to === "/locked" ? { problem: "it is locked" } : {}) };
@@ -148,19 +148,19 @@ describe("a hung destination", () => {
       const failIfCalled = () => {
         throw new Error("not used by the scheduler");
       };
-      const effects = {
+      const unusedDependencies = {
         storeClusterId: failIfCalled,
         disk: failIfCalled as never,
         httpClient: { fetch: failIfCalled },
         streamArchive: failIfCalled,
-        caller: { call: failIfCalled, stream: failIfCalled },
+        nodeRpc: { call: failIfCalled, stream: failIfCalled },
       };
       const leadership = new AbortController();
       const signal = AbortSignal.any([leadership.signal, sim.signal]);
-      const running = runBackupSchedule({ ...effects, clock, client, log, save, nodeName: "n1" }, signal);
+      const running = runBackupSchedule({ ...unusedDependencies, clock, client, log, save, nodeName: "n1" }, signal);
       await clock.advance(minuteMs);
       await check(cluster, attempts, {
-        moveTo: (to) => client.update(secretKind, secretFor(to)),
+        changeDestination: (to) => client.update(secretKind, secretFor(to)),
         loseLeadership: () => {
           leadership.abort();
           return clock.complete(running, 1000);
@@ -169,9 +169,9 @@ describe("a hung destination", () => {
     });
   }
 
-  test("does not delay a changed schedule", async () => {
-    await withStuckDestination(async (cluster, attempts, { moveTo }) => {
-      await moveTo("/healthy");
+  test("does not delay backups after the schedule switches to another destination", async () => {
+    await withStuckDestination(async (cluster, attempts, { changeDestination }) => {
+      await changeDestination("/healthy");
       await cluster.clock.advance(minuteMs);
       expect(attempts.map(({ schedule }) => schedule.to)).toEqual(["/stuck", "/healthy"]);
       expect(attempts[0]?.signal.aborted).toBe(true);
@@ -179,7 +179,7 @@ describe("a hung destination", () => {
     });
   });
 
-  test("is reported and not retried while the first attempt is blocked", async () => {
+  test("is reported, and gets no retry while the first attempt is still blocked", async () => {
     await withStuckDestination(async (cluster, attempts) => {
       await cluster.clock.advance(60 * minuteMs);
       expect(attempts).toHaveLength(1);
@@ -192,7 +192,7 @@ describe("a hung destination", () => {
 
   test("leaves no state behind when the schedule is turned off", async () => {
     await withStuckDestination(async ({ client, clock, api }, attempts) => {
-      await client.delete(secretKind, scheduleObject);
+      await client.delete(secretKind, scheduleObjectRef);
       await clock.advance(60 * minuteMs);
       expect(attempts[0]?.signal.aborted).toBe(true);
       expect(api.stored(configMapKind)).toEqual([]);
@@ -206,9 +206,9 @@ describe("a hung destination", () => {
     });
   });
 
-  test("is not confused with a pruning failure, which causes only a warning", async () => {
-    await withStuckDestination(async (cluster, attempts, { moveTo }) => {
-      await moveTo("/locked");
+  test("can be replaced by a destination where only pruning fails, which causes just a warning", async () => {
+    await withStuckDestination(async (cluster, attempts, { changeDestination }) => {
+      await changeDestination("/locked");
       await cluster.clock.advance(30 * minuteMs);
       expect(attempts).toHaveLength(2);
       const state = await stateOf(cluster);

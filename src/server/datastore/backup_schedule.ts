@@ -3,26 +3,36 @@
  * ConfigMap. `to` is the backup destination.
  */
 import { BackupError } from "../../additions/backup/backup_error.ts";
-import { vanishedPhrase } from "../../additions/backup/backup_problem.ts";
+import { lostBackupsPhrase } from "../../additions/backup/backup_problem.ts";
 import { parseBackupName } from "../../additions/backup/names.ts";
-import { type BackupSchedule, BackupState, publicSettingsOf, scheduleObject } from "../../additions/backup/schedule.ts";
+import {
+  type BackupSchedule,
+  BackupState,
+  publicSettingsOf,
+  scheduleObjectRef,
+} from "../../additions/backup/schedule.ts";
 import { lastArchive } from "../../additions/volumes/backup/destination_history.ts";
 import { findSchedule } from "../../additions/volumes/backup/schedule_objects.ts";
 import type { Client } from "../../client/client.ts";
 import { EventRecorder } from "../../client/events.ts";
-import { nextTime } from "../../control/workloads/cron_job/schedule_times.ts";
+import { nextScheduledTime } from "../../control/workloads/cron_job/schedule_times.ts";
 import { nextAlignedTick, rfc3339 } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { parseSchedule } from "../../kinds/batch/cron_schedule.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
-import { editable } from "../../kinds/kind.ts";
+import { mutableCopy } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
-import { type Attempt, type BackupResult, type BackupSources, runScheduledBackup } from "./scheduled_backup.ts";
+import {
+  type BackupAttempt,
+  type BackupDependencies,
+  type BackupResult,
+  runScheduledBackup,
+} from "./scheduled_backup.ts";
 
-export interface ScheduledBackupsOptions extends BackupSources {
+export interface ScheduledBackupsOptions extends BackupDependencies {
   readonly nodeName: string;
   /** Takes one backup (default: `runScheduledBackup`). */
-  readonly save?: (attempt: Attempt) => Promise<BackupResult>;
+  readonly save?: (attempt: BackupAttempt) => Promise<BackupResult>;
 }
 
 const pollMs = 15_000;
@@ -31,7 +41,7 @@ const retryMs = 10 * 60_000;
  * The retry delay after an attempt failed because earlier backups are missing from the destination. It is short because
  * such an attempt writes nothing.
  */
-const vanishedRetryMs = 60_000;
+const lostBackupsRetryMs = 60_000;
 /**
  * The state ConfigMap lists the backups that are kept beyond the retention policy. Limiting that list to this length
  * keeps the ConfigMap far below its size limit.
@@ -43,7 +53,7 @@ const stallTimeoutMs = 20 * 60_000;
  * How often a running backup writes a heartbeat to the state's `active` field. Without the heartbeat, a volume backup
  * that takes hours would be reported as missed.
  */
-const recordActiveEveryMs = 10 * 60_000;
+const heartbeatIntervalMs = 10 * 60_000;
 
 /**
  * Returns when the next backup is due, or undefined if it never is. `schedule.set` is the time at which the schedule
@@ -54,11 +64,11 @@ export function dueAt(schedule: BackupSchedule, state: BackupState | undefined, 
   // `tried` is the time of the last attempt, and is set only if that attempt failed. `last` is the time of the last
   // successful backup. `restored` is set if the cluster has just been restored from a backup.
   if (state.tried !== undefined)
-    return Date.parse(state.tried) + (state.problem?.includes(vanishedPhrase) ? vanishedRetryMs : retryMs);
+    return Date.parse(state.tried) + (state.problem?.includes(lostBackupsPhrase) ? lostBackupsRetryMs : retryMs);
   if (state.last === undefined || state.restored !== undefined) return Date.parse(schedule.set);
   const parsed = parseSchedule(schedule.schedule);
   if (typeof parsed === "string") return undefined;
-  return nextTime(parsed.times, Date.parse(state.last), parsed.timeZone ?? timeZone);
+  return nextScheduledTime(parsed.times, Date.parse(state.last), parsed.timeZone ?? timeZone);
 }
 
 /**
@@ -77,7 +87,7 @@ export async function runBackupSchedule(options: ScheduledBackupsOptions, signal
   }
 }
 
-type Outcome = { readonly result: BackupResult } | { readonly error: unknown };
+type ResultOrError = { readonly result: BackupResult } | { readonly error: unknown };
 
 class Scheduler {
   readonly #options: ScheduledBackupsOptions;
@@ -126,9 +136,12 @@ class Scheduler {
    * Runs one backup attempt and returns its outcome. If the schedule changes or leadership is lost, returns undefined
    * without waiting for the attempt.
    */
-  async #supervise(schedule: BackupSchedule, previousState: BackupState | undefined): Promise<Outcome | undefined> {
+  async #supervise(
+    schedule: BackupSchedule,
+    previousState: BackupState | undefined,
+  ): Promise<ResultOrError | undefined> {
     const options = this.#options;
-    const { clock, save = (attempt: Attempt) => runScheduledBackup(options, attempt) } = options;
+    const { clock, save = (attempt: BackupAttempt) => runScheduledBackup(options, attempt) } = options;
     const { to } = schedule;
     if (this.#busyDirectories.has(to))
       return { error: new BackupError(`an earlier backup to ${to} is still blocked: check that it responds`) };
@@ -138,13 +151,13 @@ class Scheduler {
     const reportProgress = () => {
       lastProgressMs = clock.monotonicMs();
     };
-    let outcome: Outcome | undefined;
-    let lastRecordedMs = lastProgressMs;
+    let outcome: ResultOrError | undefined;
+    let lastHeartbeatMs = lastProgressMs;
     if (schedule.s3 === undefined) this.#busyDirectories.add(to);
     void save({ schedule, previousState, signal, reportProgress, rereadSchedule: () => this.#rereadSchedule(schedule) })
       .then(
-        (result): Outcome => ({ result }),
-        (error: unknown): Outcome => ({ error }),
+        (result): ResultOrError => ({ result }),
+        (error: unknown): ResultOrError => ({ error }),
       )
       .then((settled) => {
         outcome = settled;
@@ -161,9 +174,9 @@ class Scheduler {
         if ((await this.#rereadSchedule(schedule).catch(() => schedule)) === undefined) return undefined;
         if (clock.monotonicMs() - lastProgressMs >= stallTimeoutMs)
           return { error: new BackupError(`${to} did not respond for ${stallTimeoutMs / 60_000} minutes`) };
-        if (!schedule.volumes || previousState === undefined || lastProgressMs - lastRecordedMs < recordActiveEveryMs)
+        if (!schedule.volumes || previousState === undefined || lastProgressMs - lastHeartbeatMs < heartbeatIntervalMs)
           continue;
-        lastRecordedMs = lastProgressMs;
+        lastHeartbeatMs = lastProgressMs;
         await this.#writeState({ ...previousState, active: rfc3339(clock.now()) }).catch(() => undefined);
       }
     } finally {
@@ -242,13 +255,13 @@ class Scheduler {
     for (const [name, value] of Object.entries(state)) if (value !== undefined) data[name] = value;
     const existing = await findState(client);
     const object = await (existing === undefined
-      ? client.create(configMapKind, { metadata: scheduleObject, data })
-      : client.update(configMapKind, { ...editable(existing), data }));
+      ? client.create(configMapKind, { metadata: scheduleObjectRef, data })
+      : client.update(configMapKind, { ...mutableCopy(existing), data }));
     return { ...object, apiVersion: "v1", kind: "ConfigMap" };
   }
 }
 
-const findState = (client: Client) => client.get(configMapKind, scheduleObject).catch(ignoreNotFound);
+const findState = (client: Client) => client.get(configMapKind, scheduleObjectRef).catch(ignoreNotFound);
 
 function ignoreNotFound(error: unknown): undefined {
   if (!isNotFound(error)) throw error;

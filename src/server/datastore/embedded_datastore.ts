@@ -51,14 +51,14 @@ export async function openEmbeddedDatastore(
   if (warning !== undefined) log.warn(warning);
   if (!hasJoined && server === undefined) rejectJoinTokenWithoutServer(config);
   // If this server joins now, the cluster responds with its member ID and the shared credentials.
-  const grant =
+  const joinGrant =
     server === undefined || hasJoined
       ? undefined
       : await joinAsServer({ ...config, server }, env, identity.publicKeySha256, env.version, stopSignal);
-  const notice = grant && faultToleranceNotice(grant);
+  const notice = joinGrant && faultToleranceNotice(joinGrant);
   if (notice !== undefined) log.warn(notice);
-  if (grant !== undefined) await adoptCredentials(credentials, grant);
-  if (grant?.encryptionKeys) await saveEncryptionKeys(credentials, grant.encryptionKeys);
+  if (joinGrant !== undefined) await adoptCredentials(credentials, joinGrant);
+  if (joinGrant?.encryptionKeys) await saveEncryptionKeys(credentials, joinGrant.encryptionKeys);
   else await rejectMissingStore(disk, config.dataDir, directory);
   let nameSources: NameSources | undefined;
   // Lets a member change its name only if no other node has that name. A witness is a member that votes but stores no
@@ -83,7 +83,7 @@ export async function openEmbeddedDatastore(
       guardRename,
     },
     // `slot` holds the IDs and member list for joining. Without it, an empty store bootstraps a new cluster.
-    ...(grant === undefined ? {} : { slot: membershipOf(grant) }),
+    ...(joinGrant === undefined ? {} : { slot: membershipOf(joinGrant) }),
     recover: config.recover === "snapshot" ? "snapshot" : undefined,
     onFailure: env.onFatalError,
   };
@@ -142,9 +142,9 @@ async function rejectTakenName(sources: NameSources, name: string, publicKey: st
   const message = recordedName ? `Cannot rename the server "${recordedName}": ${problem}` : problem;
   // The message suggests a command that needs a running server. If this is the only server, explain how to start it.
   // That case arises if a backup is restored on a host whose name belongs to an agent (worker node).
-  const isAlone = sources.cluster?.members().length === 1;
+  const isOnlyServer = sources.cluster?.members().length === 1;
   const advice = ". That command needs a running server, so start this server with another --node-name first";
-  throw new ConfigError(isAlone ? message + advice : message);
+  throw new ConfigError(isOnlyServer ? message + advice : message);
 }
 
 /**

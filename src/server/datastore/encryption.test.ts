@@ -1,14 +1,14 @@
 import { expect, test } from "bun:test";
 import { callAll, type GroupCall } from "../../additions/rpc/call_all.ts";
-import { nodeCaller } from "../../additions/rpc/caller.ts";
+import { createNodeRpcClient } from "../../additions/rpc/caller.ts";
 import { silentLog } from "../../api/registry/cluster.test_support.ts";
 import { realRandom } from "../../env/real/random.ts";
 import { VirtualClock } from "../../sim/clock.ts";
 import { KeyRing } from "./encryption.ts";
 
-test("a rotation fails, and can be repeated, if another server does not respond", async () => {
+test("a key rotation times out if another server does not respond, and can be attempted again", async () => {
   const clock = new VirtualClock();
-  const caller = nodeCaller(() => new Promise(() => {}), clock);
+  const caller = createNodeRpcClient(() => new Promise(() => {}), clock);
   const callServers: GroupCall = (operation, request, timeoutMs) =>
     callAll(caller, ["n2"], operation, request, { timeoutMs });
   const unused = undefined as never;

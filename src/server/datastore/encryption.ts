@@ -41,7 +41,7 @@ export async function saveEncryptionKeys(
   await disk.writeFileAtomic(pathOf(dataDir), new TextEncoder().encode(`${keys.join("\n")}\n`), { mode: 0o600 });
 }
 
-export const keyBytes = (keys: readonly string[]) => keys.map((key) => new Uint8Array(Buffer.from(key, "base64")));
+export const decodeKeys = (keys: readonly string[]) => keys.map((key) => new Uint8Array(Buffer.from(key, "base64")));
 
 export interface KeyRingOptions {
   readonly credentials: CredentialOptions;
@@ -75,7 +75,7 @@ export class KeyRing {
     const { credentials, cipher } = this.#options;
     await saveEncryptionKeys(credentials, keys);
     this.#keys = keys;
-    cipher.setKeys(keyBytes(keys));
+    cipher.setKeys(decodeKeys(keys));
   }
 
   /**

@@ -23,7 +23,7 @@ import { loadEtcdCredentials, serveEtcd } from "./etcd_port.ts";
 
 const dayMs = 86_400_000;
 const pki = realPki(realClock, realRandom);
-const key = new TextEncoder().encode("/wherry/etcd-authority");
+const caStoreKey = new TextEncoder().encode("/wherry/etcd-authority");
 let directory: string;
 let store: ClusterStore;
 
@@ -48,15 +48,15 @@ const configOf = (node: string) => ({
   nodeIp: "192.0.2.7",
   bindAddress: "0.0.0.0",
 });
-const load = (node: string, clock: Clock = realClock, from = store) =>
-  loadEtcdCredentials(from, configOf(node), { disk: realDisk, random: realRandom, pki, clock });
+const loadCredentials = (node: string, clock: Clock = realClock, sourceStore = store) =>
+  loadEtcdCredentials(sourceStore, configOf(node), { disk: realDisk, random: realRandom, pki, clock });
 const fileOf = (node: string, name: string) => join(directory, node, "pki", "etcd", name);
-const read = (node: string, name: string) => readFileSync(fileOf(node, name), "utf8");
+const readPkiFile = (node: string, name: string) => readFileSync(fileOf(node, name), "utf8");
 
 test("servers that start at the same time share one CA", async () => {
-  const [first, second] = await Promise.all([load("n1"), load("n2")]);
+  const [first, second] = await Promise.all([loadCredentials("n1"), loadCredentials("n2")]);
   expect(first.clientCa).toBe(second.clientCa);
-  expect(read("n2", "ca.crt")).toBe(first.clientCa);
+  expect(readPkiFile("n2", "ca.crt")).toBe(first.clientCa);
   const info = await pki.inspect(first.certificate);
   expect(info.dnsNames).toEqual(["localhost", "n1"]);
   expect(info.ipAddresses).toEqual(expect.arrayContaining(["127.0.0.1", "192.0.2.7"]));
@@ -65,31 +65,31 @@ test("servers that start at the same time share one CA", async () => {
 });
 
 test("certificates are reissued only near expiry or after a CA change", async () => {
-  const first = await load("n1");
-  const clientCertificate = read("n1", "client.crt");
-  expect(await load("n1")).toEqual(first);
-  expect(read("n1", "client.crt")).toBe(clientCertificate);
+  const first = await loadCredentials("n1");
+  const clientCertificate = readPkiFile("n1", "client.crt");
+  expect(await loadCredentials("n1")).toEqual(first);
+  expect(readPkiFile("n1", "client.crt")).toBe(clientCertificate);
 
   const laterClock = { ...realClock, now: () => realClock.now() + 300 * dayMs };
-  const renewed = await load("n1", laterClock);
+  const renewed = await loadCredentials("n1", laterClock);
   expect(renewed.certificate).not.toBe(first.certificate);
   expect(renewed.clientCa).toBe(first.clientCa);
-  expect(read("n1", "client.crt")).not.toBe(clientCertificate);
+  expect(readPkiFile("n1", "client.crt")).not.toBe(clientCertificate);
 
-  const oldClientCertificate = read("n1", "client.crt");
-  await store.txn({ compare: [], success: [{ type: "deleteRange", key }], failure: [] });
-  const withNewCa = await load("n1");
+  const oldClientCertificate = readPkiFile("n1", "client.crt");
+  await store.txn({ compare: [], success: [{ type: "deleteRange", key: caStoreKey }], failure: [] });
+  const withNewCa = await loadCredentials("n1");
   expect(withNewCa.clientCa).not.toBe(first.clientCa);
   expect(withNewCa.certificate).not.toBe(renewed.certificate);
-  expect(read("n1", "client.crt")).not.toBe(oldClientCertificate);
-  expect(read("n1", "ca.crt")).toBe(withNewCa.clientCa);
+  expect(readPkiFile("n1", "client.crt")).not.toBe(oldClientCertificate);
+  expect(readPkiFile("n1", "ca.crt")).toBe(withNewCa.clientCa);
 });
 
 test("the error for a corrupt CA explains the fix without revealing the stored value", async () => {
   for (const damaged of ["{}", '{"certificatePem":"","privateKeyPem":SECRET}']) {
     const value = new TextEncoder().encode(damaged);
-    await store.txn({ compare: [], success: [{ type: "put", key, value }], failure: [] });
-    const message = await load("n1").then(() => "", describeError);
+    await store.txn({ compare: [], success: [{ type: "put", key: caStoreKey, value }], failure: [] });
+    const message = await loadCredentials("n1").then(() => "", describeError);
     expect(message).toContain("/wherry/etcd-authority. Delete that key");
     expect(message).not.toContain("SECRET");
   }
@@ -97,13 +97,13 @@ test("the error for a corrupt CA explains the fix without revealing the stored v
 
 test("certificate renewal is retried if the store is unavailable", async () => {
   let nowMs = realClock.now();
-  const checks: (() => void)[] = [];
+  const scheduledRenewalChecks: (() => void)[] = [];
   const clock: Clock = {
     ...realClock,
     now: () => nowMs,
     schedule: (delayMs, callback) => {
       if (delayMs < 60_000) return realClock.schedule(delayMs, callback);
-      checks.push(callback);
+      scheduledRenewalChecks.push(callback);
       return { cancel: () => undefined };
     },
   };
@@ -111,29 +111,29 @@ test("certificate renewal is retried if the store is unavailable", async () => {
   const shutdown = new AbortController();
   const config = { ...configOf("n1"), bindAddress: "127.0.0.1", etcdPort: 0 };
   const etcdServer = await serveEtcd(store, config, env, shutdown.signal);
-  let outcome: unknown;
+  let renewalTaskResult: unknown;
   etcdServer.renewalTask.then(
     () => {
-      outcome = "ended";
+      renewalTaskResult = "ended";
     },
     (error: unknown) => {
-      outcome = error;
+      renewalTaskResult = error;
     },
   );
   const runNextCheck = async () => {
-    while (checks.length === 0 && outcome === undefined)
+    while (scheduledRenewalChecks.length === 0 && renewalTaskResult === undefined)
       await new Promise<void>((resolve) => realClock.schedule(1, resolve));
-    expect(outcome).toBeUndefined();
-    checks.shift()?.();
+    expect(renewalTaskResult).toBeUndefined();
+    scheduledRenewalChecks.shift()?.();
   };
-  const first = read("n1", "server.crt");
+  const first = readPkiFile("n1", "server.crt");
   nowMs += 300 * dayMs;
   const range = spyOn(store, "range").mockRejectedValueOnce(new StoreError("Unavailable", "There is no leader"));
   await runNextCheck();
   await runNextCheck();
-  while (checks.length === 0) await new Promise<void>((resolve) => realClock.schedule(1, resolve));
+  while (scheduledRenewalChecks.length === 0) await new Promise<void>((resolve) => realClock.schedule(1, resolve));
   expect(range).toHaveBeenCalledTimes(2);
-  expect(read("n1", "server.crt")).not.toBe(first);
+  expect(readPkiFile("n1", "server.crt")).not.toBe(first);
   shutdown.abort();
   await etcdServer.close();
   await etcdServer.renewalTask;
@@ -146,9 +146,9 @@ test("the port accepts only clients with a certificate, and a port conflict is r
   const etcdServer = await serveEtcd(store, { ...config, etcdPort: 0 }, env, shutdown.signal);
   const common = { endpoints: [`https://127.0.0.1:${etcdServer.port}`], log: silentLog, clock: realClock };
   const tls = {
-    authority: read("n1", "ca.crt"),
-    certificate: read("n1", "client.crt"),
-    key: read("n1", "client.key"),
+    authority: readPkiFile("n1", "ca.crt"),
+    certificate: readPkiFile("n1", "client.crt"),
+    key: readPkiFile("n1", "client.key"),
   };
   const listMembers = (channel: ReturnType<typeof openChannel>) =>
     channel.unary(methods.memberList.path, methods.memberList.request.encode({}));
@@ -178,9 +178,13 @@ test("a removed server's client certificate is rejected, and its open connection
     env,
     shutdown.signal,
   );
-  await load("n2");
+  await loadCredentials("n2");
   const open = (node: string) => {
-    const tls = { ca: read(node, "ca.crt"), cert: read(node, "client.crt"), key: read(node, "client.key") };
+    const tls = {
+      ca: readPkiFile(node, "ca.crt"),
+      cert: readPkiFile(node, "client.crt"),
+      key: readPkiFile(node, "client.key"),
+    };
     const socket = connect({ host: "127.0.0.1", port: etcdServer.port, ...tls, ALPNProtocols: ["http/1.1"] });
     const closed = new Promise<"closed">((resolve) =>
       socket.on("error", () => undefined).on("close", () => resolve("closed")),

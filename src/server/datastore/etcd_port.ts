@@ -21,7 +21,7 @@ export interface EtcdEnv extends CredentialEnv, Pick<Env, "log"> {
   readonly startEtcdServer: (options: EtcdServerOptions) => Promise<GrpcServer>;
 }
 
-const clientPrefix = "wherry-etcd-client:";
+const commonNamePrefix = "wherry-etcd-client:";
 /**
  * How often to check for removed servers, in order to close their existing connections. New connections from a removed
  * server are rejected without this delay.
@@ -50,12 +50,12 @@ export async function serveEtcd(
   // Each server has a client certificate whose common name is `commonNamePrefix` plus the node name. Reject that
   // certificate once the server has been removed. Certificates with any other common name were issued by an
   // administrator, and stay valid.
-  const admitsClient = (commonName: string) =>
-    !commonName.startsWith(clientPrefix) ||
-    [config.nodeName, ...serverNames()].includes(commonName.slice(clientPrefix.length));
+  const isClientAllowed = (commonName: string) =>
+    !commonName.startsWith(commonNamePrefix) ||
+    [config.nodeName, ...serverNames()].includes(commonName.slice(commonNamePrefix.length));
   // Witnesses are Raft members that only vote, so they are not servers.
   const serverNames = () => store.members().flatMap(({ name, role }) => (role === "witness" ? [] : [name]));
-  let tls = { ...(await loadEtcdCredentials(store, config, env)), isClientAllowed: admitsClient };
+  let tls = { ...(await loadEtcdCredentials(store, config, env)), isClientAllowed };
   const server = await env
     .startEtcdServer({ store, listen: { address, port }, tls, clock, log })
     .catch((cause: unknown) => {
@@ -76,7 +76,7 @@ export async function serveEtcd(
         continue;
       }
       if (renewed.certificate === tls.certificate) continue;
-      tls = { ...renewed, isClientAllowed: admitsClient };
+      tls = { ...renewed, isClientAllowed };
       server.setTls(tls);
       log.info("renewed the etcd API's certificate");
     }
@@ -133,7 +133,7 @@ export async function loadEtcdCredentials(
     pki,
     issuer,
     "etcd/client",
-    { commonName: clientPrefix + nodeName, usages: ["client"] },
+    { commonName: commonNamePrefix + nodeName, usages: ["client"] },
     options,
   );
   if (!isSameCa) await disk.writeFileAtomic(caPath, ca, { mode: 0o644 });

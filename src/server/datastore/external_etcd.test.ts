@@ -52,7 +52,7 @@ function configOf(nodeName: string, ...flags: string[]): Config {
   });
 }
 
-async function openAs(config: Config, log: Log = silentLog) {
+async function connectServer(config: Config, log: Log = silentLog) {
   const { dataDir, datastore } = config;
   if (datastore === undefined) throw new Error("no datastore");
   await realDisk.makeDirectory(dataDir);
@@ -80,66 +80,68 @@ async function until(condition: () => boolean): Promise<void> {
 }
 
 test("later servers adopt the CA and the admin token of the first one", async () => {
-  await openAs(configOf("a"));
-  await openAs(configOf("b"));
+  await connectServer(configOf("a"));
+  await connectServer(configOf("b"));
   for (const name of ["ca.crt", "ca.key", "admin.token"]) expect(pkiFile("b", name)).toBe(pkiFile("a", name));
   // The first server also keeps its CA after a restart.
   const before = pkiFile("a", "ca.crt");
-  await openAs(configOf("a"));
+  await connectServer(configOf("a"));
   expect(pkiFile("a", "ca.crt")).toBe(before);
 });
 
 test("two servers that start on an empty etcd at the same time get the same credentials", async () => {
-  await Promise.all(["a", "b"].map((name) => openAs(configOf(name))));
+  await Promise.all(["a", "b"].map((name) => connectServer(configOf(name))));
   for (const name of ["ca.crt", "ca.key", "admin.token"]) expect(pkiFile("b", name)).toBe(pkiFile("a", name));
 });
 
 test("rejects a server whose settings or credentials differ from those in etcd", async () => {
-  await openAs(configOf("a", "--token", "a-token-of-16-characters"));
-  await expect(openAs(configOf("b", "--cluster-cidr", "10.50.0.0/16"))).rejects.toThrow(
+  await connectServer(configOf("a", "--token", "a-token-of-16-characters"));
+  await expect(connectServer(configOf("b", "--cluster-cidr", "10.50.0.0/16"))).rejects.toThrow(
     "Cannot use the cluster in that etcd: this server has --cluster-cidr 10.50.0.0/16, but the cluster has 10.42.0.0/16",
   );
-  await expect(openAs(configOf("b", "--token", "another-token-of-16"))).rejects.toThrow("omit --token");
+  await expect(connectServer(configOf("b", "--token", "another-token-of-16"))).rejects.toThrow("omit --token");
   await etcd.txn({
     compare: [],
     success: [{ type: "deleteRange", key: new TextEncoder().encode("/wherry/credentials") }],
     failure: [],
   });
-  await openAs(configOf("c"));
+  await connectServer(configOf("c"));
   // Create apiserver.crt, so that "a" looks like a server that has run before. Its CA must then not be replaced.
   writeFileSync(join(directory, "a", "pki", "apiserver.crt"), "");
   const originalCa = pkiFile("a", "ca.crt");
-  await expect(openAs(configOf("a"))).rejects.toThrow("is not the CA of the cluster in that etcd");
+  await expect(connectServer(configOf("a"))).rejects.toThrow("is not the CA of the cluster in that etcd");
   expect(pkiFile("a", "ca.crt")).toBe(originalCa);
 });
 
 test("a data directory that belongs to another store cannot be used with an empty etcd", async () => {
-  const [embedded, moved] = [configOf("a"), configOf("b")];
-  await realDisk.makeDirectory(join(embedded.dataDir, "store"));
-  await expect(openAs(embedded)).rejects.toThrow("contains an embedded store");
-  await openAs(configOf("c"));
-  await realDisk.makeDirectory(moved.dataDir);
-  writeFileSync(join(moved.dataDir, "cluster-uid"), "uid\n");
-  await openAs(moved);
+  const [withEmbeddedStore, withClusterUid] = [configOf("a"), configOf("b")];
+  await realDisk.makeDirectory(join(withEmbeddedStore.dataDir, "store"));
+  await expect(connectServer(withEmbeddedStore)).rejects.toThrow("contains an embedded store");
+  await connectServer(configOf("c"));
+  await realDisk.makeDirectory(withClusterUid.dataDir);
+  writeFileSync(join(withClusterUid.dataDir, "cluster-uid"), "uid\n");
+  await connectServer(withClusterUid);
   await etcd.txn({
     compare: [],
     success: [{ type: "deleteRange", key: new TextEncoder().encode("/wherry/credentials") }],
     failure: [],
   });
-  await expect(openAs(moved)).rejects.toThrow("belongs to a cluster, but that etcd contains no cluster");
+  await expect(connectServer(withClusterUid)).rejects.toThrow(
+    "belongs to a cluster, but that etcd contains no cluster",
+  );
 });
 
-test("the error for unreadable credentials names their key, and does not reveal them", async () => {
+test("the error for corrupt credentials names the etcd key, but does not reveal the stored value", async () => {
   const key = new TextEncoder().encode("/wherry/credentials");
   const value = new TextEncoder().encode('{"adminToken":"secret-of-somebody"}');
   await etcd.txn({ compare: [], success: [{ type: "put", key, value }], failure: [] });
-  const error = await openAs(configOf("a")).catch((thrown: unknown) => thrown);
+  const error = await connectServer(configOf("a")).catch((thrown: unknown) => thrown);
   expect(String(error)).toContain("Cannot read the key /wherry/credentials in etcd");
   expect(Bun.inspect(error)).not.toContain("secret-of-somebody");
 });
 
 test("servers discover each other, and detect when one stops", async () => {
-  const [a, b] = [await openAs(configOf("a")), await openAs(configOf("b"))];
+  const [a, b] = [await connectServer(configOf("a")), await connectServer(configOf("b"))];
   const stopB = new AbortController();
   expect(a.servers.isReachable("b")).toBeUndefined();
   const aRunning = a.maintainMembership(shutdown.signal);
@@ -147,20 +149,20 @@ test("servers discover each other, and detect when one stops", async () => {
   await until(() => a.servers.isReachable("b") === true && b.servers.isReachable("a") === true);
   expect(a.servers.urlOf("b")).toBe("https://192.0.2.98:6443");
   await until(() => a.servers.urlOf("a") !== undefined);
-  expect(a.servers.others()).toEqual(["https://192.0.2.98:6443"]);
+  expect(a.servers.otherUrls()).toEqual(["https://192.0.2.98:6443"]);
   expect(b.servers.apiAddresses()).toEqual(["192.0.2.97", "192.0.2.98"]);
   expect(a.servers.isReachable("elsewhere")).toBeUndefined();
   // Wipe the data directory of "b", so that it gets a new identity. It is then rejected, because the original "b" is
   // still running.
   rmSync(join(directory, "b"), { recursive: true });
-  await expect(openAs(configOf("b"))).rejects.toThrow(
+  await expect(connectServer(configOf("b"))).rejects.toThrow(
     'A server named "b" with a different data directory already uses that etcd',
   );
   stopB.abort();
   await bRunning;
   await until(() => a.servers.isReachable("b") === false);
   expect([a.servers.urlOf("b"), a.servers.apiAddresses()]).toEqual([undefined, ["192.0.2.97"]]);
-  await openAs(configOf("b"));
+  await connectServer(configOf("b"));
   shutdown.abort();
   await aRunning;
   expect((await etcd.leaseList()).length).toBe(0);
@@ -169,8 +171,8 @@ test("servers discover each other, and detect when one stops", async () => {
 test("a server reports a problem if etcd stops responding", async () => {
   let now = 0;
   const clock = { ...realClock, monotonicMs: () => now };
-  const own = { name: "a", url: "https://192.0.2.1:6443", publicKey: "key" };
-  const servers = new EtcdServers(etcd, own, { clock, log: silentLog });
+  const thisServer = { name: "a", url: "https://192.0.2.1:6443", publicKey: "key" };
+  const servers = new EtcdServers(etcd, thisServer, { clock, log: silentLog });
   await servers.read();
   now = 10_000;
   expect(servers.problem()).toBeUndefined();
@@ -183,30 +185,30 @@ test("a server reports a problem if etcd stops responding", async () => {
 test("a remote etcd without TLS causes a warning", async () => {
   const warnings: string[] = [];
   const log: Log = { ...silentLog, warn: (message) => void warnings.push(message), with: () => log };
-  await openAs(configOf("a"), log);
-  await openAs(configOf("a", "--datastore-endpoint", "https://192.0.2.1:2379"), log);
-  await openAs(configOf("a", "--datastore-endpoint", "http://localhost:2379,http://[::1]:2379"), log);
+  await connectServer(configOf("a"), log);
+  await connectServer(configOf("a", "--datastore-endpoint", "https://192.0.2.1:2379"), log);
+  await connectServer(configOf("a", "--datastore-endpoint", "http://localhost:2379,http://[::1]:2379"), log);
   expect(warnings).toEqual([]);
-  await openAs(configOf("a", "--datastore-endpoint", "http://192.0.2.1:2379"), log);
+  await connectServer(configOf("a", "--datastore-endpoint", "http://192.0.2.1:2379"), log);
   expect(warnings.join()).toContain("does not use TLS");
 });
 
 test("certificate files are read, and a missing or invalid one is reported", async () => {
-  const file = (name: string, content: string) => {
+  const writeTestFile = (name: string, content: string) => {
     writeFileSync(join(directory, name), content);
     return join(directory, name);
   };
-  const ca = file("ca.crt", "-----BEGIN CERTIFICATE-----\nca\n");
+  const ca = writeTestFile("ca.crt", "-----BEGIN CERTIFICATE-----\nca\n");
   const https = ["--datastore-endpoint", "https://192.0.2.1:2379"];
-  await openAs(configOf("a", ...https, "--datastore-cafile", ca));
+  await connectServer(configOf("a", ...https, "--datastore-cafile", ca));
   expect(openedStoreOptions[0]).toMatchObject({ endpoints: ["https://192.0.2.1:2379"], name: "a" });
   expect(openedStoreOptions[0]?.tls).toEqual({ authority: "-----BEGIN CERTIFICATE-----\nca\n" });
   const missingFile = join(directory, "none.crt");
-  await expect(openAs(configOf("b", ...https, "--datastore-cafile", missingFile))).rejects.toThrow(
+  await expect(connectServer(configOf("b", ...https, "--datastore-cafile", missingFile))).rejects.toThrow(
     `Cannot read ${missingFile} (--datastore-cafile)`,
   );
-  const empty = file("empty.crt", "");
-  await expect(openAs(configOf("b", ...https, "--datastore-cafile", empty))).rejects.toThrow("is not PEM");
+  const empty = writeTestFile("empty.crt", "");
+  await expect(connectServer(configOf("b", ...https, "--datastore-cafile", empty))).rejects.toThrow("is not PEM");
   expect(openedStoreOptions).toHaveLength(1);
 });
 

@@ -187,11 +187,11 @@ export class EtcdServers implements Servers {
   /** Every server seen so far, by name. The value is undefined while that server is down. */
   readonly #servers = new Map<string, ServerRecord | undefined>();
   /** When etcd last responded. */
-  #respondedMs = Number.NEGATIVE_INFINITY;
+  #lastResponseMs = Number.NEGATIVE_INFINITY;
 
-  constructor(store: Store, own: ServerRecord, env: Pick<Env, "clock" | "log">) {
+  constructor(store: Store, thisServer: ServerRecord, env: Pick<Env, "clock" | "log">) {
     this.#store = store;
-    this.#thisServer = own;
+    this.#thisServer = thisServer;
     this.#env = env;
   }
 
@@ -200,7 +200,7 @@ export class EtcdServers implements Servers {
   }
 
   /** Returns the API URLs of the other servers. Unlike with the embedded store, servers that are down are omitted. */
-  others(): string[] {
+  otherUrls(): string[] {
     return this.otherNames().flatMap((name) => this.urlOf(name) ?? []);
   }
 
@@ -222,16 +222,16 @@ export class EtcdServers implements Servers {
   }
 
   apiAddresses(): string[] {
-    return [...new Set([this.#thisServer.url, ...this.others()].map((url) => new URL(url).hostname))].sort();
+    return [...new Set([this.#thisServer.url, ...this.otherUrls()].map((url) => new URL(url).hostname))].sort();
   }
 
   problem(): string | undefined {
-    const silentMs = this.#env.clock.monotonicMs() - this.#respondedMs;
+    const silentMs = this.#env.clock.monotonicMs() - this.#lastResponseMs;
     return silentMs < ttlSeconds * 1000 ? undefined : `etcd has not responded for ${Math.round(silentMs / 1000)} s`;
   }
 
   #recordResponse(): void {
-    this.#respondedMs = this.#env.clock.monotonicMs();
+    this.#lastResponseMs = this.#env.clock.monotonicMs();
   }
 
   /**

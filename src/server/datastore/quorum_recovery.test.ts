@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { caHash, formatJoinToken } from "../../additions/wherry_api/cluster/bootstrap_token.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
-import { fleet, joinToken, membersAt } from "../../sim/fleet.ts";
+import { fetchMembers, joinToken, startThreeServers } from "../../sim/fleet.ts";
 import { SimulatedNode } from "../../sim/node.ts";
 import { simulate } from "../../sim/simulation.ts";
 
@@ -12,7 +12,7 @@ const enableRecoverMajority = (node: SimulatedNode) =>
 test("with --recover majority, the last of three servers continues as a single-server cluster", async () => {
   await simulate(1, async (sim) => {
     const { clock } = sim;
-    const [first, second, third] = await fleet(sim);
+    const [first, second, third] = await startThreeServers(sim);
     if (!first || !second || !third) throw new Error("expected three servers");
     await clock.complete(first.server.client.create(configMapKind, configMap), 1000);
     await clock.advance(1000);
@@ -22,12 +22,12 @@ test("with --recover majority, the last of three servers continues as a single-s
     expect((await clock.complete(third.client.get(configMapKind, configMap.metadata), 1000)).data).toEqual(
       configMap.data,
     );
-    expect(await membersAt(third, sim)).toMatchObject({ hasQuorum: true, members: [{ name: "n3" }] });
+    expect(await fetchMembers(third, sim)).toMatchObject({ hasQuorum: true, members: [{ name: "n3" }] });
     // If the flag is left in place, the next start does not recover again.
-    const { clusterId } = await membersAt(third, sim);
+    const { clusterId } = await fetchMembers(third, sim);
     third.kill();
     await clock.complete(third.start(), 60_000, "the next start");
-    expect((await membersAt(third, sim)).clusterId).toBe(clusterId);
+    expect((await fetchMembers(third, sim)).clusterId).toBe(clusterId);
     const caPem = new TextDecoder().decode(await third.disk.readFile("/var/lib/wherry/pki/ca.crt"));
     const token = formatJoinToken({ ...joinToken, caSha256: caHash(caPem) });
     const flags = ["--server", `https://${third.address}:6443`, "--token", token];
@@ -47,7 +47,7 @@ test("with --recover majority, the last of three servers continues as a single-s
 test("--recover majority has no effect if the other servers start a few seconds later", async () => {
   await simulate(2, async (sim) => {
     const { clock } = sim;
-    const nodes = await fleet(sim);
+    const nodes = await startThreeServers(sim);
     for (const node of nodes) enableRecoverMajority(node).kill();
     const starting = nodes.map(
       (node, at) =>
@@ -55,9 +55,9 @@ test("--recover majority has no effect if the other servers start a few seconds 
           clock.schedule(at * 8000, () => void node.start().then(resolve, reject)),
         ),
     );
-    await clock.complete(Promise.all(starting), 120_000, "the start of all");
+    await clock.complete(Promise.all(starting), 120_000, "all servers to start");
     const [node] = nodes;
     if (!node) throw new Error("expected three servers");
-    expect((await membersAt(node, sim)).members).toHaveLength(3);
+    expect((await fetchMembers(node, sim)).members).toHaveLength(3);
   });
 });

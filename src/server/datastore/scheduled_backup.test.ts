@@ -20,23 +20,23 @@ const backupTimeOnDay = (day: number) => Date.parse("2026-11-01T03:00:00Z") + da
 
 interface BackupOverrides extends Partial<BackupSchedule> {
   /** The seed of the cluster's UID. */
-  readonly cluster?: number;
+  readonly clusterSeed?: number;
   /** The store's cluster ID, which changes when the cluster is restored. */
-  readonly incarnation?: string;
+  readonly storeClusterId?: string;
   /** Whether the schedule changes while the backup is running. */
   readonly isChangedMeanwhile?: boolean;
 }
 
-async function setUp(kind: string) {
+async function setUp(destinationType: string) {
   const disk = new SimulatedDisk({ random: new SeededRandom(1) });
   await disk.makeDirectory("/backups");
   const bucket = new TestBucket();
-  const destination = kind === "bucket" ? { to: "s3://harbour", s3: testAccess } : { to: "/backups" };
+  const destination = destinationType === "bucket" ? { to: "s3://harbour", s3: testAccess } : { to: "/backups" };
   const backUp = async (
     day: number,
-    { cluster = 1, incarnation = "first", isChangedMeanwhile, ...settings }: BackupOverrides = {},
+    { clusterSeed = 1, storeClusterId = "first", isChangedMeanwhile, ...settings }: BackupOverrides = {},
   ) => {
-    const client = new Client(new FakeApi(new VirtualClock(), new SeededRandom(cluster)));
+    const client = new Client(new FakeApi(new VirtualClock(), new SeededRandom(clusterSeed)));
     await client.create(namespaceKind, { metadata: { name: "kube-system" } });
     const clock: Clock = {
       now: () => backupTimeOnDay(day),
@@ -64,13 +64,13 @@ async function setUp(kind: string) {
     return runScheduledBackup(
       {
         client,
-        caller,
+        nodeRpc: caller,
         clock,
         disk,
         streamArchive: archive,
         log: silentLog,
         httpClient: bucket.httpClient,
-        storeClusterId: () => incarnation,
+        storeClusterId: () => storeClusterId,
       },
       {
         schedule,
@@ -82,17 +82,17 @@ async function setUp(kind: string) {
   };
   return {
     backUp,
-    nameOf: async (day: number, overrides?: BackupOverrides) => (await backUp(day, overrides)).name,
-    files: async () => (kind === "bucket" ? bucket.keys() : disk.list("/backups")),
+    backUpAndGetName: async (day: number, overrides?: BackupOverrides) => (await backUp(day, overrides)).name,
+    files: async () => (destinationType === "bucket" ? bucket.keys() : disk.list("/backups")),
     put: async (name: string) =>
-      kind === "bucket" ? bucket.put(name) : disk.writeFileAtomic(`/backups/${name}`, new Uint8Array(1)),
+      destinationType === "bucket" ? bucket.put(name) : disk.writeFileAtomic(`/backups/${name}`, new Uint8Array(1)),
   };
 }
 
-describe.each(["directory", "bucket"])("pruning a %s", (kind) => {
+describe.each(["directory", "bucket"])("pruning a %s", (destinationType) => {
   test("counts and deletes only the schedule's own backups", async () => {
-    const { nameOf, files, put } = await setUp(kind);
-    const first = await nameOf(1, { keep: 2 });
+    const { backUpAndGetName, files, put } = await setUp(destinationType);
+    const first = await backUpAndGetName(1, { keep: 2 });
     // A scheduled backup's name identifies the schedule that owns it. Manual backups, and the scheduled backups of
     // earlier releases, have no such owner ID.
     const unrelatedFiles = [
@@ -102,78 +102,78 @@ describe.each(["directory", "bucket"])("pruning a %s", (kind) => {
       "notes.txt",
     ];
     for (const name of unrelatedFiles) await put(name);
-    const kept = [await nameOf(2, { keep: 2 }), await nameOf(3, { keep: 2 })];
+    const kept = [await backUpAndGetName(2, { keep: 2 }), await backUpAndGetName(3, { keep: 2 })];
     expect(await files()).toEqual([...unrelatedFiles, ...kept].sort());
   });
 
   test("keeps another cluster's backup from the same second", async () => {
-    const { nameOf, files } = await setUp(kind);
-    const other = await nameOf(1, { cluster: 2, incarnation: "other" });
-    await nameOf(1);
+    const { backUpAndGetName, files } = await setUp(destinationType);
+    const other = await backUpAndGetName(1, { clusterSeed: 2, storeClusterId: "other" });
+    await backUpAndGetName(1);
     // A schedule can "adopt" backups that it did not write, which allows it to prune them. `adopted` covers the listed
     // `files`, and this cluster's scheduled backups up to `until`. `incarnation` is the store's cluster ID at the time
     // of the adoption.
-    const ownBackup = await nameOf(2, {
+    const ownBackup = await backUpAndGetName(2, {
       adopted: { incarnation: "first", until: rfc3339(backupTimeOnDay(2)), files: [] },
     });
     expect(await files()).toEqual([other, ownBackup]);
   });
 
   test("keeps backups from before a restore until the schedule adopts them", async () => {
-    const { backUp, nameOf, files } = await setUp(kind);
-    const original = [await nameOf(1, { keep: 2 }), await nameOf(2, { keep: 2 })];
-    await nameOf(3, { incarnation: "restored" });
-    const { name, pruned } = await backUp(4, { incarnation: "restored" });
+    const { backUp, backUpAndGetName, files } = await setUp(destinationType);
+    const original = [await backUpAndGetName(1, { keep: 2 }), await backUpAndGetName(2, { keep: 2 })];
+    await backUpAndGetName(3, { storeClusterId: "restored" });
+    const { name, pruned } = await backUp(4, { storeClusterId: "restored" });
     expect(await files()).toEqual([...original, name]);
     expect(pruned).toEqual({ unadoptedCount: 2 });
 
     const adopted = { incarnation: "restored", until: rfc3339(backupTimeOnDay(4)), files: [] };
     // A restore drill creates a copy of the cluster with yet another cluster ID. The adoption does not apply to that
     // copy.
-    const drill = await nameOf(5, { incarnation: "drill", adopted });
-    expect(await files()).toEqual([...original, name, drill]);
-    const latest = await nameOf(6, { incarnation: "restored", adopted });
-    expect(await files()).toEqual([drill, latest]);
+    const drillBackup = await backUpAndGetName(5, { storeClusterId: "drill", adopted });
+    expect(await files()).toEqual([...original, name, drillBackup]);
+    const latest = await backUpAndGetName(6, { storeClusterId: "restored", adopted });
+    expect(await files()).toEqual([drillBackup, latest]);
   });
 
   test("deletes a backup without an owner ID only if the schedule has adopted it", async () => {
-    const { nameOf, files, put } = await setUp(kind);
+    const { backUpAndGetName, files, put } = await setUp(destinationType);
     const [adoptedFile, otherFile] = [backupName(backupTimeOnDay(1)), backupName(backupTimeOnDay(2))];
     for (const name of [adoptedFile, otherFile]) await put(name);
-    const latest = await nameOf(3, {
+    const latest = await backUpAndGetName(3, {
       adopted: { incarnation: "first", until: rfc3339(backupTimeOnDay(3)), files: [adoptedFile] },
     });
     expect(await files()).toEqual([otherFile, latest]);
   });
 
   test("prunes the backups of an edited schedule, but not those of a re-created schedule", async () => {
-    const { nameOf, files } = await setUp(kind);
-    await nameOf(1);
+    const { backUpAndGetName, files } = await setUp(destinationType);
+    await backUpAndGetName(1);
     // Editing a schedule keeps its `id`, which defaults to the original `set` time. A re-created schedule has a new
     // `id`.
-    const changed = await nameOf(2, { id: rfc3339(backupTimeOnDay(0)), set: rfc3339(backupTimeOnDay(2)) });
-    const fresh = await nameOf(3, { id: "another" });
+    const changed = await backUpAndGetName(2, { id: rfc3339(backupTimeOnDay(0)), set: rfc3339(backupTimeOnDay(2)) });
+    const fresh = await backUpAndGetName(3, { id: "another" });
     expect(await files()).toEqual([changed, fresh]);
   });
 
-  test("also prunes the leftovers of an attempt that ended between writing and pruning", async () => {
-    const { nameOf, files } = await setUp(kind);
-    const before = [await nameOf(1), await nameOf(2, { isChangedMeanwhile: true })];
+  test("catches up if the previous attempt wrote its backup but did not prune", async () => {
+    const { backUpAndGetName, files } = await setUp(destinationType);
+    const before = [await backUpAndGetName(1), await backUpAndGetName(2, { isChangedMeanwhile: true })];
     expect(await files()).toEqual(before);
-    expect([await nameOf(3)]).toEqual(await files());
+    expect([await backUpAndGetName(3)]).toEqual(await files());
   });
 
   test("keeps the new backup if the clock was set back", async () => {
-    const { nameOf, files } = await setUp(kind);
-    await nameOf(9);
-    expect([await nameOf(1)]).toEqual(await files());
+    const { backUpAndGetName, files } = await setUp(destinationType);
+    await backUpAndGetName(9);
+    expect([await backUpAndGetName(1)]).toEqual(await files());
   });
 });
 
 test("a schedule deletes its own incomplete files, but not those of manual backups", async () => {
-  const { nameOf, files, put } = await setUp("directory");
+  const { backUpAndGetName, files, put } = await setUp("directory");
   const manual = `${backupName(backupTimeOnDay(0))}.part`;
   await put(manual);
-  await put(`${await nameOf(1)}.part`);
-  expect([manual, await nameOf(2)]).toEqual(await files());
+  await put(`${await backUpAndGetName(1)}.part`);
+  expect([manual, await backUpAndGetName(2)]).toEqual(await files());
 });

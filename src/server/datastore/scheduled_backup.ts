@@ -1,7 +1,7 @@
 /**
  * Runs one scheduled backup: checks the destination, writes and verifies the archive, saves the volumes, then prunes.
  */
-import { lightWorkFactor } from "../../additions/backup/encryption.ts";
+import { lowScryptWorkFactor } from "../../additions/backup/encryption.ts";
 import { ownerOf } from "../../additions/backup/names.ts";
 import type { PruneResult } from "../../additions/backup/prune.ts";
 import { saveBackup } from "../../additions/backup/save.ts";
@@ -12,7 +12,7 @@ import {
   scheduleIdOf,
   type VolumeState,
 } from "../../additions/backup/schedule.ts";
-import type { NodeCaller } from "../../additions/rpc/operation.ts";
+import type { NodeRpcClient } from "../../additions/rpc/operation.ts";
 import { addBackupToHistory, checkDestination } from "../../additions/volumes/backup/destination_history.ts";
 import type { Client } from "../../client/client.ts";
 import { sleep } from "../../env/clock.ts";
@@ -20,20 +20,20 @@ import type { Env } from "../../env/env.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import type { prepareScheduledVolumes, ScheduledVolumesOptions } from "./scheduled_volumes.ts";
 
-export interface BackupSources extends Pick<Env, "clock" | "log" | "disk" | "httpClient"> {
+export interface BackupDependencies extends Pick<Env, "clock" | "log" | "disk" | "httpClient"> {
   readonly client: Client;
-  readonly caller: NodeCaller;
+  readonly nodeRpc: NodeRpcClient;
   /** Streams the archive, in the format of backup/archive.ts. */
   readonly streamArchive: (hasVolumeData: boolean) => AsyncIterable<Uint8Array>;
   /** The store's cluster ID: the same on every server, and new after a restore. */
   readonly storeClusterId: () => string;
   /** Prepares the backup of volume data, which is saved after the archive. */
   readonly volumes?: (
-    options: Omit<ScheduledVolumesOptions, "client" | "caller" | "clock" | "random">,
+    options: Omit<ScheduledVolumesOptions, "client" | "nodeRpc" | "clock" | "random">,
   ) => ReturnType<typeof prepareScheduledVolumes>;
 }
 
-export interface Attempt {
+export interface BackupAttempt {
   readonly schedule: BackupSchedule;
   readonly signal: AbortSignal;
   /** The state after the schedule's previous backup. */
@@ -52,16 +52,20 @@ export interface BackupResult {
   readonly volumes?: VolumeState;
 }
 
-export async function runScheduledBackup(sources: BackupSources, attempt: Attempt): Promise<BackupResult> {
-  const { client, clock } = sources;
+export async function runScheduledBackup(
+  dependencies: BackupDependencies,
+  attempt: BackupAttempt,
+): Promise<BackupResult> {
+  const { client, clock } = dependencies;
   const { schedule, signal } = attempt;
   const { to, seal: encryptionKey, s3 } = schedule;
-  const storeClusterId = sources.storeClusterId();
+  const storeClusterId = dependencies.storeClusterId();
   const { metadata } = await client.get(namespaceKind, { name: "kube-system" });
   // The owner ID goes into the backup's file name, so that a schedule prunes only its own backups.
   const owner = ownerOf(metadata.uid, storeClusterId, scheduleIdOf(schedule));
-  const destination = destinationAt(to, s3, sources, signal);
-  const encryption = "passphrase" in encryptionKey ? { ...encryptionKey, workFactor: lightWorkFactor } : encryptionKey;
+  const destination = destinationAt(to, s3, dependencies, signal);
+  const encryption =
+    "passphrase" in encryptionKey ? { ...encryptionKey, workFactor: lowScryptWorkFactor } : encryptionKey;
   // Reports progress every minute while `work` runs, so that the attempt is not treated as stalled. Use it for work by
   // other nodes and by restic, which can be silent for a long time and has its own timeouts.
   const withKeepAlive = async <T>(work: Promise<T>): Promise<T> => {
@@ -73,11 +77,11 @@ export async function runScheduledBackup(sources: BackupSources, attempt: Attemp
   };
   await checkDestination(client, destination);
   const volumes =
-    schedule.volumes && sources.volumes
-      ? await sources.volumes({ schedule, destination, encryption, signal })
+    schedule.volumes && dependencies.volumes
+      ? await dependencies.volumes({ schedule, destination, encryption, signal })
       : undefined;
   const { name } = await saveBackup({
-    archive: sources.streamArchive(volumes?.hasVolumeData ?? false),
+    archive: dependencies.streamArchive(volumes?.hasVolumeData ?? false),
     encryption,
     destination,
     nowMs: clock.now(),
@@ -106,6 +110,6 @@ export async function runScheduledBackup(sources: BackupSources, attempt: Attemp
     previousCheck:
       volumes !== undefined || checkProblem !== undefined ? { checked, checkedPart, checkProblem } : undefined,
   };
-  const { check, pruned, kept } = await withKeepAlive(maintainDestination(sources, maintenance, signal));
+  const { check, pruned, kept } = await withKeepAlive(maintainDestination(dependencies, maintenance, signal));
   return { name, pruned, kept, volumes: { volumeProblem, ...check } };
 }

@@ -9,7 +9,7 @@ import { prepareVolumeBackup, type VolumeBackupOptions } from "../../additions/v
 import { summariseProblems } from "../../additions/volumes/backup/report.ts";
 import { describeError } from "../../env/log.ts";
 
-export interface ScheduledVolumesOptions extends Pick<VolumeBackupOptions, "client" | "caller" | "clock" | "random"> {
+export interface ScheduledVolumesOptions extends Pick<VolumeBackupOptions, "client" | "nodeRpc" | "clock" | "random"> {
   readonly schedule: BackupSchedule;
   readonly destination: Destination;
   readonly encryption: Encryption;

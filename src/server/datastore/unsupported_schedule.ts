@@ -2,7 +2,7 @@
  * With an external etcd, Wherry takes no backups. New backup schedules are rejected, and an existing schedule is
  * reported as failing.
  */
-import { BackupState, publicSettingsOf, scheduleKey, scheduleObject } from "../../additions/backup/schedule.ts";
+import { BackupState, publicSettingsOf, scheduleKey, scheduleObjectRef } from "../../additions/backup/schedule.ts";
 import { findBackupState, findSchedule, writeBackupState } from "../../additions/volumes/backup/schedule_objects.ts";
 import { type AdmissionPlugin, admissionForbidden } from "../../api/admission/admission.ts";
 import type { Client } from "../../client/client.ts";
@@ -27,7 +27,11 @@ export const rejectBackupSchedules: AdmissionPlugin = {
   name: "BackupSchedule",
   validate(request) {
     const { kind, namespace, object, old } = request;
-    if (object?.metadata.name !== scheduleObject.name || namespace !== scheduleObject.namespace || kind.group !== "")
+    if (
+      object?.metadata.name !== scheduleObjectRef.name ||
+      namespace !== scheduleObjectRef.namespace ||
+      kind.group !== ""
+    )
       return;
     const [data, oldData] = [object.data, old?.data].map((each) => (isRecord(each) ? each : {}));
     const isNewSchedule = kind.plural === "secrets" && data?.[scheduleKey] !== oldData?.[scheduleKey];

@@ -3,12 +3,12 @@
  * agents cannot write to the store.
  */
 
-import type { KubeletDirectory } from "../../additions/wherry_api/node/kubelet_link.ts";
+import type { KubeletLookup } from "../../additions/wherry_api/node/kubelet_link.ts";
 import type { Client } from "../../client/client.ts";
 import { Informer } from "../../client/informer.ts";
 import type { Env } from "../../env/env.ts";
 import { podKind } from "../../kinds/core/pod.ts";
-import { abortedWith } from "../../lib/abort.ts";
+import { childAbortController } from "../../lib/abort.ts";
 import type { Store } from "../../store/store.ts";
 import type { AgentRegistry } from "../agent_hub/registry.ts";
 import { type CrashLogOptions, recordCrashLogs } from "./crash_logs.ts";
@@ -16,7 +16,7 @@ import { type CrashLogOptions, recordCrashLogs } from "./crash_logs.ts";
 export interface AgentCrashLogOptions extends Pick<Env, "clock" | "random" | "log"> {
   readonly registry: AgentRegistry;
   readonly client: Client;
-  readonly kubelets: KubeletDirectory;
+  readonly kubelets: KubeletLookup;
   readonly store: Store;
 }
 
@@ -25,8 +25,8 @@ export async function recordAgentCrashLogs(options: AgentCrashLogOptions, signal
   if (signal.aborted) return;
   const { registry, kubelets } = options;
   const recordingsByAgent = new Map<string, AbortController>();
-  const follow = (nodeName: string) => {
-    const recording = abortedWith(signal);
+  const startRecording = (nodeName: string) => {
+    const recording = childAbortController(signal);
     recordingsByAgent.set(nodeName, recording);
     const pods = new Informer(podKind, { ...options, select: { fieldSelector: `spec.nodeName=${nodeName}` } });
     const kubelet: CrashLogOptions["kubelet"] = {
@@ -36,16 +36,16 @@ export async function recordAgentCrashLogs(options: AgentCrashLogOptions, signal
     void pods.run(recording.signal);
     void recordCrashLogs({ ...options, pods, kubelet, nodeName }, recording.signal);
   };
-  const update = () => {
-    for (const { name } of registry.list()) if (!recordingsByAgent.has(name)) follow(name);
+  const syncRecordings = () => {
+    for (const { name } of registry.list()) if (!recordingsByAgent.has(name)) startRecording(name);
     for (const [name, agentRecording] of recordingsByAgent)
       if (registry.get(name) === undefined) {
         agentRecording.abort();
         recordingsByAgent.delete(name);
       }
   };
-  const unsubscribe = registry.onChange(update);
-  update();
+  const unsubscribe = registry.onChange(syncRecordings);
+  syncRecordings();
   await new Promise((resolve) => signal.addEventListener("abort", resolve, { once: true }));
   unsubscribe();
 }

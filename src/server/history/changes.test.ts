@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
-import { changeReason, historyPath } from "../../additions/wherry_api/cluster/event_history.ts";
+import { changeEventReason, historyPath } from "../../additions/wherry_api/cluster/event_history.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { eventKind } from "../../kinds/core/event.ts";
-import { fleet } from "../../sim/fleet.ts";
+import { startThreeServers } from "../../sim/fleet.ts";
 import { simulate } from "../../sim/simulation.ts";
 
 test(
@@ -10,7 +10,7 @@ test(
   () =>
     simulate(23, async (sim) => {
       const { clock } = sim;
-      const [n1, n2] = await fleet(sim);
+      const [n1, n2] = await startThreeServers(sim);
       if (n1 === undefined || n2 === undefined) throw new Error("expected three servers");
       const complete = <T>(work: Promise<T>) => clock.complete(work, 10_000);
       const [web, labels] = [{ namespace: "default", name: "web" }, { app: "web" }];
@@ -36,13 +36,15 @@ test(
       const token = new TextDecoder().decode(await n2.disk.readFile("/var/lib/wherry/pki/admin.token")).trim();
       const request = new Request(`https://n2:6443${historyPath}`, { headers: { authorization: `Bearer ${token}` } });
       const { items } = await (await complete(n2.http.fetch(6443, request))).json();
-      const changes = items.filter(({ reason }: { reason: string }) => reason === changeReason);
+      const changes = items.filter(({ reason }: { reason: string }) => reason === changeEventReason);
       expect(changes).toMatchObject([
         { message: "wherry-admin changed containers[app].image, containers[app].env", count: 1 },
         { message: "wherry-admin changed replicas", count: 3, involvedObject: { kind: "Deployment", ...web } },
       ]);
       // The changes appear only in Wherry's long-term event history, not as Kubernetes Events.
-      expect((await complete(n1.client.list(eventKind))).items.map(({ reason }) => reason)).not.toContain(changeReason);
+      expect((await complete(n1.client.list(eventKind))).items.map(({ reason }) => reason)).not.toContain(
+        changeEventReason,
+      );
     }),
   120_000,
 );

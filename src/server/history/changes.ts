@@ -4,7 +4,7 @@
  */
 
 import type { HistoryEvent } from "../../additions/history/history_event.ts";
-import { changeReason } from "../../additions/wherry_api/cluster/event_history.ts";
+import { changeEventReason } from "../../additions/wherry_api/cluster/event_history.ts";
 import { equalJson } from "../../api/registry/object.ts";
 import type { ChangeListener } from "../../api/registry/registry.ts";
 import { TtlLeases } from "../../api/registry/storage/ttl_leases.ts";
@@ -22,7 +22,7 @@ export function recordChanges(store: Store, { clock, log }: Pick<Env, "clock" | 
   return ({ kind, identity: { name: user } }, old, updated) => {
     if (!workloads.has(`${kind.plural}.${kind.group}`) || isSystemComponent(user)) return;
     const { namespace = "", name, uid, generation } = updated.metadata;
-    const fields = generation === old.metadata.generation ? [] : differences(old.spec, updated.spec, "");
+    const fields = generation === old.metadata.generation ? [] : changedPaths(old.spec, updated.spec, "");
     if (fields.length === 0) return;
     const shownFields = fields.slice(0, maxFields).map((field) => field.replace(/^\.(.*template\.spec\.)?/, ""));
     const more = fields.length > maxFields ? ` and ${fields.length - maxFields} more` : "";
@@ -31,7 +31,7 @@ export function recordChanges(store: Store, { clock, log }: Pick<Env, "clock" | 
       kind: kind.kind,
       name,
       type: "Normal",
-      reason: changeReason,
+      reason: changeEventReason,
       message: `${user} changed ${shownFields.join(", ")}${more}`,
       by: "apiserver",
       firstMs: clock.now(),
@@ -54,12 +54,12 @@ export function recordChanges(store: Store, { clock, log }: Pick<Env, "clock" | 
 const isSystemComponent = (user: string) => user.startsWith("system:") && !user.startsWith("system:serviceaccount:");
 
 /** Returns the paths at which two values differ. If all entries of a list have a name, they are compared by name. */
-function differences(before: unknown, after: unknown, path: string): string[] {
+function changedPaths(before: unknown, after: unknown, path: string): string[] {
   if (equalJson(before, after)) return [];
   const [from, to] = [childrenByPathSegment(before), childrenByPathSegment(after)];
   if (from === undefined || to === undefined) return [path];
   const segments = [...new Set([...to.keys(), ...from.keys()])];
-  const paths = segments.flatMap((segment) => differences(from.get(segment), to.get(segment), path + segment));
+  const paths = segments.flatMap((segment) => changedPaths(from.get(segment), to.get(segment), path + segment));
   // If no entry differs, only the order has changed.
   return paths.length === 0 ? [path] : paths;
 }

@@ -4,7 +4,11 @@
  */
 
 import { terminationText } from "../../additions/diagnosis/exit_code.ts";
-import { lastTermination, type Status, statusesOf } from "../../additions/diagnosis/pod_view.ts";
+import {
+  containerStatusesOf,
+  lastTermination,
+  type ReadonlyContainerStatus,
+} from "../../additions/diagnosis/pod_view.ts";
 import type { HistoryEvent } from "../../additions/history/history_event.ts";
 import { crashReason } from "../../additions/wherry_api/cluster/event_history.ts";
 import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_link.ts";
@@ -35,8 +39,8 @@ export function recordCrashLogs(options: CrashLogOptions, signal: AbortSignal): 
   const { clock, log, pods, store } = options;
   const leases = new TtlLeases(store, clock);
   let queue: Promise<void> = Promise.resolve();
-  const onPodChange = (pod: Observed<Pod>, before?: Observed<Pod>) => {
-    for (const crash of newCrashes(pod, before, clock.now() - retentionSeconds * 1000))
+  const onPodChange = (pod: Observed<Pod>, previousPod?: Observed<Pod>) => {
+    for (const crash of newCrashes(pod, previousPod, clock.now() - retentionSeconds * 1000))
       queue = queue
         .then(() => (signal.aborted ? undefined : recordCrash(options, leases, pod, crash, signal)))
         .catch((error: unknown) =>
@@ -51,10 +55,14 @@ export function recordCrashLogs(options: CrashLogOptions, signal: AbortSignal): 
  * Returns the statuses of the containers that have failed since the pod's previous version. Ignores failures that
  * happened before `sinceMs`, and pods that are being deleted.
  */
-function newCrashes(pod: Observed<Pod>, before: Observed<Pod> | undefined, sinceMs: number): Status[] {
+function newCrashes(
+  pod: Observed<Pod>,
+  previousPod: Observed<Pod> | undefined,
+  sinceMs: number,
+): ReadonlyContainerStatus[] {
   if (pod.metadata.deletionTimestamp !== undefined) return [];
-  const previousStatuses = before && statusesOf(before);
-  return statusesOf(pod).filter((status) => {
+  const previousStatuses = previousPod && containerStatusesOf(previousPod);
+  return containerStatusesOf(pod).filter((status) => {
     const termination = lastTermination(status);
     if (termination === undefined || termination.exitCode === 0 || (timeMs(termination.finishedAt) ?? 0) < sinceMs)
       return false;
@@ -67,7 +75,7 @@ async function recordCrash(
   options: CrashLogOptions,
   leases: TtlLeases,
   { metadata }: Observed<Pod>,
-  status: Status,
+  status: ReadonlyContainerStatus,
   signal: AbortSignal,
 ): Promise<void> {
   const { clock, nodeName, store } = options;
@@ -104,7 +112,7 @@ async function recordCrash(
 async function readLastLines(
   { clock, kubelet }: CrashLogOptions,
   pod: { readonly namespace: string; readonly name: string; readonly uid: string },
-  status: Status,
+  status: ReadonlyContainerStatus,
   signal: AbortSignal,
 ): Promise<string[]> {
   const request = {

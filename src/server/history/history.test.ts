@@ -7,7 +7,7 @@ import { serviceAccountKind } from "../../kinds/core/service_account.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { roleKind } from "../../kinds/rbac/role.ts";
 import { roleBindingKind } from "../../kinds/rbac/role_binding.ts";
-import { fleet } from "../../sim/fleet.ts";
+import { startThreeServers } from "../../sim/fleet.ts";
 import { SimulatedNode } from "../../sim/node.ts";
 import { type Simulation, simulate } from "../../sim/simulation.ts";
 
@@ -42,7 +42,7 @@ test(
   () =>
     simulate(21, async (sim) => {
       const { clock } = sim;
-      const [n1, n2, n3] = await fleet(sim);
+      const [n1, n2, n3] = await startThreeServers(sim);
       if (n1 === undefined || n2 === undefined || n3 === undefined) throw new Error("expected three servers");
       await clock.complete(n1.client.create(podKind, crashingPod("n3")), 5000);
       for (let tries = 0; tries < 100 && (await fetchHistory(sim, n1)).crash === undefined; tries++)

@@ -5,7 +5,7 @@ import {
   belongsTo,
   type HistoryEvent,
   historyEventWithLogLines,
-  mergeReplicas,
+  mergeServerCopies,
   type NamespaceIdentity,
 } from "../../additions/history/history_event.ts";
 import type { HistoryService } from "../../api/history_service.ts";
@@ -38,16 +38,16 @@ export function historyService(options: HistoryServiceOptions): HistoryService {
       const isWanted = (event: HistoryEvent) =>
         namespace === undefined ||
         (event.namespace === namespace && (currentNamespace === undefined || belongsTo(event, currentNamespace)));
-      const [localEvents, outcomes] = await Promise.all([
+      const [localEvents, peerResponses] = await Promise.all([
         history.read(sinceMs, isWanted),
         isLocalOnly ? [] : Array.fromAsync(rpc.callServers(readHistory, { namespace, sinceMs }, peerTimeoutMs)),
       ]);
       const mergedEvents = new Map<string, HistoryEvent>();
       for (const { namespaceUid: _, ...event } of localEvents) addOrMergeEvent(mergedEvents, event);
-      const peerEvents = outcomes.flatMap((outcome) =>
-        outcome.ok ? outcome.result.items.map(historyEventWithLogLines) : [],
+      const peerEvents = peerResponses.flatMap((response) =>
+        response.ok ? response.result.items.map(historyEventWithLogLines) : [],
       );
-      for (const event of peerEvents.filter(isWanted)) addOrMergeEvent(mergedEvents, event, mergeReplicas);
+      for (const event of peerEvents.filter(isWanted)) addOrMergeEvent(mergedEvents, event, mergeServerCopies);
       const latest = [...mergedEvents.values()].sort((a, b) => a.lastMs - b.lastMs).slice(-maxEvents);
       return latest.map(({ lastLines, ...event }) =>
         asEvent(includesLogLines && lastLines ? { ...event, lastLines } : event),

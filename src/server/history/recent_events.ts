@@ -25,9 +25,9 @@ export const retentionSeconds = 3600;
 const pageSize = 500;
 
 /** Stores a record, so that every server adds it to its history. */
-export async function storeHistoryRecord(store: Store, expiry: TtlLeases, event: HistoryEvent): Promise<void> {
+export async function storeHistoryRecord(store: Store, leases: TtlLeases, event: HistoryEvent): Promise<void> {
   const [key, value] = [keyBytes(historyRecordPrefix + event.uid), new TextEncoder().encode(JSON.stringify(event))];
-  const lease = await expiry.lease(retentionSeconds);
+  const lease = await leases.lease(retentionSeconds);
   await store.txn({ compare: [], success: [{ type: "put", key, value, lease }], failure: [] });
 }
 
@@ -65,7 +65,7 @@ async function withNamespaceUids(client: Client, store: Store, records: readonly
  * Returns the Events and records that changed after `afterRevision`. Reads from this server's copy of the store, so it
  * needs no quorum.
  */
-export async function recentEvents(client: Client, store: Store, afterRevision: number): Promise<RecentEvents> {
+export async function readRecentEvents(client: Client, store: Store, afterRevision: number): Promise<RecentEvents> {
   const firstPage = await client.list(eventKind, { limit: pageSize, resourceVersion: "0" });
   const revision = Number(firstPage.resourceVersion);
   async function* events(): AsyncGenerator<readonly HistoryEvent[]> {

@@ -7,7 +7,7 @@ import type { Datastore } from "../members/membership.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
 import type { ServerEnv } from "../server_env.ts";
 import { historyService } from "./history_service.ts";
-import { readNamespaces, recentEvents } from "./recent_events.ts";
+import { readNamespaces, readRecentEvents } from "./recent_events.ts";
 
 /** Runs the event history, which retains Events beyond their one-hour lifetime. */
 export function runHistory(
@@ -25,7 +25,7 @@ export function runHistory(
     directory: `${dataDir}/history`,
     maxDays: limits.maxDays,
     maxBytes: limits.maxSizeMb * 1_000_000,
-    readRecentEvents: (afterRevision) => recentEvents(api.admin, store, afterRevision),
+    readRecentEvents: (afterRevision) => readRecentEvents(api.admin, store, afterRevision),
   });
   lifecycle.run("history", history.run(lifecycle.stopSignal));
   return historyService({ history, namespaces: () => readNamespaces(api.admin), rpc });

@@ -21,7 +21,7 @@ const grant = { clusterId: "1", memberId: "2", members: [] };
  */
 async function join(
   responses: { readonly cacerts?: (() => Response)[]; readonly join?: (() => Response)[] },
-  stalls = 0,
+  unansweredRequests = 0,
 ) {
   const { cacerts = [() => new Response(caPem)], join: joinResponses = [() => Response.json(grant)] } = responses;
   const clock = new VirtualClock();
@@ -29,7 +29,7 @@ async function join(
   const next = (queue: (() => Response)[]) => (queue.length > 1 ? queue.shift() : queue[0])?.() ?? Response.error();
   const httpClient = {
     async fetch(url: string, init?: RequestInit) {
-      if (stalls-- > 0) await new Promise((_, reject) => init?.signal?.addEventListener("abort", reject));
+      if (unansweredRequests-- > 0) await new Promise((_, reject) => init?.signal?.addEventListener("abort", reject));
       if (url.endsWith("/cacerts")) return next(cacerts);
       joinRequests++;
       return next(joinResponses);

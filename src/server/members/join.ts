@@ -10,9 +10,9 @@ import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { readBodyText } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
-import { abortedWith } from "../../lib/abort.ts";
-import { etcdScheme, type MemberDetails, type MemberSlot } from "../../store/cluster.ts";
-import { readIdText, readMemberText } from "../../store/membership/members_file.ts";
+import { childAbortController } from "../../lib/abort.ts";
+import { type AssignedMembership, etcdScheme, type MemberDetails } from "../../store/cluster.ts";
+import { memberFromJson, parseHexId } from "../../store/membership/members_file.ts";
 import type { Config } from "../config/config.ts";
 import type { AgentJoinRequest } from "../tunnel/agent_protocol.ts";
 
@@ -77,7 +77,7 @@ export async function requestJoin<T>(
   while (true) {
     let status: number;
     let body: string;
-    const attempt = abortedWith(signal);
+    const attempt = childAbortController(signal);
     const timeout = env.clock.schedule(attemptTimeoutMs, () =>
       attempt.abort(new Error(`no response within ${attemptTimeoutMs / 1000} s`)),
     );
@@ -210,10 +210,10 @@ export function settingsMismatch(own: ClusterSettings, cluster: ClusterSettings)
   return undefined;
 }
 
-export function membershipOf({ clusterId, memberId, members }: MemberGrant): MemberSlot {
+export function membershipOf({ clusterId, memberId, members }: MemberGrant): AssignedMembership {
   return {
-    clusterId: readIdText(clusterId),
-    memberId: readIdText(memberId),
-    members: members.map(readMemberText),
+    clusterId: parseHexId(clusterId),
+    memberId: parseHexId(memberId),
+    members: members.map(memberFromJson),
   };
 }

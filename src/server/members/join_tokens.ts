@@ -14,7 +14,7 @@ import {
 } from "../../additions/wherry_api/cluster/bootstrap_token.ts";
 import type { GrantedToken, JoinTokenRequest } from "../../api/cluster_service.ts";
 import type { Client } from "../../client/client.ts";
-import { useFormat } from "../../client/stored_formats.ts";
+import { markFormatInUse } from "../../client/stored_formats.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import type { KeyPair } from "../../env/pki.ts";
@@ -31,7 +31,7 @@ export async function createJoinToken(
   { ttlSeconds, description, role }: JoinTokenRequest,
 ): Promise<GrantedToken> {
   // Record that the cluster now has tokens that are bound to a role, because older releases do not understand them.
-  if (role !== undefined) await useFormat(client, "role-bound-tokens");
+  if (role !== undefined) await markFormatInUse(client, "role-bound-tokens");
   const characters = (length: number) => randomTokenCharacters(length, (count) => random.bytes(count));
   const [id, secret] = [characters(6), characters(16)];
   const expiresAt = rfc3339(clock.now() + ttlSeconds * 1000);

@@ -2,7 +2,7 @@
 import type { ClusterMembers } from "../../api/cluster_service.ts";
 import { type Clock, rfc3339 } from "../../env/clock.ts";
 import type { ClusterStore } from "../../store/cluster.ts";
-import { idText, memberText } from "../../store/membership/members_file.ts";
+import { formatHexId, memberToJson } from "../../store/membership/members_file.ts";
 
 export function listMembers(
   store: Pick<ClusterStore, "status" | "members" | "connections" | "fullDisks">,
@@ -17,13 +17,13 @@ export function listMembers(
     const { address, roundTripMs, missing, connected, clone } = connections.find(({ id }) => id === member.id) ?? {};
     const fullDisk = fullDisks.get(member.id);
     return {
-      ...memberText(member),
+      ...memberToJson(member),
       isLeader: member.id === leaderId,
       connected: member.id === memberId || connected === true,
       ...(address === undefined ? {} : { address }),
       ...(roundTripMs === undefined ? {} : { roundTripMs }),
       ...(missing === undefined ? {} : { missingSince: rfc3339(clock.now() - missing.forMs) }),
-      ...(missing?.wasThere === false ? { missingSinceStart: true } : {}),
+      ...(missing?.wasEverConnected === false ? { missingSinceStart: true } : {}),
       ...(fullDisk === undefined ? {} : { fullDisk }),
       ...(clone && { clone: { address: clone.address, refusedAt: rfc3339(clock.now() - clone.agoMs) } }),
     };
@@ -34,5 +34,5 @@ export function listMembers(
   // A member with a full disk still votes and confirms reads, but does not acknowledge writes. It therefore does not
   // count towards `tolerates`, the number of further failures that the cluster survives.
   const tolerates = Math.max(0, connected.filter(({ fullDisk }) => fullDisk === undefined).length - quorum);
-  return { clusterId: idText(clusterId), members, tolerates, hasQuorum: connected.length >= quorum };
+  return { clusterId: formatHexId(clusterId), members, tolerates, hasQuorum: connected.length >= quorum };
 }

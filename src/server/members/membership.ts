@@ -11,10 +11,10 @@ import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { apiUrlOf, type ClusterStore, type Member } from "../../store/cluster.ts";
-import { idText, memberText } from "../../store/membership/members_file.ts";
+import { formatHexId, memberToJson } from "../../store/membership/members_file.ts";
 import { type Store, StoreError } from "../../store/store.ts";
 import type { Config } from "../config/config.ts";
-import { type BackupSource, backupArchive } from "../datastore/backup_archive.ts";
+import { type BackupSource, streamBackupArchive } from "../datastore/backup_archive.ts";
 import type { KeyRing } from "../datastore/encryption.ts";
 import { rejectCopiedKey } from "../records/copied_keys.ts";
 import { claimName } from "../records/names.ts";
@@ -36,8 +36,8 @@ export function createClusterService(options: ClusterServiceOptions): ClusterSer
   return {
     caPem: ca.certificatePem,
 
-    async admit(text, readJoiningNode) {
-      const token = await checkJoinToken(options, text);
+    async admit(tokenText, readJoiningNode) {
+      const token = await checkJoinToken(options, tokenText);
       const joiningNode = await readJoiningNode();
       token.requireRole(joiningNode.role);
       if (joiningNode.role !== "witness") await checkVersion(options.client, joiningNode.version);
@@ -52,12 +52,12 @@ export function createClusterService(options: ClusterServiceOptions): ClusterSer
       const member = await withStatusErrors(claimName(sources, { name, role: joiningNode.role, publicKey }, add));
       log.info(role === "witness" ? "a witness is joining" : "a server is joining", {
         member: name,
-        id: idText(member.id),
+        id: formatHexId(member.id),
       });
       const memberGrant: MemberGrant = {
-        clusterId: idText(store.status().clusterId),
-        memberId: idText(member.id),
-        members: store.members().map(memberText),
+        clusterId: formatHexId(store.status().clusterId),
+        memberId: formatHexId(member.id),
+        members: store.members().map(memberToJson),
       };
       if (role === "witness") return memberGrant;
       return {
@@ -73,20 +73,22 @@ export function createClusterService(options: ClusterServiceOptions): ClusterSer
 
     members: async () => listMembers(store, options.clock),
 
-    backup: (hasVolumeData) => backupArchive(options, hasVolumeData),
+    backup: (hasVolumeData) => streamBackupArchive(options, hasVolumeData),
     rotateEncryptionKey: () => encryption.rotate(),
     adoptEncryptionKeys: (keys) => encryption.adopt(keys),
 
     async remove(name) {
-      const matches = store.members().filter((candidate) => candidate.name === name || idText(candidate.id) === name);
+      const matches = store
+        .members()
+        .filter((candidate) => candidate.name === name || formatHexId(candidate.id) === name);
       if (matches.length > 1) {
-        const ids = matches.map(({ id, role }) => `${idText(id)} (${role})`).join(", ");
+        const ids = matches.map(({ id, role }) => `${formatHexId(id)} (${role})`).join(", ");
         throw new StatusError(409, "Conflict", `several members are named "${name}": specify one by ID: ${ids}`, {});
       }
       const [member] = matches;
       if (member === undefined) throw new StatusError(404, "NotFound", `members "${name}" not found`, { name });
       await withStatusErrors(store.memberRemove(member.id));
-      log.info("a server was removed", { member: member.name, id: idText(member.id) });
+      log.info("a server was removed", { member: member.name, id: formatHexId(member.id) });
     },
   };
 }
@@ -137,7 +139,7 @@ export async function logLeaderChanges(
   while (!signal.aborted) {
     const { leaderId, term } = store.status();
     const members = store.members();
-    const nameOf = (id: bigint) => members.find((member) => member.id === id)?.name || idText(id);
+    const nameOf = (id: bigint) => members.find((member) => member.id === id)?.name || formatHexId(id);
     const currentLeader = leaderId === 0n ? "none" : `${leaderId} ${term}`;
     // A `leaderId` of 0 means that there is no leader. Report that only if two consecutive checks see it, because a
     // normal election finishes between two checks.
@@ -190,7 +192,7 @@ export interface Servers {
    */
   isReachable(nodeName: string): boolean | undefined;
   /** The API URLs of all other servers, including those that are down. */
-  others(): string[];
+  otherUrls(): string[];
   /** The names of all other servers, including those that are down. */
   otherNames(): string[];
   /** The sorted addresses of the usable servers. Servers that are down or have a full disk are left out. */
@@ -236,7 +238,7 @@ export function memberServers(store: ClusterStore, ownAddress: string): Servers 
       return store.connections().some(({ id, connected }) => id === member.id && connected);
     },
 
-    others() {
+    otherUrls() {
       const { memberId } = store.status();
       return store.members().flatMap((member) => (member.id === memberId ? [] : (apiUrlOf(member) ?? [])));
     },
@@ -248,11 +250,11 @@ export function memberServers(store: ClusterStore, ownAddress: string): Servers 
 
     apiAddresses() {
       const { memberId } = store.status();
-      const lost = new Set(store.connections().flatMap(({ id, connected }) => (connected ? [] : [id])));
+      const disconnected = new Set(store.connections().flatMap(({ id, connected }) => (connected ? [] : [id])));
       const fullDisks = store.fullDisks();
       const hosts = store
         .members()
-        .filter(({ id, role }) => role !== "witness" && id !== memberId && !lost.has(id) && !fullDisks.has(id))
+        .filter(({ id, role }) => role !== "witness" && id !== memberId && !disconnected.has(id) && !fullDisks.has(id))
         .flatMap(({ clientUrls }) => clientUrls.map((url) => new URL(url).hostname));
       return [...new Set([...(failoverUrl() === undefined ? [ownAddress] : []), ...hosts])].sort();
     },
@@ -276,7 +278,7 @@ export async function syncApiAddresses(
       } catch (error) {
         env.log.debug("cannot update the API server's endpoints; retrying", { error: describeError(error) });
       }
-    const isAlone = lastWrittenAddresses !== "" && servers.others().length === 0;
+    const isAlone = lastWrittenAddresses !== "" && servers.otherUrls().length === 0;
     await nextAlignedTick(env.clock, isAlone ? singleServerPollMs : serverPollMs, signal);
   }
 }

@@ -52,8 +52,8 @@ test("a delayed check does not shorten the interval before the next check", asyn
   };
   // The first check runs late, at 1.9 s, when the member appears removed. The second check must wait a full second, by
   // which time the member no longer appears removed.
-  const untilMs = clock.monotonicMs() + 2500;
-  const appearsRemoved = () => clock.monotonicMs() < untilMs;
+  const appearsRemovedUntilMs = clock.monotonicMs() + 2500;
+  const appearsRemoved = () => clock.monotonicMs() < appearsRemovedUntilMs;
   const shutdown = new AbortController();
   const removal = untilRemoved(
     { connections, wasRemoved: appearsRemoved, hasAppliedRemoval: appearsRemoved },

@@ -1,5 +1,5 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { fleet, membersAt } from "../../sim/fleet.ts";
+import { fetchMembers, startThreeServers } from "../../sim/fleet.ts";
 import { simulate } from "../../sim/simulation.ts";
 
 setDefaultTimeout(60_000);
@@ -7,7 +7,7 @@ setDefaultTimeout(60_000);
 test("a server that starts without quorum reports which members it is waiting for", async () => {
   await simulate(1, async (sim) => {
     const { clock } = sim;
-    const [first, second, third] = await fleet(sim);
+    const [first, second, third] = await startThreeServers(sim);
     if (!first || !second || !third) throw new Error("expected three servers");
     for (const node of [first, second, third]) node.kill();
     const starting = third.start();
@@ -28,7 +28,7 @@ test("a server that starts without quorum reports which members it is waiting fo
     expect((await get("/livez", {})).code).toBe(200);
     // An unauthenticated client gets no details about the cluster.
     expect((await get("/wherry/v1/members", {})).text).not.toContain("n1");
-    const memberList = await membersAt(third, sim);
+    const memberList = await fetchMembers(third, sim);
     expect(memberList).toMatchObject({ hasQuorum: false, tolerates: 0 });
     expect(memberList.members.find(({ name }) => name === "n1")).toMatchObject({
       connected: false,

@@ -81,11 +81,11 @@ async function respond(
 ): Promise<Response> {
   const url = new URL(request.url);
   const { pathname } = url;
-  const [, health, check] = /^\/(healthz|livez|readyz)(?:\/([\w-]+))?$/.exec(pathname) ?? [];
-  if (health === "healthz" || health === "livez" || health === "readyz") {
-    if (check === undefined) return healthResponse(health, url, checks);
+  const [, endpoint, checkName] = /^\/(healthz|livez|readyz)(?:\/([\w-]+))?$/.exec(pathname) ?? [];
+  if (endpoint === "healthz" || endpoint === "livez" || endpoint === "readyz") {
+    if (checkName === undefined) return healthResponse(endpoint, url, checks);
     return (
-      (await healthCheckResponse(health, check, checks)) ??
+      (await healthCheckResponse(endpoint, checkName, checks)) ??
       unavailableResponse("This server is waiting for the other servers")
     );
   }

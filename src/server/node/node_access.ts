@@ -1,5 +1,5 @@
 import type { Client } from "../../client/client.ts";
-import type { Family } from "../../lib/prometheus_text.ts";
+import type { MetricFamily } from "../../lib/prometheus_text.ts";
 import type { ImagePeers } from "../../node/images/peers.ts";
 
 /**
@@ -35,7 +35,7 @@ export interface NodeAccess {
   /** The URLs of the servers on other hosts. */
   otherServerUrls(): readonly string[];
   /** The store's revision; 0 on an agent. */
-  revision(): number;
+  storeRevision(): number;
   /** The metrics of the clients above. */
-  requestMetrics(): readonly Family[];
+  requestMetrics(): readonly MetricFamily[];
 }

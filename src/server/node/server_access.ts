@@ -40,8 +40,8 @@ export function serverAccess(
       servers.failoverUrl() === undefined
         ? store.range({ key: new Uint8Array([0]), countOnly: true })
         : api.admin.get(namespaceKind, { name: "default" }),
-    otherServerUrls: () => servers.others(),
-    revision: () => store.status().revision,
+    otherServerUrls: () => servers.otherUrls(),
+    storeRevision: () => store.status().revision,
     requestMetrics: () => api.requestMetrics.families(),
   };
 }

@@ -12,14 +12,14 @@ import { downloadImage, offerImage } from "../rpc/server_operations.ts";
  * Registers the RPC handlers through which other servers download this node's images. `getImageService` returns
  * undefined until the kubelet runs.
  */
-export function serveImages(handlers: OperationHandlers, images: () => ImageService | undefined): void {
+export function serveImages(handlers: OperationHandlers, getImageService: () => ImageService | undefined): void {
   const requireImage = <T>(value: T | undefined, name: string): T => {
     if (value !== undefined) return value;
     throw new StatusError(404, "NotFound", `this node does not offer the image "${name}"`);
   };
-  handlers.handle(offerImage, async ({ name }) => requireImage(await images()?.offer(name), name));
+  handlers.handle(offerImage, async ({ name }) => requireImage(await getImageService()?.offer(name), name));
   handlers.serve(downloadImage, async ({ name, id }, signal) =>
-    requireImage(await images()?.archive(name, id, signal), name),
+    requireImage(await getImageService()?.archive(name, id, signal), name),
   );
 }
 
@@ -36,7 +36,7 @@ export function serverImagePeers(rpc: Rpc, servers: Pick<Servers, "urlOf">): Ima
         if (!outcome.ok || url === undefined) return [];
         const { nodeName, result: offer } = outcome;
         const archive = (signal: AbortSignal) =>
-          rpc.caller.stream(nodeName, downloadImage, { name, id: offer.id }, signal);
+          rpc.nodeRpc.stream(nodeName, downloadImage, { name, id: offer.id }, signal);
         return [{ ...offer, node: new URL(url).hostname, archive }];
       });
     },

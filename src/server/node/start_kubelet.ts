@@ -1,7 +1,7 @@
 /** Starts the kubelet, together with network policies, local volumes and the node's 24-hour statistics. */
 
 import type { Fence } from "../../additions/volumes/fencing/fence.ts";
-import { imageVolumeTrash } from "../../additions/volumes/trash/image_volumes.ts";
+import { setUpImageVolumeTrash } from "../../additions/volumes/trash/image_volumes.ts";
 import type { NodeTrash } from "../../additions/volumes/trash/node_trash.ts";
 import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_link.ts";
 import { gitVersion } from "../../api/http/version.ts";
@@ -23,7 +23,7 @@ import { isLocalVolumeInUse } from "../../node/volumes/local_storage.ts";
 import type { StoragePlugin } from "../../node/volumes/storage_plugin.ts";
 import { PolicyController } from "../../policy/controller.ts";
 import type { ProxyController } from "../../proxy/controller.ts";
-import { httpFamilies } from "../../proxy/http_metrics.ts";
+import { httpMetricFamilies } from "../../proxy/http_metrics.ts";
 import type { ProxyLink } from "../../proxy/state.ts";
 import { requestsByService } from "../../proxy/traffic/http_requests.ts";
 import { NodeTrafficCollector } from "../../proxy/traffic/node_traffic.ts";
@@ -70,7 +70,7 @@ interface KubeletDependencies {
   readonly fence: Fence;
   readonly httpMetrics: ProxyLink["httpMetrics"];
   /** The proxy's current HTTP routes. */
-  readonly http: () => HttpState | undefined;
+  readonly httpRoutes: () => HttpState | undefined;
 }
 
 export async function startKubelet(
@@ -82,7 +82,7 @@ export async function startKubelet(
     imageOrigins,
     fence,
     httpMetrics,
-    http,
+    httpRoutes,
     trash,
     shrinkPool,
     reclaimBuilds,
@@ -99,7 +99,13 @@ export async function startKubelet(
   const { readFlows, clock } = env;
   const traffic =
     readFlows &&
-    new NodeTrafficCollector({ readFlows, clock, httpMetrics: readMetrics, http, networks: { podCidr, ...config } });
+    new NodeTrafficCollector({
+      readFlows,
+      clock,
+      httpMetrics: readMetrics,
+      http: httpRoutes,
+      networks: { podCidr, ...config },
+    });
   const kubelet = createKubelet({
     traffic: traffic && (() => traffic.report()),
     client: access.kubeletClient,
@@ -146,9 +152,9 @@ export async function startKubelet(
     clusterDomain: config.clusterDomain,
     settings: config.node,
     // The proxy's metrics are briefly unavailable while it is being replaced.
-    requestMetrics: async () => [
+    apiClientMetrics: async () => [
       ...access.requestMetrics(),
-      ...httpFamilies((await httpMetrics?.().catch(() => undefined)) ?? {}),
+      ...httpMetricFamilies((await httpMetrics?.().catch(() => undefined)) ?? {}),
     ],
     kubeletPort: config.kubeletPort,
     kubeletVersion: gitVersion({ version: env.version }),
@@ -167,7 +173,7 @@ async function withImageVolumes(
   if (dockerVolumes === undefined) return runtime;
   const { client, clusterUid } = access;
   const docker = dockerVolumes(clusterUid);
-  const moveToTrash = imageVolumeTrash({ trash, docker, disk, directories });
+  const moveToTrash = setUpImageVolumeTrash({ trash, docker, disk, directories });
   const options = {
     client,
     docker,
@@ -196,7 +202,7 @@ async function withImageVolumes(
  */
 export function startNodeStats(
   { link: kubelet, forgetUsage }: { readonly link: KubeletLink; readonly forgetUsage: (namespace: string) => void },
-  { access, pods, runtime, http, httpMetrics }: KubeletDependencies,
+  { access, pods, runtime, httpRoutes, httpMetrics }: KubeletDependencies,
   { dataDir, localStoragePath }: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,
@@ -214,11 +220,11 @@ export function startNodeStats(
     },
     pods: () => (pods.hasSynced ? pods.list() : undefined),
     async requests() {
-      const routes = http();
+      const routes = httpRoutes();
       const metrics = routes && (await httpMetrics?.());
       return metrics && new Map([...requestsByService(routes, metrics)].map(([key, { requests }]) => [key, requests]));
     },
-    revision: () => access.revision(),
+    revision: () => access.storeRevision(),
   });
   namespaces.on({ delete: ({ metadata }) => stats.forget(metadata.name) });
   lifecycle.run("node statistics", stats.run(lifecycle.stopSignal));

@@ -40,7 +40,7 @@ export interface RunningNode {
  */
 export async function startNode(
   access: NodeAccess,
-  { handlers, caller }: Pick<Rpc, "handlers" | "caller">,
+  { handlers, nodeRpc }: Pick<Rpc, "handlers" | "nodeRpc">,
   config: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,
@@ -50,11 +50,11 @@ export async function startNode(
   const pods = config.disable.includes("kubelet") ? undefined : watchNodePods(access, config, env, lifecycle);
   let proxy: ProxyController | undefined;
   let httpMetrics: ProxyLink["httpMetrics"];
-  let http: HttpState | undefined;
+  let httpRoutes: HttpState | undefined;
   if (!config.disable.includes("proxy")) {
     const proxyConnection = await env.connectProxy();
     const link = withHttpObserver(proxyConnection, (state) => {
-      http = state;
+      httpRoutes = state;
     });
     httpMetrics = link.httpMetrics;
     lifecycle.onStop(() => proxyConnection.close());
@@ -72,7 +72,7 @@ export async function startNode(
     imageOrigins,
     client,
     handlers,
-    caller,
+    nodeRpc,
     clock: env.clock,
     clusterUid: access.clusterUid,
     config,
@@ -83,7 +83,7 @@ export async function startNode(
     lifecycle,
   });
   let exchange: ImageExchange | undefined;
-  const reclaimBuilds = startBuilds({ handlers, caller, runtime, images: () => exchange }, config, env);
+  const reclaimBuilds = startBuilds({ handlers, nodeRpc, runtime, images: () => exchange }, config, env);
   handlers.start();
   const kubeletDependencies = {
     access,
@@ -93,13 +93,18 @@ export async function startNode(
     imageOrigins,
     fence,
     httpMetrics,
-    http: () => http,
+    httpRoutes: () => httpRoutes,
     reclaimBuilds,
     ...volumes,
   };
-  const { link, images, ready, forgetUsage } = await startKubelet(kubeletDependencies, config, env, lifecycle);
-  exchange = images;
-  const kubelet = startNodeStats({ link, forgetUsage }, kubeletDependencies, config, env, lifecycle);
+  const { requestHandler, imageExchange, ready, forgetUsage } = await startKubelet(
+    kubeletDependencies,
+    config,
+    env,
+    lifecycle,
+  );
+  exchange = imageExchange;
+  const kubelet = startNodeStats({ link: requestHandler, forgetUsage }, kubeletDependencies, config, env, lifecycle);
   if (!config.disable.includes("local-storage")) startLocalStorage(access, volumes.trash, config, env, lifecycle);
-  return { kubelet, images, pods, runtime, ready };
+  return { kubelet, images: imageExchange, pods, runtime, ready };
 }

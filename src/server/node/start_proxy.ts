@@ -76,7 +76,7 @@ export function announceAddresses(access: NodeAccess, config: Config, env: Serve
   const announcer = runAddressAnnouncer(
     {
       client: access.client,
-      link: env.addressLink,
+      addressManager: env.addressLink,
       clock: env.clock,
       random: env.random,
       log: env.log.with({ area: "load-balancer" }),
@@ -88,7 +88,7 @@ export function announceAddresses(access: NodeAccess, config: Config, env: Serve
   );
   lifecycle.run("load balancer addresses", announcer);
   const { listeningPorts, localNetworks, localAddresses, clock, log } = env;
-  const host = {
+  const reportOptions = {
     listeningPorts,
     localNetworks,
     localAddresses,
@@ -97,7 +97,10 @@ export function announceAddresses(access: NodeAccess, config: Config, env: Serve
     nodeName: config.nodeName,
     nodeIp: config.nodeIp,
   };
-  lifecycle.run("host information", runHostReport({ ...host, client: access.kubeletClient }, lifecycle.stopSignal));
+  lifecycle.run(
+    "host information",
+    runHostReport({ ...reportOptions, client: access.kubeletClient }, lifecycle.stopSignal),
+  );
 }
 
 /**

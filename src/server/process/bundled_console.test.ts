@@ -14,6 +14,6 @@ test("the gzipped console bundle stays within its size limits", async () => {
   expect(nonEditorFiles).toHaveLength(Object.keys(files).length - 1);
   expect(gzippedKilobytes(nonEditorFiles.map(([, text]) => text))).toBeLessThan(300);
   // These are the chunks that the browser needs for the initial page load.
-  const { parts } = await new ServedFiles(async () => files).forPage();
-  expect(gzippedKilobytes(["app.js", "app.css", ...parts].map((name) => files[name] ?? ""))).toBeLessThan(75);
+  const { chunkNames } = await new ServedFiles(async () => files).pageAssets();
+  expect(gzippedKilobytes(["app.js", "app.css", ...chunkNames].map((name) => files[name] ?? ""))).toBeLessThan(75);
 }, 120_000);

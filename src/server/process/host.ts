@@ -41,10 +41,10 @@ export function hostAddress(): string | undefined {
  * Retries `readConfig` until it stops throwing NoAddressYet, which means that the host has an IP address. Prints one
  * message if it must wait. SIGTERM and SIGINT still exit the process meanwhile.
  */
-export async function waitForAddress<T>(read: () => T, clock: Clock, print: (line: string) => void): Promise<T> {
+export async function waitForAddress<T>(readConfig: () => T, clock: Clock, print: (line: string) => void): Promise<T> {
   for (let hasPrinted = false; ; hasPrinted = true) {
     try {
-      return read();
+      return readConfig();
     } catch (error) {
       if (!(error instanceof NoAddressYet)) throw error;
       if (!hasPrinted) print(`waiting for the network: ${error.message} (check with "ip -4 address")`);
@@ -169,13 +169,13 @@ export class NetworkInUse extends Error {
 }
 
 /** An abstract socket, which is scoped to the network namespace and disappears when its process exits. */
-const networkLock = "\0wherry-node";
+const networkLockSocket = "\0wherry-node";
 
 /**
  * Locks this network namespace for one node, because two nodes would overwrite each other's bridge and rules. Returns a
  * function that unlocks it. Throws NetworkInUse if another node holds the lock.
  */
-export async function lockNetwork(dataDir: string, name = networkLock): Promise<() => Promise<void>> {
+export async function lockNetwork(dataDir: string, name = networkLockSocket): Promise<() => Promise<void>> {
   const server = createServer((socket) => {
     socket.on("error", () => socket.destroy());
     socket.end(`process ${process.pid} with the data directory ${dataDir}`);
@@ -201,7 +201,7 @@ export async function lockNetwork(dataDir: string, name = networkLock): Promise<
  * ignored unless it belongs to root or to the current user, because another user could otherwise redirect the current
  * user's commands and Secrets to a different cluster.
  */
-export async function runningNodeDataDir(name = networkLock): Promise<string | undefined> {
+export async function runningNodeDataDir(name = networkLockSocket): Promise<string | undefined> {
   // Use a long timeout. Commands behave differently on a host without a node, so a busy node must not be missed.
   const message = await readHolderMessage(name, 20_000);
   const [, pid, dataDir] = /^process (\d+) with the data directory (.+)$/s.exec(message) ?? [];

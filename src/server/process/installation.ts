@@ -3,7 +3,11 @@
  * installation/DESIGN.md.
  */
 
-import { type InstallationRecord, readRecord, updateRecord } from "../../additions/installation/record.ts";
+import {
+  type InstallationRecord,
+  readInstallationRecord,
+  updateInstallationRecord,
+} from "../../additions/installation/record.ts";
 import type { Settings } from "../../additions/installation/service.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
@@ -25,13 +29,13 @@ export async function recordStart({ dataDir, ...start }: StartInfo, { disk, log 
   // An upgrade first tests the new version from a temporary path. Do not record that path as the node's executable.
   if (start.executable?.endsWith("/upgrade/next/wherry") === true) return;
   const settings = Object.fromEntries(Object.entries(start.settings).filter(([name]) => !isTransient(name)));
-  const before = await readRecord(disk, dataDir).catch(() => undefined);
-  for (const [name, value] of Object.entries(before?.settings ?? {}))
+  const previousRecord = await readInstallationRecord(disk, dataDir).catch(() => undefined);
+  for (const [name, value] of Object.entries(previousRecord?.settings ?? {}))
     if (!(name in settings) && name !== "data-dir")
       log.warn(`--${name} was set at the previous start, but is not set now, so its default applies`, {
         previous: value.replace(/\/\/[^/@]*@/g, "//...@"),
       });
-  await updateRecord(disk, dataDir, (record) => ({ ...record, ...start, settings })).catch((error: unknown) =>
-    log.warn("cannot update the installation record", { error: describeError(error) }),
+  await updateInstallationRecord(disk, dataDir, (record) => ({ ...record, ...start, settings })).catch(
+    (error: unknown) => log.warn("cannot update the installation record", { error: describeError(error) }),
   );
 }

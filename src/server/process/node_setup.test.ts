@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { diskWith, unit, unitPath } from "../../additions/installation/disk.test_support.ts";
+import { diskWith, unitFileText, unitPath } from "../../additions/installation/disk.test_support.ts";
 import { readText } from "../../additions/installation/files.ts";
 import { nodeService } from "../../additions/installation/service.ts";
 import type { Disk } from "../../env/disk.ts";
@@ -8,7 +8,7 @@ import { readConfig } from "../config/read_config.ts";
 import { upCommand } from "../config/up_command.ts";
 import { recordStart } from "./installation.ts";
 import { readNodeSetup } from "./node_setup.ts";
-import { releaseService, servicesOf } from "./uninstall_services.ts";
+import { clearServiceSettings, servicesOf } from "./uninstall_services.ts";
 
 /** `pointerFile` is the path of the file that records the service's data directory. */
 const { environmentFile, pointerFile } = nodeService;
@@ -30,18 +30,18 @@ async function start(disk: Disk, argv: string[], { executable = "/usr/local/bin/
   const options = { disk, kind: nodeService, command: upCommand, sources, executable };
   const setup = await readNodeSetup({ ...options, resolvePath: (path) => path });
   const config = readConfig({ ...sources, inherited: setup.inherited });
-  const obstacle = await setup.whyNotStart(config);
-  if (obstacle !== undefined) return { config, obstacle };
+  const startProblem = await setup.findStartProblem(config);
+  if (startProblem !== undefined) return { config, startProblem };
   await disk.makeDirectory(config.dataDir);
   await setup.beforeStart(config, recordingLog());
-  if (fails) return { config, obstacle };
+  if (fails) return { config, startProblem };
   await disk.makeDirectory(`${config.dataDir}/store`);
   await setup.afterStart(config, recordingLog());
-  return { config, obstacle };
+  return { config, startProblem };
 }
 
 test("only the first start saves its flags for the systemd service", async () => {
-  const disk = await diskWith({ [unitPath]: unit(), [environmentFile]: "A=b" });
+  const disk = await diskWith({ [unitPath]: unitFileText(), [environmentFile]: "A=b" });
   await start(disk, ["--agent", "--data-dir", "/srv/w", "--pod-network", "wireguard", ...joinFlags]);
   const saved = await readText(disk, environmentFile);
   expect(saved).toMatch(/^A=b\n#.*\nWHERRY_AGENT=true\nWHERRY_DATA_DIR=\/srv\/w\nWHERRY_POD_NETWORK=wireguard\n$/);
@@ -52,7 +52,7 @@ test("only the first start saves its flags for the systemd service", async () =>
 test.each(["/var/lib/wherry", "/srv/w"])(
   "the service is still set up after a failed first start in %s",
   async (dataDir) => {
-    const disk = await diskWith({ [unitPath]: unit(), [environmentFile]: "" });
+    const disk = await diskWith({ [unitPath]: unitFileText(), [environmentFile]: "" });
     await start(disk, ["--data-dir", dataDir, "--log-level", "warn"], { fails: true });
     await disk.makeDirectory(`${dataDir}/store`);
     await start(disk, ["--data-dir", dataDir, "--pod-network", "wireguard"]);
@@ -69,7 +69,7 @@ test.each<[string, Record<string, string>, string?]>([
   ["has a node on a disk that is not mounted", { [pointerFile]: "/mnt/w" }],
   ["runs another executable", {}, "/home/me/wherry"],
 ])("another node does not take over a service that %s", async (_, files, executable = "/usr/local/bin/wherry") => {
-  const disk = await diskWith({ [unitPath]: unit(), ...files });
+  const disk = await diskWith({ [unitPath]: unitFileText(), ...files });
   await start(disk, ["--data-dir", "/tmp/other", ...joinFlags], { executable });
   expect([await readText(disk, environmentFile), await readText(disk, pointerFile)]).toEqual([
     undefined,
@@ -79,7 +79,7 @@ test.each<[string, Record<string, string>, string?]>([
 
 test("--recover from a shell uses the service's data directory, but not its join settings", async () => {
   const disk = await diskWith({
-    [unitPath]: unit(`up --data-dir /srv/w ${joinFlags.join(" ")}`),
+    [unitPath]: unitFileText(`up --data-dir /srv/w ${joinFlags.join(" ")}`),
     "/srv/w/cluster-uid": "",
   });
   const { config } = await start(disk, ["--recover", "majority"]);
@@ -93,18 +93,18 @@ test.each<[Record<string, string>, string[], string]>([
   [{ "/etc/wherry/witness": "/srv/witness" }, [], "is a witness"],
   [{ "/var/lib/wherry-witness/witness/members": "" }, [], "is a witness"],
 ])("the service creates no cluster on a host with %j", async (files, argv, advice) => {
-  const disk = await diskWith({ [unitPath]: unit(), ...serviceCgroupFiles, ...files });
-  expect((await start(disk, argv)).obstacle).toContain(advice);
-  expect((await start(disk, [...argv, ...joinFlags])).obstacle).toBeUndefined();
+  const disk = await diskWith({ [unitPath]: unitFileText(), ...serviceCgroupFiles, ...files });
+  expect((await start(disk, argv)).startProblem).toContain(advice);
+  expect((await start(disk, [...argv, ...joinFlags])).startProblem).toBeUndefined();
 });
 
 test("the service creates a cluster on a new host, but not after a failed join", async () => {
-  const files = { [unitPath]: unit(), ...serviceCgroupFiles };
-  expect((await start(await diskWith(files), [])).obstacle).toBeUndefined();
-  const disk = await diskWith({ [unitPath]: unit() });
+  const files = { [unitPath]: unitFileText(), ...serviceCgroupFiles };
+  expect((await start(await diskWith(files), [])).startProblem).toBeUndefined();
+  const disk = await diskWith({ [unitPath]: unitFileText() });
   await start(disk, joinFlags, { fails: true });
   const diskAfterFailedJoin = await diskWith({ ...files, [pointerFile]: (await readText(disk, pointerFile)) ?? "" });
-  expect((await start(diskAfterFailedJoin, [])).obstacle).toContain("has tried to join");
+  expect((await start(diskAfterFailedJoin, [])).startProblem).toContain("has tried to join");
 });
 
 test("logs a setting that was set at the previous start but is missing now", async () => {
@@ -119,13 +119,15 @@ test("logs a setting that was set at the previous start but is missing now", asy
 test("uninstall removes the node's role and token, and keeps the host's settings", async () => {
   const text = "HTTPS_PROXY=x\nWHERRY_AGENT=true\nWHERRY_TOKEN=secret\nWHERRY_DATA_DIR=/srv/w\n";
   const disk = await diskWith({
-    [unitPath]: unit("up --node-name a"),
+    [unitPath]: unitFileText("up --node-name a"),
     [environmentFile]: text,
     [pointerFile]: "/srv/w",
   });
   expect(await servicesOf(disk, "/srv/other")).toEqual([]);
   expect(await servicesOf(disk, "/srv/w/")).toEqual([nodeService]);
-  expect((await releaseService(disk, nodeService, true)).at(-1)).toContain("still sets node-name.");
+  expect((await clearServiceSettings(disk, nodeService, /* keepsExecutable */ true)).at(-1)).toContain(
+    "still sets node-name.",
+  );
   expect(await readText(disk, environmentFile)).toBe("HTTPS_PROXY=x\n#WHERRY_AGENT=true\nWHERRY_DATA_DIR=/srv/w\n");
   expect(await disk.exists(pointerFile)).toBe(false);
 });

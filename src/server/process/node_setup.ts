@@ -6,24 +6,24 @@
 
 import { readText } from "../../additions/installation/files.ts";
 import { isSamePath } from "../../additions/installation/local_node.ts";
-import { readRecord, updateRecord } from "../../additions/installation/record.ts";
+import { readInstallationRecord, updateInstallationRecord } from "../../additions/installation/record.ts";
 import {
-  readPointer,
+  readDataDirPointer,
   readService,
-  type Service,
   type ServiceKind,
   type Settings,
+  type SystemdService,
 } from "../../additions/installation/service.ts";
 import {
   containsNode,
   isInService,
+  newClusterProblem,
   saveSettings,
-  whyNoNewCluster,
-  writePointer,
+  writeDataDirPointer,
 } from "../../additions/installation/service_setup.ts";
 import type { Disk } from "../../env/disk.ts";
 import { describeError, type Log } from "../../env/log.ts";
-import { commandLineSettings, givenSettings, type ServerCommand, type SettingSources } from "../config/settings.ts";
+import { flagAndEnvSettings, givenSettings, type ServerCommand, type SettingSources } from "../config/settings.ts";
 import { isTransient } from "./installation.ts";
 
 export interface SetupOptions {
@@ -45,7 +45,7 @@ export interface NodeSetup {
   /** The service's settings, which a start from a shell inherits. */
   readonly inherited: SettingSources["inherited"];
   /** Returns the reason why the node must not start, or undefined if it may. Creates no files. */
-  whyNotStart(
+  findStartProblem(
     start: StartOptions & { readonly agent?: boolean; readonly restoreArguments?: unknown },
   ): Promise<string | undefined>;
   /** Call this with the data directory locked, before the node joins or creates a cluster. Never throws. */
@@ -57,7 +57,7 @@ export interface NodeSetup {
 const without = (settings: Settings, isExcluded: (name: string) => boolean): Settings =>
   Object.fromEntries(Object.entries(settings).filter(([name]) => !isExcluded(name)));
 
-function inheritedFrom(service: Service, dataDir: string, ownSettings: Settings): Settings {
+function inheritedFrom(service: SystemdService, dataDir: string, ownSettings: Settings): Settings {
   // The transient settings (such as --server and --token) belong together. If the command line has any of them, inherit
   // none of them from the service.
   const replacesTransient = Object.keys(ownSettings).some(isTransient);
@@ -74,31 +74,32 @@ function inheritedFrom(service: Service, dataDir: string, ownSettings: Settings)
 export async function readNodeSetup(options: SetupOptions): Promise<NodeSetup> {
   const { disk, kind, command, sources, executable, resolvePath } = options;
   const commandSettings = givenSettings(command, sources);
-  const isService = isInService((await readText(disk, "/proc/self/cgroup")) ?? "", kind);
+  const isStartedBySystemd = isInService((await readText(disk, "/proc/self/cgroup")) ?? "", kind);
   const service = await readService(disk, kind);
-  const assignedDir = service?.settings["data-dir"] ?? (await readPointer(disk, kind));
+  const assignedDir = service?.settings["data-dir"] ?? (await readDataDirPointer(disk, kind));
   const serviceDir = assignedDir ?? kind.defaultDataDir;
   const dataDir = commandSettings["data-dir"] ?? serviceDir;
-  const isServiceNode = service !== undefined && isSamePath(dataDir, serviceDir);
+  const usesServiceDir = service !== undefined && isSamePath(dataDir, serviceDir);
   const hasNode = (directory: string) => containsNode(disk, directory).catch(() => true);
   // A failed first start leaves a directory whose setup is pending. That directory counts as unused, so that the next
   // start still sets up the service.
   const isUnused = async (directory: string) =>
-    !(await hasNode(directory)) || (await readRecord(disk, directory).catch(() => undefined))?.isSetupPending === true;
+    !(await hasNode(directory)) ||
+    (await readInstallationRecord(disk, directory).catch(() => undefined))?.isSetupPending === true;
   // The first start from a shell sets up the service, unless the service already belongs to another node or runs a
   // different executable.
   const setsUpService =
-    !isService &&
+    !isStartedBySystemd &&
     service !== undefined &&
-    (isServiceNode || assignedDir === undefined) &&
+    (usesServiceDir || assignedDir === undefined) &&
     resolvePath(service.executable) === executable &&
     (await isUnused(serviceDir)) &&
     (await isUnused(dataDir));
   let isFinished = false;
 
-  const save = async ({ settings, environmentFiles }: Service, log: Log) => {
+  const save = async ({ settings, environmentFiles }: SystemdService, log: Log) => {
     const { DOCKER_HOST: dockerHost } = sources.environment;
-    const flags: Record<string, string> = { ...commandLineSettings(command, sources) };
+    const flags: Record<string, string> = { ...flagAndEnvSettings(command, sources) };
     if (flags.config !== undefined) flags.config = resolvePath(flags.config);
     if (dockerHost && kind.command === "up" && !commandSettings["docker-host"] && !settings["docker-host"])
       flags["docker-host"] = dockerHost;
@@ -118,34 +119,37 @@ export async function readNodeSetup(options: SetupOptions): Promise<NodeSetup> {
 
   return {
     inherited:
-      isServiceNode && !isService
+      usesServiceDir && !isStartedBySystemd
         ? { source: kind.unit, values: inheritedFrom(service, dataDir, commandSettings) }
         : undefined,
-    whyNotStart: async (start) =>
-      isService && !start.agent && start.server === undefined && start.restoreArguments === undefined
-        ? whyNoNewCluster(disk, start.dataDir)
+    findStartProblem: async (start) =>
+      isStartedBySystemd && !start.agent && start.server === undefined && start.restoreArguments === undefined
+        ? newClusterProblem(disk, start.dataDir)
         : undefined,
     beforeStart: async (start, log) => {
       if (setsUpService)
         await runOrWarn(log, () =>
-          updateRecord(disk, start.dataDir, (record) => ({ ...record, isSetupPending: true })),
+          updateInstallationRecord(disk, start.dataDir, (record) => ({ ...record, isSetupPending: true })),
         );
       // Write the pointer file before joining. If the join fails, that file stops the service from creating a new
       // cluster.
-      if ((isService || setsUpService) && start.server !== undefined && !(await hasNode(serviceDir)))
+      if ((isStartedBySystemd || setsUpService) && start.server !== undefined && !(await hasNode(serviceDir)))
         await runOrWarn(
           log,
-          async () => (await disk.exists(kind.pointerFile)) || writePointer(disk, kind, start.dataDir),
+          async () => (await disk.exists(kind.pointerFile)) || writeDataDirPointer(disk, kind, start.dataDir),
         );
     },
     afterStart: (start, log) =>
       runOrWarn(log, async () => {
-        if (isFinished || !(isService || setsUpService)) return;
+        if (isFinished || !(isStartedBySystemd || setsUpService)) return;
         isFinished = true;
-        await writePointer(disk, kind, start.dataDir);
+        await writeDataDirPointer(disk, kind, start.dataDir);
         if (setsUpService) await save(service, log);
         const files = [...((await readService(disk, kind))?.files ?? []), kind.pointerFile];
-        await updateRecord(disk, start.dataDir, ({ isSetupPending: _, ...record }) => ({ ...record, files }));
+        await updateInstallationRecord(disk, start.dataDir, ({ isSetupPending: _, ...record }) => ({
+          ...record,
+          files,
+        }));
       }),
   };
 }

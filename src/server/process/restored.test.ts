@@ -32,7 +32,7 @@ async function wherry(args: readonly string[], extraEnv?: Readonly<Record<string
 }
 
 /** Runs `work` while a server without a kubelet or a proxy runs on `dataDir`. */
-async function withServer(dataDir: string, work: (kubeconfig: Readonly<Record<string, string>>) => Promise<void>) {
+async function withServer(dataDir: string, work: (kubeconfigEnv: Readonly<Record<string, string>>) => Promise<void>) {
   const port = String(await freePort());
   const flags = ["--data-dir", dataDir, "--https-listen-port", port, "--bind-address", "127.0.0.1"];
   const node = run(["up", ...flags, "--node-ip", "192.0.2.7", "--disable", "kubelet,proxy"]);
@@ -59,23 +59,25 @@ test("a backup from each earlier release can be restored and backed up again", a
         "Restored the backup of",
       );
       let newBackup = "";
-      await withServer(first, async (kubeconfig) => {
-        expect(await wherry(getPinArgs, kubeconfig)).toBe(btoa("4711"));
-        expect(await wherry(["get", "deployments", "-n", "shop", "-o", "name"], kubeconfig)).toBe(
+      await withServer(first, async (kubeconfigEnv) => {
+        expect(await wherry(getPinArgs, kubeconfigEnv)).toBe(btoa("4711"));
+        expect(await wherry(["get", "deployments", "-n", "shop", "-o", "name"], kubeconfigEnv)).toBe(
           "deployment.apps/web\n",
         );
-        await wherry(["delete", "secret", "till", "-n", "shop"], kubeconfig);
-        const restoreOutput = await wherry(["restore", join(oldBackups, file), "-n", "shop"], kubeconfig);
+        await wherry(["delete", "secret", "till", "-n", "shop"], kubeconfigEnv);
+        const restoreOutput = await wherry(["restore", join(oldBackups, file), "-n", "shop"], kubeconfigEnv);
         expect(restoreOutput).toContain("secrets/till restored\ndeployments/web already exists, unchanged\n");
-        expect(await wherry(getPinArgs, kubeconfig)).toBe(btoa("4711"));
+        expect(await wherry(getPinArgs, kubeconfigEnv)).toBe(btoa("4711"));
         const args = ["backup", "now", "--to", join(directory, "backups")];
-        newBackup = (await wherry(args, kubeconfig)).split(" ")[0] ?? "";
+        newBackup = (await wherry(args, kubeconfigEnv)).split(" ")[0] ?? "";
       });
       await wherry(["restore", newBackup, "--data-dir", second]);
       expect(await readFile(join(second, "pki/ca.crt"), "utf8")).toBe(
         await readFile(join(first, "pki/ca.crt"), "utf8"),
       );
-      await withServer(second, async (kubeconfig) => expect(await wherry(getPinArgs, kubeconfig)).toBe(btoa("4711")));
+      await withServer(second, async (kubeconfigEnv) =>
+        expect(await wherry(getPinArgs, kubeconfigEnv)).toBe(btoa("4711")),
+      );
     }
   } finally {
     await rm(directory, { recursive: true, force: true });

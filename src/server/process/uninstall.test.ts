@@ -15,9 +15,9 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { protectExistingEntries } from "../../additions/installation/data_directory.ts";
-import { diskWith, unit, unitPath } from "../../additions/installation/disk.test_support.ts";
+import { diskWith, unitFileText, unitPath } from "../../additions/installation/disk.test_support.ts";
 import { realDisk } from "../../env/real/fs/disk.ts";
-import { describeNodeRemoval, directoriesOf, removeEmptyDirectory, removeNode, unmountBelow } from "./uninstall.ts";
+import { dataDirsToRemove, describeNodeRemoval, removeEmptyDirectory, removeNode, unmountBelow } from "./uninstall.ts";
 
 const recordRole = (dataDir: string, role: string) =>
   writeFileSync(join(dataDir, "installation.json"), JSON.stringify({ role }));
@@ -81,17 +81,17 @@ test("the storage directory is removed if it is empty, and is otherwise kept and
       { dataDir, dockerHost: undefined },
       async (line) => void output.push(line.replace(dataDir, "DIR")),
     );
-    const left = existsSync(dataDir) ? readdirSync(dataDir, { recursive: true }) : undefined;
+    const remainingEntries = existsSync(dataDir) ? readdirSync(dataDir, { recursive: true }) : undefined;
     rmSync(dataDir, { recursive: true, force: true });
-    return { output, left };
+    return { output, remainingEntries };
   };
-  expect(await uninstallWithVolumes()).toEqual({ output: ["Removed DIR."], left: undefined });
+  expect(await uninstallWithVolumes()).toEqual({ output: ["Removed DIR."], remainingEntries: undefined });
   expect(await uninstallWithVolumes("storage/pvc-1")).toEqual({
     output: [
       "Volume data was kept in DIR/storage. Delete that directory if you no longer need it.",
       "Removed the node's other data.",
     ],
-    left: ["storage", "storage/pvc-1"],
+    remainingEntries: ["storage", "storage/pvc-1"],
   });
 });
 
@@ -154,10 +154,10 @@ test("upgrade backups and copies of the store are removed", async () => {
 });
 
 test("the host's witness is removed only if the executable is also removed", async () => {
-  const disk = await diskWith({ [unitPath.replace("wherry", "wherry-witness")]: unit("witness") });
+  const disk = await diskWith({ [unitPath.replace("wherry", "wherry-witness")]: unitFileText("witness") });
   const node = { dataDir: "/nonexistent/wherry", dockerHost: undefined };
-  expect(await directoriesOf({ ...node, removesBinary: false }, disk)).toEqual([node.dataDir]);
-  expect(await directoriesOf({ ...node, removesBinary: true }, disk)).toEqual([
+  expect(await dataDirsToRemove({ ...node, removesBinary: false }, disk)).toEqual([node.dataDir]);
+  expect(await dataDirsToRemove({ ...node, removesBinary: true }, disk)).toEqual([
     node.dataDir,
     "/var/lib/wherry-witness",
   ]);
@@ -171,13 +171,13 @@ test("the containers and the network of another node on the host are kept", asyn
     if (clusterUid !== undefined) writeFileSync(join(tempDir, name, "cluster-uid"), clusterUid);
     return join(tempDir, name);
   };
-  const uninstall = async (dataDir: string, otherNode?: string) => {
+  const uninstall = async (dataDir: string, runningNodeDir?: string) => {
     const output: string[] = [];
     const node = { dataDir, dockerHost: `unix://${tempDir}/docker.sock` };
     await removeNode(
       node,
       async (line) => void output.push(line),
-      async () => otherNode,
+      async () => runningNodeDir,
     );
     expect(existsSync(dataDir)).toBe(false);
     return output.join("\n");

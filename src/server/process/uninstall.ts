@@ -5,14 +5,14 @@
 import { existsSync, lstatSync, readdirSync, readFileSync, realpathSync } from "node:fs";
 import { rm, rmdir } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { keepFile, keptEntriesIn, ownEntriesIn } from "../../additions/installation/data_directory.ts";
+import { keepFile, keptEntriesIn, removablePathsIn } from "../../additions/installation/data_directory.ts";
 import type { DiskReader } from "../../additions/installation/files.ts";
 import { defaultDockerHost, findLocalNode, isSamePath } from "../../additions/installation/local_node.ts";
-import { readRecord } from "../../additions/installation/record.ts";
+import { readInstallationRecord } from "../../additions/installation/record.ts";
 import { witnessService } from "../../additions/installation/service.ts";
 import { removeGuard } from "../../additions/volumes/fencing/real/guard_process.ts";
 import { poolImageName } from "../../additions/volumes/pool/pool_files.ts";
-import { releasePool } from "../../additions/volumes/pool/real/release_pool.ts";
+import { unmountPoolImage } from "../../additions/volumes/pool/real/release_pool.ts";
 import { TrashIndex, trashDirectoryName, trashIndexName } from "../../additions/volumes/trash/node_trash.ts";
 import { agentStateFile } from "../../additions/wherry_api/cluster/agent_state.ts";
 import type { LocalNode } from "../../cli/cli.ts";
@@ -22,7 +22,12 @@ import { realDisk } from "../../env/real/fs/disk.ts";
 import { removeUnlessMounted } from "../../env/real/fs/mount_safe_remove.ts";
 import { unmountAll } from "../../env/real/fs/mounts.ts";
 import { realPodFiles } from "../../env/real/fs/pod_files.ts";
-import { installedFiles, isPackaged, removeInstallation, stopService } from "../../env/real/host/installation.ts";
+import {
+  installedFiles,
+  isDebianPackageInstalled,
+  removeInstallation,
+  stopService,
+} from "../../env/real/host/installation.ts";
 import { logindDropInPath, oldLogindDropInPath } from "../../env/real/host/shutdown_inhibitor.ts";
 import { LoadBalancerAddresses } from "../../env/real/net/load_balancer_addresses.ts";
 import { removeBrokenLogLinks } from "../../node/container/log_links.ts";
@@ -39,7 +44,7 @@ import { defaultPrivateAddress } from "../../proxy/dataplane/nftables/host_netwo
 import { offlineCacheDirectory } from "../agent/agent_files.ts";
 import { clusterUidPath } from "../datastore/cluster_uid.ts";
 import { lockDataDirectory, runningNodeDataDir } from "./host.ts";
-import { releaseService, servicesOf } from "./uninstall_services.ts";
+import { clearServiceSettings, servicesOf } from "./uninstall_services.ts";
 
 const containerGraceSeconds = 2;
 
@@ -47,7 +52,7 @@ const containerGraceSeconds = 2;
  * Returns the data directories to remove. If the binary is removed too, the list also includes the directory of this
  * host's witness (a member that only votes).
  */
-export async function directoriesOf(
+export async function dataDirsToRemove(
   { dataDir, removesBinary }: LocalNode,
   disk: DiskReader = realDisk,
 ): Promise<string[]> {
@@ -59,7 +64,7 @@ export async function directoriesOf(
 /** Describes what would be removed. Empty if there is nothing. */
 export async function describeHostRemoval(node: LocalNode): Promise<string[]> {
   const lines: string[] = [];
-  for (const dataDir of await directoriesOf(node)) {
+  for (const dataDir of await dataDirsToRemove(node)) {
     const nodeLines = await describeNodeRemoval({ dataDir });
     lines.push(...nodeLines);
     for (const { unit, pointerFile } of await servicesOf(realDisk, dataDir))
@@ -75,12 +80,12 @@ export async function describeHostRemoval(node: LocalNode): Promise<string[]> {
  * removed last, so that a failed uninstall can be repeated.
  */
 export async function cleanHost(node: LocalNode, print: (line: string) => Promise<void>): Promise<void> {
-  for (const dataDir of await directoriesOf(node)) {
+  for (const dataDir of await dataDirsToRemove(node)) {
     const services = await servicesOf(realDisk, dataDir);
     for (const { unit } of services) await stopService(unit);
     if ((await describeNodeRemoval({ dataDir })).length > 0) await removeNode({ ...node, dataDir }, print);
     for (const kind of services) {
-      for (const line of await releaseService(realDisk, kind, !node.removesBinary)) await print(line);
+      for (const line of await clearServiceSettings(realDisk, kind, !node.removesBinary)) await print(line);
       // Ignore the error if the directory is not empty. The node service and the witness service share the directory,
       // and the administrator may have files there too.
       await rmdir(dirname(kind.pointerFile)).catch(() => undefined);
@@ -89,13 +94,14 @@ export async function cleanHost(node: LocalNode, print: (line: string) => Promis
   if (!node.removesBinary) return;
   const hasFiles = (await installedFiles()).length > 0;
   if (hasFiles) await removeInstallation();
-  if (isPackaged()) await print('The Debian package is still installed. To remove it, run "apt remove wherry".');
+  if (isDebianPackageInstalled())
+    await print('The Debian package is still installed. To remove it, run "apt remove wherry".');
   else if (hasFiles) await print("Removed the service and the binary.");
 }
 
 /** Describes what would be removed for one node. Returns an empty list if the directory contains no node. */
 export async function describeNodeRemoval({ dataDir }: Pick<LocalNode, "dataDir">): Promise<string[]> {
-  const entries = await ownEntriesIn(realDisk, dataDir);
+  const entries = await removablePathsIn(realDisk, dataDir);
   if (entries.length === 0) return [];
   if (isWitnessDirectory(dataDir)) return [`${dataDir} (${entries.join(", ")}), including the witness's voting state`];
   return [
@@ -121,10 +127,10 @@ export async function removeNode(
   try {
     // A witness's host may also run a node, which then owns the containers and the network.
     if (!isWitnessDirectory(dataDir)) await removeFromHost(dataDir, dockerHost, await findRunningNode(), print);
-    const keptImage = await releasePool(dataDir);
-    if (keptImage !== undefined)
-      await print(`Replicated volumes were kept in ${keptImage}. Delete that file if you no longer need them.`);
-    for (const entry of (await ownEntriesIn(realDisk, dataDir)).filter((name) => name !== "lock"))
+    const keptDiskImage = await unmountPoolImage(dataDir);
+    if (keptDiskImage !== undefined)
+      await print(`Replicated volumes were kept in ${keptDiskImage}. Delete that file if you no longer need them.`);
+    for (const entry of (await removablePathsIn(realDisk, dataDir)).filter((name) => name !== "lock"))
       await removeEntry(join(dataDir, entry), print);
   } finally {
     await unlock();
@@ -205,8 +211,13 @@ async function removeFromHost(
         `These Docker volumes were kept: ${volumes.join(", ")}. Delete them with "docker volume rm" if you no longer need them.`,
       );
   }
-  const keepsDirectory = (await keptEntriesIn(realDisk, dataDir)).includes("proxy");
-  await stopProxy(join(dataDir, "proxy"), { clock, log, keepsRules: otherNodeDataDir !== undefined, keepsDirectory });
+  const keepsProxyDirectory = (await keptEntriesIn(realDisk, dataDir)).includes("proxy");
+  await stopProxy(join(dataDir, "proxy"), {
+    clock,
+    log,
+    keepsRules: otherNodeDataDir !== undefined,
+    keepsDirectory: keepsProxyDirectory,
+  });
   if (otherNodeDataDir !== undefined)
     await print(`The pod network was kept, because the node in ${otherNodeDataDir} uses it.`);
   else if (hasRun) await removeNetwork(dataDir, log, print);
@@ -227,7 +238,7 @@ async function removeEntry(path: string, print: (line: string) => Promise<void>)
 /** Removes the pod network and the other host-wide state, whichever node created it. */
 async function removeNetwork(dataDir: string, log: Log, print: (line: string) => Promise<void>): Promise<void> {
   await print("Removed the proxy and its rules.");
-  await createPodNetwork(log, defaultPrivateAddress, join(dataDir, "wireguard.key")).removeNode();
+  await createPodNetwork(log, defaultPrivateAddress, join(dataDir, "wireguard.key")).tearDownNode();
   await new LoadBalancerAddresses(log).setAddresses([]);
   await removePolicies();
   await print("Removed the pod network.");
@@ -254,7 +265,7 @@ function isWitnessDirectory(dataDir: string): boolean {
  * Returns the non-default directories for local and replicated volumes that were configured at the node's last start.
  */
 async function customVolumePathsOf(dataDir: string): Promise<string[]> {
-  const settings = (await readRecord(realDisk, dataDir))?.settings ?? {};
+  const settings = (await readInstallationRecord(realDisk, dataDir))?.settings ?? {};
   const paths = ["default-local-storage-path", "volume-pool-path"].flatMap((name) => settings[name] || []);
   return paths.filter((path) => !isSamePath(path, join(dataDir, "storage")));
 }
@@ -303,5 +314,6 @@ async function removeContainers(runtime: ContainerRuntime, docker: DockerVolumes
  * data directory, such as disks for local volumes. Throws if a mount cannot be detached.
  */
 export async function unmountBelow(dataDir: string): Promise<void> {
-  for (const entry of await ownEntriesIn(realDisk, dataDir)) await unmountAll(join(dataDir, entry), true);
+  for (const entry of await removablePathsIn(realDisk, dataDir))
+    await unmountAll(join(dataDir, entry), /* lazily */ true);
 }

@@ -3,12 +3,12 @@
 import { findLocalNode, isSamePath } from "../../additions/installation/local_node.ts";
 import {
   nodeService,
-  readPointer,
+  readDataDirPointer,
   readService,
   type ServiceKind,
   witnessService,
 } from "../../additions/installation/service.ts";
-import { retireSettings } from "../../additions/installation/service_setup.ts";
+import { disableSettings } from "../../additions/installation/service_setup.ts";
 import type { Disk } from "../../env/disk.ts";
 
 /** These settings describe the host rather than the node, so they are retained if Wherry stays installed. */
@@ -19,7 +19,7 @@ export async function servicesOf(disk: Disk, dataDir: string): Promise<ServiceKi
   const kinds: ServiceKind[] = [];
   for (const kind of [nodeService, witnessService]) {
     const node = await findLocalNode({ disk, environment: {} }, {}, kind);
-    const exists = node.isService || (await readPointer(disk, kind)) !== undefined;
+    const exists = node.isService || (await readDataDirPointer(disk, kind)) !== undefined;
     if (exists && isSamePath(node.dataDir, dataDir)) kinds.push(kind);
   }
   return kinds;
@@ -29,10 +29,10 @@ export async function servicesOf(disk: Disk, dataDir: string): Promise<ServiceKi
  * Removes the node's settings from its systemd service, and returns messages for the user. Call this after the service
  * is disabled and its node is removed.
  */
-export async function releaseService(disk: Disk, kind: ServiceKind, keepsExecutable: boolean): Promise<string[]> {
+export async function clearServiceSettings(disk: Disk, kind: ServiceKind, keepsExecutable: boolean): Promise<string[]> {
   const lines: string[] = [];
   const retainedSettings = keepsExecutable ? hostSettings : [];
-  const result = await retireSettings(disk, kind, retainedSettings);
+  const result = await disableSettings(disk, kind, retainedSettings);
   if (result === "deleted") lines.push(`Removed ${kind.environmentFile}.`);
   if (result === "commented") lines.push(`Commented out the node's settings in ${kind.environmentFile}.`);
   // The pointer file records which data directory the service uses.

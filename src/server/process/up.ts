@@ -49,14 +49,14 @@ import { KernelPolicies } from "../../policy/real/kernel_policies.ts";
 import { enableFlowAccounting, readKernelFlows } from "../../proxy/dataplane/conntrack/flow_stats.ts";
 import { connectProxy } from "../../proxy/dataplane/control/spawn.ts";
 import { defaultPrivateAddress } from "../../proxy/dataplane/nftables/host_network.ts";
-import { bootedPath } from "../../proxy/dataplane/systemd_scope.ts";
-import { podsLimitsOf } from "../config/capacity_flags.ts";
+import { systemdMarkerPath } from "../../proxy/dataplane/systemd_scope.ts";
+import { podsCgroupLimitsOf } from "../config/capacity_flags.ts";
 import type { Config } from "../config/config.ts";
 import { type ConfigSources, readConfig } from "../config/read_config.ts";
 import { readRestoredSettings } from "../config/restore_flags.ts";
 import { ConfigError, givenSettings, serverHelp } from "../config/settings.ts";
 import { upCommand } from "../config/up_command.ts";
-import { whyNoUpgrade } from "../config/upgrade_flags.ts";
+import { upgradeBlockedReason } from "../config/upgrade_flags.ts";
 import { linkWithFallbackAddresses } from "../members/fallback_addresses.ts";
 import type { Server } from "../running_server.ts";
 import {
@@ -106,7 +106,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     print(`error: ${error.message}`);
     return 2;
   }
-  const startProblem = await setup.whyNotStart(config);
+  const startProblem = await setup.findStartProblem(config);
   if (startProblem !== undefined) {
     print(`error: ${startProblem}`);
     // Exit with 1 instead of 2, so that systemd tries again. The cause may be that the data directory's disk is not
@@ -120,23 +120,23 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     version,
     print,
     lock: lockDataDirectory,
-    whyUpgradeForbidden: (isCompiled) => whyNoUpgrade(config, isCompiled),
+    whyUpgradeForbidden: (isCompiled) => upgradeBlockedReason(config, isCompiled),
   });
   const exitCode = await installation.beforeStart();
   if (exitCode !== undefined) return exitCode;
 
   const env = realEnv({ logLevel: config.logLevel, logFormat: config.logFormat });
-  const locks: (() => Promise<void>)[] = [];
+  const unlockCallbacks: (() => Promise<void>)[] = [];
   const unlock = async () => {
-    for (const release of locks.reverse()) await release();
+    for (const release of unlockCallbacks.reverse()) await release();
   };
   try {
-    locks.push(await lockDataDirectory(config.dataDir));
+    unlockCallbacks.push(await lockDataDirectory(config.dataDir));
     // Allow only one node per network namespace, because two would share one bridge and one set of packet rules. A node
     // without the kubelet and the proxy uses neither, so it needs no lock.
     const touchesNetwork = !(config.disable.includes("kubelet") && config.disable.includes("proxy"));
     if (touchesNetwork) {
-      locks.push(await lockNetwork(config.dataDir));
+      unlockCallbacks.push(await lockNetwork(config.dataDir));
       await enableFlowAccounting();
     }
   } catch (error) {
@@ -208,7 +208,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
   const guard = new GuardProcess({
     directory: guardDirectory(config.dataDir),
     watchdog: watchdogDevice === "none" ? undefined : () => prepareWatchdog(watchdogDevice),
-    usesSystemd: existsSync(bootedPath),
+    usesSystemd: existsSync(systemdMarkerPath),
     clock: env.clock,
     log: env.log.with({ area: "fencing" }),
   });
@@ -230,7 +230,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
           dockerHost,
           clusterUid,
           dataDir: config.dataDir,
-          podsLimits: async () => podsLimitsOf(config.node, await readHostInfo(config.dataDir)),
+          podsLimits: async () => podsCgroupLimitsOf(config.node, await readHostInfo(config.dataDir)),
           clock: env.clock,
           log: env.log.with({ area: "docker" }),
         }),
@@ -254,7 +254,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       restoreFiles: realRestoreFiles,
       readDeployInput: isolatedReader({ ...selfCommand("read-deploy-input"), clock: env.clock }),
       addressLink,
-      floatingAddress: async (address) =>
+      openFloatingAddress: async (address) =>
         (await import("../../env/real/net/floating_address.ts")).FloatingAddress.open(address, env.clock, env.log),
       guard,
       policyLink: new KernelPolicies(),
@@ -265,11 +265,11 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       dialer: {
         ...realDialer,
         callGrpc: async (...call) => (await import("../../env/real/net/grpc_call.ts")).callGrpc(...call),
-        connectInside: (...target) => netnsDialer.connect(...target),
+        connectInNetns: (...target) => netnsDialer.connect(...target),
       },
       storageDirectories: realVolumeDirectories,
       loadDirectoryCopier: async () =>
-        (await import("../../additions/volumes/move/real/directory_copies.ts")).realDirectoryCopies,
+        (await import("../../additions/volumes/move/real/directory_copies.ts")).realDirectoryCopier,
       webSocketClient: {
         // Loaded on first use, for the logs and streams of pods on other nodes.
         connect: async (url, options) =>
@@ -290,7 +290,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
           directory: join(config.dataDir, "proxy"),
           ...selfCommand("data-plane"),
           version,
-          systemd: existsSync(bootedPath),
+          systemd: existsSync(systemdMarkerPath),
           clock: env.clock,
           log: env.log.with({ area: "proxy" }),
         }),

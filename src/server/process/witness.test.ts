@@ -11,19 +11,19 @@ import { join } from "node:path";
 setDefaultTimeout(120_000);
 
 const main = join(import.meta.dir, "../../main.ts");
-const hasNamespaces = spawnSync("unshare", ["-n", "true"]).status === 0;
+const canUnshare = spawnSync("unshare", ["-n", "true"]).status === 0;
 let directory: string;
-let namespace: ReturnType<typeof Bun.spawn>;
+let netnsProcess: ReturnType<typeof Bun.spawn>;
 const children: Bun.Subprocess<"ignore", "pipe", "pipe">[] = [];
 
-const inNamespace = (...args: readonly string[]) => ["nsenter", "-t", String(namespace.pid), "-n", ...args];
+const inNamespace = (...args: readonly string[]) => ["nsenter", "-t", String(netnsProcess.pid), "-n", ...args];
 
 beforeEach(async () => {
-  if (!hasNamespaces) return;
+  if (!canUnshare) return;
   directory = mkdtempSync(join(tmpdir(), "wherry-witness-"));
-  namespace = Bun.spawn(["unshare", "-n", "sleep", "600"], { stdio: ["ignore", "ignore", "ignore"] });
+  netnsProcess = Bun.spawn(["unshare", "-n", "sleep", "600"], { stdio: ["ignore", "ignore", "ignore"] });
   const namespaceOf = (process: string) => readlinkSync(`/proc/${process}/ns/net`);
-  while (namespaceOf(String(namespace.pid)) === namespaceOf("self")) await Bun.sleep(5);
+  while (namespaceOf(String(netnsProcess.pid)) === namespaceOf("self")) await Bun.sleep(5);
   Bun.spawnSync(inNamespace("ip", "link", "set", "lo", "up"));
   for (const number of [1, 2, 3])
     Bun.spawnSync(inNamespace("ip", "address", "add", `192.0.2.${number}/32`, "dev", "lo"));
@@ -33,7 +33,7 @@ afterEach(async () => {
     child.kill("SIGKILL");
     await child.exited;
   }
-  namespace?.kill("SIGKILL");
+  netnsProcess?.kill("SIGKILL");
   if (directory !== undefined) rmSync(directory, { recursive: true, force: true });
 });
 
@@ -92,22 +92,22 @@ async function waitForMembers(server: string, wanted: RegExp): Promise<string> {
   return out;
 }
 
-test.skipIf(!hasNamespaces)("two servers and a witness survive the loss of one server", async () => {
+test.skipIf(!canUnshare)("two servers and a witness survive the loss of one server", async () => {
   const first = startServer("a", 1);
   await waitForReady(first);
-  const server = ["--server", "https://192.0.2.1:6443"];
-  const token = ["--token", (await wherry("a", "token", "create")).out.trim()];
+  const serverFlag = ["--server", "https://192.0.2.1:6443"];
+  const tokenFlag = ["--token", (await wherry("a", "token", "create")).out.trim()];
 
   // A witness cannot join a single-server cluster, and cannot join without --server and --token.
-  const prematureWitness = startWitness(...server, ...token);
+  const prematureWitness = startWitness(...serverFlag, ...tokenFlag);
   expect(await new Response(prematureWitness.stderr).text()).toContain("it requires two voting members with data");
   expect(await prematureWitness.exited).toBe(1);
   expect(await startWitness().exited).toBe(1);
-  expect(await startWitness(...server).exited).toBe(2);
+  expect(await startWitness(...serverFlag).exited).toBe(2);
 
-  await waitForReady(startServer("b", 2, ...server, ...token));
+  await waitForReady(startServer("b", 2, ...serverFlag, ...tokenFlag));
   await waitForMembers("a", /2 of 2 voting members connected/);
-  const witness = startWitness(...server, ...token);
+  const witness = startWitness(...serverFlag, ...tokenFlag);
   expect(await waitForReady(witness)).toBe("ready witness=w port=2380\n");
   expect(await waitForMembers("b", /tolerates the loss of 1 more/)).toMatch(/^w +[0-9a-f]+ +witness +connected /m);
 
@@ -132,7 +132,7 @@ test.skipIf(!hasNamespaces)("two servers and a witness survive the loss of one s
   expect((await wherry("a", "get", "configmap", "after")).code).toBe(0);
 });
 
-test.skipIf(!hasNamespaces)("a removed member exits with instructions, and exits again after a restart", async () => {
+test.skipIf(!canUnshare)("a removed member exits with instructions, and exits again after a restart", async () => {
   const expectExitTwice = async (
     first: ReturnType<typeof start>,
     restart: () => ReturnType<typeof start>,

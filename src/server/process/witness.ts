@@ -13,11 +13,11 @@ import { realClock } from "../../env/real/clock.ts";
 import { realEnv } from "../../env/real/env.ts";
 import { realDisk } from "../../env/real/fs/disk.ts";
 import { releaseMemoryWhenIdle } from "../../env/real/host/idle_memory.ts";
-import type { MemberSlot } from "../../store/cluster.ts";
+import type { AssignedMembership } from "../../store/cluster.ts";
 import { containsWitness, startWitness, type Witness, WitnessRemoved } from "../../store/witness/witness.ts";
-import { rejectAgentDirectory } from "../agent/agent_files.ts";
+import { assertNotAgentDirectory } from "../agent/agent_files.ts";
 import { ConfigError, givenSettings, serverHelp } from "../config/settings.ts";
-import { whyNoUpgrade } from "../config/upgrade_flags.ts";
+import { upgradeBlockedReason } from "../config/upgrade_flags.ts";
 import { readWitnessConfig, type WitnessConfig, witnessCommand } from "../config/witness_config.ts";
 import { linkWithFallbackAddresses } from "../members/fallback_addresses.ts";
 import { JoinError, membershipOf, requestJoin } from "../members/join.ts";
@@ -51,7 +51,7 @@ export async function witness(argv: readonly string[], version: string): Promise
     const sources = { ...ownSources, inherited: setup.inherited };
     settings = givenSettings(witnessCommand, sources);
     config = await waitForAddress(() => readWitnessConfig(sources), realClock, print);
-    await rejectAgentDirectory(realDisk, config.dataDir, "witness");
+    await assertNotAgentDirectory(realDisk, config.dataDir, "witness");
     const isMember = await containsWitness(realDisk, `${config.dataDir}/witness`);
     const warning = isMember ? await checkTokenAfterJoin(config, realDisk) : undefined;
     for (const line of [warning, await protectExistingEntries(realDisk, config.dataDir)])
@@ -67,7 +67,7 @@ export async function witness(argv: readonly string[], version: string): Promise
     version,
     print,
     lock: lockDataDirectory,
-    whyUpgradeForbidden: (isCompiled) => whyNoUpgrade(config, isCompiled),
+    whyUpgradeForbidden: (isCompiled) => upgradeBlockedReason(config, isCompiled),
   });
   const exitCode = await installation.beforeStart();
   if (exitCode !== undefined) return exitCode;
@@ -119,10 +119,10 @@ export async function witness(argv: readonly string[], version: string): Promise
       clientUrls: [],
       role: "witness",
     };
-    const slot = (await containsWitness(disk, directory))
+    const newMembership = (await containsWitness(disk, directory))
       ? undefined
       : await join(config, joiningNode, env, shutdown.signal);
-    if (slot !== undefined) await saveCaHash(config, disk);
+    if (newMembership !== undefined) await saveCaHash(config, disk);
     return startWitness({
       disk,
       clock,
@@ -135,7 +135,7 @@ export async function witness(argv: readonly string[], version: string): Promise
         publicKey,
         self,
       },
-      ...(slot === undefined ? {} : { slot }),
+      ...(newMembership === undefined ? {} : { slot: newMembership }),
       onCall: (request) => serveWitnessCall(installation, request),
       onFailure: (error) => (error instanceof WitnessRemoved ? exitAsRemoved() : exit.resolve(1)),
     });
@@ -166,7 +166,7 @@ async function join(
   joiningNode: JoiningMember,
   env: Env,
   signal: AbortSignal,
-): Promise<MemberSlot> {
+): Promise<AssignedMembership> {
   if (server === undefined)
     throw new JoinError(
       "this witness has not joined a cluster yet: start it with --server https://ADDRESS:6443 and --token TOKEN. " +

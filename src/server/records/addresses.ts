@@ -48,16 +48,16 @@ export function addressProblem({ type, address = "" }: NodeAddress, inUse: Addre
   if (parseIp(address) === undefined && type !== "InternalIP" && type !== "ExternalIP")
     return inUse.otherNodes.some(({ name }) => name === address) ? "it is the name of another node" : undefined;
   if (strictIpProblems(address).length > 0) return "it is not a valid IP address";
-  const cidr = inUse.clusterCidrs.find((candidate) => isIn(address, [candidate]));
+  const cidr = inUse.clusterCidrs.find((candidate) => isInAnyCidr(address, [candidate]));
   if (cidr !== undefined) return `the cluster uses ${cidr} for pods or Services`;
   const isSame = (other = "") => canonical(other) === canonical(address);
   // Always allow the address that the agent connects from. DHCP may have given the agent an address that another Node
   // still lists.
   if (inUse.tunnelSourceAddresses.some(isSame)) return undefined;
   const isAgentOnServerHost = inUse.tunnelSourceAddresses.some((candidate) =>
-    isIn(canonical(candidate), loopbackCidrs),
+    isInAnyCidr(canonical(candidate), loopbackCidrs),
   );
-  if (isIn(address, isAgentOnServerHost ? reservedCidrs : [...reservedCidrs, ...loopbackCidrs]))
+  if (isInAnyCidr(address, isAgentOnServerHost ? reservedCidrs : [...reservedCidrs, ...loopbackCidrs]))
     return "other hosts cannot reach it";
   // Ignore other nodes that are behind NAT, because agents behind different gateways can have the same private address.
   const isBehindNat = ({ roamingSourceAddress }: OtherNode) =>
@@ -76,7 +76,7 @@ function canonical(address: string): string {
   return ip === undefined ? address : formatIp(ip);
 }
 
-function isIn(address: string, cidrs: readonly string[]): boolean {
+function isInAnyCidr(address: string, cidrs: readonly string[]): boolean {
   const ip = parseIp(address);
   return cidrs.some((cidr) => {
     const network = parseCidr(cidr);

@@ -14,13 +14,18 @@ const data = Object.fromEntries(Object.entries(tokenSecret.stringData ?? {}).map
  * always fails, and this function returns the error message. The message contains "passed" if the join got past the
  * check for a copied key.
  */
-async function join(nodeName: string, role: Member["role"], connectedMs: number, memberId = 1n): Promise<string> {
+async function join(
+  nodeName: string,
+  existingRole: Member["role"],
+  connectedMs: number,
+  receivingServerId = 1n,
+): Promise<string> {
   const clock = new VirtualClock();
   const untilMs = clock.monotonicMs() + connectedMs;
   const store = {
-    members: () => [{ id: 2n, name: "two", role, publicKey: "key", peerAddresses: [], clientUrls: [] }],
+    members: () => [{ id: 2n, name: "two", role: existingRole, publicKey: "key", peerAddresses: [], clientUrls: [] }],
     connections: () => [{ id: 2n, connected: clock.monotonicMs() < untilMs }],
-    status: () => ({ memberId }),
+    status: () => ({ memberId: receivingServerId }),
     // The store is first read in the step after the key check, so this error shows that the key check passed.
     range: () => Promise.reject(new Error("passed")),
   };

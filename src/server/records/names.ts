@@ -5,10 +5,10 @@ import { objectKey } from "../../api/registry/storage/keys.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { keyBytes } from "../../store/bytes.ts";
 import type { ClusterStore, Member } from "../../store/cluster.ts";
-import { idText } from "../../store/membership/members_file.ts";
+import { formatHexId } from "../../store/membership/members_file.ts";
 import { type Store, StoreError } from "../../store/store.ts";
 import { readAgent } from "../agent_hub/registry.ts";
-import { dnsLabel } from "../config/settings.ts";
+import { dnsNameSchema } from "../config/settings.ts";
 
 /** A node that requests a name, because it is joining or being renamed. */
 export interface Applicant {
@@ -19,7 +19,7 @@ export interface Applicant {
 }
 
 /** The existing members, agents and Nodes that may already use a name. */
-export interface NameUsers {
+export interface NameHolders {
   readonly members: readonly Pick<Member, "id" | "name" | "role" | "publicKey">[];
   /** The public key of the agent that has the requested name, if there is one. */
   readonly agentKey: string | undefined;
@@ -40,18 +40,19 @@ const locksPrefix = "/wherry/name-locks/";
 const lockSeconds = 40;
 
 /** Returns why the applicant cannot have the name, or undefined if it can. It does no I/O. */
-function nameProblem({ name, role, publicKey }: Applicant, users: NameUsers): string | undefined {
-  const { members, agentKey, isExternalServer, hasNode } = users;
+function nameProblem({ name, role, publicKey }: Applicant, holders: NameHolders): string | undefined {
+  const { members, agentKey, isExternalServer, hasNode } = holders;
   const advice = `choose another --${role === "witness" ? "name" : "node-name"}`;
   const nameTakenMessage = (holder: string, holderKind: string) =>
     `${holder} is already in the cluster: ${advice}, or, if that ${holderKind} is permanently gone, remove it first: ` +
     `wherry member remove ${name}`;
-  if (!dnsLabel.safeParse(name).success) return `${JSON.stringify(name)} is not a valid name (RFC 1123): ${advice}`;
+  if (!dnsNameSchema.safeParse(name).success)
+    return `${JSON.stringify(name)} is not a valid name (RFC 1123): ${advice}`;
   // Reject a name that equals a member's ID, because `member remove` accepts both and could not tell them apart.
-  if (members.some(({ id }) => idText(id) === name)) return `"${name}" is the ID of a member: ${advice}`;
+  if (members.some(({ id }) => formatHexId(id) === name)) return `"${name}" is the ID of a member: ${advice}`;
 
   const sameNameMembers = members.filter((member) => member.name === name);
-  const isApplicant = (member: NameUsers["members"][number]) =>
+  const isApplicant = (member: NameHolders["members"][number]) =>
     member.publicKey === publicKey && role === (member.role === "witness" ? "witness" : "server");
   // The applicant may keep a name that is already registered with its own key.
   if (role === "agent" ? agentKey === publicKey : agentKey === undefined && sameNameMembers.some(isApplicant))

@@ -5,7 +5,7 @@
 
 import type { JoinRole } from "../../additions/wherry_api/cluster/bootstrap_token.ts";
 import { apiUrlOf, type Member } from "../../store/cluster.ts";
-import { idText } from "../../store/membership/members_file.ts";
+import { formatHexId } from "../../store/membership/members_file.ts";
 import type { AgentRecord, AgentRegistry } from "../agent_hub/registry.ts";
 import type { Datastore } from "../members/membership.ts";
 
@@ -71,6 +71,6 @@ function recordOfAgent({ name, id, publicKeyPem, host, podCidr }: AgentRecord): 
 
 function recordOfMember(member: Member, podCidr: string | undefined): NodeRecord {
   const { name, id, publicKey, peerAddresses: addresses, role } = member;
-  const common = { name, id: idText(id), publicKey, addresses, url: apiUrlOf(member) };
+  const common = { name, id: formatHexId(id), publicKey, addresses, url: apiUrlOf(member) };
   return role === "witness" ? { ...common, role, podCidr: undefined } : { ...common, role: "server", podCidr };
 }

@@ -3,7 +3,7 @@
  * in the store that reserves a CIDR for a node. See DESIGN.md.
  */
 import type { Client } from "../../client/client.ts";
-import { freePodCidr } from "../../control/nodes/node_ipam.ts";
+import { findFreePodCidr } from "../../control/nodes/node_ipam.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { AgentRegistry, PodCidrClaim } from "../agent_hub/registry.ts";
@@ -38,15 +38,15 @@ export class PodCidrs {
    * Returns the node's pod CIDR, and allocates the lowest free CIDR if the node has none. For a joining agent,
    * `writeAgentClaim` stores the claim together with the agent's record.
    */
-  allocate(name: string, write?: WriteClaim): Promise<string> {
-    const result = this.#lastAllocation.then(() => this.#allocate(name, write));
+  allocate(name: string, writeAgentClaim?: WriteClaim): Promise<string> {
+    const result = this.#lastAllocation.then(() => this.#allocate(name, writeAgentClaim));
     this.#lastAllocation = result.catch(() => undefined);
     return result;
   }
 
-  async #allocate(name: string, write: WriteClaim | undefined): Promise<string> {
+  async #allocate(name: string, writeAgentClaim: WriteClaim | undefined): Promise<string> {
     const { registry, client, clusterCidr, isServer } = this.#options;
-    const writeClaim: WriteClaim = write ?? ((podCidr, stale) => registry.claimPodCidr(name, podCidr, stale));
+    const writeClaim: WriteClaim = writeAgentClaim ?? ((podCidr, stale) => registry.claimPodCidr(name, podCidr, stale));
     for (let attempt = 0; attempt < maxAttempts; attempt++) {
       // Read the claims first, and then the Nodes. A Node is created before its claim, so the Node of a new claim is
       // sure to be listed. In the opposite order, the Node could be missed and its claim would look stale.
@@ -65,12 +65,12 @@ export class PodCidrs {
         ...liveClaims.flatMap((existing) => (existing.name === name ? [] : [existing.podCidr])),
         ...[...nodes].flatMap(([other, podCidr]) => (other === name || !podCidr ? [] : [podCidr])),
       ]);
-      const nodeCidr = write === undefined ? nodes.get(name) : undefined;
+      const nodeCidr = writeAgentClaim === undefined ? nodes.get(name) : undefined;
       const claimedCidr = liveClaims.find(
         (existing) => existing.name === name && !takenCidrs.has(existing.podCidr),
       )?.podCidr;
-      if (claimedCidr !== undefined && write === undefined) return nodeCidr || claimedCidr;
-      const podCidr = nodeCidr || freePodCidr(clusterCidr, takenCidrs);
+      if (claimedCidr !== undefined && writeAgentClaim === undefined) return nodeCidr || claimedCidr;
+      const podCidr = nodeCidr || findFreePodCidr(clusterCidr, takenCidrs);
       if (podCidr === undefined) {
         const advice = "remove a node, and delete its Node";
         throw new StatusError(409, "Conflict", `no free pod subnet is left in ${clusterCidr}: ${advice}`, {});

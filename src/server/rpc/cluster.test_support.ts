@@ -4,8 +4,8 @@
  * "a3" are connected to "n1", "n2" and "old" respectively. "w" is a witness.
  */
 
-import { NodeOperations } from "../../additions/rpc/handlers.ts";
-import type { Installation } from "../../additions/upgrade/node_protocol.ts";
+import { NodeRpcServer } from "../../additions/rpc/handlers.ts";
+import type { NodeUpgradeHandler } from "../../additions/upgrade/node_protocol.ts";
 import { upgradeOperation } from "../../additions/upgrade/node_protocol.ts";
 import type { ByteStream, ContainerStream, KubeletLink } from "../../additions/wherry_api/node/kubelet_link.ts";
 import { rpcVersionHeader } from "../../api/cluster_service.ts";
@@ -24,8 +24,8 @@ import { serveWitnessCall } from "./witness_link.ts";
 
 export const bytesOf = (text: string) => new TextEncoder().encode(text);
 export const neverAborted = new AbortController().signal;
-const unused = () => Promise.reject(new Error("not used in this test"));
-const agentsByServer: Readonly<Record<string, string>> = { n1: "a1", n2: "a2", old: "a3" };
+const rejectUnexpectedCall = () => Promise.reject(new Error("not used in this test"));
+const agentByServer: Readonly<Record<string, string>> = { n1: "a1", n2: "a2", old: "a3" };
 const port = 443;
 
 export class TestNodes {
@@ -36,13 +36,13 @@ export class TestNodes {
   readonly serversOnEarlierRelease = new Set(["old"]);
   readonly urls = new Map(["n1", "n2", "old"].map((name) => [name, `https://${name}`]));
   /** The handler that every node uses for the RPC operation that upgrades Wherry. Tests replace it. */
-  handleUpgrade: Installation["handle"] = unused;
+  handleUpgrade: NodeUpgradeHandler["handle"] = rejectUnexpectedCall;
   /** The number of connections from an HTTP Upgrade that the serving side has not closed. */
   openConnections = 0;
   /** The clock skew of each server. */
   readonly skewsMs = new Map<string, number>();
   readonly #servers = new Map<string, Rpc>();
-  readonly #handlers = new Map<string, NodeOperations>();
+  readonly #handlers = new Map<string, NodeRpcServer>();
   readonly #listeners = new Map<string, SimulatedHttp>();
   readonly #stops = new Map<string, () => void>();
 
@@ -58,7 +58,7 @@ export class TestNodes {
     return requireEntry(this.#servers, name);
   }
 
-  handlers(name: string): NodeOperations {
+  handlers(name: string): NodeRpcServer {
     return requireEntry(this.#handlers, name);
   }
 
@@ -107,7 +107,7 @@ export class TestNodes {
       monotonicMs: () => this.clock.monotonicMs(),
       schedule: (delayMs, work) => this.clock.schedule(delayMs, work),
     };
-    const agent = agentsByServer[nodeName] ?? "";
+    const agent = agentByServer[nodeName] ?? "";
     const tunnel = this.#startAgent(agent);
     const shutdown = new AbortController();
     const env: RpcEnv = {
@@ -115,8 +115,8 @@ export class TestNodes {
       pki: {
         issue: async (_, { organizations = [] }) => ({ certificatePem: organizations.join(), privateKeyPem: "" }),
       },
-      dialer: { connect: unused },
-      webSocketClient: { connect: unused },
+      dialer: { connect: rejectUnexpectedCall },
+      webSocketClient: { connect: rejectUnexpectedCall },
     };
     const otherNames = () => [...this.urls.keys()].filter((name) => name !== nodeName);
     const rpc = openRpc(
@@ -127,7 +127,8 @@ export class TestNodes {
         cluster: nodeName === "n1" ? this.#startWitness() : undefined,
         tunnels: {
           newestTunnelTo: (name) => (name === agent ? tunnel : undefined),
-          forwardUrl: (name) => this.urls.get(otherNames().find((server) => agentsByServer[server] === name) ?? ""),
+          forwardingUrlFor: (name) =>
+            this.urls.get(otherNames().find((server) => agentByServer[server] === name) ?? ""),
         },
         volumeCalls: { runWithDelegation: (_, send) => send() },
         kubelet: () => testKubelet(nodeName),
@@ -170,7 +171,7 @@ export class TestNodes {
   #startAgent(name: string): Tunnel {
     const { clock } = this;
     const [agentEnd, serverEnd] = connectionPair(clock);
-    const handlers = new NodeOperations(name, clock, neverAborted);
+    const handlers = new NodeRpcServer(name, clock, neverAborted);
     const tunnel = new Tunnel({
       connection: agentEnd,
       clock,
@@ -179,7 +180,7 @@ export class TestNodes {
     });
     this.#handlers.set(name, handlers);
     this.#stops.set(name, () => tunnel.close("stopped"));
-    return new Tunnel({ connection: serverEnd, clock, isDialer: false, serve: unused });
+    return new Tunnel({ connection: serverEnd, clock, isDialer: false, serve: rejectUnexpectedCall });
   }
 
   #startWitness() {
@@ -216,7 +217,7 @@ function testKubelet(nodeName: string): KubeletLink {
     const end = () => void writer.close().catch(() => undefined);
     return { input: readable, write: (bytes) => writer.write(bytes), end, close: end };
   };
-  const process = async (): Promise<ContainerStream> => {
+  const startEchoProcess = async (): Promise<ContainerStream> => {
     const { input, write, end, close } = echo();
     async function* output() {
       for await (const bytes of input) yield { stream: "stdout", bytes } as const;
@@ -232,8 +233,8 @@ function testKubelet(nodeName: string): KubeletLink {
         if (follow) await new Promise(() => {});
       })();
     },
-    exec: process,
-    attach: process,
+    exec: startEchoProcess,
+    attach: startEchoProcess,
     portForward: async () => echo(),
     serve: async (method, path) => new Response(`${nodeName} ${method} ${path}`, { status: 202 }),
   };

@@ -33,7 +33,12 @@ const transports: readonly { title: string; node: string; nodeToStop: string; fe
   { title: "another server's agent", node: "a2", nodeToStop: "a2", features: allFeatures },
   { title: "an agent whose server fails", node: "a2", nodeToStop: "n2", features: allFeatures },
   { title: "a server of an earlier release", node: "old", nodeToStop: "old", features: earlierReleaseFeatures },
-  { title: "an agent of an earlier server", node: "a3", nodeToStop: "a3", features: earlierReleaseFeatures },
+  {
+    title: "an agent whose server runs an earlier release",
+    node: "a3",
+    nodeToStop: "a3",
+    features: earlierReleaseFeatures,
+  },
   { title: "a witness", node: "w", nodeToStop: "w", features: [] },
 ];
 
@@ -52,13 +57,13 @@ describe.each([...transports])("$title", ({ node, nodeToStop, features }) => {
   function start() {
     const nodes = new TestNodes();
     const { clock } = nodes;
-    const { caller, kubelets } = nodes.server();
+    const { nodeRpc, kubelets } = nodes.server();
     const run = <T>(work: Promise<T>) => clock.complete(work, 120_000);
     const errorOf = (work: Promise<unknown>) => run(work.then(() => "it succeeded").catch((error: unknown) => error));
-    const callStatus = (timeoutMs = 100_000) => caller.call(node, upgradeOperation, { type: "status" }, { timeoutMs });
+    const callStatus = (timeoutMs = 100_000) => nodeRpc.call(node, upgradeOperation, { type: "status" }, { timeoutMs });
     const stopSoon = () => clock.schedule(1000, () => nodes.stop(nodeToStop));
     const kubelet = () => kubelets(node) ?? expect.unreachable("there is no kubelet");
-    return { nodes, clock, caller, run, failure: errorOf, status: callStatus, stopSoon, kubelet };
+    return { nodes, clock, caller: nodeRpc, run, errorOf, callStatus, stopSoon, kubelet };
   }
   const testIf = (feature: Feature, title: string, body: () => Promise<void>) => {
     if (features.includes(feature)) test(title, body);
@@ -68,54 +73,60 @@ describe.each([...transports])("$title", ({ node, nodeToStop, features }) => {
   const execRequest = { pod, container: "c", command: ["cat"], stdin: true, stdout: true, stderr: true, tty: false };
 
   test("returns the result, or the handler's error", async () => {
-    const { nodes, run, failure, status } = start();
+    const { nodes, run, errorOf, callStatus } = start();
     nodes.handleUpgrade = async () => ({ version: "1", isReady: true });
-    expect(await run(status())).toEqual({ version: "1", isReady: true });
+    expect(await run(callStatus())).toEqual({ version: "1", isReady: true });
     nodes.handleUpgrade = () => Promise.reject(new StatusError(422, "UpgradeRejected", "the disk is read-only"));
-    expect(await failure(status())).toMatchObject({ code: 422, message: expect.stringContaining("read-only") });
+    expect(await errorOf(callStatus())).toMatchObject({ code: 422, message: expect.stringContaining("read-only") });
   });
 
   test("fails with 503 and the node's name if the node is dead", async () => {
-    const { nodes, failure, status } = start();
+    const { nodes, errorOf, callStatus } = start();
     nodes.stop(nodeToStop);
-    expect(await failure(status())).toMatchObject({ code: 503, message: expect.stringMatching(/"(n\d|a\d|old|w)"/) });
+    expect(await errorOf(callStatus())).toMatchObject({
+      code: 503,
+      message: expect.stringMatching(/"(n\d|a\d|old|w)"/),
+    });
   });
 
   test("fails with 503 if the node dies during the call, and does not repeat the call", async () => {
-    const { nodes, failure, status, stopSoon } = start();
+    const { nodes, errorOf, callStatus, stopSoon } = start();
     let calls = 0;
     nodes.handleUpgrade = () => {
       calls++;
       return neverResolve();
     };
     stopSoon();
-    expect(await failure(status())).toMatchObject({ code: 503, message: expect.not.stringContaining("timed out") });
+    expect(await errorOf(callStatus())).toMatchObject({ code: 503, message: expect.not.stringContaining("timed out") });
     expect(calls).toBe(1);
   });
 
   test("waits for a slow handler until the caller's timeout", async () => {
-    const { nodes, clock, failure, status } = start();
+    const { nodes, clock, errorOf, callStatus } = start();
     nodes.handleUpgrade = neverResolve;
     const startMs = clock.monotonicMs();
-    expect(await failure(status(45_000))).toMatchObject({ code: 503, message: expect.stringContaining("timed out") });
+    expect(await errorOf(callStatus(45_000))).toMatchObject({
+      code: 503,
+      message: expect.stringContaining("timed out"),
+    });
     expect(Math.round((clock.monotonicMs() - startMs) / 1000)).toBe(45);
   });
 
   testIf("operations", "fails with 501 if the node's release lacks the operation", async () => {
-    const { caller, failure } = start();
-    expect(await failure(caller.call(node, workOperation, {}))).toMatchObject({ code: 501 });
-    expect(await failure(caller.stream(node, dataDownload, {}, neverAborted))).toMatchObject({ code: 501 });
+    const { caller, errorOf } = start();
+    expect(await errorOf(caller.call(node, workOperation, {}))).toMatchObject({ code: 501 });
+    expect(await errorOf(caller.stream(node, dataDownload, {}, neverAborted))).toMatchObject({ code: 501 });
   });
 
   testIf("operations", "denies an administrator an operation that is reserved for servers", async () => {
-    const { nodes, failure } = start();
+    const { nodes, errorOf } = start();
     nodes.handlers(node).handle(workOperation, async () => "done");
     const request = { nodeName: node, operation: "work", body: {}, access: "admins", signal: neverAborted } as const;
-    expect(await failure(nodes.server().route(request))).toMatchObject({ code: 403 });
+    expect(await errorOf(nodes.server().route(request))).toMatchObject({ code: 403 });
   });
 
   testIf("operations", "aborts the handler when the caller aborts", async () => {
-    const { nodes, caller, run, failure } = start();
+    const { nodes, caller, run, errorOf } = start();
     const aborted = Promise.withResolvers<void>();
     nodes.handlers(node).handle(workOperation, (_, { signal, report }) => {
       signal.addEventListener("abort", () => aborted.resolve());
@@ -125,12 +136,12 @@ describe.each([...transports])("$title", ({ node, nodeToStop, features }) => {
     const abort = new AbortController();
     const onProgress = () => abort.abort(new Error("enough"));
     const calling = caller.call(node, workOperation, {}, { signal: abort.signal, onProgress });
-    expect(await failure(calling)).toMatchObject({ message: "enough" });
+    expect(await errorOf(calling)).toMatchObject({ message: "enough" });
     await run(aborted.promise);
   });
 
   testIf("operations", "reports an interrupted download as an error", async () => {
-    const { nodes, caller, run, failure, stopSoon } = start();
+    const { nodes, caller, run, errorOf, stopSoon } = start();
     const text = "x".repeat(1_500_000);
     let shouldComplete = true;
     async function* chunks() {
@@ -142,23 +153,23 @@ describe.each([...transports])("$title", ({ node, nodeToStop, features }) => {
     expect((await run(read())) === text).toBe(true);
     shouldComplete = false;
     stopSoon();
-    expect(await failure(read())).toMatchObject({ code: 503 });
+    expect(await errorOf(read())).toMatchObject({ code: 503 });
   });
 
   testIf("kubelet", "serves logs and the kubelet's API, and passes on the kubelet's errors", async () => {
-    const { kubelet, run, failure } = start();
+    const { kubelet, run, errorOf } = start();
     expect(await run(kubelet().logs(logRequest, neverAborted).then(textOf))).toBe(node);
-    expect(await failure(kubelet().logs({ ...logRequest, previous: true }, neverAborted))).toMatchObject({ code: 400 });
+    expect(await errorOf(kubelet().logs({ ...logRequest, previous: true }, neverAborted))).toMatchObject({ code: 400 });
     const response = await run(kubelet().serve("GET", "/stats?a=b%26c", neverAborted));
     expect([response.status, await run(response.text())]).toEqual([202, `${node} GET /stats?a=b%26c`]);
   });
 
   testIf("remote kubelet", "fails a followed log if the node dies", async () => {
-    const { kubelet, failure, stopSoon } = start();
+    const { kubelet, errorOf, stopSoon } = start();
     stopSoon();
     const following = kubelet().logs({ ...logRequest, follow: true }, neverAborted);
-    expect(await failure(following.then(textOf))).toBeInstanceOf(Error);
-    expect(await failure(kubelet().logs(logRequest, neverAborted))).toMatchObject({ code: 503 });
+    expect(await errorOf(following.then(textOf))).toBeInstanceOf(Error);
+    expect(await errorOf(kubelet().logs(logRequest, neverAborted))).toMatchObject({ code: 503 });
   });
 
   testIf("processes", "relays exec, attach and port-forward without leaking connections", async () => {
@@ -181,11 +192,11 @@ describe.each([...transports])("$title", ({ node, nodeToStop, features }) => {
   });
 
   testIf("processes", "reports an error instead of an exit code if exec is interrupted", async () => {
-    const { kubelet, run, failure, stopSoon } = start();
+    const { kubelet, run, errorOf, stopSoon } = start();
     const process = await run(kubelet().exec(execRequest));
     stopSoon();
-    expect(await failure(Array.fromAsync(process.output))).toMatchObject({ code: 503 });
-    expect(await failure(process.exitCode)).toMatchObject({ code: 503 });
+    expect(await errorOf(Array.fromAsync(process.output))).toMatchObject({ code: 503 });
+    expect(await errorOf(process.exitCode)).toMatchObject({ code: 503 });
   });
 });
 
@@ -202,7 +213,7 @@ test("a call to all servers is not blocked by a dead or silent server", async ()
 });
 
 test("a witness accepts only the upgrade operation", async () => {
-  const { caller, kubelets } = new TestNodes().server();
+  const { nodeRpc, kubelets } = new TestNodes().server();
   expect(kubelets("w")).toBeUndefined();
-  expect(await caller.call("w", workOperation, {}).catch((error: unknown) => error)).toMatchObject({ code: 503 });
+  expect(await nodeRpc.call("w", workOperation, {}).catch((error: unknown) => error)).toMatchObject({ code: 503 });
 });

@@ -91,9 +91,9 @@ test("an interrupted stream is reported as an error", async () => {
 
 test("logs are streamed, and an error keeps its code and reason", async () => {
   const { link, urls } = fakeServer([], () => new Response("one\ntwo\n"));
-  let all = "";
-  for await (const chunk of await link.logs(logRequest, new AbortController().signal)) all += text(chunk);
-  expect(all).toBe("one\ntwo\n");
+  let logText = "";
+  for await (const chunk of await link.logs(logRequest, new AbortController().signal)) logText += text(chunk);
+  expect(logText).toBe("one\ntwo\n");
   expect(urls[0]).toEndWith("/pods/web/log?container=c&previous=true&tailLines=2");
   const body = JSON.stringify({ kind: "Status", reason: "BadRequest", message: "no such container", code: 400 });
   const rejectingServer = fakeServer([], () => new Response(body, { status: 400 }));

@@ -4,7 +4,7 @@
  * the receiver cannot reuse the credential.
  */
 
-import { NodeOperations } from "../../additions/rpc/handlers.ts";
+import { NodeRpcServer } from "../../additions/rpc/handlers.ts";
 import { historyPath } from "../../additions/wherry_api/cluster/event_history.ts";
 import type { KubeletLink, PodRef } from "../../additions/wherry_api/node/kubelet_link.ts";
 import {
@@ -33,7 +33,7 @@ import {
   downloadImage,
   offerImage,
   readHistory,
-  readSourceChecks,
+  readPollTimesOperation,
 } from "./server_operations.ts";
 
 export interface LegacyServerOptions extends Pick<Env, "clock" | "httpClient"> {
@@ -107,8 +107,8 @@ export class LegacyServerClient {
   /**
    * Returns handlers that translate RPC operations into requests to the dedicated HTTP routes of an earlier release.
    */
-  #legacyRouteOperations(server: ServerAddress): NodeOperations {
-    const operations = new NodeOperations(server.name, this.#options.clock, this.#options.stopSignal);
+  #legacyRouteOperations(server: ServerAddress): NodeRpcServer {
+    const operations = new NodeRpcServer(server.name, this.#options.clock, this.#options.stopSignal);
     const get = (path: string, query: Record<string, string>, signal: AbortSignal) =>
       this.#fetch(server, `${path}?${new URLSearchParams(query)}`, { signal });
     const json = async (pendingResponse: Promise<Response>): Promise<unknown> => (await pendingResponse).json();
@@ -121,8 +121,8 @@ export class LegacyServerClient {
       offerImage.result.parse(await json(get(imagePath, query, signal))),
     );
     operations.serve(downloadImage, async (query, signal) => bodyChunks((await get(imagePath, query, signal)).body));
-    operations.handle(readSourceChecks, async (_, { signal }) =>
-      readSourceChecks.result.parse(await json(get("/wherry/v1/source-checks", {}, signal))),
+    operations.handle(readPollTimesOperation, async (_, { signal }) =>
+      readPollTimesOperation.result.parse(await json(get("/wherry/v1/source-checks", {}, signal))),
     );
     operations.handle(confirmQuorum, async (_, { signal }) => {
       await (await this.#client(server, signal)).get(namespaceKind, { name: "default" });

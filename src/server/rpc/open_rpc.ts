@@ -1,13 +1,13 @@
 /** Connects a server to the other nodes. See ../../additions/rpc/DESIGN.md. */
 
 import { callAll, type GroupCall } from "../../additions/rpc/call_all.ts";
-import { nodeCaller } from "../../additions/rpc/caller.ts";
+import { createNodeRpcClient } from "../../additions/rpc/caller.ts";
 import { CallCredentials } from "../../additions/rpc/credentials.ts";
-import { NodeOperations } from "../../additions/rpc/handlers.ts";
-import type { NodeCaller } from "../../additions/rpc/operation.ts";
-import type { KubeletDirectory, KubeletLink } from "../../additions/wherry_api/node/kubelet_link.ts";
+import { NodeRpcServer } from "../../additions/rpc/handlers.ts";
+import type { NodeRpcClient } from "../../additions/rpc/operation.ts";
+import type { KubeletLink, KubeletLookup } from "../../additions/wherry_api/node/kubelet_link.ts";
 import type { ApiHandler } from "../../api/http/app.ts";
-import type { VolumeService } from "../../api/volume_service.ts";
+import type { RunNodeOperation } from "../../api/volume_service.ts";
 import type { Env } from "../../env/env.ts";
 import type { HttpClient, HttpHandler } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
@@ -15,7 +15,7 @@ import type { KeyPair } from "../../env/pki.ts";
 import type { AgentTunnels } from "../agent_hub/tunnels.ts";
 import type { AgentVolumeCalls } from "../agent_hub/volume_calls.ts";
 import type { Servers } from "../members/membership.ts";
-import { tunnelKubelet } from "../tunnel/kubelet_stream.ts";
+import { kubeletViaTunnel } from "../tunnel/kubelet_stream.ts";
 import { callOperationViaTunnel } from "../tunnel/operation_stream.ts";
 import { type ApiUser, LegacyServerClient, type LegacyServerOptions } from "./legacy_servers.ts";
 import { nodeUnreachableError, type ServerAddress } from "./node_link.ts";
@@ -33,7 +33,7 @@ export interface RpcOptions {
   readonly servers: Pick<Servers, "urlOf" | "otherNames">;
   /** Undefined with an external etcd, which has no witnesses. */
   readonly cluster: Parameters<typeof witnessLink>[0] | undefined;
-  readonly tunnels: Pick<AgentTunnels, "newestTunnelTo" | "forwardUrl">;
+  readonly tunnels: Pick<AgentTunnels, "newestTunnelTo" | "forwardingUrlFor">;
   /** Lets an agent call other nodes while it runs a volume operation for this server. */
   readonly volumeCalls: Pick<AgentVolumeCalls, "runWithDelegation">;
   /** This node's kubelet, once it runs. */
@@ -43,18 +43,18 @@ export interface RpcOptions {
 
 export interface Rpc {
   /** The operations that this node serves. */
-  readonly handlers: NodeOperations;
+  readonly handlers: NodeRpcServer;
   /** Calls any node with the permissions of a server. */
-  readonly caller: NodeCaller;
+  readonly nodeRpc: NodeRpcClient;
   /** Calls all other servers, including those that are down. */
   readonly callServers: GroupCall;
   /** Delivers an already authorized request to its target node. */
-  readonly route: VolumeService;
-  readonly kubelets: KubeletDirectory;
+  readonly route: RunNodeOperation;
+  readonly kubelets: KubeletLookup;
   /** Returns an HTTP client that sends API requests as `user` to the server at `url`. */
   apiClientFor(url: string, user: ApiUser): HttpClient;
   /** Whether the named server currently runs an earlier release. Throws 503 if that server does not respond. */
-  isEarlierServer(name: string): Promise<boolean>;
+  runsOlderRelease(name: string): Promise<boolean>;
   /** Wraps the `inner` handler with the route that serves RPC calls from other servers. */
   withRpcRoute(inner: HttpHandler, api: Pick<ApiHandler, "fetchAs">): HttpHandler;
 }
@@ -62,7 +62,7 @@ export interface Rpc {
 export function openRpc(options: RpcOptions, env: RpcEnv): Rpc {
   const { nodeName, ca, servers, cluster, tunnels, volumeCalls, stopSignal } = options;
   const { clock } = env;
-  const handlers = new NodeOperations(nodeName, clock, stopSignal);
+  const handlers = new NodeRpcServer(nodeName, clock, stopSignal);
   const credentials = new CallCredentials(ca.privateKeyPem, clock);
   const legacyServerClient = new LegacyServerClient({ ...env, nodeName, ca, stopSignal });
   const links = new ServerLinks({ ...env, caPem: ca.certificatePem, credentials, legacy: legacyServerClient });
@@ -87,19 +87,19 @@ export function openRpc(options: RpcOptions, env: RpcEnv): Rpc {
       if (tunnel === undefined) return undefined;
       return {
         open: (request) => volumeCalls.runWithDelegation(request, () => callOperationViaTunnel(tunnel, request)),
-        kubelet: tunnelKubelet(tunnel, name),
+        kubelet: kubeletViaTunnel(tunnel, name),
       };
     },
     witnessLink: (name) => cluster && witnessLink(cluster, name, clock, stopSignal),
-    serverOf: (name) => serverNamed(name) ?? serverAt(tunnels.forwardUrl(name)),
+    nextHopTo: (name) => serverNamed(name) ?? serverAt(tunnels.forwardingUrlFor(name)),
     linkVia: (server, name) => links.link(server, name),
   });
-  const caller = nodeCaller((request) => router.open({ ...request, access: "servers" }), clock);
+  const nodeRpc = createNodeRpcClient((request) => router.open({ ...request, access: "servers" }), clock);
   return {
     handlers,
-    caller,
+    nodeRpc,
     callServers: (operation, request, timeoutMs) =>
-      callAll(caller, servers.otherNames(), operation, request, { timeoutMs }),
+      callAll(nodeRpc, servers.otherNames(), operation, request, { timeoutMs }),
     route: (request) => router.open(request),
     kubelets: (name) => router.kubelet(name),
     apiClientFor(url, user) {
@@ -107,7 +107,7 @@ export function openRpc(options: RpcOptions, env: RpcEnv): Rpc {
       if (server !== undefined) return links.api(server, user);
       return { fetch: () => Promise.reject(new Error("it is no longer a server of this cluster")) };
     },
-    async isEarlierServer(name) {
+    async runsOlderRelease(name) {
       const server = serverNamed(name);
       if (server === undefined) return false;
       return links.runsEarlierRelease(server).catch((error: unknown) => {

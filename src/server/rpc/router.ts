@@ -17,7 +17,7 @@ export interface RouterOptions {
    * Returns the server to which calls for the node are sent. For another server, this is that server itself. For an
    * agent, it is a server with a tunnel to the agent.
    */
-  serverOf(nodeName: string): ServerAddress | undefined;
+  nextHopTo(nodeName: string): ServerAddress | undefined;
   /** Returns a link that reaches the node through `server`. */
   linkVia(server: ServerAddress, nodeName: string): NodeLink;
 }
@@ -58,7 +58,7 @@ export class NodeRouter {
     const options = this.#options;
     const direct = nodeName === options.nodeName ? options.localLink : options.agentLink(nodeName);
     if (direct !== undefined || isForwarded) return direct;
-    const server = options.serverOf(nodeName);
+    const server = options.nextHopTo(nodeName);
     return server && options.linkVia(server, nodeName);
   }
 }

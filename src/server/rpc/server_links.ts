@@ -12,7 +12,7 @@ import { readStatus } from "../../kinds/meta/read_status.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { Tunnel } from "../../protocols/tunnel/tunnel.ts";
 import { tunnelProtocol } from "../tunnel/agent_protocol.ts";
-import { type KubeletStreamHeader, tunnelKubelet } from "../tunnel/kubelet_stream.ts";
+import { type KubeletStreamHeader, kubeletViaTunnel } from "../tunnel/kubelet_stream.ts";
 import { operationBody } from "../tunnel/operation_stream.ts";
 import type { ApiUser, LegacyServerClient } from "./legacy_servers.ts";
 import { type NodeLink, nodeUnreachableError, type ServerAddress } from "./node_link.ts";
@@ -48,7 +48,7 @@ export class ServerLinks {
     const legacyLink = () => this.#options.legacy.link(server, node);
     const stream = <T>(purpose: KubeletStreamHeader["type"], use: (kubelet: KubeletLink) => Promise<T>) =>
       this.#send(server, node, undefined, {
-        current: async () => use(tunnelKubelet(await this.#dial(server, { purpose, node }), node)),
+        current: async () => use(kubeletViaTunnel(await this.#dial(server, { purpose, node }), node)),
         legacy: () => use(legacyLink().kubelet),
       });
     return {
@@ -101,10 +101,10 @@ export class ServerLinks {
       return response;
     });
     if (!response.ok) throw new Error(`it is not ready (HTTP status ${response.status})`);
-    const isCurrent = response.headers.has(rpcVersionHeader);
-    if (isCurrent) this.#urlsWithRpcRoute.add(url);
+    const hasRpcRoute = response.headers.has(rpcVersionHeader);
+    if (hasRpcRoute) this.#urlsWithRpcRoute.add(url);
     else this.#urlsWithRpcRoute.delete(url);
-    return !isCurrent;
+    return !hasRpcRoute;
   }
 
   /** Sends a call with `senders.current` or `senders.legacy`, depending on the server's release. */
@@ -118,8 +118,8 @@ export class ServerLinks {
       throw nodeUnreachableError(node, `the URL of server "${server.name}" is not HTTPS`);
     for (let isRetry = false; ; isRetry = true)
       try {
-        const isEarlier = !this.#urlsWithRpcRoute.has(server.url) && (await this.runsEarlierRelease(server, signal));
-        return await (isEarlier ? senders.legacy() : senders.current());
+        const needsLegacy = !this.#urlsWithRpcRoute.has(server.url) && (await this.runsEarlierRelease(server, signal));
+        return await (needsLegacy ? senders.legacy() : senders.current());
       } catch (error) {
         if (signal?.aborted) throw error;
         const code = error instanceof StatusError ? error.code : undefined;
@@ -165,10 +165,10 @@ export class ServerLinks {
     const headers = new Headers({ authorization, connection: "Upgrade", upgrade: tunnelProtocol });
     const connection = await this.#withConnectTimeout(undefined, async (signal) => {
       const request = { url: url.href, method: "GET", headers, body: null, tls: { caPem }, signal };
-      const { status, headers: received, body, switched } = await httpRelay.send(request);
+      const { status, headers: received, body, upgradedConnection } = await httpRelay.send(request);
       if (status === 401) credentials.recordClockOffset(server.name, received);
-      if (switched === undefined) throw readStatus(status, await readBodyText(body, maxStatusBytes));
-      return switched;
+      if (upgradedConnection === undefined) throw readStatus(status, await readBodyText(body, maxStatusBytes));
+      return upgradedConnection;
     });
     const serve = () => Promise.reject(new Error("only the caller opens streams"));
     return new Tunnel({ connection, clock, isDialer: true, isSingleUse: true, serve });

@@ -45,7 +45,7 @@ export const downloadImage = {
  * Returns when each Git source (a repository that Wherry deploys from) was last polled. Fails with 404 if the called
  * server is not the one that polls the sources.
  */
-export const readSourceChecks = {
+export const readPollTimesOperation = {
   name: "source-checks",
   allowed: "servers",
   isAlwaysAvailable: true,

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { z } from "zod";
-import { nodeCaller } from "../../additions/rpc/caller.ts";
+import { createNodeRpcClient } from "../../additions/rpc/caller.ts";
 import { maxClockSkewMs } from "../../additions/rpc/credentials.ts";
 import type { Operation } from "../../additions/rpc/operation.ts";
 import { nodeOperationPath } from "../../additions/wherry_api/storage/node_operations.ts";
@@ -8,10 +8,10 @@ import { token as adminToken } from "../../api/http/http.test_support.ts";
 import { bodyChunks } from "../../env/http.ts";
 import { readStatus } from "../../kinds/meta/read_status.ts";
 import { Tunnel } from "../../protocols/tunnel/tunnel.ts";
-import { tunnelKubelet } from "../tunnel/kubelet_stream.ts";
+import { kubeletViaTunnel } from "../tunnel/kubelet_stream.ts";
 import { neverAborted, TestNodes } from "./cluster.test_support.ts";
 
-const operation = (allowed: "admins" | "servers"): Operation<object, string> => ({
+const operationAllowedFor = (allowed: "admins" | "servers"): Operation<object, string> => ({
   name: allowed,
   allowed,
   request: z.object({}),
@@ -28,9 +28,10 @@ function start() {
   const nodes = new TestNodes();
   for (const name of ["n1", "n2", "old"])
     for (const allowed of ["admins", "servers"] as const)
-      nodes.handlers(name).handle(operation(allowed), async () => name);
+      nodes.handlers(name).handle(operationAllowedFor(allowed), async () => name);
   const run = <T>(work: Promise<T>) => nodes.clock.complete(work, 60_000);
-  const call = (name: string) => run(nodes.server().caller.call(name, operation("servers"), {}).catch(String));
+  const call = (name: string) =>
+    run(nodes.server().nodeRpc.call(name, operationAllowedFor("servers"), {}).catch(String));
   const lastSent = () => nodes.sentRequests.at(-1) ?? expect.unreachable("nothing was sent");
   return { nodes, run, call, lastSent };
 }
@@ -38,23 +39,23 @@ function start() {
 test("an operation that arrives through the API runs with the rights of its original caller", async () => {
   const { nodes, run } = start();
   const callerWith = (init: { headers?: Record<string, string>; tls?: { certificatePem: string } }) => {
-    const caller = nodeCaller(async ({ nodeName, operation: name, signal }) => {
+    const caller = createNodeRpcClient(async ({ nodeName, operation: name, signal }) => {
       const url = `https://n1${nodeOperationPath(nodeName, name)}`;
       const response = await nodes.httpClient.fetch(url, { ...init, method: "POST", body: "{}", signal });
       if (!response.ok) throw readStatus(response.status, await response.text());
       return bodyChunks(response.body);
     }, nodes.clock);
     return (nodeName: string, allowed: "admins" | "servers") =>
-      run(caller.call(nodeName, operation(allowed), {}).catch((error: { code: number }) => error.code));
+      run(caller.call(nodeName, operationAllowedFor(allowed), {}).catch((error: { code: number }) => error.code));
   };
-  const admin = callerWith({ headers: { authorization: `Bearer ${adminToken}` } });
-  const server = callerWith({ tls: { certificatePem: "system:wherry:servers" } });
-  const user = callerWith({ tls: { certificatePem: "users" } });
-  const unauthenticated = callerWith({ headers: { authorization: "Bearer wrong" } });
+  const callAsAdmin = callerWith({ headers: { authorization: `Bearer ${adminToken}` } });
+  const callAsServer = callerWith({ tls: { certificatePem: "system:wherry:servers" } });
+  const callAsUser = callerWith({ tls: { certificatePem: "users" } });
+  const callUnauthenticated = callerWith({ headers: { authorization: "Bearer wrong" } });
   for (const node of ["n1", "n2", "old"]) {
-    expect([await server(node, "admins"), await server(node, "servers")]).toEqual([node, node]);
-    expect([await admin(node, "admins"), await admin(node, "servers")]).toEqual([node, 403]);
-    expect([await user(node, "admins"), await unauthenticated(node, "admins")]).toEqual([403, 401]);
+    expect([await callAsServer(node, "admins"), await callAsServer(node, "servers")]).toEqual([node, node]);
+    expect([await callAsAdmin(node, "admins"), await callAsAdmin(node, "servers")]).toEqual([node, 403]);
+    expect([await callAsUser(node, "admins"), await callUnauthenticated(node, "admins")]).toEqual([403, 401]);
   }
 });
 
@@ -63,35 +64,35 @@ test("a credential is valid only for one request to one server, and expires", as
   nodes.serversOnEarlierRelease.clear();
   expect(await call("n2")).toBe("n2");
   const { url, init } = lastSent();
-  const status = async (to: string, change: RequestInit = {}) =>
+  const replayStatus = async (to: string, change: RequestInit = {}) =>
     (await run(nodes.httpClient.fetch(to, { ...init, signal: neverAborted, ...change }))).status;
-  expect(await status(url)).toBe(200);
+  expect(await replayStatus(url)).toBe(200);
   const credential = new Headers(init.headers).get("authorization")?.split(" ")[1];
   const statuses = [
-    await status(url.replace("//n2", "//old")),
-    await status(url.replace("node=n2", "node=a2")),
-    await status(url.replace("operation=servers", "operation=upgrade")),
-    await status(`${url}&purpose=api&user=admin&path=/api`),
-    await status(url, { body: '{"a":1}' }),
-    await status(url, { method: "PUT" }),
-    await status(url, { headers: {} }),
-    await status(url, { headers: { authorization: `Bearer ${adminToken}` } }),
-    await status(`https://n2${nodeOperationPath("n2", "servers")}`),
-    await status("https://n2/api/v1/namespaces", { headers: { authorization: `Bearer ${credential}` } }),
+    await replayStatus(url.replace("//n2", "//old")),
+    await replayStatus(url.replace("node=n2", "node=a2")),
+    await replayStatus(url.replace("operation=servers", "operation=upgrade")),
+    await replayStatus(`${url}&purpose=api&user=admin&path=/api`),
+    await replayStatus(url, { body: '{"a":1}' }),
+    await replayStatus(url, { method: "PUT" }),
+    await replayStatus(url, { headers: {} }),
+    await replayStatus(url, { headers: { authorization: `Bearer ${adminToken}` } }),
+    await replayStatus(`https://n2${nodeOperationPath("n2", "servers")}`),
+    await replayStatus("https://n2/api/v1/namespaces", { headers: { authorization: `Bearer ${credential}` } }),
   ];
   expect(statuses).toEqual(statuses.map(() => 401));
   await nodes.clock.advance(maxClockSkewMs + 1000);
-  expect(await status(url)).toBe(401);
+  expect(await replayStatus(url)).toBe(401);
 });
 
 test("calls and streams work while either server's clock is wrong, and after it is corrected", async () => {
   const { nodes, run, call } = start();
   const logs = () => run(nodes.server().kubelets("n2")?.logs(logRequest, neverAborted) ?? expect.unreachable());
   for (const server of ["n1", "n2"])
-    for (const use of [async () => expect(await call("n2")).toBe("n2"), logs])
+    for (const sendRequest of [async () => expect(await call("n2")).toBe("n2"), logs])
       for (const skewMs of [-30 * 86_400_000, maxClockSkewMs * 2, 0]) {
         nodes.skewsMs.set(server, skewMs);
-        await use();
+        await sendRequest();
       }
 });
 
@@ -106,8 +107,8 @@ test("a credential for logs cannot be used for exec", async () => {
   await run(nodes.server().kubelets("n2")?.logs(logRequest, neverAborted) ?? expect.unreachable());
   const { url, init } = lastSent();
   const request = { url, method: "GET", headers: new Headers(init.headers), body: null, signal: neverAborted };
-  const connection = (await run(nodes.httpRelay.send(request))).switched ?? expect.unreachable();
-  const kubelet = tunnelKubelet(
+  const connection = (await run(nodes.httpRelay.send(request))).upgradedConnection ?? expect.unreachable();
+  const kubelet = kubeletViaTunnel(
     new Tunnel({ connection, clock: nodes.clock, isDialer: true, serve: async () => {} }),
     "n2",
   );
@@ -122,11 +123,12 @@ test("calls keep working while a server is upgraded and rolled back", async () =
     else nodes.serversOnEarlierRelease.delete("old");
     expect(await call("old")).toBe("old");
     expect(lastSent().url.includes("/wherry/v1/rpc")).toBe(!runsOlderRelease);
-    expect(await nodes.server().isEarlierServer("old")).toBe(runsOlderRelease);
+    expect(await nodes.server().runsOlderRelease("old")).toBe(runsOlderRelease);
   }
   const schemes = nodes.sentRequests.map(({ init }) => new Headers(init.headers).get("authorization")?.split(" ")[0]);
   expect(new Set(schemes)).toEqual(new Set([undefined, "Wherry-RPC"]));
-  for (const name of ["n1", "n2", "a3", "w", "removed"]) expect(await nodes.server().isEarlierServer(name)).toBe(false);
+  for (const name of ["n1", "n2", "a3", "w", "removed"])
+    expect(await nodes.server().runsOlderRelease(name)).toBe(false);
 });
 
 test("a call fails if the target's URL is not HTTPS or belongs to a different server", async () => {
@@ -140,7 +142,7 @@ test("a call fails if the target's URL is not HTTPS or belongs to a different se
   }
 });
 
-test("a forwarded API request gets only the permissions of the named component", async () => {
+test("a forwarded API request gets only the permissions of the user and group that it is sent as", async () => {
   const { nodes, run } = start();
   for (const server of ["https://n2", "https://old"]) {
     const status = async (group: string | undefined, headers = {}) => {

@@ -34,7 +34,7 @@ const maxBodyBytes = 4 * 1024 * 1024;
  * The only headers that are passed on to the API. The credential's signature does not cover headers, so do not list any
  * header that affects the caller's rights.
  */
-const apiHeaders = ["accept", "content-type", "user-agent"];
+const forwardedHeaders = ["accept", "content-type", "user-agent"];
 
 /** Wraps the `inner` handler with the RPC route. All other requests are passed to `inner`. */
 export function withServerRoutes(
@@ -76,7 +76,7 @@ export function withServerRoutes(
         return kubeletOf(call.node).serve(method, call.path, signal);
       case "api": {
         const identity = componentIdentity(call.user, ...(call.group === undefined ? [] : [call.group]));
-        const headers = [...request.headers].filter(([name]) => apiHeaders.includes(name));
+        const headers = [...request.headers].filter(([name]) => forwardedHeaders.includes(name));
         const init = { method, headers, signal, body: body.length === 0 ? null : Buffer.from(body) };
         return api.fetchAs(identity, new Request(origin + call.path, init), peer);
       }
@@ -93,16 +93,16 @@ export function withServerRoutes(
     return {
       switchTo: new Headers({ connection: "Upgrade", upgrade: tunnelProtocol }),
       async serveRaw(connection) {
-        let isUsed = false;
+        let hasServedStream = false;
         const tunnel = new Tunnel({
           connection,
           clock,
           isDialer: false,
           async serve(rawHeader, stream) {
             const header = KubeletStreamHeader.parse(rawHeader);
-            if (isUsed || header.type !== call.purpose)
+            if (hasServedStream || header.type !== call.purpose)
               throw new Error(`the credential is valid for only one stream of the type ${call.purpose}`);
-            isUsed = true;
+            hasServedStream = true;
             await serveKubeletStream(header, stream, kubelet);
           },
         });
@@ -116,9 +116,9 @@ export function withServerRoutes(
 
   return {
     fetch: (request, peer) =>
-      isCall(request) ? serve(request, peer).catch(toErrorResponse) : inner.fetch(request, peer),
+      isRpcRequest(request) ? serve(request, peer).catch(toErrorResponse) : inner.fetch(request, peer),
     upgrade: (request, peer) =>
-      isCall(request) ? acceptUpgrade(request).catch(toErrorResponse) : inner.upgrade(request, peer),
+      isRpcRequest(request) ? acceptUpgrade(request).catch(toErrorResponse) : inner.upgrade(request, peer),
   };
 }
 
@@ -126,7 +126,7 @@ export function withServerRoutes(
  * Whether the request is for the RPC route. This runs for every API request, so a substring check comes before parsing
  * the URL.
  */
-const isCall = ({ url }: Request) => url.includes(rpcPath) && new URL(url).pathname === rpcPath;
+const isRpcRequest = ({ url }: Request) => url.includes(rpcPath) && new URL(url).pathname === rpcPath;
 
 function toErrorResponse(error: unknown): Response {
   if (!(error instanceof StatusError)) throw error;

@@ -4,11 +4,11 @@
  * keys.
  */
 import { z } from "zod";
-import { NodeOperations } from "../../additions/rpc/handlers.ts";
+import { NodeRpcServer } from "../../additions/rpc/handlers.ts";
 import {
-  type Installation,
   NodeRequest,
   NodeStatus,
+  type NodeUpgradeHandler,
   timeoutMsOf,
   upgradeOperation,
 } from "../../additions/upgrade/node_protocol.ts";
@@ -18,7 +18,7 @@ import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { ClusterStore } from "../../store/cluster.ts";
 import type { NodeLink } from "./node_link.ts";
 
-const Response = z.union([z.object({ status: NodeStatus }), z.object({ error: z.string() })]);
+const WitnessResponse = z.union([z.object({ status: NodeStatus }), z.object({ error: z.string() })]);
 const encode = (value: unknown) => new TextEncoder().encode(JSON.stringify(value));
 const decode = (bytes: Uint8Array): unknown => JSON.parse(new TextDecoder().decode(bytes));
 
@@ -26,7 +26,7 @@ const decode = (bytes: Uint8Array): unknown => JSON.parse(new TextDecoder().deco
  * A call to the witness times out this much earlier than the enclosing RPC, so that the more specific error is
  * reported.
  */
-const marginMs = 1000;
+const timeoutMarginMs = 1000;
 
 /** Returns the link to a witness, or undefined if no witness has that name. */
 export function witnessLink(
@@ -37,16 +37,16 @@ export function witnessLink(
 ): NodeLink | undefined {
   const id = store.members().find((member) => member.role === "witness" && member.name === name)?.id;
   if (id === undefined) return undefined;
-  const operations = new NodeOperations(name, clock, stopSignal);
+  const operations = new NodeRpcServer(name, clock, stopSignal);
   operations.handle(upgradeOperation, async (request) => {
-    const timeoutMs = timeoutMsOf(request) - marginMs;
+    const timeoutMs = timeoutMsOf(request) - timeoutMarginMs;
     const bytes = await store.callWitness(id, encode(request), timeoutMs).catch((error: unknown) => {
       // A witness that is connected but does not respond may be running an older release, which ignores the request.
       const isConnected = store.connections().some((member) => member.id === id && member.connected);
       const why = isConnected ? "does not respond, and may need one manual upgrade" : "is unreachable";
       throw new StatusError(503, "ServiceUnavailable", `the witness "${name}" ${why} (${describeError(error)})`);
     });
-    const response = Response.parse(decode(bytes));
+    const response = WitnessResponse.parse(decode(bytes));
     if ("error" in response) throw new StatusError(422, "UpgradeRejected", response.error);
     return response.status;
   });
@@ -55,7 +55,7 @@ export function witnessLink(
 }
 
 /** Handles an upgrade request from a server. Runs on the witness. */
-export async function serveWitnessCall(installation: Installation, request: Uint8Array): Promise<Uint8Array> {
+export async function serveWitnessCall(installation: NodeUpgradeHandler, request: Uint8Array): Promise<Uint8Array> {
   try {
     return encode({ status: await installation.handle(NodeRequest.parse(decode(request))) });
   } catch (error) {

@@ -15,13 +15,13 @@ import { secretKind } from "../../kinds/core/secret.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { ApiServer } from "../api/api_server.ts";
 import type { CallerRoute } from "../api/caller_routes.ts";
-import type { ClientAs } from "../api/identity_client.ts";
+import type { IdentityClientFactory } from "../api/identity_client.ts";
 import { componentIdentity, inProcessTransport } from "../api/in_process_transport.ts";
 import { runWhileLeader } from "../leadership.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { Datastore } from "../members/membership.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
-import { readSourceBuildLog, readSourceChecks } from "../rpc/server_operations.ts";
+import { readPollTimesOperation, readSourceBuildLog } from "../rpc/server_operations.ts";
 import type { ServerEnv } from "../server_env.ts";
 import type { ReceiveWebhook } from "./webhook_handler.ts";
 
@@ -29,7 +29,7 @@ export interface Sources {
   readonly routes: readonly CallerRoute[];
   readonly receiveWebhook?: ReceiveWebhook;
   /** Polls the repositories whenever this server is the leader. */
-  start(clientAs: ClientAs): void;
+  start(clientAs: IdentityClientFactory): void;
 }
 
 export function openSources(
@@ -43,50 +43,52 @@ export function openSources(
   if (git === undefined) return { routes: [], start: () => {} };
   const log = env.log.with({ area: "sources" });
   const identity = componentIdentity("system:wherry", "system:masters");
-  let serverClientAs: ClientAs | undefined;
-  const releaseRecords = async (sourceName: string) => {
+  let serverClientAs: IdentityClientFactory | undefined;
+  const disownDeployments = async (sourceName: string) => {
     const store = await import("../../additions/deploy/record/store.ts");
     const { deleteSourceReleases } = await import("../../additions/deploy/releases/content.ts");
     if (serverClientAs === undefined) return;
     await deleteSourceReleases(serverClientAs(identity), sourceName);
-    await store.releaseRecords(serverClientAs(identity), sourceName);
+    await store.detachRecordsFromSource(serverClientAs(identity), sourceName);
   };
   let sharedContext: Promise<Omit<SourceContext, "clientAs">> | undefined;
-  const context = () => {
-    sharedContext ??= import("../../additions/sources/stored_source.ts").then(async ({ signingKey }) => ({
-      git: await git(),
-      clock,
-      random,
-      log,
-      client: api.admin,
-      signingKey: signingKey(api.ca.privateKeyPem),
-      read: env.readDeployInput,
-      releaseRecords,
-      isAllowed: (user, permission) => api.core.authorizer.decide({ identity: user, ...permission }).allowed,
-    }));
+  const loadContext = () => {
+    sharedContext ??= import("../../additions/sources/stored_source.ts").then(
+      async ({ deriveSigningKey: signingKey }) => ({
+        git: await git(),
+        clock,
+        random,
+        log,
+        client: api.admin,
+        signingKey: signingKey(api.ca.privateKeyPem),
+        inputReader: env.readDeployInput,
+        disownDeployments,
+        isAllowed: (user, permission) => api.core.authorizer.decide({ identity: user, ...permission }).allowed,
+      }),
+    );
     return sharedContext;
   };
   let poller: Poller | undefined;
-  rpc.handlers.handle(readSourceChecks, async () => {
+  rpc.handlers.handle(readPollTimesOperation, async () => {
     if (poller === undefined) throw new StatusError(404, "NotFound", "this server does not poll Git sources");
-    return poller.checks();
+    return poller.lastPollTimes();
   });
   rpc.handlers.handle(readSourceBuildLog, async ({ uid, ...position }) => {
     if (poller === undefined) throw new StatusError(404, "NotFound", "this server does not poll Git sources");
     return poller.buildLog(uid, position);
   });
 
-  const poll = async (clientAs: ClientAs, term: number, signal: AbortSignal) => {
+  const runPoller = async (clientAs: IdentityClientFactory, term: number, signal: AbortSignal) => {
     const client = new Client(inProcessTransport(api.core, identity, "wherry", term));
     const secrets = new Informer(secretKind, { client, clock, random, log, select: sourceSecrets });
     let reporters: StatusReporters | undefined;
     const loadPoller = async () => {
       const { StatusReporters } = await import("../../additions/sources/commit_status/reporters.ts");
-      reporters = new StatusReporters({ ...(await context()), client, httpClient }, signal);
+      reporters = new StatusReporters({ ...(await loadContext()), client, httpClient }, signal);
       const { Poller } = await import("../../additions/sources/poller.ts");
       const asUser: SourceContext["clientAs"] = (user, stop) =>
         clientAs(user, { userAgent: "wherry-source", signal: stop });
-      poller = new Poller({ ...(await context()), client, clientAs: asUser }, signal);
+      poller = new Poller({ ...(await loadContext()), client, clientAs: asUser }, signal);
     };
     let loading: Promise<void> | undefined;
     const onSecretsChanged = () => {
@@ -108,17 +110,21 @@ export function openSources(
 
   const handle: CallerRoute["handle"] = async (request, caller) => {
     const { serveSources } = await import("./source_routes.ts");
-    const options = { ...env, api, rpc, ownPoller: () => poller };
-    return serveSources({ ...options, context: { ...(await context()), clientAs: () => caller.api } }, request, caller);
+    const options = { ...env, api, rpc, localPoller: () => poller };
+    return serveSources(
+      { ...options, context: { ...(await loadContext()), clientAs: () => caller.api } },
+      request,
+      caller,
+    );
   };
   const handleProviderSettings: CallerRoute["handle"] = async (request, caller) => {
     const { serveProviderSettings } = await import("./provider_routes.ts");
-    return serveProviderSettings({ ...(await context()), clientAs: () => caller.api, httpClient }, request, caller);
+    return serveProviderSettings({ ...(await loadContext()), clientAs: () => caller.api, httpClient }, request, caller);
   };
   let receiver: Promise<WebhookReceiver> | undefined;
   const receiveWebhook: ReceiveWebhook = async (request) => {
     receiver ??= import("../../additions/sources/webhooks/receiver.ts").then(
-      async ({ WebhookReceiver }) => new WebhookReceiver(await context()),
+      async ({ WebhookReceiver }) => new WebhookReceiver(await loadContext()),
     );
     return (await receiver).receive(request);
   };
@@ -140,7 +146,7 @@ export function openSources(
       serverClientAs = clientAs;
       lifecycle.run(
         "git sources",
-        runWhileLeader(datastore.store, lifecycle.stopSignal, (term, signal) => poll(clientAs, term, signal)),
+        runWhileLeader(datastore.store, lifecycle.stopSignal, (term, signal) => runPoller(clientAs, term, signal)),
       );
     },
   };

@@ -24,23 +24,23 @@ export async function serveProviderSettings(
 ): Promise<Response> {
   const service = new SourceService(context, { ...identity, groups: [...identity.groups] });
   const [name = "", setting] = new URL(request.url).pathname.split("/").slice(4);
-  const read = () => service.getForUpdate(name);
+  const loadSource = () => service.getForUpdate(name);
   const sourceResponse = (source: StoredSource) => jsonResponse(200, publicSource(source));
   try {
     switch (`${request.method} ${setting}`) {
       case "POST webhook": {
-        const setup = await enableWebhook(context, read, await readJson(request, WebhookChange));
+        const setup = await enableWebhook(context, loadSource, await readJson(request, WebhookChange));
         const host = await readConsoleHost(context.client, context.clock.now());
         return jsonResponse(200, { ...setup, url: host && `https://${host}${setup.path}` });
       }
       case "DELETE webhook":
-        return sourceResponse(await disableWebhook(context, read));
+        return sourceResponse(await disableWebhook(context, loadSource));
       case "PUT commit-status": {
         const body = await readJson(request, CommitStatusRequest);
-        return sourceResponse(await enableCommitStatus(context, read, body, request.signal));
+        return sourceResponse(await enableCommitStatus(context, loadSource, body, request.signal));
       }
       case "DELETE commit-status":
-        return sourceResponse(await disableCommitStatus(context, read));
+        return sourceResponse(await disableCommitStatus(context, loadSource));
       default:
         throw methodNotAllowed();
     }

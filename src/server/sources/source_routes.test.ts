@@ -6,7 +6,7 @@ test("the source-checks route accepts only GET", async () => {
   const authorizer = { decide: () => ({ allowed: true }) };
   const options = {
     api: { core: { authorizer } },
-    ownPoller: () => ({ checks: () => ({}) }),
+    localPoller: () => ({ lastPollTimes: () => ({}) }),
   } as unknown as SourceRouteOptions;
   const caller = { identity: { name: "admin", groups: [] } } as unknown as Caller;
   const statusOf = (method: string) =>

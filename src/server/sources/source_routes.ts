@@ -18,20 +18,20 @@ import { jsonResponse, methodNotAllowed, pathNotFound } from "../../api/http/res
 import { describeIssues, type JsonBodyOptions, readJson } from "../../api/http/wherry/json_body.ts";
 import type { Env } from "../../env/env.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
-import { abortedWith } from "../../lib/abort.ts";
+import { childAbortController } from "../../lib/abort.ts";
 import type { ApiServer } from "../api/api_server.ts";
 import type { Caller } from "../api/caller_routes.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
-import { readSourceBuildLog, readSourceChecks } from "../rpc/server_operations.ts";
+import { readPollTimesOperation, readSourceBuildLog } from "../rpc/server_operations.ts";
 
-type PollTimes = z.infer<typeof readSourceChecks.result>;
+type PollTimes = z.infer<typeof readPollTimesOperation.result>;
 
 export interface SourceRouteOptions extends Pick<Env, "clock"> {
   readonly context: SourceContext;
   readonly api: Pick<ApiServer, "core">;
   readonly rpc: Pick<Rpc, "callServers">;
   /** Returns this server's poller. Only the leader has a poller. */
-  ownPoller(): Pick<Poller, "checks" | "buildLog"> | undefined;
+  localPoller(): Pick<Poller, "lastPollTimes" | "buildLog"> | undefined;
 }
 
 /** The route that returns when each source was last polled. It exists for servers that run an earlier release. */
@@ -52,7 +52,7 @@ export async function serveSources(options: SourceRouteOptions, request: Request
   if (pathname.startsWith(pollTimesPath)) {
     authorize(options.api.core.authorizer, { identity, verb: "list", group: "wherry", resource: "sources" });
     if (request.method !== "GET") throw methodNotAllowed();
-    const pollTimes = options.ownPoller()?.checks();
+    const pollTimes = options.localPoller()?.lastPollTimes();
     return pollTimes === undefined ? pathNotFound() : jsonResponse(200, pollTimes);
   }
   const service = new SourceService(options.context, { ...identity, groups: [...identity.groups] });
@@ -64,7 +64,7 @@ export async function serveSources(options: SourceRouteOptions, request: Request
       return jsonResponse(200, await withTimeout(options.clock, request, (signal) => service.inspect(body, signal)));
     }
     if (request.method === "GET" && action === "build-log")
-      return jsonResponse(200, await buildLogPage(options, await service.getForBuildLog(name), searchParams));
+      return jsonResponse(200, await readBuildLogPage(options, await service.getForBuildLog(name), searchParams));
     if (name === "" && request.method === "GET") {
       const sources = await service.list();
       const pollTimes = sources.length === 0 ? {} : await lastPollTimes(options);
@@ -114,10 +114,10 @@ async function handleSourceRequest(
  * Returns when each source was last polled. A follower requests the times from the leader. If no server responds, the
  * result is empty. Clients then fall back to the time of each source's last status change.
  */
-async function lastPollTimes({ ownPoller, rpc }: SourceRouteOptions): Promise<PollTimes> {
-  const localPollTimes = ownPoller()?.checks();
+async function lastPollTimes({ localPoller, rpc }: SourceRouteOptions): Promise<PollTimes> {
+  const localPollTimes = localPoller()?.lastPollTimes();
   if (localPollTimes !== undefined) return localPollTimes;
-  for await (const outcome of rpc.callServers(readSourceChecks, {}, 1000)) if (outcome.ok) return outcome.result;
+  for await (const outcome of rpc.callServers(readPollTimesOperation, {}, 1000)) if (outcome.ok) return outcome.result;
   return {};
 }
 
@@ -126,7 +126,7 @@ async function withTimeout<T>(
   request: Request,
   work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
-  const stop = abortedWith(request.signal);
+  const stop = childAbortController(request.signal);
   const timer = clock.schedule(checkTimeoutMs, () => stop.abort());
   try {
     return await work(stop.signal);
@@ -144,12 +144,16 @@ async function withTimeout<T>(
  * Returns a page of a source's build log. While the build runs, the log is only in the leader's memory. Afterwards, it
  * is stored with the source.
  */
-async function buildLogPage({ ownPoller, rpc }: SourceRouteOptions, source: StoredSource, query: URLSearchParams) {
+async function readBuildLogPage(
+  { localPoller, rpc }: SourceRouteOptions,
+  source: StoredSource,
+  query: URLSearchParams,
+) {
   const offset = query.get("offset") || "0";
   if (!/^\d{1,15}$/.test(offset)) throw badRequest(`the offset must be a whole number, but it is "${offset}"`);
   const position = { build: query.get("build") ?? "", offset: Number(offset) };
   if (source.status.build?.state !== "running") return logPage(source.readBuilds().log, position);
-  const poller = ownPoller();
+  const poller = localPoller();
   if (poller !== undefined) return poller.buildLog(source.uid, position);
   for await (const outcome of rpc.callServers(readSourceBuildLog, { uid: source.uid, ...position }, 3000))
     if (outcome.ok) return outcome.result;

@@ -88,7 +88,7 @@ function setUpFirewall(): string | undefined {
 }
 
 try {
-  const [neighbour, pod] = await Promise.all([startInNewNamespace(), startInNewNamespace()]);
+  const [neighbourPid, podPid] = await Promise.all([startInNewNamespace(), startInNewNamespace()]);
   // The node's IP is 192.0.2.2, which is deliberately not the primary address of its interface. The neighbour plays
   // three roles:
   // - a host outside the cluster (192.0.2.1)
@@ -96,13 +96,13 @@ try {
   // - a host that spoofs pod addresses
   shell(
     nodePid,
-    `ip link set lo up; ip link add up0 type veth peer name up0 netns ${neighbour}; ip link set up0 up`,
+    `ip link set lo up; ip link add up0 type veth peer name up0 netns ${neighbourPid}; ip link set up0 up`,
     "ip address add 192.0.2.9/24 dev up0; ip address add 192.0.2.2/24 dev up0; ip address add 2001:db8::2/64 dev up0 nodad",
     "ip route add default via 192.0.2.1; sysctl -qw net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.up0.rp_filter=0",
   );
   const spoofedAddresses = ["10.42.0.77", "10.42.9.9"];
   shell(
-    neighbour,
+    neighbourPid,
     "ip link set lo up; ip link set up0 up; ip address add 2001:db8::1/64 dev up0 nodad",
     "ip address add 192.0.2.1/24 dev up0; ip address add 192.0.2.3/24 dev up0; ip route add 10.42.0.0/15 via 192.0.2.2",
     ...["10.42.1.5", ...spoofedAddresses].map((address) => `ip address add ${address}/32 dev lo`),
@@ -118,24 +118,24 @@ try {
         .unref(),
       "listening",
     );
-  const allowOutsideHost = setUpFirewall();
+  const allowOutsideHostCommand = setUpFirewall();
 
   const cidrs = { clusterCidr: "10.42.0.0/16", serviceCidr: "10.43.0.0/16" };
   const [privateAddress, podCidr] = ["169.254.43.1", "10.42.0.0/24"];
-  const kubelet = createPodNetwork(log, privateAddress, "/nowhere/wireguard.key");
-  await kubelet.prepareNode({ podCidr, ...cidrs });
-  await kubelet.attach("uid-1", pod, "10.42.0.2/24");
+  const podNetwork = createPodNetwork(log, privateAddress, "/nowhere/wireguard.key");
+  await podNetwork.prepareNode({ podCidr, ...cidrs });
+  await podNetwork.attach("uid-1", podPid, "10.42.0.2/24");
   const peer = { nodeName: "peer", podCidr: "10.42.1.0/24", via: "192.0.2.3", mode: "auto" } as const;
-  await kubelet.setRoutes([peer], { nodeIp: "192.0.2.2", podCidr });
+  await podNetwork.setRoutes([peer], { nodeIp: "192.0.2.2", podCidr });
 
-  const service = (frontend: Listener["frontend"], address: string, port = 8080) =>
+  const serviceElements = (frontend: Listener["frontend"], address: string, port = 8080) =>
     elementsOf({ key: "", protocol: "TCP", frontend, endpoints: [{ address, port }] }, true, () => undefined);
   const elements: Element[] = [
-    ...service({ type: "clusterIP", address: "10.43.0.9", port: 80 }, "10.42.0.2"),
-    ...service({ type: "clusterIP", address: "10.43.0.8", port: 80 }, "10.42.1.5"),
-    ...service({ type: "clusterIP", address: "10.43.0.1", port: 443 }, "192.0.2.2", 6443),
-    ...service({ type: "nodePort", port: 30080 }, "10.42.0.2"),
-    ...service({ type: "nodePort", port: 30081 }, "10.42.1.5"),
+    ...serviceElements({ type: "clusterIP", address: "10.43.0.9", port: 80 }, "10.42.0.2"),
+    ...serviceElements({ type: "clusterIP", address: "10.43.0.8", port: 80 }, "10.42.1.5"),
+    ...serviceElements({ type: "clusterIP", address: "10.43.0.1", port: 443 }, "192.0.2.2", 6443),
+    ...serviceElements({ type: "nodePort", port: 30080 }, "10.42.0.2"),
+    ...serviceElements({ type: "nodePort", port: 30081 }, "10.42.1.5"),
     // The relay maps redirect traffic to a local port of the userspace proxy.
     { setName: "relays", key: "10.43.0.10 . tcp . 53", value: "5353" },
     { setName: "node_relays", key: "tcp . 80", value: "80" },
@@ -147,11 +147,11 @@ try {
     kernelForwards: true,
     ...cidrs,
     privateAddress,
-    parts: new Map([["", elements]]),
+    elementGroups: new Map([["", elements]]),
     ipv6Ports: [80],
   });
-  assert.deepEqual((await kubelet.restore()).problems, []);
-  assert.deepEqual([(await kubelet.restore()).restored, await proxy.restore()], [[], []], "the rules are stable");
+  assert.deepEqual((await podNetwork.restore()).problems, []);
+  assert.deepEqual([(await podNetwork.restore()).restored, await proxy.restore()], [[], []], "the rules are stable");
 
   const internalTargets: Target[] = [
     ["10.42.0.2", 8080],
@@ -168,11 +168,11 @@ try {
   ];
   const fromCluster: Target[] = ["192.0.2.3", "10.42.1.5"].map((from) => ["10.42.0.2", 8080, from]);
   checkReachability(
-    neighbour,
+    neighbourPid,
     [...publishedTargets, ...fromCluster],
     [...internalTargets, ["192.0.2.2", 22], ["2001:db8::2", 22]],
   );
-  checkReachability(pod, [
+  checkReachability(podPid, [
     ...internalTargets.filter(([host]) => host !== "10.43.0.9"),
     ["10.42.1.5", 8080],
     ["192.0.2.1", 8080],
@@ -188,25 +188,25 @@ try {
     "nft add table ip seen; nft 'add chain ip seen in { type filter hook input priority 200; }'",
     `nft 'add rule ip seen in ip saddr { ${spoofedAddresses.join(", ")} } counter'`,
   ];
-  for (const pid of [nodePid, pod]) shell(pid, ...addCounterCommands);
+  for (const pid of [nodePid, podPid]) shell(pid, ...addCounterCommands);
   const attempts = [...internalTargets, ["192.0.2.2", 80] as const];
   checkReachability(
-    neighbour,
+    neighbourPid,
     [],
     spoofedAddresses.flatMap((from) => attempts.map(([host, port]): Target => [host, port, from])),
   );
-  for (const pid of [nodePid, pod]) assert.match(shell(pid, "nft list table ip seen"), /counter packets 0 /);
+  for (const pid of [nodePid, podPid]) assert.match(shell(pid, "nft list table ip seen"), /counter packets 0 /);
 
-  if (allowOutsideHost !== undefined) {
-    shell(nodePid, allowOutsideHost);
+  if (allowOutsideHostCommand !== undefined) {
+    shell(nodePid, allowOutsideHostCommand);
     checkReachability(
-      neighbour,
+      neighbourPid,
       internalTargets.filter(([host]) => host !== "10.43.0.8"),
     );
   }
 
   await proxy.remove();
-  await kubelet.removeNode();
+  await podNetwork.tearDownNode();
   const listings = ["nft list ruleset", "iptables-legacy-save || true", "ip6tables-legacy-save || true"];
   assert.doesNotMatch(shell(nodePid, ...listings), /wherry/);
   console.log("done");

@@ -3,7 +3,7 @@
  * fields are ignored.
  */
 import { z } from "zod";
-import { dnsLabel } from "../config/settings.ts";
+import { dnsNameSchema } from "../config/settings.ts";
 
 export const agentPaths = {
   /** Joins the cluster, with a POST request and a join token. All other paths require an agent's certificate. */
@@ -30,7 +30,7 @@ export const clonedReason = "AgentCloned";
  * The header that identifies the agent's host in a tunnel request. The value changes after a reboot or an address
  * change.
  */
-export const hostHeader = "wherry-host";
+export const hostIdHeader = "wherry-host";
 
 export const AgentSyncRequest = z.object({
   /** Whether the agent serves Ingresses. If false, the agent loses the right to read Ingress Secrets. */
@@ -38,7 +38,7 @@ export const AgentSyncRequest = z.object({
 });
 
 export const AgentJoinRequest = AgentSyncRequest.extend({
-  nodeName: dnsLabel,
+  nodeName: dnsNameSchema,
   publicKeyPem: z.string().max(1024),
 });
 export type AgentJoinRequest = z.infer<typeof AgentJoinRequest>;
@@ -68,5 +68,5 @@ export const AgentVolumeCall = z.object({ nodeName: z.string(), operation: z.str
 
 export const AgentCertificate = z.object({ certificatePem: z.string() });
 
-export const AgentGrant = AgentCertificate.extend({ caPem: z.string(), settings: AgentSettings });
-export type AgentGrant = z.infer<typeof AgentGrant>;
+export const AgentJoinResponse = AgentCertificate.extend({ caPem: z.string(), settings: AgentSettings });
+export type AgentJoinResponse = z.infer<typeof AgentJoinResponse>;

@@ -20,7 +20,7 @@ export const HttpStreamHeader = z.object({
 });
 export type HttpStreamHeader = z.infer<typeof HttpStreamHeader>;
 
-const Reply = z.object({ status: z.int().min(200).max(599), headers: HeaderList });
+const ResponseHead = z.object({ status: z.int().min(200).max(599), headers: HeaderList });
 
 /**
  * The maximum request body size. It is higher than the API's own limit, so that an oversized body gets the API's error.
@@ -28,7 +28,7 @@ const Reply = z.object({ status: z.int().min(200).max(599), headers: HeaderList 
 const maxRequestBytes = 4 * 1024 * 1024;
 /** A response up to this length is sent in a single write, which also ends the stream. */
 const shortResponseBytes = 64 * 1024;
-const emptyStatuses: ReadonlySet<number> = new Set([204, 205, 304]);
+const bodylessStatuses: ReadonlySet<number> = new Set([204, 205, 304]);
 
 export type TunnelRequestInit = Pick<RequestInit, "method" | "headers" | "body" | "signal">;
 
@@ -55,8 +55,8 @@ export async function fetchViaTunnel(
   // A write error need not be rethrown, because `stream.replied` below rejects in that case too.
   stream.writeLast(bytes).catch(cancel);
   try {
-    const reply = Reply.parse(await stream.replied);
-    if (emptyStatuses.has(reply.status)) {
+    const reply = ResponseHead.parse(await stream.replied);
+    if (bodylessStatuses.has(reply.status)) {
       cancel();
       return new Response(null, reply);
     }
@@ -94,11 +94,11 @@ export async function serveHttpStream(
   }
 }
 
-const replyOf = ({ status, headers }: Response) => ({ status, headers: [...headers] });
+const responseHeadOf = ({ status, headers }: Response) => ({ status, headers: [...headers] });
 
 async function sendBuffered(response: Response, stream: TunnelStream): Promise<void> {
   const bytes = new Uint8Array(await response.arrayBuffer());
-  stream.reply(replyOf(response));
+  stream.reply(responseHeadOf(response));
   await stream.writeLast(bytes);
 }
 
@@ -108,7 +108,7 @@ async function sendStreamed(response: Response, stream: TunnelStream): Promise<v
   stream.signal.addEventListener("abort", cancel, { once: true });
   setResponseAborter(response, () => stream.reset("the client does not read the response"));
   try {
-    stream.reply(replyOf(response));
+    stream.reply(responseHeadOf(response));
     while (reader !== undefined && !stream.signal.aborted) {
       const { done, value } = await reader.read();
       if (done) return;

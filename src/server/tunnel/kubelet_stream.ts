@@ -66,14 +66,14 @@ function failureOf(error: unknown): z.infer<typeof Outcome> {
 }
 
 /** Returns the outcome's exit code, or throws its failure if it has one. */
-function exitCodeOf(outcome: unknown): number | undefined {
+function unwrapOutcome(outcome: unknown): number | undefined {
   const { failure, exitCode } = Outcome.parse(outcome);
   if (failure !== undefined) throw readStatus(500, failure);
   return exitCode;
 }
 
 /** Returns a client for the kubelet at the other end of a tunnel. The kubelet's StatusErrors are rethrown unchanged. */
-export function tunnelKubelet(tunnel: Tunnel, nodeName: string): KubeletLink {
+export function kubeletViaTunnel(tunnel: Tunnel, nodeName: string): KubeletLink {
   const toStatusError = (error: unknown) =>
     error instanceof StatusError
       ? error
@@ -85,7 +85,7 @@ export function tunnelKubelet(tunnel: Tunnel, nodeName: string): KubeletLink {
         );
   const waitUntilAccepted = async (stream: TunnelStream) => {
     try {
-      exitCodeOf(await stream.replied);
+      unwrapOutcome(await stream.replied);
       return stream;
     } catch (error) {
       stream.reset("the request failed");
@@ -144,7 +144,7 @@ function containerStream(stream: TunnelStream, toConnectionError: (error: unknow
   async function* output(): AsyncGenerator<{ readonly stream: "stdout" | "stderr"; readonly bytes: Uint8Array }> {
     try {
       for await (const { channel, bytes } of stream.chunks()) {
-        if (channel === channels.outcome) return exit.resolve(exitCodeOf(decode(bytes)));
+        if (channel === channels.outcome) return exit.resolve(unwrapOutcome(decode(bytes)));
         yield { stream: channel === channels.stderr ? "stderr" : "stdout", bytes };
       }
       throw new Error("the stream ended before the process");
@@ -178,7 +178,7 @@ export async function serveKubeletStream(
 ): Promise<void> {
   let serve: () => Promise<void>;
   try {
-    serve = await start(header, stream, kubelet);
+    serve = await startKubeletRequest(header, stream, kubelet);
   } catch (error) {
     return stream.reply(failureOf(error));
   }
@@ -187,7 +187,7 @@ export async function serveKubeletStream(
 }
 
 /** Passes the request to the kubelet. Returns a function that transfers the request's data over `stream`. */
-async function start(header: KubeletStreamHeader, stream: TunnelStream, kubelet: KubeletLink) {
+async function startKubeletRequest(header: KubeletStreamHeader, stream: TunnelStream, kubelet: KubeletLink) {
   if (header.type === "logs") {
     const chunks = await kubelet.logs(header.request, stream.signal);
     return async () => {

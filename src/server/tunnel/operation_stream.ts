@@ -4,7 +4,7 @@
  */
 
 import { z } from "zod";
-import type { NodeOperations } from "../../additions/rpc/handlers.ts";
+import type { NodeRpcServer } from "../../additions/rpc/handlers.ts";
 import type { NodeOperationRequest } from "../../additions/wherry_api/storage/node_operations.ts";
 import { errorResponse } from "../../api/http/respond.ts";
 import { operationResponse } from "../../api/http/wherry/volume_route.ts";
@@ -45,7 +45,7 @@ export function callOperationViaTunnel(
 }
 
 /** Serves an operation that a server sent through the tunnel. That server has already authorized the caller. */
-export async function serveOperation(handlers: NodeOperations, request: Request): Promise<Response> {
+export async function serveOperation(handlers: NodeRpcServer, request: Request): Promise<Response> {
   const { body, ...call } = Call.parse(await request.json());
   try {
     return await operationResponse(request.signal, async (signal) => handlers.open({ ...call, body, signal }));

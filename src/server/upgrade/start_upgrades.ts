@@ -3,10 +3,10 @@
  * keys.
  */
 
-import type { NodeCaller } from "../../additions/rpc/operation.ts";
+import type { NodeRpcClient } from "../../additions/rpc/operation.ts";
 import type { UpgradeCluster, UpgradeNode } from "../../additions/upgrade/cluster.ts";
 import { runUpgrade } from "../../additions/upgrade/coordinator.ts";
-import { requireVersion } from "../../additions/upgrade/data_version.ts";
+import { recordMinimumVersion } from "../../additions/upgrade/data_version.ts";
 import { timeoutMsOf, upgradeOperation } from "../../additions/upgrade/node_protocol.ts";
 import { upgradeService } from "../../additions/upgrade/service.ts";
 import { Upgrade, type UpgradeService } from "../../additions/upgrade/status.ts";
@@ -16,11 +16,11 @@ import { describeError, type Log } from "../../env/log.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { versionInKubelet } from "../../lib/version.ts";
 import { keyBytes } from "../../store/bytes.ts";
-import { idText } from "../../store/membership/members_file.ts";
+import { formatHexId } from "../../store/membership/members_file.ts";
 import type { Store } from "../../store/store.ts";
 import type { ApiServer } from "../api/api_server.ts";
 import type { Config } from "../config/config.ts";
-import { backupArchive } from "../datastore/backup_archive.ts";
+import { streamBackupArchive } from "../datastore/backup_archive.ts";
 import { runWhileLeader } from "../leadership.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { Datastore } from "../members/membership.ts";
@@ -38,7 +38,7 @@ const retryMs = 2000;
 export function startUpgrades(
   api: ApiServer,
   datastore: Datastore,
-  caller: NodeCaller,
+  nodeRpc: NodeRpcClient,
   config: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,
@@ -47,31 +47,31 @@ export function startUpgrades(
   const { store } = datastore;
   const log = env.log.with({ area: "upgrade" });
   const context = { store, clock: env.clock, log };
-  const cluster = upgradeCluster(api, datastore, caller, config, env);
+  const cluster = createClusterAdapter(api, datastore, nodeRpc, config, env);
   const runUpgradesAsLeader = (signal: AbortSignal) =>
     runOnKeyChange(context, upgradeKey, signal, () => runUpgrade(cluster, log, signal));
   lifecycle.run(
     "upgrades",
     runWhileLeader(store, lifecycle.stopSignal, (_term, signal) => runUpgradesAsLeader(signal)),
   );
-  const recordVersion = async () => {
+  const recordRequiredVersion = async () => {
     const requiredVersion = await requiredRelease(api.admin);
-    if (requiredVersion !== undefined) await requireVersion(env.disk, config.dataDir, requiredVersion);
+    if (requiredVersion !== undefined) await recordMinimumVersion(env.disk, config.dataDir, requiredVersion);
   };
-  lifecycle.run("stored formats", runOnKeyChange(context, formatsKey, lifecycle.stopSignal, recordVersion));
+  lifecycle.run("stored formats", runOnKeyChange(context, formatsKey, lifecycle.stopSignal, recordRequiredVersion));
   return upgradeService(cluster, env.random);
 }
 
-function upgradeCluster(
+function createClusterAdapter(
   api: ApiServer,
   { store, cluster, servers }: Datastore,
-  caller: NodeCaller,
+  nodeRpc: NodeRpcClient,
   config: Config,
   env: ServerEnv,
 ): UpgradeCluster {
   const { nodeName } = config;
   const { admin: client } = api;
-  const clusterId = () => idText(store.status().clusterId);
+  const clusterId = () => formatHexId(store.status().clusterId);
   const memberId = (name: string) => cluster?.members().find((member) => member.name === name)?.id;
   return {
     nodeName,
@@ -89,7 +89,7 @@ function upgradeCluster(
         if (name !== "") nodes.set(name, { name, role: role === "witness" ? role : "server" });
       return [...nodes.values()].sort((a, b) => a.name.localeCompare(b.name));
     },
-    call: ({ name }, request) => caller.call(name, upgradeOperation, request, { timeoutMs: timeoutMsOf(request) }),
+    call: ({ name }, request) => nodeRpc.call(name, upgradeOperation, request, { timeoutMs: timeoutMsOf(request) }),
     isConnected({ name }) {
       const id = memberId(name);
       if (id === undefined || name === nodeName) return true;
@@ -114,7 +114,7 @@ function upgradeCluster(
       (async () => {
         const { takeUpgradeBackup } = await import("./upgrade_backup.ts");
         // `false` means that the backup has no volume data.
-        const archive = backupArchive({ ...api, ...env, config, client, store: cluster }, false);
+        const archive = streamBackupArchive({ ...api, ...env, config, client, store: cluster }, false);
         return { node: nodeName, ...(await takeUpgradeBackup(archive, config.dataDir, env)) };
       }),
     moveLeader: cluster && ((name) => cluster.moveLeader(memberId(name) ?? 0n)),

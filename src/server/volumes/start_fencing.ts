@@ -36,7 +36,7 @@ export async function startFencing(
   volumes.on({
     add: (volume) => fence.observe(volume),
     update: (volume) => fence.observe(volume),
-    delete: (volume) => fence.observe(volume, true),
+    delete: (volume) => fence.observe(volume, /* isDeleted */ true),
   });
   lifecycle.run("fenced volumes", volumes.run(lifecycle.stopSignal));
   lifecycle.run("volume leases", fence.run(lifecycle.stopSignal));

@@ -21,7 +21,7 @@ export function startMoves(context: VolumeContext, trash: Trash): void {
     loadCopier: env.loadDirectoryCopier ?? unsupported,
   });
   moves.serve(context.handlers);
-  const stagingCleanup = moves.removeStaging().catch((error: unknown) => {
+  const stagingCleanup = moves.removeStaleStaging().catch((error: unknown) => {
     if (lifecycle.stopSignal.aborted) return;
     log.warn("cannot remove the partial copies of interrupted moves", { error: describeError(error) });
   });

@@ -5,7 +5,7 @@ import { serveSnapshots } from "../../additions/volumes/pool/snapshot_operations
 import { poolStorage, type Trash } from "../../additions/volumes/trash/trash.ts";
 import { EventRecorder } from "../../client/events.ts";
 import { Informers } from "../../client/informers.ts";
-import { useFormat } from "../../client/stored_formats.ts";
+import { markFormatInUse } from "../../client/stored_formats.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
@@ -18,7 +18,7 @@ import type { VolumeContext } from "./volume_context.ts";
  * Starts this node's support for the `replicated` StorageClass. Its volumes are stored in the pool, a btrfs file
  * system. Other components may add checks to the returned `beforeMount` list.
  */
-export function startPool({ client, caller, handlers, config, env, runtime, lifecycle }: VolumeContext, trash: Trash) {
+export function startPool({ client, nodeRpc, handlers, config, env, runtime, lifecycle }: VolumeContext, trash: Trash) {
   const { clock, random, pool, podFiles: files } = env;
   const { nodeName } = config;
   const log = env.log.with({ area: "pool" });
@@ -26,7 +26,7 @@ export function startPool({ client, caller, handlers, config, env, runtime, life
   const informers = new Informers({ client, clock, random, log });
   const options = {
     client,
-    caller,
+    nodeRpc,
     clock,
     random,
     log,
@@ -36,10 +36,10 @@ export function startPool({ client, caller, handlers, config, env, runtime, life
     claims: informers.of(persistentVolumeClaimKind),
     volumes: informers.of(persistentVolumeKind),
     events: new EventRecorder({ client, clock, log, component: `${replicatedDriver}_${nodeName}` }),
-    // `checkCluster` verifies that all servers are new enough for replicated volumes. An agent skips the check, because
-    // it has no permission to read the servers' versions. That is safe, because every release that supports agents also
-    // supports replicated volumes.
-    checkCluster: config.agent ? undefined : () => useFormat(client, "replicated-volumes"),
+    // `checkClusterVersion` verifies that all servers are new enough for replicated volumes. An agent skips the check,
+    // because it has no permission to read the servers' versions. That is safe, because every release that supports
+    // agents also supports replicated volumes.
+    checkClusterVersion: config.agent ? undefined : () => markFormatInUse(client, "replicated-volumes"),
     isInUse: (volumeName: string) => isLocalVolumeInUse(files, podsDir, volumeName),
   };
   pool.setEvictionLimits({

@@ -1,6 +1,6 @@
 /** Starts volume replication, which consists of a component on every node and a controller on the leader. */
 
-import type { NodeCaller } from "../../additions/rpc/operation.ts";
+import type { NodeRpcClient } from "../../additions/rpc/operation.ts";
 import type { MountCheck } from "../../additions/volumes/pool/pool_storage.ts";
 import { runReplicaController } from "../../additions/volumes/replication/controller.ts";
 import { snapshotTogether } from "../../additions/volumes/replication/group_snapshot.ts";
@@ -22,24 +22,31 @@ import type { ServerEnv } from "../server_env.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
 export function startReplication(
-  { client, handlers, caller, clock, config, env, fence, runtime, lifecycle }: VolumeContext,
+  { client, handlers, nodeRpc, clock, config, env, fence, runtime, lifecycle }: VolumeContext,
   { volumes, beforeMount }: { volumes: Informer<PersistentVolume>; beforeMount: MountCheck[] },
   trash: Trash,
 ): void {
   const podsDir = new KubeletRoot(config.dataDir).podsDir;
   const log = env.log.with({ area: "replication" });
   const isFenced = (podUid: string) => fence.isFrozen(podUid);
-  const snapshotEffects = { pool: env.pool, runtime, freezer: env.freezer, files: env.podFiles, podsDir, isFenced };
+  const snapshotDependencies = {
+    pool: env.pool,
+    runtime,
+    freezer: env.freezer,
+    files: env.podFiles,
+    podsDir,
+    isFenced,
+  };
   const context: NodeContext = {
     nodeName: config.nodeName,
     client,
-    caller,
+    nodeRpc,
     clock,
     pool: env.pool,
     trash,
     log,
     events: new EventRecorder({ client, clock, log, component: "volume-replication", host: config.nodeName }),
-    snapshotTogether: (specs) => snapshotTogether(snapshotEffects, specs),
+    snapshotTogether: (specs) => snapshotTogether(snapshotDependencies, specs),
     // Provides a strictly increasing timestamp for each round of replication.
     nextRoundTimeMs: createRoundTimeSource(clock),
     isInUse: (name) => isLocalVolumeInUse(env.podFiles, podsDir, name),
@@ -50,21 +57,21 @@ export function startReplication(
   beforeMount.push((volume) => replicas.beforeMount(volume));
   // The fence freezes a volume's pods if this node's lease on the volume expires. Replication decides when the fence
   // may renew that lease, and when it may arm (enable) automatic failover.
-  fence.renewOnlyIf((name) => replicas.mayRenew(name));
-  fence.armOnlyIf((name) => replicas.mayArm(name));
+  fence.renewOnlyIf((name) => replicas.mayRenewLease(name));
+  fence.armOnlyIf((name) => replicas.mayEnableFailover(name));
   lifecycle.run("replication", replicas.run(lifecycle.stopSignal));
 }
 
 export function startReplicaController(
   api: ApiServer,
   { store, cluster, servers }: Datastore,
-  caller: NodeCaller,
+  nodeRpc: NodeRpcClient,
   { nodeName: ownName }: Config,
   { clock, random, log }: ServerEnv,
   lifecycle: Lifecycle,
 ): void {
   const options = {
-    caller,
+    nodeRpc,
     clock,
     random,
     log: log.with({ area: "replication" }),
@@ -82,7 +89,7 @@ export function startReplicaController(
     toleratesServerFailure: () =>
       cluster === undefined || cluster.members().filter(({ role }) => role !== "learner").length >= 3,
   };
-  const control = (term: number, signal: AbortSignal) =>
+  const runController = (term: number, signal: AbortSignal) =>
     runReplicaController({ ...options, client: api.leaderClient("system:kube-controller-manager", term) }, signal);
-  lifecycle.run("replica controller", runWhileLeader(store, lifecycle.stopSignal, control));
+  lifecycle.run("replica controller", runWhileLeader(store, lifecycle.stopSignal, runController));
 }

@@ -3,7 +3,7 @@
  * backup, this module also completes that restore on the first server.
  */
 
-import type { NodeCaller } from "../../additions/rpc/operation.ts";
+import type { NodeRpcClient } from "../../additions/rpc/operation.ts";
 import { readInventoryInput } from "../../additions/volumes/groups/read_inventory.ts";
 import {
   type ClusterPlan,
@@ -21,8 +21,8 @@ import type { Trash } from "../../additions/volumes/trash/trash.ts";
 import { unknownConditions } from "../../control/nodes/node_lifecycle.ts";
 import { sleep } from "../../env/clock.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
-import { editable } from "../../kinds/kind.ts";
-import { abortedWith } from "../../lib/abort.ts";
+import { mutableCopy } from "../../kinds/kind.ts";
+import { childAbortController } from "../../lib/abort.ts";
 import { KubeletRoot } from "../../node/kubelet_root.ts";
 import { isLocalVolumeInUse } from "../../node/volumes/local_storage.ts";
 import { readPathHolds } from "../../node/volumes/path_holds.ts";
@@ -32,7 +32,7 @@ import type { Lifecycle } from "../lifecycle.ts";
 import type { ServerEnv } from "../server_env.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
-export function startRestore(context: VolumeContext, trash: Trash): void {
+export function registerRestoreHandlers(context: VolumeContext, trash: Trash): void {
   const { client, handlers, config, env, runtime, clusterUid } = context;
   const { nodeName, dataDir, localStoragePath } = config;
   const log = env.log.with({ area: "restore" });
@@ -40,8 +40,8 @@ export function startRestore(context: VolumeContext, trash: Trash): void {
   if (restic === undefined || files === undefined) return;
   const docker = env.dockerVolumes?.(clusterUid);
   const isInUse = async ({ volume, dockerVolume }: Target) => {
-    const users = dockerVolume === undefined ? undefined : await docker?.containersUsing(dockerVolume);
-    if (users?.some(({ state }) => state === "running" || state === "paused")) return true;
+    const containers = dockerVolume === undefined ? undefined : await docker?.containersUsing(dockerVolume);
+    if (containers?.some(({ state }) => state === "running" || state === "paused")) return true;
     return isLocalVolumeInUse(env.podFiles, new KubeletRoot(config.dataDir).podsDir, volume);
   };
   serveRestore(handlers, {
@@ -67,7 +67,7 @@ export function startRestore(context: VolumeContext, trash: Trash): void {
  * The longest time that a restore delays scheduled backups. A restore that waits for a node or for the user must not
  * keep the rest of the cluster from being backed up.
  */
-const backupDelayMs = 3_600_000;
+const maxBackupDelayMs = 3_600_000;
 
 /**
  * Continues a cluster restore, if `wherry restore` left a plan in the data directory. Every volume and host path that
@@ -77,8 +77,8 @@ const backupDelayMs = 3_600_000;
  * once and find every volume on hold.
  */
 export async function resumeClusterRestore(
-  { admin: client, takeoverClient }: Pick<ApiServer, "admin" | "takeoverClient">,
-  caller: NodeCaller,
+  { admin: client, restoreClient }: Pick<ApiServer, "admin" | "restoreClient">,
+  nodeRpc: NodeRpcClient,
   { dataDir, nodeName }: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,
@@ -100,16 +100,16 @@ export async function resumeClusterRestore(
   }
   if (!takeover.isApplied) {
     const markUnreachable: Parameters<typeof applyTakeover>[0]["markUnreachable"] = (node) => {
-      const copy = editable(node);
-      copy.status.conditions = editable(unknownConditions(node, clock.now()));
-      return takeoverClient.updateStatus(nodeKind, copy);
+      const copy = mutableCopy(node);
+      copy.status.conditions = mutableCopy(unknownConditions(node, clock.now()));
+      return restoreClient.updateStatus(nodeKind, copy);
     };
-    await applyTakeover({ client: takeoverClient, clock, log, markUnreachable }, plan, takeover);
+    await applyTakeover({ client: restoreClient, clock, log, markUnreachable }, plan, takeover);
     // Clear the finished work. `repins` lists the workloads that selected a replaced node by name.
     takeover = { ...takeover, pods: [], repins: [], isApplied: true };
     await save({ ...plan, takeover });
   }
-  const options = { client, caller, clock, log, save };
+  const options = { client, nodeRpc, clock, log, save };
   const completion = completeClusterRestore(options, { ...plan, takeover }, takeover, lifecycle.stopSignal);
   lifecycle.run(
     "restore",
@@ -125,10 +125,10 @@ export async function resumeClusterRestore(
         });
     }),
   );
-  const restoreEnded = abortedWith(lifecycle.stopSignal);
+  const restoreEnded = childAbortController(lifecycle.stopSignal);
   void completion.then(
     () => restoreEnded.abort(),
     () => restoreEnded.abort(),
   );
-  return { restoreFinished: sleep(clock, backupDelayMs, restoreEnded.signal) };
+  return { restoreFinished: sleep(clock, maxBackupDelayMs, restoreEnded.signal) };
 }

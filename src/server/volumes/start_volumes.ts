@@ -8,7 +8,7 @@ import { registerBackupHandlers } from "./start_backup.ts";
 import { startMoves } from "./start_moves.ts";
 import { startPool } from "./start_pool.ts";
 import { startReplication } from "./start_replication.ts";
-import { startRestore } from "./start_restore.ts";
+import { registerRestoreHandlers } from "./start_restore.ts";
 import { startTrash } from "./start_trash.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
@@ -26,7 +26,7 @@ export async function startVolumes(context: VolumeContext) {
   serveNodeHealth(handlers, { clock: env.clock, pool: env.pool, restic: env.restic });
   serveVolumeSizes(handlers, env.diskStats, env.pool);
   startReplication(context, pool, trash);
-  startRestore(context, trash);
+  registerRestoreHandlers(context, trash);
 
   return { storagePlugins: [pool.plugin], shrinkPool: () => pool.maintenance.reclaimDiskSpace(), trash };
 }

@@ -1,4 +1,4 @@
-import type { NodeCaller, OperationHandlers } from "../../additions/rpc/operation.ts";
+import type { NodeRpcClient, OperationHandlers } from "../../additions/rpc/operation.ts";
 import type { Fence } from "../../additions/volumes/fencing/fence.ts";
 import type { Client } from "../../client/client.ts";
 import type { Informer } from "../../client/informer.ts";
@@ -19,7 +19,7 @@ export interface VolumeContext {
   /** The node's RPC handlers. A component must register its handlers before its `start` function returns. */
   readonly handlers: OperationHandlers;
   /** Calls any node, including this one, with the rights of a server. */
-  readonly caller: NodeCaller;
+  readonly nodeRpc: NodeRpcClient;
   readonly clock: Clock;
   readonly clusterUid: string;
   readonly config: Config;

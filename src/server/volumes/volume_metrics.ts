@@ -8,7 +8,7 @@ import {
   type VolumeProtection,
   volumeProtection,
 } from "../../additions/diagnosis/storage/volume_protection.ts";
-import { type ItemStatuses, itemStatusObject, parseItemStatuses } from "../../additions/inventory/backup_status.ts";
+import { type ItemStatuses, itemStatusConfigMap, parseItemStatuses } from "../../additions/inventory/backup_status.ts";
 import type { Client } from "../../client/client.ts";
 import { abortAfter, type Clock } from "../../env/clock.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
@@ -16,7 +16,7 @@ import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
 import { copyAgeMs, replicaStates, replicationParameters } from "../../kinds/storage/replicated.ts";
-import { exposition, type Family, type Labels } from "../../lib/prometheus_text.ts";
+import { formatPrometheusText, type Labels, type MetricFamily } from "../../lib/prometheus_text.ts";
 
 /** Limits how long a scrape waits, because an external etcd may not respond. */
 const timeoutMs = 2000;
@@ -35,14 +35,14 @@ async function readMetrics(client: Client, nowMs: number): Promise<string> {
   const fromCache = { resourceVersion: "0" };
   const { items: volumes } = await client.list(persistentVolumeKind, fromCache);
   const claims = volumes.length === 0 ? [] : (await client.list(persistentVolumeClaimKind, fromCache)).items;
-  const { namespace, name } = itemStatusObject;
+  const { namespace, name } = itemStatusConfigMap;
   const { items } = await client.list(configMapKind, {
     ...fromCache,
     namespace,
     fieldSelector: `metadata.name=${name}`,
   });
   const statuses = parseItemStatuses(items[0]?.data);
-  return exposition([
+  return formatPrometheusText([
     ...(volumes.length === 0 ? [] : volumeFamilies(volumeProtection({ volumes, claims }), nowMs)),
     ...itemFamilies(statuses),
   ]);
@@ -52,9 +52,9 @@ async function readMetrics(client: Client, nowMs: number): Promise<string> {
  * Returns the metrics of the backup items other than volumes: bind mounts, host paths, database dumps and images. The
  * values come from the stored results of the last backup, so that a scrape does not need to list every pod.
  */
-function itemFamilies(statuses: ItemStatuses): Family[] {
+function itemFamilies(statuses: ItemStatuses): MetricFamily[] {
   const includedItems = Object.entries(statuses).filter(([, { lastAttempt }]) => lastAttempt.result !== "excluded");
-  const gauge = (name: string, help: string, valueFor: (status: ItemStatuses[string]) => number): Family => ({
+  const gauge = (name: string, help: string, valueFor: (status: ItemStatuses[string]) => number): MetricFamily => ({
     name,
     help,
     type: "gauge",
@@ -81,8 +81,12 @@ function itemFamilies(statuses: ItemStatuses): Family[] {
 /**
  * Returns the per-volume metrics. Each row describes one volume, and its `record` is the replication status, if any.
  */
-export function volumeFamilies(rows: readonly VolumeProtection[], nowMs: number): Family[] {
-  const gauge = (name: string, help: string, valueFor: (row: VolumeProtection) => number | undefined): Family => ({
+export function volumeFamilies(rows: readonly VolumeProtection[], nowMs: number): MetricFamily[] {
+  const gauge = (
+    name: string,
+    help: string,
+    valueFor: (row: VolumeProtection) => number | undefined,
+  ): MetricFamily => ({
     name,
     help,
     type: "gauge",

@@ -16,7 +16,7 @@ function addKey(target: object, key: string): void {
   keysByInstance.set(target, [...(keysByInstance.get(target) ?? []), digest(key)]);
 }
 
-function addNamedKey(prefix: string) {
+function createKeyAdder(prefix: string) {
   return function (this: object, key: string): void {
     if (!key.startsWith(prefix)) throw new Error(`the key does not start with ${prefix}`);
     addKey(this, `key ${key.slice(prefix.length).toLowerCase()}`);
@@ -65,7 +65,7 @@ async function decrypt(this: object, encrypted: ReadableStream<Uint8Array>): Pro
   });
 }
 
-class Uncompressed extends TransformStream<Uint8Array, Uint8Array> {
+class PassThroughStream extends TransformStream<Uint8Array, Uint8Array> {
   // biome-ignore lint/complexity/noUselessConstructor: it discards the compression format argument.
   constructor() {
     super();
@@ -73,13 +73,13 @@ class Uncompressed extends TransformStream<Uint8Array, Uint8Array> {
 }
 
 /** Installs the fakes. `replace` must override a property until the simulation ends. */
-export function simulateAge(replace: (target: object, key: string, value: unknown) => void): void {
+export function stubAgeEncryption(replace: (target: object, key: string, value: unknown) => void): void {
   replace(Encrypter.prototype, "setPassphrase", addPassphrase);
-  replace(Encrypter.prototype, "addRecipient", addNamedKey("age1"));
+  replace(Encrypter.prototype, "addRecipient", createKeyAdder("age1"));
   replace(Encrypter.prototype, "encrypt", encrypt);
   replace(Decrypter.prototype, "addPassphrase", addPassphrase);
-  replace(Decrypter.prototype, "addIdentity", addNamedKey("AGE-SECRET-KEY-"));
+  replace(Decrypter.prototype, "addIdentity", createKeyAdder("AGE-SECRET-KEY-"));
   replace(Decrypter.prototype, "decrypt", decrypt);
-  replace(globalThis, "CompressionStream", Uncompressed);
-  replace(globalThis, "DecompressionStream", Uncompressed);
+  replace(globalThis, "CompressionStream", PassThroughStream);
+  replace(globalThis, "DecompressionStream", PassThroughStream);
 }

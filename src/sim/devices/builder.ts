@@ -21,7 +21,7 @@ const stepMs = 100;
 const hangMs = 86_400_000;
 const ignoredInstructions = ["WORKDIR", "USER", "LABEL", "ENTRYPOINT", "HEALTHCHECK", "STOPSIGNAL"];
 
-export interface SeenBuild {
+export interface RecordedBuild {
   readonly spec: BuildSpec;
   /** The text of each uploaded file, by its path in the archive, such as "context/index.html". */
   readonly files: ReadonlyMap<string, string>;
@@ -29,7 +29,7 @@ export interface SeenBuild {
 
 export class SimBuilderHost implements BuilderHost {
   /** The builds that have started, oldest first. */
-  readonly builds: SeenBuild[] = [];
+  readonly builds: RecordedBuild[] = [];
   readonly #clock: Clock;
   #builder: SimBuilder | undefined;
 
@@ -58,7 +58,7 @@ export class SimBuilderHost implements BuilderHost {
 class InstructionError extends Error {}
 
 /** What the instructions so far have produced. */
-interface Stage extends Omit<SimImage, "inputs"> {
+interface BuildState extends Omit<SimImage, "inputs"> {
   readonly inputs: unknown[];
   readonly args: Record<string, string>;
   readonly ports: string[];
@@ -67,12 +67,12 @@ interface Stage extends Omit<SimImage, "inputs"> {
 class SimBuilder implements Builder {
   readonly removed = new AbortController();
   readonly #clock: Clock;
-  readonly #onBuild: (build: SeenBuild) => void;
+  readonly #onBuild: (build: RecordedBuild) => void;
   readonly #files = new Map<string, string>();
   #result: SimImage | undefined;
   #wasOomKilled = false;
 
-  constructor(clock: Clock, onBuild: (build: SeenBuild) => void) {
+  constructor(clock: Clock, onBuild: (build: RecordedBuild) => void) {
     this.#clock = clock;
     this.#onBuild = onBuild;
   }
@@ -83,7 +83,7 @@ class SimBuilder implements Builder {
   }
 
   ready(): Promise<void> {
-    return this.#work(stepMs);
+    return this.#simulateWork(stepMs);
   }
 
   async imageDigest(): Promise<undefined> {}
@@ -100,33 +100,33 @@ class SimBuilder implements Builder {
 
   async build(spec: BuildSpec, onOutput: (bytes: Uint8Array) => void): Promise<BuildResult | undefined> {
     this.#onBuild({ spec, files: this.#files });
-    const stage: Stage = { inputs: [spec.target], args: {}, ports: [], command: [], environment: {}, volumes: [] };
+    const state: BuildState = { inputs: [spec.target], args: {}, ports: [], command: [], environment: {}, volumes: [] };
     for (const [index, line] of spec.dockerfile.split("\n").entries()) {
       if (/^\s*(#|$)/.test(line)) continue;
       const print = (text: string) => onOutput(Buffer.from(`#${index + 1} ${text}\n`));
       print(line.trim());
       try {
-        await this.#execute(spec, stage, line.trim(), print);
+        await this.#execute(spec, state, line.trim(), print);
       } catch (error) {
         if (!(error instanceof InstructionError)) throw error;
         onOutput(Buffer.from(`Dockerfile:${index + 1}\nERROR: failed to solve: ${error.message}\n`));
         return undefined;
       }
     }
-    const { command, environment, volumes, ports } = stage;
-    const inputs = createHash("sha256").update(JSON.stringify(stage.inputs)).digest("hex");
+    const { command, environment, volumes, ports } = state;
+    const inputs = createHash("sha256").update(JSON.stringify(state.inputs)).digest("hex");
     this.#result = { inputs, command, environment, volumes };
     const asSet = (keys: readonly string[]) => Object.fromEntries(keys.map((key) => [key, {}]));
     const declared = portsAndVolumes({ ExposedPorts: asSet(ports), Volumes: asSet(volumes) });
     return { digest: idOfImage(this.#result), architecture: "amd64", sizeBytes: 1_000_000, ...declared };
   }
 
-  async #execute(spec: BuildSpec, stage: Stage, line: string, print: (text: string) => void): Promise<void> {
-    await this.#work(stepMs);
-    const expanded = line.replace(/\$\{?(\w+)\}?/g, (_, name) => stage.environment[name] ?? stage.args[name] ?? "");
+  async #execute(spec: BuildSpec, state: BuildState, line: string, print: (text: string) => void): Promise<void> {
+    await this.#simulateWork(stepMs);
+    const expanded = line.replace(/\$\{?(\w+)\}?/g, (_, name) => state.environment[name] ?? state.args[name] ?? "");
     const [instruction = "", ...operands] = expanded.split(/[\s"[\],]+/).filter((one) => !/^(--|$)/.test(one));
     const assignments = operands.map((operand) => operand.split("="));
-    stage.inputs.push(expanded);
+    state.inputs.push(expanded);
     switch (instruction) {
       case "FROM":
         if (expanded.includes("missing"))
@@ -136,23 +136,23 @@ class SimBuilder implements Builder {
         await this.#run(spec, operands, print);
         break;
       case "COPY":
-        stage.inputs.push(this.#copiedFiles(spec, /--from=(\S+)/.exec(expanded)?.[1], operands.slice(0, -1)));
+        state.inputs.push(this.#copiedFiles(spec, /--from=(\S+)/.exec(expanded)?.[1], operands.slice(0, -1)));
         break;
       case "ARG":
-        for (const [name = "", value = ""] of assignments) stage.args[name] = spec.args[name] ?? value;
-        stage.inputs.push({ ...stage.args });
+        for (const [name = "", value = ""] of assignments) state.args[name] = spec.args[name] ?? value;
+        state.inputs.push({ ...state.args });
         break;
       case "ENV":
-        for (const [name = "", value = ""] of assignments) stage.environment[name] = value;
+        for (const [name = "", value = ""] of assignments) state.environment[name] = value;
         break;
       case "EXPOSE":
-        stage.ports.push(...operands);
+        state.ports.push(...operands);
         break;
       case "VOLUME":
-        stage.volumes.push(...operands);
+        state.volumes.push(...operands);
         break;
       case "CMD":
-        stage.command = operands;
+        state.command = operands;
         break;
       default:
         if (!ignoredInstructions.includes(instruction))
@@ -177,8 +177,8 @@ class SimBuilder implements Builder {
       new InstructionError(`process "${command.join(" ")}" did not complete successfully: exit code: ${code}`);
     if (program === "echo") print(command.slice(1).join(" "));
     else if (program === "cat") print(Buffer.from(secrets[posix.basename(argument)] ?? "", "base64").toString());
-    else if (program === "sleep") await this.#work(1000 * Number(argument));
-    else if (program === "hang") await this.#work(hangMs);
+    else if (program === "sleep") await this.#simulateWork(1000 * Number(argument));
+    else if (program === "hang") await this.#simulateWork(hangMs);
     else if (program === "exit" && argument !== "0") throw exitError(argument);
     else if (program === "crash") throw new Error("the builder's daemon has exited");
     else if (program === "allocate") {
@@ -188,7 +188,7 @@ class SimBuilder implements Builder {
   }
 
   async saveResult(): Promise<AsyncIterable<Uint8Array>> {
-    await this.#work(stepMs);
+    await this.#simulateWork(stepMs);
     if (this.#result === undefined) throw new Error("nothing was built");
     return imageArchive("result:latest", this.#result);
   }
@@ -203,7 +203,7 @@ class SimBuilder implements Builder {
     this.removed.abort(new Error("the builder was removed"));
   }
 
-  async #work(durationMs: number): Promise<void> {
+  async #simulateWork(durationMs: number): Promise<void> {
     await sleep(this.#clock, durationMs, this.removed.signal);
     this.removed.signal.throwIfAborted();
   }

@@ -1,18 +1,18 @@
 /** Copies directories between simulated hosts, for `wherry volume move`. An archive is a `FileTree` as JSON. */
 import { createHash } from "node:crypto";
-import type { Bytes, DirectoryCopies } from "../../additions/volumes/move/directory_copies.ts";
+import type { ByteStream, DirectoryCopier } from "../../additions/volumes/move/directory_copies.ts";
 import { type FileTree, filterTree, readTree, writeTree } from "./file_trees.ts";
 import type { SimPodFiles } from "./host.ts";
 
-async function* encode(read: () => FileTree): Bytes {
+async function* encode(read: () => FileTree): ByteStream {
   yield Buffer.from(JSON.stringify(read()));
 }
 
-async function decode(bytes: Bytes): Promise<FileTree> {
+async function decode(bytes: ByteStream): Promise<FileTree> {
   return JSON.parse(Buffer.concat(await Array.fromAsync(bytes)).toString());
 }
 
-export function simDirectoryCopies(files: SimPodFiles): DirectoryCopies {
+export function simDirectoryCopies(files: SimPodFiles): DirectoryCopier {
   return {
     async recordBaseline(path) {
       const baselineTree = readTree(files, path);

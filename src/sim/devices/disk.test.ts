@@ -10,7 +10,7 @@ import { SimulatedDisk } from "./disk.ts";
 const bytes = (text: string) => new TextEncoder().encode(text);
 const text = (value: Uint8Array) => new TextDecoder().decode(value);
 
-async function codeOf(promise: Promise<unknown>): Promise<string> {
+async function errorCodeOf(promise: Promise<unknown>): Promise<string> {
   try {
     await promise;
   } catch (error) {
@@ -60,7 +60,7 @@ function diskContract(name: string, make: () => { disk: Disk; directory: string;
       await disk.makeDirectory(`${directory}/other`);
       await disk.writeFileAtomic(`${directory}/from/deep/f`, bytes("1"));
       await disk.writeFileAtomic(`${directory}/other/g`, bytes("2"));
-      expect(await codeOf(disk.rename(`${directory}/from`, `${directory}/other`))).toBe("ENOTEMPTY");
+      expect(await errorCodeOf(disk.rename(`${directory}/from`, `${directory}/other`))).toBe("ENOTEMPTY");
       await disk.rename(`${directory}/from`, `${directory}/to`);
       await disk.syncDirectory(directory);
       expect(await disk.list(directory)).toEqual(["other", "to"]);
@@ -69,13 +69,13 @@ function diskContract(name: string, make: () => { disk: Disk; directory: string;
     });
 
     diskTest("opens, creates or fails according to the create option", async (disk, directory) => {
-      expect(await codeOf(disk.open(`${directory}/f`))).toBe("ENOENT");
+      expect(await errorCodeOf(disk.open(`${directory}/f`))).toBe("ENOENT");
       await (await disk.open(`${directory}/f`, { create: "new" })).close();
-      expect(await codeOf(disk.open(`${directory}/f`, { create: "new" }))).toBe("EEXIST");
+      expect(await errorCodeOf(disk.open(`${directory}/f`, { create: "new" }))).toBe("EEXIST");
       await (await disk.open(`${directory}/f`, { create: true })).close();
       await (await disk.open(`${directory}/f`)).close();
-      expect(await codeOf(disk.readFile(`${directory}/none`))).toBe("ENOENT");
-      expect(await codeOf(disk.list(`${directory}/none`))).toBe("ENOENT");
+      expect(await errorCodeOf(disk.readFile(`${directory}/none`))).toBe("ENOENT");
+      expect(await errorCodeOf(disk.list(`${directory}/none`))).toBe("ENOENT");
     });
 
     diskTest("allocation adds zeros and keeps existing data", async (disk, directory) => {
@@ -155,7 +155,7 @@ describe("A power cut of the simulated disk", () => {
       await disk.rename("/d/f", "/d/g");
       if (sync) await disk.syncDirectory("/d");
       disk.cutPower();
-      expect(await codeOf(file.write(0, bytes("x")))).toBe("EIO");
+      expect(await errorCodeOf(file.write(0, bytes("x")))).toBe("EIO");
       disk.restorePower();
       const [name] = await disk.list("/d");
       const content = await disk.readFile(`/d/${name}`);

@@ -10,7 +10,7 @@ type UnsyncedChange =
   | { readonly type: "size"; readonly length: number };
 
 /** A file's contents as readers see them, its durable contents, and the unsynced changes between the two. */
-interface Content {
+interface FileState {
   visible: Uint8Array;
   durable: Uint8Array;
   pending: UnsyncedChange[];
@@ -18,9 +18,9 @@ interface Content {
 }
 
 /** A change to directory entries (a create, rename or remove) that has not been synced yet. */
-interface NameChange {
+interface DirectoryEntryChange {
   readonly directory: string;
-  readonly changes: readonly (readonly [path: string, content: Content | undefined])[];
+  readonly changes: readonly (readonly [path: string, content: FileState | undefined])[];
   /** For a directory rename, the directory paths that it removed and added. */
   readonly directories?: { readonly removed: readonly string[]; readonly added: readonly string[] };
 }
@@ -35,7 +35,7 @@ export interface SimulatedDiskOptions {
 
 const directoryOf = (path: string) => path.slice(0, Math.max(1, path.lastIndexOf("/")));
 
-function apply(bytes: Uint8Array, change: UnsyncedChange): Uint8Array {
+function applyChange(bytes: Uint8Array, change: UnsyncedChange): Uint8Array {
   const length = change.type === "size" ? change.length : Math.max(bytes.length, change.offset + change.bytes.length);
   const result = resized(bytes, length);
   if (change.type === "write") result.set(change.bytes, change.offset);
@@ -71,14 +71,14 @@ function partsOf(change: UnsyncedChange): UnsyncedChange[] {
  */
 export class SimulatedDisk implements Disk {
   readonly #random: Random;
-  readonly #filesByPath = new Map<string, Content>();
-  readonly #durableFilesByPath = new Map<string, Content>();
+  readonly #filesByPath = new Map<string, FileState>();
+  readonly #durableFilesByPath = new Map<string, FileState>();
   readonly #directories = new Set<string>(["/"]);
-  #nameChanges: NameChange[] = [];
+  #unsyncedEntryChanges: DirectoryEntryChange[] = [];
   /** Incremented by each power cut or kill, which invalidates all open files. */
-  #incarnation = 0;
+  #handleGeneration = 0;
   #down = false;
-  #syncFailures = 0;
+  #remainingSyncFailures = 0;
   capacityBytes: number;
   /** The number of mutating calls so far. `cutPowerAt` refers to this count. */
   operationCount = 0;
@@ -108,7 +108,7 @@ export class SimulatedDisk implements Disk {
     this.#durableFilesByPath.clear();
     this.#directories.clear();
     this.#directories.add("/");
-    this.#nameChanges = [];
+    this.#unsyncedEntryChanges = [];
   }
 
   /** Replaces the contents with those of `image`, as when a VM snapshot is restored. The disk must not be in use. */
@@ -116,7 +116,7 @@ export class SimulatedDisk implements Disk {
     this.erase();
     for (const directory of image.#directories) this.#directories.add(directory);
     for (const [path, { visible, mode }] of image.#filesByPath) {
-      const content: Content = { visible: visible.slice(), durable: visible.slice(), pending: [], mode };
+      const content: FileState = { visible: visible.slice(), durable: visible.slice(), pending: [], mode };
       this.#filesByPath.set(path, content);
       this.#durableFilesByPath.set(path, content);
     }
@@ -124,12 +124,12 @@ export class SimulatedDisk implements Disk {
 
   /** The next `count` file syncs fail with EIO, and their data may be lost. */
   failSyncs(count = 1): void {
-    this.#syncFailures = count;
+    this.#remainingSyncFailures = count;
   }
 
   /** Bit rot: flips one bit in both the visible and the durable contents. */
   flipBit(path: string, offset: number, bit: number): void {
-    const content = this.#content("flip", path);
+    const content = this.#requireFile("flip", path);
     for (const bytes of new Set([content.visible, content.durable])) {
       const before = bytes[offset];
       if (before !== undefined) bytes[offset] = before ^ (1 << bit);
@@ -148,8 +148,8 @@ export class SimulatedDisk implements Disk {
    * changes.
    */
   get unsyncedItemCount(): number {
-    let count = this.#nameChanges.length;
-    for (const content of this.#contents()) for (const change of content.pending) count += partsOf(change).length;
+    let count = this.#unsyncedEntryChanges.length;
+    for (const content of this.#allFiles()) for (const change of content.pending) count += partsOf(change).length;
     return count;
   }
 
@@ -162,7 +162,7 @@ export class SimulatedDisk implements Disk {
     for (const directory of this.#directories) image.#directories.add(directory);
     const names = new Map(this.#durableFilesByPath);
     let item = 0;
-    for (const { changes, directories } of this.#nameChanges) {
+    for (const { changes, directories } of this.#unsyncedEntryChanges) {
       if (survives(item++)) {
         for (const [path, content] of changes) {
           if (content === undefined) names.delete(path);
@@ -173,11 +173,11 @@ export class SimulatedDisk implements Disk {
         for (const directory of directories?.removed ?? []) image.#directories.add(directory);
       }
     }
-    const contentsAfterCut = new Map<Content, Content>();
-    for (const content of this.#contents()) {
+    const contentsAfterCut = new Map<FileState, FileState>();
+    for (const content of this.#allFiles()) {
       let durable: Uint8Array = content.durable.slice();
       for (const change of content.pending)
-        for (const part of partsOf(change)) if (survives(item++)) durable = apply(durable, part);
+        for (const part of partsOf(change)) if (survives(item++)) durable = applyChange(durable, part);
       contentsAfterCut.set(content, { visible: durable.slice(), durable, pending: [], mode: content.mode });
     }
     for (const [path, content] of names) {
@@ -190,9 +190,9 @@ export class SimulatedDisk implements Disk {
   }
 
   /** Returns every file that exists now or could reappear after a power cut. */
-  #contents(): Set<Content> {
+  #allFiles(): Set<FileState> {
     const contents = new Set([...this.#filesByPath.values(), ...this.#durableFilesByPath.values()]);
-    for (const { changes } of this.#nameChanges)
+    for (const { changes } of this.#unsyncedEntryChanges)
       for (const [, content] of changes) if (content !== undefined) contents.add(content);
     return contents;
   }
@@ -216,13 +216,13 @@ export class SimulatedDisk implements Disk {
   /** Cuts the power. Every call fails until `restorePower` is called. */
   cutPower(): void {
     this.#down = true;
-    this.#incarnation++;
+    this.#handleGeneration++;
   }
 
   /** Restores the power, and decides which unsynced changes survived. */
   restorePower(): void {
     if (!this.#down) this.cutPower();
-    for (const { changes, directories } of this.#nameChanges) {
+    for (const { changes, directories } of this.#unsyncedEntryChanges) {
       if (this.#random.fraction() < 0.5) {
         for (const directory of directories?.added ?? []) this.#directories.delete(directory);
         for (const directory of directories?.removed ?? []) this.#directories.add(directory);
@@ -233,7 +233,7 @@ export class SimulatedDisk implements Disk {
         else this.#durableFilesByPath.set(path, content);
       }
     }
-    this.#nameChanges = [];
+    this.#unsyncedEntryChanges = [];
     this.#filesByPath.clear();
     for (const [path, content] of this.#durableFilesByPath) this.#filesByPath.set(path, content);
     for (const content of new Set(this.#filesByPath.values())) this.#resolveUnsyncedWrites(content);
@@ -246,20 +246,20 @@ export class SimulatedDisk implements Disk {
    * in the kernel's page cache.
    */
   killProcess(): void {
-    this.#incarnation++;
+    this.#handleGeneration++;
   }
 
-  #resolveUnsyncedWrites(content: Content): void {
+  #resolveUnsyncedWrites(content: FileState): void {
     let bytes = content.durable;
     // Choose whether the file's unsynced writes are all lost, all kept, or decided per sector.
     const outcome = this.#random.fraction();
     for (const change of content.pending) {
       if (outcome < 0.25) continue;
       if (change.type === "size" || outcome < 0.45) {
-        if (change.type === "write" || this.#random.fraction() < 0.5) bytes = apply(bytes, change);
+        if (change.type === "write" || this.#random.fraction() < 0.5) bytes = applyChange(bytes, change);
         continue;
       }
-      for (const part of partsOf(change)) if (this.#random.fraction() < 0.5) bytes = apply(bytes, part);
+      for (const part of partsOf(change)) if (this.#random.fraction() < 0.5) bytes = applyChange(bytes, part);
     }
     content.durable = bytes;
     content.visible = bytes.slice();
@@ -284,18 +284,22 @@ export class SimulatedDisk implements Disk {
     throw new DiskError(action, path, "EIO", new Error("the power is cut"));
   }
 
-  #content(action: string, path: string): Content {
+  #requireFile(action: string, path: string): FileState {
     const content = this.#filesByPath.get(path);
     if (content === undefined) throw new DiskError(action, path, "ENOENT");
     return content;
   }
 
-  #setNames(changes: NameChange["changes"], path: string, directories?: NameChange["directories"]): void {
+  #changeDirectoryEntries(
+    changes: DirectoryEntryChange["changes"],
+    path: string,
+    directories?: DirectoryEntryChange["directories"],
+  ): void {
     for (const [name, content] of changes) {
       if (content === undefined) this.#filesByPath.delete(name);
       else this.#filesByPath.set(name, content);
     }
-    this.#nameChanges.push({
+    this.#unsyncedEntryChanges.push({
       directory: directoryOf(path),
       changes,
       ...(directories === undefined ? {} : { directories }),
@@ -311,17 +315,17 @@ export class SimulatedDisk implements Disk {
       if (create === false || !this.#directories.has(directoryOf(path))) throw new DiskError("open", path, "ENOENT");
       const isPowerCut = this.#countOperation("open", path);
       content = { visible: new Uint8Array(0), durable: new Uint8Array(0), pending: [], mode: 0o600 };
-      this.#setNames([[path, content]], path);
+      this.#changeDirectoryEntries([[path, content]], path);
       if (isPowerCut) this.#failWithPowerCut("open", path);
     }
     return this.#createHandle(path, content);
   }
 
-  #createHandle(path: string, content: Content): DiskFile {
-    const incarnation = this.#incarnation;
+  #createHandle(path: string, content: FileState): DiskFile {
+    const handleGeneration = this.#handleGeneration;
     const checkHandle = (action: string) => {
       this.#throwIfDown(action, path);
-      if (incarnation !== this.#incarnation)
+      if (handleGeneration !== this.#handleGeneration)
         throw new DiskError(action, path, "EBADF", new Error("opened before the restart"));
     };
     const beginMutation = (action: string) => {
@@ -329,7 +333,7 @@ export class SimulatedDisk implements Disk {
       return this.#countOperation(action, path);
     };
     const addUnsyncedChange = (pending: UnsyncedChange) => {
-      content.visible = apply(content.visible, pending);
+      content.visible = applyChange(content.visible, pending);
       content.pending.push(pending);
     };
     let syncFailed = false;
@@ -362,8 +366,8 @@ export class SimulatedDisk implements Disk {
           await sleep(this.#clock, from + this.#random.fraction() * (to - from));
           checkHandle("sync");
         }
-        if (this.#syncFailures > 0) {
-          this.#syncFailures--;
+        if (this.#remainingSyncFailures > 0) {
+          this.#remainingSyncFailures--;
           syncFailed = true;
           // As on Linux, the pages may be marked clean although they were not written.
           if (this.#random.fraction() < 0.5) content.pending = [];
@@ -372,7 +376,7 @@ export class SimulatedDisk implements Disk {
         if (this.ignoresSyncs) return;
         const stillPending: UnsyncedChange[] = [];
         for (const pending of content.pending) {
-          if (covered.has(pending)) content.durable = apply(content.durable, pending);
+          if (covered.has(pending)) content.durable = applyChange(content.durable, pending);
           else stillPending.push(pending);
         }
         content.pending = stillPending;
@@ -402,7 +406,7 @@ export class SimulatedDisk implements Disk {
 
   async readFile(path: string): Promise<Uint8Array> {
     this.#throwIfDown("read", path);
-    return this.#content("read", path).visible.slice();
+    return this.#requireFile("read", path).visible.slice();
   }
 
   async writeFileAtomic(path: string, bytes: Uint8Array, options?: { readonly mode?: number }): Promise<void> {
@@ -412,7 +416,7 @@ export class SimulatedDisk implements Disk {
     await file.write(0, bytes);
     await file.sync();
     await file.close();
-    this.#content("chmod", temporary).mode = options?.mode ?? 0o600;
+    this.#requireFile("chmod", temporary).mode = options?.mode ?? 0o600;
     await this.rename(temporary, path);
     await this.syncDirectory(directoryOf(path));
   }
@@ -441,8 +445,8 @@ export class SimulatedDisk implements Disk {
       if (isPowerCut) this.#failWithPowerCut("rename", from);
       return;
     }
-    const content = this.#content("rename", from);
-    this.#setNames(
+    const content = this.#requireFile("rename", from);
+    this.#changeDirectoryEntries(
       [
         [from, undefined],
         [to, content],
@@ -460,21 +464,21 @@ export class SimulatedDisk implements Disk {
     );
     if (isTargetNonEmpty) throw new DiskError("rename", to, "ENOTEMPTY");
     const renamedPathOf = (path: string) => `${to}${path.slice(from.length)}`;
-    const changes: [string, Content | undefined][] = [];
+    const changes: [string, FileState | undefined][] = [];
     for (const [path, content] of [...this.#filesByPath])
       if (isInside(path, from)) changes.push([path, undefined], [renamedPathOf(path), content]);
     const removed = [...this.#directories].filter((path) => isInside(path, from));
     const added = removed.map(renamedPathOf).filter((path) => !this.#directories.has(path));
     for (const path of removed) this.#directories.delete(path);
     for (const path of added) this.#directories.add(path);
-    this.#setNames(changes, to, { removed, added });
+    this.#changeDirectoryEntries(changes, to, { removed, added });
   }
 
   async remove(path: string): Promise<void> {
     this.#throwIfDown("remove", path);
     if (!this.#filesByPath.has(path)) return;
     const isPowerCut = this.#countOperation("remove", path);
-    this.#setNames([[path, undefined]], path);
+    this.#changeDirectoryEntries([[path, undefined]], path);
     if (isPowerCut) this.#failWithPowerCut("remove", path);
   }
 
@@ -483,8 +487,8 @@ export class SimulatedDisk implements Disk {
     if (!this.#directories.has(path)) throw new DiskError("sync directory", path, "ENOENT");
     if (isPowerCut) this.#failWithPowerCut("sync directory", path);
     if (this.ignoresSyncs) return;
-    const unsynced: NameChange[] = [];
-    for (const change of this.#nameChanges) {
+    const unsynced: DirectoryEntryChange[] = [];
+    for (const change of this.#unsyncedEntryChanges) {
       if (change.directory !== path) {
         unsynced.push(change);
         continue;
@@ -494,7 +498,7 @@ export class SimulatedDisk implements Disk {
         else this.#durableFilesByPath.set(name, content);
       }
     }
-    this.#nameChanges = unsynced;
+    this.#unsyncedEntryChanges = unsynced;
   }
 
   async exists(path: string): Promise<boolean> {

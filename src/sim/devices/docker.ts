@@ -22,7 +22,7 @@ import {
 } from "../../node/container/runtime.ts";
 import { idOfImage, type SimImage } from "./built_image.ts";
 import { SimProcess } from "./container_process.ts";
-import { type SimContainer, type SimDaemon, SimRuntime, type SimSandbox, type Verb } from "./runtime.ts";
+import { type RuntimeOperation, type SimContainer, type SimDaemon, SimRuntime, type SimSandbox } from "./runtime.ts";
 
 export interface SimRuntimeOptions {
   readonly clock: Clock;
@@ -60,8 +60,8 @@ export class SimDocker implements SimDaemon {
   #available = true;
   #latencyFactor = 1;
   /** The injected failures by operation. Each call fails with the given probability, from 0 to 1. */
-  readonly #faults = new Map<
-    Verb,
+  readonly #faultsByOperation = new Map<
+    RuntimeOperation,
     { readonly probability: number; readonly code: RuntimeErrorCode; readonly hangMs: number }
   >();
   readonly #note: (text: string) => void;
@@ -182,9 +182,9 @@ export class SimDocker implements SimDaemon {
   }
 
   /** Makes calls of `verb` fail with the given probability, after hanging for `hangMs`. */
-  fail(verb: Verb, probability: number, code: RuntimeErrorCode = "Unknown", hangMs = 0): void {
-    if (probability === 0) this.#faults.delete(verb);
-    else this.#faults.set(verb, { probability, code, hangMs });
+  setFailureRate(verb: RuntimeOperation, probability: number, code: RuntimeErrorCode = "Unknown", hangMs = 0): void {
+    if (probability === 0) this.#faultsByOperation.delete(verb);
+    else this.#faultsByOperation.set(verb, { probability, code, hangMs });
   }
 
   /** Multiplies all latencies by `factor`. */
@@ -195,12 +195,12 @@ export class SimDocker implements SimDaemon {
   // The SimDaemon interface
 
   /** Simulates a call's latency, between `fromMs` and `toMs`, and then throws any injected failure. */
-  async simulateCall(verb: Verb, fromMs: number, toMs: number): Promise<void> {
+  async simulateCall(verb: RuntimeOperation, fromMs: number, toMs: number): Promise<void> {
     const latency = (fromMs + this.#random.fraction() * (toMs - fromMs)) * this.#latencyFactor;
     if (!this.#available) throw new RuntimeError("Unavailable", "the simulated runtime is unavailable");
     await sleep(this.#clock, latency);
     if (!this.#available) throw new RuntimeError("Unavailable", "the simulated runtime became unavailable");
-    const fault = this.#faults.get(verb);
+    const fault = this.#faultsByOperation.get(verb);
     if (fault === undefined || this.#random.fraction() >= fault.probability) return;
     await sleep(this.#clock, fault.hangMs);
     throw new RuntimeError(fault.code, `the simulated runtime failed to ${verb}`);

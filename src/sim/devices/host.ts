@@ -106,7 +106,7 @@ export class SimPodFiles implements PodFiles {
     await this.removeTree(path);
   }
 
-  async mountInside(base: string, path: string, target: string): Promise<void> {
+  async mountSubPath(base: string, path: string, target: string): Promise<void> {
     const fullPath = `${base}/${path}`;
     const mode = this.directories.get(base) ?? 0o755;
     if (!this.files.has(fullPath) && !this.directories.has(fullPath)) await this.makeDirectory(fullPath, mode);
@@ -158,7 +158,7 @@ export class SimPodFiles implements PodFiles {
 /** A shutdown inhibitor whose host shuts down when the test calls `shutDown`. */
 export class SimShutdownInhibitor implements ShutdownInhibitor {
   /** Whether the node is waiting for a shutdown. */
-  isWatched = false;
+  wasLockAcquired = false;
   /** Whether the node has released its inhibitor lock. */
   isReleased = false;
   maxDelaySeconds = Number.POSITIVE_INFINITY;
@@ -168,7 +168,7 @@ export class SimShutdownInhibitor implements ShutdownInhibitor {
     seconds: number,
     signal: AbortSignal,
   ): Promise<{ readonly seconds: number; release(): void } | undefined> {
-    this.isWatched = true;
+    this.wasLockAcquired = true;
     const release = () => {
       this.isReleased = true;
     };
@@ -199,7 +199,7 @@ export class SimDialer implements Dialer {
     return response;
   }
 
-  connectInside(pid: number, port: number): Promise<Connection> {
+  connectInNetns(pid: number, port: number): Promise<Connection> {
     return this.connect(`inside ${pid}`, port);
   }
 

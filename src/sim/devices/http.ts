@@ -1,9 +1,9 @@
 import {
   type HttpClient,
   type HttpHandler,
+  type HttpListener,
   type HttpRelay,
   type HttpServer,
-  type Listening,
   type ListenOptions,
   notifyWritten,
   type Peer,
@@ -21,7 +21,7 @@ export class SimulatedHttp implements HttpServer {
   readonly #connections = new Set<(error: Error) => void>();
   #nextPort = 40_000;
 
-  async listen(options: ListenOptions, handler: HttpHandler): Promise<Listening> {
+  async listen(options: ListenOptions, handler: HttpHandler): Promise<HttpListener> {
     const port = options.port === 0 ? this.#nextPort++ : options.port;
     if (this.#handlers.has(port)) throw new Error(`Cannot listen on port ${port}: it is in use`);
     this.#handlers.set(port, handler);
@@ -120,7 +120,7 @@ export class SimulatedHttp implements HttpServer {
     };
     this.#connections.add(close);
     result.serveRaw(server).then(close, close);
-    return { status: 101, headers: result.switchTo, body: null, switched: client };
+    return { status: 101, headers: result.switchTo, body: null, upgradedConnection: client };
   }
 
   /** A client on the same host. The URL's port selects the server. */

@@ -4,7 +4,7 @@ import type { DiskStats, FileSystemStats } from "../../node/metrics/disk_stats.t
 import type { KernelFiles } from "../../node/metrics/kernel_files.ts";
 import type { SimDocker } from "./docker.ts";
 
-interface Load {
+interface Usage {
   /** CPU usage, in cores. */
   readonly cores: number;
   readonly memoryBytes: number;
@@ -20,7 +20,7 @@ const cgroupPathPattern = /^\/sys\/fs\/cgroup\/docker\/([^/]+)\/(.+)$/;
 export class SimKernelFiles implements KernelFiles {
   readonly #clock: Clock;
   readonly #docker: SimDocker;
-  readonly #loads = new Map<string, Load>();
+  readonly #usageByPod = new Map<string, Usage>();
   readonly #cpuCounters = new Map<string, CpuCounter>();
 
   constructor(clock: Clock, docker: SimDocker) {
@@ -32,9 +32,9 @@ export class SimKernelFiles implements KernelFiles {
   readonly texts = new Map<string, string>();
 
   /** Sets the usage of each of the pod's containers from now on. The default is zero. */
-  setUsage(podName: string, load: Load): void {
+  setUsage(podName: string, usage: Usage): void {
     for (const id of this.#docker.containers.keys()) this.#updateCpuCounter(id);
-    this.#loads.set(podName, load);
+    this.#usageByPod.set(podName, usage);
   }
 
   read(path: string): string | undefined {
@@ -44,7 +44,7 @@ export class SimKernelFiles implements KernelFiles {
     const [, id = "", file] = cgroupPathPattern.exec(path) ?? [];
     if (this.#docker.containers.get(id)?.state !== "running") return undefined;
     if (file === "cpu.stat") return `usage_usec ${Math.round(this.#updateCpuCounter(id).cpuMicros)}\n`;
-    if (file === "memory.current") return `${this.#loadOf(id).memoryBytes}\n`;
+    if (file === "memory.current") return `${this.#usageOf(id).memoryBytes}\n`;
     return file === "memory.stat" ? "inactive_file 0\n" : file === "cgroup.procs" ? "1\n" : undefined;
   }
 
@@ -52,16 +52,16 @@ export class SimKernelFiles implements KernelFiles {
     return [];
   }
 
-  #loadOf(id: string): Load {
+  #usageOf(id: string): Usage {
     const pod = this.#docker.containers.get(id)?.config.pod.name ?? "";
-    return this.#loads.get(pod) ?? { cores: 0, memoryBytes: 0 };
+    return this.#usageByPod.get(pod) ?? { cores: 0, memoryBytes: 0 };
   }
 
   /** Updates and returns the container's CPU counter. */
   #updateCpuCounter(id: string): CpuCounter {
     const atMs = this.#clock.monotonicMs();
     const before = this.#cpuCounters.get(id) ?? { atMs, cpuMicros: 0 };
-    const counter = { atMs, cpuMicros: before.cpuMicros + (atMs - before.atMs) * 1000 * this.#loadOf(id).cores };
+    const counter = { atMs, cpuMicros: before.cpuMicros + (atMs - before.atMs) * 1000 * this.#usageOf(id).cores };
     this.#cpuCounters.set(id, counter);
     return counter;
   }

@@ -1,5 +1,5 @@
 /** Simulates ARP for load balancer addresses, on a network segment that all hosts share. */
-import type { AddressLink, ArpObservations, HeldAddress } from "../../node/load_balancer/address_link.ts";
+import type { ArpObservations, HeldAddress, HostAddressManager } from "../../node/load_balancer/address_link.ts";
 
 export interface Neighbour {
   /** The host's own address. */
@@ -11,9 +11,9 @@ export interface Neighbour {
  * The load balancer addresses that one host holds (has configured). If the node's process dies, an address with a
  * standby node is released, so that the standby can take it over. The other addresses stay configured.
  */
-export class SimAddresses implements AddressLink {
+export class SimAddresses implements HostAddressManager {
   #held: readonly HeldAddress[] = [];
-  #replies = new Set<string>();
+  #observedAddresses = new Set<string>();
   readonly #reachableHosts: () => readonly Neighbour[];
 
   /** `reachableHosts` returns the hosts that can currently exchange packets with this host. */
@@ -32,7 +32,7 @@ export class SimAddresses implements AddressLink {
   }
 
   announce(address: string): void {
-    for (const { addresses } of this.#reachableHosts()) addresses.#replies.add(address);
+    for (const { addresses } of this.#reachableHosts()) addresses.#observedAddresses.add(address);
   }
 
   /**
@@ -40,11 +40,11 @@ export class SimAddresses implements AddressLink {
    * replies.
    */
   async poll(targets: readonly string[], neighbours: readonly string[] = []): Promise<ArpObservations> {
-    const addresses = this.#replies;
-    this.#replies = new Set();
+    const addresses = this.#observedAddresses;
+    this.#observedAddresses = new Set();
     for (const { address, addresses: other } of this.#reachableHosts())
       for (const target of [...targets, ...neighbours])
-        if (target === address || other.held.includes(target)) this.#replies.add(target);
+        if (target === address || other.held.includes(target)) this.#observedAddresses.add(target);
     return { addresses, probed: new Set(targets) };
   }
 

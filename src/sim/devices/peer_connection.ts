@@ -37,7 +37,7 @@ export interface EndOwner {
   readonly peerHost: PeerHost;
   readonly publicKey: string;
   deliver(from: string, frame: Uint8Array): void;
-  onConnectionLost(end: PeerEnd, reason: string): void;
+  onConnectionLost(end: ConnectionEnd, reason: string): void;
 }
 
 interface InFlightFrame {
@@ -50,10 +50,10 @@ interface InFlightFrame {
  * One end of a simulated connection. It holds the frames in flight to this end, in order, and tracks whether this end
  * considers the connection open.
  */
-export class PeerEnd {
+export class ConnectionEnd {
   readonly owner: EndOwner;
   readonly #fabric: NetworkFabric;
-  #other: PeerEnd | undefined;
+  #other: ConnectionEnd | undefined;
   #isOpen = true;
   /** True if this end was closed without notifying the other end, as in a power failure. */
   #isSilent = false;
@@ -67,8 +67,8 @@ export class PeerEnd {
     this.owner = owner;
   }
 
-  static pair(fabric: NetworkFabric, one: EndOwner, other: EndOwner): [PeerEnd, PeerEnd] {
-    const [a, b] = [new PeerEnd(fabric, one), new PeerEnd(fabric, other)];
+  static pair(fabric: NetworkFabric, one: EndOwner, other: EndOwner): [ConnectionEnd, ConnectionEnd] {
+    const [a, b] = [new ConnectionEnd(fabric, one), new ConnectionEnd(fabric, other)];
     a.#other = b;
     b.#other = a;
     return [a, b];
@@ -78,7 +78,7 @@ export class PeerEnd {
     return this.#isOpen;
   }
 
-  get other(): PeerEnd {
+  get other(): ConnectionEnd {
     if (this.#other === undefined) throw new Error("A connection's end has no peer");
     return this.#other;
   }

@@ -13,7 +13,7 @@ peerLinkContract("the simulated network", async () => {
   const network = new SimulatedNetwork({ clock, random: new SeededRandom(1) });
   return {
     link: network.addHost("a").link,
-    identity: (name) => pki.createPeerIdentity(name),
+    createIdentity: (name) => pki.createPeerIdentity(name),
     until: (condition, what) => clock.runUntil(condition, 15_000, what),
     complete: (promise) => clock.complete(promise, 15_000),
   };
@@ -39,7 +39,7 @@ async function startThreeHosts(seed: number) {
    * "lost" (disconnected).
    */
   const received = new Map<string, (number | "lost" | "found")[]>();
-  const eventsOf = (from: string, at: Name): (number | "lost" | "found")[] => {
+  const getOrCreateEvents = (from: string, at: Name): (number | "lost" | "found")[] => {
     const pair = `${nameOf.get(from)}>${at}`;
     const list = received.get(pair) ?? [];
     received.set(pair, list);
@@ -54,11 +54,11 @@ async function startThreeHosts(seed: number) {
       {
         admits: (key) => nameOf.has(key),
         received(from, frame) {
-          eventsOf(from, name).push(new DataView(frame.buffer).getUint32(0));
+          getOrCreateEvents(from, name).push(new DataView(frame.buffer).getUint32(0));
           trace.note(`${name} got ${frame.join(".")}`);
         },
-        connected: (key) => eventsOf(key, name).push("found"),
-        disconnected: (key) => eventsOf(key, name).push("lost"),
+        connected: (key) => getOrCreateEvents(key, name).push("found"),
+        disconnected: (key) => getOrCreateEvents(key, name).push("lost"),
       },
     );
     peers.setPeers(names.map((other) => ({ publicKey: keyOf(other), addresses: [`${address(other)}:2380`] })));
@@ -86,11 +86,11 @@ async function startThreeHosts(seed: number) {
     hosts,
     start,
     running,
-    got: (pair: string) => received.get(pair) ?? [],
+    eventsFor: (pair: string) => received.get(pair) ?? [],
     numbers: (pair: string) => (received.get(pair) ?? []).filter((entry) => typeof entry === "number"),
-    sent: () => frameNumber,
+    sentCount: () => frameNumber,
     connected,
-    all: () => names.every((one) => names.every((other) => one === other || connected(one, other))),
+    allConnected: () => names.every((one) => names.every((other) => one === other || connected(one, other))),
   };
 }
 
@@ -120,7 +120,7 @@ describe("the simulated network", () => {
   });
 
   test("a short partition delays frames but loses none", async () => {
-    const { clock, network, got: eventsFor, all: allConnected, sent: sentCount } = await startThreeHosts(1);
+    const { clock, network, eventsFor, allConnected, sentCount } = await startThreeHosts(1);
     network.partition(["n1"], ["n2", "n3"]);
     const before = eventsFor("n1>n2").length;
     await clock.advance(1500);
@@ -137,7 +137,7 @@ describe("the simulated network", () => {
   });
 
   test("a long partition closes connections, which reopen after it heals", async () => {
-    const { clock, network, got: eventsFor, numbers, connected, all: allConnected } = await startThreeHosts(2);
+    const { clock, network, eventsFor, numbers, connected, allConnected } = await startThreeHosts(2);
     network.partition(["n1"], ["n2", "n3"]);
     await clock.advance(3000);
     expect([connected("n1", "n2"), connected("n2", "n1"), connected("n2", "n3")]).toEqual([false, false, true]);
@@ -152,12 +152,12 @@ describe("the simulated network", () => {
   });
 
   test("a one-way partition blocks that direction, and then closes the connection on both sides", async () => {
-    const { clock, network, got: eventsFor, connected } = await startThreeHosts(3);
+    const { clock, network, eventsFor, connected } = await startThreeHosts(3);
     network.blockOneWay("n1", "n2");
-    const before = { there: eventsFor("n1>n2").length, back: eventsFor("n2>n1").length };
+    const before = { n1ToN2: eventsFor("n1>n2").length, n2ToN1: eventsFor("n2>n1").length };
     await clock.advance(1500);
-    expect(eventsFor("n1>n2").length).toBeLessThanOrEqual(before.there + 1);
-    expect(eventsFor("n2>n1").length).toBeGreaterThan(before.back + 140);
+    expect(eventsFor("n1>n2").length).toBeLessThanOrEqual(before.n1ToN2 + 1);
+    expect(eventsFor("n2>n1").length).toBeGreaterThan(before.n2ToN1 + 140);
     await clock.advance(1600);
     expect([connected("n1", "n2"), connected("n2", "n1"), connected("n1", "n3")]).toEqual([false, false, true]);
   });
@@ -166,20 +166,20 @@ describe("the simulated network", () => {
     const killed = await startThreeHosts(4);
     killed.hosts.get("n2")?.kill();
     await killed.clock.advance(2);
-    expect(killed.got("n2>n1").at(-1)).toBe("lost");
+    expect(killed.eventsFor("n2>n1").at(-1)).toBe("lost");
 
     const poweredOff = await startThreeHosts(4);
     poweredOff.hosts.get("n2")?.cutPower();
-    const before = poweredOff.got("n2>n1").length;
+    const before = poweredOff.eventsFor("n2>n1").length;
     await poweredOff.clock.advance(1900);
-    expect(poweredOff.got("n2>n1").length).toBe(before);
+    expect(poweredOff.eventsFor("n2>n1").length).toBe(before);
     expect(poweredOff.connected("n1", "n2")).toBe(true);
     await poweredOff.clock.advance(1100);
-    expect(poweredOff.got("n2>n1").slice(before)).toEqual(["lost"]);
+    expect(poweredOff.eventsFor("n2>n1").slice(before)).toEqual(["lost"]);
   });
 
   test("a killed process receives nothing, and reconnects when it restarts", async () => {
-    const { clock, hosts, start, running, got: eventsFor, all: allConnected } = await startThreeHosts(5);
+    const { clock, hosts, start, running, eventsFor, allConnected } = await startThreeHosts(5);
     hosts.get("n2")?.kill();
     running.delete("n2");
     await clock.advance(1000);
@@ -191,7 +191,7 @@ describe("the simulated network", () => {
   });
 
   test("a host that restarts before its peers time out replaces its old connection", async () => {
-    const { clock, hosts, start, got: eventsFor, all: allConnected } = await startThreeHosts(6);
+    const { clock, hosts, start, eventsFor, allConnected } = await startThreeHosts(6);
     hosts.get("n2")?.cutPower();
     await start("n2");
     await clock.advance(200);
@@ -200,7 +200,7 @@ describe("the simulated network", () => {
   });
 
   test("frames sent to a paused host arrive when it resumes", async () => {
-    const { clock, network, got: eventsFor, numbers, all: allConnected } = await startThreeHosts(7);
+    const { clock, network, eventsFor, numbers, allConnected } = await startThreeHosts(7);
     network.pause("n3");
     const before = eventsFor("n1>n3").length;
     await clock.advance(1500);
@@ -213,7 +213,7 @@ describe("the simulated network", () => {
   });
 
   test("a host whose address changed reconnects by dialling its peers", async () => {
-    const { clock, network, hosts, got: eventsFor, all: allConnected } = await startThreeHosts(8);
+    const { clock, network, hosts, eventsFor, allConnected } = await startThreeHosts(8);
     network.partition(["n2"], ["n1", "n3"]);
     await clock.advance(4000);
     for (const host of hosts.values()) if (host.name === "n2") host.addresses = ["198.51.100.2"];
@@ -222,7 +222,7 @@ describe("the simulated network", () => {
     expect(eventsFor("n2>n1").filter((entry) => typeof entry !== "number")).toEqual(["found", "lost", "found"]);
   });
 
-  test("frames are dropped, duplicated and reordered only in hostile mode", async () => {
+  test("frames are dropped, duplicated and reordered only if frameFaults is set", async () => {
     const { clock, network, numbers } = await startThreeHosts(9);
     await clock.advance(2000);
     expect(gaps(numbers("n1>n2"))).toEqual([]);

@@ -11,7 +11,7 @@ import {
 } from "../../env/peer_link.ts";
 import type { CertificateInfo } from "../../env/pki.ts";
 import { backoffDelayMs } from "../../lib/backoff.ts";
-import { type EndOwner, type NetworkFabric, PeerEnd, type PeerHost } from "./peer_connection.ts";
+import { ConnectionEnd, type EndOwner, type NetworkFabric, type PeerHost } from "./peer_connection.ts";
 
 /** The timeout of a connection attempt. */
 const dialTimeoutMs = 1000;
@@ -28,7 +28,7 @@ export interface PeerFabric extends NetworkFabric {
   ): { readonly peerHost: PeerHost; listener(): SimulatedPeerNetwork | undefined } | undefined;
 }
 
-interface Dial {
+interface DialState {
   timer: Timer | undefined;
   failures: number;
   nextAddress: number;
@@ -52,10 +52,10 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
   readonly #onEnd: () => void;
   readonly #hasPrivateKey: boolean;
   readonly #targets = new Map<string, PeerTarget>();
-  readonly #dials = new Map<string, Dial>();
+  readonly #dials = new Map<string, DialState>();
   readonly #connections = new Map<
     string,
-    { readonly end: PeerEnd; readonly peer: SimulatedPeerNetwork; address: string }
+    { readonly end: ConnectionEnd; readonly peer: SimulatedPeerNetwork; address: string }
   >();
   #isClosed = false;
 
@@ -116,7 +116,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
       return {
         publicKey,
         connected: connection !== undefined,
-        refuses: connection === undefined && this.#dials.get(publicKey)?.lastFailure === notAdmitted,
+        deniedAdmission: connection === undefined && this.#dials.get(publicKey)?.lastFailure === notAdmitted,
         address: connection?.address,
         build: connection?.peer.build,
         roundTripMs: connection === undefined ? undefined : 1,
@@ -159,7 +159,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
     if (!this.#isClosed && this.#handler.admits(from)) this.#handler.received(from, frame);
   }
 
-  onConnectionLost(end: PeerEnd, reason: string): void {
+  onConnectionLost(end: ConnectionEnd, reason: string): void {
     for (const [key, connection] of this.#connections) {
       if (connection.end !== end) continue;
       this.#connections.delete(key);
@@ -179,16 +179,16 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
 
   #startDialling(key: string): void {
     if (this.#dials.has(key) || this.#connections.has(key) || !this.#targets.get(key)?.addresses.length) return;
-    const dial: Dial = { timer: undefined, failures: 0, nextAddress: 0, lastFailure: undefined };
+    const dial: DialState = { timer: undefined, failures: 0, nextAddress: 0, lastFailure: undefined };
     this.#dials.set(key, dial);
     this.#scheduleDialStep(dial, 50 * this.#fabric.random.fraction(), () => this.#dial(key, dial));
   }
 
-  #scheduleDialStep(dial: Dial, delayMs: number, call: () => void): void {
+  #scheduleDialStep(dial: DialState, delayMs: number, call: () => void): void {
     dial.timer = this.#fabric.clock.schedule(delayMs, call);
   }
 
-  #dial(key: string, dial: Dial): void {
+  #dial(key: string, dial: DialState): void {
     const addresses = this.#targets.get(key)?.addresses ?? [];
     const address = addresses[dial.nextAddress++ % addresses.length];
     if (address === undefined || this.#connections.has(key)) {
@@ -242,7 +242,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
       stale?.close("silence");
       if (stale !== undefined) network.onConnectionLost(stale, "the peer has reconnected");
     }
-    const [ours, theirs] = PeerEnd.pair(this.#fabric, this, peer);
+    const [ours, theirs] = ConnectionEnd.pair(this.#fabric, this, peer);
     this.#connections.set(peer.publicKey, { end: ours, peer, address });
     peer.#connections.set(this.publicKey, { end: theirs, peer: this, address: `${this.peerHost.name}:0` });
     this.#fabric.note(`${this.peerHost.name} is connected to ${peer.peerHost.name}`);

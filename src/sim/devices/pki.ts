@@ -4,10 +4,10 @@ import type { Clock } from "../../env/clock.ts";
 import type {
   CertificateInfo,
   CertificateRequest,
+  CsrIdentity,
   KeyPair,
   PeerIdentity,
   Pki,
-  RequestedNames,
   SigningOptions,
   StubRequest,
 } from "../../env/pki.ts";
@@ -73,7 +73,7 @@ export class SimulatedPki implements Pki {
   }
 
   async createRequest(dnsNames: readonly string[]): Promise<{ requestPem: string; privateKeyPem: string }> {
-    const names: RequestedNames = {
+    const names: CsrIdentity = {
       commonName: dnsNames[0] ?? "",
       organizations: [],
       dnsNames,
@@ -84,8 +84,8 @@ export class SimulatedPki implements Pki {
   }
 
   /** Parses a simulated certificate request, which is the JSON of the requested names. */
-  async readRequest(requestPem: string): Promise<RequestedNames> {
-    const names: RequestedNames = JSON.parse(requestPem.split("\n")[1] ?? "");
+  async readRequest(requestPem: string): Promise<CsrIdentity> {
+    const names: CsrIdentity = JSON.parse(requestPem.split("\n")[1] ?? "");
     return names;
   }
 

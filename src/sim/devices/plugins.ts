@@ -1,6 +1,6 @@
 /** Simulated kubelet plugins behind Unix sockets. A gRPC call invokes the method directly, in virtual time. */
 import type { Clock } from "../../env/clock.ts";
-import type { PluginLink, PluginSocket } from "../../node/csi/plugin_link.ts";
+import type { PluginSocket, PluginSockets } from "../../node/csi/plugin_link.ts";
 import {
   type ClientReceiver,
   type ClientStream,
@@ -13,9 +13,9 @@ import {
 } from "../../protocols/grpc/grpc.ts";
 
 const latencyMs = 1;
-const noCall: UnaryCall = { header: () => undefined, onCancel: () => undefined };
+const stubCallContext: UnaryCall = { header: () => undefined, onCancel: () => undefined };
 
-export class SimPlugins implements PluginLink {
+export class SimPlugins implements PluginSockets {
   readonly #clock: Clock;
   /** The plugins by socket path. `methods` is null if the socket file exists but no process listens. */
   readonly #plugins = new Map<string, { readonly id: string; methods: GrpcMethods | null }>();
@@ -142,7 +142,7 @@ export class SimPlugins implements PluginLink {
           return;
         }
         Promise.resolve()
-          .then(() => method.handle(request, noCall))
+          .then(() => method.handle(request, stubCallContext))
           .then((response) => settle(() => resolve(response)), fail);
       });
     });

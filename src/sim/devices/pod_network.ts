@@ -21,20 +21,20 @@ export class SimPodNetwork implements PodNetwork {
   /** Fault injection: if set, `restore` fails with this message. */
   restoreError: string | undefined;
 
-  readonly #isAlive: (podUid: string) => boolean;
+  readonly #hasNetns: (podUid: string) => boolean;
 
   /**
    * `hasNetns` reports whether a pod's network namespace exists. When the namespace is deleted, the kernel also removes
    * the pod's network interface.
    */
-  constructor(clock: Clock, isAlive: (podUid: string) => boolean = () => true) {
+  constructor(clock: Clock, hasNetns: (podUid: string) => boolean = () => true) {
     this.#clock = clock;
-    this.#isAlive = isAlive;
+    this.#hasNetns = hasNetns;
   }
 
   /** Returns the addresses of the attached pods whose network namespace still exists. */
   liveAttachments(): ReadonlyMap<string, string> {
-    for (const uid of [...this.attached.keys()]) if (!this.#isAlive(uid)) this.attached.delete(uid);
+    for (const uid of [...this.attached.keys()]) if (!this.#hasNetns(uid)) this.attached.delete(uid);
     return this.attached;
   }
 
@@ -69,7 +69,7 @@ export class SimPodNetwork implements PodNetwork {
     if (this.config === undefined) throw new Error("attach before prepareNode");
     if (pid === 0) throw new Error(`the pod ${podUid} has no process to attach`);
     for (const [other, otherAddress] of this.attached)
-      if (otherAddress === address && other !== podUid && this.#isAlive(other))
+      if (otherAddress === address && other !== podUid && this.#hasNetns(other))
         throw new Error(`${address} belongs to ${other}, not to ${podUid}`);
     this.attached.set(podUid, address);
   }
@@ -79,7 +79,7 @@ export class SimPodNetwork implements PodNetwork {
     this.attached.delete(podUid);
   }
 
-  async removeNode(): Promise<void> {
+  async tearDownNode(): Promise<void> {
     await this.#simulateCall("remove the node");
     this.attached.clear();
     this.config = undefined;

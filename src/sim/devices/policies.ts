@@ -1,7 +1,7 @@
-import type { PolicyLink, PolicyView } from "../../policy/policy_view.ts";
+import type { PolicyFirewall, PolicyView } from "../../policy/policy_view.ts";
 
 /** Records the NetworkPolicy rules that would be programmed into the kernel. */
-export class SimPolicies implements PolicyLink {
+export class SimPolicies implements PolicyFirewall {
   /** The rules in effect. Undefined means that all traffic is allowed. */
   view: PolicyView | undefined;
   /** The number of successful `apply` calls. */

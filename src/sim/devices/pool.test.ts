@@ -9,10 +9,11 @@ function simulatedNode(nodeName: string) {
   return {
     pool,
     write: async (volume: string, name: string, text: string) => pool.write(volume, name, text),
-    writeAt: (directory: string, name: string, text: string) =>
+    writeInDirectory: (directory: string, name: string, text: string) =>
       files.writeFile(`${directory}/${name}`, new TextEncoder().encode(text), 0o644),
     read: async (volume: string, snapshot?: string) => pool.read(volume, snapshot),
-    createNested: async (volume: string, name: string) => void pool.nestedSubvolumesByVolume.set(volume, [name]),
+    createNestedSubvolume: async (volume: string, name: string) =>
+      void pool.nestedSubvolumesByVolume.set(volume, [name]),
   };
 }
 

@@ -12,7 +12,7 @@ import {
 } from "../../additions/volumes/pool/budget.ts";
 import {
   type Budget,
-  checkPoolName,
+  checkVolumeOrSnapshotName,
   type Pool,
   type PoolDamage,
   PoolError,
@@ -25,7 +25,7 @@ import type { SimPodFiles } from "./host.ts";
 /** The text of each file, by relative path. */
 export type Contents = Readonly<Record<string, string>>;
 
-interface Stream {
+interface SendStream {
   readonly id: string;
   readonly parentId: string | undefined;
   readonly contents: Contents;
@@ -53,7 +53,7 @@ export class SimPool implements Pool {
   /** For each volume with unsynced writes, the contents that would remain after a power cut. */
   readonly #contentsAtLastSync = new Map<string, Contents>();
   /** The volumes whose data a scrub cannot read. */
-  readonly damagedData = new Set<string>();
+  readonly volumesWithDamagedData = new Set<string>();
   #isInitialized = false;
   #sequence = 0;
 
@@ -70,7 +70,7 @@ export class SimPool implements Pool {
    */
   write(volume: string, path: string, text: string, { sync = false } = {}): void {
     const before = this.#contents(this.#requireDataPath(volume));
-    if (this.isFull || text.length > this.#measure().space.freeBytes)
+    if (this.isFull || text.length > this.#measureSpace().space.freeBytes)
       throw new Error("ENOSPC: no space left on device");
     if (sizeOf({ ...before, [path]: text }) > this.#limit(volume)) throw new Error("EDQUOT: disk quota exceeded");
     if (sync) this.#contentsAtLastSync.delete(volume);
@@ -103,14 +103,14 @@ export class SimPool implements Pool {
   async ensureHeadroom(): Promise<PoolSpace> {
     this.#requirePool();
     this.#checkSpace();
-    const input = this.#measure();
+    const input = this.#measureSpace();
     checkNotNearlyFull(input);
     return input.space;
   }
 
   async budget(): Promise<Budget> {
     this.#requirePool();
-    return planBudget(this.#measure());
+    return planBudget(this.#measureSpace());
   }
 
   async shrink(): Promise<void> {}
@@ -125,7 +125,7 @@ export class SimPool implements Pool {
     );
     const volumes = [
       ...damaged.map((volume) => ({ volume, part: "copy" as const, file: "." })),
-      ...[...this.damagedData].map((volume) => ({ volume, part: "data" as const, file: "." })),
+      ...[...this.volumesWithDamagedData].map((volume) => ({ volume, part: "data" as const, file: "." })),
     ];
     return volumes.length === 0 ? undefined : { volumes };
   }
@@ -135,7 +135,7 @@ export class SimPool implements Pool {
   }
 
   directoryOf(volume: string): string {
-    return `${this.root}/volumes/${checkPoolName(volume)}`;
+    return `${this.root}/volumes/${checkVolumeOrSnapshotName(volume)}`;
   }
 
   dataPath(volume: string): string {
@@ -187,7 +187,7 @@ export class SimPool implements Pool {
   }
 
   async snapshot(volume: string, name: string): Promise<Snapshot> {
-    return this.#snapshot(volume, name);
+    return this.#takeSnapshot(volume, name);
   }
 
   async snapshots(volume: string): Promise<Snapshot[]> {
@@ -214,7 +214,7 @@ export class SimPool implements Pool {
 
   async renameSnapshot(volume: string, name: string, newName: string): Promise<void> {
     this.#requireSnapshot(volume, name);
-    this.#checkUnused(volume, newName);
+    this.#checkSnapshotNameUnused(volume, newName);
     const [from, to] = [this.#snapshotDirectory(volume, name), this.#snapshotDirectory(volume, newName)];
     const info = JSON.stringify({ ...JSON.parse(this.#files.text(`${from}/info`) ?? "{}"), name: newName });
     this.#replaceDirectory(this.snapshotPath(volume, newName), this.#contents(this.snapshotPath(volume, name)));
@@ -240,7 +240,7 @@ export class SimPool implements Pool {
     parent: string | undefined,
     signal: AbortSignal,
   ): AsyncIterable<Uint8Array> {
-    const stream: Stream = {
+    const stream: SendStream = {
       id: this.#requireSnapshot(volume, name).id,
       parentId: parent === undefined ? undefined : this.#requireSnapshot(volume, parent).id,
       contents: this.#contents(this.snapshotPath(volume, name)),
@@ -261,12 +261,12 @@ export class SimPool implements Pool {
   ): Promise<Snapshot> {
     this.#initialize();
     const isReplacement = this.#listSnapshots(volume).some((each) => each.name === name && each.isDamaged);
-    if (!isReplacement) this.#checkUnused(volume, name);
+    if (!isReplacement) this.#checkSnapshotNameUnused(volume, name);
     const decoder = new TextDecoder();
     let text = "";
     for await (const chunk of input) text += decoder.decode(chunk, { stream: true });
     signal.throwIfAborted();
-    let stream: Stream;
+    let stream: SendStream;
     try {
       stream = JSON.parse(text);
     } catch (cause) {
@@ -280,7 +280,7 @@ export class SimPool implements Pool {
     const parentName = this.#listSnapshots(volume).find(({ id }) => id === stream.parentId)?.name;
     const parent = parentName === undefined ? undefined : this.read(volume, parentName);
     const changed = Object.entries(stream.contents).filter(([path, text]) => parent?.[path] !== text);
-    const measured = this.#measure();
+    const measured = this.#measureSpace();
     if (sizeOf(Object.fromEntries(changed)) >= planBudget(measured).availableForCopiesBytes)
       throw noSpaceForCopy(volume, measured);
     if (isReplacement) void this.#files.removeTree(this.#snapshotDirectory(volume, name));
@@ -306,7 +306,7 @@ export class SimPool implements Pool {
   async stage(volume: string, bytes: number): Promise<string> {
     const stage = `${this.directoryOf(volume)}/stage`;
     this.#initialize();
-    checkRestoreFits(volume, bytes, this.#measure());
+    checkRestoreFits(volume, bytes, this.#measureSpace());
     this.#replaceDirectory(stage, {});
     return stage;
   }
@@ -361,7 +361,7 @@ export class SimPool implements Pool {
     return this.#isInitialized;
   }
 
-  #measure(): BudgetInput {
+  #measureSpace(): BudgetInput {
     const prefix = `${this.root}/`;
     const uniqueFileSizes = new Map<string, number>();
     const dataBytes = new Map<string, number>();
@@ -404,7 +404,7 @@ export class SimPool implements Pool {
   }
 
   #snapshotDirectory(volume: string, name: string): string {
-    return `${this.directoryOf(volume)}/snapshots/${checkPoolName(name)}`;
+    return `${this.directoryOf(volume)}/snapshots/${checkVolumeOrSnapshotName(name)}`;
   }
 
   #listSnapshots(volume: string): Snapshot[] {
@@ -427,12 +427,12 @@ export class SimPool implements Pool {
     return found;
   }
 
-  #checkUnused(volume: string, name: string): void {
+  #checkSnapshotNameUnused(volume: string, name: string): void {
     if (this.read(volume, name) !== undefined)
       throw new PoolError("Exists", `volume ${volume} already has a snapshot ${name}`);
   }
 
-  #snapshot(volume: string, name: string): Snapshot {
+  #takeSnapshot(volume: string, name: string): Snapshot {
     const contents = this.#contents(this.#requireDataPath(volume));
     const snapshot = this.#storeSnapshot(volume, name, `${this.#nodeName}-${this.#sequence}`, contents);
     this.#contentsAtLastSync.delete(volume);
@@ -440,7 +440,7 @@ export class SimPool implements Pool {
   }
 
   #storeSnapshot(volume: string, name: string, id: string, contents: Contents): Snapshot {
-    this.#checkUnused(volume, name);
+    this.#checkSnapshotNameUnused(volume, name);
     this.#checkSpace();
     const snapshot = { name, id, createdAtMs: Math.floor(this.#now() / 1000) * 1000 };
     this.#replaceDirectory(this.snapshotPath(volume, name), contents);
@@ -454,7 +454,7 @@ export class SimPool implements Pool {
     if (data === undefined) return;
     if (this.nestedSubvolumesByVolume.get(volume)?.length)
       throw new PoolError("Nested", `volume ${volume} contains nested subvolumes`);
-    if (kept === undefined || !isEqual(data, kept)) this.#snapshot(volume, keepAs);
+    if (kept === undefined || !isEqual(data, kept)) this.#takeSnapshot(volume, keepAs);
     this.#contentsAtLastSync.delete(volume);
   }
 

@@ -151,7 +151,7 @@ class SimRepository implements ResticRepository {
     const root = directory.slice(directory.lastIndexOf("/") + 1);
     const file = files.files.get(directory);
     if (file !== undefined) return this.#save(root, Buffer.from(file.content).toString("latin1"), options);
-    const excludes = (options.excludes ?? []).map(excludePattern);
+    const excludes = (options.excludes ?? []).map(excludeToRegExp);
     const tree = filterTree(readTree(files, directory), (path) => !excludes.some((each) => each.test(`/${path}`)));
     if (!this.#restic.isUnreadable(directory)) return this.#save(root, tree, options);
     const [skipped] = Object.keys(tree);
@@ -251,7 +251,7 @@ const bytesOf = (content: FileTree | string) => (typeof content === "string" ? c
  * Converts an exclude pattern into a regular expression for absolute paths. It matches the excluded paths and
  * everything below them.
  */
-function excludePattern(pattern: string): RegExp {
+function excludeToRegExp(pattern: string): RegExp {
   const wildcards: Record<string, string> = { "/**": "(/.*)?", "*": "[^/]*", "?": "[^/]" };
   const absolute = (pattern.startsWith("/") ? pattern : `/**/${pattern}`).replace(/\/$/, "");
   return new RegExp(`^${absolute.replace(/\/\*\*|[*?.+^$(){}|]/g, (text) => wildcards[text] ?? `\\${text}`)}(/|$)`);

@@ -6,11 +6,11 @@ import { SimDocker } from "./docker.ts";
 let uid = 0;
 
 // Uses real time, because the contract suite awaits the runtime directly and would not advance a virtual clock.
-containerRuntimeContract("the simulated engine", async () => {
-  const engine = new SimDocker({ clock: realClock, random: new SeededRandom(1), images: ["busybox"] });
+containerRuntimeContract("the simulated Docker daemon", async () => {
+  const docker = new SimDocker({ clock: realClock, random: new SeededRandom(1), images: ["busybox"] });
   return {
-    runtime: engine.forCluster("ours"),
-    otherCluster: engine.forCluster("theirs"),
+    runtime: docker.forCluster("ours"),
+    otherClusterRuntime: docker.forCluster("theirs"),
     newUid: () => `uid-${++uid}`,
     commands: {
       image: "busybox:latest",

@@ -22,7 +22,7 @@ import { imageArchive, parseImageArchive, type SimImage } from "./built_image.ts
 import type { SimProcess } from "./container_process.ts";
 
 /** The constant memory usage of every container. */
-const processBytes = 1_000_000;
+const containerMemoryBytes = 1_000_000;
 
 export interface SimSandbox {
   readonly id: string;
@@ -51,7 +51,7 @@ export interface SimContainer {
   readonly outputListeners: Set<(chunk: LogChunk) => void>;
 }
 
-export type Verb =
+export type RuntimeOperation =
   | "list"
   | "create"
   | "start"
@@ -75,7 +75,7 @@ export interface SimDaemon {
   readonly handlers: readonly RuntimeHandler[];
   readonly accounts: ImageAccounts;
   /** Starts an operation: waits for a random latency between `fromMs` and `toMs`, and throws if a fault is injected. */
-  simulateCall(verb: Verb, fromMs: number, toMs: number): Promise<void>;
+  simulateCall(verb: RuntimeOperation, fromMs: number, toMs: number): Promise<void>;
   now(): number;
   newId(): string;
   newPid(): number;
@@ -241,7 +241,7 @@ export class SimRuntime implements ContainerRuntime {
     await this.#docker.simulateCall("update", 5, 15);
     const container = this.#container(containerId);
     const { memoryLimitBytes } = resources;
-    if (memoryLimitBytes !== undefined && memoryLimitBytes < processBytes)
+    if (memoryLimitBytes !== undefined && memoryLimitBytes < containerMemoryBytes)
       throw new RuntimeError(
         "InvalidArgument",
         `Cannot update the container ${containerId}: it uses more memory than that`,
@@ -253,24 +253,26 @@ export class SimRuntime implements ContainerRuntime {
     podUids?: readonly string[],
   ): Promise<{ sandboxes: readonly ObservedSandbox[]; containers: readonly ObservedContainer[] }> {
     await this.#docker.simulateCall("list", 1, 5);
-    const inThisCluster = <T extends Pick<SimContainer, "cluster"> & { config: Pick<ContainerConfig, "pod"> }>(
+    const filterByClusterAndPod = <T extends Pick<SimContainer, "cluster"> & { config: Pick<ContainerConfig, "pod"> }>(
       all: Iterable<T>,
     ) =>
       [...all].filter(
         ({ cluster, config }) => cluster === this.#cluster && (podUids?.includes(config.pod.uid) ?? true),
       );
     return {
-      sandboxes: inThisCluster(this.#docker.sandboxes.values()).map(({ id, config, state, pid, createdAtMs }) => ({
-        id,
-        pod: config.pod,
-        attempt: config.attempt,
-        state,
-        ...(state === "running" ? { pid } : {}),
-        ...(config.podAddress === undefined ? {} : { podAddress: config.podAddress }),
-        labels: config.labels,
-        createdAtMs,
-      })),
-      containers: inThisCluster(this.#docker.containers.values()).map((container) => {
+      sandboxes: filterByClusterAndPod(this.#docker.sandboxes.values()).map(
+        ({ id, config, state, pid, createdAtMs }) => ({
+          id,
+          pod: config.pod,
+          attempt: config.attempt,
+          state,
+          ...(state === "running" ? { pid } : {}),
+          ...(config.podAddress === undefined ? {} : { podAddress: config.podAddress }),
+          labels: config.labels,
+          createdAtMs,
+        }),
+      ),
+      containers: filterByClusterAndPod(this.#docker.containers.values()).map((container) => {
         const { id, sandboxId, config, state, createdAtMs, startedAtMs, finishedAtMs, exitCode, error } = container;
         return {
           id,
@@ -403,10 +405,10 @@ export class SimRuntime implements ContainerRuntime {
     const exitCode = (async () => {
       if (timeoutMs === undefined) return process.ended;
       const cancelTimeout = new AbortController();
-      const timeout = sleep(this.#docker.clock, timeoutMs, cancelTimeout.signal).then((): "late" => "late");
+      const timeout = sleep(this.#docker.clock, timeoutMs, cancelTimeout.signal).then((): "timedOut" => "timedOut");
       const outcome = await Promise.race([process.ended, timeout]);
       cancelTimeout.abort();
-      if (outcome !== "late") return outcome;
+      if (outcome !== "timedOut") return outcome;
       process.kill();
       throw new RuntimeError("Timeout", `${options.command.join(" ")} timed out`);
     })();

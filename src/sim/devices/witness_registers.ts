@@ -6,7 +6,7 @@
 import { type Clock, sleep } from "../../env/clock.ts";
 import { emptyWitnessRecord, type WitnessRecord, type WitnessRegister } from "../../raft/raft.ts";
 import type { MemberId } from "../../raft/types.ts";
-import { type WitnessRegisters, witnessRegisters } from "../../store/witness/register.ts";
+import { createWitnessHandler, type WitnessMessageHandler } from "../../store/witness/register.ts";
 import type { SeededRandom } from "../random.ts";
 
 export class SimulatedWitnessRegisters {
@@ -32,7 +32,7 @@ export class SimulatedWitnessRegisters {
     return this.#records.get(id) ?? { record: emptyWitnessRecord, version: 0 };
   }
 
-  async #transmit(): Promise<void> {
+  async #simulateNetworkHop(): Promise<void> {
     const [from, to] = this.latencyMs;
     await sleep(this.#clock, from + this.#random.fraction() * (to - from));
     if (this.#random.chance(this.lossProbability)) throw new Error("the register is not responding");
@@ -41,24 +41,24 @@ export class SimulatedWitnessRegisters {
   #registerOf(id: MemberId): WitnessRegister<number> {
     return {
       read: async () => {
-        await this.#transmit();
+        await this.#simulateNetworkHop();
         const state = this.#stateOf(id);
-        await this.#transmit();
+        await this.#simulateNetworkHop();
         return state;
       },
       swap: async (expected, record) => {
-        await this.#transmit();
+        await this.#simulateNetworkHop();
         const isExpectedVersion = this.#stateOf(id).version === expected;
         if (isExpectedVersion) this.#records.set(id, { record, version: expected + 1 });
         if (isExpectedVersion) this.swapCount++;
-        await this.#transmit();
+        await this.#simulateNetworkHop();
         return isExpectedVersion;
       },
     };
   }
 
   /** The interface that the members use. */
-  get registers(): WitnessRegisters {
-    return witnessRegisters((id) => this.#registerOf(id));
+  get registers(): WitnessMessageHandler {
+    return createWitnessHandler((id) => this.#registerOf(id));
   }
 }

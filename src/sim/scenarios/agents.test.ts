@@ -15,7 +15,7 @@ import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { networkPolicyKind } from "../../kinds/networking/network_policy.ts";
 import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
 import { ConfigError } from "../../server/config/settings.ts";
-import { agentOf, firstServer, fleet, joinToken } from "../fleet.ts";
+import { createAgent, joinToken, startFirstServer, startThreeServers } from "../fleet.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { SharedNetwork, SimulatedNode, type SimulatedNodeOptions } from "../node.ts";
 import { SeededRandom } from "../random.ts";
@@ -46,7 +46,7 @@ function agentTestHelpers(sim: Simulation, server: SimulatedNode) {
     admin,
     until,
     async join(number: number, options?: SimulatedNodeOptions) {
-      const agent = await agentOf(sim, server, number, options);
+      const agent = await createAgent(sim, server, number, options);
       await complete(agent.start());
       await complete(agent.server.ready);
       return agent;
@@ -59,7 +59,7 @@ function agentTestHelpers(sim: Simulation, server: SimulatedNode) {
           (error) => (error instanceof StatusError ? `${error.code} ${error.message}` : describeError(error)),
         ),
       ),
-    async run(name: string, nodeName: string, spec: Partial<NonNullable<Pod["spec"]>> = {}, via = server) {
+    async runPod(name: string, nodeName: string, spec: Partial<NonNullable<Pod["spec"]>> = {}, via = server) {
       const containers = [
         { name: "main", image: "nginx:1", command: ["sim", "print", `I am ${name}`, "sleep", "99999999"] },
       ];
@@ -76,7 +76,7 @@ function agentTestHelpers(sim: Simulation, server: SimulatedNode) {
       return status.conditions?.find(({ type }) => type === "Ready")?.status;
     },
     /** Sends a request as the administrator. */
-    async http(path: string, init: RequestInit = {}, via = server) {
+    async requestAsAdmin(path: string, init: RequestInit = {}, via = server) {
       const token = new TextDecoder().decode(await via.disk.readFile("/var/lib/wherry/pki/admin.token")).trim();
       const request = new Request(`https://n1:6443${path}`, { ...init, headers: { authorization: `Bearer ${token}` } });
       return complete(via.http.fetch(6443, request, peer));
@@ -85,7 +85,7 @@ function agentTestHelpers(sim: Simulation, server: SimulatedNode) {
      * Sends a request directly to the API port instead of through the tunnel, authenticated with the agent's
      * certificate.
      */
-    async asAgent(agent: SimulatedNode, path: string, init: RequestInit = {}) {
+    async requestAsAgent(agent: SimulatedNode, path: string, init: RequestInit = {}) {
       const certificate = JSON.parse(
         new TextDecoder().decode(await agent.disk.readFile("/var/lib/wherry/pki/node.crt")),
       );
@@ -95,14 +95,16 @@ function agentTestHelpers(sim: Simulation, server: SimulatedNode) {
 }
 
 async function oneServer(sim: Simulation, options?: SimulatedNodeOptions) {
-  const { first, flags } = await firstServer(sim, new SharedNetwork(sim), options);
+  const { first, flags } = await startFirstServer(sim, new SharedNetwork(sim), options);
   return { server: first, flags, ...agentTestHelpers(sim, first) };
 }
 
 test("agents can join concurrently and run pods", async () => {
   await simulate(1, async (sim) => {
-    const { server, complete, admin, run, http, until } = await oneServer(sim, { images: ["nginx:1", "built:1"] });
-    const agents = await Promise.all([1, 2, 3].map((number) => agentOf(sim, server, number)));
+    const { server, complete, admin, runPod, requestAsAdmin, until } = await oneServer(sim, {
+      images: ["nginx:1", "built:1"],
+    });
+    const agents = await Promise.all([1, 2, 3].map((number) => createAgent(sim, server, number)));
     await complete(Promise.all(agents.map((agent) => agent.start().then(() => agent.server.ready))));
     const { items } = await complete(admin().list(nodeKind));
     expect(new Set(items.map(({ spec }) => spec.podCIDR)).size).toBe(4);
@@ -111,9 +113,9 @@ test("agents can join concurrently and run pods", async () => {
     const claim = { namespace, name: "data" };
     const spec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
     await complete(admin().create(persistentVolumeClaimKind, { metadata: claim, spec }));
-    await run("db", "a1", { volumes: [{ name: "data", persistentVolumeClaim: { claimName: "data" } }] });
-    expect(await complete((await http("/api/v1/namespaces/default/pods/db/log")).text())).toBe("I am db\n");
-    expect(await complete((await http("/api/v1/nodes/a1/proxy/healthz")).text())).toBe("ok");
+    await runPod("db", "a1", { volumes: [{ name: "data", persistentVolumeClaim: { claimName: "data" } }] });
+    expect(await complete((await requestAsAdmin("/api/v1/namespaces/default/pods/db/log")).text())).toBe("I am db\n");
+    expect(await complete((await requestAsAdmin("/api/v1/nodes/a1/proxy/healthz")).text())).toBe("ok");
     const containers = [{ name: "main", image: "nginx:1", command: ["sim", "print", "no database", "exit", "3"] }];
     await complete(
       admin().create(podKind, {
@@ -122,9 +124,9 @@ test("agents can join concurrently and run pods", async () => {
       }),
     );
     await until("the crash is in the history", async () =>
-      (await complete((await http("/wherry/v1/history?namespace=default")).text())).includes("no database"),
+      (await complete((await requestAsAdmin("/wherry/v1/history?namespace=default")).text())).includes("no database"),
     );
-    await run("built", "a2", { containers: [{ name: "main", image: "built:1" }] });
+    await runPod("built", "a2", { containers: [{ name: "main", image: "built:1" }] });
 
     await complete(admin().delete(podKind, { namespace, name: "db" }));
     await complete(admin().delete(persistentVolumeClaimKind, claim));
@@ -144,12 +146,12 @@ test("agents can join concurrently and run pods", async () => {
 
 test("an agent reads only what its pods and its proxy need, and writes only its own objects", async () => {
   await simulate(2, async (sim) => {
-    const { server, complete, admin, run, join, outcome, asAgent, until } = await oneServer(sim);
+    const { server, complete, admin, runPod, join, outcome, requestAsAgent, until } = await oneServer(sim);
     const [ingressAgent, agentWithoutIngress] = [await join(1), await join(2, { flags: ["--disable", "ingress"] })];
     for (const name of ["own", "other", "tls"])
       await complete(admin().create(secretKind, { metadata: { namespace, name }, stringData: { key: name } }));
-    await run("own", "a1", { volumes: [{ name: "s", secret: { secretName: "own" } }] });
-    await run("other", "n1", {
+    await runPod("own", "a1", { volumes: [{ name: "s", secret: { secretName: "own" } }] });
+    await runPod("other", "n1", {
       containers: [{ name: "main", image: "nginx:1", env: [{ name: "PASSWORD", value: "hunter2" }] }],
     });
     const defaultBackend = { service: { name: "web", port: { number: 80 } } };
@@ -162,24 +164,27 @@ test("an agent reads only what its pods and its proxy need, and writes only its 
     );
     await sim.clock.advance(2000);
 
-    const read = async (agent: SimulatedNode, name: string, inNamespace = namespace) =>
+    const secretReadStatus = async (agent: SimulatedNode, name: string, inNamespace = namespace) =>
       (await outcome(agent.server.client.get(secretKind, { namespace: inNamespace, name }))).slice(0, 3);
     expect([
-      await read(ingressAgent, "own"),
-      await read(ingressAgent, "tls"),
-      await read(ingressAgent, "other"),
+      await secretReadStatus(ingressAgent, "own"),
+      await secretReadStatus(ingressAgent, "tls"),
+      await secretReadStatus(ingressAgent, "other"),
     ]).toEqual(["ok", "ok", "403"]);
-    expect([await read(agentWithoutIngress, "own"), await read(agentWithoutIngress, "tls")]).toEqual(["403", "403"]);
-    expect(await read(ingressAgent, `bootstrap-token-${joinToken.id}`, "kube-system")).toBe("403");
+    expect([
+      await secretReadStatus(agentWithoutIngress, "own"),
+      await secretReadStatus(agentWithoutIngress, "tls"),
+    ]).toEqual(["403", "403"]);
+    expect(await secretReadStatus(ingressAgent, `bootstrap-token-${joinToken.id}`, "kube-system")).toBe("403");
     const { client } = ingressAgent.server;
     for (const list of [() => client.list(secretKind), () => client.list(configMapKind), () => client.list(podKind)])
       expect(await outcome(list())).toStartWith("403");
     for (const path of ["/wherry/v1/backup", "/wherry/v1/members", "/wherry/v1/image?name=nginx:2"])
-      expect([path, (await asAgent(ingressAgent, path)).status]).toEqual([path, 403]);
-    const pods = await complete((await asAgent(ingressAgent, "/wherry/v1/agent/pods")).text());
+      expect([path, (await requestAsAgent(ingressAgent, path)).status]).toEqual([path, 403]);
+    const pods = await complete((await requestAsAgent(ingressAgent, "/wherry/v1/agent/pods")).text());
     expect([pods.includes('"other"'), pods.includes("hunter2")]).toEqual([true, false]);
     // With a NetworkPolicy in place, this pod can start only if the agent is able to watch all pods.
-    await run("policed", "a2");
+    await runPod("policed", "a2");
 
     const relabel = { metadata: { labels: { "kubernetes.io/hostname": "n1" } } };
     expect(await outcome(client.patch(nodeKind, { name: "a1" }, mergePatch, relabel))).toContain("to its own name");
@@ -220,19 +225,19 @@ test("an agent reads only what its pods and its proxy need, and writes only its 
 
     // An agent that restarts with Ingress disabled loses its permission to read the Secrets of Ingresses. Enabling
     // Ingress again restores that permission only if the agent presents a join token.
-    const restart = async (flags: readonly string[]) => {
+    const restart = async (disabledComponents: readonly string[]) => {
       ingressAgent.kill();
-      Object.assign(ingressAgent.config, { token: undefined, disable: flags });
+      Object.assign(ingressAgent.config, { token: undefined, disable: disabledComponents });
       await complete(ingressAgent.start());
       await sim.clock.advance(3000);
     };
     await restart(["ingress"]);
     await restart([]);
-    expect(await read(ingressAgent, "tls")).toBe("403");
+    expect(await secretReadStatus(ingressAgent, "tls")).toBe("403");
     ingressAgent.kill();
-    Object.assign(ingressAgent.config, { token: (await agentOf(sim, server, 3)).config.token });
+    Object.assign(ingressAgent.config, { token: (await createAgent(sim, server, 3)).config.token });
     await complete(ingressAgent.start());
-    await until("the right is back", async () => (await read(ingressAgent, "tls")) === "ok");
+    await until("the permission is restored", async () => (await secretReadStatus(ingressAgent, "tls")) === "ok");
   });
 });
 
@@ -240,7 +245,7 @@ test("a join is rejected if the token, name or data directory is wrong", async (
   await simulate(3, async (sim) => {
     const { server, flags, complete, admin, join, outcome } = await oneServer(sim);
     const { sharedNetwork } = server;
-    const tokenFor = async (id: string, role: JoinRole | undefined, expiresAt = "2027-01-01T00:00:00Z") => {
+    const createTokenFlags = async (id: string, role: JoinRole | undefined, expiresAt = "2027-01-01T00:00:00Z") => {
       await complete(admin().create(secretKind, bootstrapTokenSecret(id, joinToken.secret, expiresAt, "", role)));
       return ["--token", flags[3]?.replace(`.${joinToken.id}.`, `.${id}.`) ?? ""];
     };
@@ -255,15 +260,18 @@ test("a join is rejected if the token, name or data directory is wrong", async (
       });
       return outcome(node.start());
     };
-    const [witness, agentOnly] = [await tokenFor("witnes", "witness"), await tokenFor("agent1", "agent")];
-    expect(await start("x", ...witness)).toContain("the token is for the role witness, not server");
-    expect(await start("x", ...agentOnly)).toContain("the token is for the role agent, not server");
-    expect(await start("x", "--agent", ...witness)).toContain("the token is for the role witness, not agent");
-    expect(await start("x", "--agent", ...(await tokenFor("expire", "agent", "2025-01-01T00:00:00Z")))).toContain(
-      "has expired",
-    );
+    const [witnessTokenFlags, agentTokenFlags] = [
+      await createTokenFlags("witnes", "witness"),
+      await createTokenFlags("agent1", "agent"),
+    ];
+    expect(await start("x", ...witnessTokenFlags)).toContain("the token is for the role witness, not server");
+    expect(await start("x", ...agentTokenFlags)).toContain("the token is for the role agent, not server");
+    expect(await start("x", "--agent", ...witnessTokenFlags)).toContain("the token is for the role witness, not agent");
+    expect(
+      await start("x", "--agent", ...(await createTokenFlags("expire", "agent", "2025-01-01T00:00:00Z"))),
+    ).toContain("has expired");
     expect(await start("x", "--agent", "--token", `${flags[3]?.slice(0, -1)}x`)).toContain("the token is unknown");
-    const agent = await join(1, { flags: agentOnly });
+    const agent = await join(1, { flags: agentTokenFlags });
     expect(await start("n1", "--agent")).toContain('a member named "n1"');
     expect(await start("a1", "--agent")).toContain('an agent named "a1" with a different key');
     expect(await start("a1")).toContain('an agent named "a1"');
@@ -283,14 +291,14 @@ test("a join is rejected if the token, name or data directory is wrong", async (
 
 test("a partitioned agent keeps restarting crashed containers", async () => {
   await simulate(4, async (sim) => {
-    const { server, complete, admin, run, join, until, readiness } = await oneServer(sim);
+    const { server, complete, admin, runPod, join, until, readiness } = await oneServer(sim);
     const agent = await join(1);
     await complete(
       admin().create(secretKind, { metadata: { namespace, name: "login" }, stringData: { key: "value" } }),
     );
     const spec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
     await complete(admin().create(persistentVolumeClaimKind, { metadata: { namespace, name: "data" }, spec }));
-    await run("db", "a1", {
+    await runPod("db", "a1", {
       volumes: [{ name: "data", persistentVolumeClaim: { claimName: "data" } }],
       containers: [
         {
@@ -301,10 +309,10 @@ test("a partitioned agent keeps restarting crashed containers", async () => {
         },
       ],
     });
-    await run("doomed", "a1");
+    await runPod("doomed", "a1");
     const crashAll = async () => {
       const before = agent.runningContainerIds();
-      for (const id of before) agent.engine.kill(id);
+      for (const id of before) agent.docker.kill(id);
       await until(
         "the containers run again",
         () => agent.runningContainerIds().filter((id) => !before.includes(id)).length === 2,
@@ -334,55 +342,57 @@ test("a partitioned agent keeps restarting crashed containers", async () => {
 
 test("an agent stays Ready as long as it reaches one server", async () => {
   await simulate(5, async (sim) => {
-    const [n1, n2, n3] = await fleet(sim);
+    const [n1, n2, n3] = await startThreeServers(sim);
     if (n1 === undefined || n2 === undefined || n3 === undefined) throw new Error("expected three nodes");
-    const { complete, run, join, http, readiness } = agentTestHelpers(sim, n1);
+    const { complete, runPod, join, requestAsAdmin, readiness } = agentTestHelpers(sim, n1);
     const { network } = n1.sharedNetwork;
     await join(1);
     await sim.clock.advance(2000);
-    expect(await complete((await http("/wherry/v1/agents")).json())).toMatchObject({
+    expect(await complete((await requestAsAdmin("/wherry/v1/agents")).json())).toMatchObject({
       agents: [{ name: "a1", servers: ["n1", "n2", "n3"] }],
     });
 
     // Cut off n1, through which the agent joined, from the other servers. The agent can still reach all three.
     network.partition(["n1"], ["n2", "n3"]);
     await sim.clock.advance(30_000);
-    await run("one", "a1", {}, n2);
+    await runPod("one", "a1", {}, n2);
     network.heal();
 
     network.partition(["a1"], ["n2", "n3"]);
     await sim.clock.advance(90_000);
     expect(await readiness("a1", n2)).toBe("True");
-    expect(await complete((await http("/api/v1/namespaces/default/pods/one/log", {}, n3)).text())).toBe("I am one\n");
+    expect(await complete((await requestAsAdmin("/api/v1/namespaces/default/pods/one/log", {}, n3)).text())).toBe(
+      "I am one\n",
+    );
     network.heal();
     await sim.clock.advance(5000);
 
     n1.cutPower();
     await sim.clock.advance(15_000);
-    await run("two", "a1", {}, n2);
+    await runPod("two", "a1", {}, n2);
     expect(await readiness("a1", n2)).toBe("True");
   });
 });
 
 test("a removed agent immediately loses access and exits", async () => {
   await simulate(6, async (sim) => {
-    const { complete, admin, join, http, asAgent, until, outcome } = await oneServer(sim);
+    const { complete, admin, join, requestAsAdmin, requestAsAgent, until, outcome } = await oneServer(sim);
     const agent = await join(1);
-    const watch = (await asAgent(agent, "/api/v1/services?watch=true")).text();
-    expect((await http("/wherry/v1/members/a1", { method: "DELETE" })).status).toBe(200);
+    const watch = (await requestAsAgent(agent, "/api/v1/services?watch=true")).text();
+    expect((await requestAsAdmin("/wherry/v1/members/a1", { method: "DELETE" })).status).toBe(200);
     expect(await sim.clock.complete(watch, 100)).toContain('"kubernetes"');
-    expect((await asAgent(agent, "/api/v1/services")).status).toBe(401);
+    expect((await requestAsAgent(agent, "/api/v1/services")).status).toBe(401);
     await until("the agent exits", () => agent.failure !== undefined, 2000);
     expect(agent.failure).toBeInstanceOf(ConfigError);
     expect(await outcome(agent.start())).toContain("This agent was removed from its cluster");
 
     await complete(admin().delete(nodeKind, { name: "a1" }));
     await join(2, { flags: ["--node-name", "a1"] });
-    expect((await asAgent(agent, "/api/v1/services")).status).toBe(401);
+    expect((await requestAsAgent(agent, "/api/v1/services")).status).toBe(401);
   });
 });
 
-test("an agent renews its certificate without a token until the certificate expires", async () => {
+test("an agent renews its certificate without a join token, but cannot start once the certificate has expired", async () => {
   await simulate(7, async (sim) => {
     const { complete, join, until, outcome } = await oneServer(sim);
     const agent = await join(1);
@@ -407,15 +417,15 @@ test("a node's labels and taints follow its flags across restarts", async () => 
       flags: ["--node-taint", "busy:NoSchedule"],
     });
     const get = (name: string) => complete(admin().get(nodeKind, { name }));
-    const keysOf = async (name: string) => (await get(name)).spec.taints?.map(({ key }) => key) ?? [];
+    const taintKeysOf = async (name: string) => (await get(name)).spec.taints?.map(({ key }) => key) ?? [];
     const role = "node-role.kubernetes.io/control-plane";
     expect((await get(server.name)).metadata.labels?.[role]).toBe("");
-    expect(await keysOf(server.name)).toEqual(["busy"]);
+    expect(await taintKeysOf(server.name)).toEqual(["busy"]);
 
     const agent = await join(1, { flags: ["--node-label", "disk=ssd", "--node-taint", "gpu=yes:NoSchedule"] });
     const { metadata, spec } = await get("a1");
     expect([metadata.labels?.disk, metadata.labels?.[role]]).toEqual(["ssd", undefined]);
-    expect(await keysOf("a1")).toEqual(["gpu"]);
+    expect(await taintKeysOf("a1")).toEqual(["gpu"]);
     const taints = [...(spec.taints ?? []), { key: "quarantine", effect: "NoSchedule" }];
     await complete(admin().patch(nodeKind, { name: "a1" }, mergePatch, { spec: { taints } }));
     const change = (body: object) => outcome(agent.server.client.patch(nodeKind, { name: "a1" }, mergePatch, body));
@@ -425,14 +435,14 @@ test("a node's labels and taints follow its flags across restarts", async () => 
     await complete(agent.stop());
     Object.assign(agent.config.node, { labels: {}, taints: [{ key: "edge", effect: "NoSchedule" }] });
     await complete(agent.start().then(() => agent.server.ready));
-    expect(await keysOf("a1")).toEqual(["quarantine", "edge"]);
+    expect(await taintKeysOf("a1")).toEqual(["quarantine", "edge"]);
     expect((await get("a1")).metadata.labels?.disk).toBeUndefined();
   });
 });
 
-test("an agent can host a replicated volume, but cannot access another node's", async () => {
+test("an agent can host a replicated volume, but cannot access a volume on another node", async () => {
   await simulate(8, async (sim) => {
-    const { complete, admin, run, join, until, asAgent, outcome } = await oneServer(sim);
+    const { complete, admin, runPod, join, until, requestAsAgent, outcome } = await oneServer(sim);
     // The holder is the node with a volume's primary copy, and the standby has its replica.
     const [holder, otherAgent] = [await join(1), await join(2)];
     const resources = { requests: { storage: "1Gi" } };
@@ -440,7 +450,7 @@ test("an agent can host a replicated volume, but cannot access another node's", 
     const claim = await complete(
       admin().create(persistentVolumeClaimKind, { metadata: { namespace, name: "data" }, spec }),
     );
-    await run("db", "a1", { volumes: [{ name: "data", persistentVolumeClaim: { claimName: "data" } }] });
+    await runPod("db", "a1", { volumes: [{ name: "data", persistentVolumeClaim: { claimName: "data" } }] });
     const name = `pvc-${claim.metadata.uid}`;
     const record = async () => replicaRecordOf(await complete(admin().get(persistentVolumeKind, { name })));
     await until("the server has a copy", async () => (await record())?.state === "Protected", 90_000);
@@ -451,7 +461,7 @@ test("an agent can host a replicated volume, but cannot access another node's", 
       ["move-read", { volumeName: name, id: "x", part: "all" }],
     ] as const) {
       const init = { method: "POST", body: JSON.stringify({ nodeName: "a1", operation, body }) };
-      expect((await asAgent(otherAgent, "/wherry/v1/agent/volumes", init)).status).toBe(403);
+      expect((await requestAsAgent(otherAgent, "/wherry/v1/agent/volumes", init)).status).toBe(403);
     }
     const change = async (agent: SimulatedNode, fields: object) => {
       const annotations = { "wherry.io/replica": JSON.stringify({ ...(await record()), ...fields }) };
@@ -468,9 +478,9 @@ test("an agent can host a replicated volume, but cannot access another node's", 
   });
 });
 
-test("only the fourth server logs that it adds no fault tolerance", async () => {
+test("a fourth server logs that it adds no fault tolerance, and the first three do not", async () => {
   const { lines } = await simulate(9, async (sim) => {
-    const [first, second] = await fleet(sim);
+    const [first, second] = await startThreeServers(sim);
     if (first === undefined || second === undefined) throw new Error("expected three nodes");
     const flags = ["--server", "https://192.0.2.1:6443", "--token", second.config.token ?? ""];
     const fourth = new SimulatedNode(sim, {
@@ -488,7 +498,7 @@ test("only the fourth server logs that it adds no fault tolerance", async () => 
 
 test("an agent receives only the Secret data that its Ingress routes use", async () => {
   await simulate(2, async (sim) => {
-    const { complete, admin, join, run } = await oneServer(sim);
+    const { complete, admin, join, runPod } = await oneServer(sim);
     const { client } = (await join(1)).server;
     const login = { namespace, name: "login" };
     const token = { namespace: "kube-system", name: `bootstrap-token-${joinToken.id}` };
@@ -532,7 +542,7 @@ test("an agent receives only the Secret data that its Ingress routes use", async
     await complete(admin().patch(secretKind, login, mergePatch, { stringData: { bob: "{PLAIN}three" } }));
     expect(await watchedData()).toEqual(["bob={PLAIN}three"]);
 
-    await run("reader", "a1", { volumes: [{ name: "s", secret: { secretName: "login" } }] });
+    await runPod("reader", "a1", { volumes: [{ name: "s", secret: { secretName: "login" } }] });
     expect(Object.keys((await complete(client.get(secretKind, login))).data ?? {})).toHaveLength(3);
     await complete(admin().delete(secretKind, login));
     expect(await watchedData()).toEqual([]);

@@ -25,7 +25,7 @@ spec:
   volumes: [{ name: data, persistentVolumeClaim: { claimName: data } }]
 `;
 
-test("a manual and a scheduled backup each restore the data from when they were taken", () =>
+test("manual and scheduled backups both restore the data as it was at backup time", () =>
   simulate(1, async (sim) => {
     const { clock } = sim;
     const node = new SimulatedNode(sim);

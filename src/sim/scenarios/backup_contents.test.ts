@@ -24,14 +24,17 @@ test("backup commands fail if data is missing or damaged", () =>
     const { clock } = sim;
     const node = new SimulatedNode(sim);
     await clock.complete(node.start(), 60_000);
-    const wherry = async (line: string, code: number, text = "", input = "") => {
+    const wherry = async (line: string, expectedCode: number, expectedText = "", input = "") => {
       await clock.advance(1000);
       const result = await clock.complete(runWherry(sim, node, line.split(" "), { input }), 600_000);
-      expect([result.code, result.stdout + result.stderr]).toEqual([code, expect.stringContaining(text)]);
+      expect([result.code, result.stdout + result.stderr]).toEqual([
+        expectedCode,
+        expect.stringContaining(expectedText),
+      ]);
       return result.stdout;
     };
-    const backUp = async (flags: string, code: number, text: string) =>
-      (await wherry(`backup now --to /mnt/backups${flags}`, code, text)).split(" ")[0] ?? "";
+    const backUp = async (flags: string, expectedCode: number, expectedText: string) =>
+      (await wherry(`backup now --to /mnt/backups${flags}`, expectedCode, expectedText)).split(" ")[0] ?? "";
     const { disk } = node.backups;
     await node.files.writeFile("/srv/shop/pgdata/rows", Buffer.from("orders"), 0o644);
     await wherry("apply -f -", 0, "", manifest);
@@ -41,9 +44,9 @@ test("backup commands fail if data is missing or damaged", () =>
     expect(await disk.list("/mnt/backups")).toHaveLength(1);
     await wherry(`backup verify ${objectsOnly}`, 0, "no volume data");
 
-    const title = "bind mount /srv/shop/pgdata of default";
-    const archive = await backUp("", 0, `${title}: 6 B`);
-    const verifyOutput = await wherry(`backup verify ${archive}`, 0, title);
+    const mountDescription = "bind mount /srv/shop/pgdata of default";
+    const archive = await backUp("", 0, `${mountDescription}: 6 B`);
+    const verifyOutput = await wherry(`backup verify ${archive}`, 0, mountDescription);
     const repository = `/mnt/backups/${(await disk.list("/mnt/backups")).find((name) => name.includes("volumes"))}`;
     const id = /default \(snapshot (\w+)\)/.exec(verifyOutput)?.[1] ?? "";
     const snapshot = (await disk.list(`${repository}/snapshots`)).find((name) => name.startsWith(id));
@@ -54,7 +57,7 @@ test("backup commands fail if data is missing or damaged", () =>
       [keyFile, ".restic-key is missing"],
       [manifestFile, ".manifest is missing"],
       [`${repository}/config`, "there is no repository"],
-      [`${repository}/snapshots/${snapshot}`, `${title}: LOST`],
+      [`${repository}/snapshots/${snapshot}`, `${mountDescription}: LOST`],
     ] as const) {
       const content = await disk.readFile(path);
       await disk.remove(path);
@@ -64,14 +67,14 @@ test("backup commands fail if data is missing or damaged", () =>
     await disk.writeFileAtomic(manifestFile, (await disk.readFile(manifestFile)).slice(0, -1));
     await wherry(`backup verify ${archive}`, 1, "is damaged");
 
-    const withoutBindMounts = await backUp(" --no-bind-mounts", 0, `${title} is left out`);
-    await wherry(`backup verify ${withoutBindMounts}`, 0, `${title} is left out`);
+    const withoutBindMounts = await backUp(" --no-bind-mounts", 0, `${mountDescription} is left out`);
+    await wherry(`backup verify ${withoutBindMounts}`, 0, `${mountDescription} is left out`);
     await node.files.moveDirectory("/srv/shop/pgdata", "/srv/shop/moved");
-    const failedBackup = await backUp("", 1, `${title}: NOT SAVED`);
-    await wherry(`backup verify ${failedBackup}`, 1, `${title}: NOT SAVED`);
+    const failedBackup = await backUp("", 1, `${mountDescription}: NOT SAVED`);
+    await wherry(`backup verify ${failedBackup}`, 1, `${mountDescription}: NOT SAVED`);
     await node.files.moveDirectory("/srv/shop/moved", "/srv/shop/pgdata");
 
     node.backups.state = "unmounted";
     await backUp("", 1, "--accept-missing");
-    await backUp(" --accept-missing", 0, `${title}: 6 B`);
+    await backUp(" --accept-missing", 0, `${mountDescription}: 6 B`);
   }));

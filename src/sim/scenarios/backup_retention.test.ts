@@ -26,7 +26,7 @@ spec:
   volumes: [{ name: data, persistentVolumeClaim: { claimName: data } }]
 `;
 
-async function startShop(sim: Simulation) {
+async function startWithDatabase(sim: Simulation) {
   const { clock } = sim;
   const node = new SimulatedNode(sim);
   await clock.complete(node.start(), 60_000);
@@ -51,65 +51,65 @@ async function startShop(sim: Simulation) {
   const files = async () => [...(await node.hostDisk.list("/mnt/backups"))];
   const archives = async () => (await files()).filter((name) => name.endsWith(".age"));
   const restoreAndReadFile = async (archive: string | undefined) => {
-    await wherry(`restore /mnt/backups/${archive} -n default --volume data --new-name look`);
-    return node.files.text(`${directoryOf("look")}/file`);
+    await wherry(`restore /mnt/backups/${archive} -n default --volume data --new-name copy`);
+    return node.files.text(`${directoryOf("copy")}/file`);
   };
   await install("orders");
-  return { node, run, wherry, install, schedule: changeSchedule, files, archives, restored: restoreAndReadFile };
+  return { node, run, wherry, install, changeSchedule, files, archives, restoreAndReadFile };
 }
 
-test("the last backup from before a PVC was re-created is kept until --release", () =>
+test("after a PVC is re-created, the last backup of its old data is kept until the user passes --release", () =>
   simulate(1, async (sim) => {
-    const { wherry, install, schedule, files, archives, restored } = await startShop(sim);
-    await schedule("@yearly --to /mnt/backups --keep 1");
+    const { wherry, install, changeSchedule, files, archives, restoreAndReadFile } = await startWithDatabase(sim);
+    await changeSchedule("@yearly --to /mnt/backups --keep 1");
     const [first] = await archives();
     await wherry("delete pod/db pvc/data");
     await install("empty");
-    for (const flags of ["--volumes", "--volumes", "--no-volumes", "--no-volumes"]) await schedule(flags);
+    for (const flags of ["--volumes", "--volumes", "--no-volumes", "--no-volumes"]) await changeSchedule(flags);
     expect(await archives()).toHaveLength(3);
     expect(await wherry("backup schedule")).toContain(
       `${first}\n    it is the last good backup of the volume default/data from before it was re-created`,
     );
-    expect(await restored(first)).toBe("orders");
-    await schedule(`--release ${first}`);
+    expect(await restoreAndReadFile(first)).toBe("orders");
+    await changeSchedule(`--release ${first}`);
     expect((await files()).filter((name) => name.startsWith(first?.slice(0, 23) ?? ""))).toEqual([]);
     expect(await archives()).toHaveLength(2);
   }));
 
 test("backups with volume data are not pruned while the restic repository is damaged", () =>
   simulate(1, async (sim) => {
-    const { node, run, schedule, archives } = await startShop(sim);
-    await schedule("@yearly --to /mnt/backups --keep 1");
+    const { node, run, changeSchedule, archives } = await startWithDatabase(sim);
+    await changeSchedule("@yearly --to /mnt/backups --keep 1");
     node.restic.isDamaged = true;
-    await schedule("--volumes");
+    await changeSchedule("--volumes");
     expect(await archives()).toHaveLength(2);
     expect(await run("status")).toMatchObject({ code: 1, stdout: expect.stringContaining("cannot be read back") });
     node.restic.isDamaged = false;
-    await schedule("--volumes");
+    await changeSchedule("--volumes");
     expect(await archives()).toHaveLength(1);
   }));
 
 test("changing the schedule does not clear a failed integrity check", () =>
   simulate(1, async (sim) => {
-    const { node, run, wherry, schedule, archives } = await startShop(sim);
+    const { node, run, wherry, changeSchedule, archives } = await startWithDatabase(sim);
     Object.assign(node.restic, { isDamaged: true, damagedPart: 2 });
-    await schedule("@daily --to /mnt/backups --keep 1");
+    await changeSchedule("@daily --to /mnt/backups --keep 1");
     const [first] = await archives();
     for (const changes of [["--volumes"], ["--keep 1"], ["--no-volumes"], ["--off", "@daily --to /mnt/backups"]]) {
-      for (const flags of changes) await schedule(flags);
+      for (const flags of changes) await changeSchedule(flags);
       expect(await run("status")).toMatchObject({ code: 1, stdout: expect.stringContaining("cannot be read back") });
       expect(await archives()).toContain(first ?? "");
     }
     expect((await run("backup now --to /mnt/backups")).stderr).toContain("cannot be read back");
     node.restic.isDamaged = false;
-    await schedule("--volumes");
+    await changeSchedule("--volumes");
     await wherry("status");
   }));
 
 test("verify does not report volume data as intact if restic is missing", () =>
   simulate(1, async (sim) => {
-    const { node, run, wherry, schedule, archives } = await startShop(sim);
-    await schedule("@yearly --to /mnt/backups");
+    const { node, run, wherry, changeSchedule, archives } = await startWithDatabase(sim);
+    await changeSchedule("@yearly --to /mnt/backups");
     const line = `backup verify /mnt/backups/${(await archives())[0]}`;
     await wherry(`${line} --volumes`);
     node.restic.installedVersion = undefined;
@@ -119,9 +119,9 @@ test("verify does not report volume data as intact if restic is missing", () =>
 
 test("a schedule keeps its retention settings when it is turned off and on again", () =>
   simulate(1, async (sim) => {
-    const { wherry, schedule } = await startShop(sim);
-    await schedule("@yearly --to /mnt/backups --keep 30 --keep-monthly 12 --no-bind-mounts");
-    await schedule("--off");
+    const { wherry, changeSchedule } = await startWithDatabase(sim);
+    await changeSchedule("@yearly --to /mnt/backups --keep 30 --keep-monthly 12 --no-bind-mounts");
+    await changeSchedule("--off");
     const printed = await wherry("backup schedule @daily --to /mnt/backups");
     expect(printed).toContain("the 30 newest and 12 monthly backups");
     expect(printed).toContain("without bind mounts");
@@ -129,14 +129,14 @@ test("a schedule keeps its retention settings when it is turned off and on again
 
 test("backups fail until an unmounted destination is mounted again", () =>
   simulate(1, async (sim) => {
-    const { node, run, wherry, schedule, files, archives } = await startShop(sim);
-    await schedule("@yearly --to /mnt/backups");
+    const { node, run, wherry, changeSchedule, files, archives } = await startWithDatabase(sim);
+    await changeSchedule("@yearly --to /mnt/backups");
     const overview = async () => JSON.parse(await wherry("get --raw /wherry/v1/data/backups"));
     expect(await overview()).toMatchObject({ problems: [], hasVanished: false });
     node.backups.state = "unmounted";
     expect(await overview()).toMatchObject({ problems: [expect.stringContaining("have vanished")], hasVanished: true });
     for (const changes of [["--volumes"], ["--no-volumes"], ["--off", "@yearly --to /mnt/backups/"]]) {
-      for (const flags of changes) await schedule(flags);
+      for (const flags of changes) await changeSchedule(flags);
       await wherry("backup adopt");
       expect(await run("status")).toMatchObject({ code: 1, stdout: expect.stringContaining("have vanished") });
       expect(await files()).toEqual([]);
@@ -147,17 +147,19 @@ test("backups fail until an unmounted destination is mounted again", () =>
     expect(await archives()).toHaveLength(2);
   }));
 
-test.each([".age", "/config"])("a missing %s file at the destination is an error until --accept-missing", (suffix) =>
-  simulate(1, async (sim) => {
-    const { node, run, wherry, schedule, files, archives } = await startShop(sim);
-    await schedule("@yearly --to /mnt/backups");
-    const paths = (await files()).map((name) => `/mnt/backups/${name}${name.includes("volumes") ? "/config" : ""}`);
-    await node.hostDisk.remove(paths.find((path) => path.endsWith(suffix)) ?? "");
-    const before = await archives();
-    await schedule("--volumes");
-    expect(await run("status")).toMatchObject({ code: 1, stdout: expect.stringContaining("--accept-missing") });
-    expect(await archives()).toEqual(before);
-    await schedule("--accept-missing");
-    await wherry("status");
-  }),
+test.each([".age", "/config"])(
+  "a missing %s file at the destination is an error until the user passes --accept-missing",
+  (suffix) =>
+    simulate(1, async (sim) => {
+      const { node, run, wherry, changeSchedule, files, archives } = await startWithDatabase(sim);
+      await changeSchedule("@yearly --to /mnt/backups");
+      const paths = (await files()).map((name) => `/mnt/backups/${name}${name.includes("volumes") ? "/config" : ""}`);
+      await node.hostDisk.remove(paths.find((path) => path.endsWith(suffix)) ?? "");
+      const before = await archives();
+      await changeSchedule("--volumes");
+      expect(await run("status")).toMatchObject({ code: 1, stdout: expect.stringContaining("--accept-missing") });
+      expect(await archives()).toEqual(before);
+      await changeSchedule("--accept-missing");
+      await wherry("status");
+    }),
 );

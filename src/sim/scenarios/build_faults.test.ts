@@ -2,31 +2,28 @@
 import { expect, test } from "bun:test";
 import { runWherry } from "../command_line.ts";
 import { SimPodFiles } from "../devices/host.ts";
-import { fleet, membersAt } from "../fleet.ts";
+import { fetchMembers, startThreeServers } from "../fleet.ts";
 import { loadLazyModules } from "../lazy_modules.test_support.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { simulate } from "../simulation.ts";
-import { checkout, composeFile, scenario, service } from "./shop.test_support.ts";
+import { composeFile, projectDir, scenario, service } from "./shop.test_support.ts";
 
 const Dockerfile = "FROM scratch\nRUN sleep 20";
 
-scenario(
-  "a build that fills the disk is stopped and leaves nothing, and the app keeps running",
-  async (shop, cluster) => {
-    const { builder, diskStats, files, config } = cluster.node;
-    const caches = () => files.list(`${config.dataDir}/build-cache`);
-    await shop.deploy(composeFile(service("web")));
-    const before = await shop.containerIds();
-    await cluster.checkOut(checkout, { Dockerfile });
-    diskStats.fileSystem = async () =>
-      builder.builds.length > 0 && (await caches()).length > 0
-        ? { ...diskStats.stats, availableBytes: 0 }
-        : diskStats.stats;
-    expect((await shop.run("build .")).stderr).toMatch(/error: the disk of the node \S+ is nearly full/);
-    await cluster.sleep(60_000);
-    expect([builder.hasBuilder, await caches(), await shop.containerIds()]).toEqual([false, [], before]);
-  },
-);
+scenario("a build that fills the disk is stopped and cleaned up while the app keeps running", async (shop, cluster) => {
+  const { builder, diskStats, files, config } = cluster.node;
+  const caches = () => files.list(`${config.dataDir}/build-cache`);
+  await shop.deploy(composeFile(service("web")));
+  const before = await shop.containerIds();
+  await cluster.writeProjectFiles(projectDir, { Dockerfile });
+  diskStats.fileSystem = async () =>
+    builder.builds.length > 0 && (await caches()).length > 0
+      ? { ...diskStats.stats, availableBytes: 0 }
+      : diskStats.stats;
+  expect((await shop.run("build .")).stderr).toMatch(/error: the disk of the node \S+ is nearly full/);
+  await cluster.sleep(60_000);
+  expect([builder.hasBuilder, await caches(), await shop.containerIds()]).toEqual([false, [], before]);
+});
 
 test(
   "a build finishes although the leader dies meanwhile",
@@ -34,9 +31,9 @@ test(
     await loadLazyModules();
     await simulate(1, async (sim) => {
       const { clock } = sim;
-      const [leader, second, third] = await fleet(sim);
+      const [leader, second, third] = await startThreeServers(sim);
       if (!leader || !second || !third) throw new Error("expected three nodes");
-      expect((await membersAt(second, sim)).members.find(({ isLeader }) => isLeader)?.name).toBe("n1");
+      expect((await fetchMembers(second, sim)).members.find(({ isLeader }) => isLeader)?.name).toBe("n1");
       const directory = { path: "/shop", files: new SimPodFiles() };
       await directory.files.writeFile("/shop/Dockerfile", Buffer.from(Dockerfile), 0o644);
       const wherry = (line: string) => runWherry(sim, second, line.split(" "), { directory });
@@ -46,7 +43,7 @@ test(
       leader.kill();
       const { code, stdout, stderr } = await clock.complete(build, 120_000);
       expect({ code, stderr }).toEqual({ code: 0, stderr: expect.stringContaining("cannot copy the image to n1") });
-      expect(second.engine.images().flatMap(({ tags }) => tags)).toContain(stdout.trim());
+      expect(second.docker.images().flatMap(({ tags }) => tags)).toContain(stdout.trim());
       expect(third.builder.hasBuilder).toBe(false);
     });
   },

@@ -9,13 +9,13 @@ import { customKinds } from "../../kinds/custom/custom_kind.ts";
 import { parseQuantity } from "../../kinds/machinery/quantity.ts";
 import { podMetricsKind } from "../../kinds/metrics/usage.ts";
 import type { SimulatedDisk } from "../devices/disk.ts";
-import { firstServer, fleet, joinToken, membersAt } from "../fleet.ts";
+import { fetchMembers, joinToken, startFirstServer, startThreeServers } from "../fleet.ts";
 import { SharedNetwork, SimulatedNode } from "../node.ts";
 import { simulate } from "../simulation.ts";
 
 test("a Deployment spreads over three servers and survives the loss of the leader", async () => {
   await simulate(7, async (sim) => {
-    const nodes = await fleet(sim);
+    const nodes = await startThreeServers(sim);
     const { clock } = sim;
     const [first, second] = nodes;
     if (first === undefined || second === undefined) throw new Error("expected three nodes");
@@ -70,7 +70,7 @@ test("a Deployment spreads over three servers and survives the loss of the leade
 
 test("every server serves the pod metrics of all nodes", async () => {
   await simulate(8, async (sim) => {
-    const nodes = await fleet(sim);
+    const nodes = await startThreeServers(sim);
     const { clock } = sim;
     const [first] = nodes;
     if (first === undefined) throw new Error("expected three nodes");
@@ -102,21 +102,21 @@ test("every server serves the pod metrics of all nodes", async () => {
 test("a server with a different cluster CIDR is rejected before it becomes a member", async () => {
   await simulate(9, async (sim) => {
     const sharedNetwork = new SharedNetwork(sim);
-    const { first, flags } = await firstServer(sim, sharedNetwork);
+    const { first, flags } = await startFirstServer(sim, sharedNetwork);
     const conflictingFlags = [...flags, "--cluster-cidr", "10.99.0.0/16"];
     const second = new SimulatedNode(sim, { name: "n2", address: "192.0.2.2", sharedNetwork, flags: conflictingFlags });
-    const outcome = await sim.clock.complete(second.start().catch(String), 60_000, "the refusal");
+    const outcome = await sim.clock.complete(second.start().catch(String), 60_000, "the rejection");
     expect(outcome).toContain(
       "Cannot join https://192.0.2.1:6443: this server has --cluster-cidr 10.99.0.0/16, but the cluster has 10.42.0.0/16. Start this server with --cluster-cidr 10.42.0.0/16",
     );
-    const { members } = await membersAt(first, sim);
+    const { members } = await fetchMembers(first, sim);
     expect(members.map(({ name }) => name)).toEqual(["n1"]);
   });
 });
 
 test("a join request without a valid token gets 401 before its body is checked", async () => {
   await simulate(8, async (sim) => {
-    const [first] = await fleet(sim);
+    const [first] = await startThreeServers(sim);
     if (!first) throw new Error("expected three nodes");
     const caPem = new TextDecoder().decode(await first.disk.readFile("/var/lib/wherry/pki/ca.crt"));
     const join = async (secret: string, body: string) => {
@@ -136,7 +136,7 @@ test("a join request without a valid token gets 401 before its body is checked",
 });
 
 /** Whether `plaintext` appears in any file below `directory`, literally or in base64 at any offset. */
-async function isReadable(disk: SimulatedDisk, directory: string, plaintext: string): Promise<boolean> {
+async function containsPlaintext(disk: SimulatedDisk, directory: string, plaintext: string): Promise<boolean> {
   const encodings = [plaintext, ...[0, 1, 2].map((offset) => btoa(" ".repeat(offset) + plaintext).slice(4, -4))];
   for (const name of await disk.list(directory)) {
     const path = `${directory}/${name}`;
@@ -144,7 +144,11 @@ async function isReadable(disk: SimulatedDisk, directory: string, plaintext: str
       (bytes) => Buffer.from(bytes).toString("latin1"),
       () => undefined,
     );
-    if (text === undefined ? await isReadable(disk, path, plaintext) : encodings.some((form) => text.includes(form)))
+    if (
+      text === undefined
+        ? await containsPlaintext(disk, path, plaintext)
+        : encodings.some((form) => text.includes(form))
+    )
       return true;
   }
   return false;
@@ -152,14 +156,14 @@ async function isReadable(disk: SimulatedDisk, directory: string, plaintext: str
 
 test("a Secret is encrypted on disk and stays readable after key rotation", async () => {
   await simulate(8, async (sim) => {
-    const nodes = await fleet(sim);
+    const nodes = await startThreeServers(sim);
     const { clock } = sim;
     const [first, second, third] = nodes;
     if (!first || !second || !third) throw new Error("expected three nodes");
-    const name = { namespace: "default", name: "word" };
+    const secretRef = { namespace: "default", name: "word" };
     const plaintext = "open sesame, said the boatman";
     const data = { word: btoa(plaintext) };
-    await clock.complete(second.server.client.create(secretKind, { metadata: name, data }), 5000);
+    await clock.complete(second.server.client.create(secretKind, { metadata: secretRef, data }), 5000);
     const keysOf = async (node: SimulatedNode) =>
       new TextDecoder().decode(await node.disk.readFile("/var/lib/wherry/pki/encryption.keys"));
     const before = await keysOf(first);
@@ -179,18 +183,18 @@ test("a Secret is encrypted on disk and stays readable after key rotation", asyn
     expect((await clock.complete(rotate(), 20_000)).status).toBe(503);
     await clock.complete(second.start(), 60_000);
     for (const node of nodes) {
-      const secret = await clock.complete(node.server.client.get(secretKind, name), 5000);
+      const secret = await clock.complete(node.server.client.get(secretKind, secretRef), 5000);
       expect(secret.data).toEqual(data);
-      expect(await isReadable(node.disk, "/var/lib/wherry/store", plaintext)).toBe(false);
+      expect(await containsPlaintext(node.disk, "/var/lib/wherry/store", plaintext)).toBe(false);
     }
     // Check that the search does find unencrypted text.
-    expect(await isReadable(first.disk, "/var/lib/wherry/store", "kube-root-ca.crt")).toBe(true);
+    expect(await containsPlaintext(first.disk, "/var/lib/wherry/store", "kube-root-ca.crt")).toBe(true);
   });
 });
 
 test("an established CRD is served by every server", async () => {
   await simulate(9, async (sim) => {
-    const nodes = await fleet(sim);
+    const nodes = await startThreeServers(sim);
     const { clock } = sim;
     const [first, second, third] = nodes;
     if (!first || !second || !third) throw new Error("expected three nodes");

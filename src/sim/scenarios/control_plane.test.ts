@@ -18,7 +18,7 @@ import { serviceKind } from "../../kinds/core/service.ts";
 import { serviceAccountKind } from "../../kinds/core/service_account.ts";
 import { endpointSliceKind } from "../../kinds/discovery/endpoint_slice.ts";
 import { flowSchemaKind } from "../../kinds/flowcontrol/flow_schema.ts";
-import { editable } from "../../kinds/kind.ts";
+import { mutableCopy } from "../../kinds/kind.ts";
 import { componentIdentity, inProcessTransport } from "../../server/api/in_process_transport.ts";
 import { type Simulation, simulate } from "../simulation.ts";
 import { type ControlPlaneOptions, startControlPlane } from "./control_plane.test_support.ts";
@@ -35,30 +35,30 @@ const deployment = (image = "nginx:1") => ({
 });
 
 async function start(sim: Simulation, options?: ControlPlaneOptions) {
-  const plane = await startControlPlane(sim, options);
-  const { informers, clock } = plane;
+  const controlPlane = await startControlPlane(sim, options);
+  const { informers, clock } = controlPlane;
   const pods = informers.of(podKind);
   const slices = informers.of(endpointSliceKind);
   const deployments = informers.of(deploymentKind);
   const replicaSets = informers.of(replicaSetKind);
   await clock.complete(informers.synced(), 60_000);
-  const ready = () => pods.list("default").filter((pod) => isPodActive(pod) && isPodReady(pod));
+  const readyPods = () => pods.list("default").filter((pod) => isPodActive(pod) && isPodReady(pod));
   return {
-    ...plane,
+    ...controlPlane,
     pods,
     slices,
     deployments,
     replicaSets,
-    ready,
+    readyPods,
     /** Counts the ready endpoints of the Service "web". */
-    endpointsReady: () =>
+    readyEndpointCount: () =>
       slices
         .list("default")
         .flatMap(({ metadata, endpoints }) =>
           metadata.name.startsWith("web") ? endpoints.filter(({ conditions }) => conditions?.ready) : [],
         ).length,
     /** Waits until all three replicas are available and run `image`. */
-    rolledOut: (image: string) =>
+    waitForRollout: (image: string) =>
       clock.runUntil(
         () => {
           const status = deployments.get("default", "web")?.status;
@@ -66,7 +66,7 @@ async function start(sim: Simulation, options?: ControlPlaneOptions) {
             status?.updatedReplicas === 3 &&
             status.replicas === 3 &&
             status.availableReplicas === 3 &&
-            ready().every(({ spec }) => spec.containers[0]?.image === image)
+            readyPods().every(({ spec }) => spec.containers[0]?.image === image)
           );
         },
         300_000,
@@ -78,7 +78,7 @@ async function start(sim: Simulation, options?: ControlPlaneOptions) {
 test("the controllers write nothing once a Deployment is ready", () =>
   simulate(1, async (sim) => {
     const calls: string[] = [];
-    const { client, clock, complete, addNode, rolledOut, pods, endpointsReady, informers } = await start(sim, {
+    const { client, clock, complete, addNode, waitForRollout, pods, readyEndpointCount, informers } = await start(sim, {
       onCall: (line) => calls.push(line),
     });
     await addNode("one");
@@ -89,8 +89,8 @@ test("the controllers write nothing once a Deployment is ready", () =>
         spec: { selector: podLabels, ports: [{ port: 8080, targetPort: 80 }] },
       }),
     );
-    await rolledOut("nginx:1");
-    await clock.runUntil(() => endpointsReady() === 3, 10_000, "ready endpoints");
+    await waitForRollout("nginx:1");
+    await clock.runUntil(() => readyEndpointCount() === 3, 10_000, "ready endpoints");
     expect(pods.list("default").map(({ spec }) => spec.nodeName)).toEqual(["one", "one", "one"]);
     const node = await complete(client.get(nodeKind, { name: "one" }));
     expect(node.spec.podCIDR).toBe("10.42.0.0/24");
@@ -98,7 +98,7 @@ test("the controllers write nothing once a Deployment is ready", () =>
     for (const { name } of (await complete(client.list(namespaceKind))).items.map(({ metadata }) => metadata)) {
       await complete(client.get(serviceAccountKind, { namespace: name, name: "default" }));
       expect((await complete(client.get(configMapKind, { namespace: name, name: "kube-root-ca.crt" }))).data).toEqual({
-        "ca.crt": "the authority",
+        "ca.crt": "fake CA certificate",
       });
     }
     const endpoints = informers.of(endpointsKind);
@@ -113,24 +113,24 @@ test("the controllers write nothing once a Deployment is ready", () =>
 test("a rolling update on the real API keeps enough pods in the endpoints at every moment", () =>
   simulate(2, async (sim) => {
     const delays = sim.random.fork();
-    const plane = await start(sim, { readyAfterMs: () => delays.between(100, 4000) });
-    const { client, complete, addNode, rolledOut, endpointsReady, slices, clock } = plane;
+    const controlPlane = await start(sim, { readyAfterMs: () => delays.between(100, 4000) });
+    const { client, complete, addNode, waitForRollout, readyEndpointCount, slices, clock } = controlPlane;
     await addNode("one");
     await complete(client.create(serviceKind, { metadata: web, spec: { selector: podLabels, ports: [{ port: 80 }] } }));
     await complete(client.create(deploymentKind, deployment()));
-    await rolledOut("nginx:1");
-    await clock.runUntil(() => endpointsReady() === 3, 10_000);
+    await waitForRollout("nginx:1");
+    await clock.runUntil(() => readyEndpointCount() === 3, 10_000);
     let minReadyEndpoints = 3;
     slices.on({
       update: () => {
-        minReadyEndpoints = Math.min(minReadyEndpoints, endpointsReady());
+        minReadyEndpoints = Math.min(minReadyEndpoints, readyEndpointCount());
       },
     });
     for (const image of ["nginx:2", "nginx:3"]) {
-      const copy = editable(await complete(client.get(deploymentKind, web)));
+      const copy = mutableCopy(await complete(client.get(deploymentKind, web)));
       copy.spec.template.spec = { containers: [{ name: "nginx", image }] };
       await complete(client.update(deploymentKind, copy));
-      await rolledOut(image);
+      await waitForRollout(image);
     }
     expect(minReadyEndpoints).toBe(3);
   }));
@@ -138,10 +138,10 @@ test("a rolling update on the real API keeps enough pods in the endpoints at eve
 for (const policy of ["Background", "Foreground", "Orphan"] as const) {
   test(`deleting a Deployment with ${policy} propagation treats its dependents accordingly`, () =>
     simulate(3, async (sim) => {
-      const { client, clock, complete, addNode, rolledOut, pods, replicaSets, deployments } = await start(sim);
+      const { client, clock, complete, addNode, waitForRollout, pods, replicaSets, deployments } = await start(sim);
       await addNode("one");
       await complete(client.create(deploymentKind, deployment()));
-      await rolledOut("nginx:1");
+      await waitForRollout("nginx:1");
       const order: string[] = [];
       deployments.on({ delete: () => order.push("deployment") });
       replicaSets.on({ delete: () => order.push("replicaset") });
@@ -195,7 +195,7 @@ test("foreground deletion removes all objects in an ownership cycle", () =>
     const { client, clock, complete } = await start(sim);
     const keyOf = (name: string) => ({ namespace: "default", name });
     const uids = new Map<string, string>();
-    for (const name of ["one", "two", "three", "beside"]) {
+    for (const name of ["one", "two", "three", "outside-cycle"]) {
       const { metadata } = await complete(client.create(configMapKind, { metadata: keyOf(name) }));
       uids.set(name, metadata.uid);
     }
@@ -208,7 +208,7 @@ test("foreground deletion removes all objects in an ownership cycle", () =>
     await setOwner("three", "one");
     await setOwner("one", "two");
     await setOwner("two", "three");
-    await setOwner("two", "beside");
+    await setOwner("two", "outside-cycle");
     await complete(client.delete(configMapKind, keyOf("one"), { propagationPolicy: "Foreground" }));
     await clock.advance(5000);
     const { items } = await complete(client.list(configMapKind, { namespace: "default" }));
@@ -222,8 +222,8 @@ test("a FlowSchema reports whether its priority level exists, and keeps other co
     const priorityLevelConfiguration = { name: "nowhere" };
     await complete(client.create(flowSchemaKind, { metadata: name, spec: { priorityLevelConfiguration } }));
     const status = { conditions: [{ type: "Reviewed", status: "True" }] };
-    const patch = "application/merge-patch+json";
-    await complete(client.patch(flowSchemaKind, name, patch, { status }, { subresource: "status" }));
+    const patchType = "application/merge-patch+json";
+    await complete(client.patch(flowSchemaKind, name, patchType, { status }, { subresource: "status" }));
     await clock.advance(1000);
     const { conditions = [] } = (await complete(client.get(flowSchemaKind, name))).status;
     expect(conditions.map(({ type, status }) => `${type} ${status}`).sort()).toEqual([
@@ -264,8 +264,8 @@ test("an APIService reports whether its server is available, and keeps other con
     const spec = { group: "a.example.com", version: "v1", groupPriorityMinimum: 1, versionPriority: 1, service };
     await complete(client.create(apiServiceKind, { metadata: name, spec }));
     const status = { conditions: [{ type: "Reviewed", status: "True" }] };
-    const patch = "application/merge-patch+json";
-    await complete(client.patch(apiServiceKind, name, patch, { status }, { subresource: "status" }));
+    const patchType = "application/merge-patch+json";
+    await complete(client.patch(apiServiceKind, name, patchType, { status }, { subresource: "status" }));
     await clock.advance(5000);
     const { conditions = [] } = (await complete(client.get(apiServiceKind, name))).status;
     expect(conditions.map(({ type, status }) => `${type} ${status}`).sort()).toEqual([
@@ -274,7 +274,7 @@ test("an APIService reports whether its server is available, and keeps other con
     ]);
   }));
 
-test("a terminating namespace keeps its other objects until its last pod is gone", () =>
+test("a terminating namespace deletes its pods first, and its other objects only after the last pod is gone", () =>
   simulate(5, async (sim) => {
     const { client, clock, complete, addNode, informers } = await start(sim);
     const namespaces = informers.of(namespaceKind);
@@ -335,25 +335,25 @@ test("a terminating namespace deletes its contents and reports what it is waitin
 
 test("a node without heartbeats is marked Unknown and tainted until it recovers", () =>
   simulate(6, async (sim) => {
-    const { client, clock, complete, addNode, rolledOut, endpointsReady, informers } = await start(sim);
+    const { client, clock, complete, addNode, waitForRollout, readyEndpointCount, informers } = await start(sim);
     const nodes = informers.of(nodeKind);
     await complete(nodes.synced);
     const stopHeartbeats = await addNode("one");
     await complete(client.create(serviceKind, { metadata: web, spec: { selector: podLabels, ports: [{ port: 80 }] } }));
     await complete(client.create(deploymentKind, deployment()));
-    await rolledOut("nginx:1");
+    await waitForRollout("nginx:1");
     await clock.advance(120_000);
     const condition = () => nodes.get(undefined, "one")?.status.conditions?.find(({ type }) => type === "Ready");
     expect(condition()?.status).toBe("True");
     stopHeartbeats();
-    await clock.runUntil(() => condition()?.status === "Unknown", 70_000, "the node to be given up");
+    await clock.runUntil(() => condition()?.status === "Unknown", 70_000, "the node to become Unknown");
     expect(condition()).toMatchObject({ reason: "NodeStatusUnknown", message: "Kubelet stopped posting node status." });
-    await clock.runUntil(() => endpointsReady() === 0, 10_000, "the endpoints to be empty");
+    await clock.runUntil(() => readyEndpointCount() === 0, 10_000, "the endpoints to be empty");
     expect(nodes.get(undefined, "one")?.spec.taints?.map(({ key, effect }) => `${key}:${effect}`)).toEqual([
       "node.kubernetes.io/unreachable:NoSchedule",
       "node.kubernetes.io/unreachable:NoExecute",
     ]);
-    const copy = editable(await complete(client.get(nodeKind, { name: "one" })));
+    const copy = mutableCopy(await complete(client.get(nodeKind, { name: "one" })));
     for (const each of copy.status.conditions ?? []) {
       if (each.type !== "Ready") continue;
       each.status = "True";
@@ -369,7 +369,7 @@ test("a node without heartbeats is marked Unknown and tainted until it recovers"
 
 test("pods are evicted from an unreachable node after five minutes, but only if another node is ready", () =>
   simulate(10, async (sim) => {
-    const { client, clock, complete, addNode, ready, pods } = await start(sim);
+    const { client, clock, complete, addNode, readyPods, pods } = await start(sim);
     const stopHeartbeatsA = await addNode("a");
     const stopHeartbeatsB = await addNode("b");
     const tolerations = ["unreachable", "not-ready"].map((key) => ({
@@ -381,7 +381,7 @@ test("pods are evicted from an unreachable node after five minutes, but only if 
     const base = deployment();
     const template = { ...base.spec.template, spec: { ...base.spec.template.spec, tolerations } };
     await complete(client.create(deploymentKind, { ...base, spec: { ...base.spec, replicas: 4, template } }));
-    await clock.runUntil(() => ready().length === 4, 60_000, "four pods");
+    await clock.runUntil(() => readyPods().length === 4, 60_000, "four pods");
     const podCountOn = (node: string) =>
       pods
         .list("default")
@@ -450,12 +450,12 @@ test("tolerationSeconds counts from when the pod arrives on the tainted node", (
 
 test("pods spread over three nodes, each with its own pod CIDR", () =>
   simulate(7, async (sim) => {
-    const { client, clock, complete, addNode, ready } = await start(sim);
+    const { client, clock, complete, addNode, readyPods } = await start(sim);
     for (const name of ["a", "b", "c"]) await addNode(name);
     await complete(client.create(deploymentKind, { ...deployment(), spec: { ...deployment().spec, replicas: 9 } }));
-    await clock.runUntil(() => ready().length === 9, 60_000, "nine pods");
+    await clock.runUntil(() => readyPods().length === 9, 60_000, "nine pods");
     const counts: Record<string, number> = {};
-    for (const { spec } of ready()) counts[spec.nodeName ?? ""] = (counts[spec.nodeName ?? ""] ?? 0) + 1;
+    for (const { spec } of readyPods()) counts[spec.nodeName ?? ""] = (counts[spec.nodeName ?? ""] ?? 0) + 1;
     expect(counts).toEqual({ a: 3, b: 3, c: 3 });
     const { items } = await complete(client.list(nodeKind));
     expect(items.map(({ spec }) => spec.podCIDR)).toEqual(["10.42.0.0/24", "10.42.1.0/24", "10.42.2.0/24"]);
@@ -476,7 +476,7 @@ test("the controllers and the scheduler stop promptly when aborted during their 
     await clock.advance(500);
     await complete(client.create(deploymentKind, { ...deployment(), spec: { ...deployment().spec, replicas: 50 } }));
     shutdown.abort();
-    await clock.complete(Promise.all(running), 1000, "the end");
+    await clock.complete(Promise.all(running), 1000, "the shutdown");
     const aborted = new AbortController();
     aborted.abort();
     await clock.complete(startControllers({ ...context, clusterCidr: "10.42.0.0/16" }, aborted.signal), 1000);
@@ -486,14 +486,14 @@ test("the controllers and the scheduler stop promptly when aborted during their 
 test("the same seed gives the same control plane run, down to every request", async () => {
   const run = (seed: number) =>
     simulate(seed, async (sim) => {
-      const plane = await start(sim, {
+      const controlPlane = await start(sim, {
         onCall: (line) => sim.trace.note(line),
         readyAfterMs: () => sim.random.between(1, 3000),
       });
-      await plane.addNode("one");
-      await plane.complete(plane.client.create(deploymentKind, deployment()));
-      await plane.rolledOut("nginx:1");
-      return plane.pods.list("default").map(({ metadata }) => metadata.uid);
+      await controlPlane.addNode("one");
+      await controlPlane.complete(controlPlane.client.create(deploymentKind, deployment()));
+      await controlPlane.waitForRollout("nginx:1");
+      return controlPlane.pods.list("default").map(({ metadata }) => metadata.uid);
     });
   const [first, second, other] = [await run(8), await run(8), await run(9)];
   expect(second.hash).toBe(first.hash);

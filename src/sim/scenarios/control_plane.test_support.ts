@@ -6,13 +6,13 @@ import type { Transport } from "../../client/transport.ts";
 import { runFakeNode } from "../../control/cluster.test_support.ts";
 import { startControllers } from "../../control/controllers.ts";
 import type { ApiServiceContext } from "../../control/extensions/api_service.ts";
-import { freePodCidr } from "../../control/nodes/node_ipam.ts";
+import { findFreePodCidr } from "../../control/nodes/node_ipam.ts";
 import { startScheduler } from "../../control/scheduler/scheduler.ts";
 import { rfc3339, rfc3339Micro, sleep } from "../../env/clock.ts";
 import { allKinds } from "../../kinds/all.ts";
 import { leaseKind } from "../../kinds/coordination/lease.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
-import { editable } from "../../kinds/kind.ts";
+import { mutableCopy } from "../../kinds/kind.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
 import { componentIdentity, inProcessTransport } from "../../server/api/in_process_transport.ts";
 import { openEmbeddedStore } from "../../store/embedded_store.ts";
@@ -49,23 +49,26 @@ export async function startControlPlane(sim: Simulation, options: ControlPlaneOp
   });
   const system = { serviceCidr: "10.43.0.0/16", addresses: ["192.0.2.1"], port: 6443 };
   await clock.complete(ensureSystemObjects(core, system), 60_000, "the system's objects");
-  await clock.complete(core.refreshKinds(), 60_000, "the definitions");
+  await clock.complete(core.refreshKinds(), 60_000, "the CRDs");
   const transportOf = (name: string) => inProcessTransport(core, componentIdentity(name, "system:masters"), name);
   const client = new Client(transportOf("test"));
-  const observedClient = (name: string) => new Client(withCallObserver(transportOf(name), options.onCall));
+  const clientWithCallObserver = (name: string) => new Client(withCallObserver(transportOf(name), options.onCall));
   const context = { clock, random, log };
-  const controllers = { ...context, client: observedClient("system:kube-controller-manager") };
+  const controllerContext = { ...context, client: clientWithCallObserver("system:kube-controller-manager") };
   const { checkExtension } = options;
   const podCidrs = new Map<string, string>();
   const allocatePodCidr = async (name: string) => {
-    const podCidr = podCidrs.get(name) ?? freePodCidr("10.42.0.0/16", new Set(podCidrs.values())) ?? "";
+    const podCidr = podCidrs.get(name) ?? findFreePodCidr("10.42.0.0/16", new Set(podCidrs.values())) ?? "";
     podCidrs.set(name, podCidr);
     return podCidr;
   };
-  const cluster = { kinds, allocatePodCidr, clusterCidr: "10.42.0.0/16", clusterCaPem: "the authority" };
+  const cluster = { kinds, allocatePodCidr, clusterCidr: "10.42.0.0/16", clusterCaPem: "fake CA certificate" };
   const onlyApi = options.onlyApi ?? false;
-  startControllers({ ...controllers, ...cluster, onlyApi, ...(checkExtension ? { checkExtension } : {}) }, sim.signal);
-  startScheduler({ ...context, client: observedClient("system:kube-scheduler") }, sim.signal);
+  startControllers(
+    { ...controllerContext, ...cluster, onlyApi, ...(checkExtension ? { checkExtension } : {}) },
+    sim.signal,
+  );
+  startScheduler({ ...context, client: clientWithCallObserver("system:kube-scheduler") }, sim.signal);
   const informers = new Informers({ ...context, client });
   informers.start(sim.signal);
 
@@ -93,7 +96,7 @@ export async function startControlPlane(sim: Simulation, options: ControlPlaneOp
         { client, informers, clock },
         { nodeName: name, binds: false, readyAfterMs: options.readyAfterMs ?? (() => 1000) },
       );
-      const copy = editable(await complete(client.get(nodeKind, { name: node.metadata.name })));
+      const copy = mutableCopy(await complete(client.get(nodeKind, { name: node.metadata.name })));
       const time = rfc3339(clock.now());
       const amounts = { cpu: "4", memory: "8Gi", pods: "110" };
       copy.status = {
@@ -112,7 +115,9 @@ export async function startControlPlane(sim: Simulation, options: ControlPlaneOp
           await sleep(clock, 10_000, heartbeats.signal);
         }
       };
-      renewLease().catch((error: unknown) => log.warn("A played node stopped", { error: String(error) }));
+      renewLease().catch((error: unknown) =>
+        log.warn("a fake node stopped renewing its Lease", { error: String(error) }),
+      );
       return () => heartbeats.abort();
     },
   };

@@ -61,15 +61,15 @@ async function startWithBoats(sim: Simulation) {
     ...plane,
     definitions,
     conditionOf,
-    gone: waitUntilGone,
+    waitUntilGone,
     boats: await waitUntilServed("boats"),
-    served: waitUntilServed,
+    waitUntilServed,
   };
 }
 
 test("if two CRDs use the same kind, the second is not accepted until the first is deleted", () =>
   simulate(1, async (sim) => {
-    const { client, clock, complete, conditionOf, served } = await startWithBoats(sim);
+    const { client, clock, complete, conditionOf, waitUntilServed } = await startWithBoats(sim);
     await complete(client.create(customResourceDefinitionKind, definitionOf("ships", "Boat")));
     await clock.runUntil(() => conditionOf("ships", "NamesAccepted") !== undefined, 10_000, "the conditions");
     expect(conditionOf("ships", "NamesAccepted")).toMatchObject({
@@ -79,25 +79,25 @@ test("if two CRDs use the same kind, the second is not accepted until the first 
     });
     expect(conditionOf("ships", "Established")).toMatchObject({ status: "False", reason: "NotAccepted" });
     await complete(client.delete(customResourceDefinitionKind, { name: "boats.example.com" }));
-    expect((await served("ships")).kind).toBe("Boat");
+    expect((await waitUntilServed("ships")).kind).toBe("Boat");
   }));
 
 test("a CRD for a built-in resource is not served, and deleting it deletes no objects", () =>
   simulate(4, async (sim) => {
     const { client, clock, complete, definitions } = await startWithBoats(sim);
-    const leases = definitionOf("leases", "Rental");
+    const leasesCrd = definitionOf("leases", "Rental");
     const name = "leases.coordination.k8s.io";
-    leases.metadata = { name, annotations: { "api-approved.kubernetes.io": "unapproved, a test" } };
-    leases.spec.group = "coordination.k8s.io";
+    leasesCrd.metadata = { name, annotations: { "api-approved.kubernetes.io": "unapproved, a test" } };
+    leasesCrd.spec.group = "coordination.k8s.io";
     const lease = { namespace: "default", name: "held" };
     await complete(client.create(leaseKind, { metadata: lease }));
-    await complete(client.create(customResourceDefinitionKind, leases));
+    await complete(client.create(customResourceDefinitionKind, leasesCrd));
     const namesAcceptedCondition = () =>
       definitions.get(undefined, name)?.status.conditions?.find(({ type }) => type === "NamesAccepted");
     await clock.runUntil(() => namesAcceptedCondition() !== undefined, 10_000, "the conditions");
     expect(namesAcceptedCondition()).toMatchObject({ status: "False", message: '"leases" is already in use' });
     await complete(client.delete(customResourceDefinitionKind, { name }));
-    await clock.runUntil(() => definitions.get(undefined, name) === undefined, 10_000, "the end of the definition");
+    await clock.runUntil(() => definitions.get(undefined, name) === undefined, 10_000, "the CRD's removal");
     expect((await complete(client.get(leaseKind, lease))).metadata.name).toBe("held");
   }));
 
@@ -115,22 +115,22 @@ test("a deleted CRD remains until all its objects are gone, including one with a
         metadata: { finalizers: null },
       }),
     );
-    await clock.runUntil(() => definitions.list().length === 0, 10_000, "the end of the definition");
+    await clock.runUntil(() => definitions.list().length === 0, 10_000, "the CRD's removal");
     await clock.runUntil(() => kinds.byResource("example.com", "v1", "boats") === undefined, 10_000, "the routes");
   }));
 
 test("custom resources are deleted with their owner and with their namespace", () =>
   simulate(3, async (sim) => {
-    const { client, complete, gone, boats } = await startWithBoats(sim);
+    const { client, complete, waitUntilGone, boats } = await startWithBoats(sim);
     const owner = await complete(client.create(configMapKind, { metadata: { namespace: "default", name: "owner" } }));
     const ownerReferences = [{ apiVersion: "v1", kind: "ConfigMap", name: "owner", uid: owner.metadata.uid }];
     await complete(client.create(boats, { metadata: { namespace: "default", name: "ark", ownerReferences } }));
     await complete(client.delete(configMapKind, { namespace: "default", name: "owner" }));
-    expect(await gone(boats, "ark")).toBe(true);
+    expect(await waitUntilGone(boats, "ark")).toBe(true);
 
     await complete(client.create(namespaceKind, { metadata: { name: "bay" } }));
     await complete(client.create(boats, { metadata: { namespace: "bay", name: "raft" } }));
     await complete(client.delete(namespaceKind, { name: "bay" }));
-    expect(await gone(namespaceKind, "bay")).toBe(true);
+    expect(await waitUntilGone(namespaceKind, "bay")).toBe(true);
     expect((await complete(client.list(boats))).items).toEqual([]);
   }));

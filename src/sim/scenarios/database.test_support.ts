@@ -11,7 +11,7 @@ import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_cl
 import { type ReplicaRecord, replicaRecordOf, replicatedDriver } from "../../kinds/storage/replicated.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
 import { runWherry } from "../command_line.ts";
-import { fleet } from "../fleet.ts";
+import { startThreeServers } from "../fleet.ts";
 import type { SimulatedNode } from "../node.ts";
 import { type Simulation, simulate } from "../simulation.ts";
 
@@ -38,10 +38,10 @@ async function deployDatabase(sim: Simulation, nodes: SimulatedNode[], parameter
   };
   const untilAll = (description: string, condition: (record: ReplicaRecord) => unknown) =>
     until(description, async () => (await records().catch(() => [])).filter(condition).length === 2);
-  const hasWritingPod = ({ engine, freezer }: SimulatedNode) =>
-    [...engine.containers.values()].some(
+  const hasWritingPod = ({ docker, freezer }: SimulatedNode) =>
+    [...docker.containers.values()].some(
       ({ id, state, config: { pod } }) =>
-        pod.namespace === namespace && state === "running" && !engine.frozenPods.has(pod.uid) && !freezer.isPaused(id),
+        pod.namespace === namespace && state === "running" && !docker.frozenPods.has(pod.uid) && !freezer.isPaused(id),
     );
 
   for (const node of [standby, third]) await patchNode(node, { unschedulable: true });
@@ -85,26 +85,26 @@ async function deployDatabase(sim: Simulation, nodes: SimulatedNode[], parameter
   const untilProtected = () =>
     untilAll("protected", (record) => record.state === "Protected" && record.armed === "failoverAfter" in parameters);
   return {
-    ...{ sim, holder, standby, third, names: volumeNames, state, counters, volumes, records, patchNode },
+    ...{ sim, holder, standby, third, volumeNames, state, counters, volumes, records, patchNode },
     ...{ until, untilAll, untilProtected, write },
     wait: (ms: number) => sleep(clock, ms),
-    runsOn: (node: SimulatedNode) => until(`running on ${node.name}`, () => hasWritingPod(node)),
+    untilRunningOn: (node: SimulatedNode) => until(`running on ${node.name}`, () => hasWritingPod(node)),
     wherry: (...argv: string[]) => runWherry(sim, third, argv),
     /** Lists the safety snapshots that a node took before its copy of the data was replaced. */
-    kept: async ({ pool }: SimulatedNode) =>
+    retainedSnapshots: async ({ pool }: SimulatedNode) =>
       (await pool.snapshots(volumeNames[0] ?? "")).map(({ name }) => name).filter((name) => name.startsWith("kept-")),
   };
 }
 
-export function run(
+export function runDatabaseScenario(
   parameters: Record<string, string>,
-  scenario: (scene: Awaited<ReturnType<typeof deployDatabase>>) => Promise<void>,
+  scenario: (fixture: Awaited<ReturnType<typeof deployDatabase>>) => Promise<void>,
 ) {
   return simulate(1, async (sim) => {
-    const nodes = await fleet(sim);
+    const nodes = await startThreeServers(sim);
     const work = async () => {
-      const scene = await deployDatabase(sim, nodes, parameters);
-      await Promise.race([scene.untilProtected().then(() => scenario(scene)), scene.write()]);
+      const fixture = await deployDatabase(sim, nodes, parameters);
+      await Promise.race([fixture.untilProtected().then(() => scenario(fixture)), fixture.write()]);
     };
     await sim.clock.complete(work(), 3_600_000, "the scenario");
   });
@@ -112,6 +112,6 @@ export function run(
 
 export function powerOff(node: SimulatedNode): void {
   node.cutPower();
-  node.engine.restart();
+  node.docker.restart();
   node.guard.reboot();
 }

@@ -1,27 +1,27 @@
 /** Tests deploys that conflict with existing workloads over data, objects, hostnames or ports. */
 import { expect } from "bun:test";
 import { deployPath } from "../../additions/deploy/route/protocol.ts";
-import { checkout, composeFile, configMap, scenario, service } from "./shop.test_support.ts";
+import { composeFile, configMap, projectDir, scenario, service } from "./shop.test_support.ts";
 
 scenario(
   "compose up does not start a service while a `compose run` container uses its volume",
   async (shop, cluster) => {
     const writeComposeFile = (command: string, restart: string) => {
       const file = composeFile(service("db", { volumes: ["data:/data"], command, restart }))["compose.yaml"];
-      return cluster.checkOut(checkout, { "compose.yaml": `${file}\nvolumes: {data: {}}` });
+      return cluster.writeProjectFiles(projectDir, { "compose.yaml": `${file}\nvolumes: {data: {}}` });
     };
     const expectRejected = async (line: string) =>
       expect((await shop.run(line)).stderr).toContain("--allow writer:db:run");
     await writeComposeFile("sim sleep 9999000", "always");
-    for (const command of ["up -d", "stop", "run -d db"]) await shop.must(`compose ${command}`);
+    for (const command of ["up -d", "stop", "run -d db"]) await shop.mustRun(`compose ${command}`);
     await writeComposeFile("sim sleep 8888000", "always");
     await expectRejected("compose up -d");
-    await shop.must("delete pods --all -n shop");
+    await shop.mustRun("delete pods --all -n shop");
     await writeComposeFile("sim sleep 20000 exit 0", "no");
-    await shop.must("compose up -d");
-    await shop.must("wait --for=condition=Complete job/db -n shop --timeout=100s");
-    await shop.must("compose run -d db");
-    await shop.must("compose up -d");
+    await shop.mustRun("compose up -d");
+    await shop.mustRun("wait --for=condition=Complete job/db -n shop --timeout=100s");
+    await shop.mustRun("compose run -d db");
+    await shop.mustRun("compose up -d");
     await expectRejected("compose up -d --force-recreate");
     await writeComposeFile("sim sleep 30000 exit 0", "no");
     await expectRejected("compose up -d");
@@ -29,10 +29,10 @@ scenario(
 );
 
 scenario("a Git source restores its applied-by annotation after the annotation is removed", async (shop, cluster) => {
-  await shop.must("create namespace shop");
-  await shop.must(`source add ${await cluster.push("app", { "a.yaml": configMap("a") })} -n shop --interval 5s`);
-  await shop.must("annotate configmap a -n shop wherry.io/applied-by-");
-  await shop.must(
+  await shop.mustRun("create namespace shop");
+  await shop.mustRun(`source add ${await cluster.push("app", { "a.yaml": configMap("a") })} -n shop --interval 5s`);
+  await shop.mustRun("annotate configmap a -n shop wherry.io/applied-by-");
+  await shop.mustRun(
     "wait configmap/a -n shop --for=jsonpath={.metadata.annotations.wherry\\.io/applied-by}=app --timeout=60s",
   );
 });
@@ -42,17 +42,17 @@ scenario(
   async (shop, cluster) => {
     const ownershipError = 'belongs to namespace "bank"';
     for (const name of ["bank", "blog", "git"]) {
-      await shop.must(`create namespace ${name}`);
-      await shop.must(`create service clusterip web --tcp 80 -n ${name}`);
+      await shop.mustRun(`create namespace ${name}`);
+      await shop.mustRun(`create service clusterip web --tcp 80 -n ${name}`);
     }
-    await shop.must("expose web --host a.example.com -n bank");
+    await shop.mustRun("expose web --host a.example.com -n bank");
     expect(await shop.run("expose web --host a.example.com -n blog")).toMatchObject({
       code: 1,
       stderr: expect.stringContaining(ownershipError),
     });
 
     const labels = { "traefik.http.routers.web.rule": "Host(`a.example.com`)" };
-    await cluster.checkOut(checkout, composeFile(service("web", { expose: ["80"], labels })));
+    await cluster.writeProjectFiles(projectDir, composeFile(service("web", { expose: ["80"], labels })));
     for (const _ of ["changed", "unchanged"])
       expect(await shop.run("compose up -d")).toMatchObject({
         code: 1,
@@ -60,16 +60,21 @@ scenario(
       });
 
     const spec = { rules: [{ host: "a.example.com" }] };
-    const text = JSON.stringify({ apiVersion: "networking.k8s.io/v1", kind: "Ingress", metadata: { name: "a" }, spec });
+    const ingressManifest = JSON.stringify({
+      apiVersion: "networking.k8s.io/v1",
+      kind: "Ingress",
+      metadata: { name: "a" },
+      spec,
+    });
     const deploy = (text: string, namespace: string) =>
       cluster.post(`${deployPath}/apply`, { name: "a", namespace, files: [{ path: "a.yaml", text }] });
-    expect(await deploy(text, "blog")).toMatch(/belongs to namespace.*"isOk":false/s);
-    await shop.run(`source add ${await cluster.push("app", { "a.yaml": text })} -n git --interval 24h`);
-    expect((await shop.source("app")).status.error?.message).toContain(ownershipError);
+    expect(await deploy(ingressManifest, "blog")).toMatch(/belongs to namespace.*"isOk":false/s);
+    await shop.run(`source add ${await cluster.push("app", { "a.yaml": ingressManifest })} -n git --interval 24h`);
+    expect((await shop.gitSource("app")).status.error?.message).toContain(ownershipError);
 
     const backend = { service: { name: "web", port: { number: 80 } } };
     const rules = [{ http: { paths: [{ path: "/app", pathType: "Prefix", backend }] } }];
-    const hostlessIngress = JSON.stringify({ ...JSON.parse(text), spec: { rules } });
+    const hostlessIngress = JSON.stringify({ ...JSON.parse(ingressManifest), spec: { rules } });
     expect(await deploy(hostlessIngress, "bank")).toContain('"isOk":true');
     expect(await deploy(hostlessIngress, "blog")).toMatch(/the path \/app .*belongs to namespace.*"isOk":false/s);
 

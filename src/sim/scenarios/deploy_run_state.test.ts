@@ -1,7 +1,7 @@
 /** Tests `compose stop`, `start` and `restart` when they are repeated, when a service fails, and during a deploy. */
 import { expect } from "bun:test";
 import { deployPath } from "../../additions/deploy/route/protocol.ts";
-import { checkout, composeFile, image, type Shop, scenario, service } from "./shop.test_support.ts";
+import { composeFile, image, projectDir, type Shop, scenario, service } from "./shop.test_support.ts";
 
 const project = { namespace: "shop", project: "shop" };
 const runningServices = async ({ cluster }: Shop) =>
@@ -14,15 +14,16 @@ for (const [kind, extraFields] of [
 ] as const)
   scenario(`a second stop waits for the pod of a ${kind}, and -t shortens the wait`, async (shop, cluster) => {
     const db = service("db", { command: "sim ignore-sigterm", stop_grace_period: "90s", ...extraFields });
-    await cluster.checkOut(checkout, composeFile(db));
-    const readAnnotations = () => shop.must(`get ${kind.toLowerCase()} db -n shop -o jsonpath={.metadata.annotations}`);
+    await cluster.writeProjectFiles(projectDir, composeFile(db));
+    const readAnnotations = () =>
+      shop.mustRun(`get ${kind.toLowerCase()} db -n shop -o jsonpath={.metadata.annotations}`);
     for (const [stop, isShortened] of [
-      [() => shop.must("compose stop"), false],
+      [() => shop.mustRun("compose stop"), false],
       [() => cluster.post(`${deployPath}/stop`, project), false],
-      [() => shop.must("compose stop -t 0"), true],
+      [() => shop.mustRun("compose stop -t 0"), true],
     ] as const) {
-      await shop.must("compose up -d");
-      await cluster.wherry(checkout, ["compose", "stop"], 10_000);
+      await shop.mustRun("compose up -d");
+      await cluster.wherry(projectDir, ["compose", "stop"], 10_000);
       const [before, startMs] = [await readAnnotations(), cluster.nowMs()];
       expect(await runningServices(shop)).toEqual(["db"]);
       await stop();
@@ -35,9 +36,9 @@ scenario("a service that cannot start blocks only its dependents", async (shop, 
   const dependsOn = (name: string) => ({ depends_on: [name] });
   const healthy = [service("db"), service("web", dependsOn("db")), service("proxy", dependsOn("web"))];
   const broken = [service("extra"), service("report", dependsOn("extra")), service("mail", dependsOn("report"))];
-  await cluster.checkOut(checkout, composeFile(...healthy, ...broken));
-  await shop.must("compose up -d");
-  await shop.must("set image deployment/extra extra=nothing:1 -n shop");
+  await cluster.writeProjectFiles(projectDir, composeFile(...healthy, ...broken));
+  await shop.mustRun("compose up -d");
+  await shop.mustRun("set image deployment/extra extra=nothing:1 -n shop");
   const runExpectingFailure = async (line: string) => {
     const { code, stderr } = await shop.run(line);
     expect(code).toBe(1);
@@ -45,8 +46,8 @@ scenario("a service that cannot start blocks only its dependents", async (shop, 
   };
   for (const start of [
     () => runExpectingFailure("compose restart -t 1"),
-    () => shop.must("compose stop").then(() => runExpectingFailure("compose start")),
-    () => shop.must("compose stop").then(() => cluster.post(`${deployPath}/start`, project)),
+    () => shop.mustRun("compose stop").then(() => runExpectingFailure("compose start")),
+    () => shop.mustRun("compose stop").then(() => cluster.post(`${deployPath}/start`, project)),
   ]) {
     const output = await start();
     await cluster.sleep(5000);
@@ -56,51 +57,54 @@ scenario("a service that cannot start blocks only its dependents", async (shop, 
   }
 });
 
-const projectWithMigration = (ms: number) =>
+const projectWithMigration = (migrationMs: number) =>
   composeFile(
     service("cache"),
-    service("migrate", { restart: "no", command: `sim sleep ${ms} exit 0` }),
+    service("migrate", { restart: "no", command: `sim sleep ${migrationMs} exit 0` }),
     service("web", {
-      command: `sim print ${ms}`,
+      command: `sim print ${migrationMs}`,
       depends_on: { migrate: { condition: "service_completed_successfully" } },
     }),
   );
 
-for (const entryPoint of ["the command", "the route", "the command after a failover"])
+for (const entryPoint of ["the CLI", "the HTTP API", "the CLI after a failover"])
   scenario(
-    `a Git source with a partly applied commit does not undo a stop issued through ${entryPoint}`,
+    `a project stopped through ${entryPoint} stays stopped, even if its Git source was in the middle of a deploy`,
     async (shop, cluster) => {
-      await shop.must(`source add ${await cluster.push("app", projectWithMigration(1))} --interval 30s`);
+      await shop.mustRun(`source add ${await cluster.push("app", projectWithMigration(1))} --interval 30s`);
       await cluster.push("app", projectWithMigration(200_000));
       await cluster.sleep(45_000);
       if (entryPoint.endsWith("failover")) await cluster.restartServer();
-      const output = await (entryPoint === "the route"
+      const output = await (entryPoint === "the HTTP API"
         ? cluster.post(`${deployPath}/stop`, project)
-        : shop.must("compose -p shop stop"));
+        : shop.mustRun("compose -p shop stop"));
       if (!entryPoint.endsWith("failover"))
         expect(output).toMatch(/the commit \w{7} of the source app is not completely applied/);
       await cluster.restartServer();
       await cluster.sleep(100_000);
       expect(await runningServices(shop)).toEqual([]);
-      expect((await shop.source("app")).status.error?.message).toContain("wherry source sync app");
-      await shop.must("source sync app");
+      expect((await shop.gitSource("app")).status.error?.message).toContain("wherry source sync app");
+      await shop.mustRun("source sync app");
       expect(await runningServices(shop)).toEqual(["cache", "web"]);
     },
   );
 
-scenario("a Git source resumes an interrupted apply if its commit is newer than the stop", async (shop, cluster) => {
-  await shop.must(`source add ${await cluster.push("app", projectWithMigration(1))} --interval 30s`);
-  await shop.must("compose -p shop stop");
-  await cluster.push("app", projectWithMigration(100_000));
-  await cluster.sleep(45_000);
-  await cluster.restartServer();
-  await cluster.sleep(150_000);
-  expect([await runningServices(shop), (await shop.source("app")).state]).toEqual([["cache", "web"], "Synced"]);
-});
+scenario(
+  "a Git source resumes an interrupted deploy if the commit was pushed after `compose stop`",
+  async (shop, cluster) => {
+    await shop.mustRun(`source add ${await cluster.push("app", projectWithMigration(1))} --interval 30s`);
+    await shop.mustRun("compose -p shop stop");
+    await cluster.push("app", projectWithMigration(100_000));
+    await cluster.sleep(45_000);
+    await cluster.restartServer();
+    await cluster.sleep(150_000);
+    expect([await runningServices(shop), (await shop.gitSource("app")).state]).toEqual([["cache", "web"], "Synced"]);
+  },
+);
 
 scenario("start and restart do not interrupt a deploy that waits for a migration", async (shop, cluster) => {
-  await cluster.checkOut(checkout, projectWithMigration(1));
-  await shop.must("compose up -d");
+  await cluster.writeProjectFiles(projectDir, projectWithMigration(1));
+  await shop.mustRun("compose up -d");
   const files = Object.entries(projectWithMigration(400_000)).map(([path, text]) => ({ path, text }));
   const deploy = cluster.post(`${deployPath}/apply`, { files });
   await cluster.sleep(20_000);
@@ -111,7 +115,7 @@ scenario("start and restart do not interrupt a deploy that waits for a migration
   }
   expect(await cluster.post(`${deployPath}/start`, project)).toContain("nothing was changed");
   expect(await shop.containerIds()).toEqual(before);
-  await shop.must("compose restart cache");
+  await shop.mustRun("compose restart cache");
   expect(await deploy).toContain('"isOk":true');
 });
 
@@ -119,14 +123,14 @@ scenario(
   "the console's Start button keeps the previous image after the user confirms a warning",
   async (shop, cluster) => {
     const file = composeFile(service("db", { volumes: ["data:/data"] }))["compose.yaml"];
-    await cluster.checkOut(checkout, { "compose.yaml": `${file}\nvolumes: {data: {}}` });
+    await cluster.writeProjectFiles(projectDir, { "compose.yaml": `${file}\nvolumes: {data: {}}` });
     const start = (extraFields: object = {}) => cluster.post(`${deployPath}/start`, { ...project, ...extraFields });
-    for (const command of ["up -d", "stop", "run -d db"]) await shop.must(`compose ${command}`);
+    for (const command of ["up -d", "stop", "run -d db"]) await shop.mustRun(`compose ${command}`);
     expect(await start()).toContain('"hazards":[{"id":"writer:db:run"');
-    const previousDigest = cluster.node.engine.image(image)?.digests?.[0] ?? "";
-    cluster.node.engine.moveTag(image);
+    const previousDigest = cluster.node.docker.image(image)?.digests?.[0] ?? "";
+    cluster.node.docker.moveTag(image);
     expect(await start({ allow: ["writer:db:run"] })).toMatch(/db keeps its image.*"isOk":true/s);
-    expect(await shop.must("get deployment db -n shop -o jsonpath={.spec.template.spec.containers[0].image}")).toBe(
+    expect(await shop.mustRun("get deployment db -n shop -o jsonpath={.spec.template.spec.containers[0].image}")).toBe(
       previousDigest,
     );
   },

@@ -3,7 +3,7 @@
  */
 import { expect } from "bun:test";
 import { deployPath } from "../../additions/deploy/route/protocol.ts";
-import { checkout, composeFile, configMap, image, type Shop, scenario, service } from "./shop.test_support.ts";
+import { composeFile, configMap, image, projectDir, type Shop, scenario, service } from "./shop.test_support.ts";
 
 const manifests = (...objects: string[]) => ({ "app.yaml": objects.join("\n---\n") });
 const podOf = (container: object, extraSpec: object = {}) => ({
@@ -23,29 +23,29 @@ const deployment = (container: object = {}) =>
  * Makes a source look as if an older Wherry version had deployed it. Removes the object UIDs, the applied-by
  * annotations and the deploy record (a ConfigMap that lists what was deployed).
  */
-async function asEarlierRelease(shop: Shop, name: string, recordName: string): Promise<void> {
-  const { deployment: _, objects, ...otherFields } = (await shop.source(name)).status;
+async function convertToLegacyState(shop: Shop, name: string, recordName: string): Promise<void> {
+  const { deployment: _, objects, ...otherFields } = (await shop.gitSource(name)).status;
   const status = { ...otherFields, objects: objects.map((object) => ({ ...object, uid: undefined })) };
   const data = { status: Buffer.from(JSON.stringify(status)).toString("base64") };
-  await shop.must(`patch secret wherry-source-${name} -n kube-system -p ${JSON.stringify({ data })}`);
-  await shop.must(`delete configmap wherry-${recordName} -n shop`);
-  await shop.must("annotate deployments,configmaps --all -n shop wherry.io/applied-by-");
+  await shop.mustRun(`patch secret wherry-source-${name} -n kube-system -p ${JSON.stringify({ data })}`);
+  await shop.mustRun(`delete configmap wherry-${recordName} -n shop`);
+  await shop.mustRun("annotate deployments,configmaps --all -n shop wherry.io/applied-by-");
 }
 
-scenario("a source from an earlier release prunes only the objects that it created", async (shop, cluster) => {
-  await shop.must("create namespace shop");
-  await shop.must("create configmap found -n shop --from-literal a=by-hand");
+scenario("a source from an older Wherry version prunes only the objects that it created", async (shop, cluster) => {
+  await shop.mustRun("create namespace shop");
+  await shop.mustRun("create configmap existing -n shop --from-literal a=by-hand");
   const url = await cluster.push(
     "app",
-    manifests(deployment(), ...["own", "found", "kept"].map((name) => configMap(name))),
+    manifests(deployment(), ...["own", "existing", "kept"].map((name) => configMap(name))),
   );
-  await shop.must(`source add ${url} -n shop --prune --interval 24h`);
-  await asEarlierRelease(shop, "app", "manifests.app");
+  await shop.mustRun(`source add ${url} -n shop --prune --interval 24h`);
+  await convertToLegacyState(shop, "app", "manifests.app");
   await cluster.push("app", manifests(configMap("kept")));
   await cluster.restartServer();
-  await shop.must("source sync app");
-  const remaining = await shop.must("get deployments,configmaps -n shop -o name");
-  expect(remaining.match(/(?<=\/)\w+$/gm)).toEqual(["found", "kept"]);
+  await shop.mustRun("source sync app");
+  const remaining = await shop.mustRun("get deployments,configmaps -n shop -o name");
+  expect(remaining.match(/(?<=\/)\w+$/gm)).toEqual(["existing", "kept"]);
 });
 
 for (const [state, recordName, files] of [
@@ -53,16 +53,16 @@ for (const [state, recordName, files] of [
   ["failing", "project.shop", composeFile(service("app"))],
 ] as const)
   scenario(
-    `a ${state} source from an earlier release gets a deploy record without restarting containers`,
+    `a ${state} source from an older Wherry version gets a deploy record without restarting containers`,
     async (shop, cluster) => {
-      await shop.must(`source add ${await cluster.push("app", files)} -n shop --interval 24h`);
-      if (state === "paused") await shop.must("source pause app");
+      await shop.mustRun(`source add ${await cluster.push("app", files)} -n shop --interval 24h`);
+      if (state === "paused") await shop.mustRun("source pause app");
       else await cluster.push("app", { "compose.yaml": "services: [" });
-      await asEarlierRelease(shop, "app", recordName);
+      await convertToLegacyState(shop, "app", recordName);
       const before = await shop.containerIds();
       await cluster.restartServer();
       await cluster.sleep(30_000);
-      const { owner, services } = await shop.record("shop", recordName);
+      const { owner, services } = await shop.deploymentRecord("shop", recordName);
       expect([owner, services.map(({ name }) => name)]).toEqual([{ type: "source", name: "app" }, ["app"]]);
       expect(await shop.containerIds()).toEqual(before);
       const request = { namespace: "shop", workloads: [{ apiVersion: "apps/v1", kind: "Deployment", name: "app" }] };
@@ -79,14 +79,14 @@ scenario("a source reports a Job that fails and is deleted between two polls", a
         template: podOf({ args: ["sim", "sleep", "20000", "exit", code] }, { restartPolicy: "Never" }),
       },
     });
-  await shop.must(`source add ${await cluster.push("app", manifests(job("0")))} -n shop --interval 24h`);
+  await shop.mustRun(`source add ${await cluster.push("app", manifests(job("0")))} -n shop --interval 24h`);
   await cluster.sleep(100_000);
-  expect((await shop.source("app")).state).toBe("Synced");
+  expect((await shop.gitSource("app")).state).toBe("Synced");
   await cluster.push("app", manifests(job("1")));
   await shop.run("source sync app");
   await cluster.sleep(100_000);
-  expect(await shop.must("get jobs -n shop -o name")).not.toContain("migrate");
-  expect((await shop.source("app")).status.error?.message).toContain("backoff limit");
+  expect(await shop.mustRun("get jobs -n shop -o name")).not.toContain("migrate");
+  expect((await shop.gitSource("app")).status.error?.message).toContain("backoff limit");
 });
 
 scenario("a redeploy keeps a running service whose profile is inactive", async (shop, cluster) => {
@@ -94,7 +94,7 @@ scenario("a redeploy keeps a running service whose profile is inactive", async (
   await shop.deploy(files, { profiles: ["debug"] });
   const before = await shop.containerIds();
   await shop.deploy(files);
-  await shop.must(`source add ${await cluster.push("shop", files)} --prune`);
+  await shop.mustRun(`source add ${await cluster.push("shop", files)} --prune`);
   expect([before.length, await shop.containerIds()]).toEqual([2, before]);
 });
 
@@ -103,21 +103,24 @@ scenario("the command suggested for a drifted value restores the value from Git"
     "app",
     manifests(configMap("git"), deployment({ envFrom: [{ configMapRef: { name: "git" } }] })),
   );
-  await shop.must(`source add ${url} -n shop --interval 24h`);
-  await shop.must("set env deployment/app -n shop a=edited");
+  await shop.mustRun(`source add ${url} -n shop --interval 24h`);
+  await shop.mustRun("set env deployment/app -n shop a=edited");
   await shop.run("source sync app");
-  const { state, status } = await shop.source("app");
+  const { state, status } = await shop.gitSource("app");
   expect(state).toBe("Drifted");
-  await shop.must(status.drift[0]?.override?.command.replace("wherry ", "") ?? "");
-  await shop.must("source sync app");
+  await shop.mustRun(status.drift[0]?.override?.command.replace("wherry ", "") ?? "");
+  await shop.mustRun("source sync app");
   await cluster.sleep(40_000);
-  expect((await shop.source("app")).state).toBe("Synced");
+  expect((await shop.gitSource("app")).state).toBe("Synced");
   expect((await cluster.containers("shop")).map(({ environment }) => environment.a)).toEqual(["git"]);
 });
 
 scenario("compose wait --timeout gives up on a running service without removing it", async (shop, cluster) => {
-  await cluster.checkOut(checkout, composeFile(service("task", { restart: "no", command: "sim sleep 30000 exit 3" })));
-  await shop.must("compose up -d");
+  await cluster.writeProjectFiles(
+    projectDir,
+    composeFile(service("task", { restart: "no", command: "sim sleep 30000 exit 3" })),
+  );
+  await shop.mustRun("compose up -d");
   const timedOut = await shop.run("compose wait --timeout 5 --down-project");
   expect([timedOut.code, timedOut.stderr]).toEqual([124, expect.stringContaining("still running after 5 s: task")]);
   expect((await shop.run("compose wait --timeout 60")).code).toBe(3);
@@ -127,16 +130,16 @@ scenario(
   "changing a source's interval while a commit awaits approval does not approve the commit",
   async (shop, cluster) => {
     const db = (directory: string) => composeFile(service("db", { volumes: [`./${directory}:/data`] }));
-    await shop.must(`source add ${await cluster.push("app", db("data"))} --interval 24h`);
+    await shop.mustRun(`source add ${await cluster.push("app", db("data"))} --interval 24h`);
     const before = await shop.containerIds();
     await cluster.push("app", db("other"));
     await shop.run("source sync app");
-    expect(await shop.must("source set app --interval 1h")).toMatch(/configured.*note: commit \w+ is waiting/s);
+    expect(await shop.mustRun("source set app --interval 1h")).toMatch(/configured.*note: commit \w+ is waiting/s);
     expect((await shop.run("source sync app")).code).toBe(1);
     expect((await shop.run("source set app --interval 2h -e A=b")).stderr).toContain("--allow data:");
-    const { spec, status } = await shop.source("app");
+    const { spec, status } = await shop.gitSource("app");
     expect([spec.intervalSeconds, status.error?.reason]).toEqual([3600, "NeedsApproval"]);
     expect(await shop.containerIds()).toEqual(before);
-    await shop.must(`source approve app ${status.error?.commit?.id}`);
+    await shop.mustRun(`source approve app ${status.error?.commit?.id}`);
   },
 );

@@ -37,14 +37,15 @@ async function startCluster(sim: Simulation) {
         }),
       ),
     nodeOf: async (name: string) => (await findPod(name)).spec.nodeName,
-    why: async (name: string) =>
+    schedulingMessage: async (name: string) =>
       (await findPod(name)).status.conditions?.find(({ type }) => type === "PodScheduled")?.message,
   };
 }
 
 test("a node's CSI volume limit is enforced, and a waiting pod is scheduled when a volume is freed", () =>
   simulate(1, async (sim) => {
-    const { client, complete, clock, addNode, createClaim, createPod, nodeOf, why } = await startCluster(sim);
+    const { client, complete, clock, addNode, createClaim, createPod, nodeOf, schedulingMessage } =
+      await startCluster(sim);
     await addNode("node-1");
     await complete(client.create(csiDriverKind, { metadata: { name: driver }, spec: { attachRequired: false } }));
     const drivers = [{ name: driver, nodeID: "1", allocatable: { count: 1 } }];
@@ -67,7 +68,9 @@ test("a node's CSI volume limit is enforced, and a waiting pod is scheduled when
       "node-1",
       undefined,
     ]);
-    expect(await why("second")).toStartWith("0/1 nodes are available: 1 node(s) exceed max volume count.");
+    expect(await schedulingMessage("second")).toStartWith(
+      "0/1 nodes are available: 1 node(s) exceed max volume count.",
+    );
     for (const name of ["first", "guest"]) await complete(client.delete(podKind, { namespace, name }));
     await clock.advance(30_000);
     expect(await nodeOf("second")).toBe("node-1");
@@ -75,7 +78,8 @@ test("a node's CSI volume limit is enforced, and a waiting pod is scheduled when
 
 test("a pod waits for a node with its driver, if the CSIDriver sets preventPodSchedulingIfMissing", () =>
   simulate(1, async (sim) => {
-    const { client, complete, clock, addNode, createClaim, createPod, nodeOf, why } = await startCluster(sim);
+    const { client, complete, clock, addNode, createClaim, createPod, nodeOf, schedulingMessage } =
+      await startCluster(sim);
     await addNode("node-1");
     const settings = { attachRequired: false, preventPodSchedulingIfMissing: true };
     await complete(client.create(csiDriverKind, { metadata: { name: driver }, spec: settings }));
@@ -85,7 +89,7 @@ test("a pod waits for a node with its driver, if the CSIDriver sets preventPodSc
     await clock.advance(5000);
     await createPod("first", "one");
     await clock.advance(5000);
-    expect(await why("first")).toContain(`1 ${driver} CSI driver is not installed on the node`);
+    expect(await schedulingMessage("first")).toContain(`1 ${driver} CSI driver is not installed on the node`);
     const drivers = [{ name: driver, nodeID: "1" }];
     await complete(client.create(csiNodeKind, { metadata: { name: "node-1" }, spec: { drivers } }));
     await clock.advance(15_000);
@@ -94,7 +98,8 @@ test("a pod waits for a node with its driver, if the CSIDriver sets preventPodSc
 
 test("a volume is provisioned on a node whose CSIStorageCapacity is large enough", () =>
   simulate(2, async (sim) => {
-    const { client, complete, clock, addNode, createClaim, createPod, nodeOf, why } = await startCluster(sim);
+    const { client, complete, clock, addNode, createClaim, createPod, nodeOf, schedulingMessage } =
+      await startCluster(sim);
     for (const name of ["node-1", "node-2"]) await addNode(name);
     const spec = { attachRequired: false, storageCapacity: true };
     await complete(client.create(csiDriverKind, { metadata: { name: driver }, spec }));
@@ -116,7 +121,9 @@ test("a volume is provisioned on a node whose CSIStorageCapacity is large enough
     await createClaim("data", "5Gi", { storageClassName: "disks" });
     await createPod("web", "data");
     await clock.advance(5000);
-    expect(await why("web")).toStartWith("0/2 nodes are available: 2 node(s) did not have enough free storage.");
+    expect(await schedulingMessage("web")).toStartWith(
+      "0/2 nodes are available: 2 node(s) did not have enough free storage.",
+    );
     await reportCapacity("node-2", "5Gi");
     await clock.advance(10_000);
     const claim = await complete(client.get(persistentVolumeClaimKind, { namespace, name: "data" }));

@@ -1,6 +1,6 @@
 /** Tests backup schedules on a server with an external etcd. An embedded store acts as the etcd. */
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
-import { type BackupSchedule, scheduleKey, scheduleObject } from "../../additions/backup/schedule.ts";
+import { type BackupSchedule, scheduleKey, scheduleObjectRef } from "../../additions/backup/schedule.ts";
 import { findBackupState, findSchedule } from "../../additions/volumes/backup/schedule_objects.ts";
 import { rejectBackupSchedules } from "../../server/datastore/unsupported_schedule.ts";
 import { openEmbeddedStore } from "../../store/embedded_store.ts";
@@ -14,7 +14,7 @@ import { type Simulation, simulate } from "../simulation.ts";
 setDefaultTimeout(simulationTimeoutMs);
 await loadLazyModules();
 
-const setSchedule = "backup schedule @daily --to /mnt/backups";
+const setScheduleCommand = "backup schedule @daily --to /mnt/backups";
 const reason = "scheduled backups do not run with an external etcd";
 /** `set` is the time at which the schedule was configured, and `seal` holds the encryption settings. */
 const schedule: BackupSchedule = {
@@ -22,7 +22,7 @@ const schedule: BackupSchedule = {
   ...{ keep: 3, seal: { passphrase: "correct horse" } },
 };
 const secret = JSON.stringify({
-  ...{ apiVersion: "v1", kind: "Secret", metadata: scheduleObject },
+  ...{ apiVersion: "v1", kind: "Secret", metadata: scheduleObjectRef },
   stringData: { [scheduleKey]: JSON.stringify(schedule) },
 });
 
@@ -38,25 +38,25 @@ async function boot(sim: Simulation) {
     const { code, stdout, stderr } = await complete(runWherry(sim, node, line.split(" "), { input }));
     return { code, text: (stdout + stderr).replace(/\s+/g, " ") };
   };
-  const stored = () => complete(Promise.all([findSchedule(node.client), findBackupState(node.client)]));
-  return { wherry, stored };
+  const readScheduleAndState = () => complete(Promise.all([findSchedule(node.client), findBackupState(node.client)]));
+  return { wherry, readScheduleAndState };
 }
 
-test.each([setSchedule, "create -f -", "apply -f -", "apply --server-side -f -"])(
+test.each([setScheduleCommand, "create -f -", "apply -f -", "apply --server-side -f -"])(
   "creating a schedule with `%s` is rejected",
   (line) =>
     simulate(1, async (sim) => {
-      const { wherry, stored } = await boot(sim);
+      const { wherry, readScheduleAndState } = await boot(sim);
       expect(await wherry(line, secret)).toEqual({ code: 1, text: expect.stringContaining(reason) });
-      expect(await stored()).toEqual([undefined, undefined]);
+      expect(await readScheduleAndState()).toEqual([undefined, undefined]);
     }),
 );
 
-test.each([setSchedule, "create -f -"])(
-  "a schedule that an earlier release accepted through `%s` is reported as failed",
+test.each([setScheduleCommand, "create -f -"])(
+  "a schedule created with `%s` on an older Wherry version is reported as failed",
   (line) =>
     simulate(1, async (sim) => {
-      const { wherry, stored } = await boot(sim);
+      const { wherry, readScheduleAndState } = await boot(sim);
       const admission = spyOn(rejectBackupSchedules, "validate").mockImplementation(() => undefined);
       expect(await wherry(line, secret).finally(() => admission.mockRestore())).toMatchObject({ code: 0 });
       await sim.clock.advance(65_000);
@@ -65,6 +65,6 @@ test.each([setSchedule, "create -f -"])(
       expect((await wherry("backup schedule")).text).toContain(reason);
       expect(await wherry("label secret wherry-backup -n kube-system a=b")).toMatchObject({ code: 0 });
       expect(await wherry("backup schedule --off")).toMatchObject({ code: 0 });
-      expect(await stored()).toEqual([undefined, undefined]);
+      expect(await readScheduleAndState()).toEqual([undefined, undefined]);
     }),
 );

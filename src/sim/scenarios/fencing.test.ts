@@ -9,7 +9,7 @@ import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_cl
 import { podKind } from "../../kinds/core/pod.ts";
 import { replicaRecordOf, replicatedDriver } from "../../kinds/storage/replicated.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
-import { fleet } from "../fleet.ts";
+import { startThreeServers } from "../fleet.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { simulate } from "../simulation.ts";
 
@@ -18,7 +18,7 @@ setDefaultTimeout(simulationTimeoutMs);
 test("a pod is frozen when its node loses quorum, but not when the server stops gracefully", async () => {
   await simulate(3, async (sim) => {
     const { clock } = sim;
-    const [holder, second, third] = await fleet(sim);
+    const [holder, second, third] = await startThreeServers(sim);
     if (holder === undefined || second === undefined || third === undefined) throw new Error("a server is missing");
     const complete = <T>(work: Promise<T>) => clock.complete(work, 60_000);
     const isArmed = async () => {
@@ -61,15 +61,15 @@ test("a pod is frozen when its node loses quorum, but not when the server stops 
 
     await complete(holder.stop());
     await clock.advance(17_000);
-    expect([await isArmed(), holder.guard.isRunning, holder.engine.frozenPods.size]).toEqual([false, false, 0]);
+    expect([await isArmed(), holder.guard.isRunning, holder.docker.frozenPods.size]).toEqual([false, false, 0]);
     await complete(holder.start());
     await untilArmed();
 
     holder.sharedNetwork.network.partition([holder.name], [second.name, third.name]);
-    await clock.runUntil(() => holder.engine.frozenPods.size === 1, 15_300, "the freeze");
+    await clock.runUntil(() => holder.docker.frozenPods.size === 1, 15_300, "the freeze");
     await clock.advance(10_000);
     holder.sharedNetwork.network.heal();
-    await clock.runUntil(() => holder.engine.frozenPods.size === 0, 20_000, "the thaw");
+    await clock.runUntil(() => holder.docker.frozenPods.size === 0, 20_000, "the thaw");
     await clock.advance(5000);
     expect(holder.runningContainerIds()).toEqual(containers);
   });

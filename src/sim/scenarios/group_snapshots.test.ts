@@ -25,10 +25,10 @@ const app = (name: string, claims: string[]) => {
 async function boot(sim: Simulation, { walClass = "replicated", apps = [app("db", ["data", "wal"])] } = {}) {
   const node = new SimulatedNode(sim);
   await sim.clock.complete(node.start(), 60_000);
-  const attempt = (line: string, input = "") =>
+  const tryWherry = (line: string, input = "") =>
     sim.clock.complete(runWherry(sim, node, line.split(" "), { input }), 600_000);
   const wherry = async (line: string, input = "") => {
-    const result = await attempt(line, input);
+    const result = await tryWherry(line, input);
     expect(result).toMatchObject({ code: 0 });
     return result.stdout + result.stderr;
   };
@@ -38,7 +38,7 @@ async function boot(sim: Simulation, { walClass = "replicated", apps = [app("db"
   if (walClass === "replicated") volumes.push(await wherry("get pvc wal -o jsonpath={.spec.volumeName}"));
   const clone = node.pool.clone.bind(node.pool);
   return {
-    attempt,
+    tryWherry,
     wherry,
     write(text: string) {
       for (const volume of volumes) node.pool.write(volume, "f", text);
@@ -46,7 +46,7 @@ async function boot(sim: Simulation, { walClass = "replicated", apps = [app("db"
     read: () => volumes.map((volume) => node.pool.read(volume)?.f),
     isHeld: async () => (await wherry("volume list")).includes("Held"),
     /** Makes a rollback fail at the second volume (`wal`), after the first (`data`) has been replaced. */
-    breakSecond: (error: Error) =>
+    failSecondVolume: (error: Error) =>
       spyOn(node.pool, "clone").mockImplementation((volume, ...rest) =>
         volume === volumes[1] ? Promise.reject(error) : clone(volume, ...rest),
       ),
@@ -55,30 +55,30 @@ async function boot(sim: Simulation, { walClass = "replicated", apps = [app("db"
 
 test("a snapshot or rollback of one volume includes the pod's other volume", () =>
   simulate(1, async (sim) => {
-    const { wherry, attempt, write, read } = await boot(sim);
+    const { wherry, tryWherry, write, read } = await boot(sim);
     write("one");
     expect(await wherry("volume snapshot create data good")).toContain('claim "wal" created');
     expect(await wherry("volume snapshot create wal good")).toContain("already taken with data");
-    expect((await attempt("volume snapshot create data good")).stderr).toContain("already exists");
+    expect((await tryWherry("volume snapshot create data good")).stderr).toContain("already exists");
     write("two");
     const [preRollbackSnapshot] = /kept-rollback-[\d-]+/.exec(await wherry("volume rollback wal good")) ?? [];
     expect(read()).toEqual(["one", "one"]);
     await wherry(`volume rollback data ${preRollbackSnapshot}`);
     expect(read()).toEqual(["two", "two"]);
     expect(await wherry("volume snapshot delete data good")).toContain('Claim "wal" still has its part');
-    expect((await attempt("volume rollback wal good")).stderr).toContain("also use volume default/data");
+    expect((await tryWherry("volume rollback wal good")).stderr).toContain("also use volume default/data");
   }));
 
 test("snapshots with the same name but different times are not rolled back together", () =>
   simulate(2, async (sim) => {
-    const { wherry, attempt, write, read } = await boot(sim, { apps: [app("a", ["data"]), app("b", ["wal"])] });
+    const { wherry, tryWherry, write, read } = await boot(sim, { apps: [app("a", ["data"]), app("b", ["wal"])] });
     write("one");
     await wherry("volume snapshot create data good");
     write("two");
     await wherry("volume snapshot create wal good");
     write("three");
     await wherry("apply -f -", app("db", ["data", "wal"]));
-    expect(await attempt("volume rollback data good")).toMatchObject({
+    expect(await tryWherry("volume rollback data good")).toMatchObject({
       code: 1,
       stderr: expect.stringContaining("--allow-mixed"),
     });
@@ -89,38 +89,38 @@ test("snapshots with the same name but different times are not rolled back toget
 
 test("a local volume in the same pod causes a snapshot warning and blocks a rollback", () =>
   simulate(3, async (sim) => {
-    const { wherry, attempt } = await boot(sim, { walClass: "local-path" });
+    const { wherry, tryWherry } = await boot(sim, { walClass: "local-path" });
     expect(await wherry("volume snapshot create data good")).toContain("lacks volume default/wal");
-    expect((await attempt("volume rollback data good")).stderr).toContain("also use volume default/wal");
+    expect((await tryWherry("volume rollback data good")).stderr).toContain("also use volume default/wal");
   }));
 
 test("a rollback that is rejected halfway leaves all volumes as they were", () =>
   simulate(4, async (sim) => {
-    const { wherry, attempt, write, read, isHeld, breakSecond } = await boot(sim);
+    const { wherry, tryWherry, write, read, isHeld, failSecondVolume } = await boot(sim);
     write("one");
     await wherry("volume snapshot create data good");
     write("two");
-    breakSecond(new PoolError("NoSpace", "the pool is full"));
-    expect((await attempt("volume rollback data good")).stderr).toContain("the pool is full");
+    failSecondVolume(new PoolError("NoSpace", "the pool is full"));
+    expect((await tryWherry("volume rollback data good")).stderr).toContain("the pool is full");
     expect([read(), await isHeld()]).toEqual([["two", "two"], false]);
   }));
 
 test.each([
   ["good", "one"],
   ["--cancel", "two"],
-])("an interrupted rollback blocks all volumes until `rollback wal %s` is run", (argument, result) =>
+])("an interrupted rollback blocks all volumes until `rollback wal %s` is run", (argument, expectedContent) =>
   simulate(5, async (sim) => {
-    const { wherry, attempt, write, read, isHeld, breakSecond } = await boot(sim);
+    const { wherry, tryWherry, write, read, isHeld, failSecondVolume } = await boot(sim);
     write("one");
     await wherry("volume snapshot create data good");
     write("two");
-    const cloneSpy = breakSecond(new Error("interrupted"));
-    expect((await attempt("volume rollback data good")).code).toBe(1);
+    const cloneSpy = failSecondVolume(new Error("interrupted"));
+    expect((await tryWherry("volume rollback data good")).code).toBe(1);
     expect([read(), await isHeld()]).toEqual([["one", "two"], true]);
-    expect((await attempt("volume snapshot create data mixed")).code).toBe(1);
+    expect((await tryWherry("volume snapshot create data mixed")).code).toBe(1);
     cloneSpy.mockRestore();
     const [preRollbackSnapshot] = /kept-rollback-[\d-]+/.exec(await wherry(`volume rollback wal ${argument}`)) ?? [];
-    expect([read(), await isHeld()]).toEqual([[result, result], false]);
+    expect([read(), await isHeld()]).toEqual([[expectedContent, expectedContent], false]);
     if (preRollbackSnapshot !== undefined) await wherry(`volume rollback data ${preRollbackSnapshot}`);
     expect(read()).toEqual(["two", "two"]);
   }),

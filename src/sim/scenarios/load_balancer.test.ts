@@ -1,6 +1,6 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { serviceKind } from "../../kinds/core/service.ts";
-import { fleet } from "../fleet.ts";
+import { startThreeServers } from "../fleet.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import type { SimulatedNode } from "../node.ts";
 import { simulate } from "../simulation.ts";
@@ -8,7 +8,7 @@ import { simulate } from "../simulation.ts";
 setDefaultTimeout(simulationTimeoutMs);
 
 const address = "192.0.2.100";
-const holders = (nodes: readonly SimulatedNode[]) =>
+const namesOfNodesWithAddress = (nodes: readonly SimulatedNode[]) =>
   nodes
     .filter(({ addresses }) => addresses.held.includes(address))
     .map(({ name }) => name)
@@ -17,32 +17,36 @@ const holders = (nodes: readonly SimulatedNode[]) =>
 test("a load balancer address moves to one other node within two seconds of a node failure", async () => {
   for (let seed = 1; seed <= 3; seed++)
     await simulate(seed, async (sim) => {
-      const nodes = await fleet(sim, { flags: ["--load-balancer-pool", address] });
+      const nodes = await startThreeServers(sim, { flags: ["--load-balancer-pool", address] });
       const { clock } = sim;
       const [first] = nodes;
       if (first === undefined) throw new Error("expected three nodes");
       const metadata = { namespace: "default", name: "web" };
       const service = { metadata, spec: { type: "LoadBalancer", ports: [{ port: 80 }] } };
       await clock.complete(first.server.client.create(serviceKind, service), 5000);
-      await clock.runUntil(() => holders(nodes) !== "", 1500, "a node that answers");
+      await clock.runUntil(() => namesOfNodesWithAddress(nodes) !== "", 1500, "a node to claim the address");
       // Wait until all nodes have seen which node holds the address.
       await clock.advance(1000);
       const faultBySeed = { 1: "cutPower", 2: "kill", 3: "stop" } as const;
       const fault = faultBySeed[seed as keyof typeof faultBySeed];
       for (let round = 0; round < 2; round++) {
-        const holder = nodes.find(({ name }) => name === holders(nodes)) ?? first;
-        if (fault === "stop") await clock.complete(holder.stop(), 10_000, "a clean end");
+        const holder = nodes.find(({ name }) => name === namesOfNodesWithAddress(nodes)) ?? first;
+        if (fault === "stop") await clock.complete(holder.stop(), 10_000, "a graceful shutdown");
         else holder[fault]();
         const otherNodes = nodes.filter((node) => node !== holder);
-        await clock.runUntil(() => holders(otherNodes) !== "", 2000, `an heir of ${holder.name}`);
-        const successor = holders(nodes);
+        await clock.runUntil(
+          () => namesOfNodesWithAddress(otherNodes) !== "",
+          2000,
+          `a node to take over from ${holder.name}`,
+        );
+        const successor = namesOfNodesWithAddress(nodes);
         expect(nodes.map(({ name }) => name)).toContain(successor);
         await clock.advance(15_000);
-        await clock.complete(holder.start(), 20_000, "its return");
+        await clock.complete(holder.start(), 20_000, "the node's restart");
         // Check that the address does not move back to the restarted node.
         for (let at = 0; at < 50; at++) {
           await clock.advance(200);
-          expect(holders(nodes)).toBe(successor);
+          expect(namesOfNodesWithAddress(nodes)).toBe(successor);
         }
       }
     });
@@ -50,7 +54,7 @@ test("a load balancer address moves to one other node within two seconds of a no
 
 test("a partitioned node releases the address, and another node takes it over", () =>
   simulate(4, async (sim) => {
-    const nodes = await fleet(sim, { flags: ["--load-balancer-pool", address] });
+    const nodes = await startThreeServers(sim, { flags: ["--load-balancer-pool", address] });
     const { clock } = sim;
     const [first] = nodes;
     if (first === undefined) throw new Error("expected three nodes");
@@ -59,20 +63,20 @@ test("a partitioned node releases the address, and another node takes it over", 
       spec: { type: "LoadBalancer", ports: [{ port: 80 }] },
     };
     await clock.complete(first.server.client.create(serviceKind, service), 5000);
-    await clock.runUntil(() => holders(nodes) !== "", 1500, "a node that answers");
+    await clock.runUntil(() => namesOfNodesWithAddress(nodes) !== "", 1500, "a node to claim the address");
     // Wait until all nodes have seen which node holds the address.
     await clock.advance(1000);
-    const partitionedNode = holders(nodes);
+    const partitionedNode = namesOfNodesWithAddress(nodes);
     const otherNodes = nodes.filter(({ name }) => name !== partitionedNode);
     first.sharedNetwork.network.partition(
       [partitionedNode],
       otherNodes.map(({ name }) => name),
     );
     await clock.advance(2000);
-    expect(otherNodes.map(({ name }) => name)).toContain(holders(nodes));
-    const successor = holders(nodes);
+    expect(otherNodes.map(({ name }) => name)).toContain(namesOfNodesWithAddress(nodes));
+    const successor = namesOfNodesWithAddress(nodes);
     await clock.advance(20_000);
     first.sharedNetwork.network.heal();
     await clock.advance(10_000);
-    expect(holders(nodes)).toBe(successor);
+    expect(namesOfNodesWithAddress(nodes)).toBe(successor);
   }));

@@ -36,7 +36,7 @@ async function boot(sim: Simulation, options?: SimulatedNodeOptions) {
   const { clock } = sim;
   const node = new SimulatedNode(sim, options);
   const { client, files } = node;
-  const complete = <T>(work: Promise<T>) => clock.complete(work, 60_000, "an answer");
+  const complete = <T>(work: Promise<T>) => clock.complete(work, 60_000, "a response");
   const start = async () => {
     await clock.complete(node.start(), 10_000, "the API");
     await clock.complete(node.server.ready, 60_000, "the node's readiness");
@@ -44,7 +44,7 @@ async function boot(sim: Simulation, options?: SimulatedNodeOptions) {
   /** Polls every 50 virtual milliseconds. */
   const until = async (description: string, condition: () => Promise<boolean>) => {
     for (let tries = 0; !(await complete(condition())); tries++) {
-      if (tries > 1200) throw new Error(`Waited in vain for ${description}`);
+      if (tries > 1200) throw new Error(`Timed out waiting for ${description}`);
       await clock.advance(50);
     }
   };
@@ -91,13 +91,13 @@ test("a PVC without a class gets a directory that is kept until the PVC is delet
     await files.writeFile(`${path}/file`, new Uint8Array([1]), 0o644);
 
     await complete(client.delete(podKind, podRef));
-    await until("the end of the pod", isGone(podKind, podRef));
+    await until("the deletion of the pod", isGone(podKind, podRef));
     node.cutPower();
-    node.engine.restart();
+    node.docker.restart();
     await start();
     await complete(client.create(podKind, pod));
     await until("a pod that runs", isRunning);
-    const mounts = [...node.engine.containers.values()].flatMap(({ config }) => config.mounts);
+    const mounts = [...node.docker.containers.values()].flatMap(({ config }) => config.mounts);
     expect(mounts).toContainEqual({ hostPath: path, containerPath: "/v", readOnly: false });
     expect(await files.list(path)).toEqual(["file"]);
 
@@ -106,8 +106,8 @@ test("a PVC without a class gets a directory that is kept until the PVC is delet
     await clock.advance(10_000);
     expect(await files.list(path)).toEqual(["file"]);
     await complete(client.delete(podKind, podRef));
-    await until("the end of the claim", isGone(persistentVolumeClaimKind, claimRef));
-    await until("the end of the volume", async () => (await client.list(persistentVolumeKind)).items.length === 0);
+    await until("the deletion of the claim", isGone(persistentVolumeClaimKind, claimRef));
+    await until("the deletion of the volume", async () => (await client.list(persistentVolumeKind)).items.length === 0);
     expect(await files.list(storageDirectory)).toEqual([".trash"]);
   });
 });
@@ -121,15 +121,15 @@ test("data is kept while a container uses it, even after its pod is force-delete
     const path = (await complete(volumes()))[0]?.spec.local?.path ?? "";
     await files.writeFile(`${path}/file`, new Uint8Array([1]), 0o644);
     // Docker cannot stop the container, so it keeps running after its pod is deleted from the API.
-    node.engine.fail("stop", 1);
+    node.docker.setFailureRate("stop", 1);
     await complete(client.delete(podKind, podRef, { gracePeriodSeconds: 0 }));
     await complete(client.delete(persistentVolumeClaimKind, claimRef));
     await clock.advance(30_000);
     expect((await complete(volumes()))[0]?.status.phase).toBe("Released");
     expect(await files.list(path)).toEqual(["file"]);
-    node.engine.fail("stop", 0);
-    await until("the end of the volume", async () => (await volumes()).length === 0);
-    expect([...node.engine.containers.values()].filter(({ state }) => state === "running")).toEqual([]);
+    node.docker.setFailureRate("stop", 0);
+    await until("the deletion of the volume", async () => (await volumes()).length === 0);
+    expect([...node.docker.containers.values()].filter(({ state }) => state === "running")).toEqual([]);
     expect(await files.list(storageDirectory)).toEqual([".trash"]);
   });
 });
@@ -158,12 +158,12 @@ test("a StorageClass sets a volume's directory and reclaim policy", async () => 
     await files.writeFile(`${path}/file`, new Uint8Array([1]), 0o644);
     await complete(client.delete(podKind, podRef));
     await complete(client.delete(persistentVolumeClaimKind, claimRef));
-    await until("the end of the claim", isGone(persistentVolumeClaimKind, claimRef));
+    await until("the deletion of the claim", isGone(persistentVolumeClaimKind, claimRef));
     await until("a released volume", async () => (await volumes())[0]?.status.phase === "Released");
     await clock.advance(10_000);
     expect(await files.list(path)).toEqual(["file"]);
     await complete(client.delete(persistentVolumeKind, { name: volume?.metadata.name ?? "" }));
-    await until("the end of the volume", async () => (await volumes()).length === 0);
+    await until("the deletion of the volume", async () => (await volumes()).length === 0);
     expect(await files.list(path)).toEqual(["file"]);
   });
 });
@@ -188,16 +188,16 @@ test("a manually created hostPath volume is deleted with its claim only if it is
     };
     const phase = async (name: string) => (await client.get(persistentVolumeKind, { name })).status.phase;
     for (const [name, path] of [
-      ["try", "/tmp/try"],
-      ["dear", "/srv/dear"],
+      ["scratch", "/tmp/scratch"],
+      ["important", "/srv/important"],
     ] as const) {
       await complete(createBound(name, path));
       await until("a bound volume", async () => (await phase(name)) === "Bound");
       await complete(client.delete(persistentVolumeClaimKind, { namespace, name }));
     }
-    await until("a failure", async () => (await phase("dear")) === "Failed");
+    await until("a failure", async () => (await phase("important")) === "Failed");
     await until("one volume", async () => (await client.list(persistentVolumeKind)).items.length === 1);
-    expect([await files.list("/tmp"), await files.list("/srv/dear")]).toEqual([[], ["file"]]);
+    expect([await files.list("/tmp"), await files.list("/srv/important")]).toEqual([[], ["file"]]);
   });
 });
 
@@ -281,7 +281,10 @@ test("volumes stay consistent if the node is killed at a random time", async () 
       await complete(client.delete(podKind, first));
       await complete(client.delete(persistentVolumeClaimKind, first));
       for (let times = 0; times < 4; times++) await killAndRestart();
-      await until("the end of one volume", async () => (await client.list(persistentVolumeKind)).items.length === 2);
+      await until(
+        "the deletion of one volume",
+        async () => (await client.list(persistentVolumeKind)).items.length === 2,
+      );
       const paths = (await complete(volumes())).map(({ spec }) => spec.local?.path ?? "");
       expect(paths.map((path) => path.split("_").at(-1)).sort()).toEqual(remainingClaims.map(({ name }) => name));
       expect((await files.list(storageDirectory)).map((directory) => `${storageDirectory}/${directory}`)).toEqual(
@@ -299,7 +302,7 @@ test("no container starts on a volume with a hold annotation, even after a power
     await until("a pod that runs", isRunning);
     const name = (await complete(volumes()))[0]?.metadata.name ?? "";
     const running = () =>
-      [...node.engine.containers.values()].filter(
+      [...node.docker.containers.values()].filter(
         ({ state, config }) => state === "running" && config.name === "nginx",
       );
     // A hold locks a volume against pods during a maintenance operation. `finish` is the command that completes the
@@ -307,13 +310,13 @@ test("no container starts on a volume with a hold annotation, even after a power
     await complete(
       takeHold({ client, clock }, name, { operation: "test", reason: "of a test", finish: "wherry finish" }),
     );
-    node.engine.kill(running()[0]?.id ?? "");
+    node.docker.kill(running()[0]?.id ?? "");
     await clock.advance(60_000);
     expect(running()).toEqual([]);
     const { items } = await complete(client.list(eventKind));
     expect(items.find(({ reason }) => reason === "FailedMount")?.message).toContain('finish it with "wherry finish"');
     node.cutPower();
-    node.engine.restart();
+    node.docker.restart();
     await start();
     await clock.advance(60_000);
     expect(running()).toEqual([]);

@@ -6,14 +6,14 @@ import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
-import { agentOf, fleet, membersAt } from "../fleet.ts";
+import { createAgent, fetchMembers, startThreeServers } from "../fleet.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import type { SimulatedNode } from "../node.ts";
 import { simulate } from "../simulation.ts";
 
 setDefaultTimeout(simulationTimeoutMs);
 
-const merge = "application/merge-patch+json";
+const mergePatch = "application/merge-patch+json";
 const backend = { service: { name: "web", port: { number: 80 } } };
 const rules = (host: string, path = "/") => ({
   rules: [{ host, http: { paths: [{ path, pathType: "Prefix", backend }] } }],
@@ -28,7 +28,7 @@ const web = (namespace: string) => ({ namespace, name: "web" });
  * Returns the namespaces that receive traffic from a node's proxy. There is one list each for the hostname shop.test,
  * port 7102 and the API port.
  */
-function servedBy({ proxy: { state } }: SimulatedNode) {
+function routedNamespaces({ proxy: { state } }: SimulatedNode) {
   const routes = state?.http?.listeners[0]?.hosts.find(({ name }) => name === "shop.test")?.routes ?? [];
   const namespacesOnPort = (port: number) => [
     ...new Set(
@@ -47,12 +47,12 @@ function servedBy({ proxy: { state } }: SimulatedNode) {
 test("another namespace cannot take over a hostname or a port, even during a failover", () =>
   simulate(1, async (sim) => {
     const { clock } = sim;
-    const servers = await fleet(sim);
+    const servers = await startThreeServers(sim);
     const [first] = servers;
     if (first === undefined) throw new Error("expected three nodes");
-    const agent = await agentOf(sim, first, 1);
+    const agent = await createAgent(sim, first, 1);
     await clock.complete(agent.start(), 60_000, "the agent");
-    const { members } = await membersAt(first, sim);
+    const { members } = await fetchMembers(first, sim);
     const leader = servers.find(({ name }) =>
       members.some((candidate) => candidate.name === name && candidate.isLeader),
     );
@@ -71,17 +71,17 @@ test("another namespace cannot take over a hostname or a port, even during a fai
     }
     const expectOwnerServes = async (nodes: readonly SimulatedNode[], forMs: number) => {
       for (let ms = 0; ms < forMs; ms += 50) {
-        for (const node of nodes) expect(servedBy(node)).toEqual({ host: ["shop"], port: ["shop"], api: [] });
+        for (const node of nodes) expect(routedNamespaces(node)).toEqual({ host: ["shop"], port: ["shop"], api: [] });
         await clock.advance(50);
       }
     };
     await expectOwnerServes([...servers, agent], 10);
 
     const thiefPatches = Promise.all([
-      client.patch(serviceKind, web("thief"), merge, {
+      client.patch(serviceKind, web("thief"), mergePatch, {
         spec: { ...loadBalancerSpec(7101, 7102, 6443), externalIPs: ["192.0.2.1"] },
       }),
-      client.patch(ingressKind, web("thief"), merge, {
+      client.patch(ingressKind, web("thief"), mergePatch, {
         metadata: { annotations: { [tlsAnnotation]: "internal" } },
         spec: rules("shop.test", "/login"),
       }),
@@ -100,10 +100,20 @@ test("another namespace cannot take over a hostname or a port, even during a fai
     expect((await run(client.list(secretKind, { namespace: "thief" }))).items).toEqual([]);
 
     await run(
-      client.patch(ingressKind, web("shop"), merge, { metadata: { annotations: { [shareHostsAnnotation]: "thief" } } }),
+      client.patch(ingressKind, web("shop"), mergePatch, {
+        metadata: { annotations: { [shareHostsAnnotation]: "thief" } },
+      }),
     );
-    await clock.runUntil(() => servedBy(agent).host.join() === "thief,shop", 5000, "the guest's path");
+    await clock.runUntil(
+      () => routedNamespaces(agent).host.join() === "thief,shop",
+      5000,
+      "both namespaces to share the hostname",
+    );
     await run(client.delete(namespaceKind, { name: "shop" }));
-    await clock.runUntil(() => `${servedBy(agent).host} ${servedBy(agent).port}` === "thief thief", 60_000, "the move");
-    expect(servedBy(agent).api).toEqual([]);
+    await clock.runUntil(
+      () => `${routedNamespaces(agent).host} ${routedNamespaces(agent).port}` === "thief thief",
+      60_000,
+      "the hostname and port to change owner",
+    );
+    expect(routedNamespaces(agent).api).toEqual([]);
   }));

@@ -1,16 +1,16 @@
 import { expect, test } from "bun:test";
 import { podKind } from "../../kinds/core/pod.ts";
-import { agentOf, fleet } from "../fleet.ts";
+import { createAgent, startThreeServers } from "../fleet.ts";
 import type { SimulatedNode } from "../node.ts";
 import { simulate } from "../simulation.ts";
 
-test("calls between nodes use no bearer tokens, and fail only if they need a dead server", async () => {
+test("calls between nodes use no bearer tokens, and a server outage breaks only the requests that need that server", async () => {
   await simulate(1, async (sim) => {
     const { clock } = sim;
-    const [first, second, third] = await fleet(sim);
+    const [first, second, third] = await startThreeServers(sim);
     if (!first || !second || !third) throw new Error("expected three nodes");
     const run = <T>(work: Promise<T>) => clock.complete(work, 60_000);
-    const agent = await agentOf(sim, first, 1);
+    const agent = await createAgent(sim, first, 1);
     await run(agent.start());
     await run(agent.server.ready);
     for (const nodeName of ["n2", "a1"]) {
@@ -19,11 +19,11 @@ test("calls between nodes use no bearer tokens, and fail only if they need a dea
     }
     await clock.advance(5000);
 
-    const schemes = new Set<string>();
+    const authSchemes = new Set<string>();
     for (const { http } of [second, third]) {
       const fetch = http.fetch.bind(http);
       http.fetch = (port, request, peer) => {
-        schemes.add(request.headers.get("authorization")?.split(" ")[0] ?? "none");
+        authSchemes.add(request.headers.get("authorization")?.split(" ")[0] ?? "none");
         return fetch(port, request, peer);
       };
     }
@@ -50,6 +50,6 @@ test("calls between nodes use no bearer tokens, and fail only if they need a dea
     const unavailableResponse = { code: 503, text: expect.stringContaining("n2") };
     expect(await send("/api/v1/namespaces/default/pods/n2/log")).toEqual(unavailableResponse);
     expect(await send("/wherry/v1/encryption-keys", "POST")).toEqual(unavailableResponse);
-    expect([...schemes].sort()).toEqual(["Wherry-RPC", "none"]);
+    expect([...authSchemes].sort()).toEqual(["Wherry-RPC", "none"]);
   });
 });

@@ -9,13 +9,13 @@ import { nodeKind } from "../../kinds/core/node.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { ConfigError } from "../../server/config/settings.ts";
 import { membershipOf } from "../../server/members/join.ts";
-import type { MemberSlot } from "../../store/cluster.ts";
+import type { AssignedMembership } from "../../store/cluster.ts";
 import { markRejoinRequired } from "../../store/membership/members_file.ts";
 import { startWitness } from "../../store/witness/witness.ts";
 import { bearer, type Credential, send } from "../api_requests.ts";
 import { SimulatedDisk } from "../devices/disk.ts";
 import { SimulatedPki } from "../devices/pki.ts";
-import { agentOf, firstServer, fleet, membersAt } from "../fleet.ts";
+import { createAgent, fetchMembers, startFirstServer, startThreeServers } from "../fleet.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { SharedNetwork, SimulatedNode } from "../node.ts";
 import { type Simulation, simulate } from "../simulation.ts";
@@ -27,14 +27,14 @@ const mergePatch = "application/merge-patch+json";
 
 async function startCluster(sim: Simulation, size: 1 | 3) {
   const { clock } = sim;
-  const singleServer = size === 1 ? await firstServer(sim, new SharedNetwork(sim)) : undefined;
-  const servers = singleServer ? [singleServer.first] : await fleet(sim);
+  const singleServer = size === 1 ? await startFirstServer(sim, new SharedNetwork(sim)) : undefined;
+  const servers = singleServer ? [singleServer.first] : await startThreeServers(sim);
   const [n1] = servers;
   if (n1 === undefined) throw new Error("expected a server");
   const { sharedNetwork } = n1;
   const joinToken = singleServer?.flags[3] ?? servers[1]?.config.token ?? "";
   const complete = <T>(work: Promise<T>) => clock.complete(work, 90_000);
-  const up = async (node: SimulatedNode) => {
+  const startNode = async (node: SimulatedNode) => {
     await complete(node.start().then(() => node.server.ready));
     return node;
   };
@@ -43,7 +43,7 @@ async function startCluster(sim: Simulation, size: 1 | 3) {
     return complete(via.http.fetch(6443, new Request(`https://n1:6443${path}`, { ...init, headers })));
   };
   let lastHostNumber = 10;
-  const host = (...flags: string[]) =>
+  const createNode = (...flags: string[]) =>
     new SimulatedNode(sim, {
       name: `host${++lastHostNumber}`,
       address: `192.0.2.${lastHostNumber}`,
@@ -58,18 +58,18 @@ async function startCluster(sim: Simulation, size: 1 | 3) {
     joinFlags,
     network: sharedNetwork.network,
     complete,
-    up,
+    startNode,
     http,
-    host,
+    createNode,
     admin: n1.client,
-    agent: async (number: number, ...flags: string[]) => up(await agentOf(sim, n1, number, { flags })),
+    startAgent: async (number: number, ...flags: string[]) => startNode(await createAgent(sim, n1, number, { flags })),
     outcome: (work: Promise<unknown>) => complete(work.then(() => "ok", describeError)),
     /**
      * Creates another host with a copy of the agent's identity files. To the servers, the copy looks like the original
      * host with a new address.
      */
     async copyOf(agent: SimulatedNode) {
-      const copy = host("--agent", "--node-name", agent.name);
+      const copy = createNode("--agent", "--node-name", agent.name);
       await complete(copy.disk.makeDirectory(`${dataDir}/pki`));
       for (const file of ["agent.json", "cluster-uid", "pki/ca.crt", "pki/node.crt", "pki/node.key"])
         await complete(
@@ -82,7 +82,7 @@ async function startCluster(sim: Simulation, size: 1 | 3) {
       await complete(n1.client.create(podKind, { metadata: { namespace: "default", name: "db" }, spec }));
       await clock.runUntil(() => agent.runningContainerIds().length === 1, 30_000, "the pod");
     },
-    agents: async () => complete((await http("/wherry/v1/agents")).text()),
+    fetchAgents: async () => complete((await http("/wherry/v1/agents")).text()),
     async expectDistinctPodCidrs(count: number) {
       const { items } = await complete(n1.client.list(nodeKind));
       expect([items.length, new Set(items.flatMap(({ spec }) => spec.podCIDR ?? [])).size]).toEqual([count, count]);
@@ -93,35 +93,35 @@ async function startCluster(sim: Simulation, size: 1 | 3) {
 describe("a cloned agent", () => {
   test("is rejected while the original is connected or restarting", () =>
     simulate(1, async (sim) => {
-      const { agent, copyOf, runOn, agents, up } = await startCluster(sim, 1);
-      const original = await agent(1);
+      const { startAgent, copyOf, runOn, fetchAgents, startNode } = await startCluster(sim, 1);
+      const original = await startAgent(1);
       await runOn(original);
       const clone = await copyOf(original);
-      const start = async (ms: number) => {
+      const startCloneAndGetError = async (ms: number) => {
         const starting = clone.start().catch((error: Error) => error);
         await sim.clock.advance(ms);
         return (await starting) ?? clone.failure;
       };
-      const rejection = await start(10_000);
+      const rejection = await startCloneAndGetError(10_000);
       expect(rejection).toBeInstanceOf(ConfigError);
       expect(rejection?.message).toContain('the agent "a1" is already connected from another host (192.0.2.101)');
-      expect(await agents()).toContain(`"clone":{"address":"${clone.address}"`);
+      expect(await fetchAgents()).toContain(`"clone":{"address":"${clone.address}"`);
 
       original.kill();
-      expect(await start(20_000)).toBeUndefined();
-      await up(original);
+      expect(await startCloneAndGetError(20_000)).toBeUndefined();
+      await startNode(original);
       await sim.clock.runUntil(() => clone.failure !== undefined, 15_000, "the second refusal");
       expect([original.runningContainerIds().length, clone.runningContainerIds().length]).toEqual([1, 0]);
 
       original.cutPower();
-      await start(330_000);
-      expect(await agents()).toContain('"servers":["n1"]');
+      await startCloneAndGetError(330_000);
+      expect(await fetchAgents()).toContain('"servers":["n1"]');
     }));
 
   test("is rejected even by a server that the original cannot reach", () =>
     simulate(2, async (sim) => {
-      const { servers, agent, copyOf, runOn, network, complete, up } = await startCluster(sim, 3);
-      const original = await agent(1);
+      const { servers, startAgent, copyOf, runOn, network, complete, startNode } = await startCluster(sim, 3);
+      const original = await startAgent(1);
       await runOn(original);
       const clone = await copyOf(original);
       network.partition(["a1"], ["n3"]);
@@ -131,7 +131,7 @@ describe("a cloned agent", () => {
       await sim.clock.advance(20_000);
       for (const server of servers.slice(2)) {
         server.kill();
-        await up(server);
+        await startNode(server);
       }
       await sim.clock.advance(20_000);
       expect([original.runningContainerIds().length, clone.runningContainerIds().length]).toEqual([1, 0]);
@@ -142,18 +142,21 @@ describe("a cloned agent", () => {
 
   test("replaces an unresponsive original before the Node is marked as lost", () =>
     simulate(3, async (sim) => {
-      const { servers, agent, copyOf, agents, network, up, complete, admin } = await startCluster(sim, 3);
-      const original = await agent(1);
+      const { servers, startAgent, copyOf, fetchAgents, network, startNode, complete, admin } = await startCluster(
+        sim,
+        3,
+      );
+      const original = await startAgent(1);
       await sim.clock.advance(10_000);
       const replacement = await copyOf(original);
       const names = servers.map(({ name }) => name);
       network.partition(["a1"], names);
       const startedMs = sim.clock.monotonicMs();
-      await up(replacement);
+      await startNode(replacement);
       expect(sim.clock.monotonicMs() - startedMs).toBeLessThan(18_000);
       await sim.clock.advance(5000);
-      expect(await agents()).toContain('"servers":["n1","n2","n3"]');
-      expect(await agents()).not.toContain("clone");
+      expect(await fetchAgents()).toContain('"servers":["n1","n2","n3"]');
+      expect(await fetchAgents()).not.toContain("clone");
       expect((await complete(admin.get(nodeKind, { name: "a1" }))).spec.taints ?? []).toEqual([]);
 
       // A restarted agent process is accepted immediately, even though the servers still hold its old tunnels.
@@ -161,7 +164,7 @@ describe("a cloned agent", () => {
       replacement.kill();
       network.heal();
       const killedMs = sim.clock.monotonicMs();
-      await up(replacement);
+      await startNode(replacement);
       expect(sim.clock.monotonicMs() - killedMs).toBeLessThan(3000);
 
       // The original host was only partitioned. It now counts as the clone, and is rejected.
@@ -173,11 +176,9 @@ describe("a cloned agent", () => {
 describe("pod CIDRs", () => {
   test("a node keeps its pod CIDR until it leaves the cluster, even if its Node is deleted", () =>
     simulate(4, async (sim) => {
-      const { servers, agent, host, joinFlags, up, complete, admin, http, expectDistinctPodCidrs } = await startCluster(
-        sim,
-        3,
-      );
-      const absentNodes = [await agent(1), ...servers.slice(2)];
+      const { servers, startAgent, createNode, joinFlags, startNode, complete, admin, http, expectDistinctPodCidrs } =
+        await startCluster(sim, 3);
+      const absentNodes = [await startAgent(1), ...servers.slice(2)];
       const cidrOf = async (name: string) => (await complete(admin.get(nodeKind, { name }))).spec.podCIDR;
       const originalCidrs = [await cidrOf("a1"), await cidrOf("n3")];
       for (const node of absentNodes) {
@@ -185,9 +186,9 @@ describe("pod CIDRs", () => {
         await complete(admin.delete(nodeKind, { name: node.name }));
       }
       await complete(admin.create(nodeKind, { metadata: { name: "manual" } }));
-      await agent(2);
-      await up(host(...joinFlags));
-      for (const node of absentNodes) await up(node);
+      await startAgent(2);
+      await startNode(createNode(...joinFlags));
+      for (const node of absentNodes) await startNode(node);
       await sim.clock.advance(12_000);
       await expectDistinctPodCidrs(7);
       expect([await cidrOf("a1"), await cidrOf("n3")]).toEqual(originalCidrs);
@@ -198,18 +199,18 @@ describe("pod CIDRs", () => {
         node.kill();
         await complete(admin.delete(nodeKind, { name: node.name }));
       }
-      await agent(3);
-      await agent(4);
+      await startAgent(3);
+      await startAgent(4);
       expect([await cidrOf("a4"), await cidrOf("a3")]).toEqual(originalCidrs);
     }));
 
   test("nodes that join at once through different servers get different pod CIDRs", () =>
     simulate(5, async (sim) => {
-      const { servers, host, joinToken, complete, expectDistinctPodCidrs } = await startCluster(sim, 3);
+      const { servers, createNode, joinToken, complete, expectDistinctPodCidrs } = await startCluster(sim, 3);
       const via = ({ address }: SimulatedNode) => ["--server", `https://${address}:6443`, "--token", joinToken];
       const nodes = servers.flatMap((server, index) => [
-        host("--agent", ...via(server)),
-        ...(index === 0 ? [] : [host(...via(server))]),
+        createNode("--agent", ...via(server)),
+        ...(index === 0 ? [] : [createNode(...via(server))]),
       ]);
       await complete(Promise.all(nodes.map((node) => node.start().then(() => node.server.ready))));
       await expectDistinctPodCidrs(8);
@@ -219,8 +220,8 @@ describe("pod CIDRs", () => {
 describe("node names", () => {
   test("a single server with the same name as an agent fails to start, and the error suggests --node-name", () =>
     simulate(34, async (sim) => {
-      const { n1, agent, outcome } = await startCluster(sim, 1);
-      await agent(1);
+      const { n1, startAgent, outcome } = await startCluster(sim, 1);
+      await startAgent(1);
       n1.kill();
       Object.assign(n1.config, { nodeName: "a1" });
       expect(await outcome(n1.start())).toContain("start this server with another --node-name first");
@@ -228,9 +229,9 @@ describe("node names", () => {
 
   test("a server can be renamed only to an unused name", () =>
     simulate(6, async (sim) => {
-      const { n1, servers, agent, outcome, up } = await startCluster(sim, 3);
-      await agent(1);
-      const names = async () => (await membersAt(n1, sim)).members.map(({ name }) => name).sort();
+      const { n1, servers, startAgent, outcome, startNode } = await startCluster(sim, 3);
+      await startAgent(1);
+      const names = async () => (await fetchMembers(n1, sim)).members.map(({ name }) => name).sort();
       for (const server of servers.slice(2)) {
         server.kill();
         for (const nodeName of ["a1", "n2"]) {
@@ -239,16 +240,16 @@ describe("node names", () => {
           expect(await names()).toEqual(["n1", "n2", "n3"]);
         }
         Object.assign(server.config, { nodeName: "n9" });
-        await up(server);
+        await startNode(server);
       }
       expect(await names()).toEqual(["n1", "n2", "n9"]);
     }));
 
   test("if a server and an agent request the same name at once, only one gets it", () =>
     simulate(7, async (sim) => {
-      const { host, joinToken, complete } = await startCluster(sim, 3);
+      const { createNode, joinToken, complete } = await startCluster(sim, 3);
       const via = (server: number) => ["--server", `https://192.0.2.${server}:6443`, "--token", joinToken];
-      const rivals = [host("--node-name", "x", ...via(2)), host("--agent", "--node-name", "x", ...via(3))];
+      const rivals = [createNode("--node-name", "x", ...via(2)), createNode("--agent", "--node-name", "x", ...via(3))];
       const results = await complete(Promise.allSettled(rivals.map((node) => node.start())));
       expect(results.map(({ status }) => status).sort()).toEqual(["fulfilled", "rejected"]);
     }));
@@ -256,8 +257,8 @@ describe("node names", () => {
   // A witness is a Raft member that only votes. It serves no API and runs no pods.
   test("a witness cannot join with an API URL or with a name that is in use", () =>
     simulate(8, async (sim) => {
-      const { agent, http, joinToken, complete, admin } = await startCluster(sim, 3);
-      await agent(1);
+      const { startAgent, http, joinToken, complete, admin } = await startCluster(sim, 3);
+      await startAgent(1);
       await complete(admin.create(nodeKind, { metadata: { name: "retired" } }));
       const join = async (nodeName: string, clientUrls: string[] = []) => {
         const identity = { publicKey: `${"A".repeat(43)}=`, peerAddresses: ["192.0.2.66:2380"], version: "0.2.0" };
@@ -270,24 +271,24 @@ describe("node names", () => {
       expect(await join("a1")).toBe(409);
     }));
 
-  test("a restarted witness cannot acquire an API URL or a name that is in use", () =>
+  test("a restarted witness cannot add an API URL or rename itself to a name that is in use", () =>
     simulate(13, async (sim) => {
-      const { n1, agent, http, joinToken, complete, network } = await startCluster(sim, 3);
+      const { n1, startAgent, http, joinToken, complete, network } = await startCluster(sim, 3);
       const { clock, log } = sim;
-      await agent(1);
+      await startAgent(1);
       const witnessHost = network.addHost("witness", "192.0.2.66");
       const disk = new SimulatedDisk({ random: sim.random.fork(), clock });
       const identity = await complete(new SimulatedPki(clock, "witness").createPeerIdentity("w"));
       const [publicKey, peerAddresses] = [identity.publicKeySha256, ["192.0.2.66:2380"]];
       const listen = { address: "0.0.0.0", port: 2380 };
-      const memberNameAfterStartAs = async (name: string, slot?: MemberSlot) => {
+      const memberNameAfterStartAs = async (name: string, slot?: AssignedMembership) => {
         const self = { name, peerAddresses, clientUrls: ["https://192.0.2.66:6443"] };
         const options = { link: witnessHost.link, listen, identity, publicKey, self };
         const witness = await complete(
           startWitness({ disk, clock, log, directory: "/w", cluster: options, ...(slot && { slot }) }),
         );
         await clock.advance(5000);
-        const record = (await membersAt(n1, sim)).members.find(({ role }) => role === "witness");
+        const record = (await fetchMembers(n1, sim)).members.find(({ role }) => role === "witness");
         expect([record?.connected, witness.members().find(({ role }) => role === "witness")?.clientUrls]).toEqual([
           true,
           [],
@@ -295,8 +296,15 @@ describe("node names", () => {
         await complete(witness.close());
         return record?.name;
       };
-      const applicant = { role: "witness", nodeName: "w", publicKey, peerAddresses, clientUrls: [], version: "0.2.0" };
-      const response = await http("/wherry/v1/join", { method: "POST", body: JSON.stringify(applicant) }, joinToken);
+      const joinRequest = {
+        role: "witness",
+        nodeName: "w",
+        publicKey,
+        peerAddresses,
+        clientUrls: [],
+        version: "0.2.0",
+      };
+      const response = await http("/wherry/v1/join", { method: "POST", body: JSON.stringify(joinRequest) }, joinToken);
       expect(await memberNameAfterStartAs("w", membershipOf(MemberGrant.parse(await complete(response.json()))))).toBe(
         "w",
       );
@@ -309,22 +317,22 @@ describe("node names", () => {
 });
 
 describe("--token", () => {
-  test("a join token is never the admin token, and does not create a new cluster", () =>
+  test("a join token is never used as the admin token, and cannot be used to start a new cluster", () =>
     simulate(9, async (sim) => {
-      const { host, joinFlags, joinToken, up, http, outcome, complete } = await startCluster(sim, 1);
-      const second = await up(host(...joinFlags));
+      const { createNode, joinFlags, joinToken, startNode, http, outcome, complete } = await startCluster(sim, 1);
+      const second = await startNode(createNode(...joinFlags));
       const statusWith = async (token: string) => (await http("/api/v1/secrets", {}, token, second)).status;
       for (const token of [joinToken, joinToken.slice(0, -1), `"${joinToken}"`]) {
         second.kill();
         Object.assign(second.config, { server: undefined, token });
-        await up(second);
+        await startNode(second);
         expect(await statusWith(token)).toBe(401);
       }
       second.kill();
       await complete(second.disk.writeFileAtomic(`${dataDir}/pki/admin.token`, new TextEncoder().encode(joinToken)));
-      await up(second);
+      await startNode(second);
       expect(await statusWith(joinToken)).toBe(401);
-      expect(await outcome(host("--token", joinToken).start())).toContain("--server is missing");
+      expect(await outcome(createNode("--token", joinToken).start())).toContain("--server is missing");
     }));
 
   test("a --token that is not a join token becomes the admin token, unless --server is set", () =>
@@ -343,14 +351,14 @@ describe("--token", () => {
 
   test("a member with a mismatched token starts with a warning", () =>
     simulate(31, async (sim) => {
-      const { agent, host, joinFlags, joinToken, up, http, complete } = await startCluster(sim, 1);
-      const [worker, second] = [await agent(1), await up(host(...joinFlags))];
+      const { startAgent, createNode, joinFlags, joinToken, startNode, http, complete } = await startCluster(sim, 1);
+      const [worker, second] = [await startAgent(1), await startNode(createNode(...joinFlags))];
       const foreignToken = joinToken.replace(/^w1\.\w+/, `w1.${"0".repeat(64)}`);
       for (const node of [worker, second])
         for (const token of ["0123456789abcdef", foreignToken, undefined]) {
           node.kill();
           Object.assign(node.config, { server: joinFlags[1], token });
-          await up(node);
+          await startNode(node);
           expect(await complete(node.disk.exists(`${dataDir}/pki/token-warning`))).toBe(token !== undefined);
           expect((await http("/api/v1/secrets", {}, token ?? "none", second)).status).toBe(401);
         }
@@ -358,8 +366,8 @@ describe("--token", () => {
 
   test("an agent that is given another cluster's server does not start", () =>
     simulate(11, async (sim) => {
-      const { agent, host, joinToken, up, outcome } = await startCluster(sim, 1);
-      const [worker, other] = [await agent(1), await up(host())];
+      const { startAgent, createNode, joinToken, startNode, outcome } = await startCluster(sim, 1);
+      const [worker, other] = [await startAgent(1), await startNode(createNode())];
       const server = `https://${other.address}:6443`;
       const foreignToken = joinToken.replace(/^w1\.\w+/, `w1.${"0".repeat(64)}`);
       for (const [node, token] of [
@@ -376,8 +384,8 @@ describe("--token", () => {
 
 test("an agent cannot publish an address that is already in use", () =>
   simulate(32, async (sim) => {
-    const { n1, agent, admin, complete, outcome } = await startCluster(sim, 1);
-    const [worker, other] = [await agent(1), await agent(2)];
+    const { n1, startAgent, admin, complete, outcome } = await startCluster(sim, 1);
+    const [worker, other] = [await startAgent(1), await startAgent(2)];
     const publish = (address: string, type = "InternalIP", client = worker.server.client, name = "a1") =>
       outcome(
         client.patch(
@@ -409,8 +417,8 @@ test("an agent cannot publish an address that is already in use", () =>
 
 test("a restore lists the agents, the unexpired join tokens and the admin token in the backup", () =>
   simulate(35, async (sim) => {
-    const { agent, http, joinToken, complete } = await startCluster(sim, 1);
-    await agent(1);
+    const { startAgent, http, joinToken, complete } = await startCluster(sim, 1);
+    await startAgent(1);
     const backup = await complete(readArchive("backup", bodyChunks((await http("/wherry/v1/backup")).body)));
     const [tokens, agents, admin] = describeCredentials(backup, undefined, sim);
     expect(tokens).toContain(joinToken.split(".")[2] ?? "its ID");
@@ -422,8 +430,8 @@ test("a restore lists the agents, the unexpired join tokens and the admin token 
 
 test("the kubelet port rejects an agent's certificate", () =>
   simulate(33, async (sim) => {
-    const { n1, agent, complete } = await startCluster(sim, 1);
-    const worker = await agent(1);
+    const { n1, startAgent, complete } = await startCluster(sim, 1);
+    const worker = await startAgent(1);
     const pem = Buffer.from(await complete(worker.disk.readFile(`${dataDir}/pki/node.crt`))).toString();
     const certificate = await complete(new SimulatedPki(sim.clock).inspect(pem));
     const status = async (credential: Credential, path: string, port = n1.config.kubeletPort) =>
@@ -435,8 +443,8 @@ test("the kubelet port rejects an agent's certificate", () =>
 
 test("an agent cannot remove an administrator's taint by declaring the same taint", () =>
   simulate(12, async (sim) => {
-    const { agent, admin, complete, outcome } = await startCluster(sim, 1);
-    const { client } = (await agent(1)).server;
+    const { startAgent, admin, complete, outcome } = await startCluster(sim, 1);
+    const { client } = (await startAgent(1)).server;
     const node = { name: "a1" };
     const taints = [{ key: "quarantine", effect: "NoSchedule" }];
     const metadata = { annotations: { [declaredTaintsAnnotation]: "quarantine:NoSchedule" } };

@@ -1,16 +1,16 @@
 /** Tests what a pod's status and events report about its image. */
 import { expect } from "bun:test";
-import { checkout, composeFile, image, type Shop, scenario, service } from "./shop.test_support.ts";
+import { composeFile, image, projectDir, type Shop, scenario, service } from "./shop.test_support.ts";
 
 const imageIds = (shop: Shop, namespace: string) =>
-  shop.must(`get pods -n ${namespace} -o jsonpath={.items[*].status.containerStatuses[*].imageID}`);
+  shop.mustRun(`get pods -n ${namespace} -o jsonpath={.items[*].status.containerStatuses[*].imageID}`);
 
 scenario("imageID is Docker's image ID for a Compose service, and a digest for other pods", async (shop, cluster) => {
-  await cluster.checkOut(checkout, composeFile(service("db")));
-  await shop.must("compose up -d");
-  await shop.must(`run plain -n default --image ${image}`);
+  await cluster.writeProjectFiles(projectDir, composeFile(service("db")));
+  await shop.mustRun("compose up -d");
+  await shop.mustRun(`run plain -n default --image ${image}`);
   await cluster.sleep(5000);
-  const { id, digests } = cluster.node.engine.image(image) ?? {};
+  const { id, digests } = cluster.node.docker.image(image) ?? {};
   expect([await imageIds(shop, "shop"), await imageIds(shop, "default")]).toEqual([
     `docker://${id}`,
     `${digests?.[0]}`,
@@ -19,12 +19,13 @@ scenario("imageID is Docker's image ID for a Compose service, and a digest for o
 
 scenario("a pod gets an event if its image is built for another architecture", async (shop, cluster) => {
   for (const architecture of ["amd64", "arm64"]) {
-    cluster.node.engine.addImage(`${architecture}:1`, false, "", architecture);
-    await shop.must(`run ${architecture} -n default --image ${architecture}:1`);
+    cluster.node.docker.addImage(`${architecture}:1`, false, "", architecture);
+    await shop.mustRun(`run ${architecture} -n default --image ${architecture}:1`);
   }
   await cluster.sleep(5000);
-  const events = "get events -n default --field-selector reason=ImagePlatformMismatch -o jsonpath={.items[*].message}";
-  expect(await shop.must(events)).toBe(
+  const getEventsCommand =
+    "get events -n default --field-selector reason=ImagePlatformMismatch -o jsonpath={.items[*].message}";
+  expect(await shop.mustRun(getEventsCommand)).toBe(
     "This container needs emulation: the image arm64:1 is built for linux/arm64, but the node's architecture is linux/amd64. Build or pull it with --platform linux/amd64",
   );
 });

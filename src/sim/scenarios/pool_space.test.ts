@@ -7,36 +7,36 @@ import { expect, setDefaultTimeout, test } from "bun:test";
 import { sleep } from "../../env/clock.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
-import { fleet } from "../fleet.ts";
+import { startThreeServers } from "../fleet.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import type { SimulatedNode } from "../node.ts";
 import { simulate } from "../simulation.ts";
-import { Ledger } from "../workloads/fleet/ledger.ts";
+import { LedgerWorkload } from "../workloads/fleet/ledger.ts";
 
 setDefaultTimeout(simulationTimeoutMs);
 
-interface Scene {
+interface Fixture {
   readonly holder: SimulatedNode;
   readonly standby: SimulatedNode;
   /** A test workload that writes to the replicated volume. */
-  readonly ledger: Ledger;
+  readonly ledger: LedgerWorkload;
   until(description: string, condition: () => unknown): Promise<void>;
   wait(ms: number): Promise<void>;
   /** Waits for an event with this reason. */
-  reported(reason: string): Promise<void>;
+  waitForEvent(reason: string): Promise<void>;
 }
 
 /**
  * Runs a scenario in which the volume has a 60 kB file, the standby's pool has a capacity of 100 kB, and no other node
  * can become the standby.
  */
-function run(scenario: (scene: Scene) => Promise<void>) {
+function run(scenario: (fixture: Fixture) => Promise<void>) {
   return simulate(1, async (sim) => {
-    const nodes = await fleet(sim, {});
+    const nodes = await startThreeServers(sim, {});
     const [holder, standby, thirdNode] = nodes as [SimulatedNode, SimulatedNode, SimulatedNode];
     const cordon = ({ name }: SimulatedNode, unschedulable: boolean) =>
       thirdNode.client.patch(nodeKind, { name }, "application/merge-patch+json", { spec: { unschedulable } });
-    const ledger = new Ledger(sim, nodes, thirdNode);
+    const ledger = new LedgerWorkload(sim, nodes, thirdNode);
     const wait = (ms: number) => sleep(sim.clock, ms);
     const until = async (description: string, condition: () => unknown) => {
       for (let tries = 0; !(await condition()); tries++) {
@@ -44,7 +44,7 @@ function run(scenario: (scene: Scene) => Promise<void>) {
         await wait(250);
       }
     };
-    const reported = (reason: string) =>
+    const waitForEvent = (reason: string) =>
       until(reason, async () =>
         (await thirdNode.client.list(eventKind)).items.some((event) => event.reason === reason),
       );
@@ -59,7 +59,7 @@ function run(scenario: (scene: Scene) => Promise<void>) {
         (await standby.pool.snapshots(ledger.volume)).some(({ name }) => standby.pool.read(ledger.volume, name)?.large),
       );
       standby.pool.capacityBytes = 100_000;
-      await scenario({ holder, standby, ledger, until, wait, reported });
+      await scenario({ holder, standby, ledger, until, wait, waitForEvent });
     };
     await sim.clock.complete(Promise.race([work(), ledger.run(sim.signal)]), 3_600_000, "the scenario");
   });
@@ -68,7 +68,7 @@ function run(scenario: (scene: Scene) => Promise<void>) {
 test("a standby deletes its replica to make room for its own volume", () =>
   run(async ({ standby, ledger, until, wait }) => {
     await standby.pool.create("own", 50_000);
-    await until("released", async () => (await standby.pool.snapshots(ledger.volume)).length === 0);
+    await until("deleted", async () => (await standby.pool.snapshots(ledger.volume)).length === 0);
     standby.pool.write("own", "file", "b".repeat(50_000));
     await wait(15_000);
     expect(ledger.record?.state).not.toBe("Protected");
@@ -78,12 +78,12 @@ test("a standby deletes its replica to make room for its own volume", () =>
   }));
 
 test("a standby keeps its replica if the holder is lost, even if its pool is full", () =>
-  run(async ({ holder, standby, ledger, wait, reported }) => {
+  run(async ({ holder, standby, ledger, wait, waitForEvent }) => {
     holder.cutPower();
-    holder.engine.restart();
+    holder.docker.restart();
     await standby.pool.create("own", 50_000);
     standby.pool.write("own", "file", "b".repeat(30_000));
-    await reported("PoolNearlyFull");
+    await waitForEvent("PoolNearlyFull");
     await wait(30_000);
     expect(await standby.pool.snapshots(ledger.volume)).not.toEqual([]);
   }));
@@ -91,12 +91,12 @@ test("a standby keeps its replica if the holder is lost, even if its pool is ful
 test("a standby keeps its replica while the holder's data is damaged", () =>
   run(async ({ holder, standby, ledger, until, wait }) => {
     const isReplicaDeleted = async () => (await standby.pool.snapshots(ledger.volume)).length === 0;
-    holder.pool.damagedData.add(ledger.volume);
+    holder.pool.volumesWithDamagedData.add(ledger.volume);
     await standby.pool.create("own", 50_000);
     await wait(60_000);
     expect(await isReplicaDeleted()).toBe(false);
-    holder.pool.damagedData.clear();
-    await until("released", isReplicaDeleted);
+    holder.pool.volumesWithDamagedData.clear();
+    await until("deleted", isReplicaDeleted);
   }));
 
 test("a holder that runs low on space deletes the snapshots retained for an absent standby", () =>
@@ -105,7 +105,7 @@ test("a holder that runs low on space deletes the snapshots retained for an abse
     await until("behind", () => ledger.record?.state === "Behind");
     holder.pool.capacityBytes = 200_000;
     holder.pool.write(ledger.volume, "large", "b".repeat(60_000), { sync: true });
-    await until("released", async () => (await holder.pool.snapshots(ledger.volume)).length === 0);
+    await until("deleted", async () => (await holder.pool.snapshots(ledger.volume)).length === 0);
     standby.pool.capacityBytes = 1_000_000;
     standby.pool.isMissing = false;
     await until("protected", () => ledger.record?.state === "Protected");

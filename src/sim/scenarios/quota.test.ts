@@ -5,9 +5,9 @@ import { Client } from "../../client/client.ts";
 import { allKinds } from "../../kinds/all.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { podKind } from "../../kinds/core/pod.ts";
-import { countQuota } from "../../kinds/core/quota/usage.ts";
+import { computeQuotaStatus } from "../../kinds/core/quota/usage.ts";
 import { resourceQuotaKind } from "../../kinds/core/resource_quota.ts";
-import { editable } from "../../kinds/kind.ts";
+import { mutableCopy } from "../../kinds/kind.ts";
 import { isConflict, isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
 import { componentIdentity, inProcessTransport } from "../../server/api/in_process_transport.ts";
@@ -65,7 +65,7 @@ test("a pod on a lost node stops counting against the quota after its grace peri
     await complete(client.delete(podKind, { namespace, name: "lost" }, { gracePeriodSeconds: 30 }));
     await clock.advance(20_000);
     expect(used()).toEqual({ pods: "1", "count/pods": "1" });
-    await clock.runUntil(() => used()?.pods === "0", 200_000, "the overdue pod to count no more");
+    await clock.runUntil(() => used()?.pods === "0", 200_000, "the overdue pod to stop counting");
     await complete(client.create(podKind, pod("next")));
     const { metadata } = await complete(client.get(podKind, { namespace, name: "lost" })).catch(() => ({
       metadata: undefined,
@@ -78,66 +78,72 @@ test("a pod on a lost node stops counting against the quota after its grace peri
 
 /** One action of a client. Each client uses a separate API server. */
 const step = fc.record({
-  what: fc.constantFrom("create", "create", "create", "delete", "end", "count"),
+  action: fc.constantFrom("create", "create", "create", "delete", "fail", "recount"),
   name: fc.constantFrom("a", "b", "c", "d", "e", "f"),
   cpu: fc.constantFrom("100m", "300m", "1"),
 });
 
 test("concurrent writes through several servers never exceed a quota", async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(fc.array(step, { maxLength: 12 }), { minLength: 2, maxLength: 4 }), async (clients) => {
-      await simulate(3, async (sim) => {
-        const { store, clock, complete, client: adminClient } = await startControlPlane(sim);
-        const { random, log } = sim;
-        const hard = { pods: "4", "requests.cpu": "1500m" };
-        await complete(adminClient.create(resourceQuotaKind, quota(hard)));
-        const checkAndCountUsage = async () => {
-          const { items } = await adminClient.list(podKind, { namespace });
-          const actualUsage = countQuota(
-            { hard },
-            items.map((each) => [podResource, each] as const),
-            clock.now(),
-          );
-          expect(Number(actualUsage.used?.pods)).toBeLessThanOrEqual(4);
-          expect(Number.parseInt(actualUsage.used?.["requests.cpu"] ?? "", 10)).toBeLessThanOrEqual(1500);
-          return actualUsage;
-        };
-        await clock.advance(5000);
-        const run = async (steps: (typeof clients)[number]) => {
-          const core = createApiCore({
-            store,
-            kinds: new KindRegistry(allKinds),
-            clock,
-            random,
-            log,
-            serviceCidr: "10.43.0.0/16",
-            nodePortRange: { first: 30_000, last: 32_767 },
-          });
-          const client = new Client(inProcessTransport(core, componentIdentity("test", "system:masters"), "test"));
-          for (const { what, name, cpu } of steps)
-            try {
-              if (what === "create") await client.create(podKind, pod(name, cpu));
-              else if (what === "delete") await client.delete(podKind, { namespace, name });
-              else if (what === "end") {
-                const podToFail = editable(await client.get(podKind, { namespace, name }));
-                await client.updateStatus(podKind, { ...podToFail, status: { ...podToFail.status, phase: "Failed" } });
-              } else {
-                // Recount the usage as the quota controller does, racing with the other clients.
-                const storedQuota = editable(await client.get(resourceQuotaKind, { namespace, name: "q" }));
-                await client.updateStatus(resourceQuotaKind, { ...storedQuota, status: await checkAndCountUsage() });
+    fc.asyncProperty(
+      fc.array(fc.array(step, { maxLength: 12 }), { minLength: 2, maxLength: 4 }),
+      async (stepsByClient) => {
+        await simulate(3, async (sim) => {
+          const { store, clock, complete, client: adminClient } = await startControlPlane(sim);
+          const { random, log } = sim;
+          const hard = { pods: "4", "requests.cpu": "1500m" };
+          await complete(adminClient.create(resourceQuotaKind, quota(hard)));
+          const checkAndCountUsage = async () => {
+            const { items } = await adminClient.list(podKind, { namespace });
+            const actualUsage = computeQuotaStatus(
+              { hard },
+              items.map((each) => [podResource, each] as const),
+              clock.now(),
+            );
+            expect(Number(actualUsage.used?.pods)).toBeLessThanOrEqual(4);
+            expect(Number.parseInt(actualUsage.used?.["requests.cpu"] ?? "", 10)).toBeLessThanOrEqual(1500);
+            return actualUsage;
+          };
+          await clock.advance(5000);
+          const run = async (steps: (typeof stepsByClient)[number]) => {
+            const core = createApiCore({
+              store,
+              kinds: new KindRegistry(allKinds),
+              clock,
+              random,
+              log,
+              serviceCidr: "10.43.0.0/16",
+              nodePortRange: { first: 30_000, last: 32_767 },
+            });
+            const client = new Client(inProcessTransport(core, componentIdentity("test", "system:masters"), "test"));
+            for (const { action, name, cpu } of steps)
+              try {
+                if (action === "create") await client.create(podKind, pod(name, cpu));
+                else if (action === "delete") await client.delete(podKind, { namespace, name });
+                else if (action === "fail") {
+                  const podToFail = mutableCopy(await client.get(podKind, { namespace, name }));
+                  await client.updateStatus(podKind, {
+                    ...podToFail,
+                    status: { ...podToFail.status, phase: "Failed" },
+                  });
+                } else {
+                  // Recount the usage as the quota controller does, racing with the other clients.
+                  const storedQuota = mutableCopy(await client.get(resourceQuotaKind, { namespace, name: "q" }));
+                  await client.updateStatus(resourceQuotaKind, { ...storedQuota, status: await checkAndCountUsage() });
+                }
+              } catch (error) {
+                const isForbidden = error instanceof StatusError && error.code === 403;
+                if (!isForbidden && !isConflict(error) && !isNotFound(error) && !String(error).includes("exists"))
+                  throw error;
               }
-            } catch (error) {
-              const isForbidden = error instanceof StatusError && error.code === 403;
-              if (!isForbidden && !isConflict(error) && !isNotFound(error) && !String(error).includes("exists"))
-                throw error;
-            }
-        };
-        await complete(Promise.all(clients.map(run)));
-        const actualUsage = await complete(checkAndCountUsage());
-        const { status } = await complete(adminClient.get(resourceQuotaKind, { namespace, name: "q" }));
-        expect(status).toEqual(actualUsage);
-      });
-    }),
+          };
+          await complete(Promise.all(stepsByClient.map(run)));
+          const actualUsage = await complete(checkAndCountUsage());
+          const { status } = await complete(adminClient.get(resourceQuotaKind, { namespace, name: "q" }));
+          expect(status).toEqual(actualUsage);
+        });
+      },
+    ),
     { numRuns: 25 },
   );
 });

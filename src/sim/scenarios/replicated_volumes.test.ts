@@ -3,7 +3,7 @@
  * is the file system that stores these volumes.
  */
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { nodeCaller } from "../../additions/rpc/caller.ts";
+import { createNodeRpcClient } from "../../additions/rpc/caller.ts";
 import { takeHold } from "../../additions/volumes/hold/hold.ts";
 import { rollbackOperation } from "../../additions/volumes/pool/snapshot_operations.ts";
 import { rollBack } from "../../additions/volumes/pool/snapshot_rollback.ts";
@@ -40,7 +40,7 @@ async function boot(sim: Simulation) {
     httpClient: { fetch: (url: string, init?: RequestInit) => node.http.fetch(6443, new Request(url, init)) },
     ...{ clock, webSocketClient: unused, httpRelay: unused, userAgent: "test", requestTimeoutMs: 0, warn() {} },
   });
-  const caller = nodeCaller(
+  const nodeRpc = createNodeRpcClient(
     ({ nodeName, operation, body, signal }) =>
       api.stream({ method: "POST", path: nodeOperationPath(nodeName, operation), body }, signal),
     clock,
@@ -57,9 +57,9 @@ async function boot(sim: Simulation) {
     return complete(client.create(podKind, { metadata: { namespace, name }, spec: { containers, volumes } }));
   };
   const phaseOf = async (name: string) => (await client.get(podKind, { namespace, name })).status.phase;
-  const running = (name: string) => until(`pod ${name}`, async () => (await phaseOf(name)) === "Running");
+  const waitUntilRunning = (name: string) => until(`pod ${name}`, async () => (await phaseOf(name)) === "Running");
   /** Creates a claim, and a pod of the same name that mounts the claim. Returns the PersistentVolume's name. */
-  const install = async (name: string, overrides: PersistentVolumeClaim["spec"] = {}) => {
+  const createClaimAndPod = async (name: string, overrides: PersistentVolumeClaim["spec"] = {}) => {
     const resources = { requests: { storage: "1Gi" } };
     const spec = { storageClassName: "replicated", accessModes: ["ReadWriteOnce" as const], resources, ...overrides };
     const { metadata } = await complete(
@@ -68,32 +68,32 @@ async function boot(sim: Simulation) {
     await createPod(name, name);
     return `pvc-${metadata.uid}`;
   };
-  const reported = (text: string) =>
+  const waitForEvent = (text: string) =>
     until(text, async () => (await client.list(eventKind)).items.some(({ message }) => message?.includes(text)));
   return {
     node,
     client,
-    cluster: { client, caller, clock },
+    cluster: { client, nodeRpc, clock },
     complete,
     until,
     createPod,
     phaseOf,
-    running,
-    install,
-    reported,
+    waitUntilRunning,
+    createClaimAndPod,
+    waitForEvent,
   };
 }
 
 test("a replicated volume can be provisioned, expanded, rolled back and deleted", () =>
   simulate(1, async (sim) => {
-    const { node, client, cluster, complete, until, running, install } = await boot(sim);
+    const { node, client, cluster, complete, until, waitUntilRunning, createClaimAndPod } = await boot(sim);
     const { pool } = node;
     expect((await complete(client.list(storageClassKind))).items.map(({ metadata }) => metadata.name)).toEqual([
       "local-path",
     ]);
     expect(await pool.isInitialized()).toBe(false);
-    const volume = await install("data");
-    await running("data");
+    const volume = await createClaimAndPod("data");
+    await waitUntilRunning("data");
 
     const patch = { spec: { resources: { requests: { storage: "2Gi" } } } };
     await complete(client.patch(persistentVolumeClaimKind, dataClaim, "application/merge-patch+json", patch));
@@ -110,7 +110,7 @@ test("a replicated volume can be provisioned, expanded, rolled back and deleted"
     pool.isFull = false;
     // `keptAs` names the snapshot that preserves the data from before the rollback.
     const { keptAs } = await complete(rollBack(cluster, dataClaim, "good"));
-    await running("data");
+    await waitUntilRunning("data");
     expect([pool.read(volume), pool.read(volume, keptAs)]).toEqual([{ file: "one" }, { file: "two" }]);
     expect((await pool.usage(volume)).limitBytes).toBe(2 * 2 ** 30);
     await complete(deleteSnapshot(cluster, dataClaim, keptAs));
@@ -126,8 +126,8 @@ test("a replicated volume can be provisioned, expanded, rolled back and deleted"
 
 test("the volumes of a deleted workload are rolled back together or not at all", () =>
   simulate(4, async (sim) => {
-    const { node, client, cluster, complete, until, createPod, running, install } = await boot(sim);
-    const names = [await install("data"), await install("log")];
+    const { node, client, cluster, complete, until, createPod, waitUntilRunning, createClaimAndPod } = await boot(sim);
+    const names = [await createClaimAndPod("data"), await createClaimAndPod("log")];
     const [volumeName = ""] = names;
     const write = (text: string) => names.map((name) => node.pool.write(name, "file", text));
     const read = () => names.map((name) => node.pool.read(name)?.file);
@@ -141,7 +141,7 @@ test("the volumes of a deleted workload are rolled back together or not at all",
     const containers = [{ name: "app", image: "nginx:1" }];
     const volumes = ["data", "log"].map((name) => ({ name, persistentVolumeClaim: { claimName: name } }));
     await complete(client.create(podKind, { metadata: { namespace, name: "both" }, spec: { containers, volumes } }));
-    for (const name of ["data", "log", "both"]) await running(name);
+    for (const name of ["data", "log", "both"]) await waitUntilRunning(name);
     await until("the group", isGrouped);
     await deletePods("data", "log", "both");
     write("one");
@@ -162,39 +162,39 @@ test("the volumes of a deleted workload are rolled back together or not at all",
     // argument.
     await deletePods("repair");
     await complete(takeHold(cluster, volumeName, { operation: "rollback", reason: "of a test", finish: "none" }));
-    const legacyRollback = cluster.caller.call(node.name, rollbackOperation, { volumeName, name: "good" });
+    const legacyRollback = cluster.nodeRpc.call(node.name, rollbackOperation, { volumeName, name: "good" });
     await expect(complete(legacyRollback).catch(String)).resolves.toContain("covers several volumes");
     expect(read()).toEqual(["three", "three"]);
   }));
 
 test("a provisioning failure is reported as an event with the cause", () =>
   simulate(2, async (sim) => {
-    const { node, running, install, reported } = await boot(sim);
+    const { node, waitUntilRunning, createClaimAndPod, waitForEvent } = await boot(sim);
     node.pool.unsupported = "install the package btrfs-progs";
-    await install("shared", { accessModes: ["ReadWriteMany"] });
-    await install("tiny", { resources: { requests: { storage: "1Ki" } } });
-    await install("block", { volumeMode: "Block" });
-    await install("data");
-    for (const text of ["not ReadWriteMany", "at least 8Mi", "not Block", "btrfs-progs"]) await reported(text);
+    await createClaimAndPod("shared", { accessModes: ["ReadWriteMany"] });
+    await createClaimAndPod("tiny", { resources: { requests: { storage: "1Ki" } } });
+    await createClaimAndPod("block", { volumeMode: "Block" });
+    await createClaimAndPod("data");
+    for (const text of ["not ReadWriteMany", "at least 8Mi", "not Block", "btrfs-progs"]) await waitForEvent(text);
     node.pool.unsupported = undefined;
-    await running("data");
+    await waitUntilRunning("data");
     expect(await node.pool.volumes()).toHaveLength(1);
   }));
 
 test("a pod waits instead of starting on an empty volume if its data is missing", () =>
   simulate(3, async (sim) => {
-    const { node, complete, createPod, phaseOf, running, install, reported } = await boot(sim);
-    const volume = await install("data");
-    await running("data");
+    const { node, complete, createPod, phaseOf, waitUntilRunning, createClaimAndPod, waitForEvent } = await boot(sim);
+    const volume = await createClaimAndPod("data");
+    await waitUntilRunning("data");
     node.pool.isMissing = true;
     await createPod("second", "data");
-    await reported(`failed for volume "${volume}" : the pool at ${node.pool.root} is missing`);
+    await waitForEvent(`failed for volume "${volume}" : the pool at ${node.pool.root} is missing`);
     expect(await complete(phaseOf("second"))).toBe("Pending");
     node.pool.isMissing = false;
-    await running("second");
+    await waitUntilRunning("second");
 
     await node.files.removeTree(node.pool.dataPath(volume));
     await createPod("third", "data");
-    await reported("its data is missing from the pool");
+    await waitForEvent("its data is missing from the pool");
     expect([await complete(phaseOf("third")), await node.pool.hasData(volume)]).toEqual(["Pending", false]);
   }));

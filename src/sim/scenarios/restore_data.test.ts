@@ -8,12 +8,12 @@ import { tagsOf } from "../../additions/volumes/backup/tags.ts";
 import type { RestoreSource } from "../../additions/volumes/restore/context.ts";
 import type { RestoreFiles } from "../../additions/volumes/restore/files.ts";
 import { planData } from "../../additions/volumes/restore/plan_data.ts";
-import { DataRestore } from "../../additions/volumes/restore/restore_data.ts";
+import { BackupDataReader } from "../../additions/volumes/restore/restore_data.ts";
 import { restoreNamespace } from "../../additions/volumes/restore/restore_namespace.ts";
 import { runPlan } from "../../additions/volumes/restore/run_plan.ts";
 import { localPathClass, localPathVolume } from "../../additions/wherry_api/storage/local_path.ts";
 import { restoreCluster } from "../../cli/backup/restore_cluster.ts";
-import { restoreContext } from "../../cli/backup/restore_context.ts";
+import { createRestoreContext } from "../../cli/backup/restore_context.ts";
 import type { Cli } from "../../cli/cli.ts";
 import { httpConnection } from "../../cli/client/http_connection.ts";
 import { sleep } from "../../env/clock.ts";
@@ -46,17 +46,17 @@ function createHost(sim: Simulation, name: string, snapshots: readonly Snapshot[
   const { clock } = sim;
   const node = new SimulatedNode(sim, { name, images, address: name === "n1" ? "192.0.2.7" : "198.51.100.9" });
   const { files, client } = node;
-  const state = { cuts: 0, freeBytes: 1e10, failure: undefined as string | undefined };
+  const state = { powerCutCount: 0, freeBytes: 1e10, failure: undefined as string | undefined };
   const cutPower = () => {
-    state.cuts++;
+    state.powerCutCount++;
     node.cutPower();
-    node.engine.restart();
+    node.docker.restart();
   };
   /** Takes `ms` of virtual time, and throws if the power was cut in the meantime. */
   const simulateWork = async (ms: number) => {
-    const { cuts } = state;
+    const { powerCutCount } = state;
     await sleep(clock, ms);
-    if (state.cuts !== cuts) throw new Error("power cut");
+    if (state.powerCutCount !== powerCutCount) throw new Error("power cut");
   };
   const repository: Partial<ResticRepository> = {
     snapshots: async () => [...snapshots],
@@ -86,8 +86,8 @@ function createHost(sim: Simulation, name: string, snapshots: readonly Snapshot[
   node.restoreOverrides = { restic, restoreFiles: restoreFiles as RestoreFiles };
 
   const complete = <T>(work: Promise<T>) => clock.complete(work, 300_000);
-  const lines: string[] = [];
-  const write = async (line: string) => void lines.push(line);
+  const outputLines: string[] = [];
+  const write = async (line: string) => void outputLines.push(line);
   const httpClient = { fetch: (url: string, init?: RequestInit) => node.http.fetch(6443, new Request(url, init)) };
   const token = async () => new TextDecoder().decode(await node.disk.readFile(`${dataDir}/pki/admin.token`)).trim();
   const session = async () => {
@@ -112,7 +112,7 @@ function createHost(sim: Simulation, name: string, snapshots: readonly Snapshot[
    * incomplete data.
    */
   const runningPodData = () =>
-    [...node.engine.containers.values()]
+    [...node.docker.containers.values()]
       .filter((container) => container.state === "running")
       .map(({ config }) => {
         const text = files.text(`${config.mounts.find((each) => each.containerPath === "/data")?.hostPath}/last`);
@@ -122,7 +122,7 @@ function createHost(sim: Simulation, name: string, snapshots: readonly Snapshot[
       .sort();
   // Advances the clock by up to `ms`, and checks every 100 ms that no pod runs on incomplete data. Returns the final
   // pod data.
-  const watch = async (ms: number, until = (_running: string[]) => false) => {
+  const watchPodData = async (ms: number, until = (_running: string[]) => false) => {
     for (let waited = 0; waited < ms && !until(runningPodData()); waited += 100) await clock.advance(100);
     return runningPodData();
   };
@@ -132,11 +132,11 @@ function createHost(sim: Simulation, name: string, snapshots: readonly Snapshot[
     const backup = await complete(readArchive(archive, bodyChunks(body)));
     return { path: `/backups/${archive}`, backup, repository: { to: "/backups", password: "secret" } };
   };
-  const nodes = async () =>
+  const nodeReadiness = async () =>
     (await complete(client.list(nodeKind))).items.map(
       ({ metadata, status }) => `${metadata.name} ${status.conditions?.find(({ type }) => type === "Ready")?.status}`,
     );
-  return { node, client, cli, cutPower, lines, state, complete, watch, backUp, nodes };
+  return { node, client, cli, cutPower, outputLines, state, complete, watchPodData, backUp, nodeReadiness };
 }
 
 /**
@@ -180,7 +180,7 @@ async function startBackedUpShop(sim: Simulation, nodeNames: readonly string[]) 
       },
     }),
   );
-  expect(await host.watch(5000)).toEqual(["shop/db-0 live"]);
+  expect(await host.watchPodData(5000)).toEqual(["shop/db-0 live"]);
   const pods = (await complete(client.list(podKind, { namespace }))).items;
   expect(pods.map(({ spec }) => spec.nodeName)).toEqual([...nodeNames]);
   return { ...host, snapshots, source: await host.backUp() };
@@ -194,11 +194,11 @@ test("the workloads of three nodes are restored on one new host within 30 s", as
     const { node: old, snapshots, source } = await startBackedUpShop(sim, ["n1", "n2", "n3"]);
     old.cutPower();
     const name = "spare";
-    const { node, client, cli, complete, watch, nodes } = createHost(sim, name, snapshots);
+    const { node, client, cli, complete, watchPodData, nodeReadiness } = createHost(sim, name, snapshots);
     await complete(restoreCluster(cli, source, { dataDir }));
     await complete(node.start());
-    expect(await watch(30_000, areAllRunning)).toEqual(restoredPodData);
-    expect(await nodes()).toEqual([`${name} True`]);
+    expect(await watchPodData(30_000, areAllRunning)).toEqual(restoredPodData);
+    expect(await nodeReadiness()).toEqual([`${name} True`]);
     expect((await complete(client.get(nodeKind, { name }))).metadata.labels?.disk).toBe("ssd");
     const claims = (await complete(client.list(persistentVolumeClaimKind))).items;
     expect(claims.map(({ status }) => status.phase)).toEqual(["Bound", "Bound", "Bound"]);
@@ -210,29 +210,33 @@ test.each(["spare", "n1"])("power cuts throughout a restore on %s never start a 
   await simulate(2, async (sim) => {
     const { node: old, snapshots, source } = await startBackedUpShop(sim, ["n1", "n2", "n3"]);
     old.cutPower();
-    const { node, cli, cutPower, complete, watch } = createHost(sim, name, snapshots);
+    const { node, cli, cutPower, complete, watchPodData } = createHost(sim, name, snapshots);
     await complete(restoreCluster(cli, source, { dataDir }));
     for (const uptimeMs of [5, 10, 15, 20, 30, 700, 1700, 2500, 2800, 3100, 3400]) {
       node.start().catch(() => undefined);
       await sim.clock.advance(uptimeMs % 100);
-      await watch(uptimeMs - (uptimeMs % 100));
+      await watchPodData(uptimeMs - (uptimeMs % 100));
       cutPower();
     }
     await complete(node.start());
-    expect(await watch(120_000, areAllRunning)).toEqual(restoredPodData);
+    expect(await watchPodData(120_000, areAllRunning)).toEqual(restoredPodData);
   });
 });
 
-test("a restore on an original host keeps its data and waits for the other nodes", async () => {
+test("a restore on one of the original hosts keeps that host's volume data, and waits for the other nodes", async () => {
   await simulate(1, async (sim) => {
-    const { node, client, cli, source, complete, watch, nodes } = await startBackedUpShop(sim, ["n1", "n2", "n3"]);
+    const { node, client, cli, source, complete, watchPodData, nodeReadiness } = await startBackedUpShop(sim, [
+      "n1",
+      "n2",
+      "n3",
+    ]);
     await complete(node.stop());
     for (const name of ["store", "pki", "cluster-uid"])
       await complete(node.disk.rename(`${dataDir}/${name}`, `${dataDir}/old-${name}`));
     await complete(restoreCluster(cli, source, { dataDir }));
     await complete(node.start());
-    expect((await nodes()).slice(1)).toEqual(["n2 Unknown", "n3 Unknown"]);
-    expect(await watch(10_000)).toEqual(["shop/db-0 live"]);
+    expect((await nodeReadiness()).slice(1)).toEqual(["n2 Unknown", "n3 Unknown"]);
+    expect(await watchPodData(10_000)).toEqual(["shop/db-0 live"]);
     // The missing nodes' volumes have a hold, which keeps pods from using them. Its reason suggests a command.
     const reasons = (await complete(client.list(persistentVolumeKind))).items.flatMap(
       (each) => holdOf(each)?.reason ?? [],
@@ -242,7 +246,7 @@ test("a restore on an original host keeps its data and waits for the other nodes
       "wherry delete node n3",
     ]);
     await complete(client.delete(nodeKind, { name: "n2" }));
-    expect(await watch(30_000, ({ length }) => length === 2)).toEqual(["shop/db-0 live", "shop/db-1 a1"]);
+    expect(await watchPodData(30_000, ({ length }) => length === 2)).toEqual(["shop/db-0 live", "shop/db-1 a1"]);
   });
 });
 
@@ -250,24 +254,26 @@ test("no pod starts if the disk is too small or the backup lacks volume data", a
   await simulate(1, async (sim) => {
     const { node: old, snapshots, source } = await startBackedUpShop(sim, ["n1"]);
     old.cutPower();
-    const { node, cli, lines, state, complete, watch } = createHost(sim, "n1", snapshots, ["shop:1"]);
+    const { node, cli, outputLines, state, complete, watchPodData } = createHost(sim, "n1", snapshots, ["shop:1"]);
     state.freeBytes = 1e6;
     expect(await complete(restoreCluster(cli, source, { dataDir }).catch(String))).toContain("the volumes need 65 MB");
     expect(await complete(node.disk.exists(dataDir))).toBe(false);
     await complete(restoreCluster(cli, { ...source, repository: undefined }, { dataDir }));
-    expect(lines.join("\n")).toContain("WARNING: NO DATA is restored for these volumes: shop/data-db-0 (on n1)");
+    expect(outputLines.join("\n")).toContain("WARNING: NO DATA is restored for these volumes: shop/data-db-0 (on n1)");
     await complete(node.start());
-    expect(await watch(20_000)).toEqual([]);
+    expect(await watchPodData(20_000)).toEqual([]);
   });
 });
 
 test("an in-place restore of a PVC survives a failure and a power cut", async () => {
   await simulate(1, async (sim) => {
-    const { node, cli, cutPower, lines, state, source, complete, watch } = await startBackedUpShop(sim, ["n1"]);
+    const { node, cli, cutPower, outputLines, state, source, complete, watchPodData } = await startBackedUpShop(sim, [
+      "n1",
+    ]);
     const { items: volumes } = await complete(node.client.list(persistentVolumeKind));
     const restore = async (inPlace: boolean) => {
-      const context = await restoreContext(cli);
-      const data = (await DataRestore.open(context, source, {})) ?? expect.unreachable();
+      const context = await createRestoreContext(cli);
+      const data = (await BackupDataReader.open(context, source, {})) ?? expect.unreachable();
       await runPlan(
         context,
         data,
@@ -277,33 +283,33 @@ test("an in-place restore of a PVC survives a failure and a power cut", async ()
     expect(await complete(restore(false).catch(String))).toContain("Add --in-place");
     state.failure = "the repository is damaged";
     expect(await complete(restore(true).catch(String))).toContain("the repository is damaged");
-    expect(await watch(2000)).toEqual(["shop/db-0 live"]);
+    expect(await watchPodData(2000)).toEqual(["shop/db-0 live"]);
 
     state.failure = undefined;
     restore(true).catch(() => undefined);
     const path = volumes[0]?.spec.local?.path ?? "";
-    await watch(60_000, () => node.files.text(`${path}/last`) === undefined);
+    await watchPodData(60_000, () => node.files.text(`${path}/last`) === undefined);
     cutPower();
     await complete(node.start());
-    expect(await watch(10_000)).toEqual([]);
+    expect(await watchPodData(10_000)).toEqual([]);
     const [heldVolume] = (await complete(node.client.list(persistentVolumeKind))).items;
     // The hold's `finish` field is the command that completes the interrupted restore.
     expect(heldVolume && holdOf(heldVolume)?.finish).toBe(
       `wherry restore /backups/${archive} --namespace shop --volume data-db-0 --in-place`,
     );
     await complete(restore(true));
-    expect(await watch(30_000, ({ length }) => length > 0)).toEqual(["shop/db-0 a0"]);
+    expect(await watchPodData(30_000, ({ length }) => length > 0)).toEqual(["shop/db-0 a0"]);
     const trashed = [...node.files.files.keys()].filter((file) => /\/\.trash\/.*\/last$/.test(file));
     expect(trashed.map((file) => node.files.text(file))).toEqual(["live"]);
-    expect(lines.at(-1)).toBe("persistentvolumeclaims/data-db-0 restored with its data (1.0 MB) on node n1");
+    expect(outputLines.at(-1)).toBe("persistentvolumeclaims/data-db-0 restored with its data (1.0 MB) on node n1");
   });
 });
 
 test("a namespace is restored with its data, as a copy or after its deletion", async () => {
   await simulate(1, async (sim) => {
-    const { client, cli, lines, source, complete, watch } = await startBackedUpShop(sim, ["n1"]);
-    const context = await complete(restoreContext(cli));
-    const data = await complete(DataRestore.open(context, source, {}));
+    const { client, cli, outputLines, source, complete, watchPodData } = await startBackedUpShop(sim, ["n1"]);
+    const context = await complete(createRestoreContext(cli));
+    const data = await complete(BackupDataReader.open(context, source, {}));
     const restore = (options: Parameters<typeof restoreNamespace>[4]) =>
       complete(
         restoreNamespace(context, source.backup, namespace, undefined, options).then((isOk) =>
@@ -311,14 +317,14 @@ test("a namespace is restored with its data, as a copy or after its deletion", a
         ),
       );
     expect([await restore({ data }), await restore({ data, newName: "copy" })]).toEqual(["ok", "ok"]);
-    expect(await watch(10_000)).toEqual(["copy/db-0 a0", "shop/db-0 live"]);
+    expect(await watchPodData(10_000)).toEqual(["copy/db-0 a0", "shop/db-0 live"]);
 
     await complete(client.delete(namespaceKind, { name: namespace }));
     await sim.clock.advance(60_000);
     expect(await restore({})).toBe("incomplete");
-    expect(lines.at(-1)).toContain("NO DATA for it was restored");
-    expect(await watch(10_000)).toEqual(["copy/db-0 a0"]);
+    expect(outputLines.at(-1)).toContain("NO DATA for it was restored");
+    expect(await watchPodData(10_000)).toEqual(["copy/db-0 a0"]);
     expect(await restore({ data })).toBe("ok");
-    expect(await watch(10_000)).toEqual(["copy/db-0 a0", "shop/db-0 a0"]);
+    expect(await watchPodData(10_000)).toEqual(["copy/db-0 a0", "shop/db-0 a0"]);
   });
 });

@@ -31,7 +31,7 @@ const workload = (kind: string, volumes: readonly { name: string }[]) => ({
   ...{ apiVersion: "apps/v1", kind, metadata: { name: "db" } },
   spec: { selector: { matchLabels: { app: "db" } }, template: template(volumes) },
 });
-const app = (...claims: string[]) =>
+const statefulSetWithClaims = (...claims: string[]) =>
   workload(
     "StatefulSet",
     claims.map((name) => ({ name, persistentVolumeClaim: { claimName: name } })),
@@ -41,15 +41,15 @@ async function startCluster(sim: Simulation, options: SimulatedNodeOptions = {})
   const { clock } = sim;
   const node = new SimulatedNode(sim, options);
   await clock.complete(node.start(), 60_000);
-  const start = (line: string, runOptions: { input?: string; killAfterMs?: number } = {}) =>
+  const startCommand = (line: string, runOptions: { input?: string; killAfterMs?: number } = {}) =>
     runWherry(sim, node, line.split(" "), runOptions);
-  const run = (line: string, runOptions = {}) => clock.complete(start(line, runOptions), 600_000);
+  const run = (line: string, runOptions = {}) => clock.complete(startCommand(line, runOptions), 600_000);
   const wherry = async (line: string, input = "") => {
     const result = await run(line, { input });
     expect(result).toMatchObject({ code: 0 });
     return result.stderr + result.stdout;
   };
-  const fails = async (line: string) => {
+  const runExpectingFailure = async (line: string) => {
     const { code, stderr } = await run(line);
     expect(code).toBe(1);
     return stderr;
@@ -59,7 +59,7 @@ async function startCluster(sim: Simulation, options: SimulatedNodeOptions = {})
     await clock.advance(15_000);
   };
   const mounts = () =>
-    [...node.engine.containers.values()]
+    [...node.docker.containers.values()]
       .filter(({ state }) => state === "running")
       .map(({ config }) => config.mounts.filter(({ containerPath }) => /^\/(data|wal)$/.test(containerPath)));
   /** For each running container, the contents of `file` in each of its volumes, separated by spaces. */
@@ -72,7 +72,7 @@ async function startCluster(sim: Simulation, options: SimulatedNodeOptions = {})
       await node.files.writeFile(`${hostPath}/${file}`, Buffer.from(text), 0o644);
   };
   /** Waits for the pods to restart, and returns the file contents that they see. */
-  const settled = async (file = "f") => {
+  const contentsAfterRestart = async (file = "f") => {
     await clock.advance(40_000);
     return fileContents(file);
   };
@@ -86,12 +86,23 @@ async function startCluster(sim: Simulation, options: SimulatedNodeOptions = {})
   };
   await wherry("create namespace shop");
   await clock.advance(1000);
-  return { node, start, remove, wherry, fails, apply, seen: fileContents, settled, write, backUp };
+  return {
+    node,
+    startCommand,
+    remove,
+    wherry,
+    runExpectingFailure,
+    apply,
+    fileContents,
+    contentsAfterRestart,
+    write,
+    backUp,
+  };
 }
 
 async function startBackedUpDatabase(sim: Simulation) {
   const shop = await startCluster(sim);
-  await shop.apply(claim("data"), claim("wal"), app("data", "wal"));
+  await shop.apply(claim("data"), claim("wal"), statefulSetWithClaims("data", "wal"));
   await shop.write("old");
   const archive = await shop.backUp();
   await shop.write("new");
@@ -102,17 +113,18 @@ test.each(["-n shop --in-place", "-n shop --volume wal --in-place", "-n shop"])(
   "killing and rerunning `restore %s` never starts a pod on mixed data",
   (flags) =>
     simulate(1, async (sim) => {
-      const { start, wherry, remove, seen: fileContents, settled, write } = await startBackedUpDatabase(sim);
+      const { startCommand, wherry, remove, fileContents, contentsAfterRestart, write } =
+        await startBackedUpDatabase(sim);
       const command = `restore /mnt/backups ${flags}`;
       const startedMs = sim.clock.now();
       await wherry("restore /mnt/backups -n shop --in-place");
       const stepMs = Math.ceil((sim.clock.now() - startedMs) / 5);
       for (let killAfterMs = stepMs, code = -1; code !== 0; killAfterMs += stepMs) {
-        await settled();
+        await contentsAfterRestart();
         await write("new");
         if (!flags.includes("--in-place")) await remove("statefulset/db pvc/data pvc/wal");
         let result: { code: number } | undefined;
-        void start(command, { killAfterMs }).then((each) => {
+        void startCommand(command, { killAfterMs }).then((each) => {
           result = each;
         });
         for (let waitedMs = 0; result === undefined || waitedMs < killAfterMs + 3000; waitedMs += 100) {
@@ -121,51 +133,59 @@ test.each(["-n shop --in-place", "-n shop --volume wal --in-place", "-n shop"])(
         }
         code = result.code;
         await wherry(command);
-        expect(await settled()).toEqual(["old old"]);
+        expect(await contentsAfterRestart()).toEqual(["old old"]);
       }
     }),
 );
 
 test("a restore that would mix data from different times is rejected, unless the user allows it", () =>
   simulate(1, async (sim) => {
-    const { wherry, fails, apply, remove, settled, write, archive } = await startBackedUpDatabase(sim);
+    const { wherry, runExpectingFailure, apply, remove, contentsAfterRestart, write, archive } =
+      await startBackedUpDatabase(sim);
     const plan = await wherry("restore /mnt/backups -n shop --volume data --in-place --dry-run");
     expect(plan).toMatch(
       /is of this cluster.*\n.*data will be replaced with the data of \S+ \(wherry-.*\n.*wal will be/,
     );
-    expect(await settled()).toEqual(["new new"]);
+    expect(await contentsAfterRestart()).toEqual(["new new"]);
     await wherry("restore /mnt/backups -n shop --volume data --in-place --allow-mixed");
-    expect(await settled()).toEqual(["old new"]);
+    expect(await contentsAfterRestart()).toEqual(["old new"]);
 
     await remove("statefulset/db pvc/wal");
-    expect(await fails("restore /mnt/backups -n shop")).toContain("To restore all of them, add --in-place");
-    expect(await fails("restore /mnt/backups -n shop --volume wal")).toContain("data of different times");
-    expect(await fails("restore /mnt/backups -n shop --volume wal --path f --in-place")).toContain("does not exist");
+    expect(await runExpectingFailure("restore /mnt/backups -n shop")).toContain(
+      "To restore all of them, add --in-place",
+    );
+    expect(await runExpectingFailure("restore /mnt/backups -n shop --volume wal")).toContain("data of different times");
+    expect(await runExpectingFailure("restore /mnt/backups -n shop --volume wal --path f --in-place")).toContain(
+      "does not exist",
+    );
     await wherry("restore /mnt/backups -n shop --in-place");
-    expect(await settled()).toEqual(["old old"]);
+    expect(await contentsAfterRestart()).toEqual(["old old"]);
 
-    await apply(claim("index"), app("data", "wal", "index"));
-    await settled();
+    await apply(claim("index"), statefulSetWithClaims("data", "wal", "index"));
+    await contentsAfterRestart();
     await write("new");
-    expect(await fails(`restore ${archive} -n shop --in-place`)).toContain("index has no data in the backup");
-    expect(await settled()).toEqual(["new new"]);
+    expect(await runExpectingFailure(`restore ${archive} -n shop --in-place`)).toContain(
+      "index has no data in the backup",
+    );
+    expect(await contentsAfterRestart()).toEqual(["new new"]);
   }));
 
 test("a restore uses an earlier backup if the newest lacks the volume data or the claim", () =>
   simulate(1, async (sim) => {
-    const { node, wherry, fails, settled, backUp, archive } = await startBackedUpDatabase(sim);
+    const { node, wherry, runExpectingFailure, contentsAfterRestart, backUp, archive } =
+      await startBackedUpDatabase(sim);
     await backUp("--no-volumes");
     expect(await wherry("restore /mnt/backups -n shop --in-place")).toContain(
       `older data of ${archive.split("/").at(-1)}`,
     );
-    expect(await settled()).toEqual(["old old"]);
+    expect(await contentsAfterRestart()).toEqual(["old old"]);
     await wherry("delete namespace shop");
     await backUp("--no-volumes");
     expect(await wherry("restore /mnt/backups -n shop")).toContain("The last backup with its data is");
-    expect(await settled()).toEqual(["old old"]);
+    expect(await contentsAfterRestart()).toEqual(["old old"]);
 
     await sim.clock.complete(node.backups.disk.remove(archive.replace(".tar.gz.age", ".restic-key")), 10_000);
-    expect(await fails(`restore ${archive} -n shop --in-place`)).toContain(".restic-key is missing");
+    expect(await runExpectingFailure(`restore ${archive} -n shop --in-place`)).toContain(".restic-key is missing");
     await wherry(`restore ${archive} -n shop --in-place --recover-key`);
   }));
 
@@ -178,36 +198,38 @@ test("another cluster's backup replaces existing data only with --from-other-clu
       backups: production.node.backups,
     });
     expect(await staging.wherry("restore /mnt/backups -n shop")).toContain("ANOTHER CLUSTER");
-    expect(await staging.settled()).toEqual(["old old"]);
+    expect(await staging.contentsAfterRestart()).toEqual(["old old"]);
     await staging.write("staging");
-    expect(await staging.fails("restore /mnt/backups -n shop --in-place")).toContain("add --from-other-cluster");
+    expect(await staging.runExpectingFailure("restore /mnt/backups -n shop --in-place")).toContain(
+      "add --from-other-cluster",
+    );
     const stagingArchive = await staging.backUp();
 
-    expect(await production.fails(`restore ${stagingArchive} -n shop --volume data --in-place`)).toContain(
-      "ANOTHER CLUSTER",
-    );
-    expect(await production.settled()).toEqual(["new new"]);
+    expect(
+      await production.runExpectingFailure(`restore ${stagingArchive} -n shop --volume data --in-place`),
+    ).toContain("ANOTHER CLUSTER");
+    expect(await production.contentsAfterRestart()).toEqual(["new new"]);
     await production.wherry("restore /mnt/backups -n shop --in-place");
-    expect(await production.settled()).toEqual(["old old"]);
+    expect(await production.contentsAfterRestart()).toEqual(["old old"]);
     await production.wherry(`restore ${stagingArchive} -n shop --in-place --from-other-cluster`);
-    expect(await production.settled()).toEqual(["staging staging"]);
+    expect(await production.contentsAfterRestart()).toEqual(["staging staging"]);
   }));
 
 test("excluded files are left in place by a restore", () =>
   simulate(1, async (sim) => {
-    const { wherry, apply, seen: fileContents, settled, write, backUp } = await startCluster(sim);
-    await apply(claim("data", { "wherry.io/backup-exclude": "*.mp4" }), app("data"));
+    const { wherry, apply, fileContents, contentsAfterRestart, write, backUp } = await startCluster(sim);
+    await apply(claim("data", { "wherry.io/backup-exclude": "*.mp4" }), statefulSetWithClaims("data"));
     await write("old");
     await backUp();
     await apply(claim("data", { "wherry.io/backup-exclude": "/cache" }));
     const files = ["f", "a.mp4", "cache", "other"];
     for (const file of files) await write("new", file);
     await wherry("restore /mnt/backups -n shop --in-place");
-    await settled();
+    await contentsAfterRestart();
     expect(files.flatMap(fileContents)).toEqual(["old", "new", "new", ""]);
   }));
 
-test("a restored copy of a namespace starts no workload on the original's storage", () =>
+test("a restored copy of a namespace does not start workloads that would write to the original's host path", () =>
   simulate(1, async (sim) => {
     const { node, wherry, apply, backUp } = await startCluster(sim);
     const volumes = [{ name: "data", hostPath: { path: "/srv/db", type: "DirectoryOrCreate" } }];
@@ -242,7 +264,7 @@ test("a restored copy of a namespace starts no workload on the original's storag
     const output = await wherry("restore /mnt/backups -n shop --new-name copy");
     expect(output.match(/would write to the original's \/srv\/db/g)).toHaveLength(6);
     await sim.clock.advance(130_000);
-    expect([...node.engine.containers.values()].filter(({ config }) => config.pod.namespace === "copy")).toEqual([]);
+    expect([...node.docker.containers.values()].filter(({ config }) => config.pod.namespace === "copy")).toEqual([]);
     expect(await wherry("get -n copy secret/db -o jsonpath={.data.key},{.metadata.ownerReferences[0].uid}")).toBe(
       `a2V5,${await uidIn("copy")}`,
     );
@@ -267,7 +289,7 @@ async function startBackedUpProject(sim: Simulation, ...volumes: { name: string 
 }
 
 /** Injects one failure: the next attempt to move a directory that matches `source` to the trash fails. */
-function failOnce({ storageDirectories }: SimulatedNode, source: RegExp): void {
+function failNextTrashMove({ storageDirectories }: SimulatedNode, source: RegExp): void {
   const move = storageDirectories.move.bind(storageDirectories);
   storageDirectories.move = (from, to) => {
     if (!source.test(from)) return move(from, to);
@@ -279,61 +301,78 @@ function failOnce({ storageDirectories }: SimulatedNode, source: RegExp): void {
 test.each([
   ["a claim", claimVolume("wal"), "pvc wal"],
   ["a bind mount", bindMount("wal"), "path /srv/wal"],
-])("a restore that fails between a bind mount and %s can be undone as a whole", (_, wal, undeleteTarget) =>
-  simulate(1, async (sim) => {
-    const { node, wherry, fails, settled } = await startBackedUpProject(sim, bindMount("data"), wal);
-    failOnce(node, /wal$/);
-    expect(await fails("restore /mnt/backups -n shop --in-place")).toContain("is unfinished");
-    expect(await fails("restore /mnt/backups -n shop")).toContain("is held");
-    await sim.clock.advance(5000);
-    await wherry("restore /mnt/backups -n shop --in-place");
-    expect(await settled()).toEqual(["old old"]);
-    await wherry(`undelete ${undeleteTarget} -n shop --replace`);
-    expect(await settled()).toEqual(["new new"]);
-  }),
+])(
+  "a restore of a bind mount and %s that fails halfway can be finished, and then undone as a whole",
+  (_, wal, undeleteTarget) =>
+    simulate(1, async (sim) => {
+      const { node, wherry, runExpectingFailure, contentsAfterRestart } = await startBackedUpProject(
+        sim,
+        bindMount("data"),
+        wal,
+      );
+      failNextTrashMove(node, /wal$/);
+      expect(await runExpectingFailure("restore /mnt/backups -n shop --in-place")).toContain("is unfinished");
+      expect(await runExpectingFailure("restore /mnt/backups -n shop")).toContain("is held");
+      await sim.clock.advance(5000);
+      await wherry("restore /mnt/backups -n shop --in-place");
+      expect(await contentsAfterRestart()).toEqual(["old old"]);
+      await wherry(`undelete ${undeleteTarget} -n shop --replace`);
+      expect(await contentsAfterRestart()).toEqual(["new new"]);
+    }),
 );
 
-test("a backup of a stopped project does not hide an earlier backup of its bind mount", () =>
+test("a bind mount can be restored from an earlier backup if the latest backup was taken while the project was stopped", () =>
   simulate(1, async (sim) => {
-    const { wherry, fails, apply, remove, settled, write, backUp } = await startBackedUpProject(
-      sim,
-      bindMount("data"),
-      claimVolume("wal"),
-    );
+    const { wherry, runExpectingFailure, apply, remove, contentsAfterRestart, write, backUp } =
+      await startBackedUpProject(sim, bindMount("data"), claimVolume("wal"));
     await remove("deployment/db");
     await backUp();
     expect(await wherry("restore /mnt/backups -n shop")).toContain("To restore it, add --volume /srv/data");
     await apply(composeService([bindMount("data"), claimVolume("wal")]));
     await write("newest");
-    expect(await fails("restore /mnt/backups -n shop --in-place")).toContain("/srv/data has no data in the backup");
-    expect(await settled()).toEqual(["newest newest"]);
+    expect(await runExpectingFailure("restore /mnt/backups -n shop --in-place")).toContain(
+      "/srv/data has no data in the backup",
+    );
+    expect(await contentsAfterRestart()).toEqual(["newest newest"]);
     await wherry("restore /mnt/backups -n shop --volume /srv/data --in-place");
-    expect(await settled()).toEqual(["old old"]);
+    expect(await contentsAfterRestart()).toEqual(["old old"]);
   }));
 
 test("a restore in place fails if the service now mounts another directory", () =>
   simulate(1, async (sim) => {
-    const { wherry, fails, apply, remove, settled } = await startBackedUpProject(sim, bindMount("data"));
+    const { wherry, runExpectingFailure, apply, remove, contentsAfterRestart } = await startBackedUpProject(
+      sim,
+      bindMount("data"),
+    );
     await apply(composeService([bindMount("data", "/opt/data")]));
-    await settled();
-    expect(await fails("restore /mnt/backups -n shop --in-place")).toContain("would not use the restored data");
+    await contentsAfterRestart();
+    expect(await runExpectingFailure("restore /mnt/backups -n shop --in-place")).toContain(
+      "would not use the restored data",
+    );
     expect(await wherry("restore /mnt/backups -n shop --volume /srv/data --in-place")).toContain("no longer mounts it");
     await remove("deployment/db");
     await wherry("restore /mnt/backups -n shop");
-    expect(await settled()).toEqual(["old"]);
+    expect(await contentsAfterRestart()).toEqual(["old"]);
   }));
 
 test.each([claimVolume("data"), bindMount("data")])(
   "a service is not restored if a renamed service now uses its volume %j",
   (data) =>
     simulate(1, async (sim) => {
-      const { wherry, fails, apply, remove, settled } = await startBackedUpProject(sim, data);
+      const { wherry, runExpectingFailure, apply, remove, contentsAfterRestart } = await startBackedUpProject(
+        sim,
+        data,
+      );
       await remove("deployment/db");
       await apply(composeService([data], "postgres"));
-      expect(await fails("restore /mnt/backups -n shop")).toContain("deployment/postgres of namespace shop now uses");
-      expect(await fails("restore /mnt/backups -n shop --allow-mixed")).toContain("add --allow-second-writer");
+      expect(await runExpectingFailure("restore /mnt/backups -n shop")).toContain(
+        "deployment/postgres of namespace shop now uses",
+      );
+      expect(await runExpectingFailure("restore /mnt/backups -n shop --allow-mixed")).toContain(
+        "add --allow-second-writer",
+      );
       await wherry("restore /mnt/backups -n shop --allow-second-writer");
-      expect(await settled()).toHaveLength(2);
+      expect(await contentsAfterRestart()).toHaveLength(2);
     }),
 );
 
@@ -341,7 +380,7 @@ const restoreCommands = ["restore /mnt/backups -n shop", "undelete namespace sho
 
 test.each(restoreCommands)("%s does not merge into a namespace that was re-created for other users", (command) =>
   simulate(1, async (sim) => {
-    const { wherry, fails, remove, backUp } = await startBackedUpProject(sim, claimVolume("data"));
+    const { wherry, runExpectingFailure, remove, backUp } = await startBackedUpProject(sim, claimVolume("data"));
     const grant = (user: string) => wherry(`create rolebinding ${user} -n shop --clusterrole edit --user ${user}`);
     await grant("alice");
     await wherry("create secret generic password -n shop --from-literal a=b");
@@ -352,7 +391,7 @@ test.each(restoreCommands)("%s does not merge into a namespace that was re-creat
     await wherry("create namespace shop");
     await grant("alice");
     await grant("bob");
-    expect(await fails(command)).toContain("did not have: User bob (rolebinding/bob). They");
+    expect(await runExpectingFailure(command)).toContain("did not have: User bob (rolebinding/bob). They");
     expect(await wherry("get secrets,pvc -n shop -o name")).toBe("");
     expect(await wherry(`${command} --allow-new-users`)).toContain("secrets/password");
   }),
@@ -360,7 +399,7 @@ test.each(restoreCommands)("%s does not merge into a namespace that was re-creat
 
 test.each(restoreCommands)("%s does not give the old users access to newer objects", (command) =>
   simulate(1, async (sim) => {
-    const { wherry, fails, remove, backUp } = await startBackedUpProject(sim, claimVolume("data"));
+    const { wherry, runExpectingFailure, remove, backUp } = await startBackedUpProject(sim, claimVolume("data"));
     await wherry("create rolebinding alice -n shop --clusterrole edit --user alice");
     await wherry("create secret generic password -n shop --from-literal a=b");
     await backUp();
@@ -368,21 +407,23 @@ test.each(restoreCommands)("%s does not give the old users access to newer objec
     await wherry("create namespace shop");
     await wherry("create secret generic password -n shop --from-literal a=b");
     await wherry("create secret generic payroll -n shop --from-literal a=b");
-    expect(await fails(command)).toContain("secrets/payroll. These old users would get access to them: User alice");
+    expect(await runExpectingFailure(command)).toContain(
+      "secrets/payroll. These old users would get access to them: User alice",
+    );
     await wherry("delete secret payroll -n shop");
     expect(await wherry(command)).toContain("rolebindings/alice");
   }),
 );
 
-test("a copy does not merge into another team's namespace, and can be repeated", () =>
+test("a restore with --new-name does not merge into another team's namespace, but can be repeated for the same copy", () =>
   simulate(1, async (sim) => {
-    const { wherry, fails, backUp } = await startBackedUpProject(sim, claimVolume("data"));
+    const { wherry, runExpectingFailure, backUp } = await startBackedUpProject(sim, claimVolume("data"));
     await wherry("create rolebinding app -n shop --clusterrole view --serviceaccount shop:app");
     await backUp();
     await wherry("create namespace blog");
     await wherry("create rolebinding bob -n blog --clusterrole edit --user bob");
     const copyTo = (name: string) => `restore /mnt/backups -n shop --new-name ${name}`;
-    expect(await fails(copyTo("blog"))).toContain("blog already exists, and has users");
+    expect(await runExpectingFailure(copyTo("blog"))).toContain("blog already exists, and has users");
     expect(await wherry("get pvc -n blog -o name")).toBe("");
     await wherry(copyTo("copy"));
     await wherry(copyTo("copy"));
@@ -415,39 +456,42 @@ test.each(restoreCommands)("%s reports the hostnames and ports that another name
 
 test("a namespace is not restored onto a bind mount that another namespace has started to use", () =>
   simulate(1, async (sim) => {
-    const { wherry, fails, remove, settled, backUp } = await startBackedUpProject(sim, bindMount("data"));
+    const { wherry, runExpectingFailure, remove, contentsAfterRestart, backUp } = await startBackedUpProject(
+      sim,
+      bindMount("data"),
+    );
     await remove("namespace/shop");
     await wherry("create namespace other");
     await wherry("apply -n other -f -", JSON.stringify(composeService([bindMount("data")])));
-    await settled();
+    await contentsAfterRestart();
     const commands = ["restore /mnt/backups -n shop", "undelete namespace shop"];
-    for (const command of commands) expect(await fails(command)).toContain("of namespace other now uses");
-    expect(await fails("undelete namespace shop --allow-mixed")).toContain("add --allow-second-writer");
+    for (const command of commands) expect(await runExpectingFailure(command)).toContain("of namespace other now uses");
+    expect(await runExpectingFailure("undelete namespace shop --allow-mixed")).toContain("add --allow-second-writer");
     await wherry("undelete namespace shop --allow-second-writer");
-    await settled();
+    await contentsAfterRestart();
     await backUp();
     for (const command of commands.toReversed()) {
       await remove("namespace/shop");
       await wherry(command);
-      expect(await settled()).toEqual(["new", "new"]);
+      expect(await contentsAfterRestart()).toEqual(["new", "new"]);
     }
   }));
 
 test("a workload is not restored while a copy of it uses the same host path", () =>
   simulate(1, async (sim) => {
-    const { wherry, fails, apply, remove, settled, backUp } = await startCluster(sim);
+    const { wherry, runExpectingFailure, apply, remove, contentsAfterRestart, backUp } = await startCluster(sim);
     const db = workload("Deployment", [bindMount("data")]);
     await apply(db);
     await backUp();
     await remove("namespace/shop");
     await wherry("create namespace other");
     await wherry("apply -n other -f -", JSON.stringify(db));
-    await settled();
+    await contentsAfterRestart();
     for (const command of ["restore /mnt/backups -n shop", "undelete namespace shop"])
-      expect(await fails(command)).toContain("of namespace other now uses");
+      expect(await runExpectingFailure(command)).toContain("of namespace other now uses");
     await wherry("delete -n other deployment/db");
     await wherry("apply -n other -f -", JSON.stringify(db).replace("nginx:1", "reader:1"));
-    await settled();
+    await contentsAfterRestart();
     await wherry("restore /mnt/backups -n shop");
   }));
 
@@ -455,11 +499,8 @@ test.each([claimVolume("wal"), bindMount("wal")])(
   "the volumes of a stopped project still form a group, including %j",
   (wal) =>
     simulate(1, async (sim) => {
-      const { wherry, fails, apply, remove, settled, write, backUp } = await startBackedUpProject(
-        sim,
-        claimVolume("data"),
-        wal,
-      );
+      const { wherry, runExpectingFailure, apply, remove, contentsAfterRestart, write, backUp } =
+        await startBackedUpProject(sim, claimVolume("data"), wal);
       const db = composeService([claimVolume("data"), wal]);
       await remove("deployment/db");
       await backUp();
@@ -467,53 +508,61 @@ test.each([claimVolume("wal"), bindMount("wal")])(
       await write("newest");
       await remove("deployment/db");
       const command = "restore /mnt/backups -n shop --volume data --in-place";
-      if ("hostPath" in wal) expect(await fails(command)).toContain("last used together with /srv/wal");
+      if ("hostPath" in wal) expect(await runExpectingFailure(command)).toContain("last used together with /srv/wal");
       else await wherry(command);
       await apply(db);
-      expect(await settled()).toEqual(["hostPath" in wal ? "newest newest" : "new new"]);
+      expect(await contentsAfterRestart()).toEqual(["hostPath" in wal ? "newest newest" : "new new"]);
     }),
 );
 
 test("a bind mount that has always been empty does not stop a restore of missing objects", () =>
   simulate(1, async (sim) => {
-    const { wherry, remove, settled } = await startBackedUpProject(sim, claimVolume("data"), bindMount("inbox"));
+    const { wherry, remove, contentsAfterRestart } = await startBackedUpProject(
+      sim,
+      claimVolume("data"),
+      bindMount("inbox"),
+    );
     await remove("deployment/db");
     await wherry("restore /mnt/backups -n shop");
-    expect(await settled()).toEqual(["new"]);
+    expect(await contentsAfterRestart()).toEqual(["new"]);
   }));
 
 test("a bind mount that had only empty files is restored", () =>
   simulate(1, async (sim) => {
-    const { node, wherry, apply, write, backUp, settled } = await startCluster(sim);
+    const { node, wherry, apply, write, backUp, contentsAfterRestart } = await startCluster(sim);
     await apply(composeService([bindMount("data")]));
     await write("");
     await backUp();
     await node.files.removeTree("/srv/data/f");
     await wherry("restore /mnt/backups -n shop");
-    await settled();
+    await contentsAfterRestart();
     expect(node.files.text("/srv/data/f")).toBe("");
   }));
 
 test("a restore that skips an excluded PVC can be undone without --allow-mixed", () =>
   simulate(1, async (sim) => {
-    const { wherry, apply, settled, write, backUp } = await startCluster(sim);
-    await apply(claim("data"), claim("cache", { "wherry.io/backup": "false" }), app("data", "cache"));
+    const { wherry, apply, contentsAfterRestart, write, backUp } = await startCluster(sim);
+    await apply(claim("data"), claim("cache", { "wherry.io/backup": "false" }), statefulSetWithClaims("data", "cache"));
     await write("old");
     await backUp();
     await write("new");
     expect(await wherry("restore /mnt/backups -n shop --in-place")).not.toContain("--allow-mixed");
     await wherry("undelete pvc data -n shop --replace");
-    expect(await settled()).toEqual(["new"]);
+    expect(await contentsAfterRestart()).toEqual(["new"]);
   }));
 
 test("a restore reports when undoing it needs --allow-mixed", () =>
   simulate(1, async (sim) => {
-    const { wherry, settled, write, backUp } = await startBackedUpProject(sim, claimVolume("data"), bindMount("wal"));
+    const { wherry, contentsAfterRestart, write, backUp } = await startBackedUpProject(
+      sim,
+      claimVolume("data"),
+      bindMount("wal"),
+    );
     await backUp("--no-bind-mounts");
     await write("newest");
     expect(await wherry("restore /mnt/backups -n shop --in-place")).toContain("add --allow-mixed to each");
     await wherry("undelete pvc data -n shop --replace --allow-mixed");
-    expect(await settled()).toEqual(["newest newest"]);
+    expect(await contentsAfterRestart()).toEqual(["newest newest"]);
   }));
 
 const barePod = (volume: { name: string }, annotations = {}) => ({
@@ -526,19 +575,23 @@ const podWithDump = barePod(bindMount("data"), { "wherry.io/backup-dump-command"
 test.each([
   ["a bare pod", claimVolume("data"), barePod(claimVolume("data"))],
   ["a Job", claimVolume("data"), { ...job, spec: { template: { spec: barePod(claimVolume("data")).spec } } }],
-  ["a path inside it", bindMount("data"), composeService([bindMount("data", "/srv/data/base")], "other")],
-  ["a path above it", bindMount("data", "/srv/shop/data"), composeService([bindMount("data", "/srv/shop")], "other")],
+  ["a mount of a subdirectory", bindMount("data"), composeService([bindMount("data", "/srv/data/base")], "other")],
   [
-    "another image with a dump",
+    "a mount of the parent directory",
+    bindMount("data", "/srv/shop/data"),
+    composeService([bindMount("data", "/srv/shop")], "other"),
+  ],
+  [
+    "a pod with another image and a backup dump command",
     bindMount("data"),
     JSON.parse(JSON.stringify(podWithDump).replace("nginx:1", "fork:1")),
   ],
 ])("a service is not restored while another workload writes to its data: %s", (_, data, other) =>
   simulate(1, async (sim) => {
-    const { fails, apply, remove } = await startBackedUpProject(sim, data);
+    const { runExpectingFailure, apply, remove } = await startBackedUpProject(sim, data);
     await remove("deployment/db");
     await apply(other);
-    expect(await fails("restore /mnt/backups -n shop")).toContain("/other of namespace shop now uses");
+    expect(await runExpectingFailure("restore /mnt/backups -n shop")).toContain("/other of namespace shop now uses");
   }),
 );
 
@@ -558,7 +611,7 @@ async function startTwoBackedUpServices(sim: Simulation) {
 
 test("if the last group's data is damaged, no group is changed", () =>
   simulate(1, async (sim) => {
-    const { node, fails, settled } = await startTwoBackedUpServices(sim);
+    const { node, runExpectingFailure, contentsAfterRestart } = await startTwoBackedUpServices(sim);
     const open = node.restic.open.bind(node.restic);
     let count = 0;
     node.restic.open = (...args) => {
@@ -570,20 +623,24 @@ test("if the last group's data is damaged, no group is changed", () =>
       };
       return repository;
     };
-    expect(await fails("restore /mnt/backups -n shop --in-place")).toContain("is damaged");
-    expect(await settled()).toEqual(["new", "new"]);
+    expect(await runExpectingFailure("restore /mnt/backups -n shop --in-place")).toContain("is damaged");
+    expect(await contentsAfterRestart()).toEqual(["new", "new"]);
     expect([...node.files.directories.keys()].filter((path) => path.includes("/.restore-"))).toEqual([]);
   }));
 
-test("a restore that fails between two groups reports how to continue", () =>
+test("a restore of two groups that fails partway prints the command to continue", () =>
   simulate(1, async (sim) => {
-    const { node, wherry, fails, settled } = await startTwoBackedUpServices(sim);
-    failOnce(node, /data$/);
+    const { node, wherry, runExpectingFailure, contentsAfterRestart } = await startTwoBackedUpServices(sim);
+    failNextTrashMove(node, /data$/);
     const [, command = ""] =
-      /Not restored: \S+wal\. .*: wherry (.*)/.exec(await fails("restore /mnt/backups -n shop --in-place")) ?? [];
-    failOnce(node, /wal$/);
+      /Not restored: \S+wal\. .*: wherry (.*)/.exec(
+        await runExpectingFailure("restore /mnt/backups -n shop --in-place"),
+      ) ?? [];
+    failNextTrashMove(node, /wal$/);
     expect(command).toContain("--volume wal --in-place");
-    expect(await fails("restore /mnt/backups -n shop --in-place")).toMatch(/Restored before the failure: \S+data\./);
+    expect(await runExpectingFailure("restore /mnt/backups -n shop --in-place")).toMatch(
+      /Restored before the failure: \S+data\./,
+    );
     await wherry(command);
-    expect(await settled()).toEqual(["old", "old"]);
+    expect(await contentsAfterRestart()).toEqual(["old", "old"]);
   }));

@@ -3,7 +3,7 @@ import { expect, setDefaultTimeout, test } from "bun:test";
 import { readArchive } from "../../additions/backup/archive.ts";
 import { restoreNamespace } from "../../additions/volumes/restore/restore_namespace.ts";
 import { localPathProvisioner } from "../../additions/wherry_api/storage/local_path.ts";
-import { restoreContext } from "../../cli/backup/restore_context.ts";
+import { createRestoreContext } from "../../cli/backup/restore_context.ts";
 import type { Cli } from "../../cli/cli.ts";
 import { httpConnection } from "../../cli/client/http_connection.ts";
 import { bodyChunks } from "../../env/http.ts";
@@ -71,7 +71,7 @@ async function boot(sim: Simulation) {
       await settle();
     },
     /** Maps each claim's name to its phase and volume, such as "Bound pv1". */
-    async claims() {
+    async claimStates() {
       await settle();
       const { items } = await complete(client.list(persistentVolumeClaimKind, { namespace }));
       return Object.fromEntries(
@@ -93,7 +93,7 @@ async function boot(sim: Simulation) {
         const session = async () => ({ api, namespace });
         const cli = { env: { clock, random: sim.random }, session, print: write, warn: write } as unknown as Cli;
         const adjustedBackup = { ...backup, manifest: { ...backup.manifest, clusterUid } };
-        const context = await restoreContext(cli);
+        const context = await createRestoreContext(cli);
         const code = (await complete(restoreNamespace(context, adjustedBackup, namespace, undefined, { allowEmpty })))
           ? 0
           : 1;
@@ -103,9 +103,9 @@ async function boot(sim: Simulation) {
   };
 }
 
-test("restored PVCs of every kind are bound to their original volumes again", async () => {
+test("restored PVCs are bound to their original volumes again, however they were first bound", async () => {
   await simulate(1, async (sim) => {
-    const { client, complete, create, claims, backUpAndDeleteNamespace } = await boot(sim);
+    const { client, complete, create, claimStates, backUpAndDeleteNamespace } = await boot(sim);
     const owner = await complete(client.create(configMapKind, { metadata: { namespace, name: "owner" } }));
     const ownerReferences = [
       { apiVersion: "v1", kind: "ConfigMap", name: "owner", uid: owner.metadata.uid, controller: true },
@@ -120,7 +120,7 @@ test("restored PVCs of every kind are bound to their original volumes again", as
         claim("owned", { storageClassName: "retain" }, { ownerReferences }),
       ],
     );
-    const before = await claims();
+    const before = await claimStates();
     expect(Object.values(before).filter((state) => state.startsWith("Bound"))).toHaveLength(5);
     for (const round of [1, 2]) {
       const restore = await backUpAndDeleteNamespace();
@@ -130,7 +130,7 @@ test("restored PVCs of every kind are bound to their original volumes again", as
         await complete(client.patch(persistentVolumeKind, { name: "static" }, "application/merge-patch+json", patch));
       const { code, text } = await restore();
       expect(text).toContain("persistentvolumeclaims/named is bound to its volume mine again");
-      expect([code, await claims()]).toEqual([0, before]);
+      expect([code, await claimStates()]).toEqual([0, before]);
     }
     const { spec } = await complete(client.get(persistentVolumeKind, { name: "undeletable" }));
     expect(spec.persistentVolumeReclaimPolicy).toBe("Delete");
@@ -139,16 +139,16 @@ test("restored PVCs of every kind are bound to their original volumes again", as
 
 test("a deleted PersistentVolume is re-created only if its storage was retained", async () => {
   await simulate(1, async (sim) => {
-    const { node, client, complete, create, deleteVolume, claims, backUpAndDeleteNamespace } = await boot(sim);
+    const { node, client, complete, create, deleteVolume, claimStates, backUpAndDeleteNamespace } = await boot(sim);
     await create([], [claim("kept", { storageClassName: "retain" }), claim("gone", { storageClassName: "delete" })]);
-    const before = await claims();
+    const before = await claimStates();
     const name = before.kept?.split(" ")[1] ?? "";
     const path = (await complete(client.get(persistentVolumeKind, { name }))).spec.local?.path ?? "";
     await node.files.writeFile(`${path}/orders`, new Uint8Array([1]), 0o644);
     const restore = await backUpAndDeleteNamespace();
     await deleteVolume(name);
     const { code, text } = await restore();
-    const after = await claims();
+    const after = await claimStates();
     expect([code, after.kept, await node.files.list(path)]).toEqual([0, before.kept, ["orders"]]);
     expect(after.gone).toStartWith("Bound");
     expect(text).toContain("persistentvolumeclaims/gone gets a new volume, which is empty: its volume pvc-");
@@ -158,7 +158,7 @@ test("a deleted PersistentVolume is re-created only if its storage was retained"
 
 test("a PVC is not bound to a different volume if its original volume is unavailable", async () => {
   await simulate(1, async (sim) => {
-    const { client, complete, create, deleteVolume, claims, backUpAndDeleteNamespace } = await boot(sim);
+    const { client, complete, create, deleteVolume, claimStates, backUpAndDeleteNamespace } = await boot(sim);
     for (const name of ["taken", "replaced", "absent"]) await create([nfsVolume(name)], [claim(name)]);
     await create([], [claim("dynamic", { storageClassName: "delete" })]);
     const restore = await backUpAndDeleteNamespace();
@@ -176,7 +176,7 @@ test("a PVC is not bound to a different volume if its original volume is unavail
     ]);
     // Pretend that the backup came from a cluster with a different UID.
     const { code, text } = await restore("another cluster");
-    expect([code, await claims()]).toEqual([
+    expect([code, await claimStates()]).toEqual([
       1,
       { taken: "Pending taken", replaced: "Lost ", absent: "Pending absent", dynamic: "Lost " },
     ]);
@@ -192,21 +192,25 @@ test("a PVC is not bound to a different volume if its original volume is unavail
     await complete(
       client.patch(persistentVolumeClaimKind, { namespace, name: "replaced" }, "application/merge-patch+json", patch),
     );
-    expect(await claims()).toMatchObject({ taken: "Bound taken", absent: "Bound absent", replaced: "Bound replaced" });
+    expect(await claimStates()).toMatchObject({
+      taken: "Bound taken",
+      absent: "Bound absent",
+      replaced: "Bound replaced",
+    });
   });
 });
 
 test("a re-created PVC is left unchanged, with a warning that names its original volume", async () => {
   await simulate(1, async (sim) => {
-    const { client, complete, create, claims, backUpAndDeleteNamespace } = await boot(sim);
+    const { client, complete, create, claimStates, backUpAndDeleteNamespace } = await boot(sim);
     await create([], [claim("data", { storageClassName: "retain" })]);
-    const [, original] = (await claims()).data?.split(" ") ?? [];
+    const [, original] = (await claimStates()).data?.split(" ") ?? [];
     const restore = await backUpAndDeleteNamespace();
     await complete(client.create(namespaceKind, { metadata: { name: namespace } }));
     await create([], [claim("data", { storageClassName: "delete" })]);
-    const before = await claims();
+    const before = await claimStates();
     expect((await restore()).text).toContain(`warning: the released volume ${original} (`);
-    expect(await claims()).toEqual(before);
+    expect(await claimStates()).toEqual(before);
   });
 });
 

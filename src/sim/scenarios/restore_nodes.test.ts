@@ -6,7 +6,7 @@ import { expect, setDefaultTimeout, test } from "bun:test";
 import { parseBackupName } from "../../additions/backup/names.ts";
 import { sleep } from "../../env/clock.ts";
 import { runWherry } from "../command_line.ts";
-import { agentOf, firstServer } from "../fleet.ts";
+import { createAgent, startFirstServer } from "../fleet.ts";
 import { loadLazyModules } from "../lazy_modules.test_support.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { SharedNetwork, SimulatedNode } from "../node.ts";
@@ -50,8 +50,8 @@ const pod = (name: string, extraSpec = {}, annotations = {}) => ({
   spec: podSpec(name, extraSpec),
 });
 
-const mountsOf = ({ engine }: SimulatedNode) =>
-  [...engine.containers.values()].flatMap(({ state, config: { name, mounts } }) => {
+const mountsOf = ({ docker }: SimulatedNode) =>
+  [...docker.containers.values()].flatMap(({ state, config: { name, mounts } }) => {
     const path = mounts.find(({ containerPath }) => containerPath === "/data")?.hostPath;
     return state === "running" && path !== undefined ? [{ name, file: `${path}/file` }] : [];
   });
@@ -65,8 +65,8 @@ const containerData = (node: SimulatedNode) =>
 async function startAndBackUp(sim: Simulation, items: readonly { kind: string }[], flag = "--volumes") {
   const { clock } = sim;
   const complete = <T>(work: Promise<T>) => clock.complete(work, 600_000);
-  const { first: server } = await firstServer(sim, new SharedNetwork(sim));
-  const agent = await agentOf(sim, server, 1, { backups: server.backups });
+  const { first: server } = await startFirstServer(sim, new SharedNetwork(sim));
+  const agent = await createAgent(sim, server, 1, { backups: server.backups });
   await complete(agent.start());
   await complete(agent.server.ready);
   const run = async (line: string, input = "", node = server) => {
@@ -125,7 +125,7 @@ test("a new host runs the workloads that were tied to a replaced node", () =>
     expect(containerData(spare)).toEqual(allSaved);
   }));
 
-test("a pod with a backed-up host path waits for the node that the path is mapped to", () =>
+test("a pod with a backed-up host path does not start while its --map-node target has not joined", () =>
   simulate(1, async (sim) => {
     const { server, agent, complete, wherry } = await startAndBackUp(sim, pinnedToAgent.slice(-1));
     for (const node of [server, agent]) node.cutPower();
@@ -136,16 +136,18 @@ test("a pod with a backed-up host path waits for the node that the path is mappe
     expect(containerData(spare)).toEqual([]);
   }));
 
-test.each([0, 90_000])("the original host runs the workloads of a node that is deleted after %d ms", (waitMs) =>
-  simulate(1, async (sim) => {
-    const { server, agent, wherry, restoreStore } = await startAndBackUp(sim, pinnedToAgent);
-    agent.cutPower();
-    await restoreStore();
-    await sim.clock.advance(waitMs);
-    await wherry("delete node a1");
-    await sim.clock.advance(180_000);
-    expect(containerData(server)).toEqual(allSaved);
-  }),
+test.each([0, 90_000])(
+  "the server takes over the agent's workloads if the agent's Node is deleted %d ms after the restore",
+  (waitMs) =>
+    simulate(1, async (sim) => {
+      const { server, agent, wherry, restoreStore } = await startAndBackUp(sim, pinnedToAgent);
+      agent.cutPower();
+      await restoreStore();
+      await sim.clock.advance(waitMs);
+      await wherry("delete node a1");
+      await sim.clock.advance(180_000);
+      expect(containerData(server)).toEqual(allSaved);
+    }),
 );
 
 test("a volume that was moved after the backup keeps its newer data", () =>
@@ -160,7 +162,7 @@ test("a volume that was moved after the backup keeps its newer data", () =>
   }));
 
 test.each(["--volumes", "--no-volumes"])(
-  "a pod restored from a %s backup waits until its replacement pod has stopped",
+  "a pod restored from a %s backup does not start until the newer pod on the same volume has stopped",
   (flag) =>
     simulate(1, async (sim) => {
       const { server, agent, wherry, write, restoreStore } = await startAndBackUp(
@@ -174,8 +176,8 @@ test.each(["--volumes", "--no-volumes"])(
       await sim.clock.advance(10_000);
       await write(agent, "newer");
       // Delay the kill, to simulate a process that outlives SIGKILL because it waits for a slow disk.
-      const kill = agent.engine.kill.bind(agent.engine);
-      agent.engine.kill = (id) => void sim.clock.schedule(60_000, () => kill(id));
+      const kill = agent.docker.kill.bind(agent.docker);
+      agent.docker.kill = (id) => void sim.clock.schedule(60_000, () => kill(id));
       // Slow down the saving of the restore plan, so that the agent has time to reconnect in the meantime.
       const { writeFileAtomic } = server.disk;
       server.disk.writeFileAtomic = async (path, ...rest) => {
@@ -197,7 +199,7 @@ test.each(["--volumes", "--no-volumes"])(
 
 test.each(["is deleted", "returns"])(
   "a volume without a backup is not replaced by an empty one after its node %s",
-  (fate) =>
+  (agentEvent) =>
     simulate(1, async (sim) => {
       const { server, agent, complete, wherry, restoreStore } = await startAndBackUp(
         sim,
@@ -205,39 +207,42 @@ test.each(["is deleted", "returns"])(
         "--no-volumes",
       );
       agent.cutPower();
-      agent.engine.restart();
+      agent.docker.restart();
       await restoreStore();
-      await (fate === "returns" ? complete(agent.start()) : wherry("delete node a1"));
+      await (agentEvent === "returns" ? complete(agent.start()) : wherry("delete node a1"));
       await sim.clock.advance(180_000);
-      expect([containerData(server), containerData(agent)]).toEqual([[], fate === "returns" ? allSaved : []]);
-      if (fate !== "returns") expect(await wherry("describe pod path")).toContain("the host path /srv/db is held");
+      expect([containerData(server), containerData(agent)]).toEqual([[], agentEvent === "returns" ? allSaved : []]);
+      if (agentEvent !== "returns")
+        expect(await wherry("describe pod path")).toContain("the host path /srv/db is held");
     }),
 );
 
-test.each([1, 2])("a node that missed the restore keeps the trashed data of a claim (deletions: %i)", (deletions) =>
-  simulate(1, async (sim) => {
-    const { server, agent, complete, wherry, write, restoreStore } = await startAndBackUp(sim, app("db"));
-    const objects = JSON.stringify({ apiVersion: "v1", kind: "List", items: app("db") });
-    for (let count = 0; count < deletions; count++) {
-      await wherry("apply -f -", objects);
-      await sim.clock.advance(15_000);
-      await write(agent, "newer");
-      await wherry("delete -f -", objects);
+test.each([1, 2])(
+  "a node that was down during the restore keeps a deleted claim's data in its trash (deletions: %i)",
+  (deletions) =>
+    simulate(1, async (sim) => {
+      const { server, agent, complete, wherry, write, restoreStore } = await startAndBackUp(sim, app("db"));
+      const objects = JSON.stringify({ apiVersion: "v1", kind: "List", items: app("db") });
+      for (let count = 0; count < deletions; count++) {
+        await wherry("apply -f -", objects);
+        await sim.clock.advance(15_000);
+        await write(agent, "newer");
+        await wherry("delete -f -", objects);
+        await sim.clock.advance(60_000);
+      }
+      agent.cutPower();
+      await restoreStore();
+      await wherry("delete node a1");
+      await sim.clock.advance(180_000);
+      expect(containerData(server)).toEqual(["db saved"]);
+      await complete(agent.start());
+      await sim.clock.advance(90_000);
+      const listing = await wherry("undelete --list -o json");
+      expect(listing.match(/"keptBecause"/g) ?? []).toHaveLength(deletions);
+      await wherry(`undelete pvc db --replace --id ${/"id": "(\w+)"/.exec(listing)?.[1]}`);
       await sim.clock.advance(60_000);
-    }
-    agent.cutPower();
-    await restoreStore();
-    await wherry("delete node a1");
-    await sim.clock.advance(180_000);
-    expect(containerData(server)).toEqual(["db saved"]);
-    await complete(agent.start());
-    await sim.clock.advance(90_000);
-    const listing = await wherry("undelete --list -o json");
-    expect(listing.match(/"keptBecause"/g) ?? []).toHaveLength(deletions);
-    await wherry(`undelete pvc db --replace --id ${/"id": "(\w+)"/.exec(listing)?.[1]}`);
-    await sim.clock.advance(60_000);
-    expect(containerData(agent)).toEqual(["db newer"]);
-  }),
+      expect(containerData(agent)).toEqual(["db newer"]);
+    }),
 );
 
 test("a node that was partitioned during the restore keeps the trashed data of a claim", () =>
@@ -270,33 +275,35 @@ test("the server gets the workloads of a deleted node that had no data", () =>
     expect(mountsOf(server)).toMatchObject([{ name: "web" }]);
   }));
 
-test.each(["newer", "saved"])("a re-created PVC waits until the user chooses the %s data", (choice) =>
-  simulate(1, async (sim) => {
-    const { agent, run, wherry, write, restoreStore } = await startAndBackUp(sim, app("db"));
-    const objects = JSON.stringify({ apiVersion: "v1", kind: "List", items: app("db") });
-    await wherry("delete -f -", objects);
-    await sim.clock.advance(60_000);
-    await wherry("apply -f -", objects);
-    await sim.clock.advance(15_000);
-    await write(agent, "newer");
-    await restoreStore();
-    await sim.clock.advance(180_000);
-    expect(containerData(agent)).toEqual([]);
-    const why = (await run("why pod/db-0")).stdout.replace(/\s+/g, " ");
-    const [, newerDirectory = "", volumeDirectory = ""] =
-      /newer data in (\S+) on a1.*? directory to (\S+) on node a1/.exec(why) ?? [];
-    await agent.files.writeFile(
-      `${choice === "newer" ? volumeDirectory : `${newerDirectory}.old`}/file`,
-      Buffer.from("newer"),
-      0o644,
-    );
-    await agent.files.removeTree(newerDirectory);
-    await sim.clock.advance(180_000);
-    expect(containerData(agent)).toEqual([`db ${choice}`]);
-  }),
+test.each(["newer", "saved"])(
+  "if a PVC was re-created after the backup, its pod waits until the user chooses the %s data",
+  (choice) =>
+    simulate(1, async (sim) => {
+      const { agent, run, wherry, write, restoreStore } = await startAndBackUp(sim, app("db"));
+      const objects = JSON.stringify({ apiVersion: "v1", kind: "List", items: app("db") });
+      await wherry("delete -f -", objects);
+      await sim.clock.advance(60_000);
+      await wherry("apply -f -", objects);
+      await sim.clock.advance(15_000);
+      await write(agent, "newer");
+      await restoreStore();
+      await sim.clock.advance(180_000);
+      expect(containerData(agent)).toEqual([]);
+      const whyOutput = (await run("why pod/db-0")).stdout.replace(/\s+/g, " ");
+      const [, newerDirectory = "", volumeDirectory = ""] =
+        /newer data in (\S+) on a1.*? directory to (\S+) on node a1/.exec(whyOutput) ?? [];
+      await agent.files.writeFile(
+        `${choice === "newer" ? volumeDirectory : `${newerDirectory}.old`}/file`,
+        Buffer.from("newer"),
+        0o644,
+      );
+      await agent.files.removeTree(newerDirectory);
+      await sim.clock.advance(180_000);
+      expect(containerData(agent)).toEqual([`db ${choice}`]);
+    }),
 );
 
-test("a moved volume stays on its node if that node is expected to return", () =>
+test("a volume that moved to the agent after the backup stays there, if --map-node says that the agent will return", () =>
   simulate(1, async (sim) => {
     const { server, agent, complete, wherry, write, restoreStore } = await startAndBackUp(sim, app("db"));
     await wherry(`volume move db --to ${server.name}`);
@@ -346,7 +353,7 @@ test("moving a replicated volume to an agent fails with an explanation", () =>
     expect((await run("volume move db --to a1")).stderr).toContain("node a1 is an agent");
   }));
 
-test("a restore rejects a --map-node target where the pod cannot run, if another node is suitable", () =>
+test("a restore rejects an unsuitable --map-node target only if the pod could run on another node", () =>
   simulate(1, async (sim) => {
     const { server, run, wherry } = await startAndBackUp(sim, app("db", { nodeSelector: { disk: "ssd" } }));
     await wherry("delete statefulset/db pvc/db");
@@ -364,7 +371,7 @@ test("a restore rejects a --map-node target where the pod cannot run, if another
 test.each([false, true])("a cluster restore puts no data on a node where the pod cannot run (mapped: %p)", (isMapped) =>
   simulate(1, async (sim) => {
     const { server, agent, complete, run, wherry, restoreStore } = await startAndBackUp(sim, app("db"));
-    const other = await agentOf(sim, server, 2, { backups: server.backups });
+    const other = await createAgent(sim, server, 2, { backups: server.backups });
     await complete(other.start());
     await complete(other.server.ready);
     await wherry("cordon n1");
@@ -376,8 +383,8 @@ test.each([false, true])("a cluster restore puts no data on a node where the pod
     if (!isMapped) await wherry("delete node a1");
     await sim.clock.advance(180_000);
     if (isMapped) {
-      const why = (await run("why pod/db-0")).stdout.replace(/\s+/g, " ");
-      await wherry(/fits: wherry (restore .*? --map-node a1=a2)/.exec(why)?.[1] ?? why);
+      const whyOutput = (await run("why pod/db-0")).stdout.replace(/\s+/g, " ");
+      await wherry(/fits: wherry (restore .*? --map-node a1=a2)/.exec(whyOutput)?.[1] ?? whyOutput);
       await sim.clock.advance(60_000);
     }
     expect([containerData(server), containerData(other)]).toEqual([[], ["db saved"]]);

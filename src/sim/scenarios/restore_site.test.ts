@@ -17,7 +17,7 @@ const bindMountPath = "/srv/shop/pgdata";
 const planFile = "/var/lib/wherry/restore-plan.json";
 
 /** The manifests of a Compose service with a bind mount, a local volume and a replicated volume. */
-const shop = `
+const shopManifests = `
 kind: StorageClass
 apiVersion: storage.k8s.io/v1
 metadata: { name: pool }
@@ -60,9 +60,12 @@ spec:
         - { name: config, hostPath: { path: /srv/shop/config, type: DirectoryOrCreate } }
 `;
 
-function createHost(sim: Simulation, name: string, old?: SimulatedNode) {
+function createHost(sim: Simulation, name: string, previousNode?: SimulatedNode) {
   const { clock } = sim;
-  const node = new SimulatedNode(sim, { name, ...(old && { backups: old.backups, address: "198.51.100.9" }) });
+  const node = new SimulatedNode(sim, {
+    name,
+    ...(previousNode && { backups: previousNode.backups, address: "198.51.100.9" }),
+  });
   const run = async (argv: string | string[], options = {}) => {
     // Keep a timer pending. Otherwise, if no server is running, the virtual clock would jump to its time limit while a
     // module is loading.
@@ -79,7 +82,7 @@ function createHost(sim: Simulation, name: string, old?: SimulatedNode) {
     return result.stdout + result.stderr;
   };
   const containers = (name = "db") =>
-    [...node.engine.containers.values()].filter(({ state, config }) => state === "running" && config.name === name);
+    [...node.docker.containers.values()].filter(({ state, config }) => state === "running" && config.name === name);
   const files = () =>
     containers().flatMap(({ config }) =>
       ["/data", "/wal", "/index"].map(
@@ -99,16 +102,16 @@ function createHost(sim: Simulation, name: string, old?: SimulatedNode) {
   const start = () => clock.complete(node.start(), 60_000);
   const cutPower = () => {
     node.cutPower();
-    node.engine.restart();
+    node.docker.restart();
   };
-  return { node, run, wherry, containers, seen: fileContents, firstSeen: waitForFileContents, write, start, cutPower };
+  return { node, run, wherry, containers, fileContents, waitForFileContents, write, start, cutPower };
 }
 
 async function startShop(sim: Simulation) {
   const host = createHost(sim, "n1");
   await host.start();
-  await host.wherry("apply -f -", shop);
-  await host.firstSeen(60_000);
+  await host.wherry("apply -f -", shopManifests);
+  await host.waitForFileContents(60_000);
   await host.write("saved");
   return host;
 }
@@ -130,7 +133,7 @@ test("a group is restored from the last backup that contains it, despite power c
     await sim.clock.advance(2000);
     await old.wherry("backup now --to /mnt/backups --no-volumes");
     old.cutPower();
-    const { node, wherry, firstSeen, start, cutPower } = createHost(sim, "spare", old.node);
+    const { node, wherry, waitForFileContents, start, cutPower } = createHost(sim, "spare", old.node);
     const output = await wherry("restore /mnt/backups");
     const origins = output.split("\n").filter((line) => line.endsWith(`(${first?.replace(/.*\//, "")})`));
     expect(origins.map((line) => line.split(":")[0]?.trim()).sort()).toEqual([
@@ -142,20 +145,20 @@ test("a group is restored from the last backup that contains it, despite power c
     expect(output).toMatch(/NOT IN BACKUPS.*\/srv\/shop\/config of default \(it is mounted read-only\)/);
     for (let uptimeMs = 20; ; uptimeMs += 90) {
       node.start().catch(() => undefined);
-      const seen = await firstSeen(uptimeMs);
-      if (seen.length > 0) expect(seen).toEqual(allSaved);
+      const contents = await waitForFileContents(uptimeMs);
+      if (contents.length > 0) expect(contents).toEqual(allSaved);
       cutPower();
-      if (seen.length > 0 || uptimeMs > 2500) break;
+      if (contents.length > 0 || uptimeMs > 2500) break;
     }
     await start();
-    expect(await firstSeen(120_000)).toEqual(allSaved);
+    expect(await waitForFileContents(120_000)).toEqual(allSaved);
     await sim.clock.advance(5000);
     expect(await sim.clock.complete(node.disk.exists(planFile), 1000)).toBe(false);
   }));
 
 test("a restored cluster's first scheduled backup waits until the data is restored", () =>
   simulate(1, async (sim) => {
-    const { node, wherry, firstSeen, start } = await backUpShopAndReplaceHost(
+    const { node, wherry, waitForFileContents, start } = await backUpShopAndReplaceHost(
       sim,
       "backup schedule @daily --to /mnt/backups --keep 1",
     );
@@ -164,7 +167,7 @@ test("a restored cluster's first scheduled backup waits until the data is restor
     await start();
     await sim.clock.advance(50_000);
     node.restic.commandMs = 50;
-    expect(await firstSeen(120_000)).toEqual(allSaved);
+    expect(await waitForFileContents(120_000)).toEqual(allSaved);
     await sim.clock.advance(60_000);
     const { data } = JSON.parse(await wherry("get configmap wherry-backup -n kube-system -o json"));
     expect([data.problem, data.volumeProblem, data.unadopted]).toEqual([undefined, undefined, "1"]);
@@ -172,46 +175,50 @@ test("a restored cluster's first scheduled backup waits until the data is restor
     expect(items).toMatchObject([{ lastBackupResult: "good" }, { lastBackupResult: "good" }]);
   }));
 
-test.each(["moved away", "released"])(
+test.each(["moved away", "accepted"])(
   "existing files at a bind mount block the restore until they are %s",
   (resolution) =>
     simulate(1, async (sim) => {
-      const { node, run, wherry, firstSeen, write, start } = await backUpShopAndReplaceHost(sim);
+      const { node, run, wherry, waitForFileContents, write, start } = await backUpShopAndReplaceHost(sim);
       await write("found", [`${bindMountPath}/file`]);
       expect(await wherry("restore /mnt/backups")).toContain("this host already has files there");
       await start();
-      expect(await firstSeen(20_000)).toEqual([]);
+      expect(await waitForFileContents(20_000)).toEqual([]);
       const { stdout } = await run("why deployment/db");
       expect(stdout.replace(/\s+/g, " ")).toContain(
         `already has data for bind mount ${bindMountPath} of default, but none for`,
       );
       // `wherry why` suggests a patch command that accepts the existing files and lets the pod start.
       const [, command = "", patch = ""] = /run: wherry (patch .*?) '(.*?)'/.exec(stdout.replace(/\s+/g, " ")) ?? [];
-      const refused = await run("restore /mnt/backups -n default");
-      expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining("is held") });
-      await (resolution === "released" ? wherry([...command.split(" "), patch]) : node.files.removeTree(bindMountPath));
-      expect(await firstSeen(180_000)).toEqual([resolution === "released" ? "found" : "saved", "saved", "saved"]);
+      const rejectedRestore = await run("restore /mnt/backups -n default");
+      expect(rejectedRestore).toMatchObject({ code: 1, stderr: expect.stringContaining("is held") });
+      await (resolution === "accepted" ? wherry([...command.split(" "), patch]) : node.files.removeTree(bindMountPath));
+      expect(await waitForFileContents(180_000)).toEqual([
+        resolution === "accepted" ? "found" : "saved",
+        "saved",
+        "saved",
+      ]);
     }),
 );
 
 test("a bind mount without a backup is not created empty", () =>
   simulate(1, async (sim) => {
     const schedule = "backup schedule @daily --to /mnt/backups --no-bind-mounts";
-    const { node, run, wherry, firstSeen, start } = await backUpShopAndReplaceHost(sim, schedule);
+    const { node, run, wherry, waitForFileContents, start } = await backUpShopAndReplaceHost(sim, schedule);
     expect(await wherry("restore /mnt/backups")).toContain(
       `NO DATA is restored for these host paths: ${bindMountPath}`,
     );
     await start();
-    expect(await firstSeen(30_000)).toEqual([]);
+    expect(await waitForFileContents(30_000)).toEqual([]);
     expect(node.files.directories.has(bindMountPath)).toBe(false);
     expect((await run("why deployment/db")).stdout.replace(/\s+/g, " ")).toContain(
       `the host path ${bindMountPath} is held`,
     );
   }));
 
-test("a restore plan in the format of an earlier release is completed", () =>
+test("the server can finish a restore whose plan file was written by an older Wherry release", () =>
   simulate(1, async (sim) => {
-    const { node, wherry, firstSeen, start } = await backUpShopAndReplaceHost(sim);
+    const { node, wherry, waitForFileContents, start } = await backUpShopAndReplaceHost(sim);
     await wherry("restore /mnt/backups --map-node n1=spare");
     const plan = JSON.parse(Buffer.from(await sim.clock.complete(node.disk.readFile(planFile), 1000)).toString());
     const { source, repository, nodeMap, images } = plan;
@@ -221,12 +228,12 @@ test("a restore plan in the format of an earlier release is completed", () =>
     const legacyPlan = JSON.stringify({ version: 1, source, repository, nodeMap, volumes, images });
     await sim.clock.complete(node.disk.writeFileAtomic(planFile, Buffer.from(legacyPlan)), 1000);
     await start();
-    expect(await firstSeen(60_000)).toEqual([undefined, "saved", "saved"]);
+    expect(await waitForFileContents(60_000)).toEqual([undefined, "saved", "saved"]);
   }));
 
-test("an in-place restore keeps the pods of all namespaces stopped, even across a power cut", () =>
+test("an in-place restore stops every pod that mounts the data, in any namespace, and they stay stopped after a power cut", () =>
   simulate(1, async (sim) => {
-    const { node, run, wherry, containers, firstSeen, write, start, cutPower } = await startShop(sim);
+    const { node, run, wherry, containers, waitForFileContents, write, start, cutPower } = await startShop(sim);
     const mount = { name: "part", mountPath: "/part", readOnly: true };
     const spec = {
       terminationGracePeriodSeconds: 1,
@@ -249,8 +256,8 @@ test("an in-place restore keeps the pods of all namespaces stopped, even across 
     cutPower();
     await sim.clock.advance(70_000);
     await start();
-    expect(await firstSeen(20_000)).toEqual([]);
+    expect(await waitForFileContents(20_000)).toEqual([]);
     expect((await run(command)).code).toBe(0);
-    expect(await firstSeen(180_000)).toEqual(allSaved);
+    expect(await waitForFileContents(180_000)).toEqual(allSaved);
     await wherry("wait -n other --for=condition=Ready pod/reader");
   }));

@@ -15,7 +15,7 @@ import { imageName } from "../workloads/deploys/project.ts";
 import { SimCluster } from "../workloads/deploys/sim_cluster.ts";
 
 /** The simulated host and project directory in which the CLI runs. */
-export const checkout = { host: "laptop", project: "shop" } as const;
+export const projectDir = { host: "laptop", project: "shop" } as const;
 export const image = imageName("plain:1");
 export const service = (name: string, extraFields: object = {}) => ({
   [name]: { image, restart: "always", environment: { PROJECT: "shop", SERVICE: name }, ...extraFields },
@@ -32,11 +32,11 @@ export class Shop {
   }
 
   run(line: string) {
-    return this.cluster.wherry(checkout, line.split(" "), 600_000);
+    return this.cluster.wherry(projectDir, line.split(" "), 600_000);
   }
 
   /** Runs a command and returns its output. Fails the test unless the command exits with 0. */
-  async must(line: string): Promise<string> {
+  async mustRun(line: string): Promise<string> {
     const { code, stdout, stderr } = await this.run(line);
     expect(code, `${line}: ${stdout}${stderr}`).toBe(0);
     return stdout + stderr;
@@ -50,18 +50,18 @@ export class Shop {
     return events;
   }
 
-  async record(namespace: string, name: string): Promise<DeploymentRecord> {
-    const { data } = JSON.parse(await this.must(`get configmap wherry-${name} -n ${namespace} -o json`));
+  async deploymentRecord(namespace: string, name: string): Promise<DeploymentRecord> {
+    const { data } = JSON.parse(await this.mustRun(`get configmap wherry-${name} -n ${namespace} -o json`));
     return DeploymentRecord.parse(JSON.parse(data["record.json"]));
   }
 
-  async source(name: string): Promise<Source> {
+  async gitSource(name: string): Promise<Source> {
     return Source.parse(JSON.parse((await this.run(`source show ${name} -o json`)).stdout));
   }
 
   /** The number and the outcome of each release, newest first. */
-  async outcomes(): Promise<string[]> {
-    const { items } = JSON.parse(await this.must("releases shop -o json"));
+  async releaseOutcomes(): Promise<string[]> {
+    const { items } = JSON.parse(await this.mustRun("releases shop -o json"));
     return parseReleases(JSON.stringify(items)).map(({ number, outcome }) => `${number} ${outcome}`);
   }
 
@@ -69,7 +69,7 @@ export class Shop {
    * Returns the LEVEL environment variable of each running service. Tests use LEVEL to tell which version runs. Waits
    * first for terminating containers to exit.
    */
-  async levels(): Promise<Record<string, string>> {
+  async levelEnvByService(): Promise<Record<string, string>> {
     await this.cluster.sleep(3000);
     const levels: Record<string, string> = {};
     for (const { environment } of await this.cluster.containers("shop")) {

@@ -41,19 +41,19 @@ async function setUpOutdatedBoats(sim: Simulation) {
   if (boats === undefined) throw new Error("boats are not served");
   for (const boat of ["a", "b", "c"])
     await complete(client.create(boats, { metadata: { namespace: "default", name: boat } }));
-  const storeAs = (version: string) =>
+  const setStorageVersion = (version: string) =>
     complete(
       client.patch(customResourceDefinitionKind, { name }, "application/merge-patch+json", {
         spec: { versions: versionsWith(version) },
       }),
     );
-  await storeAs("v2");
+  await setStorageVersion("v2");
   const prefix = "/registry/example.com/boats/";
   return {
     ...plane,
-    storeAs,
-    definition: () => complete(client.get(customResourceDefinitionKind, { name })),
-    migrate: (resource = "boats") =>
+    setStorageVersion,
+    getCrd: () => complete(client.get(customResourceDefinitionKind, { name })),
+    createMigration: (resource = "boats") =>
       complete(
         client.create(storageVersionMigrationKind, {
           metadata: { name: "m" },
@@ -61,7 +61,7 @@ async function setUpOutdatedBoats(sim: Simulation) {
         }),
       ),
     status: () => migrations.get(undefined, "m")?.status ?? {},
-    reach: (state: MigrationState) =>
+    waitForState: (state: MigrationState) =>
       clock.runUntil(() => isInState(migrations.get(undefined, "m")?.status ?? {}, state), 15 * 60_000, state),
     async storedVersions() {
       const { kvs } = await complete(store.range({ key: keyBytes(prefix), end: prefixEnd(prefix) }));
@@ -74,12 +74,12 @@ async function setUpOutdatedBoats(sim: Simulation) {
      * Starts the migration controller, as a newly elected leader does, and returns a function that stops the
      * controller. `beforeRequest` may throw to make a request fail.
      */
-    lead(before: (call: ApiCall) => void = () => undefined) {
-      const term = new AbortController();
-      const signal = AbortSignal.any([term.signal, sim.signal]);
+    startController(beforeRequest: (call: ApiCall) => void = () => undefined) {
+      const leadership = new AbortController();
+      const signal = AbortSignal.any([leadership.signal, sim.signal]);
       const inner = inProcessTransport(plane.core, componentIdentity("leader", "system:masters"), "leader");
       const send: Transport["send"] = async (call) => {
-        before(call);
+        beforeRequest(call);
         signal.throwIfAborted();
         return inner.send(call);
       };
@@ -92,7 +92,7 @@ async function setUpOutdatedBoats(sim: Simulation) {
       const ownInformers = new Informers(leaderContext);
       runStorageMigrations({ ...leaderContext, informers: ownInformers, kinds }, signal);
       ownInformers.start(signal);
-      return () => term.abort();
+      return () => leadership.abort();
     },
   };
 }
@@ -101,45 +101,47 @@ const isPatchOf = ({ verb, name: patched }: ApiCall, boat: string) => verb === "
 
 test("the next leader finishes an interrupted migration and trims the CRD's stored versions", () =>
   simulate(1, async (sim) => {
-    const { migrate, lead, reach, status, storedVersions, definition, clock } = await setUpOutdatedBoats(sim);
+    const { createMigration, startController, waitForState, status, storedVersions, getCrd, clock } =
+      await setUpOutdatedBoats(sim);
     expect(await storedVersions()).toEqual(["v1", "v1", "v1"]);
-    const stop: () => void = lead((call) => {
+    const stop: () => void = startController((call) => {
       if (isPatchOf(call, "b")) stop();
     });
-    await migrate();
+    await createMigration();
     await clock.advance(60_000);
     expect([await storedVersions(), isInState(status(), "Running")]).toEqual([["v2", "v1", "v1"], true]);
-    expect((await definition()).status.storedVersions).toEqual(["v1", "v2"]);
-    lead();
-    await reach("Succeeded");
+    expect((await getCrd()).status.storedVersions).toEqual(["v1", "v2"]);
+    startController();
+    await waitForState("Succeeded");
     expect([await storedVersions(), isInState(status(), "Running")]).toEqual([["v2", "v2", "v2"], false]);
-    expect((await definition()).status.storedVersions).toEqual(["v2"]);
+    expect((await getCrd()).status.storedVersions).toEqual(["v2"]);
   }));
 
-test("a storage version that changes during a migration causes another pass", () =>
+test("if the storage version changes during a migration, the objects are rewritten again", () =>
   simulate(1, async (sim) => {
-    const { migrate, lead, reach, storeAs, storedVersions, definition } = await setUpOutdatedBoats(sim);
-    lead();
-    await migrate();
-    await reach("Running");
+    const { createMigration, startController, waitForState, setStorageVersion, storedVersions, getCrd } =
+      await setUpOutdatedBoats(sim);
+    startController();
+    await createMigration();
+    await waitForState("Running");
     await sim.clock.advance(1000);
-    await storeAs("v3");
-    await reach("Succeeded");
-    expect([await storedVersions(), (await definition()).status.storedVersions]).toEqual([["v3", "v3", "v3"], ["v3"]]);
+    await setStorageVersion("v3");
+    await waitForState("Succeeded");
+    expect([await storedVersions(), (await getCrd()).status.storedVersions]).toEqual([["v3", "v3", "v3"], ["v3"]]);
   }));
 
 test.each([403, 503])(
   "an object that is rejected with %i fails the migration without trimming the stored versions",
   (code) =>
     simulate(1, async (sim) => {
-      const { migrate, lead, reach, status, definition } = await setUpOutdatedBoats(sim);
-      lead((call) => {
-        if (isPatchOf(call, "b")) throw new StatusError(code, "Test", "the webhook objects");
+      const { createMigration, startController, waitForState, status, getCrd } = await setUpOutdatedBoats(sim);
+      startController((call) => {
+        if (isPatchOf(call, "b")) throw new StatusError(code, "Test", "denied by a webhook");
       });
-      await migrate();
-      await reach("Failed");
-      expect(status().conditions?.at(-1)?.message).toContain("cannot rewrite default/b: the webhook objects");
-      const { storedVersions, conditions } = (await definition()).status;
+      await createMigration();
+      await waitForState("Failed");
+      expect(status().conditions?.at(-1)?.message).toContain("cannot rewrite default/b: denied by a webhook");
+      const { storedVersions, conditions } = (await getCrd()).status;
       expect(storedVersions).toEqual(["v1", "v2"]);
       expect(conditions?.find(({ type }) => type === "StorageMigrating")).toMatchObject({
         status: "False",
@@ -150,22 +152,23 @@ test.each([403, 503])(
 
 test("a migration of an unknown resource fails", () =>
   simulate(1, async (sim) => {
-    const { migrate, lead, reach, status } = await setUpOutdatedBoats(sim);
-    lead();
-    await migrate("ships");
-    await reach("Failed");
+    const { createMigration, startController, waitForState, status } = await setUpOutdatedBoats(sim);
+    startController();
+    await createMigration("ships");
+    await waitForState("Failed");
     expect(status().conditions?.at(-1)?.message).toContain("does not store the resource ships.example.com");
   }));
 
 test("deleting a migration clears the CRD's StorageMigrating condition", () =>
   simulate(1, async (sim) => {
-    const { migrate, lead, reach, definition, client, complete, clock } = await setUpOutdatedBoats(sim);
-    lead();
-    await migrate();
-    await reach("Running");
+    const { createMigration, startController, waitForState, getCrd, client, complete, clock } =
+      await setUpOutdatedBoats(sim);
+    startController();
+    await createMigration();
+    await waitForState("Running");
     await complete(client.delete(storageVersionMigrationKind, { name: "m" }));
     await clock.advance(30_000);
-    const { storedVersions, conditions } = (await definition()).status;
+    const { storedVersions, conditions } = (await getCrd()).status;
     expect([storedVersions, conditions?.find(({ type }) => type === "StorageMigrating")?.status]).toEqual([
       ["v1", "v2"],
       "False",

@@ -3,7 +3,7 @@
  * Wherry keeps them for a limited time.
  */
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { nodeCaller } from "../../additions/rpc/caller.ts";
+import { createNodeRpcClient } from "../../additions/rpc/caller.ts";
 import { listDeletions, purgeDeletion } from "../../additions/volumes/trash/deletions.ts";
 import { NodeTrash } from "../../additions/volumes/trash/node_trash.ts";
 import { type UndeleteRequest, undelete } from "../../additions/volumes/trash/undelete.ts";
@@ -20,7 +20,7 @@ import { resourceQuotaKind } from "../../kinds/core/resource_quota.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
-import { firstServer } from "../fleet.ts";
+import { startFirstServer } from "../fleet.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { SharedNetwork, SimulatedNode } from "../node.ts";
 import { type Simulation, simulate } from "../simulation.ts";
@@ -61,7 +61,7 @@ const statefulSet = (replicas: number, storageClassName = "local-path"): Statefu
 });
 
 /** Starts `serverCount` servers, and returns helpers that install, delete and undelete the test namespace. */
-async function boot(sim: Simulation, count = 1, flags: readonly string[] = []) {
+async function boot(sim: Simulation, serverCount = 1, flags: readonly string[] = []) {
   const { clock } = sim;
   const complete = <T>(work: Promise<T>) => clock.complete(work, 300_000);
   const start = async (each: SimulatedNode) => {
@@ -69,7 +69,7 @@ async function boot(sim: Simulation, count = 1, flags: readonly string[] = []) {
     await complete(each.server.ready);
   };
   const sharedNetwork = new SharedNetwork(sim);
-  const { first: node, flags: joinFlags } = await firstServer(sim, sharedNetwork, { flags });
+  const { first: node, flags: joinFlags } = await startFirstServer(sim, sharedNetwork, { flags });
   const { client } = node;
   const token = new TextDecoder().decode(await complete(node.disk.readFile("/var/lib/wherry/pki/admin.token"))).trim();
   const unused = undefined as never;
@@ -78,23 +78,23 @@ async function boot(sim: Simulation, count = 1, flags: readonly string[] = []) {
     httpClient: { fetch: (url: string, init?: RequestInit) => node.http.fetch(6443, new Request(url, init)) },
     ...{ clock, webSocketClient: unused, httpRelay: unused, userAgent: "test", requestTimeoutMs: 0, warn() {} },
   });
-  for (let number = 2; number <= count; number++) {
+  for (let number = 2; number <= serverCount; number++) {
     await start(
       new SimulatedNode(sim, { name: `n${number}`, address: `192.0.2.${number}`, sharedNetwork, flags: joinFlags }),
     );
   }
   const { nodes } = sharedNetwork;
-  const caller = nodeCaller(
+  const nodeRpc = createNodeRpcClient(
     ({ nodeName, operation, body, signal }) =>
       api.stream({ method: "POST", path: nodeOperationPath(nodeName, operation), body }, signal),
     clock,
   );
   const output: string[] = [];
   const print = async (line: string) => void output.push(line);
-  const context = { client, caller, clock, print, warn: print };
-  const until = async (what: string, condition: () => Promise<boolean>) => {
+  const context = { client, nodeRpc, clock, print, warn: print };
+  const until = async (description: string, condition: () => Promise<boolean>) => {
     for (let tries = 0; !(await complete(condition().catch(() => false))); tries++) {
-      if (tries > 600) throw new Error(`Timed out waiting for ${what}`);
+      if (tries > 600) throw new Error(`Timed out waiting for ${description}`);
       await clock.advance(200);
     }
   };
@@ -102,22 +102,23 @@ async function boot(sim: Simulation, count = 1, flags: readonly string[] = []) {
    * Waits until the pod with this ordinal runs. Returns the text of the test file in its volume, and a function that
    * writes that file.
    */
-  const fileOf = async (ordinal: number) => {
+  const waitForPodFile = async (ordinal: number) => {
     const name = { namespace, name: `db-${ordinal}` };
     await until(`the pod ${name.name}`, async () => (await client.get(podKind, name)).status.phase === "Running");
     const { metadata, spec } = await complete(client.get(podKind, name));
-    const { engine, files } = nodes.find((each) => each.name === spec.nodeName) ?? node;
-    const container = [...engine.containers.values()].find(({ config }) => config.pod.uid === metadata.uid);
+    const { docker, files } = nodes.find((each) => each.name === spec.nodeName) ?? node;
+    const container = [...docker.containers.values()].find(({ config }) => config.pod.uid === metadata.uid);
     const path = `${container?.config.mounts.find(({ containerPath }) => containerPath === "/data")?.hostPath}/file`;
     return { text: files.text(path), write: (text: string) => files.writeFile(path, Buffer.from(text), 0o644) };
   };
   const deletions = async () => (await complete(listDeletions(context))).deletions;
   return {
-    ...{ node, nodes, client, clock, api, context, output, complete, start, until, fileOf, deletions },
-    async install(text: string, set = statefulSet(count)) {
+    ...{ node, nodes, client, clock, api, context, output, complete, start, until, waitForPodFile, deletions },
+    async install(text: string, set = statefulSet(serverCount)) {
       await complete(client.create(namespaceKind, { metadata: { name: namespace, labels } }));
       await complete(client.create(statefulSetKind, set));
-      for (let ordinal = 0; ordinal < count; ordinal++) await (await fileOf(ordinal)).write(`${text} ${ordinal}`);
+      for (let ordinal = 0; ordinal < serverCount; ordinal++)
+        await (await waitForPodFile(ordinal)).write(`${text} ${ordinal}`);
     },
     async deleteNamespace() {
       await complete(client.delete(namespaceKind, shop));
@@ -131,7 +132,7 @@ async function boot(sim: Simulation, count = 1, flags: readonly string[] = []) {
 
 test("a namespace comes back with its objects and data after a key rotation and a power cut", () =>
   simulate(1, async (sim) => {
-    const { node, client, api, complete, start, install, fileOf, deleteNamespace, undelete, deletions } =
+    const { node, client, api, complete, start, install, waitForPodFile, deleteNamespace, undelete, deletions } =
       await boot(sim);
     await install("orders");
     const owner = await complete(
@@ -147,7 +148,7 @@ test("a namespace comes back with its objects and data after a key rotation and 
     await start(node);
 
     expect(await undelete(shop)).toBe(true);
-    expect((await fileOf(0)).text).toBe("orders 0");
+    expect((await waitForPodFile(0)).text).toBe("orders 0");
     const { uid } = (await complete(client.get(configMapKind, { namespace, name: "owner" }))).metadata;
     expect(await complete(client.get(secretKind, { namespace, name: "db" }))).toMatchObject({
       metadata: { ownerReferences: [{ ...reference, uid }] },
@@ -159,41 +160,42 @@ test("a namespace comes back with its objects and data after a key rotation and 
     // The undeleted volume goes to the trash like any other.
     await deleteNamespace();
     expect(await undelete(shop)).toBe(true);
-    expect((await fileOf(0)).text).toBe("orders 0");
+    expect((await waitForPodFile(0)).text).toBe("orders 0");
   }));
 
-test("objects that are deleted right after their namespace, as by kubectl delete -f, come back too", () =>
+test("objects deleted right after their namespace (as `kubectl delete -f` does) are undeleted too", () =>
   simulate(1, async (sim) => {
-    const { client, complete, install, fileOf, undelete } = await boot(sim);
+    const { client, complete, install, waitForPodFile, undelete } = await boot(sim);
     await install("orders");
     await complete(
       Promise.all([client.delete(namespaceKind, shop), client.delete(statefulSetKind, { namespace, name: "db" })]),
     );
     expect(await undelete(shop)).toBe(true);
-    expect((await fileOf(0)).text).toBe("orders 0");
+    expect((await waitForPodFile(0)).text).toBe("orders 0");
   }));
 
-test("a re-created claim is replaced only with --replace, which can be undone", () =>
+test("an undelete overwrites a re-created claim only with --replace, and repeating it swaps the data back", () =>
   simulate(1, async (sim) => {
-    const { client, clock, complete, install, fileOf, undelete } = await boot(sim);
+    const { client, clock, complete, install, waitForPodFile, undelete } = await boot(sim);
     await install("old");
     await complete(client.delete(persistentVolumeClaimKind, firstClaim));
     await complete(client.delete(podKind, { namespace, name: "db-0" }));
     await clock.advance(40_000);
-    const newFile = await fileOf(0);
+    const newFile = await waitForPodFile(0);
     expect(newFile.text).toBeUndefined();
     await newFile.write("new");
     expect(await undelete(firstClaim)).toContain("add --replace");
     expect((await complete(client.list(persistentVolumeKind))).items).toHaveLength(1);
     for (const text of ["old 0", "new"]) {
       expect(await undelete({ ...firstClaim, replace: true })).toBe(true);
-      expect((await fileOf(0)).text).toBe(text);
+      expect((await waitForPodFile(0)).text).toBe(text);
     }
   }));
 
 test("an undelete needs --id to choose among deletions, and fails for a purged volume", () =>
   simulate(1, async (sim) => {
-    const { client, clock, context, complete, install, fileOf, deleteNamespace, undelete, deletions } = await boot(sim);
+    const { client, clock, context, complete, install, waitForPodFile, deleteNamespace, undelete, deletions } =
+      await boot(sim);
     for (const text of ["first", "second"]) {
       await install(text);
       await deleteNamespace();
@@ -202,7 +204,7 @@ test("an undelete needs --id to choose among deletions, and fails for a purged v
     if (first === undefined || second === undefined) throw new Error("two deletions were expected");
     expect(await undelete(shop)).toContain(`--id ${first.id}`);
     // Purge only the volume data, and leave the namespace's saved objects.
-    await complete(purgeDeletion(context, { ...second, kept: undefined }));
+    await complete(purgeDeletion(context, { ...second, recordSummary: undefined }));
     expect(await undelete({ ...shop, id: second.id })).toContain("it expired, was purged");
     expect(await complete(client.get(namespaceKind, shop).catch(isNotFound))).toBe(true);
 
@@ -212,14 +214,22 @@ test("an undelete needs --id to choose among deletions, and fails for a purged v
     expect((await complete(client.list(persistentVolumeKind))).items).toEqual([]);
 
     expect(await undelete({ ...shop, id: first.id, replace: true })).toBe(true);
-    expect((await fileOf(0)).text).toBe("first 0");
+    expect((await waitForPodFile(0)).text).toBe("first 0");
     await complete(purgeDeletion(context, second));
     expect((await complete(client.list(secretKind, { labelSelector: "wherry.io/deletion" }))).items).toEqual([]);
   }));
 
 test("an undelete that is interrupted at any write is finished by repeating it", () =>
   simulate(1, async (sim) => {
-    const { client, context, complete, install, fileOf, deleteNamespace, undelete: finish } = await boot(sim);
+    const {
+      client,
+      context,
+      complete,
+      install,
+      waitForPodFile,
+      deleteNamespace,
+      undelete: retryUndelete,
+    } = await boot(sim);
     await install("orders");
     for (let allowedWrites = 0, isDone = false; !isDone; allowedWrites++) {
       await deleteNamespace();
@@ -235,33 +245,37 @@ test("an undelete that is interrupted at any write is finished by repeating it",
                 ? Promise.reject(new Error("interrupted"))
                 : Reflect.apply(Reflect.get(target, method) as () => unknown, target, args),
         });
-      const faultyContext = { ...context, client: withInterruption(client), caller: withInterruption(context.caller) };
+      const faultyContext = {
+        ...context,
+        client: withInterruption(client),
+        nodeRpc: withInterruption(context.nodeRpc),
+      };
       isDone = await complete(undelete(faultyContext, shop).catch(() => false));
-      if (!isDone) expect(await finish(shop)).toBe(true);
-      expect((await fileOf(0)).text).toBe("orders 0");
+      if (!isDone) expect(await retryUndelete(shop)).toBe(true);
+      expect((await waitForPodFile(0)).text).toBe("orders 0");
     }
   }));
 
 test("a claim can be undeleted even if the namespace's objects could not be saved", () =>
   simulate(1, async (sim) => {
-    const { client, clock, complete, install, fileOf, deleteNamespace, undelete, deletions } = await boot(sim);
+    const { client, clock, complete, install, waitForPodFile, deleteNamespace, undelete, deletions } = await boot(sim);
     const quota = { metadata: { namespace: "kube-system", name: "none" }, spec: { hard: { secrets: "0" } } };
     await complete(client.create(resourceQuotaKind, quota));
     await install("orders");
     const startMs = clock.monotonicMs();
     await deleteNamespace();
     expect(clock.monotonicMs() - startMs).toBeLessThan(10_000);
-    expect(await deletions()).toMatchObject([{ ...firstClaim, kept: undefined }]);
+    expect(await deletions()).toMatchObject([{ ...firstClaim, recordSummary: undefined }]);
     expect(await undelete(firstClaim)).toContain("the namespace shop does not exist");
     await complete(client.create(namespaceKind, { metadata: { name: namespace } }));
     expect(await undelete(firstClaim)).toBe(true);
     await complete(client.create(statefulSetKind, statefulSet(1)));
-    expect((await fileOf(0)).text).toBe("orders 0");
+    expect((await waitForPodFile(0)).text).toBe("orders 0");
   }));
 
 test("data that a restore replaced can be swapped back in", () =>
   simulate(1, async (sim) => {
-    const { node, client, complete, install, fileOf, undelete } = await boot(sim);
+    const { node, client, complete, install, waitForPodFile, undelete } = await boot(sim);
     await install("replaced");
     const [volume] = (await complete(client.list(persistentVolumeKind))).items;
     if (volume === undefined) throw new Error("a volume was expected");
@@ -275,27 +289,27 @@ test("data that a restore replaced can be swapped back in", () =>
       ...{ retentionMs: 1, thresholds: [] },
     });
     await complete(trash.put({ path: volume.spec.local?.path ?? "", reason: "restored", volume }));
-    await (await fileOf(0)).write("restored");
+    await (await waitForPodFile(0)).write("restored");
     for (const text of ["replaced 0", "restored"]) {
       expect(await undelete({ ...firstClaim, replace: true })).toBe(true);
-      expect((await fileOf(0)).text).toBe(text);
+      expect((await waitForPodFile(0)).text).toBe(text);
     }
   }));
 
 test("a retained volume is bound again", () =>
   simulate(1, async (sim) => {
-    const { client, complete, install, fileOf, deleteNamespace, undelete } = await boot(sim);
+    const { client, complete, install, waitForPodFile, deleteNamespace, undelete } = await boot(sim);
     const retain = { metadata: { name: "retain" }, provisioner: "rancher.io/local-path", reclaimPolicy: "Retain" };
     await complete(client.create(storageClassKind, retain));
     await install("orders", statefulSet(1, "retain"));
     await deleteNamespace();
     expect(await undelete(shop)).toBe(true);
-    expect((await fileOf(0)).text).toBe("orders 0");
+    expect((await waitForPodFile(0)).text).toBe("orders 0");
   }));
 
 test("volumes on three nodes can be undeleted after a leader change and a node outage", () =>
   simulate(1, async (sim) => {
-    const { node, nodes, client, clock, complete, start, install, fileOf, undelete } = await boot(sim, 3);
+    const { node, nodes, client, clock, complete, start, install, waitForPodFile, undelete } = await boot(sim, 3);
     await install("orders");
     await complete(client.delete(namespaceKind, shop));
     await clock.advance(50);
@@ -311,7 +325,7 @@ test("volumes on three nodes can be undeleted after a leader change and a node o
     expect(await undelete({ ...shop, partial: true })).toBe(false);
     await start(third);
     expect(await undelete(shop)).toBe(true);
-    for (const ordinal of [0, 1, 2]) expect((await fileOf(ordinal)).text).toBe(`orders ${ordinal}`);
+    for (const ordinal of [0, 1, 2]) expect((await waitForPodFile(ordinal)).text).toBe(`orders ${ordinal}`);
   }));
 
 test("under disk pressure the trash is emptied before a pod is evicted", () =>
@@ -342,13 +356,13 @@ test("an undelete lists the objects that were too large to save, and saved objec
       await complete(client.create(configMapKind, { metadata: { namespace, name: `big-${index}` }, data }));
     }
     await deleteNamespace();
-    expect((await deletions())[0]?.kept?.parts).toBeGreaterThan(1);
+    expect((await deletions())[0]?.recordSummary?.parts).toBeGreaterThan(1);
     expect(await undelete(shop)).toContain("not kept: configmaps/big-8 (");
     await clock.advance(21 * 60_000);
     expect((await complete(client.list(secretKind, { labelSelector: "wherry.io/deletion" }))).items).toEqual([]);
   }));
 
-test("an undeleted claim cannot take over an earlier namespace's retained volume by naming it", () =>
+test("an undeleted claim cannot use volumeName to take a retained volume from an earlier namespace of the same name", () =>
   simulate(1, async (sim) => {
     const { client, clock, complete, install, deleteNamespace, deletions, undelete } = await boot(sim);
     await install("orders");

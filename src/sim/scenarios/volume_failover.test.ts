@@ -8,11 +8,11 @@
  * - Armed: automatic failover is enabled for the volume. This needs the guard.
  */
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
-import { nodeCaller } from "../../additions/rpc/caller.ts";
-import { standbyAgeMs } from "../../additions/volumes/listing/copy_ages.ts";
+import { createNodeRpcClient } from "../../additions/rpc/caller.ts";
+import { readReplicationLagMs } from "../../additions/volumes/listing/copy_ages.ts";
 import { changeRecord } from "../../additions/volumes/replication/change_record.ts";
 import { listCopies } from "../../additions/volumes/replication/copy_list.ts";
-import { deleteCopy } from "../../additions/volumes/replication/operations.ts";
+import { deleteCopyOperation } from "../../additions/volumes/replication/operations.ts";
 import { preparePromotion, promote } from "../../additions/volumes/replication/promote.ts";
 import { switchOver } from "../../additions/volumes/replication/switchover.ts";
 import { nodeOperationPath } from "../../additions/wherry_api/storage/node_operations.ts";
@@ -22,15 +22,15 @@ import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { podKind } from "../../kinds/core/pod.ts";
-import { editable } from "../../kinds/kind.ts";
+import { mutableCopy } from "../../kinds/kind.ts";
 import { readStatus } from "../../kinds/meta/read_status.ts";
 import { copyAgeMs, type ReplicaRecord } from "../../kinds/storage/replicated.ts";
-import { fleet } from "../fleet.ts";
+import { startThreeServers } from "../fleet.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import type { SimulatedNode } from "../node.ts";
 import { type Simulation, simulate } from "../simulation.ts";
 import { FleetFaults } from "../workloads/fleet/faults.ts";
-import { Ledger, ledgerNamespace } from "../workloads/fleet/ledger.ts";
+import { LedgerWorkload, ledgerNamespace } from "../workloads/fleet/ledger.ts";
 
 setDefaultTimeout(simulationTimeoutMs);
 
@@ -38,26 +38,27 @@ const automaticFailover = { failoverAfter: "30s" };
 const manualFailover = {};
 
 /** Waits until the ledger's volume is replicated, and returns helpers for the scenario. */
-async function protectedLedger(sim: Simulation, nodes: SimulatedNode[], ledger: Ledger, needsGuard: boolean) {
+async function createFixture(sim: Simulation, nodes: SimulatedNode[], ledger: LedgerWorkload, expectArmed: boolean) {
   const { clock } = sim;
   const record = () => ledger.record as ReplicaRecord;
   /** Waits for the condition, and returns the elapsed virtual time in milliseconds. */
-  const until = async (what: string, condition: () => unknown, limitMs = 120_000) => {
+  const until = async (description: string, condition: () => unknown, limitMs = 120_000) => {
     const startedMs = clock.monotonicMs();
     while (!(await condition())) {
-      if (clock.monotonicMs() - startedMs > limitMs) throw new Error(`not ${what}: ${JSON.stringify(ledger.record)}`);
+      if (clock.monotonicMs() - startedMs > limitMs)
+        throw new Error(`not ${description}: ${JSON.stringify(ledger.record)}`);
       await sleep(clock, 20);
     }
     return clock.monotonicMs() - startedMs;
   };
   await ledger.converge();
-  await until("armed", () => record().armed === needsGuard);
+  await until("armed", () => record().armed === expectArmed);
   await sleep(clock, 12_000);
   const nodeNamed = (name: string | undefined) => nodes.find((node) => node.name === name) as SimulatedNode;
   const [holder, standby] = [nodeNamed(record().holder), nodeNamed(record().standby)];
   const third = nodes.find((node) => node !== holder && node !== standby) as SimulatedNode;
   const token = new TextDecoder().decode(await third.disk.readFile("/var/lib/wherry/pki/admin.token")).trim();
-  const caller = nodeCaller(async ({ nodeName, operation, body, signal }) => {
+  const nodeRpc = createNodeRpcClient(async ({ nodeName, operation, body, signal }) => {
     const headers = { authorization: `Bearer ${token}`, "content-type": "application/json" };
     const url = `https://${third.name}:6443${nodeOperationPath(nodeName, operation)}`;
     const init = { method: "POST", headers, body: JSON.stringify(body), signal };
@@ -65,13 +66,13 @@ async function protectedLedger(sim: Simulation, nodes: SimulatedNode[], ledger: 
     if (!response.ok) throw readStatus(response.status, await response.text());
     return bodyChunks(response.body);
   }, clock);
-  const cluster = { client: third.client, caller, clock };
+  const cluster = { client: third.client, nodeRpc, clock };
   const volume = () => third.client.get(persistentVolumeKind, { name: ledger.volume });
   return {
     ...{ sim, nodes, ledger, record, until, holder, standby, third, cluster, volume },
     wait: (ms: number) => sleep(clock, ms),
-    writesOn: (node: SimulatedNode) => until(`writing on ${node.name}`, () => ledger.writers().includes(node)),
-    cordon: (node: SimulatedNode, unschedulable: boolean) =>
+    untilWritingOn: (node: SimulatedNode) => until(`writing on ${node.name}`, () => ledger.writers().includes(node)),
+    setCordoned: (node: SimulatedNode, unschedulable: boolean) =>
       third.client.patch(nodeKind, { name: node.name }, "application/merge-patch+json", { spec: { unschedulable } }),
     evict: () => third.client.delete(podKind, { namespace: ledgerNamespace, name: "ledger-0" }),
     promote: async (choice: { to?: string; snapshot?: string } = {}) =>
@@ -79,31 +80,31 @@ async function protectedLedger(sim: Simulation, nodes: SimulatedNode[], ledger: 
   };
 }
 
-type Scene = Awaited<ReturnType<typeof protectedLedger>>;
+type Fixture = Awaited<ReturnType<typeof createFixture>>;
 
 /** Runs `scenario` on three servers, with a ledger whose StorageClass has the given `parameters`. */
-function run(
+function runLedgerScenario(
   parameters: Record<string, string>,
-  scenario: (scene: Scene) => Promise<void>,
+  scenario: (fixture: Fixture) => Promise<void>,
   seed = 1,
   flags: string[] = [],
 ) {
   return simulate(seed, async (sim) => {
-    const nodes = await fleet(sim, { flags });
+    const nodes = await startThreeServers(sim, { flags });
     const [first, second, last] = nodes as [SimulatedNode, SimulatedNode, SimulatedNode];
     // Cordon nodes so that the first node becomes the holder and the second the standby. The test observes the cluster
     // through the last node.
-    const cordon = (node: SimulatedNode, unschedulable: boolean) =>
+    const setCordoned = (node: SimulatedNode, unschedulable: boolean) =>
       first.client.patch(nodeKind, { name: node.name }, "application/merge-patch+json", { spec: { unschedulable } });
-    const ledger = new Ledger(sim, nodes, last);
+    const ledger = new LedgerWorkload(sim, nodes, last);
     const work = async () => {
-      await Promise.all([cordon(second, true), cordon(last, true)]);
+      await Promise.all([setCordoned(second, true), setCordoned(last, true)]);
       await ledger.create(parameters);
       while (ledger.writers().length === 0) await sleep(sim.clock, 100);
-      await cordon(second, false);
+      await setCordoned(second, false);
       await ledger.converge();
-      await cordon(last, false);
-      await scenario(await protectedLedger(sim, nodes, ledger, "failoverAfter" in parameters));
+      await setCordoned(last, false);
+      await scenario(await createFixture(sim, nodes, ledger, "failoverAfter" in parameters));
     };
     await sim.clock.complete(Promise.race([work(), ledger.run(sim.signal)]), 3_600_000, "the scenario");
   });
@@ -111,7 +112,7 @@ function run(
 
 function powerOff(node: SimulatedNode): void {
   node.cutPower();
-  node.engine.restart();
+  node.docker.restart();
   node.guard.reboot();
 }
 
@@ -129,7 +130,7 @@ function powerOffAfter(
   });
 }
 
-function cutOff(node: SimulatedNode): void {
+function isolate(node: SimulatedNode): void {
   const { network, nodes } = node.sharedNetwork;
   network.partition(
     [node.name],
@@ -140,7 +141,7 @@ function cutOff(node: SimulatedNode): void {
 test.each(["Succeeded", "Failed"])(
   "a pod that is terminating in phase %s when its node dies is replaced after the failover",
   (phase) =>
-    run(automaticFailover, async ({ holder, standby, third, evict, until, writesOn }) => {
+    runLedgerScenario(automaticFailover, async ({ holder, standby, third, evict, until, untilWritingOn }) => {
       powerOff(holder);
       await until("deleted", () =>
         evict().then(
@@ -149,13 +150,13 @@ test.each(["Succeeded", "Failed"])(
         ),
       );
       const pod = await third.client.get(podKind, { namespace: ledgerNamespace, name: "ledger-0" });
-      await third.client.updateStatus(podKind, { ...editable(pod), status: { phase } });
-      await writesOn(standby);
+      await third.client.updateStatus(podKind, { ...mutableCopy(pod), status: { phase } });
+      await untilWritingOn(standby);
     }),
 );
 
-test("an idle volume writes nothing, and the age of its copy is known after the holder has died", () =>
-  run(manualFailover, async ({ ledger, holder, standby, wait, volume, cluster, record, until, sim }) => {
+test("an idle volume causes no replication writes, and its copy's age is still known after the holder dies", () =>
+  runLedgerScenario(manualFailover, async ({ ledger, holder, standby, wait, volume, cluster, record, until, sim }) => {
     ledger.isIdle = true;
     await wait(15_000);
     expect(standby.pool.read(ledger.volume, (await standby.pool.snapshots(ledger.volume))[0]?.name)).toEqual({
@@ -168,23 +169,23 @@ test("an idle volume writes nothing, and the age of its copy is known after the 
     for (const write of writes) expect(write).not.toHaveBeenCalled();
     expect((await volume()).metadata.resourceVersion).toBe(resourceVersion);
     powerOff(holder);
-    await until("dated", () => record().copiedAt);
+    await until("showing the time of the last copy", () => record().copiedAt);
     await wait(40_000);
-    for (const ageMs of [copyAgeMs(record(), sim.clock.now()), await standbyAgeMs(cluster, await volume())])
+    for (const ageMs of [copyAgeMs(record(), sim.clock.now()), await readReplicationLagMs(cluster, await volume())])
       expect(ageMs).toBeWithin(40_000, 62_000);
     expect(record()).toMatchObject({ epoch: 1, state: "Protected" });
   }));
 
 test("a drain and a move lose no data and leave no stale copy", () =>
-  run(
+  runLedgerScenario(
     automaticFailover,
-    async ({ ledger, holder, standby, third, cordon, evict, writesOn, cluster, until, wait, record }) => {
-      await cordon(holder, true);
+    async ({ ledger, holder, standby, third, setCordoned, evict, untilWritingOn, cluster, until, wait, record }) => {
+      await setCordoned(holder, true);
       await wait(5000);
       expect(record().epoch).toBe(1);
       await evict();
-      expect(await writesOn(standby)).toBeLessThan(5000);
-      await cordon(holder, false);
+      expect(await untilWritingOn(standby)).toBeLessThan(5000);
+      await setCordoned(holder, false);
       await ledger.converge();
       await switchOver(cluster, ledger.volume, third.name);
       await ledger.converge();
@@ -197,14 +198,14 @@ test("a drain and a move lose no data and leave no stale copy", () =>
     },
   ));
 
-for (const [fault, inject] of Object.entries({ "loses power": powerOff, "is cut off": cutOff }))
+for (const [fault, inject] of Object.entries({ "loses power": powerOff, "is isolated": isolate }))
   test(`if the holder ${fault}, the standby takes over within 45 s and the holder's data is kept`, () =>
-    run(automaticFailover, async ({ ledger, holder, standby, writesOn, wait, cluster }) => {
+    runLedgerScenario(automaticFailover, async ({ ledger, holder, standby, untilWritingOn, wait, cluster }) => {
       inject(holder);
-      expect(await writesOn(standby)).toBeWithin(30_000, 45_000);
+      expect(await untilWritingOn(standby)).toBeWithin(30_000, 45_000);
       await wait(2000);
       // An isolated holder loses more writes, because it keeps writing until its lease expires.
-      expect(ledger.losses[0]?.lostMs).toBeLessThanOrEqual(inject === cutOff ? 26_000 : 11_000);
+      expect(ledger.losses[0]?.lostMs).toBeLessThanOrEqual(inject === isolate ? 26_000 : 11_000);
       holder.sharedNetwork.network.heal();
       if (!holder.isRunning) await holder.start();
       await ledger.converge();
@@ -212,16 +213,16 @@ for (const [fault, inject] of Object.entries({ "loses power": powerOff, "is cut 
       expect(copies.filter(({ kind }) => kind === "kept")).toMatchObject([{ node: holder.name }]);
     }));
 
-test("a user promotes the copy, returns to the former holder's data, and deletes the kept data", () =>
-  run(manualFailover, async ({ ledger, holder, standby, promote, writesOn, wait, cluster }) => {
-    ledger.isManual = true;
+test("a user can promote the standby, switch back to the former holder's kept copy, and then delete that copy", () =>
+  runLedgerScenario(manualFailover, async ({ ledger, holder, standby, promote, untilWritingOn, wait, cluster }) => {
+    ledger.isManualPromotion = true;
     expect(await promote().catch((error) => error.message)).toContain("wherry volume move");
     const textBefore = ledger.text;
     powerOff(holder);
     await wait(70_000);
     expect(ledger.writers()).toEqual([]);
     await promote();
-    await writesOn(standby);
+    await untilWritingOn(standby);
     await holder.start();
     await ledger.converge();
     const keptCopies = async () =>
@@ -230,13 +231,13 @@ test("a user promotes the copy, returns to the former holder's data, and deletes
     await promote({ to: holder.name, snapshot });
     await ledger.converge();
     expect(holder.pool.read(ledger.volume)?.ledger).toStartWith(textBefore);
-    await cluster.caller.call(holder.name, deleteCopy, { volume: ledger.volume, snapshot });
+    await cluster.nodeRpc.call(holder.name, deleteCopyOperation, { volume: ledger.volume, snapshot });
     expect((await keptCopies()).map(({ node }) => node)).toContain(standby.name);
     expect((await keptCopies()).map(({ node }) => node)).not.toContain(holder.name);
   }));
 
 test("a volume that cannot be copied becomes Behind and does not fail over", () =>
-  run(automaticFailover, async ({ ledger, holder, standby, until, record, wait }) => {
+  runLedgerScenario(automaticFailover, async ({ ledger, holder, standby, until, record, wait }) => {
     const expectBehind = async (reason: string) => {
       await until("Behind", () => record().state === "Behind");
       expect(record().reason).toContain(reason);
@@ -261,10 +262,10 @@ test("a volume that cannot be copied becomes Behind and does not fail over", () 
     expect(record()).toMatchObject({ state: "Behind", epoch: 1 });
   }));
 
-test("if the store names a former holder, no pod starts until a user chooses a copy", () =>
-  run(
+test("if the volume's record is reverted to a former holder, no pod starts until a user chooses a copy", () =>
+  runLedgerScenario(
     manualFailover,
-    async ({ ledger, holder, standby, cluster, record, until, evict, wait, promote, writesOn, sim }) => {
+    async ({ ledger, holder, standby, cluster, record, until, evict, wait, promote, untilWritingOn, sim }) => {
       const oldRecord = record();
       await switchOver(cluster, ledger.volume, standby.name);
       await ledger.converge();
@@ -276,20 +277,20 @@ test("if the store names a former holder, no pod starts until a user chooses a c
       expect(await promote().catch((error) => error.message)).toContain(`wherry volume promote ${ledger.volume} --to`);
       expect(holder.pool.read(ledger.volume)).toBeUndefined();
       await promote({ to: standby.name });
-      await writesOn(standby);
+      await untilWritingOn(standby);
       await ledger.converge();
       expect([record().epoch, ledger.losses]).toEqual([3, []]);
     },
   ));
 
 test("after a slow switchover, the pod is scheduled without a backoff", () =>
-  run(manualFailover, async ({ holder, standby, third, cordon, evict, record, until, wait }) => {
+  runLedgerScenario(manualFailover, async ({ holder, standby, third, setCordoned, evict, record, until, wait }) => {
     const clone = standby.pool.clone.bind(standby.pool);
     spyOn(standby.pool, "clone").mockImplementation(async (...args) => {
       await wait(1500);
       return clone(...args);
     });
-    await cordon(holder, true);
+    await setCordoned(holder, true);
     await evict();
     await until("taken over", () => record().holder === standby.name && record().state !== "Promoting");
     const pod = () => third.client.get(podKind, { namespace: ledgerNamespace, name: "ledger-0" });
@@ -297,7 +298,7 @@ test("after a slow switchover, the pod is scheduled without a backoff", () =>
   }));
 
 test("a power cut of either node at each step of a drain loses nothing", () =>
-  run(manualFailover, async ({ ledger, nodes, cordon, evict, record, until, wait }) => {
+  runLedgerScenario(manualFailover, async ({ ledger, nodes, setCordoned, evict, record, until, wait }) => {
     const nodeNamed = (name: string | undefined) => nodes.find((node) => node.name === name) as SimulatedNode;
     const steps = [
       ["holder", "snapshot"],
@@ -311,32 +312,32 @@ test("a power cut of either node at each step of a drain loses nothing", () =>
       const [drained, victim] = [nodeNamed(record().holder), nodeNamed(record()[role])];
       powerOffAfter(victim, method);
       await wait(1000);
-      await cordon(drained, true);
+      await setCordoned(drained, true);
       await evict();
-      await until(`cut after ${method}`, () => !victim.isRunning);
+      await until(`powered off after ${method}`, () => !victim.isRunning);
       await wait(3000);
       await victim.start();
       await until("moved", () => record().epoch > epoch && record().state === "Protected");
-      await cordon(drained, false);
+      await setCordoned(drained, false);
       await ledger.converge();
     }
     expect(ledger.losses).toEqual([]);
   }));
 
 test("a power cut at any step of a failover loses no additional data", () =>
-  run(automaticFailover, async ({ ledger, holder, standby, until, writesOn, wait, cluster }) => {
+  runLedgerScenario(automaticFailover, async ({ ledger, holder, standby, until, untilWritingOn, wait, cluster }) => {
     const restartAfter = async (node: SimulatedNode, method: "clone" | "writeEpoch" | "convertDataToSnapshot") => {
       powerOffAfter(node, method);
       // Ignore a failed start, because the power may be cut before the node is ready.
       if (!node.isRunning) void node.start().catch(() => undefined);
       await until("running", () => node.isRunning);
-      await until(`cut after ${method}`, () => !node.isRunning);
+      await until(`powered off after ${method}`, () => !node.isRunning);
       await wait(3000);
     };
     powerOff(holder);
     for (const method of ["clone", "writeEpoch"] as const) await restartAfter(standby, method);
     await standby.start();
-    await writesOn(standby);
+    await untilWritingOn(standby);
     for (const method of ["convertDataToSnapshot", "writeEpoch"] as const) await restartAfter(holder, method);
     await holder.start();
     await ledger.converge();
@@ -346,8 +347,8 @@ test("a power cut at any step of a failover loses no additional data", () =>
     expect(copies.filter(({ kind }) => kind === "kept")).toMatchObject([{ node: holder.name }]);
   }));
 
-test("a standby that misses a deletion moves its copy to the trash, where it expires", () =>
-  run(
+test("a standby that was down when the volume was deleted moves its copy to the trash, where the copy expires", () =>
+  runLedgerScenario(
     manualFailover,
     async ({ ledger, standby, third, until, holder, wait }) => {
       standby.kill();
@@ -365,7 +366,7 @@ test("a standby that misses a deletion moves its copy to the trash, where it exp
   ));
 
 test("the ledger survives random faults and moves", () =>
-  run(
+  runLedgerScenario(
     automaticFailover,
     async ({ sim, nodes, ledger, cluster, wait }) => {
       const faults = new FleetFaults(sim, nodes);
@@ -386,22 +387,25 @@ test("the ledger survives random faults and moves", () =>
     2,
   ));
 
-test("the checks notice a guard that does not freeze, and a former holder that discards its data", async () => {
-  const runWithoutFreeze = run(automaticFailover, async ({ holder, standby, writesOn, wait }) => {
-    spyOn(holder.engine.frozenPods, "has").mockReturnValue(false);
-    cutOff(holder);
-    await writesOn(standby);
+test("the ledger detects two injected bugs: pods that are not frozen, and a former holder that discards its data", async () => {
+  const runWithoutFreeze = runLedgerScenario(automaticFailover, async ({ holder, standby, untilWritingOn, wait }) => {
+    spyOn(holder.docker.frozenPods, "has").mockReturnValue(false);
+    isolate(holder);
+    await untilWritingOn(standby);
     await wait(2000);
   });
   expect(await runWithoutFreeze.catch((error) => error.cause.message)).toContain("two writers");
-  const runThatDiscardsData = run(automaticFailover, async ({ holder, standby, writesOn, ledger }) => {
-    spyOn(holder.pool, "convertDataToSnapshot").mockImplementation((volume) =>
-      holder.files.removeTree(holder.pool.dataPath(volume)),
-    );
-    powerOff(holder);
-    await writesOn(standby);
-    await holder.start();
-    await ledger.converge();
-  });
+  const runThatDiscardsData = runLedgerScenario(
+    automaticFailover,
+    async ({ holder, standby, untilWritingOn, ledger }) => {
+      spyOn(holder.pool, "convertDataToSnapshot").mockImplementation((volume) =>
+        holder.files.removeTree(holder.pool.dataPath(volume)),
+      );
+      powerOff(holder);
+      await untilWritingOn(standby);
+      await holder.start();
+      await ledger.converge();
+    },
+  );
   expect(await runThatDiscardsData.catch((error) => error.cause.message)).toContain("destroyed entries");
 });

@@ -19,11 +19,11 @@ import { holdOf } from "../../kinds/storage/volume_hold.ts";
 import { readTree, writeTree } from "../devices/file_trees.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import type { SimulatedNode } from "../node.ts";
-import { automaticFailover, powerOff, run } from "./database.test_support.ts";
+import { automaticFailover, powerOff, runDatabaseScenario } from "./database.test_support.ts";
 
 setDefaultTimeout(simulationTimeoutMs);
 
-type Scene = Parameters<Parameters<typeof run>[1]>[0];
+type Fixture = Parameters<Parameters<typeof runDatabaseScenario>[1]>[0];
 
 /** Saves the node's pool, and returns a function that restores it to this state. */
 function saveDisk({ files, pool }: SimulatedNode): () => void {
@@ -35,55 +35,81 @@ function saveDisk({ files, pool }: SimulatedNode): () => void {
 }
 
 test("a failover during a copy uses the last complete copy and cancels a pending rollback", () =>
-  run(
+  runDatabaseScenario(
     automaticFailover,
-    async ({ holder, standby, third, names, counters, until, runsOn, wait, volumes, sim, wherry, kept }) => {
+    async ({
+      holder,
+      standby,
+      third,
+      volumeNames,
+      counters,
+      until,
+      untilRunningOn,
+      wait,
+      volumes,
+      sim,
+      wherry,
+      retainedSnapshots,
+    }) => {
       // Delay the second volume's snapshot. If the pod were not frozen, it would write between the two snapshots.
       const snapshot = holder.pool.snapshot.bind(holder.pool);
       spyOn(holder.pool, "snapshot").mockImplementation(async (volume, name) => {
-        if (volume === names[1]) await wait(700);
+        if (volume === volumeNames[1]) await wait(700);
         return snapshot(volume, name);
       });
       await wait(11_000);
       const send = holder.pool.send.bind(holder.pool);
       spyOn(holder.pool, "send").mockImplementation((volume, ...rest) => {
-        if (volume === names[1]) powerOff(holder);
+        if (volume === volumeNames[1]) powerOff(holder);
         return send(volume, ...rest);
       });
       await until("off", () => !holder.isRunning);
       const request = { operation: "rollback", reason: "it is being rolled back", finish: "wherry volume rollback" };
       await wait(5000);
-      for (const name of names) await takeHold({ client: third.client, clock: sim.clock }, name, request);
-      await runsOn(standby);
+      for (const name of volumeNames) await takeHold({ client: third.client, clock: sim.clock }, name, request);
+      await untilRunningOn(standby);
       expect(counters(standby)[0]).toBeGreaterThan(0);
       expect((await volumes()).map(holdOf)).toEqual([undefined, undefined]);
       expect((await wherry("get", "events")).stdout).toContain("RollbackCancelled");
       // Only the first volume's latest snapshot reached the standby. The failover does not use it, but retains it
       // because no other reachable node has that data.
-      await until("kept", async () => (await kept(standby)).length === 1);
+      await until("kept", async () => (await retainedSnapshots(standby)).length === 1);
     },
   ));
 
-test("a move takes both volumes along, and a drain avoids a standby with a taint", () =>
-  run({}, async ({ holder, standby, third, wherry, runsOn, patchNode, untilProtected, records, kept }) => {
-    await patchNode(standby, { taints: [{ key: "reserved", effect: "NoSchedule" }] });
-    expect((await wherry("volume", "move", "data", "--to", standby.name)).stderr).toContain("taint");
-    expect(await wherry("drain", holder.name, "--ignore-daemonsets")).toMatchObject({ code: 0 });
-    await runsOn(third);
-    await patchNode(holder, { unschedulable: false });
-    await untilProtected();
-    const moved = await wherry("volume", "move", "data", "--to", holder.name);
-    expect([moved.code, moved.stderr + moved.stdout]).toEqual([0, expect.stringContaining("wal")]);
-    expect(await records()).toMatchObject([{ holder: holder.name }, { holder: holder.name }]);
-    await runsOn(holder);
-    for (const node of [holder, standby, third]) expect(await kept(node)).toEqual([]);
-  }));
+test("moving one volume moves both, and a drain avoids a tainted standby", () =>
+  runDatabaseScenario(
+    {},
+    async ({
+      holder,
+      standby,
+      third,
+      wherry,
+      untilRunningOn,
+      patchNode,
+      untilProtected,
+      records,
+      retainedSnapshots,
+    }) => {
+      await patchNode(standby, { taints: [{ key: "reserved", effect: "NoSchedule" }] });
+      expect((await wherry("volume", "move", "data", "--to", standby.name)).stderr).toContain("taint");
+      expect(await wherry("drain", holder.name, "--ignore-daemonsets")).toMatchObject({ code: 0 });
+      await untilRunningOn(third);
+      await patchNode(holder, { unschedulable: false });
+      await untilProtected();
+      const moved = await wherry("volume", "move", "data", "--to", holder.name);
+      expect([moved.code, moved.stderr + moved.stdout]).toEqual([0, expect.stringContaining("wal")]);
+      expect(await records()).toMatchObject([{ holder: holder.name }, { holder: holder.name }]);
+      await untilRunningOn(holder);
+      for (const node of [holder, standby, third]) expect(await retainedSnapshots(node)).toEqual([]);
+    },
+  ));
 
 /**
  * Starts two apps on the holder, each with one volume. The standby has enough free CPU for only one of the apps.
  * Returns a function that lists the nodes to which the apps have moved.
  */
-async function addCompetingApps({ holder, standby, third, patchNode, until, records }: Scene) {
+async function addCompetingApps({ holder, standby, third, patchNode, until, records }: Fixture) {
   const { client } = third;
   const namespace = "rivals";
   await client.create(namespaceKind, { metadata: { name: namespace } });
@@ -116,18 +142,18 @@ async function addCompetingApps({ holder, standby, third, patchNode, until, reco
 }
 
 test("a drain spreads workloads over different servers if they do not all fit on their standby", () =>
-  run({}, async (scene) => {
-    const { holder, standby, third, wherry, until } = scene;
-    const nodesOfMovedApps = await addCompetingApps(scene);
+  runDatabaseScenario({}, async (fixture) => {
+    const { holder, standby, third, wherry, until } = fixture;
+    const nodesOfMovedApps = await addCompetingApps(fixture);
     expect(await wherry("drain", holder.name, "--ignore-daemonsets")).toMatchObject({ code: 0 });
     await until("running", async () => (await nodesOfMovedApps()).length === 2);
     expect(await nodesOfMovedApps()).toEqual([standby.name, third.name]);
   }));
 
 test("a failover promotes only as many workloads as fit on the standby", () =>
-  run(automaticFailover, async (scene) => {
-    const { holder, until, records, wait, wherry } = scene;
-    const nodesOfMovedApps = await addCompetingApps(scene);
+  runDatabaseScenario(automaticFailover, async (fixture) => {
+    const { holder, until, records, wait, wherry } = fixture;
+    const nodesOfMovedApps = await addCompetingApps(fixture);
     await until("armed", async () => (await records()).every(({ armed }) => armed));
     powerOff(holder);
     await until("running", async () => (await nodesOfMovedApps()).length === 1);
@@ -138,27 +164,31 @@ test("a failover promotes only as many workloads as fit on the standby", () =>
   }));
 
 test("a server that cannot store a copy neither becomes nor stays the standby", () =>
-  run({ maxLoss: "20s" }, async ({ holder, standby, third, names, wherry, records, untilAll, patchNode }) => {
-    third.pool.unsupported = "btrfs-progs is missing";
-    const moved = await wherry("volume", "move", "data", "--to", third.name);
-    expect([moved.code, moved.stderr]).toEqual([1, expect.stringContaining("btrfs-progs")]);
-    await patchNode(standby, { taints: [{ key: "reserved", effect: "NoSchedule" }] });
-    expect((await wherry("drain", holder.name, "--ignore-daemonsets")).stderr).toContain("btrfs-progs");
-    const unchanged = { state: "Protected", standby: standby.name };
-    expect(await records()).toMatchObject([unchanged, unchanged]);
-    await patchNode(standby, { taints: null });
-    await patchNode(holder, { unschedulable: false });
-    // Simulate an earlier release, which made a node the standby without checking that it can store a copy.
-    for (const name of names) await changeRecord(third.client, name, 0, (record) => withStandby(record, third.name));
-    await untilAll("replaced", (record) => record.state === "Protected" && record.standby === standby.name);
-  }));
+  runDatabaseScenario(
+    { maxLoss: "20s" },
+    async ({ holder, standby, third, volumeNames, wherry, records, untilAll, patchNode }) => {
+      third.pool.unsupported = "btrfs-progs is missing";
+      const moved = await wherry("volume", "move", "data", "--to", third.name);
+      expect([moved.code, moved.stderr]).toEqual([1, expect.stringContaining("btrfs-progs")]);
+      await patchNode(standby, { taints: [{ key: "reserved", effect: "NoSchedule" }] });
+      expect((await wherry("drain", holder.name, "--ignore-daemonsets")).stderr).toContain("btrfs-progs");
+      const unchanged = { state: "Protected", standby: standby.name };
+      expect(await records()).toMatchObject([unchanged, unchanged]);
+      await patchNode(standby, { taints: null });
+      await patchNode(holder, { unschedulable: false });
+      // Simulate an earlier release, which made a node the standby without checking that it can store a copy.
+      for (const name of volumeNames)
+        await changeRecord(third.client, name, 0, (record) => withStandby(record, third.name));
+      await untilAll("replaced", (record) => record.state === "Protected" && record.standby === standby.name);
+    },
+  ));
 
-test("reports show the real age of the copy on a standby that returns with an older disk", () =>
-  run({}, async ({ holder, standby, wait, untilAll, until, wherry }) => {
+test("`volume list` shows the copy's real age after the standby's disk is reverted to an older state", () =>
+  runDatabaseScenario({}, async ({ holder, standby, wait, untilAll, until, wherry }) => {
     const restoreDisk = saveDisk(standby);
     await wait(130_000);
     powerOff(holder);
-    await untilAll("dated", ({ copiedAt }) => copiedAt);
+    await untilAll("showing the time of the last copy", ({ copiedAt }) => copiedAt);
     powerOff(standby);
     restoreDisk();
     await standby.start();
@@ -170,75 +200,95 @@ test("reports show the real age of the copy on a standby that returns with an ol
     });
   }));
 
-test("a holder that returns with an older disk causes a conflict in which no data is discarded", () =>
-  run({}, async ({ holder, standby, wait, untilAll, untilProtected, until, wherry, runsOn, counters, kept }) => {
-    for (const chosen of [holder, standby]) {
-      const restoreDisk = saveDisk(holder);
-      await wait(21_000);
-      powerOff(holder);
-      restoreDisk();
-      const [restoredCounter = 0] = counters(holder);
-      await holder.start();
-      await untilAll("in conflict", ({ state }) => state === "Conflict");
-      const promoted = await wherry("volume", "promote", "data", "--to", chosen.name, "--yes");
-      expect([promoted.code, promoted.stdout]).toEqual([0, expect.stringContaining("wal")]);
-      expect(promoted.stdout).toContain("newer than the data on the holder");
-      await runsOn(chosen);
-      await untilProtected();
-      if (chosen === standby) expect(counters(standby)[0]).toBeGreaterThan(restoredCounter + 30);
-      const other = chosen === holder ? standby : holder;
-      await until("kept", async () => (await kept(other)).length > 0);
-      await wait(11_000);
-      const [first, second] = counters(other, (await kept(other)).at(-1));
-      expect([first, (first ?? 0) > restoredCounter + 30]).toEqual([second, other === standby]);
-    }
-  }));
+test("reverting the holder's disk to an older state causes a conflict, and resolving it discards no data", () =>
+  runDatabaseScenario(
+    {},
+    async ({
+      holder,
+      standby,
+      wait,
+      untilAll,
+      untilProtected,
+      until,
+      wherry,
+      untilRunningOn,
+      counters,
+      retainedSnapshots,
+    }) => {
+      for (const chosen of [holder, standby]) {
+        const restoreDisk = saveDisk(holder);
+        await wait(21_000);
+        powerOff(holder);
+        restoreDisk();
+        const [restoredCounter = 0] = counters(holder);
+        await holder.start();
+        await untilAll("in conflict", ({ state }) => state === "Conflict");
+        const promoted = await wherry("volume", "promote", "data", "--to", chosen.name, "--yes");
+        expect([promoted.code, promoted.stdout]).toEqual([0, expect.stringContaining("wal")]);
+        expect(promoted.stdout).toContain("newer than the data on the holder");
+        await untilRunningOn(chosen);
+        await untilProtected();
+        if (chosen === standby) expect(counters(standby)[0]).toBeGreaterThan(restoredCounter + 30);
+        const other = chosen === holder ? standby : holder;
+        await until("kept", async () => (await retainedSnapshots(other)).length > 0);
+        await wait(11_000);
+        const [first, second] = counters(other, (await retainedSnapshots(other)).at(-1));
+        expect([first, (first ?? 0) > restoredCounter + 30]).toEqual([second, other === standby]);
+      }
+    },
+  ));
 
 test("a restarted holder enables failover only after a fresh copy, and idle volumes fail over to a restarted standby", () =>
-  run(automaticFailover, async ({ holder, standby, wait, records, untilProtected, untilAll, state, runsOn }) => {
-    await holder.stop();
-    await wait(30_000);
-    const receive = spyOn(standby.pool, "receive").mockRejectedValue(new Error("the network is slow"));
-    await holder.start();
-    for (let count = 0; count < 30; count++, await wait(400))
-      expect((await records()).map(({ armed }) => armed)).toEqual([false, false]);
-    receive.mockRestore();
-    state.isIdle = true;
-    await untilProtected();
-    await untilAll("idle", ({ idleCopy }) => idleCopy);
-    const snapshot = spyOn(holder.pool, "snapshot");
-    await wait(40_000);
-    expect(snapshot).not.toHaveBeenCalled();
-    powerOff(holder);
-    powerOff(standby);
-    await standby.start();
-    await runsOn(standby);
-  }));
+  runDatabaseScenario(
+    automaticFailover,
+    async ({ holder, standby, wait, records, untilProtected, untilAll, state, untilRunningOn }) => {
+      await holder.stop();
+      await wait(30_000);
+      const receive = spyOn(standby.pool, "receive").mockRejectedValue(new Error("the network is slow"));
+      await holder.start();
+      for (let count = 0; count < 30; count++, await wait(400))
+        expect((await records()).map(({ armed }) => armed)).toEqual([false, false]);
+      receive.mockRestore();
+      state.isIdle = true;
+      await untilProtected();
+      await untilAll("idle", ({ idleCopy }) => idleCopy);
+      const snapshot = spyOn(holder.pool, "snapshot");
+      await wait(40_000);
+      expect(snapshot).not.toHaveBeenCalled();
+      powerOff(holder);
+      powerOff(standby);
+      await standby.start();
+      await untilRunningOn(standby);
+    },
+  ));
 
 test("promoting an outdated standby is manual, and needs --allow-mixed if its copies differ in age", () =>
-  run(automaticFailover, async ({ holder, standby, names, wait, untilAll, wherry, records, patchNode }) => {
-    const restoreDisk = saveDisk(standby);
-    await wait(50_000);
-    powerOff(holder);
-    powerOff(standby);
-    restoreDisk();
-    await standby.start();
-    await untilAll("behind", ({ state, reason }) => state === "Behind" && reason?.includes("maxLoss"));
-    const promote = (...flags: string[]) => wherry("volume", "promote", "data", "--yes", ...flags);
-    await patchNode(standby, { taints: [{ key: "reserved", effect: "NoSchedule" }] });
-    expect((await promote()).stderr).toContain("taint");
-    await patchNode(standby, { taints: null });
-    const [name = ""] = names;
-    for (const [at, copy] of (await standby.pool.snapshots(name)).entries())
-      await standby.pool.renameSnapshot(name, copy.name, `copy-1-${at + 1}`);
-    expect((await wherry("status")).stdout).toContain("wherry volume promote data --allow-mixed");
-    expect((await promote()).stderr).toMatch(/uses wal.*--allow-mixed/);
-    expect(await promote("--allow-mixed")).toMatchObject({ code: 0 });
-    expect(await records()).toMatchObject([{ holder: standby.name }, { holder: standby.name }]);
-  }));
+  runDatabaseScenario(
+    automaticFailover,
+    async ({ holder, standby, volumeNames, wait, untilAll, wherry, records, patchNode }) => {
+      const restoreDisk = saveDisk(standby);
+      await wait(50_000);
+      powerOff(holder);
+      powerOff(standby);
+      restoreDisk();
+      await standby.start();
+      await untilAll("behind", ({ state, reason }) => state === "Behind" && reason?.includes("maxLoss"));
+      const promote = (...flags: string[]) => wherry("volume", "promote", "data", "--yes", ...flags);
+      await patchNode(standby, { taints: [{ key: "reserved", effect: "NoSchedule" }] });
+      expect((await promote()).stderr).toContain("taint");
+      await patchNode(standby, { taints: null });
+      const [name = ""] = volumeNames;
+      for (const [at, copy] of (await standby.pool.snapshots(name)).entries())
+        await standby.pool.renameSnapshot(name, copy.name, `copy-1-${at + 1}`);
+      expect((await wherry("status")).stdout).toContain("wherry volume promote data --allow-mixed");
+      expect((await promote()).stderr).toMatch(/uses wal.*--allow-mixed/);
+      expect(await promote("--allow-mixed")).toMatchObject({ code: 0 });
+      expect(await records()).toMatchObject([{ holder: standby.name }, { holder: standby.name }]);
+    },
+  ));
 
 test("deleting the holder's Node does not promote a copy that is older than maxLoss", () =>
-  run(automaticFailover, async ({ holder, standby, third, wait, until, untilAll, records }) => {
+  runDatabaseScenario(automaticFailover, async ({ holder, standby, third, wait, until, untilAll, records }) => {
     const restoreDisk = saveDisk(standby);
     await wait(50_000);
     powerOff(holder);
@@ -258,38 +308,43 @@ test("deleting the holder's Node does not promote a copy that is older than maxL
   }));
 
 test("deleting the holder's Node does not prevent a failover to a current copy", () =>
-  run(automaticFailover, async ({ holder, standby, third, wait, runsOn, records }) => {
+  runDatabaseScenario(automaticFailover, async ({ holder, standby, third, wait, untilRunningOn, records }) => {
     powerOff(holder);
     await wait(25_000);
     await third.client.delete(nodeKind, { name: holder.name });
-    await runsOn(standby);
+    await untilRunningOn(standby);
     expect(await records()).toMatchObject([{ holder: standby.name }, { holder: standby.name }]);
   }));
 
-test("a full standby is replaced, and a former holder with a nested subvolume is reported", () =>
-  run({ maxLoss: "20s" }, async ({ holder, standby, third, names, untilAll, until, wherry, runsOn, kept }) => {
-    standby.pool.isFull = true;
-    await untilAll("behind", ({ state, reason }) => state === "Behind" && reason?.includes("is full"));
-    await untilAll("replaced", (record) => record.state === "Protected" && record.standby === third.name);
-    await until("cleaned up", async () => (await standby.pool.volumes()).length === 0);
-    standby.pool.isFull = false;
-    const [name = ""] = names;
-    holder.pool.nestedSubvolumesByVolume.set(name, ["inner"]);
-    powerOff(holder);
-    await untilAll("dated", ({ copiedAt }) => copiedAt);
-    expect(await wherry("volume", "promote", "data", "--yes")).toMatchObject({ code: 0 });
-    expect((await wherry("volume", "promote", "wal", "--yes")).stdout).toContain("already promoted");
-    await runsOn(third);
-    await holder.start();
-    await until("reported", async () => (await wherry("volume", "copies")).stderr.includes(holder.pool.dataPath(name)));
-    holder.pool.nestedSubvolumesByVolume.clear();
-    await until("set aside", async () => (await kept(holder)).length === 1);
-  }));
+test("a standby with a full disk is replaced, and a nested btrfs subvolume on a former holder is reported", () =>
+  runDatabaseScenario(
+    { maxLoss: "20s" },
+    async ({ holder, standby, third, volumeNames, untilAll, until, wherry, untilRunningOn, retainedSnapshots }) => {
+      standby.pool.isFull = true;
+      await untilAll("behind", ({ state, reason }) => state === "Behind" && reason?.includes("is full"));
+      await untilAll("replaced", (record) => record.state === "Protected" && record.standby === third.name);
+      await until("cleaned up", async () => (await standby.pool.volumes()).length === 0);
+      standby.pool.isFull = false;
+      const [name = ""] = volumeNames;
+      holder.pool.nestedSubvolumesByVolume.set(name, ["inner"]);
+      powerOff(holder);
+      await untilAll("showing the time of the last copy", ({ copiedAt }) => copiedAt);
+      expect(await wherry("volume", "promote", "data", "--yes")).toMatchObject({ code: 0 });
+      expect((await wherry("volume", "promote", "wal", "--yes")).stdout).toContain("already promoted");
+      await untilRunningOn(third);
+      await holder.start();
+      await until("reported", async () =>
+        (await wherry("volume", "copies")).stderr.includes(holder.pool.dataPath(name)),
+      );
+      holder.pool.nestedSubvolumesByVolume.clear();
+      await until("retained as a snapshot", async () => (await retainedSnapshots(holder)).length === 1);
+    },
+  ));
 
 test.each(["holder", "standby"] as const)("reports do not treat a removed %s as available", (role) =>
-  run({}, async (scene) => {
-    const { wherry, wait, records, holder } = scene;
-    const { name } = scene[role];
+  runDatabaseScenario({}, async (fixture) => {
+    const { wherry, wait, records, holder } = fixture;
+    const { name } = fixture[role];
     expect(await wherry("member", "remove", name)).toMatchObject({ code: 0 });
     await wait(5000);
     expect((await wherry("get", "node", name)).stdout).toContain("NotReady");

@@ -8,12 +8,12 @@ import { changeRecord } from "../../additions/volumes/replication/change_record.
 import { statefulSetKind } from "../../kinds/apps/stateful_set.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
-import { automaticFailover, powerOff, run } from "./database.test_support.ts";
+import { automaticFailover, powerOff, runDatabaseScenario } from "./database.test_support.ts";
 
 setDefaultTimeout(simulationTimeoutMs);
 
-test("reports show the copy's real age while the standby is down, regardless of maxLoss", () =>
-  run({ maxLoss: "1h" }, async ({ standby, wait, wherry }) => {
+test("`status` and `volume list` show the copy's real age while the standby is down, regardless of maxLoss", () =>
+  runDatabaseScenario({ maxLoss: "1h" }, async ({ standby, wait, wherry }) => {
     powerOff(standby);
     let downSeconds = 0;
     for (const seconds of [12, 60]) {
@@ -27,8 +27,8 @@ test("reports show the copy's real age while the standby is down, regardless of 
     expect((await wherry("status")).stdout).toMatch(/the standby copy of the PVC default\/data on \S+ is \w+ old/);
   }));
 
-test("doctor offers the former standby if the holder is lost during a new standby's first copy", () =>
-  run({}, async ({ holder, standby, third, wherry, wait, until, runsOn }) => {
+test("`status` suggests promoting the former standby if the holder dies before the new standby has a copy", () =>
+  runDatabaseScenario({}, async ({ holder, standby, third, wherry, wait, until, untilRunningOn }) => {
     spyOn(third.pool, "receive").mockImplementation(async () => {
       if (holder.isRunning) powerOff(holder);
       throw new Error("the stream was cut");
@@ -39,52 +39,60 @@ test("doctor offers the former standby if the holder is lost during a new standb
     const advice = `wherry volume promote data --to ${standby.name}`;
     expect((await wherry("status")).stdout).toContain(advice);
     expect(await wherry(...advice.split(" ").slice(1), "--yes")).toMatchObject({ code: 0 });
-    await runsOn(standby);
+    await untilRunningOn(standby);
   }));
 
-test("a drain evicts nothing unless the volumes can follow, and a rollback waits for the standby", () =>
-  run({}, async ({ holder, standby, third, names, state, counters, wherry, patchNode, until, untilAll }) => {
-    const podName = async () => (await wherry("get", "pods", "-o", "name")).stdout;
-    const before = await podName();
-    const expectDrainRejected = async (cause: string) => {
-      const result = await wherry("drain", holder.name, "--ignore-daemonsets");
-      expect(result).toMatchObject({ code: 1, stderr: expect.stringContaining(cause) });
-      expect(await podName()).toBe(before);
-      await wherry("uncordon", holder.name);
-    };
-    const nestedSubvolumesSpy = spyOn(holder.pool, "nestedSubvolumes").mockResolvedValue(["sub"]);
-    await expectDrainRejected("is a btrfs subvolume");
-    nestedSubvolumesSpy.mockRestore();
-    for (const node of [standby, third]) await patchNode(node, { taints: [{ key: "reserved", effect: "NoSchedule" }] });
-    await expectDrainRejected("untolerated taint");
-    await untilAll("protected", (record) => record.state === "Protected");
+test("a drain evicts no pod if its volumes cannot move, and a rollback waits until the standby has the rolled-back data", () =>
+  runDatabaseScenario(
+    {},
+    async ({ holder, standby, third, volumeNames, state, counters, wherry, patchNode, until, untilAll }) => {
+      const podName = async () => (await wherry("get", "pods", "-o", "name")).stdout;
+      const before = await podName();
+      const expectDrainRejected = async (cause: string) => {
+        const result = await wherry("drain", holder.name, "--ignore-daemonsets");
+        expect(result).toMatchObject({ code: 1, stderr: expect.stringContaining(cause) });
+        expect(await podName()).toBe(before);
+        await wherry("uncordon", holder.name);
+      };
+      const nestedSubvolumesSpy = spyOn(holder.pool, "nestedSubvolumes").mockResolvedValue(["sub"]);
+      await expectDrainRejected("is a btrfs subvolume");
+      nestedSubvolumesSpy.mockRestore();
+      for (const node of [standby, third])
+        await patchNode(node, { taints: [{ key: "reserved", effect: "NoSchedule" }] });
+      await expectDrainRejected("untolerated taint");
+      await untilAll("protected", (record) => record.state === "Protected");
 
-    await wherry("volume", "snapshot", "create", "data", "good");
-    state.isIdle = true;
-    for (const name of names) holder.pool.write(name, "counter", "9999", { sync: true });
-    const standbyCounters = async () => counters(standby, (await standby.pool.snapshots(names[0] ?? "")).at(-1)?.name);
-    await until("copied", async () => (await standbyCounters())[0] === 9999);
-    expect(await wherry("volume", "rollback", "data", "good")).toMatchObject({ code: 0, stderr: "" });
-    expect(await standbyCounters()).toEqual(counters(holder));
-  }));
+      await wherry("volume", "snapshot", "create", "data", "good");
+      state.isIdle = true;
+      for (const name of volumeNames) holder.pool.write(name, "counter", "9999", { sync: true });
+      const standbyCounters = async () =>
+        counters(standby, (await standby.pool.snapshots(volumeNames[0] ?? "")).at(-1)?.name);
+      await until("copied", async () => (await standbyCounters())[0] === 9999);
+      expect(await wherry("volume", "rollback", "data", "good")).toMatchObject({ code: 0, stderr: "" });
+      expect(await standbyCounters()).toEqual(counters(holder));
+    },
+  ));
 
 test("status does not promise a failover unless it is enabled for all of a pod's volumes", () =>
-  run(automaticFailover, async ({ holder, standby, third, names, wherry, wait, patchNode, untilAll }) => {
-    powerOff(holder);
-    await wait(1000);
-    await changeRecord(third.client, names[1] ?? "", 0, (record) => ({ ...record, armed: false }));
-    await patchNode(standby, { unschedulable: true });
-    await untilAll("blocked", ({ failoverBlocked }) => failoverBlocked !== undefined);
-    await wait(20_000);
-    await patchNode(standby, { unschedulable: false });
-    await wait(5000);
-    const { stdout } = await wherry("status");
-    expect(stdout).not.toMatch(/fails over automatically|uncordon/);
-    for (const claim of ["data", "wal"]) expect(stdout).toContain(`wherry volume promote ${claim}`);
-  }));
+  runDatabaseScenario(
+    automaticFailover,
+    async ({ holder, standby, third, volumeNames, wherry, wait, patchNode, untilAll }) => {
+      powerOff(holder);
+      await wait(1000);
+      await changeRecord(third.client, volumeNames[1] ?? "", 0, (record) => ({ ...record, armed: false }));
+      await patchNode(standby, { unschedulable: true });
+      await untilAll("blocked", ({ failoverBlocked }) => failoverBlocked !== undefined);
+      await wait(20_000);
+      await patchNode(standby, { unschedulable: false });
+      await wait(5000);
+      const { stdout } = await wherry("status");
+      expect(stdout).not.toMatch(/fails over automatically|uncordon/);
+      for (const claim of ["data", "wal"]) expect(stdout).toContain(`wherry volume promote ${claim}`);
+    },
+  ));
 
-test("a drain evicts a pod without moving its volume if every other server has a ready replica", () =>
-  run({}, async ({ holder, standby, third, wherry, until, records, runsOn }) => {
+test("a drain evicts a pod without moving its volume if all other servers already run a ready pod of that StatefulSet", () =>
+  runDatabaseScenario({}, async ({ holder, standby, third, wherry, until, records, untilRunningOn }) => {
     const [namespace, name, labels] = ["queue", "q", { app: "q" }];
     await third.client.create(namespaceKind, { metadata: { name: namespace } });
     const antiAffinityTerms = [{ topologyKey: "kubernetes.io/hostname", labelSelector: { matchLabels: labels } }];
@@ -110,29 +118,33 @@ test("a drain evicts a pod without moving its volume if every other server has a
     await until("protected", async () => (await records()).every(({ state }) => state === "Protected"));
     const drainResult = await wherry("drain", holder.name, "--ignore-daemonsets");
     expect(drainResult).toMatchObject({ code: 0, stderr: expect.stringMatching(/queue\/q-q-\d stays on/) });
-    await runsOn(standby);
+    await untilRunningOn(standby);
     // A second drain fails, because the pod that the first drain evicted is still down.
     expect(await wherry("drain", standby.name, "--ignore-daemonsets")).toMatchObject({ code: 1 });
   }));
 
 test("an in-place restore succeeds only after the standby has the restored data", () =>
-  run(automaticFailover, async ({ holder, standby, names, state, counters, wherry, until, untilProtected }) => {
-    state.isIdle = true;
-    expect(await wherry("backup", "now", "--to", "/mnt/backups", "--volumes")).toMatchObject({ code: 0 });
-    const standbyCounters = async () => counters(standby, (await standby.pool.snapshots(names[0] ?? "")).at(-1)?.name);
-    const restore = async (beforeRestore = () => {}) => {
-      for (const name of names) holder.pool.write(name, "counter", "9999", { sync: true });
-      await until("copied", async () => (await standbyCounters()).every((counter) => counter === 9999));
-      await untilProtected();
-      beforeRestore();
-      return wherry("restore", "/mnt/backups", "-n", "default", "--volume", "data", "--in-place");
-    };
-    expect(await restore()).toMatchObject({ code: 0 });
-    expect(await standbyCounters()).toEqual(counters(holder));
-    const failOnSend = () =>
-      void spyOn(holder.pool, "send").mockImplementation(() => {
-        powerOff(holder);
-        throw new Error("the power is off");
-      });
-    expect(await restore(failOnSend)).toMatchObject({ code: 1, stderr: expect.stringContaining("took over") });
-  }));
+  runDatabaseScenario(
+    automaticFailover,
+    async ({ holder, standby, volumeNames, state, counters, wherry, until, untilProtected }) => {
+      state.isIdle = true;
+      expect(await wherry("backup", "now", "--to", "/mnt/backups", "--volumes")).toMatchObject({ code: 0 });
+      const standbyCounters = async () =>
+        counters(standby, (await standby.pool.snapshots(volumeNames[0] ?? "")).at(-1)?.name);
+      const restore = async (beforeRestore = () => {}) => {
+        for (const name of volumeNames) holder.pool.write(name, "counter", "9999", { sync: true });
+        await until("copied", async () => (await standbyCounters()).every((counter) => counter === 9999));
+        await untilProtected();
+        beforeRestore();
+        return wherry("restore", "/mnt/backups", "-n", "default", "--volume", "data", "--in-place");
+      };
+      expect(await restore()).toMatchObject({ code: 0 });
+      expect(await standbyCounters()).toEqual(counters(holder));
+      const failOnSend = () =>
+        void spyOn(holder.pool, "send").mockImplementation(() => {
+          powerOff(holder);
+          throw new Error("the power is off");
+        });
+      expect(await restore(failOnSend)).toMatchObject({ code: 1, stderr: expect.stringContaining("took over") });
+    },
+  ));

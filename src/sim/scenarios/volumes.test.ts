@@ -99,7 +99,7 @@ describe("a claim", () => {
     });
   });
 
-  test("selects by class, access modes, volume mode, labels and name, and gets a volume reserved for it", async () => {
+  test("is matched to a volume by class, access mode, volume mode, labels, volumeName or the volume's claimRef", async () => {
     await simulate(1, async (sim) => {
       const { createVolume, createClaim, claim, settle } = await startCluster(sim);
       await createVolume("fast", "1Gi", { storageClassName: "fast" });
@@ -163,7 +163,7 @@ describe("a claim", () => {
     });
   });
 
-  test("gets the default class as soon as there is one, if it has no class", async () => {
+  test("without a class gets the default StorageClass as soon as one is created", async () => {
     await simulate(1, async (sim) => {
       const { createClaim, createClass, claim, settle } = await startCluster(sim);
       await createClaim("data", "1Gi");

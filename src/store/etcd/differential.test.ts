@@ -14,7 +14,7 @@ import {
   type TxnRequest,
 } from "../store.ts";
 import { openEtcdStore } from "./client/store.ts";
-import { EtcdPool, realEffects } from "./etcd.test_support.ts";
+import { EtcdPool, realDependencies } from "./etcd.test_support.ts";
 
 setDefaultTimeout(30_000);
 
@@ -138,7 +138,7 @@ class RequestGenerator {
 }
 
 /** Awaits a request, and returns its response or error code in a form that can be compared. */
-async function outcome(work: Promise<unknown>): Promise<unknown> {
+async function outcomeOf(work: Promise<unknown>): Promise<unknown> {
   try {
     return normalize(await work);
   } catch (error) {
@@ -170,7 +170,7 @@ function normalize(value: unknown): unknown {
   return Object.fromEntries(entries.map(([name, field]) => [name, normalize(field)]));
 }
 
-async function history(store: Store, startRevision: number, upTo: number): Promise<unknown[]> {
+async function watchHistory(store: Store, startRevision: number, upTo: number): Promise<unknown[]> {
   const batches: unknown[] = [];
   await new Promise<void>((resolve, reject) => {
     const watch = store.watch(
@@ -197,10 +197,15 @@ for (const seed of [1, 2, 3])
       cleanups.push(() => etcd.dispose());
       const random = new SeededRandom(seed);
       const disk = new SimulatedDisk({ random });
-      const etcdStore = await openEtcdStore({ ...realEffects, endpoints: [etcd.url], name: "test", compaction: "off" });
+      const etcdStore = await openEtcdStore({
+        ...realDependencies,
+        endpoints: [etcd.url],
+        name: "test",
+        compaction: "off",
+      });
       cleanups.push(() => etcdStore.close());
       const embeddedStore = await openEmbeddedStore({
-        ...realEffects,
+        ...realDependencies,
         clock: realClock,
         disk,
         directory: "/data",
@@ -211,28 +216,28 @@ for (const seed of [1, 2, 3])
       let compactRevision = 0;
       let rejectedCount = 0;
       const runOnBoth = async (context: unknown, work: (store: Store) => Promise<unknown>) => {
-        const [etcdOutcome, embeddedOutcome] = [await outcome(work(etcdStore)), await outcome(work(embeddedStore))];
-        expect({ what: context, answer: embeddedOutcome }).toEqual({ what: context, answer: etcdOutcome });
+        const [etcdOutcome, embeddedOutcome] = [await outcomeOf(work(etcdStore)), await outcomeOf(work(embeddedStore))];
+        expect({ context, outcome: embeddedOutcome }).toEqual({ context, outcome: etcdOutcome });
         if (typeof etcdOutcome === "string") rejectedCount++;
         requests.revision = embeddedStore.status().revision;
         expect(etcdStore.status().revision).toBeLessThanOrEqual(requests.revision);
         return etcdOutcome;
       };
       for (let step = 0; step < 600; step++) {
-        const kind = requests.randomBelow(20);
-        if (kind < 12) {
+        const roll = requests.randomBelow(20);
+        if (roll < 12) {
           const request = requests.txn();
           await runOnBoth({ step, txn: normalize(request) }, (store) => store.txn(request));
-        } else if (kind < 16) {
+        } else if (roll < 16) {
           const request = requests.rangeRequest();
           await runOnBoth({ step, range: normalize(request) }, (store) => store.range(request));
-        } else if (kind === 16) {
+        } else if (roll === 16) {
           const id = requests.lease();
           await runOnBoth({ step, grant: `${id}` }, (store) => store.leaseGrant(3600, id));
-        } else if (kind === 17) {
+        } else if (roll === 17) {
           const id = requests.lease();
           await runOnBoth({ step, revoke: `${id}` }, (store) => store.leaseRevoke(id));
-        } else if (kind === 18) {
+        } else if (roll === 18) {
           const id = requests.lease();
           await runOnBoth({ step, lease: `${id}` }, async (store) => {
             const { keys, grantedSeconds } = await store.leaseTimeToLive(id);
@@ -255,6 +260,6 @@ for (const seed of [1, 2, 3])
         success: [{ type: "put", key: bytes("z"), value: bytes("") }],
       } as const;
       const [{ revision }] = [await etcdStore.txn(finalTxn), await embeddedStore.txn(finalTxn)];
-      expect(await history(embeddedStore, from, revision)).toEqual(await history(etcdStore, from, revision));
+      expect(await watchHistory(embeddedStore, from, revision)).toEqual(await watchHistory(etcdStore, from, revision));
     },
   );

@@ -41,7 +41,7 @@ export class RealEtcd {
   static async start(options: { readonly tls?: EtcdTls; readonly flags?: readonly string[] } = {}): Promise<RealEtcd> {
     const etcd = new RealEtcd([await freePort(), await freePort()], options.tls, options.flags ?? []);
     try {
-      await etcd.launch();
+      await etcd.startProcess();
     } catch (error) {
       await etcd.dispose();
       throw error;
@@ -55,7 +55,7 @@ export class RealEtcd {
     const cluster = members.map((member) => member.#initialCluster).join(",");
     for (const member of members) member.#initialCluster = cluster;
     try {
-      await Promise.all(members.map((member) => member.launch()));
+      await Promise.all(members.map((member) => member.startProcess()));
     } catch (error) {
       for (const member of members) await member.dispose();
       throw error;
@@ -68,7 +68,7 @@ export class RealEtcd {
   }
 
   /** Starts the process, and resolves when it is ready to serve. */
-  async launch(): Promise<void> {
+  async startProcess(): Promise<void> {
     const tls = this.#tls;
     const args = [
       ["--name", `m${this.port}`],
@@ -170,4 +170,4 @@ export async function putWithSeparateClient(etcd: RealEtcd, key: string, value: 
   }
 }
 
-export const realEffects = { clock: realClock, random: realRandom, log: silentLog };
+export const realDependencies = { clock: realClock, random: realRandom, log: silentLog };

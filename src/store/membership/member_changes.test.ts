@@ -12,7 +12,7 @@ describe("membership changes", () => {
     cluster = undefined;
   });
 
-  test("a promotion survives a power cut, so two of three members can form a quorum", async () => {
+  test("a learner's promotion survives a power cut, so the promoted member can form a quorum with one other voter", async () => {
     for (let seed = 1; seed <= 5; seed++) {
       cluster = await createCluster(3, seed);
       await cluster.until(
@@ -44,7 +44,7 @@ describe("membership changes", () => {
     }
   });
 
-  test("a single-member cluster restarts after rejecting the removal of its only member", async () => {
+  test("the only member cannot be removed, and still restarts after the attempt", async () => {
     cluster = await createCluster(1);
     const [onlyMember] = cluster.machines;
     if (onlyMember === undefined) throw new Error("expected one node");
@@ -120,7 +120,7 @@ describe("membership changes", () => {
     ["the log", 1_000_000],
     ["a snapshot", 2000],
   ] as const)
-    test(`a joining member never considers itself removed while replaying ${catchUpSource} from before it joined`, async () => {
+    test(`a new member that catches up from ${catchUpSource} does not mistake an old member list for its removal`, async () => {
       cluster = await createCluster(2, 1, { snapshotBytes });
       const { store } = cluster.leader();
       for (let at = 0; at < 100; at++) await cluster.wait(put(store, `k${at}`, "x".repeat(20_000)));

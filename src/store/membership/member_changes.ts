@@ -5,7 +5,7 @@ import type { Command } from "../replication/command.ts";
 import type { PeerResponse } from "../replication/peer_message.ts";
 import { type LeaderRequest, type Replica, randomId } from "../replication/replica.ts";
 import { StoreError } from "../store.ts";
-import { registerKey } from "../witness/register.ts";
+import { placeholderPublicKey } from "../witness/register.ts";
 import type { RenameGuard } from "./peer_discovery.ts";
 
 /** The maximum number of entries by which a learner may lag when it is promoted. */
@@ -24,7 +24,7 @@ export interface MemberChangesOptions {
    * Whether a witness register is configured. A witness is a voter without data. A register is external storage that
    * plays this role, so that no witness process is needed.
    */
-  readonly hasRegister: boolean;
+  readonly hasWitnessRegister: boolean;
   readonly guardRename?: RenameGuard | undefined;
 }
 
@@ -43,8 +43,8 @@ export class MemberChanges {
 
   async add(member: NewMember): Promise<Member> {
     if (member.publicKey === "") throw new StoreError("InvalidArgument", "A member needs a public key");
-    // `registerKey` is the placeholder public key of a witness that is backed by a register.
-    if (member.publicKey === registerKey && !this.#options.hasRegister)
+    // `placeholderPublicKey` is the placeholder public key of a witness that is backed by a register.
+    if (member.publicKey === placeholderPublicKey && !this.#options.hasWitnessRegister)
       throw new StoreError(
         "InvalidArgument",
         "Cannot add a register-backed witness: this member has no register configured",
@@ -54,7 +54,7 @@ export class MemberChanges {
     await this.#replica.readBarrier();
     const { members } = this.#replica.state;
     const existing = members.byPublicKey(member.publicKey);
-    if (existing !== undefined) return this.#addAgain(existing, member);
+    if (existing !== undefined) return this.#replaceExisting(existing, member);
     const newMember = { ...member, id: randomId(this.#options.random) };
     try {
       await this.#replica.propose({ type: "memberAdd", member: newMember });
@@ -62,12 +62,12 @@ export class MemberChanges {
       // A concurrent request may have added the same key.
       const concurrentlyAdded = members.byPublicKey(member.publicKey);
       if (concurrentlyAdded === undefined) throw error;
-      return this.#addAgain(concurrentlyAdded, member);
+      return this.#replaceExisting(concurrentlyAdded, member);
     }
     return newMember;
   }
 
-  #addAgain(existing: Member, member: NewMember): Promise<Member> {
+  #replaceExisting(existing: Member, member: NewMember): Promise<Member> {
     return existing.role === "witness" ? this.#replaceWitness(existing, member) : this.#replace(existing, member);
   }
 
@@ -177,7 +177,7 @@ export class MemberChanges {
       case "rejoin":
         return this.#readdMember(publicKey, call.member);
       case "update":
-        return this.#updateCaller(publicKey, call.member);
+        return this.#updateRequestingMember(publicKey, call.member);
     }
   }
 
@@ -198,7 +198,7 @@ export class MemberChanges {
     return { type: "place", clusterId: this.#replica.clusterId, memberId, members: members.list() };
   }
 
-  async #updateCaller(publicKey: string, details: MemberDetails): Promise<PeerResponse> {
+  async #updateRequestingMember(publicKey: string, details: MemberDetails): Promise<PeerResponse> {
     const current = this.#replica.state.members.byPublicKey(publicKey);
     if (current === undefined) throw new StoreError("InvalidArgument", "There is no member with this key");
     await this.#update(current, details);

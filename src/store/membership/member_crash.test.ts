@@ -107,25 +107,25 @@ async function checkHealthy(cluster: StoreCluster, machine: StoreMachine): Promi
  * Runs a scenario repeatedly, cutting the power at disk operation 1, then 2, and so on. Stops when `runScenario`
  * returns true, which means that it finished before the cut. Returns the number of operations.
  */
-async function cutPowerAtEveryOperation(runScenario: (cut: number) => Promise<boolean>): Promise<number> {
-  for (let cut = 1; cut < 1000; cut++) {
+async function cutPowerAtEveryOperation(runScenario: (cutAtOperation: number) => Promise<boolean>): Promise<number> {
+  for (let cutAtOperation = 1; cutAtOperation < 1000; cutAtOperation++) {
     try {
-      if (await runScenario(cut)) return cut - 1;
+      if (await runScenario(cutAtOperation)) return cutAtOperation - 1;
     } catch (error) {
-      throw new Error(`cut at operation ${cut}: ${error}`, { cause: error });
+      throw new Error(`cut at operation ${cutAtOperation}: ${error}`, { cause: error });
     }
   }
-  throw new Error("It does not end");
+  throw new Error("The scenario did not finish within 1000 disk operations");
 }
 
 describe("A power cut at any disk operation", () => {
   test("does not prevent a new member from joining the cluster", async () => {
     let [withoutStoreCount, withStoreCount] = [0, 0];
-    const operations = await cutPowerAtEveryOperation(async (cut) => {
-      const cluster = await clusterOf(2, cut);
+    const operations = await cutPowerAtEveryOperation(async (cutAtOperation) => {
+      const cluster = await clusterOf(2, cutAtOperation);
       await fill(cluster, cluster.leader(), keyCount);
       const machine = await cluster.addMachine();
-      machine.disk.cutPowerAt = cut;
+      machine.disk.cutPowerAt = cutAtOperation;
       const completed = await startAndCatchUp(cluster, machine, () => join(cluster, machine));
       if (!completed) {
         machine.disk.restorePower();
@@ -144,15 +144,15 @@ describe("A power cut at any disk operation", () => {
 
   test("does not prevent a member from installing a peer's snapshot", async () => {
     let partialSnapshotCount = 0;
-    const operations = await cutPowerAtEveryOperation(async (cut) => {
-      const cluster = await clusterOf(3, cut, 64 * 1024);
+    const operations = await cutPowerAtEveryOperation(async (cutAtOperation) => {
+      const cluster = await clusterOf(3, cutAtOperation, 64 * 1024);
       await fill(cluster, cluster.leader(), keyCount, 6000);
       const [machine] = cluster.followers();
       if (machine === undefined) throw new Error("expected followers");
       await cluster.wait(machine.stop());
       await fill(cluster, cluster.leader(), 4 * keyCount, 6000);
       machine.disk.operationCount = 0;
-      machine.disk.cutPowerAt = cut;
+      machine.disk.cutPowerAt = cutAtOperation;
       const completed = await startAndCatchUp(cluster, machine, () => machine.start());
       if (!completed) {
         machine.disk.restorePower();
@@ -168,15 +168,15 @@ describe("A power cut at any disk operation", () => {
   });
 
   test("does not prevent a corrupt member from rejoining the same cluster", async () => {
-    const operations = await cutPowerAtEveryOperation(async (cut) => {
-      const cluster = await clusterOf(3, cut);
+    const operations = await cutPowerAtEveryOperation(async (cutAtOperation) => {
+      const cluster = await clusterOf(3, cutAtOperation);
       await fill(cluster, cluster.leader(), keyCount);
       const [machine] = cluster.followers();
       if (machine === undefined) throw new Error("expected followers");
       await cluster.wait(machine.stop());
       await damageLog(machine);
       machine.disk.operationCount = 0;
-      machine.disk.cutPowerAt = cut;
+      machine.disk.cutPowerAt = cutAtOperation;
       const completed = await startAndCatchUp(cluster, machine, () => machine.start());
       if (!completed) expect(await startAndCatchUp(cluster, machine, () => machine.start())).toBe(true);
       await checkHealthy(cluster, machine);
@@ -229,22 +229,22 @@ describe("Bit rot in members.json", () => {
       // The start may have rewritten the file, so flip the bit again.
       machine.disk.flipBit(path, offset, offset % 8);
       await damageLog(machine);
-      let startOutcome: unknown = "waits";
+      let startOutcome: unknown = "waiting";
       machine.start().then(
         () => {
-          startOutcome = "is back";
+          startOutcome = "rejoined";
         },
         (error: unknown) => {
           startOutcome = error;
         },
       );
       await cluster.clock.advance(5000);
-      if (startOutcome === "is back") {
+      if (startOutcome === "rejoined") {
         rejoinedCount++;
         expect(machine.store.status().clusterId).toBe(clusterId);
         await cluster.wait(machine.store.ready);
         expect((await cluster.wait(machine.store.range(allKeys))).count).toBeGreaterThanOrEqual(keyCount);
-      } else if (startOutcome === "waits") waitingCount++;
+      } else if (startOutcome === "waiting") waitingCount++;
       else {
         if (!(startOutcome instanceof StoreError)) throw startOutcome;
         expect(startOutcome.code).toBe("Corrupt");

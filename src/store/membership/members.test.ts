@@ -63,7 +63,7 @@ describe("a multi-member store", () => {
       }
   });
 
-  test("requests fail immediately once there has been no leader for longer than an election takes", async () => {
+  test("requests fail immediately if the cluster has been leaderless for longer than a normal election", async () => {
     cluster = await createCluster(3);
     const { clock } = cluster;
     const [survivor, ...others] = cluster.machines;
@@ -79,7 +79,7 @@ describe("a multi-member store", () => {
         /^There has been no leader for \d s, .*: 1 of 3 voting members is reachable, and quorum requires 2. Unreachable: (n\d \(8 s\)(, )?){2}\. .*--recover majority/,
       );
     expect(clock.monotonicMs()).toBe(startMs);
-    expect(await cluster.wait(get(store, "a", true))).toBeUndefined();
+    expect(await cluster.wait(get(store, "a", /* serializable */ true))).toBeUndefined();
 
     for (const other of others) await cluster.wait(other.start());
     await cluster.wait(pendingWrite);
@@ -174,7 +174,7 @@ describe("a multi-member store", () => {
     expect((await cluster.wait(store.range({ key: bytes("k"), end: bytes("l"), countOnly: true }))).count).toBe(40);
   });
 
-  test("a delayed write rejection from before a follower's restart does not fail its new writes", async () => {
+  test("a restarted follower ignores late rejections of the writes that it sent before the restart", async () => {
     const delayedRejections: (() => void)[] = [];
     let isDelaying = true;
     const delayRejections = (link: PeerLink): PeerLink => ({
@@ -265,7 +265,7 @@ describe("a multi-member store", () => {
   });
 
   test("applies a write only once if it is resent to the former leader", async () => {
-    let blockedKey: string | undefined;
+    let blockedPeerKey: string | undefined;
     let sendAgain: (() => void) | undefined;
     /** Allows a forwarded proposal to be replayed, and drops log entries (but not heartbeats) for one member. */
     const interceptFrames = (link: PeerLink): PeerLink => ({
@@ -281,7 +281,7 @@ describe("a multi-member store", () => {
             if (frame.kind === "proposals") sendAgain = () => void network.send(to, frameBytes);
             const message = frame.kind === "raft" ? frame.message : undefined;
             const hasEntries = message?.type === "appendEntries" && message.entries.length > 0;
-            return (hasEntries && to === blockedKey) || network.send(to, frameBytes);
+            return (hasEntries && to === blockedPeerKey) || network.send(to, frameBytes);
           },
           queuedBytes: (to) => network.queuedBytes(to),
           status: () => network.status(),
@@ -296,20 +296,20 @@ describe("a multi-member store", () => {
     const oldLeader = cluster.leader();
     const [follower, newLeader] = cluster.followers();
     if (follower === undefined || newLeader === undefined) throw new Error("expected followers");
-    blockedKey = follower.identity.publicKeySha256;
+    blockedPeerKey = follower.identity.publicKeySha256;
     const write = put(follower.store, "a", "1");
     await cluster.until(() => oldLeader.store.status().revision === 2);
     await cluster.wait(oldLeader.store.moveLeader(newLeader.store.status().memberId));
     await cluster.until(() => follower.store.status().leaderId === newLeader.store.status().memberId);
     sendAgain?.();
     await cluster.clock.advance(100);
-    blockedKey = undefined;
+    blockedPeerKey = undefined;
     await cluster.wait(write);
     await cluster.wait(put(follower.store, "b", "1"));
     expect(newLeader.store.status().revision).toBe(3);
   });
 
-  test("the first member accepts a new learner even if it crashes before its next snapshot", async () => {
+  test("the founding member remembers a newly added learner, even after crashing before its next snapshot", async () => {
     cluster = await createCluster(1);
     const [first] = cluster.machines;
     if (first === undefined) throw new Error("expected one node");
@@ -377,11 +377,11 @@ describe("a multi-member store", () => {
           (cause: unknown) => cause,
         ),
       );
-      return error instanceof Error ? error.message : "it went well";
+      return error instanceof Error ? error.message : "no error";
     };
     expect(await errorMessageOf(put(leader.store, "a", "2"))).toContain("unknown");
     expect(await errorMessageOf(get(leader.store, "a"))).toContain("try again");
-    expect(await get(leader.store, "a", true)).toBe("1");
+    expect(await get(leader.store, "a", /* serializable */ true)).toBe("1");
   });
 
   test("watchers miss no events when a partitioned member catches up from a snapshot", async () => {
@@ -684,7 +684,7 @@ describe("a multi-member store", () => {
     const raised = follower.store.alarms();
     expect(raised).toEqual([{ alarm: "NOSPACE", member: leader.store.status().memberId }]);
     const [alarm] = raised;
-    if (alarm === undefined) throw new Error("it was raised");
+    if (alarm === undefined) throw new Error("expected an alarm");
     const before = follower.store.status().appliedIndex;
     await cluster.wait(follower.store.clearAlarm(alarm));
     await cluster.until(
@@ -717,7 +717,7 @@ describe("a multi-member store", () => {
     expect(await cluster.wait(leader.store.leaseList())).toEqual([id]);
   });
 
-  test("a leader does not expire leases by its own clock after a long pause", async () => {
+  test("a leader that resumes after a long pause does not expire a lease that was renewed in the meantime", async () => {
     for (let seed = 1; seed <= 5; seed++) {
       cluster = await createCluster(3, seed);
       const leader = cluster.leader();

@@ -4,7 +4,7 @@ import { StoreCluster } from "../../sim/store_cluster.ts";
 import type { EmbeddedStoreOptions } from "../embedded_store.ts";
 import { silentLog } from "../log.test_support.ts";
 import type { Store } from "../store.ts";
-import type { WitnessRegisters } from "../witness/register.ts";
+import type { WitnessMessageHandler } from "../witness/register.ts";
 
 /**
  * Creates a cluster of `count` voting members. `witness` is optional external storage that can act as a tie-breaking
@@ -13,10 +13,16 @@ import type { WitnessRegisters } from "../witness/register.ts";
 export function createCluster(
   count: number,
   seed = 1,
-  store: Partial<EmbeddedStoreOptions> = {},
-  witness?: WitnessRegisters,
+  storeOptions: Partial<EmbeddedStoreOptions> = {},
+  witness?: WitnessMessageHandler,
 ): Promise<StoreCluster> {
-  const options = { clock: new VirtualClock(), random: new SeededRandom(seed), log: silentLog, store, witness };
+  const options = {
+    clock: new VirtualClock(),
+    random: new SeededRandom(seed),
+    log: silentLog,
+    store: storeOptions,
+    witness,
+  };
   return new StoreCluster(options).bootstrap(count);
 }
 

@@ -2,7 +2,7 @@ import { type ConfState, noConf } from "../../raft/types.ts";
 import type { ByteReader, ByteWriter } from "../bytes.ts";
 import type { Member } from "../cluster.ts";
 import { StoreError } from "../store.ts";
-import { idText } from "./members_file.ts";
+import { formatHexId } from "./members_file.ts";
 
 /** A membership command. All but `memberUpdate` change the Raft configuration by a single step (Raft thesis §4.1). */
 export type MemberChange =
@@ -40,14 +40,14 @@ export class Members {
 
   /** The member's name for messages, or its ID if it has none. */
   nameOf(id: bigint): string {
-    return this.#members.get(id)?.name || idText(id);
+    return this.#members.get(id)?.name || formatHexId(id);
   }
 
   byPublicKey(publicKey: string): Member | undefined {
     return publicKey === "" ? undefined : this.list().find((member) => member.publicKey === publicKey);
   }
 
-  conf(): ConfState {
+  raftConfState(): ConfState {
     const idsWithRole = (...wantedRoles: readonly Member["role"][]) =>
       this.list()
         .filter(({ role }) => wantedRoles.includes(role))
@@ -142,7 +142,7 @@ export class Members {
   #requireMember(id: bigint, action: string): Member {
     const member = this.#members.get(id);
     if (member === undefined)
-      throw new StoreError("InvalidArgument", `Cannot ${action} member ${idText(id)}: no such member`);
+      throw new StoreError("InvalidArgument", `Cannot ${action} member ${formatHexId(id)}: no such member`);
     return member;
   }
 }

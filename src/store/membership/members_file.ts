@@ -26,23 +26,23 @@ export const MemberText = z.object({
 });
 export type MemberText = z.infer<typeof MemberText>;
 
-export function idText(id: bigint): string {
+export function formatHexId(id: bigint): string {
   return id.toString(16);
 }
 
-export function readIdText(text: string): bigint {
+export function parseHexId(text: string): bigint {
   return BigInt(`0x${text}`);
 }
 
-export function memberText({ id, peerAddresses, clientUrls, ...rest }: Member): MemberText {
+export function memberToJson({ id, peerAddresses, clientUrls, ...rest }: Member): MemberText {
   // An earlier release stored client URLs for witnesses (voters without data). Drop them, because a witness serves no
   // clients.
   const urls = rest.role === "witness" ? [] : [...clientUrls];
-  return { id: idText(id), ...rest, peerAddresses: [...peerAddresses], clientUrls: urls };
+  return { id: formatHexId(id), ...rest, peerAddresses: [...peerAddresses], clientUrls: urls };
 }
 
-export function readMemberText(member: MemberText): Member {
-  return { ...member, id: readIdText(member.id) };
+export function memberFromJson(member: MemberText): Member {
+  return { ...member, id: parseHexId(member.id) };
 }
 
 const MembersFile = z.object({ version: z.literal(1), clusterId: IdText, members: z.array(MemberText) });
@@ -54,7 +54,7 @@ export async function writeMembersFile(
   directory: string,
   { clusterId, members }: KnownMembers,
 ): Promise<void> {
-  const file = { version: 1, clusterId: idText(clusterId), members: members.map(memberText) };
+  const file = { version: 1, clusterId: formatHexId(clusterId), members: members.map(memberToJson) };
   await disk.writeFileAtomic(pathOf(directory), new TextEncoder().encode(`${JSON.stringify(file, null, 2)}\n`));
 }
 
@@ -63,7 +63,7 @@ export async function readMembersFile(disk: Disk, directory: string): Promise<Kn
   try {
     const text = new TextDecoder().decode(await disk.readFile(pathOf(directory)));
     const { clusterId, members } = MembersFile.parse(JSON.parse(text));
-    return { clusterId: readIdText(clusterId), members: members.map(readMemberText) };
+    return { clusterId: parseHexId(clusterId), members: members.map(memberFromJson) };
   } catch (error) {
     if (error instanceof DiskError || error instanceof SyntaxError || error instanceof z.ZodError) return undefined;
     throw error;

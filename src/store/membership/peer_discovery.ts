@@ -6,7 +6,7 @@ import type { KeyPair } from "../../env/pki.ts";
 import type { Member, MemberDetails } from "../cluster.ts";
 import { type PeerInbox, Peers } from "../replication/peers.ts";
 import { StoreError } from "../store.ts";
-import type { WitnessRegisters } from "../witness/register.ts";
+import type { WitnessMessageHandler } from "../witness/register.ts";
 import { writeMembersFile } from "./members_file.ts";
 
 /** A member's identity and its peer network settings. */
@@ -19,9 +19,9 @@ export interface ClusterOptions {
   readonly self: MemberDetails;
   /**
    * External storage that acts as the witness (a voter without data), so that no witness process is needed. All data
-   * members must use the same storage. See `registerMember`.
+   * members must use the same storage. See `registerBackedMember`.
    */
-  readonly witness?: WitnessRegisters;
+  readonly witness?: WitnessMessageHandler;
   /** Checks whether a member may be renamed. If absent, any name is allowed. */
   readonly guardRename?: RenameGuard;
 }
@@ -61,7 +61,7 @@ export class PeerDiscovery {
    * The member list that was received when joining, or read from members.json. Used until this member has caught up
    * with the log.
    */
-  #hints: readonly Member[] = [];
+  #initialMembers: readonly Member[] = [];
   /** The newest member list received from a peer. Used while its index is ahead of the applied index. */
   #newestPeerList: { readonly members: readonly Member[]; readonly index: number } = { members: [], index: 0 };
   #isCaughtUp = false;
@@ -87,8 +87,8 @@ export class PeerDiscovery {
   }
 
   /** Sets the member list to use until the state has caught up. */
-  setHints(members: readonly Member[]): void {
-    this.#hints = members;
+  setInitialMembers(members: readonly Member[]): void {
+    this.#initialMembers = members;
   }
 
   /** Opens the peer network, which a single-member store does not need. Throws if the port is in use. */
@@ -142,7 +142,7 @@ export class PeerDiscovery {
     const keys = new Set(members.map(({ publicKey }) => publicKey));
     const ids = new Set(members.map(({ id }) => id));
     const others = [
-      ...this.#hints,
+      ...this.#initialMembers,
       ...receivedMembers,
       ...this.#recentlyRemoved,
       ...(this.#witness === undefined ? [] : [this.#witness]),
@@ -156,7 +156,7 @@ export class PeerDiscovery {
    */
   markCaughtUp(): void {
     this.#isCaughtUp = true;
-    this.#hints = [];
+    this.#initialMembers = [];
     this.#previousMembers = this.#options.state().members;
     this.#peers?.setMembers(this.#knownMembers());
     this.notifyWitness();

@@ -1,6 +1,6 @@
 import { type Clock, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
-import type { MemberSlot } from "../cluster.ts";
+import type { AssignedMembership } from "../cluster.ts";
 import { Peers } from "../replication/peers.ts";
 import { StoreError } from "../store.ts";
 import type { KnownMembers } from "./members_file.ts";
@@ -14,12 +14,12 @@ const retryMs = 500;
  * must not keep its old ID, because it may have lost the record of its votes and acknowledgements. Waits until a leader
  * grants the request. Throws InvalidArgument if the key no longer belongs to a member.
  */
-export async function requestMemberSlot(
+export async function requestNewMemberId(
   knownMembers: KnownMembers,
   cluster: ClusterOptions,
   env: { readonly clock: Clock; readonly log: Log },
   role: "learner" | "witness" = "learner",
-): Promise<MemberSlot> {
+): Promise<AssignedMembership> {
   const { clock, log } = env;
   const peers = await Peers.open({
     ...env,

@@ -1,7 +1,7 @@
 import { StoreError } from "../store.ts";
 
 /** The placeholder ID in a CORRUPT alarm when the members' data differs but it is not known which member is wrong. */
-export const anyMember = 0n;
+export const unknownFaultyMember = 0n;
 
 /**
  * The alarm types. NOSPACE means that the quota is exceeded, so no data may be added. CORRUPT means that the members'
@@ -53,7 +53,7 @@ export class Alarms {
    */
   onMemberRemoved(id: bigint): void {
     this.#active = this.#active.filter(
-      ({ alarm, member }) => alarm !== "CORRUPT" || (member !== id && member !== anyMember),
+      ({ alarm, member }) => alarm !== "CORRUPT" || (member !== id && member !== unknownFaultyMember),
     );
   }
 
@@ -72,7 +72,7 @@ export class Alarms {
 function corruptionMessage(member: bigint): string {
   const id = member.toString(16);
   const rejoinAdvice = "then stop that server, run wherry uninstall --keep-program on it, and join it again";
-  return member === anyMember
+  return member === unknownFaultyMember
     ? `The members' data is inconsistent, and it is not known which member is wrong. All writes are rejected. Choose a member to discard (the servers' logs may help), remove it (wherry member remove NAME), ${rejoinAdvice}`
     : `The members' data is inconsistent, and the data of member ${id} is wrong. All writes are rejected. Remove that member (wherry member remove ${id}), ${rejoinAdvice}`;
 }
@@ -83,7 +83,7 @@ function corruptionMessage(member: bigint): string {
 const clearThreshold = 0.95;
 
 /** Returns the NOSPACE alarm changes that the leader should propose, if any. Called after each apply. */
-export function quotaChanges(
+export function planQuotaAlarmChanges(
   alarms: Alarms,
   usage: { readonly bytesInUse: number; readonly quotaBytes: number; readonly member: bigint },
 ): AlarmChange[] {

@@ -14,7 +14,7 @@ export const defaultCompaction: CompactionPolicy = { maxAgeMs: 300_000, maxRevis
  * The minimum wait before a small compaction, as a multiple of `maxAgeMs`, counted from the previous compaction. A
  * compaction is small if it removes less than 1% of `maxRevisions`.
  */
-const smallBacklogAgeFactor = 12;
+const smallCompactionDelayFactor = 12;
 
 /**
  * Decides when to compact. The store calls it after writes instead of on a timer, so that an idle store writes nothing.
@@ -62,7 +62,7 @@ export class AutoCompaction {
     // Postpone small compactions. Otherwise they would account for most of an idle cluster's writes.
     if (
       target - compactRevision < maxRevisions / 100 &&
-      now - this.#lastCompactionMs < maxAgeMs * smallBacklogAgeFactor
+      now - this.#lastCompactionMs < maxAgeMs * smallCompactionDelayFactor
     )
       return undefined;
     this.#lastCompactionMs = now;

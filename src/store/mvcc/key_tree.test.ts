@@ -20,7 +20,7 @@ class TreeWithModel {
 
   remove(name: string): void {
     this.tree.locate(name);
-    this.tree.remove();
+    this.tree.removeLocated();
     this.model.delete(name);
   }
 
@@ -46,7 +46,7 @@ const maxKey = "\u{ffff}";
 describe("KeyTree", () => {
   test("agrees with a plain map over any sequence of changes", () => {
     const name = fc.integer({ min: 0, max: 400 }).map((number) => `k${number}`);
-    const change = fc.record({ name, live: fc.boolean(), remove: fc.integer({ min: 0, max: 9 }) });
+    const change = fc.record({ name, live: fc.boolean(), removalRoll: fc.integer({ min: 0, max: 9 }) });
     fc.assert(
       fc.property(
         fc.array(change, { maxLength: 900, size: "max" }),
@@ -54,14 +54,14 @@ describe("KeyTree", () => {
         name,
         name,
         (changes, removalThreshold, a, b) => {
-          const pair = new TreeWithModel();
-          changes.forEach(({ name, live, remove }, number) => {
-            if (remove < removalThreshold) pair.remove(name);
-            else pair.put(name, { number, live });
+          const treeWithModel = new TreeWithModel();
+          changes.forEach(({ name, live, removalRoll }, number) => {
+            if (removalRoll < removalThreshold) treeWithModel.remove(name);
+            else treeWithModel.put(name, { number, live });
           });
-          pair.check("", maxKey);
-          pair.check(a, b);
-          for (const { name } of changes) expect(pair.tree.get(name)).toBe(pair.model.get(name));
+          treeWithModel.check("", maxKey);
+          treeWithModel.check(a, b);
+          for (const { name } of changes) expect(treeWithModel.tree.get(name)).toBe(treeWithModel.model.get(name));
         },
       ),
       { numRuns: 60 },
@@ -71,48 +71,48 @@ describe("KeyTree", () => {
   test("handles many keys inserted in ascending, descending or scattered order, and then removed", () => {
     const orders: ((at: number) => number)[] = [(at) => at, (at) => 9999 - at, (at) => (at * 7919) % 10_000];
     for (const order of orders) {
-      const pair = new TreeWithModel();
+      const treeWithModel = new TreeWithModel();
       const name = (at: number) => `key-${String(order(at)).padStart(5, "0")}`;
-      for (let at = 0; at < 10_000; at++) pair.put(name(at), { number: at, live: at % 3 > 0 });
-      pair.check("", maxKey);
+      for (let at = 0; at < 10_000; at++) treeWithModel.put(name(at), { number: at, live: at % 3 > 0 });
+      treeWithModel.check("", maxKey);
       for (const [low, high] of [
         ["key-00100", "key-00101"],
         ["key-01000", "key-07777"],
         ["key-05", "key-0"],
       ] as const)
-        pair.check(low, high);
+        treeWithModel.check(low, high);
       for (let at = 0; at < 10_000; at++) {
-        pair.remove(name((at * 3) % 10_000));
-        if (at % 2500 === 2000) pair.check("key-02000", maxKey);
+        treeWithModel.remove(name((at * 3) % 10_000));
+        if (at % 2500 === 2000) treeWithModel.check("key-02000", maxKey);
       }
-      pair.check("", maxKey);
-      expect(pair.tree.liveCount).toBe(0);
+      treeWithModel.check("", maxKey);
+      expect(treeWithModel.tree.liveCount).toBe(0);
     }
   });
 
   test("can be modified after a bulk load", () => {
     for (const count of [0, 1, 47, 49, 3000]) {
       const names = Array.from({ length: count }, (_, at) => `key-${String(at).padStart(5, "0")}`);
-      const pair = new TreeWithModel();
+      const treeWithModel = new TreeWithModel();
       const values = names.map((name, number) => {
         const value = { number, live: number % 2 === 0 };
-        pair.model.set(name, value);
+        treeWithModel.model.set(name, value);
         return value;
       });
-      pair.tree.bulkLoad(names, values);
-      pair.check("", maxKey);
+      treeWithModel.tree.bulkLoad(names, values);
+      treeWithModel.check("", maxKey);
       for (let at = 0; at < 500; at++)
-        pair.put(`key-${String((at * 37) % 5000).padStart(5, "0")}x`, { number: at, live: true });
-      for (const name of names.slice(0, 1000)) pair.remove(name);
-      pair.check("", maxKey);
+        treeWithModel.put(`key-${String((at * 37) % 5000).padStart(5, "0")}x`, { number: at, live: true });
+      for (const name of names.slice(0, 1000)) treeWithModel.remove(name);
+      treeWithModel.check("", maxKey);
     }
   });
 
   test("stops a scan when the visitor returns false", () => {
-    const pair = new TreeWithModel();
-    for (let at = 0; at < 1000; at++) pair.put(`k${at}`, { number: at, live: true });
+    const treeWithModel = new TreeWithModel();
+    for (let at = 0; at < 1000; at++) treeWithModel.put(`k${at}`, { number: at, live: true });
     let visited = 0;
-    pair.tree.scan("", maxKey, () => ++visited < 100);
+    treeWithModel.tree.scan("", maxKey, () => ++visited < 100);
     expect(visited).toBe(100);
   });
 });

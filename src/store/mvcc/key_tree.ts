@@ -5,7 +5,7 @@ const minFill = 16;
 const targetFill = 48;
 
 interface Leaf<V> {
-  readonly names: string[];
+  readonly keys: string[];
   readonly values: V[];
   /** The number of values for which the tree's `isLive` predicate returns true. */
   liveCount: number;
@@ -14,7 +14,7 @@ interface Leaf<V> {
 
 interface Branch<V> {
   /** `keys[i]` is the lower bound of `children[i]`. `keys[0]` is unused. */
-  readonly names: string[];
+  readonly keys: string[];
   readonly children: Node<V>[];
   /** The number of live values in this subtree. */
   liveCount: number;
@@ -23,24 +23,24 @@ interface Branch<V> {
 type Node<V> = Leaf<V> | Branch<V>;
 
 /** The index of the first entry that is not less than `key`. */
-function lowerBound(names: readonly string[], name: string): number {
+function lowerBound(keys: readonly string[], key: string): number {
   let low = 0;
-  let high = names.length;
+  let high = keys.length;
   while (low < high) {
     const middle = (low + high) >> 1;
-    if ((names[middle] ?? "") < name) low = middle + 1;
+    if ((keys[middle] ?? "") < key) low = middle + 1;
     else high = middle;
   }
   return low;
 }
 
 /** The index of the child that may contain `key`. */
-function childIndexOf(names: readonly string[], name: string): number {
+function childIndexOf(keys: readonly string[], key: string): number {
   let low = 1;
-  let high = names.length;
+  let high = keys.length;
   while (low < high) {
     const middle = (low + high) >> 1;
-    if ((names[middle] ?? "") <= name) low = middle + 1;
+    if ((keys[middle] ?? "") <= key) low = middle + 1;
     else high = middle;
   }
   return low - 1;
@@ -58,14 +58,14 @@ function assertDefined<T>(value: T | undefined): T {
  */
 export class KeyTree<V> {
   readonly #isLive: (value: V) => boolean;
-  #root: Node<V> = { names: [], values: [], liveCount: 0, children: undefined };
+  #root: Node<V> = { keys: [], values: [], liveCount: 0, children: undefined };
   #size = 0;
   // The position that the last call of `locate` found.
   #leaf: Leaf<V> | undefined;
   #leafIndex = 0;
   #found = false;
   readonly #path: Branch<V>[] = [];
-  readonly #slots: number[] = [];
+  readonly #childIndexes: number[] = [];
   #depth = 0;
 
   constructor(isLive: (value: V) => boolean) {
@@ -73,32 +73,32 @@ export class KeyTree<V> {
   }
 
   /** Bulk-loads an empty tree. The keys must be sorted. */
-  bulkLoad(names: readonly string[], values: readonly V[]): void {
+  bulkLoad(keys: readonly string[], values: readonly V[]): void {
     let nodes: Node<V>[] = [];
     let lowerBounds: string[] = [];
-    for (let at = 0; at < names.length; at += targetFill) {
+    for (let at = 0; at < keys.length; at += targetFill) {
       const part = values.slice(at, at + targetFill);
       nodes.push({
-        names: names.slice(at, at + targetFill),
+        keys: keys.slice(at, at + targetFill),
         values: part,
         liveCount: this.#countLive(part),
         children: undefined,
       });
-      lowerBounds.push(names[at] ?? "");
+      lowerBounds.push(keys[at] ?? "");
     }
     while (nodes.length > 1) {
       const parents: Node<V>[] = [];
       const parentLowerBounds: string[] = [];
       for (let at = 0; at < nodes.length; at += targetFill) {
         const children = nodes.slice(at, at + targetFill);
-        parents.push({ names: lowerBounds.slice(at, at + targetFill), children, liveCount: sumLive(children) });
+        parents.push({ keys: lowerBounds.slice(at, at + targetFill), children, liveCount: sumLive(children) });
         parentLowerBounds.push(lowerBounds[at] ?? "");
       }
       nodes = parents;
       lowerBounds = parentLowerBounds;
     }
     this.#root = nodes[0] ?? this.#root;
-    this.#size = names.length;
+    this.#size = keys.length;
   }
 
   #countLive(values: readonly V[]): number {
@@ -116,33 +116,33 @@ export class KeyTree<V> {
     return this.#root.liveCount;
   }
 
-  get(name: string): V | undefined {
+  get(key: string): V | undefined {
     let node = this.#root;
-    while (node.children !== undefined) node = assertDefined(node.children[childIndexOf(node.names, name)]);
-    const at = lowerBound(node.names, name);
-    return node.names[at] === name ? node.values[at] : undefined;
+    while (node.children !== undefined) node = assertDefined(node.children[childIndexOf(node.keys, key)]);
+    const at = lowerBound(node.keys, key);
+    return node.keys[at] === key ? node.values[at] : undefined;
   }
 
   /** Like `get`, but also remembers the position for the next `setLocated` or `removeLocated`. */
-  locate(name: string): V | undefined {
+  locate(key: string): V | undefined {
     let node = this.#root;
     let depth = 0;
     while (node.children !== undefined) {
-      const slot = childIndexOf(node.names, name);
+      const slot = childIndexOf(node.keys, key);
       this.#path[depth] = node;
-      this.#slots[depth] = slot;
+      this.#childIndexes[depth] = slot;
       depth++;
       node = assertDefined(node.children[slot]);
     }
     this.#depth = depth;
     this.#leaf = node;
-    this.#leafIndex = lowerBound(node.names, name);
-    this.#found = node.names[this.#leafIndex] === name;
+    this.#leafIndex = lowerBound(node.keys, key);
+    this.#found = node.keys[this.#leafIndex] === key;
     return this.#found ? node.values[this.#leafIndex] : undefined;
   }
 
   /** Sets the value of `key`, which must be the key last passed to `locate`. */
-  setLocated(name: string, value: V): void {
+  setLocated(key: string, value: V): void {
     const leaf = assertDefined(this.#leaf);
     const oldValue = this.#found ? leaf.values[this.#leafIndex] : undefined;
     const liveCountDelta = (this.#isLive(value) ? 1 : 0) - (oldValue !== undefined && this.#isLive(oldValue) ? 1 : 0);
@@ -151,19 +151,19 @@ export class KeyTree<V> {
       leaf.values[this.#leafIndex] = value;
       return;
     }
-    leaf.names.splice(this.#leafIndex, 0, name);
+    leaf.keys.splice(this.#leafIndex, 0, key);
     leaf.values.splice(this.#leafIndex, 0, value);
     this.#size++;
-    if (leaf.names.length > maxNodeKeys) this.#splitLeaf(leaf, this.#leafIndex === leaf.names.length - 1);
+    if (leaf.keys.length > maxNodeKeys) this.#splitLeaf(leaf, this.#leafIndex === leaf.keys.length - 1);
     this.#leaf = undefined;
   }
 
   /** Removes the key last passed to `locate`, if it exists. */
-  remove(): void {
+  removeLocated(): void {
     const leaf = assertDefined(this.#leaf);
     if (!this.#found) return;
     const [removed] = leaf.values.splice(this.#leafIndex, 1);
-    leaf.names.splice(this.#leafIndex, 1);
+    leaf.keys.splice(this.#leafIndex, 1);
     if (removed !== undefined && this.#isLive(removed)) this.#adjustLiveCounts(leaf, -1);
     this.#size--;
     this.#leaf = undefined;
@@ -179,36 +179,36 @@ export class KeyTree<V> {
    * Splits a full leaf. `isAppending` is true if keys are being inserted in ascending order, in which case the left
    * node is kept almost full.
    */
-  #splitLeaf(leaf: Leaf<V>, append: boolean): void {
-    const middle = append ? maxNodeKeys - 2 : maxNodeKeys >> 1;
-    const names = leaf.names.splice(middle);
+  #splitLeaf(leaf: Leaf<V>, isAppending: boolean): void {
+    const middle = isAppending ? maxNodeKeys - 2 : maxNodeKeys >> 1;
+    const keys = leaf.keys.splice(middle);
     const values = leaf.values.splice(middle);
-    const right: Leaf<V> = { names, values, liveCount: this.#countLive(values), children: undefined };
+    const right: Leaf<V> = { keys, values, liveCount: this.#countLive(values), children: undefined };
     leaf.liveCount -= right.liveCount;
-    this.#insertNode(leaf, right, append);
+    this.#insertNode(leaf, right, isAppending);
   }
 
   /** Inserts `right` after `left`, and splits ancestors that overflow. */
-  #insertNode(left: Node<V>, right: Node<V>, append: boolean): void {
+  #insertNode(left: Node<V>, right: Node<V>, isAppending: boolean): void {
     let leftNode = left;
     let rightNode = right;
-    let separator = right.names[0] ?? "";
+    let separator = right.keys[0] ?? "";
     for (let depth = this.#depth - 1; depth >= 0; depth--) {
       const branch = assertDefined(this.#path[depth]);
-      const slot = (this.#slots[depth] ?? 0) + 1;
-      branch.names.splice(slot, 0, separator);
+      const slot = (this.#childIndexes[depth] ?? 0) + 1;
+      branch.keys.splice(slot, 0, separator);
       branch.children.splice(slot, 0, rightNode);
-      if (branch.names.length <= maxNodeKeys) return;
-      const middle = append ? maxNodeKeys - 2 : maxNodeKeys >> 1;
-      separator = branch.names[middle] ?? "";
-      const names = branch.names.splice(middle);
+      if (branch.keys.length <= maxNodeKeys) return;
+      const middle = isAppending ? maxNodeKeys - 2 : maxNodeKeys >> 1;
+      separator = branch.keys[middle] ?? "";
+      const keys = branch.keys.splice(middle);
       const children = branch.children.splice(middle);
       leftNode = branch;
-      rightNode = { names, children, liveCount: sumLive(children) };
+      rightNode = { keys, children, liveCount: sumLive(children) };
       branch.liveCount -= rightNode.liveCount;
     }
     this.#root = {
-      names: ["", separator],
+      keys: ["", separator],
       children: [leftNode, rightNode],
       liveCount: leftNode.liveCount + rightNode.liveCount,
     };
@@ -217,32 +217,32 @@ export class KeyTree<V> {
   /** Merges sparse nodes with a sibling and removes empty nodes, from the leaf upwards. */
   #shrink(leaf: Leaf<V>): void {
     let node: Node<V> = leaf;
-    for (let depth = this.#depth - 1; depth >= 0 && node.names.length < minFill; depth--) {
+    for (let depth = this.#depth - 1; depth >= 0 && node.keys.length < minFill; depth--) {
       const branch = assertDefined(this.#path[depth]);
-      const slot = this.#slots[depth] ?? 0;
+      const slot = this.#childIndexes[depth] ?? 0;
       const left = branch.children[slot - 1];
       const right = branch.children[slot + 1];
-      if (node.names.length === 0) this.#dropChild(branch, slot);
-      else if (left !== undefined && left.names.length + node.names.length <= targetFill) {
-        mergeNodes(left, node, branch.names[slot] ?? "");
+      if (node.keys.length === 0) this.#dropChild(branch, slot);
+      else if (left !== undefined && left.keys.length + node.keys.length <= targetFill) {
+        mergeNodes(left, node, branch.keys[slot] ?? "");
         this.#dropChild(branch, slot);
-      } else if (right !== undefined && right.names.length + node.names.length <= targetFill) {
-        mergeNodes(node, right, branch.names[slot + 1] ?? "");
+      } else if (right !== undefined && right.keys.length + node.keys.length <= targetFill) {
+        mergeNodes(node, right, branch.keys[slot + 1] ?? "");
         this.#dropChild(branch, slot + 1);
       } else return;
       node = branch;
     }
     while (this.#root.children !== undefined && this.#root.children.length <= 1)
-      this.#root = this.#root.children[0] ?? { names: [], values: [], liveCount: 0, children: undefined };
+      this.#root = this.#root.children[0] ?? { keys: [], values: [], liveCount: 0, children: undefined };
   }
 
   #dropChild(branch: Branch<V>, slot: number): void {
-    branch.names.splice(slot, 1);
+    branch.keys.splice(slot, 1);
     branch.children.splice(slot, 1);
   }
 
   /** Visits the keys in [low, high) in order until `visit` returns false. The tree must not change during the scan. */
-  scan(low: string, high: string, visit: (value: V, name: string) => boolean | undefined): void {
+  scan(low: string, high: string, visit: (value: V, key: string) => boolean | undefined): void {
     if (low < high) scanNode(this.#root, low, high, visit);
   }
 
@@ -251,15 +251,15 @@ export class KeyTree<V> {
     return low < high ? this.#countLiveBelow(high) - this.#countLiveBelow(low) : 0;
   }
 
-  #countLiveBelow(name: string): number {
+  #countLiveBelow(key: string): number {
     let node = this.#root;
     let liveCount = 0;
     while (node.children !== undefined) {
-      const slot = childIndexOf(node.names, name);
+      const slot = childIndexOf(node.keys, key);
       for (let at = 0; at < slot; at++) liveCount += assertDefined(node.children[at]).liveCount;
       node = assertDefined(node.children[slot]);
     }
-    const end = lowerBound(node.names, name);
+    const end = lowerBound(node.keys, key);
     for (let at = 0; at < end; at++) if (this.#isLive(assertDefined(node.values[at]))) liveCount++;
     return liveCount;
   }
@@ -274,10 +274,10 @@ function sumLive(nodes: readonly { readonly liveCount: number }[]): number {
 /** Appends the contents of `right` to `left`. `bound` is the lower bound of `right`. */
 function mergeNodes<V>(left: Node<V>, right: Node<V>, bound: string): void {
   if (left.children === undefined && right.children === undefined) {
-    left.names.push(...right.names);
+    left.keys.push(...right.keys);
     left.values.push(...right.values);
   } else if (left.children !== undefined && right.children !== undefined) {
-    left.names.push(bound, ...right.names.slice(1));
+    left.keys.push(bound, ...right.keys.slice(1));
     left.children.push(...right.children);
   } else throw new Error("Two nodes of different levels cannot join");
   left.liveCount += right.liveCount;
@@ -287,17 +287,17 @@ function scanNode<V>(
   node: Node<V>,
   low: string,
   high: string,
-  visit: (value: V, name: string) => boolean | undefined,
+  visit: (value: V, key: string) => boolean | undefined,
 ): boolean {
   if (node.children !== undefined) {
-    for (let slot = childIndexOf(node.names, low); slot < node.children.length; slot++) {
-      if (slot > 0 && (node.names[slot] ?? "") >= high) return false;
+    for (let slot = childIndexOf(node.keys, low); slot < node.children.length; slot++) {
+      if (slot > 0 && (node.keys[slot] ?? "") >= high) return false;
       if (!scanNode(assertDefined(node.children[slot]), low, high, visit)) return false;
     }
     return true;
   }
-  const end = lowerBound(node.names, high);
-  for (let at = lowerBound(node.names, low); at < end; at++)
-    if (visit(assertDefined(node.values[at]), node.names[at] ?? "") === false) return false;
-  return end === node.names.length;
+  const end = lowerBound(node.keys, high);
+  for (let at = lowerBound(node.keys, low); at < end; at++)
+    if (visit(assertDefined(node.values[at]), node.keys[at] ?? "") === false) return false;
+  return end === node.keys.length;
 }

@@ -26,7 +26,7 @@ function setup() {
     leases,
     revoked,
     checkpoints,
-    refuse: (shouldFail: boolean) => {
+    setProposalsFail: (shouldFail: boolean) => {
       failProposals = shouldFail;
     },
   };
@@ -36,7 +36,7 @@ describe("Leases", () => {
   test("are revoked at about 1,000 per second if many expire together", async () => {
     const { clock, leases, revoked } = setup();
     for (let id = 1n; id <= 3000n; id++) leases.grant(id, 10);
-    leases.promote();
+    leases.startTimers();
     await clock.advance(9_999);
     expect(revoked).toEqual([]);
     await clock.advance(1000);
@@ -49,7 +49,7 @@ describe("Leases", () => {
 
   test("expire on time, regardless of grant order and of other leases' keep-alives", async () => {
     const { clock, leases, revoked } = setup();
-    leases.promote();
+    leases.startTimers();
     leases.grant(1n, 60);
     leases.grant(2n, 5);
     leases.grant(3n, 20);
@@ -68,21 +68,21 @@ describe("Leases", () => {
   });
 
   test("are revoked only by the leader, which retries after a failure", async () => {
-    const { clock, leases, revoked, refuse: failProposals } = setup();
+    const { clock, leases, revoked, setProposalsFail } = setup();
     leases.grant(1n, 5);
     await clock.advance(20_000);
     expect(revoked).toEqual([]);
-    leases.promote();
-    failProposals(true);
+    leases.startTimers();
+    setProposalsFail(true);
     await clock.advance(10_000);
-    failProposals(false);
+    setProposalsFail(false);
     await clock.advance(1100);
     expect(revoked.map(({ id }) => id)).toEqual([1n]);
     leases.grant(2n, 5);
-    leases.demote();
+    leases.stopTimers();
     await clock.advance(20_000);
     expect(revoked.length).toBe(1);
-    leases.promote();
+    leases.startTimers();
     await clock.advance(4900);
     expect(revoked.length).toBe(1);
     await clock.advance(200);
@@ -90,15 +90,15 @@ describe("Leases", () => {
   });
 
   test("change their replicated state only through Raft proposals", async () => {
-    const { clock, leases, refuse: failProposals, checkpoints } = setup();
-    leases.promote();
+    const { clock, leases, setProposalsFail, checkpoints } = setup();
+    leases.startTimers();
     leases.grant(1n, 3600);
     await clock.advance(1_900_000);
     expect(checkpoints).toEqual([[{ id: 1n, remainingSeconds: 1800 }]]);
-    failProposals(true);
+    setProposalsFail(true);
     await expect(leases.keepAlive(1n)).rejects.toThrow("no room");
     expect(leases.list()[0]?.remainingSeconds).toBe(1800);
-    failProposals(false);
+    setProposalsFail(false);
     expect(await Promise.all([leases.keepAlive(1n), leases.keepAlive(1n)])).toEqual([3600, 3600]);
     expect(checkpoints.length).toBe(2);
     expect(leases.list()[0]?.remainingSeconds).toBe(0);
@@ -106,16 +106,16 @@ describe("Leases", () => {
     expect(checkpoints.length).toBe(2);
   });
 
-  test("acknowledge a keep-alive only after the reset of the saved remaining time is committed", async () => {
+  test("acknowledge a keep-alive only after the lease's checkpoint is cleared in the log", async () => {
     const clock = new VirtualClock();
-    const log: { rest: number; commit: () => void }[] = [];
+    const log: { remainingSeconds: number; commit: () => void }[] = [];
     const leases: Leases = new Leases(clock, {
       revoke: async () => undefined,
       checkpoint: (updates) =>
         new Promise((resolve) => {
           for (const { id, remainingSeconds: rest } of updates)
             log.push({
-              rest,
+              remainingSeconds: rest,
               commit: () => {
                 leases.checkpoint(id, rest);
                 resolve();
@@ -123,7 +123,7 @@ describe("Leases", () => {
             });
         }),
     });
-    leases.promote();
+    leases.startTimers();
     leases.grant(1n, 3600);
     await clock.advance(1_900_000);
     let acknowledged = false;
@@ -132,10 +132,10 @@ describe("Leases", () => {
     });
     await clock.advance(1);
     // The checkpoint entry (1800 s remaining) is not committed yet, so the reset to 0 must not be proposed yet.
-    expect([log.map(({ rest }) => rest), acknowledged]).toEqual([[1800], false]);
+    expect([log.map(({ remainingSeconds }) => remainingSeconds), acknowledged]).toEqual([[1800], false]);
     log[0]?.commit();
     await clock.advance(1);
-    expect([log.map(({ rest }) => rest), acknowledged]).toEqual([[1800, 0], false]);
+    expect([log.map(({ remainingSeconds }) => remainingSeconds), acknowledged]).toEqual([[1800, 0], false]);
     log[1]?.commit();
     await clock.advance(1);
     expect([leases.list()[0]?.remainingSeconds, acknowledged]).toEqual([0, true]);
@@ -143,7 +143,7 @@ describe("Leases", () => {
 
   test("are replaced entirely by a snapshot's leases", async () => {
     const { clock, leases, revoked } = setup();
-    leases.promote();
+    leases.startTimers();
     leases.grant(1n, 5);
     leases.grant(2n, 5);
     leases.restore([{ id: 2n, ttlSeconds: 30, remainingSeconds: 10 }]);

@@ -77,9 +77,9 @@ export class Leases implements LeaseLookup {
   }
 
   /** Moves a key from one lease to another. 0n means no lease. */
-  moveKey(name: string, from: bigint, to: bigint): void {
-    this.#leases.get(from)?.keys.delete(name);
-    this.#leases.get(to)?.keys.add(name);
+  moveKey(key: string, from: bigint, to: bigint): void {
+    this.#leases.get(from)?.keys.delete(key);
+    this.#leases.get(to)?.keys.add(key);
   }
 
   grant(id: bigint, ttlSeconds: number, remainingSeconds = 0): void {
@@ -130,14 +130,14 @@ export class Leases implements LeaseLookup {
   }
 
   /** Starts timing the leases when this member becomes the leader. */
-  promote(): void {
+  startTimers(): void {
     this.#isLeader = true;
     const now = this.#clock.monotonicMs();
     for (const lease of this.#leases.values()) this.#start(lease, now);
   }
 
   /** Stops the timers when this member loses leadership or shuts down. */
-  demote(): void {
+  stopTimers(): void {
     this.#isLeader = false;
     this.#checkHeap.clear();
     for (const lease of this.#leases.values()) lease.checkAtMs = Number.POSITIVE_INFINITY;

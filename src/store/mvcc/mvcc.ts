@@ -318,7 +318,7 @@ export class Mvcc {
       // Keep the changes of the compaction revision itself, because a watch may start there.
       if (version.modRevision < revision) {
         if (version.deleted && this.#heads.locate(version.name) === version) {
-          this.#heads.remove();
+          this.#heads.removeLocated();
           this.bytesInUse -= sizeOf(version);
         }
         this.#history[this.#nextToFree] = undefined;
@@ -409,7 +409,7 @@ export class Mvcc {
  * discards. The result starts with the version that was current at `compactRevision`. If that version is a tombstone
  * from an earlier revision, it is omitted, because no watch can see it any more.
  */
-export function chainOf(head: Version, revision: number, compactRevision: number): Version[] {
+export function retainedVersionsOf(head: Version, revision: number, compactRevision: number): Version[] {
   let version: Version | undefined = head;
   while (version !== undefined && version.modRevision > revision) version = version.previous;
   const chain: Version[] = [];

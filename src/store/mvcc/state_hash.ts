@@ -2,10 +2,10 @@ import { ByteWriter } from "../bytes.ts";
 import { crc32 } from "../checksum.ts";
 import type { StateHash } from "../cluster.ts";
 import type { StatePoint } from "../replication/corruption_check.ts";
-import { chainOf, type FrozenView } from "./mvcc.ts";
+import { type FrozenView, retainedVersionsOf } from "./mvcc.ts";
 
 /** The overhead of hashing one version, as an equivalent number of bytes. It counts towards `bytesPerSlice`. */
-const versionCost = 500;
+const overheadBytesPerVersion = 500;
 
 /**
  * Hashes the versions of all keys up to `revision`, except those that a compaction to `compactRevision` discards.
@@ -22,8 +22,8 @@ export function* hashFrozenView(
   let hash = 0;
   let bytesSinceYield = 0;
   for (const head of frozen.heads()) {
-    bytesSinceYield += versionCost;
-    for (const version of chainOf(head, revision, compactRevision)) {
+    bytesSinceYield += overheadBytesPerVersion;
+    for (const version of retainedVersionsOf(head, revision, compactRevision)) {
       writer.reset();
       writer.text(version.name);
       writer.varint(version.createRevision);
@@ -34,7 +34,7 @@ export function* hashFrozenView(
       hash = crc32(writer.view(), hash);
       // Hash the value in place, to avoid copying large values.
       hash = crc32(version.value, hash);
-      bytesSinceYield += version.value.length + versionCost;
+      bytesSinceYield += version.value.length + overheadBytesPerVersion;
       if (bytesSinceYield >= bytesPerSlice) {
         bytesSinceYield = 0;
         yield;

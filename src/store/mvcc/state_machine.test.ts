@@ -5,7 +5,7 @@ import type { Member } from "../cluster.ts";
 import { type Command, encodeProposal } from "../replication/command.ts";
 import { encodeSnapshot, SnapshotDecoder } from "../snapshot/format.ts";
 import { type Operation, StoreError } from "../store.ts";
-import { anyMember, quotaChanges } from "./alarms.ts";
+import { planQuotaAlarmChanges, unknownFaultyMember } from "./alarms.ts";
 import { hashFrozenView } from "./state_hash.ts";
 import { StateMachine } from "./state_machine.ts";
 
@@ -33,7 +33,7 @@ class TestStateMachine {
   apply(command: Command): string {
     const data = encodeProposal({ session: 1n, number: 1, command });
     const applied = this.state.apply({ index: this.state.appliedIndex + 1, term: 1, type: "normal", data });
-    if (applied === undefined) throw new Error("It was nobody's proposal");
+    if (applied === undefined) throw new Error("The entry contained no proposal");
     return applied.outcome.type === "refused" ? applied.outcome.error.code : applied.outcome.type;
   }
 
@@ -171,7 +171,7 @@ describe("A snapshot", () => {
     expect(pieces).toEqual(expected);
   });
 
-  test("differs between members at the same index only in its header", () => {
+  test("is identical on all members at the same index, except for its header", () => {
     const [machineA, machineB] = [new TestStateMachine(), new TestStateMachine()];
     for (const machine of [machineA, machineB]) fill(machine, [300]);
     const [first, ...firstBody] = machineA.snapshot(1n);
@@ -246,7 +246,7 @@ describe("A large compaction", () => {
 });
 
 describe("Alarms", () => {
-  const alarm = (raised: boolean, kind: "NOSPACE" | "CORRUPT", member = 1n): Command => ({
+  const setAlarmRaised = (raised: boolean, kind: "NOSPACE" | "CORRUPT", member = 1n): Command => ({
     type: "alarm",
     raised,
     alarm: kind,
@@ -257,7 +257,7 @@ describe("Alarms", () => {
     const machine = new TestStateMachine();
     machine.apply({ type: "leaseGrant", id: 7n, ttlSeconds: 60 });
     machine.apply(txn(put("a", "1", 7n), put("b", "1")));
-    machine.apply(alarm(true, "NOSPACE"));
+    machine.apply(setAlarmRaised(true, "NOSPACE"));
     expect(machine.apply(txn(put("a", "2")))).toBe("NoSpace");
     const nested: Operation = { type: "txn", request: { compare: [], success: [], failure: [put("c", "1")] } };
     expect(machine.apply(txn(nested))).toBe("NoSpace");
@@ -265,21 +265,21 @@ describe("Alarms", () => {
     expect(machine.apply(txn(remove("b")))).toBe("txn");
     expect(machine.apply({ type: "leaseRevoke", id: 7n })).toBe("done");
     expect(machine.apply({ type: "compact", revision: 3 })).toBe("done");
-    machine.apply(alarm(true, "NOSPACE", 2n));
-    machine.apply(alarm(false, "NOSPACE"));
+    machine.apply(setAlarmRaised(true, "NOSPACE", 2n));
+    machine.apply(setAlarmRaised(false, "NOSPACE"));
     expect(machine.apply(txn(put("a", "2")))).toBe("NoSpace");
-    machine.apply(alarm(false, "NOSPACE", 2n));
+    machine.apply(setAlarmRaised(false, "NOSPACE", 2n));
     expect(machine.apply(txn(put("a", "2")))).toBe("txn");
   });
 
   test("CORRUPT rejects deletions too, and is stored in snapshots", () => {
     const machine = new TestStateMachine();
     machine.apply(txn(put("a", "1")));
-    machine.apply(alarm(true, "CORRUPT", anyMember));
+    machine.apply(setAlarmRaised(true, "CORRUPT", unknownFaultyMember));
     const other = new TestStateMachine();
     other.load(machine.snapshot());
     for (const each of [machine, other]) expect(each.apply(txn(remove("a")))).toBe("Corrupt");
-    expect(other.state.alarms.list()).toEqual([{ alarm: "CORRUPT", member: anyMember }]);
+    expect(other.state.alarms.list()).toEqual([{ alarm: "CORRUPT", member: unknownFaultyMember }]);
   });
 
   test("CORRUPT is cleared when the faulty member is removed", () => {
@@ -293,28 +293,28 @@ describe("Alarms", () => {
     });
     const machine = new TestStateMachine();
     for (const id of [1n, 2n, 3n]) machine.apply({ type: "memberAdd", member: member(id) });
-    for (const id of [1n, 2n, 3n]) machine.apply(alarm(true, "CORRUPT", id));
+    for (const id of [1n, 2n, 3n]) machine.apply(setAlarmRaised(true, "CORRUPT", id));
     machine.apply({ type: "memberRemove", id: 1n });
     machine.apply({ type: "memberReplace", id: 2n, member: { ...member(4n), publicKey: "key 2" } });
     expect(machine.state.alarms.list()).toEqual([{ alarm: "CORRUPT", member: 3n }]);
-    machine.apply(alarm(true, "CORRUPT", 1n));
-    machine.apply(alarm(false, "CORRUPT", 3n));
+    machine.apply(setAlarmRaised(true, "CORRUPT", 1n));
+    machine.apply(setAlarmRaised(false, "CORRUPT", 3n));
     expect(machine.apply(txn(put("a", "1")))).toBe("txn");
   });
 
   test("NOSPACE is raised once, and cleared when usage is well below the quota", () => {
     const machine = new TestStateMachine();
-    const check = (bytesInUse: number, member = 1n) => {
-      const changes = quotaChanges(machine.state.alarms, { bytesInUse, quotaBytes: 1000, member });
+    const applyQuotaCheck = (bytesInUse: number, member = 1n) => {
+      const changes = planQuotaAlarmChanges(machine.state.alarms, { bytesInUse, quotaBytes: 1000, member });
       for (const change of changes) machine.apply(change);
       return changes.map(({ raised, member: memberId }) => `${raised ? "raise" : "clear"} ${memberId}`);
     };
-    expect(check(1000)).toEqual([]);
-    expect(check(1001)).toEqual(["raise 1"]);
-    expect(check(1001)).toEqual([]);
-    expect(check(990, 2n)).toEqual([]);
-    expect(check(940, 2n)).toEqual(["clear 1"]);
-    expect(check(940, 2n)).toEqual([]);
+    expect(applyQuotaCheck(1000)).toEqual([]);
+    expect(applyQuotaCheck(1001)).toEqual(["raise 1"]);
+    expect(applyQuotaCheck(1001)).toEqual([]);
+    expect(applyQuotaCheck(990, 2n)).toEqual([]);
+    expect(applyQuotaCheck(940, 2n)).toEqual(["clear 1"]);
+    expect(applyQuotaCheck(940, 2n)).toEqual([]);
   });
 });
 
@@ -336,7 +336,7 @@ describe("The hash of a large state", () => {
       "many keys": Array.from({ length: 1000 }, (_, at) => put(`k${at}`, "x")),
       "large values": Array.from({ length: 40 }, (_, at) => put(`k${at}`, new Uint8Array(20_000))),
       "a long history": Array.from({ length: 500 }, () => put("k", new Uint8Array(1000))),
-      "keys that have gone": Array.from({ length: 500 }, (_, at) => [put(`k${at}`, "x"), remove(`k${at}`)]).flat(),
+      "deleted keys": Array.from({ length: 500 }, (_, at) => [put(`k${at}`, "x"), remove(`k${at}`)]).flat(),
     };
     for (const [name, operations] of Object.entries(states)) {
       const machine = new TestStateMachine();

@@ -6,7 +6,7 @@ import { type Command, decodeProposal } from "../replication/command.ts";
 import type { StatePoint } from "../replication/corruption_check.ts";
 import type { SnapshotState } from "../snapshot/snapshot.ts";
 import { StoreError, type TxnRequest, type TxnResponse } from "../store.ts";
-import { Alarms, anyMember } from "./alarms.ts";
+import { Alarms, unknownFaultyMember } from "./alarms.ts";
 import { type LeaseProposals, Leases } from "./lease.ts";
 import { Mvcc, type Version } from "./mvcc.ts";
 import { hashFrozenView } from "./state_hash.ts";
@@ -96,7 +96,7 @@ export class StateMachine {
       heads: () => frozen.heads(),
       release: () => {
         frozen.release();
-        this.#freeGarbage();
+        this.#scheduleFreeing();
       },
     };
   }
@@ -124,18 +124,18 @@ export class StateMachine {
       }
     } finally {
       frozen.release();
-      this.#freeGarbage();
+      this.#scheduleFreeing();
     }
   }
 
   /** Frees compacted versions in slices, so that a large compaction does not block requests. */
-  #freeGarbage(): void {
+  #scheduleFreeing(): void {
     if (!this.mvcc.hasGarbage) return;
     this.#freeTimer ??= this.#clock.schedule(0, () => {
       this.#freeTimer = undefined;
       this.mvcc.freeCompacted(versionsFreedPerTick);
       this.#onFreed();
-      this.#freeGarbage();
+      this.#scheduleFreeing();
     });
   }
 
@@ -175,10 +175,10 @@ export class StateMachine {
         return { type: "txn", response: applyTxn(this.mvcc, this.leases, command.request) };
       case "compact":
         this.mvcc.compact(command.revision);
-        this.#freeGarbage();
+        this.#scheduleFreeing();
         return { type: "done" };
       case "leaseGrant":
-        if (this.alarms.hasAny) this.alarms.check(true);
+        if (this.alarms.hasAny) this.alarms.check(/* addsData */ true);
         this.leases.grant(command.id, command.ttlSeconds);
         return { type: "done" };
       case "leaseRevoke":
@@ -209,7 +209,7 @@ export class StateMachine {
   }
 
   #isValidAlarmTarget(member: bigint): boolean {
-    return member === anyMember || this.members.get(member) !== undefined;
+    return member === unknownFaultyMember || this.members.get(member) !== undefined;
   }
 }
 

@@ -13,7 +13,7 @@ import { type Mvcc, type Span, spanContains, spanOf, type Version } from "./mvcc
 export interface LeaseLookup {
   has(id: bigint): boolean;
   /** Moves a key from one lease to another. 0n means no lease. */
-  moveKey(name: string, from: bigint, to: bigint): void;
+  moveKey(key: string, from: bigint, to: bigint): void;
 }
 
 /** The maximum total of comparisons and operations, including nested ones. etcd's default is 128 per branch. */

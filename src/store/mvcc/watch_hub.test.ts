@@ -10,20 +10,23 @@ const value = Uint8Array.of(1);
 class TestHub {
   readonly clock = new VirtualClock();
   mvcc = new Mvcc();
-  readonly hub = new WatchHub(() => this.mvcc, this.clock);
+  readonly watchHub = new WatchHub(() => this.mvcc, this.clock);
 
   /** Puts the keys in one revision. */
   put(...names: string[]): void {
     for (const name of names) this.mvcc.put(name, value, 0n);
-    this.hub.publish(this.mvcc.revision + 1, this.mvcc.commit());
+    this.watchHub.publish(this.mvcc.revision + 1, this.mvcc.commit());
   }
 
-  watch(request: Partial<WatchRequest> & { from?: string; to?: string } = {}, more: Partial<WatchListener> = {}) {
+  watch(
+    request: Partial<WatchRequest> & { from?: string; to?: string } = {},
+    listenerOverrides: Partial<WatchListener> = {},
+  ) {
     const received: string[] = [];
     const batches: (readonly WatchEvent[])[] = [];
     const endReasons: StoreError[] = [];
     const { from = "\0", to = "\0", ...rest } = request;
-    const watch = this.hub.watch(
+    const watch = this.watchHub.watch(
       { key: keyBytes(from), end: keyBytes(to), ...rest },
       {
         events: (revision, events) => {
@@ -32,10 +35,10 @@ class TestHub {
         },
         progress: (revision) => received.push(`progress ${revision}`),
         ended: (reason) => endReasons.push(reason),
-        ...more,
+        ...listenerOverrides,
       },
     );
-    return { seen: received, batches, ends: endReasons, watch };
+    return { received, batches, endReasons, watch };
   }
 }
 
@@ -50,15 +53,15 @@ describe("WatchHub", () => {
     const ab = hub.watch({ from: "a", to: "c" });
     const bc = hub.watch({ from: "b", to: "d" });
     const none = hub.watch({ from: "c", to: "a" });
-    const one = hub.watch({ key: keyBytes("b"), end: new Uint8Array(0) });
+    const singleKey = hub.watch({ key: keyBytes("b"), end: new Uint8Array(0) });
     await flushMicrotasks();
     hub.put("a", "b", "c");
     hub.put("c");
-    expect(all.seen).toEqual(["2 a,b,c", "3 c"]);
-    expect(ab.seen).toEqual(["2 a,b"]);
-    expect(bc.seen).toEqual(["2 b,c", "3 c"]);
-    expect(one.seen).toEqual(["2 b"]);
-    expect(none.seen).toEqual([]);
+    expect(all.received).toEqual(["2 a,b,c", "3 c"]);
+    expect(ab.received).toEqual(["2 a,b"]);
+    expect(bc.received).toEqual(["2 b,c", "3 c"]);
+    expect(singleKey.received).toEqual(["2 b"]);
+    expect(none.received).toEqual([]);
   });
 
   test("shares event arrays between watchers of the same range", async () => {
@@ -81,33 +84,33 @@ describe("WatchHub", () => {
     fromStart.watch.requestProgress();
     const fromNow = hub.watch();
     await flushMicrotasks();
-    expect(fromStart.seen.length).toBeGreaterThan(0);
-    expect(fromStart.seen.length).toBeLessThan(30_000);
+    expect(fromStart.received.length).toBeGreaterThan(0);
+    expect(fromStart.received.length).toBeLessThan(30_000);
     // Write a key each time the hub yields to the event loop during the replay.
     let writeCount = 0;
     const write = () => {
       hub.put(`k${writeCount++ % 7}`);
-      if (!fromStart.seen.some((line) => line.startsWith("progress"))) hub.clock.schedule(0, write);
+      if (!fromStart.received.some((line) => line.startsWith("progress"))) hub.clock.schedule(0, write);
     };
     hub.clock.schedule(0, write);
     await hub.clock.advance(1);
     expect(writeCount).toBeGreaterThan(2);
     hub.put("k1");
     const revision = hub.mvcc.revision;
-    const revisions = fromStart.seen
+    const revisions = fromStart.received
       .filter((line) => !line.startsWith("progress"))
       .map((line) => Number(line.split(" ")[0]));
     expect(revisions).toEqual(Array.from({ length: revision - 1 }, (_, at) => at + 2));
     // Progress is reported only after all earlier events.
-    const progressAt = fromStart.seen.findIndex((line) => line.startsWith("progress"));
-    expect(fromStart.seen[progressAt]).toBe(`progress ${fromStart.seen[progressAt - 1]?.split(" ")[0]}`);
+    const progressAt = fromStart.received.findIndex((line) => line.startsWith("progress"));
+    expect(fromStart.received[progressAt]).toBe(`progress ${fromStart.received[progressAt - 1]?.split(" ")[0]}`);
     const expected: string[] = [];
     hub.mvcc.changesFrom(30_000, ({ name, modRevision }) => {
       if (name >= "k1" && name < "k3") expected.push(`${modRevision} ${name}`);
       return true;
     });
-    expect(fromMiddle.seen).toEqual(expected);
-    expect(fromNow.seen.length).toBe(writeCount + 1);
+    expect(fromMiddle.received).toEqual(expected);
+    expect(fromNow.received.length).toBe(writeCount + 1);
   });
 
   test("ends a watch with Compacted if a compaction overtakes it", async () => {
@@ -117,11 +120,13 @@ describe("WatchHub", () => {
     await flushMicrotasks();
     hub.mvcc.compact(59_000);
     await hub.clock.advance(10);
-    expect(fromStart.ends.map(({ code, compactRevision }) => [code, compactRevision])).toEqual([["Compacted", 59_000]]);
-    const delivered = fromStart.seen.length;
+    expect(fromStart.endReasons.map(({ code, compactRevision }) => [code, compactRevision])).toEqual([
+      ["Compacted", 59_000],
+    ]);
+    const delivered = fromStart.received.length;
     hub.put("k");
-    expect(fromStart.seen.length).toBe(delivered);
-    expect(hub.hub.size).toBe(0);
+    expect(fromStart.received.length).toBe(delivered);
+    expect(hub.watchHub.size).toBe(0);
   });
 
   test("resumes watches from a restored snapshot unless their revision is compacted", async () => {
@@ -138,13 +143,13 @@ describe("WatchHub", () => {
       restoredStore.commit();
     }
     hub.mvcc = restoredStore;
-    hub.hub.resume();
+    hub.watchHub.resyncAfterRestore();
     await flushMicrotasks();
-    expect(watcher.seen).toEqual(["3 a", "4 b", "5 c", "6 d"]);
-    expect(behind.seen).toEqual(watcher.seen);
-    expect(ahead.seen).toEqual([]);
+    expect(watcher.received).toEqual(["3 a", "4 b", "5 c", "6 d"]);
+    expect(behind.received).toEqual(watcher.received);
+    expect(ahead.received).toEqual([]);
     hub.put("e");
-    expect(watcher.seen.at(-1)).toBe("7 e");
+    expect(watcher.received.at(-1)).toBe("7 e");
     const compactedStore = new Mvcc();
     for (let at = 0; at < 20; at++) {
       compactedStore.put("a", value, 0n);
@@ -152,10 +157,10 @@ describe("WatchHub", () => {
     }
     compactedStore.compact(15);
     hub.mvcc = compactedStore;
-    hub.hub.resume();
+    hub.watchHub.resyncAfterRestore();
     await flushMicrotasks();
-    expect(watcher.ends.map(({ code }) => code)).toEqual(["Compacted"]);
-    expect(ahead.ends.map(({ compactRevision }) => compactRevision)).toEqual([15]);
+    expect(watcher.endReasons.map(({ code }) => code)).toEqual(["Compacted"]);
+    expect(ahead.endReasons.map(({ compactRevision }) => compactRevision)).toEqual([15]);
   });
 
   test("allows listeners to create and cancel watches", async () => {
@@ -181,7 +186,7 @@ describe("WatchHub", () => {
     hub.put("b");
     expect(nestedRevisions).toEqual(["2", "3"]);
     // This watcher was registered first, so it got the event before it was cancelled.
-    expect(other.seen).toEqual(["2 a"]);
+    expect(other.received).toEqual(["2 a"]);
   });
 
   test("calls only the matching watcher out of 10,000", async () => {

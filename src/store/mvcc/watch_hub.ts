@@ -144,7 +144,7 @@ export class WatchHub {
   }
 
   /** Called after a snapshot was restored. Each watcher gets the changes that it skipped, or a Compacted error. */
-  resume(): void {
+  resyncAfterRestore(): void {
     for (const watcher of this.#synced.watchers()) {
       this.#synced.remove(watcher);
       this.#unsynced.add(watcher);

@@ -22,8 +22,8 @@ export interface WatcherGroup {
 
 /** Watchers, indexed by the keys that they watch. */
 export class WatcherIndex {
-  readonly #keys = new Map<string, WatcherGroup>();
-  readonly #ranges = new Map<string, WatcherGroup>();
+  readonly #singleKeyGroups = new Map<string, WatcherGroup>();
+  readonly #rangeGroups = new Map<string, WatcherGroup>();
   readonly #index = new IntervalIndex<WatcherGroup>();
   #size = 0;
 
@@ -33,7 +33,7 @@ export class WatcherIndex {
 
   add(watcher: Watcher): void {
     const { low, high } = watcher.span;
-    const groups = high === undefined ? this.#keys : this.#ranges;
+    const groups = high === undefined ? this.#singleKeyGroups : this.#rangeGroups;
     const id = high === undefined ? low : `${low.length}:${low}${high}`;
     let group = groups.get(id);
     if (group === undefined) {
@@ -47,7 +47,7 @@ export class WatcherIndex {
 
   remove(watcher: Watcher): void {
     const { low, high } = watcher.span;
-    const groups = high === undefined ? this.#keys : this.#ranges;
+    const groups = high === undefined ? this.#singleKeyGroups : this.#rangeGroups;
     const group = groups.get(high === undefined ? low : `${low.length}:${low}${high}`);
     if (group === undefined || !group.watchers.delete(watcher)) return;
     this.#size--;
@@ -59,13 +59,15 @@ export class WatcherIndex {
   /** The groups whose range contains this key. */
   matching(key: string): readonly WatcherGroup[] {
     const groups: WatcherGroup[] = [];
-    const group = this.#keys.get(key);
+    const group = this.#singleKeyGroups.get(key);
     if (group !== undefined) groups.push(group);
     if (this.#index.size > 0) this.#index.collectContaining(key, groups);
     return groups;
   }
 
   watchers(): Watcher[] {
-    return [this.#keys, this.#ranges].flatMap((groups) => [...groups.values()].flatMap((group) => [...group.watchers]));
+    return [this.#singleKeyGroups, this.#rangeGroups].flatMap((groups) =>
+      [...groups.values()].flatMap((group) => [...group.watchers]),
+    );
   }
 }

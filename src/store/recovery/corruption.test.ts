@@ -31,7 +31,7 @@ async function flushMicrotasks(count: number): Promise<void> {
   for (let turn = 0; turn < count; turn++) await Promise.resolve();
 }
 
-async function rejection(promise: Promise<unknown>): Promise<StoreError> {
+async function storeErrorFrom(promise: Promise<unknown>): Promise<StoreError> {
   try {
     await promise;
   } catch (error) {
@@ -110,12 +110,12 @@ describe("Disk corruption", () => {
     expect(content.count).toBe(6);
   }, 120_000);
 
-  test("leaves the files unchanged when it is detected", async () => {
+  test("does not cause any writes to the damaged store", async () => {
     const { disk } = await createPopulatedStore();
     const [name] = await disk.list("/data/wal");
     disk.flipBit(`/data/wal/${name}`, firstRecordOffset + 40, 3);
     const before = disk.bytesWritten;
-    expect((await rejection(open(disk))).code).toBe("Corrupt");
+    expect((await storeErrorFrom(open(disk))).code).toBe("Corrupt");
     expect(disk.bytesWritten).toBe(before);
   });
 
@@ -124,10 +124,10 @@ describe("Disk corruption", () => {
     const withoutSnapshot = disk.copy(new SeededRandom(1));
     await withoutSnapshot.remove("/data/snapshot");
     await withoutSnapshot.remove("/data/snapshot.previous");
-    expect((await rejection(open(withoutSnapshot))).message).toContain("a log but no snapshot");
+    expect((await storeErrorFrom(open(withoutSnapshot))).message).toContain("a log but no snapshot");
     const withoutLog = disk.copy(new SeededRandom(1));
     for (const name of await withoutLog.list("/data/wal")) await withoutLog.remove(`/data/wal/${name}`);
-    expect((await rejection(open(withoutLog))).message).toContain("has no log");
+    expect((await storeErrorFrom(open(withoutLog))).message).toContain("has no log");
   });
 });
 
@@ -207,7 +207,7 @@ describe("A full disk", () => {
     await store.close();
   });
 
-  test("is reported as NOSPACE when the quota is exceeded, and still allows deletes", async () => {
+  test("is also reported (as NOSPACE) if only the quota is exceeded, and deletes are still allowed", async () => {
     const logged: string[] = [];
     const record = (message: string) => logged.push(message);
     const disk = new SimulatedDisk({ random: new SeededRandom(5) });
@@ -251,11 +251,11 @@ describe("A failed sync", () => {
     await put(store, "a", bytes("1"));
     const syncs = disk.syncCount;
     disk.failSyncs();
-    expect((await rejection(put(store, "b", bytes("1")))).code).toBe("Unavailable");
+    expect((await storeErrorFrom(put(store, "b", bytes("1")))).code).toBe("Unavailable");
     expect(disk.syncCount).toBe(syncs + 1);
     expect(failure?.message).toContain("Cannot write the log in /data/wal");
     for (const request of [put(store, "c", bytes("1")), store.range(allKeys), store.compact(2), store.leaseGrant(5)])
-      expect((await rejection(request)).code).toBe("Unavailable");
+      expect((await storeErrorFrom(request)).code).toBe("Unavailable");
     expect(store.status().isLeader).toBe(false);
     expect(disk.syncCount).toBe(syncs + 1);
     await store.close();

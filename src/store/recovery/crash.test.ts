@@ -30,11 +30,11 @@ const open = (disk: SimulatedDisk, random: Random) =>
  * be detected.
  */
 interface History {
-  next: number;
+  nextWriteNumber: number;
   /** The highest acknowledged write number of each slot. */
   readonly acknowledged: Map<number, number>;
   /** All attempted write numbers of each slot. */
-  readonly tried: Map<number, Set<number>>;
+  readonly attempted: Map<number, Set<number>>;
   revision: number;
 }
 
@@ -42,10 +42,10 @@ const slotCount = 5;
 
 async function write(store: Store, history: History, count: number): Promise<void> {
   const writeOne = async () => {
-    const number = history.next++;
+    const number = history.nextWriteNumber++;
     const slot = number % slotCount;
-    const tried = history.tried.get(slot) ?? new Set();
-    history.tried.set(slot, tried.add(number));
+    const tried = history.attempted.get(slot) ?? new Set();
+    history.attempted.set(slot, tried.add(number));
     const value = bytes(`${number}:${"v".repeat((number * 37) % 700)}`);
     const response = await store.txn({
       compare: [],
@@ -62,7 +62,7 @@ async function write(store: Store, history: History, count: number): Promise<voi
   for (let done = 0; done < count; done += 3) await Promise.all([writeOne(), writeOne(), writeOne()]);
 }
 
-async function check(store: Store, history: History): Promise<void> {
+async function checkNoWriteLost(store: Store, history: History): Promise<void> {
   const { kvs, revision } = await store.range({ key: Uint8Array.of(0), end: Uint8Array.of(0) });
   expect(revision).toBeGreaterThanOrEqual(history.revision);
   const found = new Map(kvs.map((kv) => [text(kv.key), kv]));
@@ -72,13 +72,13 @@ async function check(store: Store, history: History): Promise<void> {
     expect([slot, text(b?.value), b?.modRevision]).toEqual([slot, text(a?.value), a?.modRevision]);
     const number = a === undefined ? 0 : Number(text(a.value)?.split(":")[0]);
     expect(number).toBeGreaterThanOrEqual(history.acknowledged.get(slot) ?? 0);
-    if (a !== undefined) expect(history.tried.get(slot)?.has(number)).toBe(true);
+    if (a !== undefined) expect(history.attempted.get(slot)?.has(number)).toBe(true);
     // A value that has been read must never be lost, so treat it as acknowledged.
     if (number > 0) history.acknowledged.set(slot, number);
   }
 }
 
-const runUntilPowerCut = async (work: () => Promise<void>) => {
+const ignoreStorageErrors = async (work: () => Promise<void>) => {
   try {
     await work();
   } catch (error) {
@@ -94,14 +94,14 @@ async function runWithCuts(seed: number, cuts: readonly number[], ignoresSyncs =
   const random = new SeededRandom(seed);
   const disk = new SimulatedDisk({ random });
   disk.ignoresSyncs = ignoresSyncs;
-  const history: History = { next: 1, acknowledged: new Map(), tried: new Map(), revision: 1 };
+  const history: History = { nextWriteNumber: 1, acknowledged: new Map(), attempted: new Map(), revision: 1 };
   for (const cut of cuts) {
     disk.operationCount = 0;
     disk.cutPowerAt = cut;
     let store: Store | undefined;
-    await runUntilPowerCut(async () => {
+    await ignoreStorageErrors(async () => {
       store = await open(disk, random);
-      await check(store, history);
+      await checkNoWriteLost(store, history);
       await write(store, history, 24);
     });
     disk.cutPower();
@@ -110,7 +110,7 @@ async function runWithCuts(seed: number, cuts: readonly number[], ignoresSyncs =
   }
   disk.operationCount = 0;
   const store = await open(disk, random);
-  await check(store, history);
+  await checkNoWriteLost(store, history);
   await write(store, history, 24);
   await store.close();
   return disk.operationCount;
@@ -124,7 +124,7 @@ async function restartAndCheck(
   seed: number,
 ): Promise<void> {
   const second = await open(disk, random);
-  await check(second, history);
+  await checkNoWriteLost(second, history);
   await write(second, history, 3 * (seed % 3));
   disk.cutPower();
   await second.close().catch(() => undefined);
@@ -132,7 +132,7 @@ async function restartAndCheck(
   const third = await open(disk, random).catch((error: unknown) => {
     throw new Error(`seed ${seed}`, { cause: error });
   });
-  await check(third, history);
+  await checkNoWriteLost(third, history);
   await third.close();
 }
 
@@ -163,8 +163,8 @@ describe("A power cut", () => {
   test("before any disk operation loses no acknowledged write", async () => {
     const random = new SeededRandom(11);
     const disk = new SimulatedDisk({ random });
-    const history: History = { next: 1, acknowledged: new Map(), tried: new Map(), revision: 1 };
-    const images: { readonly image: SimulatedDisk; readonly history: History; readonly what: string }[] = [];
+    const history: History = { nextWriteNumber: 1, acknowledged: new Map(), attempted: new Map(), revision: 1 };
+    const images: { readonly image: SimulatedDisk; readonly history: History; readonly description: string }[] = [];
     let cutPointCount = 0;
     let exhaustiveCount = 0;
     disk.beforeOperation = () => {
@@ -176,13 +176,13 @@ describe("A power cut", () => {
         const historyAtCut = {
           ...history,
           acknowledged: new Map(history.acknowledged),
-          tried: new Map([...history.tried].map(([slot, tried]) => [slot, new Set(tried)])),
+          attempted: new Map([...history.attempted].map(([slot, tried]) => [slot, new Set(tried)])),
         };
         const image = disk.imageAfterPowerCut(survives, new SeededRandom(cutPointCount));
         images.push({
           image,
           history: historyAtCut,
-          what: `before operation ${cutPointCount}, case ${at} of ${count} things`,
+          description: `before operation ${cutPointCount}, case ${at} of ${count} things`,
         });
       });
     };
@@ -193,14 +193,14 @@ describe("A power cut", () => {
     expect(cutPointCount).toBeGreaterThan(70);
     // Most cut points must have had few enough unsynced changes to test every combination.
     expect(exhaustiveCount / cutPointCount).toBeGreaterThan(0.7);
-    for (const { image, history: historyAtCut, what: description } of images) {
+    for (const { image, history: historyAtCut, description } of images) {
       try {
         const reopened = await open(image, new SeededRandom(1));
-        await check(reopened, historyAtCut);
+        await checkNoWriteLost(reopened, historyAtCut);
         await write(reopened, historyAtCut, 3);
         await reopened.close();
         const last = await open(image, new SeededRandom(2));
-        await check(last, historyAtCut);
+        await checkNoWriteLost(last, historyAtCut);
         await last.close();
       } catch (error) {
         throw new Error(`${description}: ${error}`, { cause: error });
@@ -231,11 +231,11 @@ describe("A power cut", () => {
     for (let seed = 1; seed <= 60; seed++) {
       const random = new SeededRandom(seed);
       const disk = new SimulatedDisk({ random });
-      const history: History = { next: 1, acknowledged: new Map(), tried: new Map(), revision: 1 };
+      const history: History = { nextWriteNumber: 1, acknowledged: new Map(), attempted: new Map(), revision: 1 };
       const first = await open(disk, random);
       await write(first, history, 3 * (1 + (seed % 5)));
       disk.failSyncs(1);
-      await runUntilPowerCut(() => write(first, history, 24));
+      await ignoreStorageErrors(() => write(first, history, 24));
       await first.close().catch(() => undefined);
       disk.failSyncs(0);
       disk.killProcess();
@@ -248,7 +248,7 @@ describe("A power cut", () => {
       for (let seed = 1; seed <= 3; seed++) {
         const random = new SeededRandom(cut * 10 + seed);
         const disk = new SimulatedDisk({ random });
-        const history: History = { next: 1, acknowledged: new Map(), tried: new Map(), revision: 1 };
+        const history: History = { nextWriteNumber: 1, acknowledged: new Map(), attempted: new Map(), revision: 1 };
         const first = await open(disk, random);
         await write(first, history, 6);
         await first.close();
@@ -260,13 +260,13 @@ describe("A power cut", () => {
         ] as const)
           await disk.rename(from, to);
         disk.cutPowerAt = disk.operationCount + cut;
-        await runUntilPowerCut(async () => write(await open(disk, random), history, 24));
+        await ignoreStorageErrors(async () => write(await open(disk, random), history, 24));
         disk.cutPower();
         disk.restorePower();
         const last = await open(disk, random).catch((cause: unknown) => {
           throw new Error(`cut at ${cut}, seed ${seed}`, { cause });
         });
-        await check(last, history);
+        await checkNoWriteLost(last, history);
         await last.close();
       }
   }, 120_000);
@@ -275,11 +275,11 @@ describe("A power cut", () => {
     for (let seed = 1; seed <= 200; seed++) {
       const random = new SeededRandom(seed);
       const disk = new SimulatedDisk({ random });
-      const history: History = { next: 1, acknowledged: new Map(), tried: new Map(), revision: 1 };
+      const history: History = { nextWriteNumber: 1, acknowledged: new Map(), attempted: new Map(), revision: 1 };
       const first = await open(disk, random);
       await write(first, history, 3 * (1 + (seed % 5)));
       disk.cutPowerAt = disk.operationCount + 1 + (seed % 3);
-      await runUntilPowerCut(() => write(first, history, 24));
+      await ignoreStorageErrors(() => write(first, history, 24));
       disk.cutPower();
       await first.close().catch(() => undefined);
       disk.restorePower();
@@ -289,7 +289,7 @@ describe("A power cut", () => {
         disk.beforeOperation = () => {
           if (disk.operationCount === before + 1 + (seed % 5)) disk.killProcess();
         };
-      await runUntilPowerCut(async () => (await open(disk, random)).close());
+      await ignoreStorageErrors(async () => (await open(disk, random)).close());
       disk.failSyncs(0);
       disk.beforeOperation = undefined;
       disk.killProcess();
@@ -301,7 +301,7 @@ describe("A power cut", () => {
     let detectedLosses = 0;
     for (let seed = 1; seed <= 20; seed++) {
       try {
-        await runWithCuts(seed, [60, 60], true);
+        await runWithCuts(seed, [60, 60], /* ignoresSyncs */ true);
       } catch {
         detectedLosses++;
       }

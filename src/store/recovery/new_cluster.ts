@@ -8,7 +8,13 @@ import { type Version, versionAt } from "../mvcc/mvcc.ts";
 import { randomId } from "../replication/replica.ts";
 import type { LoadedSnapshot, SnapshotState } from "../snapshot/format.ts";
 import { StoreError } from "../store.ts";
-import { fillStore, type RecoveryOptions, readIntactData, replaceStore, revisionsSkipped } from "./recovery.ts";
+import {
+  type RecoveryOptions,
+  readIntactData,
+  replaceStore,
+  revisionBumpAfterLoss,
+  writeStoreFiles,
+} from "./recovery.ts";
 
 export interface FoundingMember extends MemberDetails {
   readonly publicKey: string;
@@ -24,11 +30,11 @@ export async function createClusterFromState(
   target: string,
   self: FoundingMember,
   state: SnapshotState,
-  heads: Iterable<Version>,
+  latestVersions: Iterable<Version>,
 ): Promise<{ readonly revision: number }> {
   const [clusterId, id] = [randomId(options.random), randomId(options.random)];
   const member: Member = { ...self, id, role: "voter" };
-  const revision = state.revision + revisionsSkipped;
+  const revision = state.revision + revisionBumpAfterLoss;
   const initialState: SnapshotState = {
     ...state,
     clusterId,
@@ -39,7 +45,7 @@ export async function createClusterFromState(
     compactRevision: revision,
     alarms: [],
   };
-  await fillStore(options, target, initialState, heads, { term: state.term, vote: 0n });
+  await writeStoreFiles(options, target, initialState, latestVersions, { term: state.term, vote: 0n });
   return { revision };
 }
 
@@ -60,7 +66,7 @@ export interface ForcedClusterResult {
 export async function forceNewCluster(options: RecoveryOptions, self: FoundingMember): Promise<ForcedClusterResult> {
   const { state, memberId, clusterId } = await readIntactData(options);
   const formerMembers = state.members.list().filter(({ id }) => id !== memberId);
-  const frozen = state.freeze({ clusterId, memberId, conf: state.members.conf() });
+  const frozen = state.freeze({ clusterId, memberId, conf: state.members.raftConfState() });
   let newest: Version | undefined;
   for (const head of frozen.heads()) if (head.modRevision > (newest?.modRevision ?? 0)) newest = head;
   const oldStorePath = await replaceStore(options.disk, options.directory, async (target) => {
@@ -79,7 +85,7 @@ export async function forceNewCluster(options: RecoveryOptions, self: FoundingMe
  * revision. A key is omitted if its lease has since expired or been revoked, because the key would have been deleted
  * with the lease.
  */
-export function headsAt({ state, versions }: LoadedSnapshot, revision: number): Version[] {
+export function keyVersionsAt({ state, versions }: LoadedSnapshot, revision: number): Version[] {
   const oldestRevision = Math.max(1, state.compactRevision);
   if (revision > state.revision || revision < oldestRevision)
     throw new StoreError(

@@ -20,7 +20,11 @@ describe("rolling back a disk loses no acknowledged write", () => {
   });
 
   /** Stores the last write only on the leader and one follower, then rolls back the leader's disk. */
-  async function rollBackLeader(seed: number, when: "before its election" | "in its term", how: "kill" | "power cut") {
+  async function rollBackLeader(
+    seed: number,
+    rollbackPoint: "before its election" | "in its term",
+    crashType: "kill" | "power cut",
+  ) {
     cluster = await createCluster(3, seed);
     const { clock, machines } = cluster;
     const [rolledBack, survivor, lagging] = [...cluster.followers(), cluster.leader()];
@@ -35,9 +39,9 @@ describe("rolling back a disk loses no acknowledged write", () => {
     const imageInTerm = takeDiskImage();
     lagging.kill();
     for (let at = 0; at < 5; at++) await cluster.wait(put(rolledBack.store, "last", `${at}`));
-    const crashed = how === "kill" ? [rolledBack] : [rolledBack, survivor];
-    for (const machine of crashed) how === "kill" ? machine.kill() : machine.cutPower();
-    rolledBack.disk.restoreFrom(when === "in its term" ? imageInTerm : imageBeforeElection);
+    const crashed = crashType === "kill" ? [rolledBack] : [rolledBack, survivor];
+    for (const machine of crashed) crashType === "kill" ? machine.kill() : machine.cutPower();
+    rolledBack.disk.restoreFrom(rollbackPoint === "in its term" ? imageInTerm : imageBeforeElection);
     // Restart any member that has stopped, as a service manager would.
     const start = (machine: StoreMachine) => void cluster?.restart(machine).catch(() => undefined);
     const restartOrder = new SeededRandom(seed).chance(0.5)
@@ -57,10 +61,10 @@ describe("rolling back a disk loses no acknowledged write", () => {
     cluster = undefined;
   }
 
-  for (const how of ["kill", "power cut"] as const)
-    for (const when of ["before its election", "in its term"] as const)
-      test(`after the leader's disk is rolled back to a point ${when} (${how})`, async () => {
-        for (let seed = 1; seed <= 8; seed++) await rollBackLeader(seed, when, how);
+  for (const crashType of ["kill", "power cut"] as const)
+    for (const rollbackPoint of ["before its election", "in its term"] as const)
+      test(`after the leader's disk is rolled back to a point ${rollbackPoint} (${crashType})`, async () => {
+        for (let seed = 1; seed <= 8; seed++) await rollBackLeader(seed, rollbackPoint, crashType);
       });
 
   test("a member gets a new ID if its disk is rolled back to before the third member joined", async () => {
@@ -81,7 +85,7 @@ describe("rolling back a disk loses no acknowledged write", () => {
     expect(await cluster.wait(get(rolledBack.store, "last"))).toBe("1");
   });
 
-  test("in a two-member cluster, a rolled-back member is resent the missing data", async () => {
+  test("in a two-member cluster, a rolled-back member receives the missing data again", async () => {
     for (const isLeader of [true, false]) {
       cluster = await createCluster(2);
       const [rolledBack, other] = isLeader ? cluster.machines : cluster.machines.toReversed();

@@ -8,7 +8,7 @@ import { silentLog } from "../log.test_support.ts";
 import { readSnapshot, writeSnapshot } from "../snapshot/snapshot.ts";
 import { type Store, StoreError } from "../store.ts";
 import { firstRecordOffset } from "../wal/format.ts";
-import { completeRecovery, findDamage, type Recovery, recoverFromSnapshot } from "./recovery.ts";
+import { completeRecovery, findDamage, type RecoveryResult, recoverFromSnapshot } from "./recovery.ts";
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 const everything = { key: Uint8Array.of(0), end: Uint8Array.of(0) };
@@ -26,10 +26,10 @@ const open = (disk: SimulatedDisk, recover?: "snapshot") =>
   openEmbeddedStore({ ...optionsOf(disk), snapshotBytes: 6000, compaction: "off", recover });
 
 /** Performs the test's nth write, whose value starts with n. Each write adds one log entry and one revision. */
-const put = (store: Store, number: number) =>
+const put = (store: Store, writeNumber: number) =>
   store.txn({
     compare: [],
-    success: [{ type: "put", key: bytes(`k${number % 10}`), value: bytes(`${number}:${"v".repeat(300)}`) }],
+    success: [{ type: "put", key: bytes(`k${writeNumber % 10}`), value: bytes(`${writeNumber}:${"v".repeat(300)}`) }],
     failure: [],
   });
 
@@ -56,7 +56,7 @@ const writeCount = 77;
 async function createPopulatedDisk(): Promise<SimulatedDisk> {
   const disk = new SimulatedDisk({ random: new SeededRandom(5) });
   const store = await open(disk);
-  for (let number = 1; number <= writeCount; number++) await put(store, number);
+  for (let writeNumber = 1; writeNumber <= writeCount; writeNumber++) await put(store, writeNumber);
   expect(await contents(store)).toEqual(expectedAfter(writeCount));
   await store.close();
   return disk;
@@ -67,16 +67,16 @@ const segments = async (disk: SimulatedDisk) =>
   (await disk.list(`${directory}/wal`)).map((name) => `${directory}/wal/${name}`);
 
 /** Corrupts the record that holds this write. */
-async function damageWrite(disk: SimulatedDisk, number: number): Promise<void> {
-  const mark = bytes(`${number}:v`);
+async function damageWrite(disk: SimulatedDisk, writeNumber: number): Promise<void> {
+  const mark = bytes(`${writeNumber}:v`);
   for (const path of await segments(disk)) {
     const at = Buffer.from(await disk.readFile(path)).indexOf(mark);
     if (at > 0) return disk.flipBit(path, at, 2);
   }
-  throw new Error(`Write ${number} is not in the log`);
+  throw new Error(`Write ${writeNumber} is not in the log`);
 }
 
-async function runRecovery(disk: SimulatedDisk): Promise<Recovery> {
+async function runRecovery(disk: SimulatedDisk): Promise<RecoveryResult> {
   expect((await findDamage(disk, directory)).length).toBeGreaterThan(0);
   return recoverFromSnapshot(optionsOf(disk));
 }
@@ -106,7 +106,7 @@ describe("A damaged single-member store", () => {
       const disk = intact.copy(new SeededRandom(1));
       await damageWrite(disk, damagedWrite);
       await expect(open(disk)).rejects.toThrow("damaged at byte");
-      const { lost, lastIndex, revision, damaged } = await runRecovery(disk);
+      const { lost, lastIndex, revision, damagedDirectory } = await runRecovery(disk);
       expect(lastIndex).toBeGreaterThanOrEqual(index);
       // Each write is one entry.
       const lastEntry = lastIndex + (writeCount - damagedWrite) + 1;
@@ -127,7 +127,7 @@ describe("A damaged single-member store", () => {
       // The damaged files are kept unchanged.
       const damagedCopy = disk.copy(new SeededRandom(1));
       await damagedCopy.rename(directory, "/data/other");
-      await damagedCopy.rename(damaged, directory);
+      await damagedCopy.rename(damagedDirectory, directory);
       await expect(open(damagedCopy)).rejects.toThrow("damaged at byte");
     }
   });
@@ -202,25 +202,25 @@ describe("A damaged single-member store", () => {
     const intact = await createPopulatedDisk();
     const disk = intact.copy(new SeededRandom(1));
     await damageWrite(disk, writeCount - 1);
-    const trial = disk.copy(new SeededRandom(2));
-    await recoverFromSnapshot(optionsOf(trial));
-    const { operationCount } = trial;
+    const baselineDisk = disk.copy(new SeededRandom(2));
+    await recoverFromSnapshot(optionsOf(baselineDisk));
+    const { operationCount } = baselineDisk;
     expect(operationCount).toBeGreaterThan(10);
-    for (let cut = 1; cut <= operationCount; cut++) {
+    for (let powerCutAt = 1; powerCutAt <= operationCount; powerCutAt++) {
       for (const seed of [1, 2, 3, 4, 5, 6]) {
-        const interruptedDisk = disk.copy(new SeededRandom(seed * 1000 + cut));
-        interruptedDisk.cutPowerAt = cut;
+        const interruptedDisk = disk.copy(new SeededRandom(seed * 1000 + powerCutAt));
+        interruptedDisk.cutPowerAt = powerCutAt;
         await recoverFromSnapshot(optionsOf(interruptedDisk)).catch((error: unknown) => {
           if (!(error instanceof DiskError || error instanceof StoreError)) throw error;
         });
         interruptedDisk.restorePower();
         const store = await open(interruptedDisk, "snapshot").catch((error: unknown) => {
-          throw new Error(`cut at ${cut}, seed ${seed}`, { cause: error });
+          throw new Error(`cut at ${powerCutAt}, seed ${seed}`, { cause: error });
         });
-        expect([cut, seed, await contents(store)]).toEqual([cut, seed, expectedAfter(writeCount - 2)]);
+        expect([powerCutAt, seed, await contents(store)]).toEqual([powerCutAt, seed, expectedAfter(writeCount - 2)]);
         await store.close();
         const directories = await interruptedDisk.list("/data");
-        expect([cut, seed, directories.includes("store.damaged-1")]).toEqual([cut, seed, true]);
+        expect([powerCutAt, seed, directories.includes("store.damaged-1")]).toEqual([powerCutAt, seed, true]);
         expect(await findDamage(interruptedDisk, directory)).toEqual([]);
       }
     }

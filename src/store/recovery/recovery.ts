@@ -3,7 +3,7 @@ import { type Disk, DiskError } from "../../env/disk.ts";
 import type { Log } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
 import type { HardState } from "../../raft/types.ts";
-import { idText } from "../membership/members_file.ts";
+import { formatHexId } from "../membership/members_file.ts";
 import type { Version } from "../mvcc/mvcc.ts";
 import { StateMachine } from "../mvcc/state_machine.ts";
 import {
@@ -16,11 +16,11 @@ import {
 } from "../snapshot/snapshot.ts";
 import { StoreError } from "../store.ts";
 import { readSegments, replayBatches } from "../wal/recovery.ts";
-import { type Salvage, salvageLog } from "../wal/salvage.ts";
+import { type SalvagedLog, salvageLog } from "../wal/salvage.ts";
 import { Wal } from "../wal/wal.ts";
 
 /** A range of lost log entries. */
-export interface Loss {
+export interface LostEntryRange {
   readonly from: number;
   /** The last lost index, or undefined if the log does not show where it ended. */
   readonly through: number | undefined;
@@ -36,21 +36,21 @@ export interface RecoveryOptions {
   readonly segmentBytes?: number;
 }
 
-export interface Recovery {
+export interface RecoveryResult {
   /** Where the damaged files are now. */
-  readonly damaged: string;
+  readonly damagedDirectory: string;
   /** The index of the last recovered entry. */
   readonly lastIndex: number;
   readonly revision: number;
   /** Undefined if nothing was lost. */
-  readonly lost: Loss | undefined;
+  readonly lost: LostEntryRange | undefined;
 }
 
 /**
  * How far the revision jumps after data loss. All history is also marked as compacted, so a client that has seen a lost
  * revision gets a Compacted error and relists.
  */
-export const revisionsSkipped = 100_000_000;
+export const revisionBumpAfterLoss = 100_000_000;
 
 /**
  * The highest index of an initial snapshot, which is written when a store is created. Any later snapshot must be
@@ -113,27 +113,27 @@ async function renameAsDamaged(disk: Disk, directory: string): Promise<string> {
  * Throws InvalidArgument if the cluster has other voters, because the member should then fetch the data from them
  * instead. Throws Corrupt if no snapshot is intact.
  */
-export async function recoverFromSnapshot(options: RecoveryOptions): Promise<Recovery> {
+export async function recoverFromSnapshot(options: RecoveryOptions): Promise<RecoveryResult> {
   const { disk, log, directory } = options;
   const { salvage, state, clusterId, memberId } = await readIntactData(options);
-  const conf = state.members.conf();
+  const conf = state.members.raftConfState();
   if (conf.voters.length !== 1 || conf.voters[0] !== memberId)
     throw new StoreError(
       "InvalidArgument",
-      `The store in ${directory} is not a single-member store (its voters are ${conf.voters.map(idText).join(", ")}), so the other members have the lost data. Start it without --recover snapshot to rebuild it from them`,
+      `The store in ${directory} is not a single-member store (its voters are ${conf.voters.map(formatHexId).join(", ")}), so the other members have the lost data. Start it without --recover snapshot to rebuild it from them`,
     );
 
   const lost = lossOf(salvage, state.appliedIndex);
   const frozen = state.freeze({ clusterId, memberId, conf });
-  const revision = frozen.state.revision + (lost === undefined ? 0 : revisionsSkipped);
+  const revision = frozen.state.revision + (lost === undefined ? 0 : revisionBumpAfterLoss);
   const compactRevision = lost === undefined ? frozen.state.compactRevision : revision;
   const { index, term } = frozen.state;
   const termAndVote = salvage.hardState.term >= term ? salvage.hardState : { term, vote: 0n };
   const damagedDirectory = await replaceStore(disk, directory, (target) =>
-    fillStore(options, target, { ...frozen.state, revision, compactRevision }, frozen.heads(), termAndVote),
+    writeStoreFiles(options, target, { ...frozen.state, revision, compactRevision }, frozen.heads(), termAndVote),
   );
   frozen.release();
-  const recovery = { damaged: damagedDirectory, lastIndex: index, revision, lost };
+  const recovery = { damagedDirectory, lastIndex: index, revision, lost };
   log.warn("rebuilt the store from its intact data", {
     damaged: damagedDirectory,
     lastIndex: index,
@@ -145,7 +145,7 @@ export async function recoverFromSnapshot(options: RecoveryOptions): Promise<Rec
 export interface IntactData {
   /** The state with every readable entry applied, including those not known to be committed. */
   readonly state: StateMachine;
-  readonly salvage: Salvage;
+  readonly salvage: SalvagedLog;
   readonly clusterId: bigint;
   readonly memberId: bigint;
 }
@@ -167,7 +167,7 @@ export async function readIntactData({ disk, clock, directory }: RecoveryOptions
  * Writes a complete store into an empty directory: a snapshot, and a log that starts after it. `heads` holds each key's
  * newest version.
  */
-export async function fillStore(
+export async function writeStoreFiles(
   options: RecoveryOptions,
   target: string,
   state: SnapshotState,
@@ -241,7 +241,7 @@ async function hasLog(disk: Disk, directory: string): Promise<boolean> {
 }
 
 /** Reads the log as a normal start does. Returns undefined if the log is missing or damaged. */
-async function readIntactLog(disk: Disk, path: string, snapshot: LoadedSnapshot): Promise<Salvage | undefined> {
+async function readIntactLog(disk: Disk, path: string, snapshot: LoadedSnapshot): Promise<SalvagedLog | undefined> {
   try {
     const { segments } = await readSegments(disk, path);
     const header = segments[0]?.header;
@@ -275,7 +275,7 @@ async function newestIntactSnapshot(disk: Disk, directory: string): Promise<Load
   });
 }
 
-function lossOf(salvage: Salvage, lastIndex: number): Loss | undefined {
+function lossOf(salvage: SalvagedLog, lastIndex: number): LostEntryRange | undefined {
   if (salvage.highestSeenIndex > lastIndex)
     return { from: lastIndex + 1, through: salvage.isTailDamaged ? undefined : salvage.highestSeenIndex };
   return salvage.isTailDamaged ? { from: lastIndex + 1, through: undefined } : undefined;

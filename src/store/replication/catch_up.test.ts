@@ -48,12 +48,12 @@ test("applying a large backlog yields to the event loop every 1,000 entries or 1
       isOpen = true;
     });
     // Called after each event-loop tick, so it measures the work done without yielding.
-    const recordTick = () => {
+    const recordTickAndCheckOpen = () => {
       [peakEntries, peakBytes] = [Math.max(peakEntries, entries), Math.max(peakBytes, size)];
       [entries, size] = [0, 0];
       return isOpen;
     };
-    await clock.runUntil(recordTick, 1000);
+    await clock.runUntil(recordTickAndCheckOpen, 1000);
     const reopened = await opening;
     expect(reopened.status().revision).toBe(revision);
     await reopened.close();

@@ -45,7 +45,7 @@ export type CommandKind = Command["type"];
 /**
  * The `commandSetVersion` that introduced each kind. A kind is proposed only when all members support it (versions.ts).
  */
-export const commandSince: Readonly<Record<CommandKind, number>> = {
+export const minVersionByKind: Readonly<Record<CommandKind, number>> = {
   txn: 1,
   compact: 1,
   leaseGrant: 1,
@@ -235,10 +235,10 @@ function writeCompare(writer: ByteWriter, compare: Compare): void {
 function readCompare(reader: ByteReader): Compare {
   const target = enumValueAt(targets, reader.u8());
   const result = enumValueAt(compareOperators, reader.u8());
-  const span = readKeyRange(reader);
-  if (target === "value") return { ...span, result, target, operand: reader.bytes() };
-  if (target === "lease") return { ...span, result, target, operand: reader.i64() };
-  return { ...span, result, target, operand: reader.varint() };
+  const keyRange = readKeyRange(reader);
+  if (target === "value") return { ...keyRange, result, target, operand: reader.bytes() };
+  if (target === "lease") return { ...keyRange, result, target, operand: reader.i64() };
+  return { ...keyRange, result, target, operand: reader.varint() };
 }
 
 const flag = (value: boolean | undefined, bit: number) => (value === true ? bit : 0);
@@ -313,10 +313,10 @@ function writeRange(writer: ByteWriter, request: RangeRequest): void {
 }
 
 function readRange(reader: ByteReader): RangeRequest {
-  const span = readKeyRange(reader);
+  const keyRange = readKeyRange(reader);
   const flags = reader.u8();
   const request = {
-    ...span,
+    ...keyRange,
     keysOnly: (flags & 1) !== 0,
     countOnly: (flags & 2) !== 0,
     revision: reader.varint(),

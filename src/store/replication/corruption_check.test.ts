@@ -27,11 +27,11 @@ describe("Comparing hashes", () => {
   });
 
   test("raises an alarm on a mismatch and clears it once the hashes match", () => {
-    const changes = (active: readonly bigint[], hashes: ReadonlyMap<bigint, number>, members: number) =>
+    const changes = (alarmedIds: readonly bigint[], hashes: ReadonlyMap<bigint, number>, memberCount: number) =>
       corruptAlarmChanges(
-        active.map((member) => ({ alarm: "CORRUPT", member })),
+        alarmedIds.map((member) => ({ alarm: "CORRUPT", member })),
         hashes,
-        members,
+        memberCount,
       ).map(({ raised, member }) => `${raised ? "raise" : "clear"} ${member}`);
     expect(changes([], hashesOf(7, 8, 7), 3)).toEqual(["raise 2"]);
     expect(changes([2n], hashesOf(7, 8, 7), 3)).toEqual([]);
@@ -106,7 +106,7 @@ describe("the corruption check", () => {
       expect(await tryWrite(victim.store)).toBe(text);
 
       await testCluster.wait(
-        followers[1]?.store.memberRemove(memberId) ?? Promise.reject(new Error("there are followers")),
+        followers[1]?.store.memberRemove(memberId) ?? Promise.reject(new Error("expected two followers")),
       );
       victim.kill();
       const replacement = await testCluster.addMachine();
@@ -148,7 +148,7 @@ describe("the corruption check", () => {
     await testCluster.until(allMembersReport(`CORRUPT ${memberId}`), 60_000);
   });
 
-  test("raises no false alarm for a member that lags, compacts later or started from a snapshot", async () => {
+  test("raises no false alarm when a member lags, compacts late, or joins from a snapshot", async () => {
     cluster = await createCluster(2, 1, { corruptionCheckIntervalMs: 300, snapshotBytes: 20_000 });
     cluster.network.setLatency("n1", "n2", [1, 400]);
     const leader = cluster.leader();

@@ -1,8 +1,8 @@
 import type { Clock } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import type { Member, StateHash } from "../cluster.ts";
-import { idText } from "../membership/members_file.ts";
-import { type Alarm, type AlarmChange, anyMember } from "../mvcc/alarms.ts";
+import { formatHexId } from "../membership/members_file.ts";
+import { type Alarm, type AlarmChange, unknownFaultyMember } from "../mvcc/alarms.ts";
 
 /**
  * Selects the state to hash: the key history up to `revision`, as it would be after compacting to `compactRevision`.
@@ -21,7 +21,7 @@ export function inconsistentMembers(hashes: ReadonlyMap<bigint, number>, memberC
   for (const [id, hash] of hashes) groups.set(hash, [...(groups.get(hash) ?? []), id]);
   if (groups.size < 2) return [];
   const majority = [...groups.values()].find((group) => group.length * 2 > memberCount);
-  return majority === undefined ? [anyMember] : [...hashes.keys()].filter((id) => !majority.includes(id));
+  return majority === undefined ? [unknownFaultyMember] : [...hashes.keys()].filter((id) => !majority.includes(id));
 }
 
 /** The alarm changes to propose after a check. An alarm is cleared once its member reports a matching hash. */
@@ -33,7 +33,8 @@ export function corruptAlarmChanges(
   const inconsistentIds = inconsistentMembers(hashes, memberCount);
   const alarmedIds = activeAlarms.filter(({ alarm }) => alarm === "CORRUPT").map(({ member }) => member);
   const isConsistent = (member: bigint) =>
-    !inconsistentIds.includes(anyMember) && (member === anyMember ? hashes.size === memberCount : hashes.has(member));
+    !inconsistentIds.includes(unknownFaultyMember) &&
+    (member === unknownFaultyMember ? hashes.size === memberCount : hashes.has(member));
   const change = (member: bigint, isRaised: boolean): AlarmChange => ({
     type: "alarm",
     raised: isRaised,
@@ -122,7 +123,7 @@ export class CorruptionCheck {
           const { hash: memberHash } = await (id === memberId ? hash(point) : requestHash(id, point));
           hashes.set(id, memberHash);
         } catch (error) {
-          log.debug("cannot compare a member's data", { member: idText(id), error: describeError(error) });
+          log.debug("cannot compare a member's data", { member: formatHexId(id), error: describeError(error) });
         }
       }),
     );
@@ -130,7 +131,7 @@ export class CorruptionCheck {
     const currentIds = dataMemberIds();
     for (const id of hashes.keys()) if (!currentIds.includes(id)) hashes.delete(id);
     for (const change of corruptAlarmChanges(getView().alarms, hashes, currentIds.length)) {
-      const faultyMember = change.member === anyMember ? "unknown" : idText(change.member);
+      const faultyMember = change.member === unknownFaultyMember ? "unknown" : formatHexId(change.member);
       const details = { revision: point.revision, wrong: faultyMember, hashes: hashText(hashes) };
       if (change.raised) log.error("the members' data is inconsistent; all writes are rejected", details);
       else log.warn("the members' data is consistent again", details);
@@ -140,5 +141,5 @@ export class CorruptionCheck {
 }
 
 function hashText(hashes: ReadonlyMap<bigint, number>): string {
-  return [...hashes].map(([id, hash]) => `${idText(id)} ${hash.toString(16).padStart(8, "0")}`).join(", ");
+  return [...hashes].map(([id, hash]) => `${formatHexId(id)} ${hash.toString(16).padStart(8, "0")}`).join(", ");
 }

@@ -31,7 +31,7 @@ export function lostQuorumText(
     const notes = role === "witness" ? ["witness"] : [];
     if (disconnection !== undefined) {
       const durationText = roundedDuration(disconnection.forMs);
-      notes.push(disconnection.wasThere ? durationText : `since this server started ${durationText} ago`);
+      notes.push(disconnection.wasEverConnected ? durationText : `since this server started ${durationText} ago`);
     }
     return [`${name || id.toString(16)}${notes.length === 0 ? "" : ` (${notes.join(", ")})`}`];
   });

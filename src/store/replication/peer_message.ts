@@ -43,7 +43,7 @@ export type PeerFrame =
    * Reports which log entry kinds the sender supports (versions.ts). If `wantsReply` is true, the receiver replies with
    * its own version.
    */
-  | { readonly kind: "version"; readonly version: number; readonly asks: boolean }
+  | { readonly kind: "version"; readonly version: number; readonly wantsReply: boolean }
   | { readonly kind: "call"; readonly number: number; readonly call: PeerRequest }
   /**
    * The member list as of log index `index`. Sent to witnesses, which have no log, and to members whose log may be
@@ -82,7 +82,7 @@ export type PeerFrame =
 export interface ForwardedProposal {
   /** The offer's number. A proposal that is offered again after a rejection gets a new one. */
   readonly number: number;
-  readonly change: boolean;
+  readonly isMembershipChange: boolean;
   readonly data: Uint8Array;
 }
 
@@ -173,9 +173,9 @@ export function encodeFrame(frame: PeerFrame): Uint8Array {
       writer.varint(frame.term);
       writer.u64(frame.session);
       writer.varint(frame.proposals.length);
-      for (const { number, change, data } of frame.proposals) {
+      for (const { number, isMembershipChange, data } of frame.proposals) {
         writer.varint(number);
-        writer.u8(change ? 1 : 0);
+        writer.u8(isMembershipChange ? 1 : 0);
         writer.bytes(data);
       }
       break;
@@ -189,7 +189,7 @@ export function encodeFrame(frame: PeerFrame): Uint8Array {
       break;
     case "version":
       writer.varint(frame.version);
-      writer.u8(frame.asks ? 1 : 0);
+      writer.u8(frame.wantsReply ? 1 : 0);
       break;
     case "disk":
       writer.u8(diskStates.indexOf(frame.state));
@@ -241,7 +241,7 @@ export function decodeFrame(bytes: Uint8Array): PeerFrame {
       const [term, session] = [reader.varint(), reader.u64()];
       const proposals = reader.list(() => ({
         number: reader.varint(),
-        change: reader.u8() !== 0,
+        isMembershipChange: reader.u8() !== 0,
         data: reader.bytes(),
       }));
       return { kind, term, session, proposals };
@@ -252,7 +252,7 @@ export function decodeFrame(bytes: Uint8Array): PeerFrame {
       return { kind, number, term, error, session: reader.remaining === 0 ? undefined : reader.u64() };
     }
     case "version":
-      return { kind, version: reader.varint(), asks: reader.u8() !== 0 };
+      return { kind, version: reader.varint(), wantsReply: reader.u8() !== 0 };
     case "disk":
       return { kind, state: enumValueAt(diskStates, reader.u8()), directory: decoder.decode(reader.bytes()) };
     case "call":

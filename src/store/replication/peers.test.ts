@@ -36,7 +36,12 @@ const privilegedFrames: readonly PeerFrame[] = [
   raft({ ...envelope, from: 77n, type: "appendEntries", prevIndex: 5, prevTerm: 8, entries, commit: 6 }),
   raft({ ...envelope, type: "heartbeat", commit: 6, context: 0, lease: false }),
   raft({ ...envelope, type: "timeoutNow" }),
-  { kind: "proposals", term: 9, session: 1n, proposals: [{ number: 1, change: false, data: new Uint8Array([1]) }] },
+  {
+    kind: "proposals",
+    term: 9,
+    session: 1n,
+    proposals: [{ number: 1, isMembershipChange: false, data: new Uint8Array([1]) }],
+  },
   { kind: "call", number: 3, call: { type: "leaseTimeToLive", id: 7n } },
   { kind: "call", number: 4, call: { type: "moveLeader", to: 2n } },
   { kind: "call", number: 5, call: { type: "hashState", revision: 1, compactRevision: 0 } },
@@ -87,18 +92,18 @@ async function openPeers(members: readonly Member[], callGate?: Promise<void>) {
   });
   peers.setMembers(members);
   const receive = (frame: PeerFrame) => handler?.received("key 3", encodeFrame(frame));
-  return { receive, taken: delivered, sent, connect: () => handler?.connected?.("key 3") };
+  return { receive, delivered, sent, connect: () => handler?.connected?.("key 3") };
 }
 
 const nameOf = (frame: PeerFrame) =>
   frame.kind === "raft" ? frame.message.type : frame.kind === "call" ? frame.call.type : frame.kind;
 
 test("accepts only the permitted frames from a witness", async () => {
-  const {
-    receive,
-    taken: delivered,
-    sent,
-  } = await openPeers([member(1n, "voter"), member(2n, "voter"), member(3n, "witness")]);
+  const { receive, delivered, sent } = await openPeers([
+    member(1n, "voter"),
+    member(2n, "voter"),
+    member(3n, "witness"),
+  ]);
   for (const frame of [...witnessFrames, ...privilegedFrames]) receive(frame);
   await Promise.resolve();
   expect(delivered).toEqual(witnessFrames.map(nameOf));
@@ -106,16 +111,12 @@ test("accepts only the permitted frames from a witness", async () => {
 });
 
 test("accepts all frames from a data member", async () => {
-  const { receive, taken: delivered } = await openPeers([
-    member(1n, "voter"),
-    member(2n, "voter"),
-    member(3n, "voter"),
-  ]);
+  const { receive, delivered } = await openPeers([member(1n, "voter"), member(2n, "voter"), member(3n, "voter")]);
   for (const frame of [...witnessFrames, ...privilegedFrames]) receive(frame);
   expect(delivered).toEqual([...witnessFrames, ...privilegedFrames].map(nameOf));
 });
 
-test("drops a response if the peer has reconnected since its call", async () => {
+test("drops the response to a peer's call if the peer reconnected while the call was being handled", async () => {
   const { promise, resolve } = Promise.withResolvers<void>();
   const { receive, sent, connect } = await openPeers([member(1n, "voter"), member(3n, "voter")], promise);
   const call = { type: "hashState", revision: 1, compactRevision: 0 } as const;

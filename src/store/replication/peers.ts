@@ -4,7 +4,7 @@ import type { PeerLink, PeerLinkOptions, PeerNetwork } from "../../env/peer_link
 import type { Message } from "../../raft/types.ts";
 import type { Member, MemberConnection } from "../cluster.ts";
 import { StoreError } from "../store.ts";
-import { RegisterWitness, registerKey, type WitnessRegisters } from "../witness/register.ts";
+import { placeholderPublicKey, RegisterWitnessTransport, type WitnessMessageHandler } from "../witness/register.ts";
 import { decodeFrame, encodeFrame, type PeerFrame, type PeerRequest, type PeerResponse } from "./peer_message.ts";
 
 /** Receives frames and connection events from peers. Each method is called synchronously. */
@@ -59,7 +59,7 @@ export class Peers {
   readonly #network: PeerNetwork;
   readonly #selfKey: string;
   /** A witness that is implemented by external storage (a register) instead of a process. */
-  readonly #register: RegisterWitness | undefined;
+  readonly #registerWitness: RegisterWitnessTransport | undefined;
   /** The member ID of `#registerWitness`, if the cluster has such a witness. */
   #registerId: bigint | undefined;
   #isClosed = false;
@@ -74,10 +74,10 @@ export class Peers {
   readonly #pendingCalls = new Map<number, PendingCall>();
   #nextCallNumber = 1;
   /**
-   * The disconnected peers, by key. `sinceMs` is the time of the disconnection (monotonic clock), and `wasThere` is
-   * whether the peer was ever connected.
+   * The disconnected peers, by key. `sinceMs` is the time of the disconnection (monotonic clock), and
+   * `wasEverConnected` is whether the peer was ever connected.
    */
-  readonly #disconnectedPeers = new Map<string, { readonly sinceMs: number; readonly wasThere: boolean }>();
+  readonly #disconnectedPeers = new Map<string, { readonly sinceMs: number; readonly wasEverConnected: boolean }>();
   /** How many times each peer has connected. */
   readonly #connectionCounts = new Map<string, number>();
 
@@ -88,14 +88,14 @@ export class Peers {
     readonly network: PeerLinkOptions;
     readonly publicKey: string;
     readonly inbox: PeerInbox;
-    readonly witness?: WitnessRegisters | undefined;
+    readonly witness?: WitnessMessageHandler | undefined;
   }): Promise<Peers> {
     let peers: Peers | undefined;
     const network = await options.link.open(options.network, {
-      admits: (key) => peers?.knows(key) ?? false,
-      received: (from, frame) => peers?.received(from, frame),
-      connected: (key) => peers?.connected(key),
-      disconnected: (key) => peers?.disconnected(key),
+      admits: (key) => peers?.isKnownKey(key) ?? false,
+      received: (from, frame) => peers?.onReceived(from, frame),
+      connected: (key) => peers?.onConnected(key),
+      disconnected: (key) => peers?.onDisconnected(key),
     });
     peers = new Peers(options, network);
     return peers;
@@ -107,7 +107,7 @@ export class Peers {
       readonly log: Log;
       readonly publicKey: string;
       readonly inbox: PeerInbox;
-      readonly witness?: WitnessRegisters | undefined;
+      readonly witness?: WitnessMessageHandler | undefined;
     },
     network: PeerNetwork,
   ) {
@@ -120,7 +120,7 @@ export class Peers {
     const onReply = (reply: Message) => {
       if (!this.#isClosed) this.#inbox.raft(reply);
     };
-    this.#register = new RegisterWitness({ registers: options.witness, log: options.log, onReply });
+    this.#registerWitness = new RegisterWitnessTransport({ handleMessage: options.witness, log: options.log, onReply });
   }
 
   get port(): number {
@@ -129,8 +129,8 @@ export class Peers {
 
   /** Replaces the set of peers. */
   setMembers(members: readonly Member[]): void {
-    this.#registerId = members.find(({ publicKey }) => publicKey === registerKey)?.id;
-    const nonPeerKeys = ["", registerKey, this.#selfKey];
+    this.#registerId = members.find(({ publicKey }) => publicKey === placeholderPublicKey)?.id;
+    const nonPeerKeys = ["", placeholderPublicKey, this.#selfKey];
     const others = members.filter(({ publicKey }) => !nonPeerKeys.includes(publicKey));
     this.#voterKeys = new Set(others.filter(({ role }) => role !== "learner").map(({ publicKey }) => publicKey));
     this.#witnessKeys = new Set(others.filter(({ role }) => role === "witness").map(({ publicKey }) => publicKey));
@@ -140,14 +140,14 @@ export class Peers {
       this.#keysById.set(id, publicKey);
       this.#idsByKey.set(publicKey, id);
       if (!this.#connectionCounts.has(publicKey) && !this.#disconnectedPeers.has(publicKey))
-        this.#disconnectedPeers.set(publicKey, { sinceMs: this.#clock.monotonicMs(), wasThere: false });
+        this.#disconnectedPeers.set(publicKey, { sinceMs: this.#clock.monotonicMs(), wasEverConnected: false });
     }
     this.#network.setPeers(
       others.map(({ publicKey, peerAddresses, name }) => ({ publicKey, addresses: peerAddresses, name })),
     );
   }
 
-  knows(publicKey: string): boolean {
+  isKnownKey(publicKey: string): boolean {
     return this.#idsByKey.has(publicKey);
   }
 
@@ -157,7 +157,7 @@ export class Peers {
 
   /** Returns false and drops the frame if the peer is not connected or its send queue is full. */
   sendFrame(to: bigint, frame: PeerFrame): boolean {
-    if (to === this.#registerId) return frame.kind === "raft" && this.#register?.send(frame.message) === true;
+    if (to === this.#registerId) return frame.kind === "raft" && this.#registerWitness?.send(frame.message) === true;
     const key = this.#keysById.get(to);
     return key !== undefined && this.#network.send(key, encodeFrame(frame));
   }
@@ -170,12 +170,12 @@ export class Peers {
       const disconnection = connected ? undefined : this.#disconnectedPeers.get(key);
       const missing = disconnection && {
         forMs: this.#clock.monotonicMs() - disconnection.sinceMs,
-        wasThere: disconnection.wasThere,
+        wasEverConnected: disconnection.wasEverConnected,
       };
       return { id, connected, address, roundTripMs, missing, ...(hasOurKey && { hasOurKey }), ...(clone && { clone }) };
     });
     if (this.#registerId === undefined) return connections;
-    const connected = this.#register?.isReachable === true;
+    const connected = this.#registerWitness?.isReachable === true;
     return [...connections, { id: this.#registerId, connected, address: undefined, roundTripMs: undefined }];
   }
 
@@ -186,7 +186,7 @@ export class Peers {
   get isRejectedByPeers(): boolean {
     const members = this.#network.status().filter(({ publicKey }) => this.#idsByKey.has(publicKey));
     const rejectingVoters = members.filter(
-      ({ publicKey, refuses, hasOurKey }) => (refuses || hasOurKey) && this.#voterKeys.has(publicKey),
+      ({ publicKey, deniedAdmission, hasOurKey }) => (deniedAdmission || hasOurKey) && this.#voterKeys.has(publicKey),
     );
     return (
       rejectingVoters.length > this.#voterKeys.size / 2 &&
@@ -215,7 +215,7 @@ export class Peers {
     return pendingCall;
   }
 
-  received(from: string, bytes: Uint8Array): void {
+  onReceived(from: string, bytes: Uint8Array): void {
     let frame: PeerFrame;
     try {
       frame = decodeFrame(bytes);
@@ -278,15 +278,15 @@ export class Peers {
       this.#network.send(from, encodeFrame({ kind: "answer", number, answer: response }));
   }
 
-  connected(publicKey: string): void {
+  onConnected(publicKey: string): void {
     this.#connectionCounts.set(publicKey, (this.#connectionCounts.get(publicKey) ?? 0) + 1);
     this.#disconnectedPeers.delete(publicKey);
     const id = this.#idsByKey.get(publicKey);
     if (id !== undefined) this.#inbox.onConnected(id);
   }
 
-  disconnected(publicKey: string): void {
-    this.#disconnectedPeers.set(publicKey, { sinceMs: this.#clock.monotonicMs(), wasThere: true });
+  onDisconnected(publicKey: string): void {
+    this.#disconnectedPeers.set(publicKey, { sinceMs: this.#clock.monotonicMs(), wasEverConnected: true });
     const id = this.#idsByKey.get(publicKey);
     if (id === undefined) return;
     for (const [number, { to }] of [...this.#pendingCalls])

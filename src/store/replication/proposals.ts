@@ -7,13 +7,13 @@ import type { ForwardedProposal } from "./peer_message.ts";
 export interface Proposal {
   readonly number: number;
   readonly data: Uint8Array;
-  readonly change: boolean;
+  readonly isMembershipChange: boolean;
   /** When the proposal times out, on the monotonic clock. */
   readonly deadlineMs: number;
   /** The term of the leader to which it was submitted, or 0 if it is not submitted. */
   term: number;
   /** The number of the latest offer. An offer is one attempt to forward the proposal to a leader. */
-  offer?: number;
+  offerNumber?: number;
   readonly resolve: (outcome: Outcome) => void;
   readonly reject: (error: StoreError) => void;
 }
@@ -29,7 +29,7 @@ export interface Proposal {
 export class Proposals {
   readonly #pending = new InFlightMap<Proposal>();
   readonly #unsubmitted = new Set<Proposal>();
-  #lowestTerm = Number.POSITIVE_INFINITY;
+  #lowestSubmittedTerm = Number.POSITIVE_INFINITY;
   #nextOffer = 1;
 
   get size(): number {
@@ -43,7 +43,7 @@ export class Proposals {
   add(proposal: Proposal): void {
     this.#pending.add(proposal.number, proposal);
     if (proposal.term === 0) this.#unsubmitted.add(proposal);
-    else this.#lowestTerm = Math.min(this.#lowestTerm, proposal.term);
+    else this.#lowestSubmittedTerm = Math.min(this.#lowestSubmittedTerm, proposal.term);
   }
 
   /**
@@ -58,13 +58,13 @@ export class Proposals {
 
   markSubmitted(proposal: Proposal, term: number): void {
     proposal.term = term;
-    this.#lowestTerm = Math.min(this.#lowestTerm, term);
+    this.#lowestSubmittedTerm = Math.min(this.#lowestSubmittedTerm, term);
   }
 
   /** Assigns new offer numbers to proposals that are about to be forwarded. */
   assignOffers(proposals: readonly Proposal[]): ForwardedProposal[] {
     return proposals.map((proposal) => {
-      proposal.offer = this.#nextOffer++;
+      proposal.offerNumber = this.#nextOffer++;
       return toForwardedProposal(proposal);
     });
   }
@@ -90,7 +90,7 @@ export class Proposals {
    * requeued otherwise.
    */
   onOfferRejected(offer: number, error: StoreError | undefined, term: number): void {
-    const proposal = this.#pending.list().find((candidate) => candidate.offer === offer);
+    const proposal = this.#pending.list().find((candidate) => candidate.offerNumber === offer);
     if (proposal === undefined) return;
     if (error === undefined) this.requeue(proposal.number, term);
     else this.reject(proposal.number, error, term);
@@ -110,12 +110,12 @@ export class Proposals {
 
   /** Called when an entry of `term` is applied. Requeues the pending proposals of earlier terms. */
   onTermApplied(term: number): void {
-    if (term <= this.#lowestTerm) return;
-    this.#lowestTerm = Number.POSITIVE_INFINITY;
+    if (term <= this.#lowestSubmittedTerm) return;
+    this.#lowestSubmittedTerm = Number.POSITIVE_INFINITY;
     for (const proposal of this.#pending.list()) {
       if (proposal.term === 0) continue;
       if (proposal.term < term) this.requeue(proposal.number, proposal.term);
-      else this.#lowestTerm = Math.min(this.#lowestTerm, proposal.term);
+      else this.#lowestSubmittedTerm = Math.min(this.#lowestSubmittedTerm, proposal.term);
     }
   }
 
@@ -123,7 +123,7 @@ export class Proposals {
    * Fails the pending proposals submitted in `term` or earlier. Called after a peer's snapshot was installed. This
    * member never sees the entries that the snapshot covers, so it cannot tell whether these proposals committed.
    */
-  failSkippedTerms(term: number): void {
+  failThroughTerm(term: number): void {
     for (const { number, term: submittedTerm } of this.#pending.list())
       if (submittedTerm > 0 && submittedTerm <= term)
         this.#take(number)?.reject(
@@ -162,8 +162,8 @@ export class Proposals {
   }
 }
 
-function toForwardedProposal({ offer = 0, change, data }: Proposal): ForwardedProposal {
-  return { number: offer, change, data };
+function toForwardedProposal({ offerNumber = 0, isMembershipChange, data }: Proposal): ForwardedProposal {
+  return { number: offerNumber, isMembershipChange, data };
 }
 
 /**

@@ -73,12 +73,12 @@ function writeEntries(writer: ByteWriter, entries: readonly Entry[]): void {
   }
 }
 
-function readEntries(reader: ByteReader, first: number): Entry[] {
+function readEntries(reader: ByteReader, firstIndex: number): Entry[] {
   const count = reader.varint();
   const entries: Entry[] = [];
   for (let at = 0; at < count; at++)
     entries.push({
-      index: first + at,
+      index: firstIndex + at,
       term: reader.varint(),
       type: enumValueAt(entryTypes, reader.u8()),
       data: reader.bytes(),

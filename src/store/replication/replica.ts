@@ -13,7 +13,7 @@ import type { LoadedSnapshot } from "../snapshot/snapshot.ts";
 import { Snapshotter } from "../snapshot/snapshotter.ts";
 import { SnapshotTransfer } from "../snapshot/transfer.ts";
 import { StoreError } from "../store.ts";
-import { Admission } from "../wal/admission.ts";
+import { WalSpaceReservations } from "../wal/admission.ts";
 import type { Wal, WalContents } from "../wal/wal.ts";
 import { type Command, decodeProposal, encodeProposal } from "./command.ts";
 import type { StatePoint } from "./corruption_check.ts";
@@ -109,7 +109,7 @@ const transferRetryMs = 30_000;
  * If peers address this member by a different ID for this many ticks, its own ID is obsolete and it rejoins the
  * cluster. The wait rules out delayed messages, because no message stays in flight this long.
  */
-const foreignIdTicks = 80;
+const idMismatchTimeoutTicks = 80;
 /**
  * How long without a leader before quorum is assumed to be lost. Until then, requests wait for the election.
  * Afterwards, they fail immediately.
@@ -143,10 +143,10 @@ export class Replica {
   #hasReconnected = false;
   readonly #discovery: PeerDiscovery;
   /** The tick since which peers have addressed this member by an ID other than its own. */
-  #foreignIdSinceTick: number | undefined;
+  #idMismatchSinceTick: number | undefined;
   #isMarkingRejoin = false;
   /** Whether the latest entries from the leader were dropped because the disk is full. */
-  #isDiskFull = false;
+  #isDroppingEntries = false;
   #lastHadSpaceAtMs: number;
   readonly #fullDisks: FullDisks;
   #nextTransferAtMs = 0;
@@ -154,12 +154,12 @@ export class Replica {
   #ticks = 0;
   #lastTickMs = 0;
   #lastTickWallMs = 0;
-  #pumpScheduled = false;
+  #isReadyLoopScheduled = false;
   #applyTimer: Timer | undefined;
   #appendInFlight: Promise<void> | undefined;
-  readonly #walAdmission: Admission;
+  readonly #walSpace: WalSpaceReservations;
   readonly #snapshotter: Snapshotter;
-  #wasLeader = false;
+  #isActiveLeader = false;
   #knownLeader: MemberId = noMember;
   /** When the leader was lost, on the monotonic clock. */
   #leaderlessSinceMs: number;
@@ -175,10 +175,10 @@ export class Replica {
     this.clusterId = contents.clusterId;
     this.memberId = contents.memberId;
     this.wal = contents.wal;
-    this.#walAdmission = new Admission({
+    this.#walSpace = new WalSpaceReservations({
       wal: this.wal,
       checkAlive: () => this.checkAlive(),
-      scheduleWrite: () => this.schedulePump(),
+      scheduleWrite: () => this.scheduleReadyLoop(),
       appendInFlight: () => this.#appendInFlight,
       describeFullDisk: () => this.#fullDiskMessage(),
     });
@@ -193,7 +193,7 @@ export class Replica {
           await this.propose({ type: "leaseCheckpoint", term: this.raft.term, leases });
         },
       },
-      () => this.schedulePump(),
+      () => this.scheduleReadyLoop(),
     );
     this.state.restore(snapshot.state, snapshot.versions);
     if (options.reads === "lease") this.#tickMonitor = new TickMonitor(options.clock, tickMs);
@@ -217,13 +217,13 @@ export class Replica {
       confAfter: (changeEntries) =>
         this.state.members
           .withChanges(changeEntries.map(({ data }) => decodeProposal(data).command).filter(isMemberChange))
-          .conf(),
+          .raftConfState(),
     });
     if (index > 0) this.raft.recordSnapshot({ index, term, conf });
     let logBytes = 0;
     for (const entry of contents.entries) logBytes += entry.data.length + entryOverhead;
     const { clusterId, memberId, state, wal, raft } = this;
-    const onWritten = () => this.schedulePump();
+    const onWritten = () => this.scheduleReadyLoop();
     this.#snapshotter = new Snapshotter(
       { ...options, clusterId, memberId, state, wal, raft, onWritten },
       snapshot,
@@ -259,22 +259,22 @@ export class Replica {
       send: (to, frame) => this.peers?.sendFrame(to, frame) ?? false,
       onSent: (to, delivered) => {
         this.raft.reportSnapshot(to, delivered);
-        this.schedulePump();
+        this.scheduleReadyLoop();
       },
-      onCorrupt: () => this.#snapshotter.begin(),
+      onCorrupt: () => this.#snapshotter.startSnapshot(),
       onReceived: (message) => {
         this.raft.step(message);
-        this.schedulePump();
+        this.scheduleReadyLoop();
       },
     });
   }
 
   /** Connects to the peers, if there are any. `members` is the member list to use until the state has caught up. */
   async start(members: readonly Member[]): Promise<void> {
-    this.#discovery.setHints(members);
-    await this.#snapshotter.measurePrevious();
-    if (!this.#isAlone) await this.openPeers();
-    this.#pump();
+    this.#discovery.setInitialMembers(members);
+    await this.#snapshotter.loadPreviousSnapshotSize();
+    if (!this.#isSoleMember) await this.openPeers();
+    this.#runReadyLoop();
   }
 
   /** Opens the peer network, which a single-member store does not need. Throws if the port is in use. */
@@ -318,7 +318,7 @@ export class Replica {
     this.checkAlive();
     // Also check `#knownLeader`. Until `#trackLeaderChange` clears it, `#leaderlessSinceMs` still refers to an earlier
     // outage.
-    if (this.raft.leader !== noMember || this.#knownLeader !== noMember || this.#isAlone) return;
+    if (this.raft.leader !== noMember || this.#knownLeader !== noMember || this.#isSoleMember) return;
     if (this.#options.clock.monotonicMs() - this.#leaderlessSinceMs >= quorumLostAfterMs)
       throw new StoreError("Unavailable", this.noLeaderReason());
   }
@@ -336,7 +336,7 @@ export class Replica {
    * entries, so requests would only wait until they time out.
    */
   #checkSpace(): void {
-    if (this.#isDiskFull && this.wal.isFull && this.raft.role !== "leader") throw this.#diskFullError();
+    if (this.#isDroppingEntries && this.wal.isFull && this.raft.role !== "leader") throw this.#diskFullError();
   }
 
   /**
@@ -345,7 +345,7 @@ export class Replica {
    */
   #fullDiskMessage(): string {
     const { directory } = this.#options;
-    if (this.#isAlone) return `The disk of ${directory} is full`;
+    if (this.#isSoleMember) return `The disk of ${directory} is full`;
     return `The disk of member ${this.state.members.nameOf(this.memberId)} is full (${directory})`;
   }
 
@@ -365,7 +365,7 @@ export class Replica {
   #reportDiskState(): void {
     // "room" means free space, "full" means no space for the next WAL segment, and "behind" means that entries are
     // being dropped.
-    const state = !this.wal.isFull ? "room" : this.#isDiskFull ? "behind" : "full";
+    const state = !this.wal.isFull ? "room" : this.#isDroppingEntries ? "behind" : "full";
     const others = this.state.members.list().filter(({ id, role }) => id !== this.memberId && role !== "witness");
     const hasChanged = this.#fullDisks.announce(
       state,
@@ -415,7 +415,7 @@ export class Replica {
     this.#log.warn("the disk is full; transferring leadership to another member");
   }
 
-  get #isAlone(): boolean {
+  get #isSoleMember(): boolean {
     const { voters, votersOutgoing, learners } = this.raft.conf;
     return voters.length === 1 && voters[0] === this.memberId && votersOutgoing.length + learners.length === 0;
   }
@@ -426,7 +426,7 @@ export class Replica {
    */
   onLeadership(listener: (term: number | undefined) => void): () => void {
     this.#leadershipListeners.add(listener);
-    listener(this.#wasLeader ? this.raft.term : undefined);
+    listener(this.#isActiveLeader ? this.raft.term : undefined);
     return () => this.#leadershipListeners.delete(listener);
   }
 
@@ -443,15 +443,14 @@ export class Replica {
     if (data.length > limit)
       throw new StoreError("TooLarge", `A request of ${data.length} bytes is too large: at most ${limit} are allowed`);
     const walBytes = data.length + entryOverhead;
-    if (this.raft.role === "leader" && !this.#walAdmission.hasSpace(walBytes))
-      await this.#walAdmission.waitForSpace(walBytes);
+    if (this.raft.role === "leader" && !this.#walSpace.hasSpace(walBytes)) await this.#walSpace.waitForSpace(walBytes);
     const { promise, resolve, reject } = Promise.withResolvers<Outcome>();
     const deadlineMs = this.#options.clock.monotonicMs() + this.#options.requestTimeoutMs;
     const isMembershipChange = isMemberChange(command);
-    const proposal: Proposal = { number, data, change: isMembershipChange, deadlineMs, term: 0, resolve, reject };
-    if (this.#offerToRaft(proposal.data, isMembershipChange)) proposal.term = this.raft.term;
+    const proposal: Proposal = { number, data, isMembershipChange, deadlineMs, term: 0, resolve, reject };
+    if (this.#proposeToRaft(proposal.data, isMembershipChange)) proposal.term = this.raft.term;
     this.#proposals.add(proposal);
-    this.schedulePump();
+    this.scheduleReadyLoop();
     const outcome = await promise;
     if (outcome.type === "refused") throw outcome.error;
     return outcome;
@@ -461,17 +460,17 @@ export class Replica {
    * Appends a proposal to the Raft log. Returns false if this member is not the leader or cannot append now. Throws if
    * a membership change is invalid.
    */
-  #offerToRaft(data: Uint8Array, isMembershipChange: boolean): boolean {
+  #proposeToRaft(data: Uint8Array, isMembershipChange: boolean): boolean {
     if (this.raft.role !== "leader") return false;
-    this.#versions.check(data, this.state.members.list(), this.memberId);
+    this.#versions.assertSupportedByAll(data, this.state.members.list(), this.memberId);
     if (isMembershipChange) {
       // `checkChange` relies on which peers have responded recently. That information is stale after a stall, so check
       // for a stall now instead of waiting for the next tick.
-      if (!this.#isAlone) this.#dropLeaseIfStalled();
+      if (!this.#isSoleMember) this.#dropLeaseIfStalled();
       this.#options.checkChange(decodeProposal(data).command);
     }
     if (this.raft.propose(data, isMembershipChange ? "confChange" : "normal") !== "appended") return false;
-    this.#walAdmission.reserve(data.length + entryOverhead);
+    this.#walSpace.reserve(data.length + entryOverhead);
     return true;
   }
 
@@ -498,9 +497,9 @@ export class Replica {
     const { term, leader } = this.raft;
     if (this.raft.role === "leader") {
       for (const proposal of unsubmittedProposals) {
-        const hasSpace = this.#walAdmission.hasSpace(proposal.data.length + entryOverhead);
+        const hasSpace = this.#walSpace.hasSpace(proposal.data.length + entryOverhead);
         try {
-          if (hasSpace && this.#offerToRaft(proposal.data, proposal.change))
+          if (hasSpace && this.#proposeToRaft(proposal.data, proposal.isMembershipChange))
             this.#proposals.markSubmitted(proposal, term);
           else this.#proposals.requeue(proposal.number);
         } catch (error) {
@@ -538,25 +537,30 @@ export class Replica {
    * when it applies an entry of a later term.
    */
   async #appendForwarded(from: MemberId, { term, session, proposals }: ForwardedProposals): Promise<void> {
-    for (const { number, change, data } of proposals) {
+    for (const { number, isMembershipChange, data } of proposals) {
       if (!this.#isLeaderIn(term)) break;
       const previousResult = this.#deduplicator.recordOffer(session, term, number);
       // "taken" means that this offer was already accepted, so this is a duplicate.
       if (previousResult === "taken") continue;
-      const rejection = previousResult === "new" ? await this.#tryForwarded(term, change, data) : previousResult;
+      const rejection =
+        previousResult === "new" ? await this.#tryAppendForwarded(term, isMembershipChange, data) : previousResult;
       if (rejection === undefined) continue;
       this.#deduplicator.reject(session, number, rejection);
       this.peers?.sendFrame(from, { kind: "proposalRefused", number, term, error: rejection.error, session });
     }
-    this.schedulePump();
+    this.scheduleReadyLoop();
   }
 
   /** Tries to append a forwarded proposal. Returns the rejection, or undefined if the proposal was appended. */
-  async #tryForwarded(term: number, isMembershipChange: boolean, data: Uint8Array): Promise<Rejection | undefined> {
+  async #tryAppendForwarded(
+    term: number,
+    isMembershipChange: boolean,
+    data: Uint8Array,
+  ): Promise<Rejection | undefined> {
     try {
       const walBytes = data.length + entryOverhead;
-      if (!this.#walAdmission.hasSpace(walBytes)) await this.#walAdmission.waitForSpace(walBytes);
-      return this.#isLeaderIn(term) && this.#offerToRaft(data, isMembershipChange) ? undefined : { error: undefined };
+      if (!this.#walSpace.hasSpace(walBytes)) await this.#walSpace.waitForSpace(walBytes);
+      return this.#isLeaderIn(term) && this.#proposeToRaft(data, isMembershipChange) ? undefined : { error: undefined };
     } catch (cause) {
       const error =
         cause instanceof StoreError ? cause : new StoreError("InvalidArgument", describeError(cause), { cause });
@@ -575,31 +579,31 @@ export class Replica {
   readBarrier(): Promise<void> {
     this.checkHasLeader();
     this.#checkSpace();
-    return this.awaitLeader();
+    return this.waitForReadIndex();
   }
 
   /** Like `readBarrier`, but waits for the full request timeout instead of failing fast without a leader. */
-  awaitLeader(): Promise<void> {
+  waitForReadIndex(): Promise<void> {
     const { stopError } = this;
     if (stopError !== undefined) return Promise.reject(stopError);
     const barrier = this.#reads.barrier(this.#options.clock.monotonicMs() + this.#options.requestTimeoutMs);
-    this.schedulePump();
+    this.scheduleReadyLoop();
     return barrier;
   }
 
   // The Ready loop
 
-  schedulePump(): void {
-    if (this.#pumpScheduled) return;
-    this.#pumpScheduled = true;
+  scheduleReadyLoop(): void {
+    if (this.#isReadyLoopScheduled) return;
+    this.#isReadyLoopScheduled = true;
     queueMicrotask(() => {
-      this.#pumpScheduled = false;
-      this.#pump();
+      this.#isReadyLoopScheduled = false;
+      this.#runReadyLoop();
     });
   }
 
   /** Processes Raft's pending work (its `Ready` batches) until none remains. */
-  #pump(): void {
+  #runReadyLoop(): void {
     if (this.stopError !== undefined) return;
     if (this.raft.hasLostData) {
       this.#stopAndRejoin(
@@ -618,7 +622,7 @@ export class Replica {
         if (this.raft.canApply)
           this.#applyTimer ??= this.#options.clock.schedule(0, () => {
             this.#applyTimer = undefined;
-            this.#pump();
+            this.#runReadyLoop();
           });
       }
       this.#trackLeaderChange();
@@ -634,7 +638,7 @@ export class Replica {
    * ticker, so no election timeout would start one. Returns whether an election started.
    */
   #campaignIfAlone(): boolean {
-    return this.#isAlone && this.raft.role === "follower" && this.raft.campaign();
+    return this.#isSoleMember && this.raft.role === "follower" && this.raft.campaign();
   }
 
   #handleReady(ready: Ready): void {
@@ -648,7 +652,7 @@ export class Replica {
         maxRetainedBytes,
         2 * Math.max(this.#options.snapshotBytes, this.#snapshotter.lastSnapshotBytes),
       );
-      if (this.#isAlone) this.raft.log.keepAtMost(0, 0);
+      if (this.#isSoleMember) this.raft.log.keepAtMost(0, 0);
       else this.raft.log.keepAtMost(maxRetainedEntries, bytes);
       this.#proposals.onTermApplied(last.term);
     }
@@ -665,9 +669,9 @@ export class Replica {
   }
 
   #membersChanged(): void {
-    this.raft.applyConf(this.state.members.conf());
+    this.raft.applyConf(this.state.members.raftConfState());
     this.#discovery.onMembersChanged();
-    if (!this.#discovery.isOpening && !this.#isAlone) void this.#discovery.openWithRetries();
+    if (!this.#discovery.isOpening && !this.#isSoleMember) void this.#discovery.openWithRetries();
     this.#runTicker();
   }
 
@@ -683,14 +687,14 @@ export class Replica {
     if (this.stopError !== undefined) return;
     let bytes = 0;
     for (const entry of ready.entries) bytes += entry.data.length + entryOverhead;
-    this.#walAdmission.release(bytes);
+    this.#walSpace.release(bytes);
     this.#snapshotter.recordLogGrowth(bytes);
     for (const message of ready.messagesAfterAppend) this.#send(message);
     this.#dropLeaseIfTicksLag();
     this.raft.advance();
-    if (this.raft.log.lastIndex === this.raft.log.stable) this.#walAdmission.releaseAll();
-    this.#pump();
-    this.#walAdmission.wake();
+    if (this.raft.log.lastIndex === this.raft.log.stable) this.#walSpace.releaseAll();
+    this.#runReadyLoop();
+    this.#walSpace.wakeWaiters();
   }
 
   /** Replaces the state and log with a peer's snapshot: installs the file, then restarts the log after it. */
@@ -718,12 +722,12 @@ export class Replica {
       index: snapshot.index,
       revision: this.state.mvcc.revision,
     });
-    this.#proposals.failSkippedTerms(snapshot.term);
-    this.state.watchHub.resume();
+    this.#proposals.failThroughTerm(snapshot.term);
+    this.state.watchHub.resyncAfterRestore();
     this.#membersChanged();
     for (const message of ready.messagesAfterAppend) this.#send(message);
     this.raft.advance();
-    this.#pump();
+    this.#runReadyLoop();
   }
 
   // Peers
@@ -739,25 +743,25 @@ export class Replica {
   #receive(message: Message): void {
     if (this.stopError !== undefined) return;
     if (message.to !== this.memberId) {
-      this.#foreignIdSinceTick ??= this.#ticks;
+      this.#idMismatchSinceTick ??= this.#ticks;
       return;
     }
     // A request addressed to this member's ID shows that the ID is still valid. A response does not, because peers also
     // respond to former members.
-    if (!message.type.endsWith("Response")) this.#foreignIdSinceTick = undefined;
+    if (!message.type.endsWith("Response")) this.#idMismatchSinceTick = undefined;
     if (message.type === "appendEntries") {
       let walBytes = 0;
       for (const { data } of message.entries) walBytes += data.length + entryOverhead;
       // Drop entries for which there is no space. The leader resends them, as it does after packet loss.
       if (walBytes > 0) {
-        const wasDiskFull = this.#isDiskFull;
-        this.#isDiskFull = this.#walAdmission.isFullFor(walBytes);
-        if (this.#isDiskFull && !wasDiskFull) {
+        const wasDiskFull = this.#isDroppingEntries;
+        this.#isDroppingEntries = this.#walSpace.isFullFor(walBytes);
+        if (this.#isDroppingEntries && !wasDiskFull) {
           // Fail the pending requests, because they are waiting for entries that this member cannot store.
           this.#reads.rejectAll(this.#diskFullError());
           this.#proposals.rejectAll(this.#diskFullError());
         }
-        if (this.#isDiskFull) return;
+        if (this.#isDroppingEntries) return;
       }
     }
     if (message.type === "installSnapshot" || message.type === "propose") return;
@@ -767,7 +771,7 @@ export class Replica {
     if (isVote && this.raft.conf.voters.length === 0) return;
     this.#dropLeaseIfTicksLag();
     this.raft.step(message);
-    this.schedulePump();
+    this.scheduleReadyLoop();
   }
 
   #receiveFrame(from: MemberId, frame: Exclude<PeerFrame, { readonly kind: "raft" | "call" | "answer" }>): void {
@@ -879,7 +883,7 @@ export class Replica {
             "InvalidArgument",
             `Cannot transfer leadership to member ${this.state.members.nameOf(to)}: it is not responding, or lags behind`,
           );
-        this.schedulePump();
+        this.scheduleReadyLoop();
       }
       if (elapsedMs >= transferTimeoutMs)
         throw new StoreError("Unavailable", `Member ${to} did not become the leader within ${transferTimeoutMs} ms`);
@@ -893,7 +897,7 @@ export class Replica {
    * be outdated.
    */
   #stopAndRejoin(reason: string): void {
-    this.#foreignIdSinceTick = undefined;
+    this.#idMismatchSinceTick = undefined;
     if (this.#isMarkingRejoin) return;
     this.#isMarkingRejoin = true;
     const { disk, directory } = this.#options;
@@ -920,7 +924,7 @@ export class Replica {
     }
     this.raft.reportReachable(id);
     this.#hasReconnected = true;
-    this.schedulePump();
+    this.scheduleReadyLoop();
   }
 
   #onPeerDisconnected(id: MemberId): void {
@@ -929,14 +933,15 @@ export class Replica {
     this.#fullDisks.onPeerDisconnected(id);
     this.raft.reportLeaderDisconnected(id);
     this.raft.reportUnreachable(id);
-    this.schedulePump();
+    this.scheduleReadyLoop();
   }
 
   // Time
 
   /** Runs the ticker. A single-member store needs none, because it has no heartbeats or election timeouts. */
   #runTicker(): void {
-    if (this.#ticker !== undefined || this.peers === undefined || this.#isAlone || this.stopError !== undefined) return;
+    if (this.#ticker !== undefined || this.peers === undefined || this.#isSoleMember || this.stopError !== undefined)
+      return;
     this.#ticker = this.#options.clock.schedule(tickMs, () => {
       this.#ticker = undefined;
       if (this.stopError !== undefined) return;
@@ -967,7 +972,7 @@ export class Replica {
       this.#dropLeaseIfStalled();
       this.#lastTickMs = nowMs;
       this.#lastTickWallMs = this.#options.clock.now();
-      if (this.#foreignIdSinceTick !== undefined && this.#ticks - this.#foreignIdSinceTick > foreignIdTicks)
+      if (this.#idMismatchSinceTick !== undefined && this.#ticks - this.#idMismatchSinceTick > idMismatchTimeoutTicks)
         this.#stopAndRejoin("The other members know this member by a different ID, so it is rejoining the cluster");
       this.#stepDownIfDiskFull(nowMs);
       this.#reportDiskState();
@@ -980,7 +985,7 @@ export class Replica {
       this.#fail(error);
       return;
     }
-    this.#pump();
+    this.#runReadyLoop();
   }
 
   #trackLeaderChange(): void {
@@ -993,22 +998,22 @@ export class Replica {
     }
     this.#reads.onLeaderFound(this.#ticks);
     // Queued requests can now be submitted.
-    if (this.#proposals.hasUnsubmitted || this.#reads.hasWaitingReads) this.schedulePump();
+    if (this.#proposals.hasUnsubmitted || this.#reads.hasWaitingReads) this.scheduleReadyLoop();
   }
 
   #trackOwnLeadership(): void {
     const isActiveLeader = this.raft.role === "leader" && this.state.appliedTerm === this.raft.term;
-    if (isActiveLeader === this.#wasLeader) return;
-    this.#wasLeader = isActiveLeader;
-    if (isActiveLeader) this.state.leases.promote();
-    else this.state.leases.demote();
+    if (isActiveLeader === this.#isActiveLeader) return;
+    this.#isActiveLeader = isActiveLeader;
+    if (isActiveLeader) this.state.leases.startTimers();
+    else this.state.leases.stopTimers();
     for (const listener of this.#leadershipListeners) listener(isActiveLeader ? this.raft.term : undefined);
   }
 
   // Housekeeping, triggered only by writes
 
   #maintain(): void {
-    this.#options.onApplied(this.#wasLeader);
+    this.#options.onApplied(this.#isActiveLeader);
     this.#snapshotter.startIfDue();
   }
 
@@ -1044,13 +1049,13 @@ export class Replica {
   }
 
   #abortPendingWork(reason: StoreError): void {
-    this.state.leases.demote();
+    this.state.leases.stopTimers();
     this.#proposals.rejectAll(reason);
     this.#reads.rejectAll(reason);
-    this.#walAdmission.wake();
+    this.#walSpace.wakeWaiters();
     this.state.watchHub.endAll(reason);
-    if (this.#wasLeader) {
-      this.#wasLeader = false;
+    if (this.#isActiveLeader) {
+      this.#isActiveLeader = false;
       for (const listener of this.#leadershipListeners) listener(undefined);
     }
   }

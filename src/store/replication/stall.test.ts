@@ -34,10 +34,10 @@ describe("leadership does not change", () => {
     const leader = cluster.leader();
     const { term } = leader.store.status();
     const untilMs = cluster.clock.monotonicMs() + durationMs;
-    const step = injectFault(cluster);
+    const beforeWrite = injectFault(cluster);
     let writeCount = 0;
     while (cluster.clock.monotonicMs() < untilMs) {
-      await step();
+      await beforeWrite();
       await cluster.wait(put(leader.store, `k${writeCount++ % 10}`));
     }
     await cluster.clock.advance(5000);

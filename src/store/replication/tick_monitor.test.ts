@@ -7,7 +7,7 @@ class ManualClock {
   now = () => this.wall;
   monotonicMs = () => this.monotonic;
   schedule = () => ({ cancel: () => undefined });
-  pass(ms: number): void {
+  advance(ms: number): void {
     this.monotonic += ms;
     this.wall += ms;
   }
@@ -17,7 +17,7 @@ function setup() {
   const clock = new ManualClock();
   const monitor = new TickMonitor(clock, 100);
   const tick = (afterMs: number) => {
-    clock.pass(afterMs);
+    clock.advance(afterMs);
     monitor.recordTick();
   };
   return { clock, monitor, tick };
@@ -31,14 +31,14 @@ describe("The tick monitor", () => {
       expect(monitor.detectDrift()).toBe(false);
     }
     tick(150);
-    clock.pass(99);
+    clock.advance(99);
     expect(monitor.detectDrift()).toBe(false);
   });
 
   test("reports a stall once, without waiting for the next tick", () => {
     const { clock, monitor, tick } = setup();
     tick(100);
-    clock.pass(250);
+    clock.advance(250);
     expect(monitor.detectDrift()).toBe(true);
     expect(monitor.detectDrift()).toBe(false);
     tick(0);
@@ -47,13 +47,13 @@ describe("The tick monitor", () => {
 
   test("accumulates the delays of late ticks", () => {
     const { monitor, tick } = setup();
-    let slips = 0;
+    let driftCount = 0;
     for (let count = 0; count < 100; count++) {
       tick(110);
-      if (monitor.detectDrift()) slips++;
+      if (monitor.detectDrift()) driftCount++;
     }
-    expect(slips).toBeGreaterThanOrEqual(4);
-    expect(slips).toBeLessThan(15);
+    expect(driftCount).toBeGreaterThanOrEqual(4);
+    expect(driftCount).toBeLessThan(15);
   });
 
   test("detects a suspended host and clock changes", () => {
@@ -68,7 +68,7 @@ describe("The tick monitor", () => {
     expect(monitor.detectDrift()).toBe(false);
   });
 
-  test("reports a delay whenever n ticks take longer than n + 2 tick periods", () => {
+  test("reports drift whenever n ticks take longer than n + 2 tick periods", () => {
     let state = 12345;
     const nextRandom = () => {
       state = (state * 1103515245 + 12345) % 2 ** 31;
@@ -87,7 +87,7 @@ describe("The tick monitor", () => {
           sinceTick = 0;
         } else {
           const ms = nextRandom() < 0.02 ? latenessMs * 3 : Math.min(nextRandom() * 60, 100 + latenessMs - sinceTick);
-          clock.pass(Math.max(0, ms));
+          clock.advance(Math.max(0, ms));
           sinceTick += Math.max(0, ms);
         }
         if (nextRandom() < 0.4) continue;

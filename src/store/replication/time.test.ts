@@ -36,7 +36,7 @@ describe("Disk usage", () => {
     await store.close();
   });
 
-  test("shrinks with the next writes after most keys were deleted and compacted", async () => {
+  test("shrinks within a few writes after most keys are deleted and compacted", async () => {
     const { disk, clock, open } = setup("off", 1000);
     const store = await open();
     const snapshotBytes = async () => {
@@ -96,7 +96,7 @@ describe("A lease", () => {
     await store.close();
   });
 
-  test("with a short TTL causes no disk writes when it is renewed", async () => {
+  test("with a short TTL is renewed without any disk writes", async () => {
     const { clock, disk, open } = setup();
     const store = await open();
     const { id } = await store.leaseGrant(15);
@@ -110,7 +110,7 @@ describe("A lease", () => {
     await store.close();
   });
 
-  test("that expires while the disk is full is revoked once there is space", async () => {
+  test("is revoked once disk space is freed, if it expired while the disk was full", async () => {
     const { clock, disk, open } = setup();
     const store = await open();
     const { id } = await store.leaseGrant(5);
@@ -132,7 +132,7 @@ describe("A lease", () => {
 });
 
 describe("History", () => {
-  test("is compacted at the first write after it reaches the maximum age", async () => {
+  test("is compacted by the next write once it exceeds the maximum age", async () => {
     const { clock, open } = setup({ maxAgeMs: 300_000, maxRevisions: 0 });
     const store = await open();
     for (let at = 0; at < 10; at++) await put(store, "a");

@@ -18,8 +18,8 @@ const put = (store: Store, key: string) =>
   store.txn({ compare: [], success: [{ type: "put", key: bytes(key), value: bytes("1") }], failure: [] });
 
 /** The version that introduced an entry kind. These tests pretend that compaction was introduced in version 2. */
-const since = (kind: string) => (kind === "compact" ? 2 : 1);
-const [oldRelease, newRelease]: EntryVersions[] = [1, 2].map((version) => ({ version, since }));
+const minVersionFor = (kind: string) => (kind === "compact" ? 2 : 1);
+const [oldRelease, newRelease]: EntryVersions[] = [1, 2].map((version) => ({ version, minVersionFor }));
 
 describe("a new entry kind", () => {
   let cluster: StoreCluster | undefined;
@@ -93,7 +93,7 @@ describe("a new entry kind", () => {
   });
 });
 
-test("a restarted member joins the quorum even if older peers ignore its recovery query", async () => {
+test("a restarted member joins the quorum even if peers on an older release ignore its Raft recovery message", async () => {
   const options = { clock: new VirtualClock(), random: new SeededRandom(1), log: silentLog };
   const cluster = await new StoreCluster(options).bootstrap(3, (machine) => {
     const originalWrapLink = machine.wrapLink;
@@ -125,7 +125,7 @@ test("a restarted member joins the quorum even if older peers ignore its recover
   await cluster.close();
 });
 
-test("a member's version is requested again if its report may have been lost", () => {
+test("a member's version is requested again until the member reports it", () => {
   if (newRelease === undefined) throw new Error("expected two versions");
   const sent: PeerFrame[] = [];
   const versions = new PeerVersions(newRelease, (_, frame) => sent.push(frame) > 0);
@@ -133,17 +133,17 @@ test("a member's version is requested again if its report may have been lost", (
   const entry = encodeProposal({ session: 1n, number: 1, command: { type: "compact", revision: 3 } });
   versions.onPeerConnected(2n);
   for (const count of [2, 3]) {
-    expect(() => versions.check(entry, members, 1n)).toThrow("Member n2 does not support");
-    expect(sent).toEqual(Array.from({ length: count }, () => ({ kind: "version", version: 2, asks: true })));
+    expect(() => versions.assertSupportedByAll(entry, members, 1n)).toThrow("Member n2 does not support");
+    expect(sent).toEqual(Array.from({ length: count }, () => ({ kind: "version", version: 2, wantsReply: true })));
   }
-  versions.onVersionReceived(2n, { kind: "version", version: 2, asks: true });
-  expect(sent.at(-1)).toEqual({ kind: "version", version: 2, asks: false });
-  versions.check(entry, members, 1n);
+  versions.onVersionReceived(2n, { kind: "version", version: 2, wantsReply: true });
+  expect(sent.at(-1)).toEqual({ kind: "version", version: 2, wantsReply: false });
+  versions.assertSupportedByAll(entry, members, 1n);
   // After reconnecting, the peer may be running a different release.
   versions.onPeerConnected(2n);
-  expect(() => versions.check(entry, members, 1n)).toThrow("Member n2 does not support");
+  expect(() => versions.assertSupportedByAll(entry, members, 1n)).toThrow("Member n2 does not support");
   // A witness (a voter without data) never reads log entries, so its version does not matter.
-  versions.check(
+  versions.assertSupportedByAll(
     entry,
     members.map((member) => ({ ...member, role: "witness" })),
     1n,
@@ -152,7 +152,7 @@ test("a member's version is requested again if its report may have been lost", (
 
 test("an unknown entry kind or format is reported as coming from a newer release", () => {
   const entry = encodeProposal({ session: 1n, number: 1, command: { type: "compact", revision: 3 } });
-  expect([kindOfProposal(entry), ownVersions.since("compact")]).toEqual(["compact", 1]);
+  expect([kindOfProposal(entry), ownVersions.minVersionFor("compact")]).toEqual(["compact", 1]);
   expect(() => kindOfProposal(Uint8Array.of(1, 200))).toThrow("a newer release of Wherry wrote it");
   expect(() => kindOfProposal(Uint8Array.of(2, 0))).toThrow("format version 2");
 });

@@ -2,17 +2,20 @@ import { describeError } from "../../env/log.ts";
 import type { MemberId } from "../../raft/types.ts";
 import type { Member } from "../cluster.ts";
 import { StoreError } from "../store.ts";
-import { type CommandKind, commandSetVersion, commandSince, kindOfProposal } from "./command.ts";
+import { type CommandKind, commandSetVersion, kindOfProposal, minVersionByKind } from "./command.ts";
 import type { PeerFrame } from "./peer_message.ts";
 
 /** Describes which kinds of log entry a release supports. It supports every kind introduced at or before `version`. */
 export interface EntryVersions {
   readonly version: number;
   /** The first version that supports this kind. */
-  since(kind: CommandKind): number;
+  minVersionFor(kind: CommandKind): number;
 }
 
-export const ownVersions: EntryVersions = { version: commandSetVersion, since: (kind) => commandSince[kind] };
+export const ownVersions: EntryVersions = {
+  version: commandSetVersion,
+  minVersionFor: (kind) => minVersionByKind[kind],
+};
 
 /**
  * Supports rolling upgrades by tracking the versions that peers have reported since this member started. A new entry
@@ -32,33 +35,33 @@ export class PeerVersions {
   /** Requests the version of a peer that has connected, because it may have been upgraded. */
   onPeerConnected(id: MemberId): void {
     this.#reportedVersions.delete(id);
-    this.#sendVersion(id, true);
+    this.#sendVersion(id, { wantsReply: true });
   }
 
   /** Records a peer's version, and replies with this member's version if the peer asks for it. */
-  onVersionReceived(from: MemberId, { version, asks }: Extract<PeerFrame, { readonly kind: "version" }>): void {
+  onVersionReceived(from: MemberId, { version, wantsReply }: Extract<PeerFrame, { readonly kind: "version" }>): void {
     this.#reportedVersions.set(from, version);
-    if (asks) this.#sendVersion(from, false);
+    if (wantsReply) this.#sendVersion(from, { wantsReply: false });
   }
 
-  #sendVersion(to: MemberId, wantsReply: boolean): void {
-    this.#send(to, { kind: "version", version: this.#ownVersions.version, asks: wantsReply });
+  #sendVersion(to: MemberId, { wantsReply }: { wantsReply: boolean }): void {
+    this.#send(to, { kind: "version", version: this.#ownVersions.version, wantsReply });
   }
 
   /** Called on the leader before it appends a proposal. Throws Unavailable if a data member may not support it. */
-  check(proposal: Uint8Array, members: readonly Member[], self: MemberId): void {
+  assertSupportedByAll(proposal: Uint8Array, members: readonly Member[], self: MemberId): void {
     let kind: CommandKind;
     try {
       kind = kindOfProposal(proposal);
     } catch (cause) {
       throw new StoreError("InvalidArgument", `The leader does not understand the request: ${describeError(cause)}`);
     }
-    const requiredVersion = this.#ownVersions.since(kind);
+    const requiredVersion = this.#ownVersions.minVersionFor(kind);
     if (requiredVersion <= 1) return;
     for (const { id, name, role } of members) {
       if (id === self || role === "witness" || (this.#reportedVersions.get(id) ?? 0) >= requiredVersion) continue;
       // Ask again, in case the member's report was lost.
-      this.#sendVersion(id, true);
+      this.#sendVersion(id, { wantsReply: true });
       throw new StoreError(
         "Unavailable",
         `Member ${name === "" ? id : name} does not support "${kind}" yet, or has not reported its version: nothing was changed. Upgrade Wherry on all servers, then try again`,

@@ -5,7 +5,7 @@ import { crc32 } from "../checksum.ts";
 import type { Member } from "../cluster.ts";
 import { readMember, unknownMember, writeMember } from "../membership/members.ts";
 import { type Alarm, alarmKinds } from "../mvcc/alarms.ts";
-import { chainOf, Version } from "../mvcc/mvcc.ts";
+import { retainedVersionsOf, Version } from "../mvcc/mvcc.ts";
 import { corruptionAdvice } from "../recovery/corruption_advice.ts";
 import { StoreError } from "../store.ts";
 
@@ -104,13 +104,13 @@ export function* encodeSnapshot(state: SnapshotState, heads: Iterable<Version>):
   let count = 0;
   beginFrame();
   for (const head of heads) {
-    let writesKey = true;
-    for (const version of chainOf(head, state.revision, state.compactRevision)) {
-      writeVersion(writer, version, writesKey);
+    let includeKey = true;
+    for (const version of retainedVersionsOf(head, state.revision, state.compactRevision)) {
+      writeVersion(writer, version, includeKey);
       count++;
       // Each frame starts with a full key, so that it can be decoded independently.
-      writesKey = writer.length >= targetFrameBytes;
-      if (!writesKey) continue;
+      includeKey = writer.length >= targetFrameBytes;
+      if (!includeKey) continue;
       yield endFrame();
       beginFrame();
     }
@@ -293,13 +293,13 @@ function writeState(writer: ByteWriter, state: SnapshotState): void {
   }
 }
 
-function readConf(reader: ByteReader, version: number): ConfState {
+function readConf(reader: ByteReader, fileFormatVersion: number): ConfState {
   const conf = {
     voters: readMemberIds(reader),
     votersOutgoing: readMemberIds(reader),
     learners: readMemberIds(reader),
   };
-  if (version < 2) return { ...noConf, ...conf };
+  if (fileFormatVersion < 2) return { ...noConf, ...conf };
   return {
     ...conf,
     learnersNext: readMemberIds(reader),
@@ -308,12 +308,13 @@ function readConf(reader: ByteReader, version: number): ConfState {
   };
 }
 
-function readState(reader: ByteReader, version: number, headerMemberId: bigint): SnapshotState {
+function readState(reader: ByteReader, fileFormatVersion: number, headerMemberId: bigint): SnapshotState {
   const clusterId = reader.u64();
-  const memberId = version < 2 ? reader.u64() : headerMemberId;
+  const memberId = fileFormatVersion < 2 ? reader.u64() : headerMemberId;
   const head = { clusterId, memberId, index: reader.varint(), term: reader.varint() };
-  const conf = readConf(reader, version);
-  const members = version < 2 ? conf.voters.map((id) => unknownMember(id)) : reader.list(() => readMember(reader));
+  const conf = readConf(reader, fileFormatVersion);
+  const members =
+    fileFormatVersion < 2 ? conf.voters.map((id) => unknownMember(id)) : reader.list(() => readMember(reader));
   return {
     ...head,
     conf,
@@ -325,7 +326,7 @@ function readState(reader: ByteReader, version: number, headerMemberId: bigint):
       ttlSeconds: reader.varint(),
       remainingSeconds: reader.varint(),
     })),
-    alarms: version < 2 ? [] : reader.list(() => readAlarm(reader)),
+    alarms: fileFormatVersion < 2 ? [] : reader.list(() => readAlarm(reader)),
   };
 }
 

@@ -59,7 +59,7 @@ export class Snapshotter {
     this.#lastIndex = last.state.index;
   }
 
-  async measurePrevious(): Promise<void> {
+  async loadPreviousSnapshotSize(): Promise<void> {
     this.#previousSnapshotBytes = await previousSnapshotBytes(this.#options.disk, this.#options.directory);
   }
 
@@ -79,14 +79,14 @@ export class Snapshotter {
   /** Starts a snapshot if one is due. */
   startIfDue(): void {
     // Raft requests a snapshot if a follower needs entries that are in neither the in-memory log nor the last snapshot.
-    if (this.#logBytes >= this.#threshold || this.#options.raft.snapshotWanted || this.#hasShrunk) this.begin();
+    if (this.#logBytes >= this.#threshold || this.#options.raft.snapshotWanted || this.#hasShrunk) this.startSnapshot();
   }
 
   /**
    * Starts writing a snapshot. Does nothing while a peer's snapshot is being installed. A local snapshot would
    * overwrite that file with older state, and the entries between that state and the start of the log would be missing.
    */
-  begin(): void {
+  startSnapshot(): void {
     if (!this.#isInstalling) this.#inProgress ??= this.#write();
   }
 

@@ -14,9 +14,9 @@ type Frame = Extract<PeerFrame, { readonly kind: `snapshot${string}` }>;
 
 const directory = "/data";
 const index = 40;
-const [sender, receiver] = [1n, 2n];
-const snapshot = { index, term: 3, conf: { ...noConf, voters: [sender, receiver] } };
-const message: Install = { type: "installSnapshot", from: sender, to: receiver, term: 3, snapshot };
+const [senderId, receiverId] = [1n, 2n];
+const snapshot = { index, term: 3, conf: { ...noConf, voters: [senderId, receiverId] } };
+const message: Install = { type: "installSnapshot", from: senderId, to: receiverId, term: 3, snapshot };
 
 async function senderDisk(): Promise<SimulatedDisk> {
   const disk = new SimulatedDisk({ random: new SeededRandom(1) });
@@ -30,8 +30,8 @@ async function senderDisk(): Promise<SimulatedDisk> {
   const state: SnapshotState = {
     ...snapshot,
     clusterId: 5n,
-    memberId: sender,
-    members: [unknownMember(sender), unknownMember(receiver)],
+    memberId: senderId,
+    members: [unknownMember(senderId), unknownMember(receiverId)],
     revision: mvcc.revision,
     compactRevision: 0,
     leases: [],
@@ -42,31 +42,31 @@ async function senderDisk(): Promise<SimulatedDisk> {
 }
 
 /** A sender and a receiver whose frames are delivered immediately. */
-class Exchange {
-  readonly sending: SnapshotTransfer;
-  receiving: SnapshotTransfer;
+class TransferFixture {
+  readonly sender: SnapshotTransfer;
+  receiver: SnapshotTransfer;
   readonly target: SimulatedDisk;
   /** The result of each transfer, as reported to the sender: true if the snapshot was delivered. */
-  readonly sent: boolean[] = [];
+  readonly sendResults: boolean[] = [];
   corruptReports = 0;
-  received = 0;
+  receivedCount = 0;
   readonly warnings: string[] = [];
-  chunkBytes = 0;
+  transferredBytes = 0;
   /** Lets a test modify or drop a frame in transit. */
   intercept: (frame: Frame) => Frame | undefined = (frame) => frame;
 
   constructor(source: SimulatedDisk, target: SimulatedDisk) {
     this.target = target;
-    this.sending = new SnapshotTransfer({
+    this.sender = new SnapshotTransfer({
       disk: source,
       log: silentLog,
       directory,
-      send: (_, frame) => this.#forward(frame, (arrived) => this.receiving.receive(sender, receiver, arrived)),
-      onSent: (_, delivered) => this.sent.push(delivered),
+      send: (_, frame) => this.#forward(frame, (arrived) => this.receiver.receive(senderId, receiverId, arrived)),
+      onSent: (_, delivered) => this.sendResults.push(delivered),
       onCorrupt: () => this.corruptReports++,
       onReceived: () => undefined,
     });
-    this.receiving = this.createReceiver();
+    this.receiver = this.createReceiver();
   }
 
   /** Creates a new receiver on the same disk, as after a restart. */
@@ -75,11 +75,11 @@ class Exchange {
       disk: this.target,
       log: { ...silentLog, warn: (text) => this.warnings.push(text) },
       directory,
-      send: (_, frame) => this.#forward(frame, (arrived) => this.sending.receive(receiver, sender, arrived)),
+      send: (_, frame) => this.#forward(frame, (arrived) => this.sender.receive(receiverId, senderId, arrived)),
       onSent: () => undefined,
       onCorrupt: () => undefined,
       onReceived: () => {
-        this.received++;
+        this.receivedCount++;
       },
     });
   }
@@ -88,24 +88,26 @@ class Exchange {
     if (frame.kind !== "snapshotOffer" && frame.kind !== "snapshotChunk" && frame.kind !== "snapshotProgress")
       throw new Error(`${frame.kind} is not about a snapshot`);
     const interceptedFrame = this.intercept(frame);
-    if (interceptedFrame?.kind === "snapshotChunk") this.chunkBytes += interceptedFrame.bytes.length;
+    if (interceptedFrame?.kind === "snapshotChunk") this.transferredBytes += interceptedFrame.bytes.length;
     if (interceptedFrame !== undefined) deliver(interceptedFrame);
     return true;
   }
 
   /** Offers the snapshot, and retries after a rejection, until it arrives or the attempts run out. */
   async run(): Promise<void> {
-    for (let attempt = 0; attempt < 5 && this.received === 0; attempt++) {
-      const earlierResultCount = this.sent.length;
-      this.sending.offer(message);
-      await settle(() => this.received > 0 || this.sent.length > earlierResultCount || this.target.isDown);
+    for (let attempt = 0; attempt < 5 && this.receivedCount === 0; attempt++) {
+      const earlierResultCount = this.sendResults.length;
+      this.sender.offer(message);
+      await runMicrotasksUntil(
+        () => this.receivedCount > 0 || this.sendResults.length > earlierResultCount || this.target.isDown,
+      );
       if (this.target.isDown) return;
     }
   }
 }
 
 /** Gives up silently after 20,000 microtasks, so a condition of `() => false` just lets pending work finish. */
-async function settle(condition: () => boolean): Promise<void> {
+async function runMicrotasksUntil(condition: () => boolean): Promise<void> {
   for (let turn = 0; turn < 20_000 && !condition(); turn++) await Promise.resolve();
 }
 
@@ -122,27 +124,32 @@ describe("A snapshot from a peer", () => {
     const source = await senderDisk();
     const expected = await readSnapshot(source, directory);
     const baselineDisk = await receiverDisk(1);
-    const uninterrupted = new Exchange(source, baselineDisk);
+    const uninterrupted = new TransferFixture(source, baselineDisk);
     await uninterrupted.run();
-    await uninterrupted.receiving.install(index);
+    await uninterrupted.receiver.install(index);
     const { operationCount } = baselineDisk;
     expect(operationCount).toBeGreaterThan(8);
-    for (let cut = 1; cut <= operationCount; cut++) {
+    for (let powerCutAt = 1; powerCutAt <= operationCount; powerCutAt++) {
       for (let seed = 1; seed <= 8; seed++) {
-        const target = await receiverDisk(seed * 100 + cut);
-        target.cutPowerAt = target.operationCount + cut;
-        const exchange = new Exchange(source, target);
-        await exchange.run();
-        if (exchange.received > 0) await exchange.receiving.install(index).catch(() => undefined);
+        const target = await receiverDisk(seed * 100 + powerCutAt);
+        target.cutPowerAt = target.operationCount + powerCutAt;
+        const fixture = new TransferFixture(source, target);
+        await fixture.run();
+        if (fixture.receivedCount > 0) await fixture.receiver.install(index).catch(() => undefined);
         target.restorePower();
         if ((await readSnapshot(target, directory)) === undefined) {
-          exchange.receiving = exchange.createReceiver();
-          exchange.received = 0;
-          await exchange.run();
-          await exchange.receiving.install(index);
+          fixture.receiver = fixture.createReceiver();
+          fixture.receivedCount = 0;
+          await fixture.run();
+          await fixture.receiver.install(index);
         }
         const found = await readSnapshot(target, directory);
-        expect([cut, seed, found?.digest, found?.versions.length]).toEqual([cut, seed, expected?.digest, 60]);
+        expect([powerCutAt, seed, found?.digest, found?.versions.length]).toEqual([
+          powerCutAt,
+          seed,
+          expected?.digest,
+          60,
+        ]);
       }
     }
   }, 120_000);
@@ -151,11 +158,11 @@ describe("A snapshot from a peer", () => {
     const source = await senderDisk();
     for (let seed = 1; seed <= 8; seed++) {
       const target = await receiverDisk(seed);
-      const exchange = new Exchange(source, target);
+      const fixture = new TransferFixture(source, target);
       target.failSyncs(1);
-      await exchange.run();
-      expect([exchange.received, exchange.sent[0]]).toEqual([1, false]);
-      await exchange.receiving.install(index);
+      await fixture.run();
+      expect([fixture.receivedCount, fixture.sendResults[0]]).toEqual([1, false]);
+      await fixture.receiver.install(index);
       target.cutPower();
       target.restorePower();
       expect((await readSnapshot(target, directory))?.versions.length).toBe(60);
@@ -163,75 +170,75 @@ describe("A snapshot from a peer", () => {
   });
 
   test("logs only one warning for repeated identical failures", async () => {
-    const exchange = new Exchange(await senderDisk(), await receiverDisk(1));
-    exchange.target.capacityBytes = 100_000;
-    await exchange.run();
-    expect(exchange.received).toBe(0);
-    exchange.target.capacityBytes = Number.POSITIVE_INFINITY;
-    await exchange.run();
-    expect(exchange.received).toBe(1);
-    expect(exchange.warnings).toEqual(["snapshot transfer failed; retrying"]);
+    const fixture = new TransferFixture(await senderDisk(), await receiverDisk(1));
+    fixture.target.capacityBytes = 100_000;
+    await fixture.run();
+    expect(fixture.receivedCount).toBe(0);
+    fixture.target.capacityBytes = Number.POSITIVE_INFINITY;
+    await fixture.run();
+    expect(fixture.receivedCount).toBe(1);
+    expect(fixture.warnings).toEqual(["snapshot transfer failed; retrying"]);
   });
 
   test("is offered again after five seconds if the receiver's final reply is lost", async () => {
     for (const receiverFails of [false, true]) {
-      const exchange = new Exchange(await senderDisk(), await receiverDisk(1));
+      const fixture = new TransferFixture(await senderDisk(), await receiverDisk(1));
       let lostReplies = 0;
-      exchange.intercept = (frame) => {
+      fixture.intercept = (frame) => {
         const isLast = frame.kind === "snapshotProgress" && frame.state !== "more";
         return isLast && lostReplies++ === 0 ? undefined : frame;
       };
-      if (receiverFails) exchange.target.failSyncs(1);
-      exchange.sending.offer(message);
-      await settle(() => lostReplies > 0);
-      await settle(() => false);
-      for (let tick = 0; tick < 50; tick++) exchange.sending.tick();
-      await settle(() => exchange.sent.length > 0);
-      expect([receiverFails, exchange.sent, exchange.received > 0]).toEqual([receiverFails, [true], true]);
+      if (receiverFails) fixture.target.failSyncs(1);
+      fixture.sender.offer(message);
+      await runMicrotasksUntil(() => lostReplies > 0);
+      await runMicrotasksUntil(() => false);
+      for (let tick = 0; tick < 50; tick++) fixture.sender.tick();
+      await runMicrotasksUntil(() => fixture.sendResults.length > 0);
+      expect([receiverFails, fixture.sendResults, fixture.receivedCount > 0]).toEqual([receiverFails, [true], true]);
     }
   });
 
   test("resumes after the receiver is killed, without fetching any chunk twice", async () => {
     const source = await senderDisk();
     const { length } = await source.readFile(`${directory}/snapshot`);
-    const exchange = new Exchange(source, await receiverDisk(1));
-    exchange.intercept = (frame) => (frame.kind === "snapshotChunk" && frame.offset > length / 2 ? undefined : frame);
-    exchange.sending.offer(message);
-    await settle(() => exchange.chunkBytes > length / 2);
-    await settle(() => false);
-    exchange.target.killProcess();
-    exchange.receiving = exchange.createReceiver();
-    exchange.intercept = (frame) => frame;
-    await exchange.run();
-    expect(exchange.received).toBe(1);
-    expect(exchange.chunkBytes).toBe(length);
-    expect((await exchange.receiving.install(index)).versions.length).toBe(60);
+    const fixture = new TransferFixture(source, await receiverDisk(1));
+    fixture.intercept = (frame) => (frame.kind === "snapshotChunk" && frame.offset > length / 2 ? undefined : frame);
+    fixture.sender.offer(message);
+    await runMicrotasksUntil(() => fixture.transferredBytes > length / 2);
+    await runMicrotasksUntil(() => false);
+    fixture.target.killProcess();
+    fixture.receiver = fixture.createReceiver();
+    fixture.intercept = (frame) => frame;
+    await fixture.run();
+    expect(fixture.receivedCount).toBe(1);
+    expect(fixture.transferredBytes).toBe(length);
+    expect((await fixture.receiver.install(index)).versions.length).toBe(60);
   });
 
   test("is never installed if it was corrupted in transit or on the sender's disk", async () => {
     const source = await senderDisk();
     let flipped = false;
-    const exchange = new Exchange(source, await receiverDisk(1));
-    exchange.intercept = (frame) => {
+    const fixture = new TransferFixture(source, await receiverDisk(1));
+    fixture.intercept = (frame) => {
       if (frame.kind !== "snapshotChunk" || flipped || frame.offset === 0) return frame;
       flipped = true;
       const bytes = frame.bytes.slice();
       bytes[77] = (bytes[77] ?? 0) ^ 4;
       return { ...frame, bytes };
     };
-    await exchange.run();
-    expect([flipped, exchange.received, exchange.sent.includes(false)]).toEqual([true, 1, true]);
-    expect(exchange.corruptReports).toBe(0);
-    expect((await exchange.receiving.install(index)).versions.length).toBe(60);
+    await fixture.run();
+    expect([flipped, fixture.receivedCount, fixture.sendResults.includes(false)]).toEqual([true, 1, true]);
+    expect(fixture.corruptReports).toBe(0);
+    expect((await fixture.receiver.install(index)).versions.length).toBe(60);
 
     const corruptDisk = source.copy(new SeededRandom(1));
     corruptDisk.flipBit(`${directory}/snapshot`, 300_000, 1);
-    const corruptExchange = new Exchange(corruptDisk, await receiverDisk(1));
-    await corruptExchange.run();
-    expect(corruptExchange.received).toBe(0);
-    expect(corruptExchange.sent).toEqual([false, false, false, false, false]);
+    const corruptFixture = new TransferFixture(corruptDisk, await receiverDisk(1));
+    await corruptFixture.run();
+    expect(corruptFixture.receivedCount).toBe(0);
+    expect(corruptFixture.sendResults).toEqual([false, false, false, false, false]);
     // The sender has detected that its own snapshot is corrupt.
-    expect(corruptExchange.corruptReports).toBe(5);
-    await expect(corruptExchange.receiving.install(index)).rejects.toThrow("no snapshot");
+    expect(corruptFixture.corruptReports).toBe(5);
+    await expect(corruptFixture.receiver.install(index)).rejects.toThrow("no snapshot");
   });
 });

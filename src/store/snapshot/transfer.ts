@@ -24,7 +24,7 @@ export interface SnapshotTransferOptions {
   readonly onReceived: (message: InstallMessage) => void;
 }
 
-interface Outgoing {
+interface OutgoingTransfer {
   readonly message: InstallMessage;
   readonly file: DiskFile;
   readonly length: number;
@@ -36,7 +36,7 @@ interface Outgoing {
   offeredAgain: boolean;
 }
 
-interface Incoming {
+interface IncomingTransfer {
   readonly from: MemberId;
   readonly message: InstallMessage;
   readonly length: number;
@@ -61,8 +61,8 @@ const incomingPrefix = "incoming-";
  */
 export class SnapshotTransfer {
   readonly #options: SnapshotTransferOptions;
-  readonly #outgoing = new Map<MemberId, Outgoing>();
-  #incoming: Incoming | undefined;
+  readonly #outgoing = new Map<MemberId, OutgoingTransfer>();
+  #incoming: IncomingTransfer | undefined;
   /** The verified snapshot that was passed to Raft. */
   #verifiedSnapshot: { readonly path: string; readonly index: number; readonly loaded: LoadedSnapshot } | undefined;
   /** Serializes the handling of frames, because it involves file I/O. */
@@ -227,7 +227,7 @@ export class SnapshotTransfer {
     this.#options.send(from, { kind: "snapshotProgress", index, offset: incoming.offset, state: "more" });
   }
 
-  async #complete(incoming: Incoming): Promise<void> {
+  async #complete(incoming: IncomingTransfer): Promise<void> {
     const { disk, log } = this.#options;
     const { message, path, file, from, length } = incoming;
     const { index } = message.snapshot;

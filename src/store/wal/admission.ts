@@ -1,7 +1,7 @@
 import { StoreError } from "../store.ts";
 import type { Wal } from "./wal.ts";
 
-export interface AdmissionOptions {
+export interface WalSpaceOptions {
   readonly wal: Wal;
   /** Throws if the store has stopped. */
   readonly checkAlive: () => void;
@@ -14,34 +14,34 @@ export interface AdmissionOptions {
 }
 
 /** Reserves WAL space before a command is proposed, so that a full disk rejects a write before anything has changed. */
-export class Admission {
-  readonly #options: AdmissionOptions;
+export class WalSpaceReservations {
+  readonly #options: WalSpaceOptions;
   /** The total size of the proposals and entries that have reserved space but are not yet in the log. */
-  #outstandingBytes = 0;
+  #reservedBytes = 0;
   /** The callbacks that wake the callers waiting for space. */
   readonly #waiters: (() => void)[] = [];
 
-  constructor(options: AdmissionOptions) {
+  constructor(options: WalSpaceOptions) {
     this.#options = options;
   }
 
-  hasSpace(cost: number): boolean {
-    return this.#options.wal.checkSpace(this.#outstandingBytes + cost) === "yes";
+  hasSpace(bytes: number): boolean {
+    return this.#options.wal.checkSpace(this.#reservedBytes + bytes) === "yes";
   }
 
   /** Whether the disk has no space for `bytes`, and no new segment is being prepared. */
-  isFullFor(cost: number): boolean {
-    return this.#options.wal.checkSpace(this.#outstandingBytes + cost) === "full";
+  isFullFor(bytes: number): boolean {
+    return this.#options.wal.checkSpace(this.#reservedBytes + bytes) === "full";
   }
 
   /** Reserves space for an entry that has been proposed. */
-  reserve(cost: number): void {
-    this.#outstandingBytes += cost;
+  reserve(bytes: number): void {
+    this.#reservedBytes += bytes;
   }
 
   /** Releases reserved space, for example after its entries have been written. */
   release(bytes: number): void {
-    this.#outstandingBytes = Math.max(0, this.#outstandingBytes - bytes);
+    this.#reservedBytes = Math.max(0, this.#reservedBytes - bytes);
   }
 
   /**
@@ -49,29 +49,29 @@ export class Admission {
    * before they are written, and their reservations would otherwise leak.
    */
   releaseAll(): void {
-    this.#outstandingBytes = 0;
+    this.#reservedBytes = 0;
   }
 
   /**
    * Resolves when there is space for `bytes`. The space is not held for the caller, so the caller must call `reserve`
    * before its next await.
    */
-  async waitForSpace(cost: number): Promise<void> {
-    await this.#admit(cost);
+  async waitForSpace(bytes: number): Promise<void> {
+    await this.#waitAndReserve(bytes);
     // The reservation only protected the space until this method resumed, so release it.
-    this.release(cost);
+    this.release(bytes);
     // The store may have stopped during the wait.
     this.#options.checkAlive();
   }
 
   /** Waits for space and reserves it. */
-  async #admit(cost: number): Promise<void> {
+  async #waitAndReserve(bytes: number): Promise<void> {
     const { wal, checkAlive, scheduleWrite, appendInFlight, describeFullDisk } = this.#options;
     while (true) {
       checkAlive();
-      const spaceStatus = wal.checkSpace(this.#outstandingBytes + cost);
+      const spaceStatus = wal.checkSpace(this.#reservedBytes + bytes);
       if (spaceStatus === "yes") {
-        this.#outstandingBytes += cost;
+        this.#reservedBytes += bytes;
         return;
       }
       if (spaceStatus === "full")
@@ -84,7 +84,7 @@ export class Admission {
       await new Promise<void>((resolve) => {
         this.#waiters.push(resolve);
         // Space becomes available when the next segment is ready, or when the append in flight completes.
-        void wal.waitForNextSegment().then(() => this.wake());
+        void wal.waitForNextSegment().then(() => this.wakeWaiters());
       });
       // `waitForNextSegment` may resolve while an append is still in flight, so wait for that append too.
       const append = appendInFlight();
@@ -92,7 +92,7 @@ export class Admission {
     }
   }
 
-  wake(): void {
+  wakeWaiters(): void {
     for (const wake of this.#waiters.splice(0)) wake();
   }
 }

@@ -13,7 +13,7 @@ import {
 import { segmentPath } from "./recovery.ts";
 
 /** The data that can still be read from a damaged log. */
-export interface Salvage {
+export interface SalvagedLog {
   readonly clusterId: bigint | undefined;
   readonly memberId: bigint | undefined;
   /** The consecutive entries after the snapshot. The list stops at the first gap in the log. */
@@ -39,7 +39,7 @@ export async function salvageLog(
   disk: Disk,
   directory: string,
   snapshot: { readonly index: number },
-): Promise<Salvage> {
+): Promise<SalvagedLog> {
   const records: IntactRecord[] = [];
   let clusterId: bigint | undefined;
   let memberId: bigint | undefined;
@@ -100,7 +100,7 @@ function intactRecords(bytes: Uint8Array, salt: number): { records: IntactRecord
 function joinRecords(
   records: readonly IntactRecord[],
   snapshotIndex: number,
-): Pick<Salvage, "entries" | "hardState" | "highestSeenIndex"> {
+): Pick<SalvagedLog, "entries" | "hardState" | "highestSeenIndex"> {
   const entries: Entry[] = [];
   let hardState: HardState = { term: 0, vote: 0n, commit: 0 };
   let highestSeenIndex = 0;

@@ -7,7 +7,7 @@ const boundsMs = Array.from({ length: 14 }, (_, at) => 2 ** at);
  * Measures the latency of WAL syncs, for metrics and for detecting a slow disk. This class only records the values, and
  * does not act on them.
  */
-export class SyncMeter {
+export class SyncMetrics {
   readonly #clock: Clock;
   readonly #counts: number[] = [...boundsMs, 0].map(() => 0);
   #startedMs: number | undefined;
@@ -41,11 +41,11 @@ export class SyncMeter {
   }
 
   /** Cumulative counts, as in a Prometheus histogram. The last bucket is +Inf. */
-  buckets(): { readonly uptoMs: number; readonly count: number }[] {
+  buckets(): { readonly upperBoundMs: number; readonly count: number }[] {
     let count = 0;
-    return [...boundsMs, Number.POSITIVE_INFINITY].map((uptoMs, at) => {
+    return [...boundsMs, Number.POSITIVE_INFINITY].map((upperBoundMs, at) => {
       count += this.#counts[at] ?? 0;
-      return { uptoMs, count };
+      return { upperBoundMs, count };
     });
   }
 }

@@ -45,11 +45,11 @@ describe("The WAL", () => {
       for (; index < 5; ) await wal.append({ hardState: hardState(index), entries: [entry(++index)] });
       disk.syncMs = [10, 10];
       const appending = wal.append({ hardState: hardState(index), entries: [entry(index + 1)] }).catch(() => undefined);
-      const releasing = wal.deleteSegmentsThrough(index).catch(() => undefined);
+      const deleting = wal.deleteSegmentsThrough(index).catch(() => undefined);
       await clock.advance(5);
       disk.cutPower();
       await clock.advance(100);
-      await Promise.all([appending, releasing]);
+      await Promise.all([appending, deleting]);
       disk.restorePower();
       disk.syncMs = [0, 0];
       const reopened = await open({ index, term: 3 });
@@ -95,26 +95,26 @@ describe("The WAL", () => {
   test("reports the count, size and duration of its syncs, including one in progress", async () => {
     const { clock, disk, open } = setup(1, 64 * 1024);
     const { wal } = await open();
-    const { syncMeter } = wal;
-    const countBefore = syncMeter.count;
+    const { syncMetrics } = wal;
+    const countBefore = syncMetrics.count;
     disk.syncMs = [3, 3];
     for (let index = 1; index <= 20; index++) {
       const done = wal.append({ hardState: hardState(index), entries: [entry(index)] });
       await clock.advance(3);
       await done;
     }
-    expect(syncMeter.count - countBefore).toBe(20);
-    expect(syncMeter.bytes).toBeGreaterThan(20 * 600);
-    expect(syncMeter.inFlightMs).toBe(0);
+    expect(syncMetrics.count - countBefore).toBe(20);
+    expect(syncMetrics.bytes).toBeGreaterThan(20 * 600);
+    expect(syncMetrics.inFlightMs).toBe(0);
     disk.syncMs = [5000, 5000];
     const slowAppend = wal.append({ hardState: hardState(21), entries: [] });
     await clock.advance(700);
-    expect(syncMeter.inFlightMs).toBe(700);
+    expect(syncMetrics.inFlightMs).toBe(700);
     await clock.advance(5000);
     await slowAppend;
-    expect(syncMeter.inFlightMs).toBe(0);
-    expect(syncMeter.buckets().find(({ uptoMs }) => uptoMs === 4)?.count).toBe(20);
-    expect(syncMeter.buckets().at(-1)).toEqual({ uptoMs: Number.POSITIVE_INFINITY, count: 21 });
+    expect(syncMetrics.inFlightMs).toBe(0);
+    expect(syncMetrics.buckets().find(({ upperBoundMs }) => upperBoundMs === 4)?.count).toBe(20);
+    expect(syncMetrics.buckets().at(-1)).toEqual({ upperBoundMs: Number.POSITIVE_INFINITY, count: 21 });
     await wal.close();
   });
 });

@@ -16,7 +16,7 @@ import {
   type SegmentHeader,
 } from "./format.ts";
 import { type RecoveredSegment, readSegments, replayBatches, segmentPath, zeroTornTail } from "./recovery.ts";
-import { SyncMeter } from "./sync_meter.ts";
+import { SyncMetrics } from "./sync_meter.ts";
 
 export interface WalOptions {
   readonly disk: Disk;
@@ -31,7 +31,7 @@ export interface WalOptions {
   /** The position of the loaded snapshot. Entries up to it are not needed. */
   readonly snapshot: { readonly index: number; readonly term: number };
   /** Records sync latency. If absent, the WAL creates its own. */
-  readonly syncMeter?: SyncMeter;
+  readonly syncMetrics?: SyncMetrics;
 }
 
 export interface WalContents {
@@ -67,7 +67,7 @@ const reservedBytes = 4096;
  * reached the disk. After a failed sync, the current `append` and all later ones throw.
  */
 export class Wal {
-  readonly syncMeter: SyncMeter;
+  readonly syncMetrics: SyncMetrics;
   readonly #options: WalOptions;
   readonly #identity: { readonly clusterId: bigint; readonly memberId: bigint };
   readonly #writer = new ByteWriter(64 * 1024);
@@ -151,7 +151,7 @@ export class Wal {
     offset: number,
     sequence: number,
   ) {
-    this.syncMeter = options.syncMeter ?? new SyncMeter(options.clock);
+    this.syncMetrics = options.syncMetrics ?? new SyncMetrics(options.clock);
     this.#options = options;
     this.#identity = identity;
     this.#segments = segments;
@@ -241,13 +241,13 @@ export class Wal {
   }
 
   async #sync(file: DiskFile, bytes: number): Promise<void> {
-    this.syncMeter.recordStart();
+    this.syncMetrics.recordStart();
     try {
       await file.sync();
     } catch (error) {
       this.#fail(error);
     }
-    this.syncMeter.recordEnd(bytes);
+    this.syncMetrics.recordEnd(bytes);
   }
 
   #fail(error: unknown): never {

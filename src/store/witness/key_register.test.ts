@@ -4,12 +4,12 @@ import { SimulatedDisk } from "../../sim/devices/disk.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import { openEmbeddedStore } from "../embedded_store.ts";
 import { openEtcdStore } from "../etcd/client/store.ts";
-import { EtcdPool, realEffects } from "../etcd/etcd.test_support.ts";
+import { EtcdPool, realDependencies } from "../etcd/etcd.test_support.ts";
 import { silentLog } from "../log.test_support.ts";
 import { createCluster } from "../membership/members.test_support.ts";
 import { StoreError } from "../store.ts";
-import { WitnessKey } from "./key_register.test_support.ts";
-import { witnessRegisters } from "./register.ts";
+import { KeyWitnessRegister } from "./key_register.test_support.ts";
+import { createWitnessHandler } from "./register.ts";
 import { witnessRegisterContract } from "./register_contract.ts";
 
 setDefaultTimeout(15_000);
@@ -32,8 +32,8 @@ const openStore = () =>
 witnessRegisterContract("A witness register kept in a key of an embedded store", async () => {
   const store = await openStore();
   return {
-    register: new WitnessKey(store, "/witness/9"),
-    reopen: async () => new WitnessKey(store, "/witness/9"),
+    register: new KeyWitnessRegister(store, "/witness/9"),
+    reopen: async () => new KeyWitnessRegister(store, "/witness/9"),
     dispose: () => store.close(),
   };
 });
@@ -41,11 +41,11 @@ witnessRegisterContract("A witness register kept in a key of an embedded store",
 describe.skipIf(Bun.which("etcd") === null)("on a real server (needs etcd)", () => {
   witnessRegisterContract("A witness register kept in an etcd key", async () => {
     const etcd = await etcdPool.take();
-    const open = () => openEtcdStore({ ...realEffects, endpoints: [etcd.url], name: "test", compaction: "off" });
+    const open = () => openEtcdStore({ ...realDependencies, endpoints: [etcd.url], name: "test", compaction: "off" });
     const stores = [await open()];
     const registerOn = (store: (typeof stores)[number] | undefined) => {
       if (store === undefined) throw new Error("no store is open");
-      return new WitnessKey(store, "/witness/9");
+      return new KeyWitnessRegister(store, "/witness/9");
     };
     return {
       register: registerOn(stores[0]),
@@ -63,7 +63,7 @@ describe.skipIf(Bun.which("etcd") === null)("on a real server (needs etcd)", () 
 
 test("a two-member cluster survives the loss of either member if its witness is a key in an external store", async () => {
   const externalStore = await openStore();
-  const witness = witnessRegisters((id) => new WitnessKey(externalStore, `/witness/${id}`));
+  const witness = createWitnessHandler((id) => new KeyWitnessRegister(externalStore, `/witness/${id}`));
   const cluster = await createCluster(2, 1, {}, witness);
   await cluster.addRegisterWitness();
   await cluster.clock.advance(5000);
@@ -96,7 +96,7 @@ test("reports a key with unexpected content as corrupt", async () => {
   const store = await openStore();
   const key = new TextEncoder().encode("/witness/9");
   await store.txn({ compare: [], success: [{ type: "put", key, value: new TextEncoder().encode("{}") }], failure: [] });
-  const error = await new WitnessKey(store, "/witness/9").read().catch((cause: unknown) => cause);
+  const error = await new KeyWitnessRegister(store, "/witness/9").read().catch((cause: unknown) => cause);
   expect(error instanceof StoreError && error.code).toBe("Corrupt");
   await store.close();
 });

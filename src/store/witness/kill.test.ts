@@ -16,16 +16,16 @@ import { realPeerLink } from "../../env/real/peer/link.ts";
 import { realPki } from "../../env/real/pki/pki.ts";
 import { realRandom } from "../../env/real/random.ts";
 import { freePort, until } from "../../env/real/real.test_support.ts";
-import type { MemberSlot } from "../cluster.ts";
+import type { AssignedMembership } from "../cluster.ts";
 import { startEmbeddedStore } from "../embedded_store.ts";
 import { silentLog } from "../log.test_support.ts";
-import { IdText, MemberText, memberText, readIdText, readMemberText } from "../membership/members_file.ts";
+import { IdText, MemberText, memberFromJson, memberToJson, parseHexId } from "../membership/members_file.ts";
 import type { ClusterOptions } from "../membership/peer_discovery.ts";
 import { witnessFilePath } from "./record_file.ts";
 import { containsWitness, startWitness } from "./witness.ts";
 
 /** The IDs and member list that a new member needs in order to join. */
-const SlotText = z.object({ clusterId: IdText, memberId: IdText, members: z.array(MemberText) });
+const MemberSlotJson = z.object({ clusterId: IdText, memberId: IdText, members: z.array(MemberText) });
 const ChildOptions = z.object({
   name: z.string(),
   role: z.enum(["store", "witness"]),
@@ -34,7 +34,7 @@ const ChildOptions = z.object({
   identity: z.object({ certificatePem: z.string(), privateKeyPem: z.string(), publicKeySha256: z.string() }),
   /** Differs for each start of a member. Every written key includes it, so keys stay unique across restarts. */
   run: z.number(),
-  slot: SlotText.optional(),
+  slot: MemberSlotJson.optional(),
 });
 type ChildOptions = z.infer<typeof ChildOptions>;
 
@@ -42,19 +42,19 @@ const addressOf = (port: number) => `127.0.0.1:${port}`;
 const report = (event: string, value: unknown = "") => process.stdout.write(`@${event} ${JSON.stringify(value)}\n`);
 
 /** The child process: either a witness, or a member that writes continuously and reports each acknowledged write. */
-async function runMember({ name, role, directory, port, identity, run, slot: slotText }: ChildOptions): Promise<void> {
+async function runMember({ name, role, directory, port, identity, run, slot: slotJson }: ChildOptions): Promise<void> {
   // Exit when the test process does.
   const commands = createInterface({ input: process.stdin });
   commands.on("close", () => process.exit(0));
-  const slot: MemberSlot | undefined =
-    slotText === undefined
+  const slot: AssignedMembership | undefined =
+    slotJson === undefined
       ? undefined
       : {
-          clusterId: readIdText(slotText.clusterId),
-          memberId: readIdText(slotText.memberId),
-          members: slotText.members.map(readMemberText),
+          clusterId: parseHexId(slotJson.clusterId),
+          memberId: parseHexId(slotJson.memberId),
+          members: slotJson.members.map(memberFromJson),
         };
-  const effects = { disk: realDisk, clock: realClock, random: realRandom, log: silentLog, directory };
+  const dependencies = { disk: realDisk, clock: realClock, random: realRandom, log: silentLog, directory };
   const cluster: ClusterOptions = {
     link: realPeerLink({ clock: realClock, random: realRandom, log: silentLog }),
     listen: { address: "127.0.0.1", port },
@@ -64,11 +64,11 @@ async function runMember({ name, role, directory, port, identity, run, slot: slo
   };
   if (role === "witness") {
     const isRestart = await containsWitness(realDisk, directory);
-    await startWitness({ ...effects, cluster, ...(slot === undefined || isRestart ? {} : { slot }) });
+    await startWitness({ ...dependencies, cluster, ...(slot === undefined || isRestart ? {} : { slot }) });
     report("ready");
     return new Promise(() => undefined);
   }
-  const store = await startEmbeddedStore({ ...effects, cluster, ...(slot === undefined ? {} : { slot }) });
+  const store = await startEmbeddedStore({ ...dependencies, cluster, ...(slot === undefined ? {} : { slot }) });
   await store.ready;
   const { memberId, clusterId } = store.status();
   while (store.members().some(({ id, role }) => id === memberId && role === "learner"))
@@ -78,10 +78,10 @@ async function runMember({ name, role, directory, port, identity, run, slot: slo
     const command = z.object({ add: MemberText.optional(), keys: z.boolean().optional() }).parse(JSON.parse(line));
     void (async () => {
       if (command.add !== undefined) {
-        const { role, ...member } = readMemberText(command.add);
+        const { role, ...member } = memberFromJson(command.add);
         const { id } = await store.memberAdd({ ...member, role: role === "witness" ? "witness" : "learner" });
-        const members = store.members().map(memberText);
-        report("place", { clusterId: clusterId.toString(16), memberId: id.toString(16), members });
+        const members = store.members().map(memberToJson);
+        report("memberAdded", { clusterId: clusterId.toString(16), memberId: id.toString(16), members });
       } else {
         const { kvs } = await store.range({ key: Uint8Array.of(0), end: Uint8Array.of(0), keysOnly: true });
         report(
@@ -112,7 +112,7 @@ class MemberProcess {
   readonly options: ChildOptions;
   readonly acknowledged: Set<string>;
   /** The writes acknowledged since the last start. */
-  count = 0;
+  writeCount = 0;
   #child: ReturnType<typeof MemberProcess.spawn> | undefined;
   #waiters: { readonly event: string; readonly resolve: (value: string) => void }[] = [];
 
@@ -130,8 +130,8 @@ class MemberProcess {
     });
   }
 
-  async start(run: number, slot?: z.infer<typeof SlotText>): Promise<void> {
-    this.count = 0;
+  async start(run: number, slot?: z.infer<typeof MemberSlotJson>): Promise<void> {
+    this.writeCount = 0;
     this.#child = MemberProcess.spawn({ ...this.options, run, ...(slot === undefined ? {} : { slot }) });
     const ready = this.#waitFor("ready");
     void this.#listen(this.#child.stdout);
@@ -148,7 +148,7 @@ class MemberProcess {
         const [, event, value = ""] = /^@(\w+) (.*)$/.exec(line) ?? [];
         if (event === "done") {
           this.acknowledged.add(z.string().parse(JSON.parse(value)));
-          this.count++;
+          this.writeCount++;
         }
         const waiter = this.#waiters.find((each) => each.event === event);
         if (waiter === undefined) continue;
@@ -193,14 +193,14 @@ test("no acknowledged write is lost when each data member is killed in turn", as
     cleanup.push(() => memberProcess.kill());
     return memberProcess;
   };
-  const [a, b, w] = [
+  const [a, b, witness] = [
     await createMember("a", "store"),
     await createMember("b", "store"),
     await createMember("w", "witness"),
   ];
   const slotFor = async ({ options: { name, port, identity, role } }: MemberProcess) =>
-    SlotText.parse(
-      await a.request("place", {
+    MemberSlotJson.parse(
+      await a.request("memberAdded", {
         add: {
           id: "0",
           name,
@@ -211,7 +211,7 @@ test("no acknowledged write is lost when each data member is killed in turn", as
         },
       }),
     );
-  const witnessFileMtime = () => statSync(witnessFilePath(w.options.directory)).mtimeMs;
+  const witnessFileMtime = () => statSync(witnessFilePath(witness.options.directory)).mtimeMs;
   /**
    * Waits until the follower is in sync. At that point the leader no longer needs the witness to commit, so the
    * witness's file stops changing.
@@ -220,39 +220,39 @@ test("no acknowledged write is lost when each data member is killed in turn", as
     const [mtimeBefore, acknowledgedBefore] = [witnessFileMtime(), acknowledged.size];
     await until(
       () => acknowledged.size > acknowledgedBefore + 300 && Date.now() - witnessFileMtime() > 1000,
-      "the witness's rest",
+      "the witness to become idle",
     );
     expect(witnessFileMtime()).toBeGreaterThanOrEqual(mtimeBefore);
   };
 
   await a.start(1);
   await b.start(1, await slotFor(b));
-  await w.start(1, await slotFor(w));
-  await until(() => a.count > 200 && b.count > 200, "writes through both");
+  await witness.start(1, await slotFor(witness));
+  await until(() => a.writeCount > 200 && b.writeCount > 200, "writes through both");
   await untilWitnessIdle();
 
   const mtimeBeforeKill = witnessFileMtime();
   await a.kill();
   const killedAt = Date.now();
-  const countBeforeAKilled = b.count;
-  await until(() => b.count > countBeforeAKilled + 200, "writes without a");
+  const countBeforeAKilled = b.writeCount;
+  await until(() => b.writeCount > countBeforeAKilled + 200, "writes without a");
   expect(Date.now() - killedAt).toBeLessThan(8000);
   expect(witnessFileMtime()).toBeGreaterThan(mtimeBeforeKill);
 
   await a.start(2);
-  await until(() => a.count > 100, "writes through a, which is back");
+  await until(() => a.writeCount > 100, "writes through a, which is back");
   await untilWitnessIdle();
   await b.kill();
-  const countBeforeBKilled = a.count;
-  await until(() => a.count > countBeforeBKilled + 200, "writes without b");
+  const countBeforeBKilled = a.writeCount;
+  await until(() => a.writeCount > countBeforeBKilled + 200, "writes without b");
 
   // The witness may also fail while both data members are up.
   await b.start(3);
-  await until(() => b.count > 100, "writes through b, which is back");
+  await until(() => b.writeCount > 100, "writes through b, which is back");
   await untilWitnessIdle();
-  await w.kill();
-  const countBeforeWitnessKilled = b.count;
-  await until(() => b.count > countBeforeWitnessKilled + 200, "writes without the witness");
+  await witness.kill();
+  const countBeforeWitnessKilled = b.writeCount;
+  await until(() => b.writeCount > countBeforeWitnessKilled + 200, "writes without the witness");
 
   const acknowledgedKeys = [...acknowledged];
   const keys = new Set(z.array(z.string()).parse(await a.request("keys", { keys: true })));

@@ -65,22 +65,22 @@ describe("A witness's record on a disk", () => {
       (error: unknown) => (error instanceof StoreError ? error.code : String(error)),
     );
 
-  test("holds either the last acknowledged update or the one in progress after a power cut", async () => {
+  test("recovers from a power cut with either the last acknowledged update or the interrupted update", async () => {
     for (let seed = 1; seed <= 40; seed++)
-      for (let cut = 1; cut <= 12; cut++) {
+      for (let operationsUntilCut = 1; operationsUntilCut <= 12; operationsUntilCut++) {
         const disk = new SimulatedDisk({ random: new SeededRandom(seed) });
         const file = await createUpdatedFile(disk);
-        let acknowledged = 3;
-        disk.cutPowerAt = disk.operationCount + cut;
+        let acknowledgedTerm = 3;
+        disk.cutPowerAt = disk.operationCount + operationsUntilCut;
         try {
           for (let next = 4; next <= 9; next++)
-            if (await file.swap((await file.read()).version, recordAt(next, 10 * next))) acknowledged = next;
+            if (await file.swap((await file.read()).version, recordAt(next, 10 * next))) acknowledgedTerm = next;
         } catch {
           // The power is cut.
         }
         disk.restorePower();
         const recovered = await WitnessFile.open(disk, "/w");
-        expect([acknowledged, acknowledged + 1]).toContain(recovered.record.term);
+        expect([acknowledgedTerm, acknowledgedTerm + 1]).toContain(recovered.record.term);
         // The recovered record is durable.
         disk.cutPower();
         disk.restorePower();
@@ -95,10 +95,10 @@ describe("A witness's record on a disk", () => {
         const disk = new SimulatedDisk({ random: new SeededRandom(byte) });
         await (await createUpdatedFile(disk)).close();
         disk.flipBit(witnessFilePath("/w"), copyOffset + byte, byte % 8);
-        const repaired = await WitnessFile.open(disk, "/w");
-        expect(repaired.record).toEqual(recordAt(3, 30));
-        expect(repaired.repaired).toBe(true);
-        await repaired.close();
+        const reopened = await WitnessFile.open(disk, "/w");
+        expect(reopened.record).toEqual(recordAt(3, 30));
+        expect(reopened.repaired).toBe(true);
+        await reopened.close();
         // Opening the file repaired the damaged copy, so the record now survives damage to the other copy.
         disk.flipBit(witnessFilePath("/w"), secondCopyOffset - copyOffset + byte, byte % 8);
         expect((await WitnessFile.open(disk, "/w")).record).toEqual(recordAt(3, 30));

@@ -37,14 +37,14 @@ export interface WitnessIdentity {
   readonly memberId: bigint;
 }
 
-interface Copy extends WitnessIdentity {
+interface RecordCopy extends WitnessIdentity {
   readonly sequence: number;
   readonly record: WitnessRecord;
 }
 
 export const witnessFilePath = (directory: string) => `${directory}/record`;
 
-function encodeCopy({ clusterId, memberId, sequence, record }: Copy): Uint8Array {
+function encodeCopy({ clusterId, memberId, sequence, record }: RecordCopy): Uint8Array {
   const writer = new ByteWriter(copyBytes);
   writer.u32(magic);
   writer.u8(formatVersion);
@@ -60,7 +60,7 @@ function encodeCopy({ clusterId, memberId, sequence, record }: Copy): Uint8Array
 }
 
 /** Returns undefined if the copy is corrupt. */
-function decodeCopy(bytes: Uint8Array): Copy | undefined {
+function decodeCopy(bytes: Uint8Array): RecordCopy | undefined {
   if (bytes.length < copyBytes) return undefined;
   const reader = new ByteReader(bytes);
   const [storedMagic, version] = [reader.u32(), reader.u8()];
@@ -77,7 +77,7 @@ function decodeCopy(bytes: Uint8Array): Copy | undefined {
   return { clusterId, memberId, sequence, record: { term, vote, lastTerm, lastIndex } };
 }
 
-function encodeBoth(copy: Copy): Uint8Array {
+function encodeBoth(copy: RecordCopy): Uint8Array {
   const bytes = new Uint8Array(witnessFileBytes);
   const encoded = encodeCopy(copy);
   bytes.set(encoded, 0);
@@ -94,11 +94,11 @@ export class WitnessFile implements WitnessRegister<number> {
   /** Whether one copy was corrupt when the file was opened, and has been rewritten. */
   readonly repaired: boolean;
   readonly #file: DiskFile;
-  #copy: Copy;
+  #copy: RecordCopy;
   #lastOperation: Promise<unknown> = Promise.resolve();
   #failure: unknown;
 
-  private constructor(file: DiskFile, copy: Copy, repaired: boolean) {
+  private constructor(file: DiskFile, copy: RecordCopy, repaired: boolean) {
     this.#file = file;
     this.#copy = copy;
     this.repaired = repaired;
@@ -107,7 +107,7 @@ export class WitnessFile implements WitnessRegister<number> {
 
   /** Creates an empty record for a new member ID, replacing any existing record. */
   static async create(disk: Disk, directory: string, identity: WitnessIdentity): Promise<WitnessFile> {
-    const copy: Copy = { ...identity, sequence: 0, record: emptyWitnessRecord };
+    const copy: RecordCopy = { ...identity, sequence: 0, record: emptyWitnessRecord };
     await disk.writeFileAtomic(witnessFilePath(directory), encodeBoth(copy));
     return WitnessFile.open(disk, directory);
   }
@@ -125,7 +125,7 @@ export class WitnessFile implements WitnessRegister<number> {
       throw error;
     }
     try {
-      const copies: (Copy | undefined)[] = [];
+      const copies: (RecordCopy | undefined)[] = [];
       for (const offset of [0, secondCopyOffset]) copies.push(decodeCopy(await file.read(offset, copyBytes)));
       const [newest] = copies.flatMap((copy) => copy ?? []).sort((a, b) => b.sequence - a.sequence);
       if (newest === undefined) throw lostRecordError("both copies are corrupt");
@@ -148,10 +148,10 @@ export class WitnessFile implements WitnessRegister<number> {
     return this.#enqueue(async () => ({ record: this.#copy.record, version: this.#copy.sequence }));
   }
 
-  swap(expected: number, record: WitnessRecord): Promise<boolean> {
+  swap(expectedVersion: number, record: WitnessRecord): Promise<boolean> {
     return this.#enqueue(async () => {
-      if (this.#copy.sequence !== expected) return false;
-      await this.#write({ ...this.identity, sequence: expected + 1, record });
+      if (this.#copy.sequence !== expectedVersion) return false;
+      await this.#write({ ...this.identity, sequence: expectedVersion + 1, record });
       return true;
     });
   }
@@ -165,7 +165,7 @@ export class WitnessFile implements WitnessRegister<number> {
     return result;
   }
 
-  async #write(copy: Copy): Promise<void> {
+  async #write(copy: RecordCopy): Promise<void> {
     try {
       const bytes = encodeCopy(copy);
       await this.#file.write(0, bytes);

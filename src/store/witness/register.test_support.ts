@@ -12,8 +12,8 @@ export class MemoryRegister implements WitnessRegister<number> {
     return { record: this.record, version: this.#version };
   }
 
-  async swap(expected: number, record: WitnessRecord): Promise<boolean> {
-    if (expected !== this.#version) return false;
+  async swap(expectedVersion: number, record: WitnessRecord): Promise<boolean> {
+    if (expectedVersion !== this.#version) return false;
     this.#version++;
     this.record = record;
     return true;

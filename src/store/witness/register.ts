@@ -10,11 +10,11 @@ import type { NewMember } from "../cluster.ts";
  * initially empty compare-and-swap value in external storage. Instead of sending the witness a message, a member runs
  * the witness's Raft logic locally against that register.
  */
-export type WitnessRegisters = (message: Message) => Promise<Message | undefined>;
+export type WitnessMessageHandler = (message: Message) => Promise<Message | undefined>;
 
-export function witnessRegisters<Version>(
+export function createWitnessHandler<Version>(
   registerOf: (witness: MemberId) => WitnessRegister<Version>,
-): WitnessRegisters {
+): WitnessMessageHandler {
   return (message) => stepWitnessOn(registerOf(message.to), message.to, message);
 }
 
@@ -22,12 +22,12 @@ export function witnessRegisters<Version>(
  * The placeholder public key of a register-backed witness. No private key matches it, so no peer can impersonate the
  * witness.
  */
-export const registerKey = "register";
+export const placeholderPublicKey = "register";
 
 /** The `memberAdd` argument that adds a register-backed witness. */
-export const registerMember: NewMember = {
+export const registerBackedMember: NewMember = {
   name: "register",
-  publicKey: registerKey,
+  publicKey: placeholderPublicKey,
   peerAddresses: [],
   clientUrls: [],
   role: "witness",
@@ -43,8 +43,8 @@ const maxInFlight = 16;
  * The transport to a register-backed witness. It applies each message to the register and passes the reply to
  * `onReply`.
  */
-export class RegisterWitness {
-  readonly #registers: WitnessRegisters;
+export class RegisterWitnessTransport {
+  readonly #handleMessage: WitnessMessageHandler;
   readonly #log: Log;
   readonly #onReply: (reply: Message) => void;
   #inFlight = 0;
@@ -52,11 +52,11 @@ export class RegisterWitness {
   isReachable = true;
 
   constructor(options: {
-    readonly registers: WitnessRegisters;
+    readonly handleMessage: WitnessMessageHandler;
     readonly log: Log;
     readonly onReply: (reply: Message) => void;
   }) {
-    this.#registers = options.registers;
+    this.#handleMessage = options.handleMessage;
     this.#log = options.log;
     this.#onReply = options.onReply;
   }
@@ -65,7 +65,7 @@ export class RegisterWitness {
   send(message: Message): boolean {
     if (this.#inFlight >= maxInFlight) return false;
     this.#inFlight++;
-    this.#registers(message)
+    this.#handleMessage(message)
       .then(
         (reply) => {
           if (!this.isReachable) this.#log.info("the witness's register is responding again");

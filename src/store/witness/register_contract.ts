@@ -64,7 +64,7 @@ export function witnessRegisterContract<Version>(name: string, open: () => Promi
 
     test("grants only one vote when two members request votes concurrently", async () => {
       const { register } = await openRegister();
-      const vote = (from: bigint, lastIndex: number): Message => ({
+      const voteRequest = (from: bigint, lastIndex: number): Message => ({
         type: "requestVote",
         from,
         to: 9n,
@@ -76,8 +76,8 @@ export function witnessRegisterContract<Version>(name: string, open: () => Promi
         commitTerm: 0,
       });
       const replies = await Promise.all([
-        stepWitnessOn(register, 9n, vote(1n, 8)),
-        stepWitnessOn(register, 9n, vote(2n, 8)),
+        stepWitnessOn(register, 9n, voteRequest(1n, 8)),
+        stepWitnessOn(register, 9n, voteRequest(2n, 8)),
       ]);
       expect(replies.filter((reply) => reply?.type === "requestVoteResponse" && !reply.reject).length).toBe(1);
     });

@@ -46,7 +46,7 @@ describe("two data members and a witness", () => {
   const errorCode = (cluster: StoreCluster, promise: Promise<unknown>) =>
     cluster.wait(
       promise.then(
-        () => "it went well",
+        () => "no error",
         (error: unknown) => (error instanceof StoreError ? error.code : String(error)),
       ),
     );
@@ -140,7 +140,8 @@ describe("two data members and a witness", () => {
     follower.kill();
     await cluster.wait(put(leader.store, "a", "1"));
     witness.kill();
-    for (const copy of [0, secondCopyOffset]) witness.disk.flipBit(witnessFilePath("/witness"), copy + 30, 1);
+    for (const copyOffset of [0, secondCopyOffset])
+      witness.disk.flipBit(witnessFilePath("/witness"), copyOffset + 30, 1);
     const restarting = witness.start();
     restarting.catch(() => undefined);
     await cluster.clock.advance(20_000);
@@ -288,27 +289,27 @@ describe("two data members and a register-backed witness", () => {
       // This witness has no process. Its Raft state is a register, a compare-and-swap value that both members access.
       await cluster.addRegisterWitness();
       await cluster.clock.advance(5000);
-      const [leader, other] = [cluster.leader(), cluster.followers()[0]];
-      if (other === undefined) throw new Error("expected two members");
-      for (let count = 0; count < 20; count++) await cluster.wait(put(leader.store, "a", String(count)));
+      const [first, second] = [cluster.leader(), cluster.followers()[0]];
+      if (second === undefined) throw new Error("expected two members");
+      for (let count = 0; count < 20; count++) await cluster.wait(put(first.store, "a", String(count)));
       await cluster.clock.advance(20_000);
-      expect(cluster.registers.swapCount).toBe(0);
-      leader.kill();
-      await cluster.until(() => other.store.status().isLeader);
-      await cluster.wait(put(other.store, "a", "without the first"));
-      expect(cluster.registers.swapCount).toBeGreaterThan(0);
+      expect(cluster.simulatedRegisters.swapCount).toBe(0);
+      first.kill();
+      await cluster.until(() => second.store.status().isLeader);
+      await cluster.wait(put(second.store, "a", "without the first"));
+      expect(cluster.simulatedRegisters.swapCount).toBeGreaterThan(0);
       // The log index stored in the register prevents the election of the first member, which lacks entries.
-      other.kill();
-      await cluster.wait(leader.start());
+      second.kill();
+      await cluster.wait(first.start());
       await cluster.clock.advance(20_000);
-      expect(leader.store.status().isLeader).toBe(false);
-      await cluster.wait(other.start());
-      await cluster.wait(other.store.ready);
+      expect(first.store.status().isLeader).toBe(false);
+      await cluster.wait(second.start());
+      await cluster.wait(second.store.ready);
       await cluster.clock.advance(5000);
-      other.kill();
-      await cluster.until(() => leader.store.status().isLeader);
-      expect(await cluster.wait(get(leader.store, "a"))).toBe("without the first");
-      expect(leader.store.connections().some(({ connected }) => connected)).toBe(true);
+      second.kill();
+      await cluster.until(() => first.store.status().isLeader);
+      expect(await cluster.wait(get(first.store, "a"))).toBe("without the first");
+      expect(first.store.connections().some(({ connected }) => connected)).toBe(true);
       await cluster.close();
     }
   });

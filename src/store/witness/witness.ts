@@ -3,7 +3,7 @@ import { type Disk, DiskError } from "../../env/disk.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { stepWitness, type WitnessRecord } from "../../raft/raft.ts";
 import type { Message } from "../../raft/types.ts";
-import type { Member, MemberConnection, MemberSlot } from "../cluster.ts";
+import type { AssignedMembership, Member, MemberConnection } from "../cluster.ts";
 import {
   clearRejoinRequired,
   isRejoinRequired,
@@ -13,7 +13,7 @@ import {
   writeMembersFile,
 } from "../membership/members_file.ts";
 import type { ClusterOptions } from "../membership/peer_discovery.ts";
-import { requestMemberSlot } from "../membership/rejoin.ts";
+import { requestNewMemberId } from "../membership/rejoin.ts";
 import type { PeerFrame } from "../replication/peer_message.ts";
 import { Peers } from "../replication/peers.ts";
 import { StoreError } from "../store.ts";
@@ -27,7 +27,7 @@ export interface WitnessOptions {
   readonly directory: string;
   readonly cluster: ClusterOptions;
   /** The member ID and member list with which a new witness joins the cluster. */
-  readonly slot?: MemberSlot;
+  readonly slot?: AssignedMembership;
   /** Handles the requests that servers send with `ClusterStore.callWitness`. Only voting servers may send them. */
   readonly onCall?: (request: Uint8Array) => Promise<Uint8Array>;
   /** Called when the witness stops permanently. The process should restart. */
@@ -66,7 +66,7 @@ const retryMs = 1000;
  * The witness rejoins the cluster if, for this long, it receives only messages that are addressed to another member ID.
  * The timeout is longer than any message can be in flight.
  */
-const foreignIdTimeoutMs = 8000;
+const wrongIdTimeoutMs = 8000;
 
 /** Whether the directory belongs to a witness that has already joined a cluster. */
 export async function containsWitness(disk: Disk, directory: string): Promise<boolean> {
@@ -91,8 +91,8 @@ export async function startWitness(options: WitnessOptions): Promise<Witness> {
     log.error("the witness's record is unusable; rejoining with a new member ID", { error: describeError(error) });
   });
   if (file !== undefined) return WitnessProcess.start(options, file, knownMembers);
-  const newSlot = await requestMemberSlot(knownMembers, cluster, options, "witness");
-  return WitnessProcess.start(options, await initializeWitness(disk, directory, newSlot), newSlot);
+  const newMembership = await requestNewMemberId(knownMembers, cluster, options, "witness");
+  return WitnessProcess.start(options, await initializeWitness(disk, directory, newMembership), newMembership);
 }
 
 async function openRecordFile(disk: Disk, directory: string, { clusterId }: KnownMembers): Promise<WitnessFile> {
@@ -111,9 +111,9 @@ async function openRecordFile(disk: Disk, directory: string, { clusterId }: Know
  * Creates the files of a new witness. The record is written first, because the members file marks the directory as
  * initialized.
  */
-async function initializeWitness(disk: Disk, directory: string, slot: MemberSlot): Promise<WitnessFile> {
-  const file = await WitnessFile.create(disk, directory, slot);
-  await writeMembersFile(disk, directory, slot);
+async function initializeWitness(disk: Disk, directory: string, membership: AssignedMembership): Promise<WitnessFile> {
+  const file = await WitnessFile.create(disk, directory, membership);
+  await writeMembersFile(disk, directory, membership);
   await clearRejoinRequired(disk, directory);
   return file;
 }
@@ -130,14 +130,14 @@ class WitnessProcess implements Witness {
   /** The log index at which the member list in `#members` was current. */
   #membersIndex = 0;
   #queue: Message[] = [];
-  #work: Promise<void> | undefined;
-  #saving: Promise<void> = Promise.resolve();
+  #queueProcessing: Promise<void> | undefined;
+  #pendingMembersWrite: Promise<void> = Promise.resolve();
   /** Set while the witness is reporting a changed address or name. */
   #reporting: Promise<void> | undefined;
   /**
    * Since when all incoming messages have been addressed to another member ID. Undefined if the last ID was correct.
    */
-  #foreignIdSinceMs: number | undefined;
+  #wrongIdSinceMs: number | undefined;
   /** Whether the leader has rejected the name that this process was started with. */
   #isNameRejected = false;
   #isStopped = false;
@@ -218,12 +218,12 @@ class WitnessProcess implements Witness {
   #receive(message: Message): void {
     if (this.#isStopped) return;
     if (message.to !== this.memberId) {
-      this.#onForeignId();
+      this.#onWrongId();
       return;
     }
-    this.#foreignIdSinceMs = undefined;
+    this.#wrongIdSinceMs = undefined;
     if (this.#queue.length < maxQueuedMessages) this.#queue.push(message);
-    this.#work ??= this.#processQueue();
+    this.#queueProcessing ??= this.#processQueue();
   }
 
   /** Processes queued messages in batches with one write each. Replies are sent only after the record is durable. */
@@ -246,7 +246,7 @@ class WitnessProcess implements Witness {
     } catch (error) {
       this.#fail(error);
     } finally {
-      this.#work = undefined;
+      this.#queueProcessing = undefined;
     }
   }
 
@@ -254,12 +254,12 @@ class WitnessProcess implements Witness {
    * Handles a message addressed to a different ID. If such messages keep arriving, the witness has been replaced and
    * must rejoin. This can happen if the response to an earlier rejoin request arrived too late.
    */
-  #onForeignId(): void {
+  #onWrongId(): void {
     const { clock, disk, directory, log } = this.#options;
     const nowMs = clock.monotonicMs();
-    this.#foreignIdSinceMs ??= nowMs;
-    if (nowMs - this.#foreignIdSinceMs < foreignIdTimeoutMs) return;
-    this.#foreignIdSinceMs = undefined;
+    this.#wrongIdSinceMs ??= nowMs;
+    if (nowMs - this.#wrongIdSinceMs < wrongIdTimeoutMs) return;
+    this.#wrongIdSinceMs = undefined;
     const error = new StoreError(
       "Unavailable",
       "The other members know this witness by a different ID, so it is rejoining the cluster",
@@ -290,19 +290,19 @@ class WitnessProcess implements Witness {
     this.#members = members;
     this.#peers?.setMembers(members);
     if (hasChanged) this.#saveMembers();
-    if (!this.#hasCurrentDetails()) this.#reporting ??= this.#reportDetails();
+    if (!this.#isOwnEntryCurrent()) this.#reporting ??= this.#reportNameAndAddress();
   }
 
   /** Saves the member list, so that the witness can find its peers after a restart. */
   #saveMembers(): void {
     const { disk, directory, log } = this.#options;
     const knownMembers = { clusterId: this.clusterId, members: this.#members };
-    this.#saving = this.#saving
+    this.#pendingMembersWrite = this.#pendingMembersWrite
       .then(() => writeMembersFile(disk, directory, knownMembers))
       .catch((error: unknown) => log.debug("cannot save the member list", { error: describeError(error) }));
   }
 
-  #hasCurrentDetails(): boolean {
+  #isOwnEntryCurrent(): boolean {
     const ownMember = this.#members.find(({ id }) => id === this.memberId);
     const { name, peerAddresses } = this.#options.cluster.self;
     if (ownMember === undefined) return true;
@@ -310,10 +310,10 @@ class WitnessProcess implements Witness {
   }
 
   /** Reports a changed address or name. Tries each connected member, because the witness does not know the leader. */
-  async #reportDetails(): Promise<void> {
+  async #reportNameAndAddress(): Promise<void> {
     const { clock, log, cluster } = this.#options;
     const member: Member = { ...cluster.self, id: this.memberId, publicKey: cluster.publicKey, role: "witness" };
-    while (!this.#isStopped && !this.#hasCurrentDetails()) {
+    while (!this.#isStopped && !this.#isOwnEntryCurrent()) {
       for (const { id, connected } of this.connections()) {
         if (!connected || this.#peers === undefined) continue;
         try {
@@ -360,8 +360,8 @@ class WitnessProcess implements Witness {
     this.#isStopped = true;
     this.#shutdown.abort();
     await this.#peers?.close();
-    await this.#work;
-    await this.#saving;
+    await this.#queueProcessing;
+    await this.#pendingMembersWrite;
     await this.#file.close().catch((error: unknown) => {
       if (!(error instanceof DiskError)) throw error;
     });

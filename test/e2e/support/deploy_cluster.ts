@@ -16,7 +16,7 @@ import { realHttpClient } from "../../../src/env/real/http/client.ts";
 import { readListeningPorts } from "../../../src/env/real/net/listening_ports.ts";
 import { realPki } from "../../../src/env/real/pki/pki.ts";
 import { realRandom } from "../../../src/env/real/random.ts";
-import { type CommandResult, type HostEffects, runInProcess } from "../../../src/sim/command_line.ts";
+import { type CommandResult, type HostIo, runInProcess } from "../../../src/sim/command_line.ts";
 import type {
   Checkout,
   Container,
@@ -69,7 +69,7 @@ export class RealDeployCluster implements DeployCluster {
     return join(this.#directory, host, project);
   }
 
-  async checkOut(checkout: Checkout, files: Files): Promise<void> {
+  async writeProjectFiles(checkout: Checkout, files: Files): Promise<void> {
     const directory = this.directoryOf(checkout);
     for (const path of this.#replace(directory, files)) await rm(join(directory, path), { force: true });
     for (const [path, text] of Object.entries(files)) {
@@ -81,11 +81,11 @@ export class RealDeployCluster implements DeployCluster {
   wherry(checkout: Checkout, argv: readonly string[], killAfterMs: number): Promise<CommandResult> {
     const dataDir = join(this.#directory, "data");
     const onNode = {
-      runningNode: async () => dataDir,
+      runningNodeDataDir: async () => dataDir,
       programs: realCommandRunner,
       listeningPorts: readListeningPorts,
     };
-    const effects: HostEffects = {
+    const effects: HostIo = {
       ...{ clock: realClock, disk: realDisk, files: realLocalFiles, httpClient: realHttpClient },
       ...{ random: realRandom, pki: realPki(realClock, realRandom), workingDirectory: this.directoryOf(checkout) },
       environment: { KUBECONFIG: join(dataDir, "kubeconfig.yaml"), HOME: this.#directory },
@@ -124,7 +124,7 @@ export class RealDeployCluster implements DeployCluster {
     );
   }
 
-  respondent(endpoint: Endpoint): Promise<string | undefined> {
+  respondingService(endpoint: Endpoint): Promise<string | undefined> {
     const target =
       "host" in endpoint
         ? { host: nodeAddress, port: 80, headers: { host: endpoint.host } }
@@ -166,7 +166,7 @@ export class RealDeployCluster implements DeployCluster {
       const inodeOf = (path: string) => `inode ${statSync(root + path).dev}:${statSync(root + path).ino}`;
       return {
         ...{ id, root, environment, image: this.#imageNames.get(Image) ?? Image },
-        writable: new Map(paths.map(({ Destination }) => [Destination, inodeOf(Destination)])),
+        writableMounts: new Map(paths.map(({ Destination }) => [Destination, inodeOf(Destination)])),
         read: (path: string) => readFile(root + path, "utf8").catch(() => undefined),
         write: (path: string, text: string) => writeFile(root + path, text),
       };

@@ -4,8 +4,8 @@
  * if a sequence fails.
  */
 import { projectLabel } from "../../../src/additions/compose/context.ts";
-import { drawPlan } from "../../../src/sim/workloads/deploys/plan.ts";
-import { portCount, type Site } from "../../../src/sim/workloads/deploys/project.ts";
+import { generatePlan } from "../../../src/sim/workloads/deploys/plan.ts";
+import { type ProjectSettings, portCount } from "../../../src/sim/workloads/deploys/project.ts";
 import { runSequence } from "../../../src/sim/workloads/deploys/sequence.ts";
 import { describeResult } from "../../../src/sim/workloads/sequences.ts";
 import { capture } from "./command.ts";
@@ -27,7 +27,7 @@ const serve = "mkdir -p /www; echo $$PROJECT/$$SERVICE >/www/index.html; exec ht
 const scripts = { serves: serve, succeeds: "true", slow: "true", fails: "false" };
 
 /** Each sequence has its own ports, because a node holds a port for minutes after Docker has released it. */
-function siteOf(seed: number, isReference: boolean): Site {
+function settingsOf(seed: number, isReference: boolean): ProjectSettings {
   const name = `${isReference ? "compose" : "wherry"}${seed}`;
   // Creating a network for each project would cost Docker more than the containers do.
   const network = isReference ? { network_mode: "bridge" } : {};
@@ -35,22 +35,25 @@ function siteOf(seed: number, isReference: boolean): Site {
     project: `shop-${name}`,
     suffix: `-${name}`,
     firstPort: 10_000 + (2 * (seed % 1500) + Number(isReference)) * portCount,
-    program: (behaviour) => ({ command: ["sh", "-c", scripts[behaviour]], stop_grace_period: "0s", ...network }),
+    commandFields: (behaviour) => ({ command: ["sh", "-c", scripts[behaviour]], stop_grace_period: "0s", ...network }),
   };
 }
 
-function referenceOf(seed: number, program: string) {
-  const site = siteOf(seed, true);
-  const cwd = cluster.directoryOf({ host: "node", project: site.project });
+function composeRunnerOf(seed: number, program: string) {
+  const settings = settingsOf(seed, true);
+  const cwd = cluster.directoryOf({ host: "node", project: settings.project });
   const run = async (argv: readonly string[]) => {
     const result = await capture(program, argv, { cwd, timeoutMs: 300_000 });
     return { ...result, code: result.code ?? 137 };
   };
-  return { site, run };
+  return { settings, run };
 }
 
 /** Frees the node for later sequences. A project that `apply` has created is in the namespace "default". */
-async function cleanUp({ project }: Site, reference: ReturnType<typeof referenceOf> | undefined): Promise<void> {
+async function cleanUp(
+  { project }: ProjectSettings,
+  composeRunner: ReturnType<typeof composeRunnerOf> | undefined,
+): Promise<void> {
   const wherry = (...argv: string[]) => cluster.wherry({ host: "laptop", project }, argv, 300_000);
   const removeProject = async () => {
     await wherry("source", "remove", project);
@@ -64,7 +67,7 @@ async function cleanUp({ project }: Site, reference: ReturnType<typeof reference
     );
     await wherry("delete", "namespace", project, "--no-wait");
   };
-  const removeCopy = () => reference?.run(["down", "--remove-orphans", "--volumes"]).catch(() => undefined);
+  const removeCopy = () => composeRunner?.run(["down", "--remove-orphans", "--volumes"]).catch(() => undefined);
   await Promise.all([removeProject(), removeCopy()]);
 }
 
@@ -76,13 +79,16 @@ const secondsSince = (ms: number) => ((performance.now() - ms) / 1000).toFixed(1
 async function work(): Promise<void> {
   for (let seed = queue.shift(); seed !== undefined; seed = queue.shift()) {
     const sinceMs = performance.now();
-    const [site, reference] = [siteOf(seed, false), compose === null ? undefined : referenceOf(seed, compose)];
-    const plan = drawPlan(seed, { isReal: true, deploys: 2 + (seed % 2) });
-    const result = await runSequence(cluster, site, plan, reference).catch((error: unknown) => ({
+    const [settings, composeRunner] = [
+      settingsOf(seed, false),
+      compose === null ? undefined : composeRunnerOf(seed, compose),
+    ];
+    const plan = generatePlan(seed, { isReal: true, deploys: 2 + (seed % 2) });
+    const result = await runSequence(cluster, settings, plan, composeRunner).catch((error: unknown) => ({
       transcript: [],
       violations: [{ name: "crash", step: 0, message: error instanceof Error ? `${error.stack}` : String(error) }],
     }));
-    await cleanUp(site, reference);
+    await cleanUp(settings, composeRunner);
     const names = result.violations.map(({ name }) => name);
     if (names.length > 0) failed.push(seed);
     if (names.length > 0 || seeds.length === 1) console.log(describeResult(result));

@@ -10,8 +10,8 @@ import type {
   DestinationState,
   DumpState,
   Outage,
-  SequenceCluster,
   StoredCopy,
+  VolumeTestCluster,
 } from "../../../src/sim/workloads/volumes/cluster.ts";
 import { stateFile } from "../../../src/sim/workloads/volumes/shop.ts";
 import { capture } from "./command.ts";
@@ -23,7 +23,7 @@ const image = "busybox:1.36";
 /** A frozen container does not respond. */
 const execTimeoutMs = 10_000;
 
-export class RealCluster implements SequenceCluster {
+export class RealCluster implements VolumeTestCluster {
   readonly container = { image, command: ["sh", "-c", "trap exit TERM; sleep 86400 & wait"] };
   readonly dumpCommand = [
     "sh",

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import type { PeerIdentity } from "../../../src/env/pki.ts";
 import type { SeededRandom } from "../../../src/sim/random.ts";
 import type { Change } from "../../../src/sim/workloads/store/history.ts";
-import type { MemberSlot } from "../../../src/store/cluster.ts";
+import type { AssignedMembership } from "../../../src/store/cluster.ts";
 import { type Store, StoreError, storeErrorCodes } from "../../../src/store/store.ts";
 import { capture, must } from "../../e2e/support/command.ts";
 import type { TestNetwork } from "../../e2e/support/docker_in_namespace.ts";
@@ -99,7 +99,7 @@ export class MemberProcess implements Pick<Store, "range" | "txn" | "leaseGrant"
     return this.#child !== undefined;
   }
 
-  start(slot?: MemberSlot): void {
+  start(slot?: AssignedMembership): void {
     const { name, namespace, address, directory, identity, role, injectedBug } = this.#options;
     const program = join(import.meta.dirname, "member.ts");
     const child = spawn("nsenter", [`--net=/var/run/netns/${namespace}`, process.execPath, program], {

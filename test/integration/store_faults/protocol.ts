@@ -4,7 +4,7 @@
  */
 import { z } from "zod";
 import type { Change } from "../../../src/sim/workloads/store/history.ts";
-import type { Member, MemberSlot, NewMember, StateHash } from "../../../src/store/cluster.ts";
+import type { AssignedMembership, Member, NewMember, StateHash } from "../../../src/store/cluster.ts";
 import type { Alarm } from "../../../src/store/mvcc/alarms.ts";
 import type { RangeRequest, RangeResponse, StoreStatus, TxnRequest, TxnResponse } from "../../../src/store/store.ts";
 
@@ -25,7 +25,7 @@ export interface Start {
     readonly publicKeySha256: string;
   };
   /** The slot that the cluster assigned to a joining member. Set only for its first start. */
-  readonly place: MemberSlot | undefined;
+  readonly place: AssignedMembership | undefined;
   readonly role: "data" | "witness";
   /** The bug to inject, if any. */
   readonly breaks: InjectedBug | undefined;

@@ -6,7 +6,7 @@ import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { type Node, nodeKind } from "../../../kinds/core/node.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
-import { editable } from "../../../kinds/kind.ts";
+import { mutableCopy } from "../../../kinds/kind.ts";
 import { type NetworkPolicySpec, networkPolicyKind } from "../../../kinds/networking/network_policy.ts";
 import { VirtualClock } from "../../../sim/clock.ts";
 import { FakeApi } from "../../../sim/fake_api.ts";
@@ -16,11 +16,11 @@ import { keptImagesConfigMap, keptImagesKey } from "../../wherry_api/deploy/kept
 import { builtImageName } from "../image_name.ts";
 import { firewallRules } from "../node/builder_commands.ts";
 import { BuiltImages } from "../node/built_images.ts";
-import { type BuildJob, type BuildStatus, copyImage, prepareBuild, removeImages, runBuild } from "../operations.ts";
-import { BuildSpec, type Outcome } from "../protocol.ts";
+import { type BuildJob, copyImage, type NodeBuildStatus, prepareBuild, removeImages, runBuild } from "../operations.ts";
+import { type BuildOutcome, BuildSpec } from "../protocol.ts";
 import { coordinateBuild, removeOldImages } from "./coordinator.ts";
 import { buildNodeLabel } from "./placement.ts";
-import { isRemovedImage } from "./retention.ts";
+import { mayImageBeRemoved } from "./retention.ts";
 
 let clock: VirtualClock;
 let client: Client;
@@ -38,20 +38,20 @@ beforeEach(() => {
 
 const imageOf = (version: number) => builtImageName("shop", "web", String(version).padStart(32, "0"));
 /** A build of this version or a higher version fails after the node has stored the image. */
-const failingVersion = 99;
+const firstFailingVersion = 99;
 const idOf = (image: string) => `sha256:${image.slice(-32).repeat(2)}`;
 
-interface NodeOptions extends Partial<BuildStatus> {
+interface NodeOptions extends Partial<NodeBuildStatus> {
   readonly labels?: Record<string, string>;
   readonly spec?: Node["spec"];
   /** A custom build handler (default: the build succeeds). */
-  readonly run?: () => Promise<Outcome>;
+  readonly run?: () => Promise<BuildOutcome>;
 }
 
 async function addNode(name: string, { labels = {}, spec = {}, run, ...status }: NodeOptions = {}): Promise<void> {
   const node = await client.create(nodeKind, { metadata: { name, labels }, spec });
   await client.updateStatus(nodeKind, {
-    ...editable(node),
+    ...mutableCopy(node),
     status: { conditions: [{ type: "Ready", status: "True" }] },
   });
   const stored = new Set<string>();
@@ -64,7 +64,7 @@ async function addNode(name: string, { labels = {}, spec = {}, run, ...status }:
     const image = imageOf(Number(job.spec.dockerfile));
     report({ type: "storing", image });
     stored.add(image);
-    if (image >= imageOf(failingVersion)) return { failure: { reason: "TimedOut", message: "" } };
+    if (image >= imageOf(firstFailingVersion)) return { failure: { reason: "TimedOut", message: "" } };
     return { built: { image, architecture: "amd64", sizeBytes: 1, ports: [], volumes: [] } };
   });
   handlers.handle(copyImage, async ({ image }) => stored.add(image) && {});
@@ -74,7 +74,7 @@ async function addNode(name: string, { labels = {}, spec = {}, run, ...status }:
     saveImage: () => Promise.reject(new Error("not used")),
     loadImage: async () => {},
   };
-  const builtImages = new BuiltImages(runtime, nodes.caller, async () => undefined);
+  const builtImages = new BuiltImages(runtime, nodes.nodeRpc, async () => undefined);
   handlers.handle(removeImages, async (request) => ({
     inUse: await builtImages.remove(request.images, request.keptIds),
   }));
@@ -84,11 +84,11 @@ async function addNode(name: string, { labels = {}, spec = {}, run, ...status }:
  * Builds `imageOf(version)`. The version is passed to the fake node as the Dockerfile's text. Nodes whose names start
  * with "server" count as servers.
  */
-async function build(version = 1, { removesOld = true } = {}): Promise<Outcome> {
+async function build(version = 1, { removesOldImages = true } = {}): Promise<BuildOutcome> {
   const serverNames = () => [...images.keys()].filter((name) => name.startsWith("server"));
   const options = {
     client,
-    caller: nodes.caller,
+    nodeRpc: nodes.nodeRpc,
     nodeName: "server1",
     networks: [],
     clusterDns: "10.96.0.10",
@@ -99,11 +99,11 @@ async function build(version = 1, { removesOld = true } = {}): Promise<Outcome> 
   const job = { id: "1", user: "ann", namespace: "shop", namespaceUid: "1", spec };
   const run = { job, signal: new AbortController().signal, send() {} };
   const outcome = await clock.complete(coordinateBuild(options, run), 600_000);
-  if (removesOld) await clock.complete(removeOldImages(options, { namespace: "shop", name: "web" }), 600_000);
+  if (removesOldImages) await clock.complete(removeOldImages(options, { namespace: "shop", name: "web" }), 600_000);
   return outcome;
 }
 
-const buildNodeNames = () =>
+const nodesThatBuilt = () =>
   nodes.calls.filter((call) => call.endsWith(" build-run")).map((call) => call.split(" ")[0]);
 const versionsOn = (node: string) => [...(images.get(node) ?? [])].map((image) => Number(image.slice(-4)));
 
@@ -115,7 +115,7 @@ test("builds on the idle node with the most free memory, and copies the image to
   await addNode("foreign", { freeMemoryBytes: 9e9, labels: { "kubernetes.io/arch": "arm64" } });
   await addNode("agent", { freeMemoryBytes: 2e9 });
   await build();
-  expect(buildNodeNames()).toEqual(["agent"]);
+  expect(nodesThatBuilt()).toEqual(["agent"]);
   expect(["server1", "server2", "tainted"].map(versionsOn)).toEqual([[1], [1], []]);
 });
 
@@ -123,7 +123,7 @@ test("waits for a busy node if the idle node has no memory or disk space", async
   await addNode("server1", { freeMemoryBytes: 0 });
   await addNode("agent", { freeMemoryBytes: 0, builds: 1 });
   await build();
-  expect(buildNodeNames()).toEqual(["agent"]);
+  expect(nodesThatBuilt()).toEqual(["agent"]);
 });
 
 test("does not fall back to other nodes if the labelled node cannot build", async () => {
@@ -137,7 +137,7 @@ test("does not fall back to other nodes if the labelled node cannot build", asyn
 test("reports a node that dies during the build", async () => {
   const run = () => {
     nodes.stop("server1");
-    return new Promise<Outcome>(() => {});
+    return new Promise<BuildOutcome>(() => {});
   };
   await addNode("server1", { run });
   expect(await build()).toMatchObject({ failure: { reason: "NodeLost" } });
@@ -156,23 +156,25 @@ test("rejects an image name that belongs to another namespace", async () => {
   expect(await build()).toMatchObject({ failure: { reason: "BuilderFailed" } });
 });
 
-test("limits a build to the egress that the NetworkPolicies allow a pod without labels", async () => {
+test("gives a build the same NetworkPolicy egress rules as a pod without labels", async () => {
   await addNode("server1");
-  const egressWith = async (name: string, spec: NetworkPolicySpec, namespace = "shop") => {
+  const egressAfterAddingPolicy = async (name: string, spec: NetworkPolicySpec, namespace = "shop") => {
     const metadata = { namespace, name };
     await client.create(networkPolicyKind, { metadata, spec: { podSelector: {}, policyTypes: ["Egress"], ...spec } });
     await build();
     return lastJob?.egress;
   };
-  expect(await egressWith("foreign", {}, "bank")).toBeUndefined();
-  expect(await egressWith("ingress", { policyTypes: ["Ingress"] })).toBeUndefined();
-  expect(await egressWith("labelled", { podSelector: { matchLabels: { app: "web" } }, egress: [{}] })).toBeUndefined();
-  expect(await egressWith("deny", {})).toEqual({ rules: [], dnsProtocols: [] });
+  expect(await egressAfterAddingPolicy("foreign", {}, "bank")).toBeUndefined();
+  expect(await egressAfterAddingPolicy("ingress", { policyTypes: ["Ingress"] })).toBeUndefined();
+  expect(
+    await egressAfterAddingPolicy("labelled", { podSelector: { matchLabels: { app: "web" } }, egress: [{}] }),
+  ).toBeUndefined();
+  expect(await egressAfterAddingPolicy("deny", {})).toEqual({ rules: [], dnsProtocols: [] });
   const toPods = [{ to: [{ podSelector: {} }] }, { ports: [{ port: "http" }] }];
-  expect(await egressWith("pods", { egress: toPods })).toEqual({ rules: [], dnsProtocols: [] });
+  expect(await egressAfterAddingPolicy("pods", { egress: toPods })).toEqual({ rules: [], dnsProtocols: [] });
   const registry = { to: [{ ipBlock: { cidr: "192.0.2.1/32" } }], ports: [{ port: 443 }] };
   const dns = { to: [{ namespaceSelector: {} }], ports: [{ protocol: "UDP", port: 53 }] };
-  const egress = await egressWith("allow", { egress: [registry, dns] });
+  const egress = await egressAfterAddingPolicy("allow", { egress: [registry, dns] });
   expect(egress?.dnsProtocols).toEqual(["udp"]);
   expect(firewallRules([], egress)).toMatch(
     /ipv6 reject\s+ip daddr { 192.0.2.1 } tcp dport { 443 } return\s+reject\s+}/,
@@ -191,7 +193,7 @@ test("keeps the six newest images, and every image that an object mentions", asy
   expect(versionsOn("server1")).toEqual([1, 2, 3, 4, 7, 8, 9, 10, 11]);
 });
 
-test("keeps the images of releases in all namespaces, and images that are referred to by ID", async () => {
+test("keeps images that an app's release history lists in any namespace, and images that are referenced by ID", async () => {
   await addNode("server1");
   const metadata = { namespace: "other", name: "web" };
   const [second, third, fourth] = [idOf(imageOf(2)), idOf(imageOf(3)), idOf(imageOf(4))];
@@ -206,11 +208,11 @@ test("keeps the images of releases in all namespaces, and images that are referr
 
 test("removes the image of a build that failed after the node had stored it", async () => {
   await addNode("server1");
-  for (const version of [1, 2, 3, 4, 5, failingVersion, 6]) await build(version);
+  for (const version of [1, 2, 3, 4, 5, firstFailingVersion, 6]) await build(version);
   expect(versionsOn("server1")).toEqual([1, 2, 3, 4, 5, 6]);
 });
 
-test("keeps an old image in the record until every node has removed it", async () => {
+test("lists an old image in the built-images ConfigMap until every node has removed the image", async () => {
   await addNode("server1");
   await addNode("agent");
   nodes.stop("agent");
@@ -218,31 +220,31 @@ test("keeps an old image in the record until every node has removed it", async (
   const record = await client.get(configMapKind, { namespace: "kube-system", name: "wherry-built-images-shop" });
   expect(record.data?.web?.split("\n")).toHaveLength(7);
   const isRemoved = (version: number) =>
-    isRemovedImage(client, { namespace: "shop", name: "web", image: imageOf(version) });
+    mayImageBeRemoved(client, { namespace: "shop", name: "web", image: imageOf(version) });
   expect([await isRemoved(1), await isRemoved(2)]).toEqual([true, false]);
 });
 
 test("a build does not wait for the search for unused images", async () => {
   await addNode("server1");
   const listAll = spyOn(client, "listAll");
-  for (let version = 1; version <= 7; version++) await build(version, { removesOld: false });
+  for (let version = 1; version <= 7; version++) await build(version, { removesOldImages: false });
   expect(listAll).not.toHaveBeenCalledWith(configMapKind);
   await build(8);
   expect(listAll).toHaveBeenCalledWith(configMapKind);
   expect(versionsOn("server1")).toEqual([3, 4, 5, 6, 7, 8]);
 });
 
-test("failed builds do not displace the image of a successful build", async () => {
+test("failed builds do not cause the image of a successful build to be removed", async () => {
   await addNode("server1");
   await addNode("agent", { labels: { [buildNodeLabel]: "" } });
   await build(1);
-  for (let count = 0; count < 7; count++) await build(failingVersion + count);
+  for (let count = 0; count < 7; count++) await build(firstFailingVersion + count);
   nodes.stop("server1");
   for (let version = 2; version <= 8; version++) expect(await build(version)).toHaveProperty("failure");
   expect(versionsOn("agent")).toContain(1);
 });
 
-test("a build succeeds if the store has no leader when it finishes", async () => {
+test("a build succeeds even if the store loses its leader during the build", async () => {
   const built = { image: imageOf(1), architecture: "", sizeBytes: 1, ports: [], volumes: [] };
   const run = async () => {
     for (const method of ["get", "listAll", "create"] as const)
@@ -250,5 +252,5 @@ test("a build succeeds if the store has no leader when it finishes", async () =>
     return { built };
   };
   await addNode("server1", { run });
-  expect(await build(1, { removesOld: false })).toEqual({ built });
+  expect(await build(1, { removesOldImages: false })).toEqual({ built });
 });

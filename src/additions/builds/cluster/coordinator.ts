@@ -10,20 +10,20 @@ import type { Observed } from "../../../kinds/kind.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { networkPolicyKind } from "../../../kinds/networking/network_policy.ts";
 import { callAll } from "../../rpc/call_all.ts";
-import type { NodeCaller } from "../../rpc/operation.ts";
+import type { NodeRpcClient } from "../../rpc/operation.ts";
 import { isBuildOf } from "../image_name.ts";
 import { type BuildJob, copyImage, prepareBuild, removeImages, runBuild } from "../operations.ts";
-import { type BuildEvent, BuildFailed, type BuiltImage, buildFailed, type Outcome } from "../protocol.ts";
+import { type BuildEvent, BuildFailed, type BuildOutcome, type BuiltImage, buildFailedError } from "../protocol.ts";
 import { deniedAddresses } from "./denied_addresses.ts";
 import { egressPolicyOf } from "./egress.ts";
 import { architectureOf, type Candidate, chooseNode, isReady } from "./placement.ts";
 import { readRegistryLogins } from "./registry_logins.ts";
-import { type BuildName, pruneImages, recordImage, recordLeftover } from "./retention.ts";
+import { type ImageRepository, pruneImages, recordFailedBuildImage, recordImage } from "./retention.ts";
 
 export interface CoordinatorOptions {
   /** A client with the server's own permissions. */
   readonly client: Client;
-  readonly caller: NodeCaller;
+  readonly nodeRpc: NodeRpcClient;
   readonly nodeName: string;
   /** The pod and Service CIDRs. */
   readonly networks: readonly string[];
@@ -44,7 +44,7 @@ const copyTimeoutMs = 30 * 60_000;
 const removeTimeoutMs = 30_000;
 
 /** Runs the build. Never throws: a failure is returned in the outcome. */
-export async function coordinateBuild(options: CoordinatorOptions, run: BuildRun): Promise<Outcome> {
+export async function coordinateBuild(options: CoordinatorOptions, run: BuildRun): Promise<BuildOutcome> {
   const { namespace, spec } = run.job;
   let storedImage = "";
   try {
@@ -62,8 +62,10 @@ export async function coordinateBuild(options: CoordinatorOptions, run: BuildRun
   } catch (error) {
     if (isBuildOf(storedImage, namespace, spec.name))
       // Ignore an error here, because the build's own failure is the one to report.
-      await recordLeftover(options.client, { namespace, name: spec.name, image: storedImage }).catch(() => undefined);
-    const buildError = error instanceof BuildFailed ? error : buildFailed("BuilderFailed", describeError(error));
+      await recordFailedBuildImage(options.client, { namespace, name: spec.name, image: storedImage }).catch(
+        () => undefined,
+      );
+    const buildError = error instanceof BuildFailed ? error : buildFailedError("BuilderFailed", describeError(error));
     return { failure: buildError.failure };
   }
 }
@@ -72,25 +74,25 @@ const namesOf = (nodes: readonly Observed<Node>[]) => nodes.map(({ metadata }) =
 
 /** Queries each ready node for its build capacity. The same call cancels the builds that this build supersedes. */
 async function prepareNodes(
-  { caller }: CoordinatorOptions,
+  { nodeRpc }: CoordinatorOptions,
   { job, signal }: BuildRun,
   nodes: readonly Observed<Node>[],
 ): Promise<Candidate[]> {
   const request = { namespace: job.namespace, key: job.spec.key };
   const limits = { timeoutMs: prepareTimeoutMs, signal };
-  const outcomes = await Array.fromAsync(
-    callAll(caller, namesOf(nodes.filter(isReady)), prepareBuild, request, limits),
+  const responses = await Array.fromAsync(
+    callAll(nodeRpc, namesOf(nodes.filter(isReady)), prepareBuild, request, limits),
   );
   return nodes.map((node) => {
-    const outcome = outcomes.find(({ nodeName }) => nodeName === node.metadata.name);
-    if (outcome?.ok) return { node, status: outcome.result };
-    const problem = outcome === undefined ? "it is not ready" : describeError(outcome.error);
+    const response = responses.find(({ nodeName }) => nodeName === node.metadata.name);
+    if (response?.ok) return { node, status: response.result };
+    const problem = response === undefined ? "it is not ready" : describeError(response.error);
     return { node, status: { problem, builds: 0, freeMemoryBytes: 0 } };
   });
 }
 
 async function buildOnNode(
-  { client, caller, networks, clusterDns, apiAddresses }: CoordinatorOptions,
+  { client, nodeRpc, networks, clusterDns, apiAddresses }: CoordinatorOptions,
   { job, signal, send }: BuildRun,
   node: string,
   nodes: readonly Observed<Node>[],
@@ -103,7 +105,7 @@ async function buildOnNode(
   const namespaceLabels = new Map(namespaces.map(({ metadata }) => [metadata.name, metadata.labels ?? {}]));
   const egress = egressPolicyOf(policies, clusterDns, namespaceLabels);
   const registryLogins = await readRegistryLogins(client, job.namespace, job.spec);
-  const outcome = await caller
+  const outcome = await nodeRpc
     .call(
       node,
       runBuild,
@@ -120,69 +122,75 @@ async function buildOnNode(
     .catch((error: unknown) => {
       if (!(error instanceof StatusError && error.code === 503)) throw error;
       const message = `the node ${node} stopped or became unreachable during the build. Build again (${error.message})`;
-      throw buildFailed("NodeLost", message);
+      throw buildFailedError("NodeLost", message);
     });
   if ("failure" in outcome) throw new BuildFailed(outcome.failure);
   if (isBuildOf(outcome.built.image, job.namespace, job.spec.name)) return outcome.built;
-  throw buildFailed("BuilderFailed", `the node ${node} returned an invalid image name`);
+  throw buildFailedError("BuilderFailed", `the node ${node} returned an invalid image name`);
 }
 
 /** Copies the image to the servers, because nodes fetch missing images from the servers. */
 async function copyToServers(
-  { caller, serverNames }: CoordinatorOptions,
+  { nodeRpc, serverNames }: CoordinatorOptions,
   { signal, send }: BuildRun,
   image: string,
   source: Observed<Node>,
   nodes: readonly Observed<Node>[],
 ): Promise<void> {
-  const from = source.metadata.name;
+  const sourceName = source.metadata.name;
   const servers = nodes.filter(
     (node) => serverNames().includes(node.metadata.name) && architectureOf(node) === architectureOf(source),
   );
-  const targets = namesOf(servers.filter(isReady)).filter((name) => name !== from);
-  let isOnServer = serverNames().includes(from);
-  for await (const outcome of callAll(
-    caller,
+  const targets = namesOf(servers.filter(isReady)).filter((name) => name !== sourceName);
+  let isOnServer = serverNames().includes(sourceName);
+  for await (const response of callAll(
+    nodeRpc,
     targets,
     copyImage,
-    { image, from },
+    { image, from: sourceName },
     { timeoutMs: copyTimeoutMs, signal },
   )) {
-    if (outcome.ok) isOnServer = true;
+    if (response.ok) isOnServer = true;
     else
       send({
         type: "warning",
-        message: `cannot copy the image to ${outcome.nodeName}: ${describeError(outcome.error)}`,
+        message: `cannot copy the image to ${response.nodeName}: ${describeError(response.error)}`,
       });
   }
   if (isOnServer) return;
   if (servers.length > 0)
-    throw buildFailed(
+    throw buildFailedError(
       "NodeLost",
-      `no server could copy the image from ${from}, so other nodes cannot run it. Build again`,
+      `no server could copy the image from ${sourceName}, so other nodes cannot run it. Build again`,
     );
-  send({ type: "warning", message: `only ${from} can run the image, because no server runs pods of its architecture` });
+  send({
+    type: "warning",
+    message: `only ${sourceName} can run the image, because no server runs pods of its architecture`,
+  });
 }
 
 /**
  * Removes the old, unused images of one repository. Do not make a client wait for this, because it may list all
  * workloads.
  */
-export async function removeOldImages({ client, caller }: CoordinatorOptions, build: BuildName): Promise<void> {
+export async function removeOldImages(
+  { client, nodeRpc }: CoordinatorOptions,
+  repository: ImageRepository,
+): Promise<void> {
   /** Removes the images from the nodes. Returns the ones that no node has any more. */
   const remove = async (images: readonly string[], keptIds: readonly string[]) => {
     const { items: nodes } = await client.listAll(nodeKind);
     const calls = callAll(
-      caller,
+      nodeRpc,
       namesOf(nodes.filter(isReady)),
       removeImages,
       { images, keptIds },
       { timeoutMs: removeTimeoutMs },
     );
-    const results = (await Array.fromAsync(calls)).flatMap((outcome) => (outcome.ok ? [outcome.result] : []));
+    const results = (await Array.fromAsync(calls)).flatMap((response) => (response.ok ? [response.result] : []));
     // If a node did not respond, report no image as removed, so that the removal is retried after the next build.
     if (results.length < nodes.length) return [];
     return images.filter((name) => !results.some(({ inUse }) => inUse.includes(name)));
   };
-  await pruneImages({ client, remove }, build);
+  await pruneImages({ client, remove }, repository);
 }

@@ -7,14 +7,14 @@ import type { NetworkPolicy } from "../../../kinds/networking/network_policy.ts"
 import type { DeepReadonly } from "../../../kinds/schema.ts";
 import { blockedDnsProtocols } from "../../../policy/dns_access.ts";
 import { type PolicyInputs, restricts, rulesOf } from "../../../policy/policy_plan.ts";
-import { type PolicyRule, type RuleSets, ruleText } from "../../../policy/rule_text.ts";
+import { nftRulesFor, type PolicyRule, type RuleSets } from "../../../policy/rule_text.ts";
 import type { EgressPolicy } from "../operations.ts";
 
 /**
- * Stubs for `ruleText`. They are never called, because `withoutPodTargets` removes everything that needs an nftables
+ * Stubs for `nftRulesFor`. They are never called, because `withoutPodTargets` removes everything that needs an nftables
  * set.
  */
-const noSets: RuleSets = { pods: () => "", namedPort: () => "" };
+const noSets: RuleSets = { setNameForPeer: () => "", setNameForPort: () => "" };
 
 /** Returns undefined if no policy restricts the egress of a pod without labels. */
 export function egressPolicyOf(
@@ -22,14 +22,14 @@ export function egressPolicyOf(
   clusterDns: string,
   namespaces: PolicyInputs["namespaces"],
 ): EgressPolicy | undefined {
-  const selecting = policies.filter(
+  const matchingPolicies = policies.filter(
     ({ spec }) => restricts(spec, "egress") && matchesSelector(spec?.podSelector ?? {}, {}),
   );
-  if (selecting.length === 0) return undefined;
-  const rules = selecting.flatMap(({ spec }) => rulesOf(spec, "egress")).flatMap(withoutPods);
-  const blocked = blockedDnsProtocols(selecting, clusterDns, namespaces);
+  if (matchingPolicies.length === 0) return undefined;
+  const rules = matchingPolicies.flatMap(({ spec }) => rulesOf(spec, "egress")).flatMap(withoutPodTargets);
+  const blocked = blockedDnsProtocols(matchingPolicies, clusterDns, namespaces);
   return {
-    rules: [...new Set(rules.flatMap((rule) => ruleText("egress", rule, "", noSets)))],
+    rules: [...new Set(rules.flatMap((rule) => nftRulesFor("egress", rule, "", noSets)))],
     dnsProtocols: (["tcp", "udp"] as const).filter((protocol) => !blocked.includes(protocol)),
   };
 }
@@ -38,7 +38,7 @@ export function egressPolicyOf(
  * Removes the rule's selectors and named ports, because they match only pods, which a build cannot reach. Drops the
  * rule if this removes all of its peers or all of its ports, because an empty list would match everything.
  */
-function withoutPods(rule: PolicyRule): PolicyRule[] {
+function withoutPodTargets(rule: PolicyRule): PolicyRule[] {
   const peers = rule.peers.filter(({ ipBlock }) => ipBlock !== undefined);
   const ports = rule.ports.filter(({ port }) => typeof port !== "string");
   const isEmptied = (rule.peers.length > 0 && peers.length === 0) || (rule.ports.length > 0 && ports.length === 0);

@@ -2,8 +2,8 @@
 import type { Node } from "../../../kinds/core/node.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { minMemoryBytes } from "../node/resources.ts";
-import type { BuildStatus } from "../operations.ts";
-import { buildFailed } from "../protocol.ts";
+import type { NodeBuildStatus } from "../operations.ts";
+import { buildFailedError } from "../protocol.ts";
 
 /**
  * If any node has this label, builds run only on the labelled nodes. A node cannot make itself a build node, because
@@ -13,7 +13,7 @@ export const buildNodeLabel = "node-role.kubernetes.io/build";
 
 export interface Candidate {
   readonly node: Observed<Node>;
-  readonly status: BuildStatus;
+  readonly status: NodeBuildStatus;
 }
 
 export const isReady = ({ status }: Observed<Node>): boolean =>
@@ -58,5 +58,5 @@ export function chooseNode(candidates: readonly Candidate[], architecture: strin
   if (best !== undefined) return best.node;
   const problems = eligible.map((candidate) => `\n  ${candidate.node.metadata.name}: ${problemOf(candidate)}`);
   const subject = buildNodes.length > 0 ? `no node with the label ${buildNodeLabel}` : "no node";
-  throw buildFailed("NoNode", `${subject} can run the build:${problems.join("") || " the cluster has no nodes"}`);
+  throw buildFailedError("NoNode", `${subject} can run the build:${problems.join("") || " the cluster has no nodes"}`);
 }

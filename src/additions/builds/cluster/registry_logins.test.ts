@@ -13,7 +13,7 @@ import { readRegistryLogins } from "./registry_logins.ts";
  * Returns the user name that a build would use for each registry. `users` is the content of the pull Secret, as a map
  * from registry to user name.
  */
-async function usersOfBuild(users: Record<string, string>, dockerfile: string, namespace = "shop") {
+async function registryUsersFor(users: Record<string, string>, dockerfile: string, namespace = "shop") {
   const client = new Client(new FakeApi(new VirtualClock(), new SeededRandom(1)));
   for (const [name, entries] of Object.entries({ listed: users, unlisted: { "other.example": "other" } })) {
     const auths = Object.fromEntries(Object.entries(entries).map(([key, username]) => [key, { username }]));
@@ -28,19 +28,21 @@ async function usersOfBuild(users: Record<string, string>, dockerfile: string, n
   return Object.fromEntries(Object.entries(auths).map(([key, { auth }]) => [key, atob(auth).split(":")[0]]));
 }
 
-test("uses only the Secrets that the default ServiceAccount of the build's namespace lists", async () => {
+test("uses only the imagePullSecrets of the default ServiceAccount in the build's namespace", async () => {
   const users = { "https://r.example:5000/v2/": "ann" };
-  expect(await usersOfBuild(users, "FROM other.example/base")).toEqual({ "r.example:5000": "ann" });
-  expect(await usersOfBuild(users, "FROM r.example:5000/base", "bank")).toEqual({});
+  expect(await registryUsersFor(users, "FROM other.example/base")).toEqual({ "r.example:5000": "ann" });
+  expect(await registryUsersFor(users, "FROM r.example:5000/base", "bank")).toEqual({});
 });
 
-test("matches wildcards and paths as for a pod", async () => {
+test("matches registry wildcards and paths in the same way as a pod's image pull", async () => {
   const users = { "*.cloud.example": "ann", "r.example": "bob", "r.example/team": "cy" };
   const dockerfile = `FROM eu.cloud.example/base@sha256:${"0".repeat(64)}\r\nCOPY --from=r.example/team/tools:1 / /`;
-  expect(await usersOfBuild(users, dockerfile)).toEqual({ "eu.cloud.example": "ann", "r.example": "cy" });
-  expect(await usersOfBuild(users, "FROM $COMPUTED")).toEqual({ "r.example": "bob" });
+  expect(await registryUsersFor(users, dockerfile)).toEqual({ "eu.cloud.example": "ann", "r.example": "cy" });
+  expect(await registryUsersFor(users, "FROM $COMPUTED")).toEqual({ "r.example": "bob" });
 });
 
 test("stores a Docker Hub login under the key that buildx reads", async () => {
-  expect(await usersOfBuild({ "docker.io": "ann" }, "FROM ann/base")).toEqual({ "https://index.docker.io/v1/": "ann" });
+  expect(await registryUsersFor({ "docker.io": "ann" }, "FROM ann/base")).toEqual({
+    "https://index.docker.io/v1/": "ann",
+  });
 });

@@ -4,7 +4,7 @@ import { secretKind } from "../../../kinds/core/secret.ts";
 import { serviceAccountKind } from "../../../kinds/core/service_account.ts";
 import { credentialScopes, credentialsForRepository, repositoryOf } from "../../../node/images/pull_secrets.ts";
 import { findObject } from "../../../node/pod/object_cache.ts";
-import { imageMentions } from "../node/base_images.ts";
+import { possibleImageReferences } from "../node/base_images.ts";
 import type { RegistryLogin } from "../operations.ts";
 import type { BuildSpec } from "../protocol.ts";
 
@@ -25,7 +25,7 @@ export async function readRegistryLogins(client: Client, namespace: string, spec
   const names = (account?.imagePullSecrets ?? []).flatMap(({ name }) => name || []);
   const found = await Promise.all(names.map((name) => findObject(client, secretKind, namespace, name)));
   const secrets = found.filter((secret) => secret !== undefined);
-  const mentioned = imageMentions(spec).map(repositoryOf);
+  const mentioned = possibleImageReferences(spec).map(repositoryOf);
   const scopes = credentialScopes(secrets)
     .filter((scope) => !scope.includes("*"))
     .sort();

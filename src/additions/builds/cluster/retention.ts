@@ -15,7 +15,7 @@ import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { replicationControllerKind } from "../../../kinds/core/replication_controller.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
-import { editable } from "../../../kinds/kind.ts";
+import { mutableCopy } from "../../../kinds/kind.ts";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import { keptImagesConfigMap, keptImagesKey } from "../../wherry_api/deploy/kept_images.ts";
 import { builtImageName, builtImagesIn } from "../image_name.ts";
@@ -32,12 +32,12 @@ export interface RetentionOptions {
   remove(images: readonly string[], keptIds: readonly string[]): Promise<readonly string[]>;
 }
 
-export interface BuildName {
+export interface ImageRepository {
   readonly namespace: string;
   readonly name: string;
 }
 
-export interface RecordedBuild extends BuildName {
+export interface RecordedBuild extends ImageRepository {
   readonly image: string;
 }
 
@@ -49,15 +49,15 @@ export async function recordImage(client: Client, build: RecordedBuild): Promise
 const oldImagesOf = (recorded: readonly string[]) => recorded.slice(0, -keptImageCount);
 
 /** Removes the repository's old, unused images. */
-export async function pruneImages({ client, remove }: RetentionOptions, build: BuildName): Promise<void> {
-  const old = oldImagesOf((await readRecord(client, build)).images);
-  const { unused, referencedIds } = await findUnused(client, build.namespace, old);
+export async function pruneImages({ client, remove }: RetentionOptions, repository: ImageRepository): Promise<void> {
+  const old = oldImagesOf((await readRecord(client, repository)).images);
+  const { unused, referencedIds } = await findUnused(client, repository.namespace, old);
   if (unused.length === 0) return;
   // Read the record again, because a concurrent build may have reproduced an old image and made it the newest.
-  const stillOld = oldImagesOf((await readRecord(client, build)).images).filter((image) => unused.includes(image));
+  const stillOld = oldImagesOf((await readRecord(client, repository)).images).filter((image) => unused.includes(image));
   const removed = await remove(stillOld, referencedIds);
   if (removed.length > 0)
-    await updateRecord(client, build, (images) => [
+    await updateRecord(client, repository, (images) => [
       ...oldImagesOf(images).filter((image) => !removed.includes(image)),
       ...images.slice(-keptImageCount),
     ]);
@@ -67,7 +67,7 @@ export async function pruneImages({ client, remove }: RetentionOptions, build: B
  * Records the image of a failed build as the oldest image, so that it never pushes a successful build out of the newest
  * `keptImageCount`.
  */
-export async function recordLeftover(client: Client, build: RecordedBuild): Promise<void> {
+export async function recordFailedBuildImage(client: Client, build: RecordedBuild): Promise<void> {
   await updateRecord(client, build, (images) =>
     images.includes(build.image) ? [...images] : [build.image, ...images],
   );
@@ -77,7 +77,7 @@ export async function recordLeftover(client: Client, build: RecordedBuild): Prom
  * Whether a previously built image may already be gone. True if the record no longer lists the image. Also true if the
  * image is listed but is old and unused, because some nodes may already have removed it.
  */
-export async function isRemovedImage(client: Client, build: RecordedBuild): Promise<boolean> {
+export async function mayImageBeRemoved(client: Client, build: RecordedBuild): Promise<boolean> {
   const { images } = await readRecord(client, build);
   if (!oldImagesOf(images).includes(build.image)) return !images.includes(build.image);
   return (await findUnused(client, build.namespace, [build.image])).unused.length > 0;
@@ -92,7 +92,7 @@ const findConfigMap = (client: Client, metadata: { readonly namespace: string; r
  * Reads the repository's recorded images, oldest first. The record is a ConfigMap in
  * kube-system, so that the namespace's users cannot influence which images are removed. It stores only the tags.
  */
-async function readRecord(client: Client, { namespace, name }: BuildName) {
+async function readRecord(client: Client, { namespace, name }: ImageRepository) {
   const metadata = { namespace: "kube-system", name: `wherry-built-images-${namespace}` };
   const record = await findConfigMap(client, metadata);
   const tags = new Map(Object.entries(record?.data ?? {})).get(name)?.match(/\S+/g) ?? [];
@@ -101,14 +101,14 @@ async function readRecord(client: Client, { namespace, name }: BuildName) {
 
 async function updateRecord(
   client: Client,
-  build: BuildName,
+  repository: ImageRepository,
   change: (images: readonly string[]) => string[],
 ): Promise<void> {
   return retryOnConflict(async () => {
-    const { metadata, record, images } = await readRecord(client, build);
+    const { metadata, record, images } = await readRecord(client, repository);
     const tags = change(images).map((image) => image.split(":")[1]);
-    const data = { ...record?.data, [build.name]: tags.join("\n") };
-    if (record) await client.update(configMapKind, { ...editable(record), data });
+    const data = { ...record?.data, [repository.name]: tags.join("\n") };
+    if (record) await client.update(configMapKind, { ...mutableCopy(record), data });
     else await client.create(configMapKind, { metadata, data });
   });
 }

@@ -17,12 +17,12 @@ const entry = (type: TarHeader["type"], path: string, text = ""): LocalEntry => 
   read: () => streamOf(Buffer.from(text)),
 });
 const directory = (path: string) => entry("directory", path);
-const pack = (entries: readonly LocalEntry[], ignoreFile = "") =>
-  packContext([{ ignoreFile, walk: () => [directory(""), ...entries] }]);
+const pack = (entries: readonly LocalEntry[], dockerignoreText = "") =>
+  packContext([{ dockerignoreText, walk: () => [directory(""), ...entries] }]);
 const check = (...headers: TarHeader[]) =>
   Array.fromAsync(checkedArchive(streamOf(...[directory("context"), ...headers].map(tarHeader), tarEnd), ["context"]));
 
-test("a packed context passes the check, and includes the parents of files that an exception includes", async () => {
+test('a packed context is valid, and keeps an ignored directory if a "!" pattern re-includes a file in it', async () => {
   const longName = "é".repeat(120);
   const files = [directory("a"), entry("file", "a/keep", "x"), entry("file", "a/drop"), directory("b")];
   const packed = await pack([...files, entry("file", longName, "text")], "a\nb\n!a/keep");
@@ -31,7 +31,7 @@ test("a packed context passes the check, and includes the parents of files that 
   expect(Buffer.concat(await Array.fromAsync(packed.archive())).length).toBe(packed.sizeBytes);
 });
 
-test("rejects a context above the limit before reading it, and names its largest part", async () => {
+test("rejects an oversized context before reading it, and names its largest directory", async () => {
   const large = { ...entry("file", "videos/a.mp4"), size: 2 * maxContextBytes };
   await expect(pack([directory("videos"), large])).rejects.toThrow(/limit of 1.0 GB.*2.0 GB in videos.*\.dockerignore/);
   expect((await pack([directory("videos"), large], "videos")).fileCount).toBe(0);

@@ -2,7 +2,7 @@
 import { posix } from "node:path";
 import { describeError } from "../../../env/log.ts";
 import { type ReadEntry, readTar, tarEnd, tarHeader, tarPadding } from "../../../lib/tar.ts";
-import { BuildFailed, buildFailed, maxContextBytes, maxContextEntries } from "../protocol.ts";
+import { BuildFailed, buildFailedError, maxContextBytes, maxContextEntries } from "../protocol.ts";
 import { contextTooLargeError, tooManyEntriesError } from "./pack.ts";
 
 const maxPathLength = 4000;
@@ -22,22 +22,25 @@ export async function* checkedArchive(
   archive: AsyncIterable<Uint8Array>,
   roots: readonly string[],
 ): AsyncGenerator<Uint8Array> {
-  const types = new Map<string, ReadEntry["type"]>();
+  const typesByPath = new Map<string, ReadEntry["type"]>();
   let totalBytes = 0;
   let totalPathLength = 0;
   try {
     for await (const entry of readTar(archive, { hardLinks: true })) {
       const { type, target = "", modifiedAt = 0 } = entry;
       const path = entry.path.replace(/\/$/, "");
-      const problem = entryProblem({ ...entry, path }, types, roots);
+      const problem = entryProblem({ ...entry, path }, typesByPath, roots);
       if (problem !== undefined)
-        throw buildFailed("InvalidContext", `the context's entry ${JSON.stringify(path.slice(0, 200))} ${problem}`);
+        throw buildFailedError(
+          "InvalidContext",
+          `the context's entry ${JSON.stringify(path.slice(0, 200))} ${problem}`,
+        );
       const size = type === "file" ? entry.size : 0;
-      types.set(path, type);
+      typesByPath.set(path, type);
       totalBytes += size;
       totalPathLength += path.length;
       if (totalBytes > maxContextBytes) throw contextTooLargeError();
-      if (types.size > maxContextEntries || totalPathLength > maxTotalPathLength) throw tooManyEntriesError();
+      if (typesByPath.size > maxContextEntries || totalPathLength > maxTotalPathLength) throw tooManyEntriesError();
       const time = modifiedAt > 0 ? Math.min(modifiedAt, maxModifiedAt) : 0;
       yield tarHeader({ path, type, size, target, mode: entry.mode & 0o7777, modifiedAt: time });
       if (type === "file") yield* entry.content;
@@ -45,24 +48,24 @@ export async function* checkedArchive(
     }
   } catch (error) {
     if (error instanceof BuildFailed) throw error;
-    throw buildFailed("InvalidContext", `the context is not a valid archive: ${describeError(error)}`);
+    throw buildFailedError("InvalidContext", `the context is not a valid archive: ${describeError(error)}`);
   }
-  const missing = roots.find((root) => !types.has(root));
-  if (missing !== undefined) throw buildFailed("InvalidContext", `the upload lacks the directory "${missing}"`);
+  const missing = roots.find((root) => !typesByPath.has(root));
+  if (missing !== undefined) throw buildFailedError("InvalidContext", `the upload lacks the directory "${missing}"`);
   yield tarEnd;
 }
 
 function entryProblem(
   { path, type, size, target = "", isHardLink }: ReadEntry,
-  types: ReadonlyMap<string, ReadEntry["type"]>,
+  typesByPath: ReadonlyMap<string, ReadEntry["type"]>,
   roots: readonly string[],
 ): string | undefined {
   if (isHardLink) return "is a hard link";
   if (size < 0) return "has a negative size";
   if ([path, target].some((text) => text.length > maxPathLength || text.includes("\0"))) return "has an invalid name";
-  if (types.has(path)) return "appears twice";
+  if (typesByPath.has(path)) return "appears twice";
   if (type === "directory" && roots.includes(path)) return undefined;
-  const parentType = types.get(posix.dirname(path));
+  const parentType = typesByPath.get(posix.dirname(path));
   if (parentType === "symlink") return "is below a symbolic link";
   const isPlainPath = path.split("/").every((name) => !["", ".", ".."].includes(name));
   return isPlainPath && parentType === "directory" ? undefined : "is outside the context's directories";

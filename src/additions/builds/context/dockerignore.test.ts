@@ -43,7 +43,7 @@ test("matches a pattern with many wildcards quickly", () => {
   expect(new IgnoreRules(`${"*a".repeat(100)}b`).excludes("a".repeat(250))).toBe(false);
 });
 
-test("reads an excluded directory only if an exception can match below it", () => {
+test('reads an excluded directory only if a "!" pattern can match below it', () => {
   const rules = new IgnoreRules("*\n!src/app\n!lib/*/index.js");
   const directories = ["src", "lib", "lib/a", "node_modules", "sr"];
   expect(directories.filter((path) => rules.mayIncludeBelow(path))).toEqual(["src", "lib", "lib/a"]);

@@ -1,6 +1,6 @@
 /** The rules of `.dockerignore`, as in Docker's `moby/patternmatcher`. */
 import { posix } from "node:path";
-import { buildFailed } from "../protocol.ts";
+import { buildFailedError } from "../protocol.ts";
 
 /**
  * One element of a pattern: a wildcard, or a function that tests one character. A double star followed by a slash
@@ -53,7 +53,8 @@ export class IgnoreRules {
 function parsePattern(line: string): Pattern {
   const isException = line.startsWith("!");
   const text = posix.normalize((isException ? line.slice(1) : line).trim()).replace(/^\/|\/$/g, "");
-  const malformedError = () => buildFailed("InvalidContext", `the pattern "${line}" in .dockerignore is malformed`);
+  const malformedError = () =>
+    buildFailedError("InvalidContext", `the pattern "${line}" in .dockerignore is malformed`);
   if (line === "!") throw malformedError();
   const parts = [...text.matchAll(/\*\*\/?|\\.|\[(?:\\.|[^\]\\])+\]|./gsu)];
   const tokens = parts.map(({ 0: part, index }): Token => {

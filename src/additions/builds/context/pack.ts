@@ -3,14 +3,14 @@ import { posix } from "node:path";
 import type { LocalEntry } from "../../../env/local_files.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
 import { tarEnd, tarHeader, tarPadding } from "../../../lib/tar.ts";
-import { buildFailed, contextDirectory, maxContextBytes, maxContextEntries } from "../protocol.ts";
+import { buildFailedError, contextDirectory, maxContextBytes, maxContextEntries } from "../protocol.ts";
 import { IgnoreRules } from "./dockerignore.ts";
 
 export interface ContextFiles {
   /** The position of an additional context in the build's `contexts`. Absent for the main context. */
   readonly index?: number;
   /** The text of the `.dockerignore` that applies, or "". */
-  readonly ignoreFile: string;
+  readonly dockerignoreText: string;
   /**
    * Yields the entries like `LocalFiles.walk`. It may omit the contents of a directory for which `shouldEnter` returns
    * false.
@@ -38,7 +38,7 @@ export async function packContext(contexts: readonly ContextFiles[]): Promise<Pa
       sizeBytes += tarHeader(archiveEntry).length + entry.size + tarPadding(entry.size).length;
     }
   if (sizeBytes > maxContextBytes)
-    throw contextTooLargeError(` It has ${formatBytes(sizeBytes)}, ${largestPart(entries)}.`);
+    throw contextTooLargeError(` It has ${formatBytes(sizeBytes)}, ${describeLargestPath(entries)}.`);
   return {
     sizeBytes,
     fileCount: entries.filter(({ type }) => type !== "directory").length,
@@ -49,15 +49,15 @@ export async function packContext(contexts: readonly ContextFiles[]): Promise<Pa
 const advice = "List the files that the build does not need in .dockerignore";
 
 export const contextTooLargeError = (detail = ""): Error =>
-  buildFailed(
+  buildFailedError(
     "ContextTooLarge",
     `the context exceeds the limit of ${formatBytes(maxContextBytes)}.${detail} ${advice}`,
   );
 
 export const tooManyEntriesError = (): Error =>
-  buildFailed("ContextTooLarge", `the context exceeds the limit of ${maxContextEntries} files. ${advice}`);
+  buildFailedError("ContextTooLarge", `the context exceeds the limit of ${maxContextEntries} files. ${advice}`);
 
-function largestPart(entries: readonly LocalEntry[]): string {
+function describeLargestPath(entries: readonly LocalEntry[]): string {
   const sizes = [...Map.groupBy(entries, ({ path }) => path.split("/")[1] ?? "")].map(([name, group]) => ({
     name,
     bytes: group.reduce((sum, { size }) => sum + size, 0),
@@ -70,8 +70,8 @@ function largestPart(entries: readonly LocalEntry[]): string {
  * Yields the entries that .dockerignore does not exclude. An excluded directory is still yielded if something below it
  * is included.
  */
-export async function* includedEntries({ ignoreFile, walk }: ContextFiles): AsyncGenerator<LocalEntry> {
-  const rules = new IgnoreRules(ignoreFile);
+export async function* includedEntries({ dockerignoreText, walk }: ContextFiles): AsyncGenerator<LocalEntry> {
+  const rules = new IgnoreRules(dockerignoreText);
   const excludedDirectories = new Map<string, LocalEntry>();
   for await (const entry of walk((path) => path === "" || !rules.excludes(path) || rules.mayIncludeBelow(path))) {
     if (entry.path !== "" && rules.excludes(entry.path)) {
@@ -98,7 +98,7 @@ async function* archiveOf(entries: readonly LocalEntry[]): AsyncGenerator<Uint8A
     }
     if (readBytes !== entry.size) {
       const path = entry.path.slice(entry.path.indexOf("/") + 1);
-      throw buildFailed("InvalidContext", `the file ${path} changed after the build was started. Build again`);
+      throw buildFailedError("InvalidContext", `the file ${path} changed after the build was started. Build again`);
     }
     yield tarPadding(entry.size);
   }

@@ -30,7 +30,7 @@ function globalArguments(dockerfile: string, args: BuildSpec["args"]): Map<strin
 }
 
 /** Returns the words that may be image references. This is a text search, not a parser, so it can miss a reference. */
-export function imageMentions({ dockerfile, args, contexts }: BuildSpec): string[] {
+export function possibleImageReferences({ dockerfile, args, contexts }: BuildSpec): string[] {
   const text = dockerfile.replace(/^\uFEFF/, "");
   const variables = globalArguments(text, args);
   const words = [
@@ -45,8 +45,8 @@ export function imageMentions({ dockerfile, args, contexts }: BuildSpec): string
  * Returns the normalized names of the images to copy into the builder. Images that were built in other namespaces are
  * excluded. If this list misses a base image, BuildKit pulls that image from its registry.
  */
-export function mentionedImages(spec: BuildSpec, namespace: string): string[] {
-  const names = imageMentions(spec).flatMap((word) => normalizedTag(word) ?? []);
+export function baseImagesToCopy(spec: BuildSpec, namespace: string): string[] {
+  const names = possibleImageReferences(spec).flatMap((word) => normalizedTag(word) ?? []);
   const isAllowed = (name: string) =>
     !name.startsWith(builtImagePrefix) || name.startsWith(`${builtImagePrefix}${namespace}/`);
   return [...new Set(names)].filter(isAllowed).slice(0, maxImages);

@@ -22,17 +22,17 @@ export function buildKitFailure(logTail: string): Failure {
   // Each line of a step's output has a prefix, so a line that starts with "ERROR:" or "Dockerfile:" comes from buildx
   // itself.
   const error = [...logTail.matchAll(/^(?:ERROR|error): (.*)$/gm)].at(-1)?.[1];
-  const location = [...logTail.matchAll(/^Dockerfile:(\d+)$/gm)].at(-1)?.[1];
+  const dockerfileLine = [...logTail.matchAll(/^Dockerfile:(\d+)$/gm)].at(-1)?.[1];
   if (error === undefined) {
     const lastLine = logTail.trim().split("\n").at(-1)?.slice(0, maxMessageLength);
     return { reason: "BuilderFailed", message: `the builder stopped unexpectedly. Its last output was: ${lastLine}` };
   }
   const cause = error.replace(/^(failed to (build|solve): )+/, "");
   const reason = reasons.find(([pattern]) => pattern.test(cause))?.[1] ?? "StepFailed";
-  const summary = reason === "BaseImageUnavailable" ? "cannot get the base image: " : "";
+  const prefix = reason === "BaseImageUnavailable" ? "cannot get the base image: " : "";
   const advice = reason === "BaseImageUnavailable" && accessDenied.test(cause) ? loginAdvice : "";
   const message =
-    summary + cause.replace(/^dockerfile parse error on line \d+: /, "").slice(0, maxMessageLength) + advice;
-  if (location === undefined) return { reason, message };
-  return { reason, message: `Dockerfile line ${location}: ${message}`, line: Number(location) };
+    prefix + cause.replace(/^dockerfile parse error on line \d+: /, "").slice(0, maxMessageLength) + advice;
+  if (dockerfileLine === undefined) return { reason, message };
+  return { reason, message: `Dockerfile line ${dockerfileLine}: ${message}`, line: Number(dockerfileLine) };
 }

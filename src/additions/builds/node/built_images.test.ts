@@ -5,7 +5,7 @@ import { FakeNodes } from "../../rpc/nodes.test_support.ts";
 import { builtImageName } from "../image_name.ts";
 import { downloadBuiltImage } from "../operations.ts";
 import { BuiltImages } from "./built_images.ts";
-import { diskShortageOf } from "./resources.ts";
+import { diskShortageError } from "./resources.ts";
 
 const mebibyte = 1024 ** 2;
 
@@ -29,19 +29,19 @@ test("a server stops copying an image that would fill its disk", async () => {
       for await (const { length } of chunks) disk.availableBytes -= length;
     },
   };
-  const images = new BuiltImages(runtime, nodes.caller, async (bytes) => diskShortageOf("server1", node, bytes));
+  const images = new BuiltImages(runtime, nodes.nodeRpc, async (bytes) => diskShortageError("server1", node, bytes));
   const copy = images.copy(builtImageName("shop", "web", "0".repeat(32)), "agent", new AbortController().signal);
   await expect(clock.complete(copy, 60_000)).rejects.toThrow("the disk of the node server1 is nearly full");
 });
 
-test("a node does not remove the image that it has stored last under a name", async () => {
+test("a node does not remove the most recently stored image of a repository", async () => {
   const runtime = {
     imageStatus: async (id: string) => ({ id, tags: [], sizeBytes: 1, user: "" }),
     saveImage: () => Promise.reject(new Error("not used")),
     removeImage: async () => true,
     loadImage: async () => {},
   };
-  const images = new BuiltImages(runtime, new FakeNodes(new VirtualClock()).caller, async () => undefined);
+  const images = new BuiltImages(runtime, new FakeNodes(new VirtualClock()).nodeRpc, async () => undefined);
   const names = ["1", "2"].map((digit) => builtImageName("shop", "web", digit.repeat(32)));
   for (const name of names) await images.copy(name, "agent", new AbortController().signal);
   expect(await images.remove(names, [])).toEqual(names.slice(1));

@@ -3,7 +3,7 @@ import { badRequest } from "../../../kinds/meta/status_error.ts";
 import { verifiedArchive } from "../../../lib/images/archive.ts";
 import type { ContainerRuntime } from "../../../node/container/runtime.ts";
 import { repositoryOf } from "../../../node/images/pull_secrets.ts";
-import type { NodeCaller } from "../../rpc/operation.ts";
+import type { NodeRpcClient } from "../../rpc/operation.ts";
 import { builtImagesIn } from "../image_name.ts";
 import { downloadBuiltImage } from "../operations.ts";
 import type { BuildFailed } from "../protocol.ts";
@@ -19,7 +19,7 @@ const diskCheckIntervalBytes = 16 * 1024 ** 2;
  * Passes the archive through, and throws if disk space runs low. Docker stores the complete archive before it unpacks
  * the layers. Each check therefore requires enough free space to unpack all bytes received so far.
  */
-async function* withinDisk(archive: AsyncIterable<Uint8Array>, check: DiskCheck): AsyncGenerator<Uint8Array> {
+async function* withDiskSpaceChecks(archive: AsyncIterable<Uint8Array>, check: DiskCheck): AsyncGenerator<Uint8Array> {
   let [totalBytes, nextCheckBytes] = [0, 0];
   for await (const chunk of archive) {
     totalBytes += chunk.length;
@@ -39,12 +39,12 @@ function requireBuiltImageName(name: string): string {
 
 export class BuiltImages {
   readonly #runtime: Runtime;
-  readonly #caller: NodeCaller;
+  readonly #caller: NodeRpcClient;
   readonly #checkDisk: DiskCheck;
   /** The image that this node has built or copied last, by repository. */
   readonly #latest = new Map<string, string>();
 
-  constructor(runtime: Runtime, caller: NodeCaller, checkDisk: DiskCheck) {
+  constructor(runtime: Runtime, caller: NodeRpcClient, checkDisk: DiskCheck) {
     this.#runtime = runtime;
     this.#caller = caller;
     this.#checkDisk = checkDisk;
@@ -70,7 +70,10 @@ export class BuiltImages {
     this.markLatest(requireBuiltImageName(image));
     if ((await this.#runtime.imageStatus(image)) !== undefined) return;
     const archive = await this.#caller.stream(from, downloadBuiltImage, { image }, signal);
-    await this.#runtime.loadImage(verifiedArchive(withinDisk(archive, this.#checkDisk), { rename: image }), signal);
+    await this.#runtime.loadImage(
+      verifiedArchive(withDiskSpaceChecks(archive, this.#checkDisk), { rename: image }),
+      signal,
+    );
   }
 
   /**
@@ -78,13 +81,13 @@ export class BuiltImages {
    * repository, or has an ID in `keptIds`.
    */
   async remove(images: readonly string[], keptIds: readonly string[]): Promise<string[]> {
-    const inUse: string[] = [];
+    const keptImages: string[] = [];
     for (const image of images) {
       const found = await this.#runtime.imageStatus(requireBuiltImageName(image));
-      const isKept = found !== undefined && keptIds.includes(found.id);
+      const hasKeptId = found !== undefined && keptIds.includes(found.id);
       const isLatest = this.#latest.get(repositoryOf(image)) === image;
-      if (isKept || isLatest || !(await this.#runtime.removeImage(image))) inUse.push(image);
+      if (hasKeptId || isLatest || !(await this.#runtime.removeImage(image))) keptImages.push(image);
     }
-    return inUse;
+    return keptImages;
   }
 }

@@ -3,12 +3,12 @@ import { gunzipSync } from "node:zlib";
 import type { Clock } from "../../../env/clock.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { contextTooLargeError } from "../context/pack.ts";
-import { buildFailed, type ContextPiece, maxContextBytes, pieceBytes } from "../protocol.ts";
+import { buildFailedError, type ContextPiece, maxContextBytes, pieceBytes } from "../protocol.ts";
 
 /** How long a build waits for the next piece. A stalled client would otherwise block the node's queue. */
 const idleTimeoutMs = 60_000;
 
-export const buildEndedError = (): StatusError =>
+export const uploadClosedError = (): StatusError =>
   new StatusError(410, "Gone", "the build is not waiting for its context");
 
 interface PendingPiece {
@@ -31,7 +31,7 @@ export class ContextUpload {
     const stop = () => {
       this.#next.promise.catch(() => undefined);
       this.#next.reject(signal.reason);
-      this.#pending?.taken.reject(buildEndedError());
+      this.#pending?.taken.reject(uploadClosedError());
     };
     signal.addEventListener("abort", stop, { once: true });
   }
@@ -41,7 +41,7 @@ export class ContextUpload {
    * memory.
    */
   async write(piece: ContextPiece): Promise<void> {
-    if (this.#signal.aborted || this.#isComplete) throw buildEndedError();
+    if (this.#signal.aborted || this.#isComplete) throw uploadClosedError();
     if (this.#pending !== undefined) throw new StatusError(409, "Conflict", "send one piece of the context at a time");
     this.#pending = { piece, taken: Promise.withResolvers() };
     this.#next.resolve(this.#pending);
@@ -53,7 +53,8 @@ export class ContextUpload {
     for (let offset = 0; !this.#isComplete; ) {
       const piece = await this.#take();
       if (piece.offset < offset) continue;
-      if (piece.offset > offset) throw buildFailed("InvalidContext", `the upload lacks the piece at byte ${offset}`);
+      if (piece.offset > offset)
+        throw buildFailedError("InvalidContext", `the upload lacks the piece at byte ${offset}`);
       const bytes = decompress(piece.data);
       offset += bytes.length;
       if (offset > maxContextBytes) throw contextTooLargeError();
@@ -65,7 +66,9 @@ export class ContextUpload {
   async #take(): Promise<ContextPiece> {
     this.#signal.throwIfAborted();
     const timer = this.#clock.schedule(idleTimeoutMs, () =>
-      this.#next.reject(buildFailed("TimedOut", `the upload of the context stalled for ${idleTimeoutMs / 1000} s`)),
+      this.#next.reject(
+        buildFailedError("TimedOut", `the upload of the context stalled for ${idleTimeoutMs / 1000} s`),
+      ),
     );
     const { piece, taken } = await this.#next.promise.finally(() => timer.cancel());
     this.#next = Promise.withResolvers();
@@ -80,6 +83,6 @@ function decompress(data: string): Uint8Array {
     // One output buffer holds the entire piece, so that no chunks have to be joined.
     return gunzipSync(Buffer.from(data, "base64"), { maxOutputLength: pieceBytes, chunkSize: pieceBytes + 1 });
   } catch {
-    throw buildFailed("InvalidContext", `a piece of the context is not gzip data of at most ${pieceBytes} bytes`);
+    throw buildFailedError("InvalidContext", `a piece of the context is not gzip data of at most ${pieceBytes} bytes`);
   }
 }

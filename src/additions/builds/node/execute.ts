@@ -1,7 +1,7 @@
 /** Runs one build on this node, from starting its builder container to loading the image into the node's Docker. */
 import { type Clock, sleep } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
-import { abortedWith } from "../../../lib/abort.ts";
+import { childAbortController } from "../../../lib/abort.ts";
 import { wholeMebibytes } from "../../../lib/byte_size.ts";
 import { humanDuration } from "../../../lib/duration.ts";
 import { verifiedArchive } from "../../../lib/images/archive.ts";
@@ -10,30 +10,36 @@ import type { ImageExchange } from "../../../node/images/exchange.ts";
 import { checkedArchive } from "../context/checked_archive.ts";
 import { builtImageName, builtImagePrefix } from "../image_name.ts";
 import type { BuildJob, Progress } from "../operations.ts";
-import { BuildFailed, type BuiltImage, buildFailed, contextDirectory } from "../protocol.ts";
+import { BuildFailed, type BuiltImage, buildFailedError, contextDirectory } from "../protocol.ts";
 import type { BuildSettings } from "../settings.ts";
-import { mentionedImages } from "./base_images.ts";
+import { baseImagesToCopy } from "./base_images.ts";
 import { BuildLog } from "./build_log.ts";
 import type { Builder, BuilderHost } from "./builder.ts";
 import { buildKitFailure } from "./buildkit_failure.ts";
 import type { BuildCaches } from "./cache.ts";
 import type { ContextUpload } from "./context_upload.ts";
 import { loginSecretsOf } from "./docker_config.ts";
-import { lowDiskError, memoryLimitOf, type NodeResources, outOfMemoryError, shortageOf } from "./resources.ts";
+import {
+  lowDiskError,
+  memoryLimitOf,
+  type NodeResources,
+  outOfMemoryError,
+  resourceShortageError,
+} from "./resources.ts";
 
 export interface ExecuteOptions {
   readonly nodeName: string;
   readonly settings: BuildSettings;
-  readonly host: BuilderHost;
+  readonly builderHost: BuilderHost;
   readonly caches: Pick<BuildCaches, "open" | "delete" | "deleteAll" | "trim">;
   readonly runtime: Pick<ContainerRuntime, "imageStatus" | "loadImage">;
   readonly images: Pick<ImageExchange, "offer" | "archive" | "fetch">;
   readonly clock: Clock;
   readonly log: Log;
-  measure(): Promise<NodeResources>;
+  measureResources(): Promise<NodeResources>;
 }
 
-export interface RunningBuild {
+export interface BuildHandle {
   readonly job: BuildJob;
   readonly upload: ContextUpload;
   /** Abort this with a BuildFailed to stop the build. */
@@ -45,12 +51,12 @@ export interface RunningBuild {
 const watchIntervalMs = 250;
 
 /** Runs the build, and throws BuildFailed if it fails. The builder is always removed before this function finishes. */
-export async function executeBuild(options: ExecuteOptions, build: RunningBuild): Promise<BuiltImage> {
-  const { nodeName, settings, host, caches, clock } = options;
+export async function executeBuild(options: ExecuteOptions, build: BuildHandle): Promise<BuiltImage> {
+  const { nodeName, settings, builderHost, caches, clock } = options;
   const { job, stop } = build;
   const { registryLogins = [] } = job;
-  const memory = memoryLimitOf(await options.measure(), settings.memoryBytes);
-  const builder = await host.start({
+  const memory = memoryLimitOf(await options.measureResources(), settings.memoryBytes);
+  const builder = await builderHost.start({
     cacheDirectory: await caches.open(job.namespaceUid),
     memoryBytes: memory.bytes,
     deniedAddresses: job.deniedAddresses,
@@ -65,7 +71,7 @@ export async function executeBuild(options: ExecuteOptions, build: RunningBuild)
   const removeBuilder = () =>
     builder.remove().catch((error) => options.log.warn("cannot remove the builder", { error: describeError(error) }));
   const timer = clock.schedule(settings.timeoutMs, () => stop.abort(timeoutError(options)));
-  const watchController = abortedWith(stop.signal);
+  const watchController = childAbortController(stop.signal);
   const watcher = watchResources(options, stop, watchController.signal, sendLog).then(removeBuilder);
   let isCacheUsable = true;
   try {
@@ -85,7 +91,7 @@ export async function executeBuild(options: ExecuteOptions, build: RunningBuild)
     const isOom = !wasStopped && (await builder.wasOomKilled().catch(() => false));
     const buildError = isOom
       ? outOfMemoryError(nodeName, memory)
-      : asFailure(nodeName, wasStopped ? stop.signal.reason : error);
+      : toBuildError(nodeName, wasStopped ? stop.signal.reason : error);
     // Always discard the cache if the disk is full. Otherwise keep it after a cancellation or an OOM kill, because
     // neither indicates a corrupt cache.
     isCacheUsable = buildError.failure.reason !== "DiskFull" && (isCacheUsable || wasStopped || isOom);
@@ -100,16 +106,16 @@ export async function executeBuild(options: ExecuteOptions, build: RunningBuild)
   }
 }
 
-export function asFailure(nodeName: string, error: unknown): BuildFailed {
+export function toBuildError(nodeName: string, error: unknown): BuildFailed {
   if (error instanceof BuildFailed) return error;
   const cause = describeError(error);
   if (/no space left on device|ENOSPC/i.test(cause)) return lowDiskError(nodeName);
-  return buildFailed("BuilderFailed", `the build failed on ${nodeName}: ${cause}`);
+  return buildFailedError("BuilderFailed", `the build failed on ${nodeName}: ${cause}`);
 }
 
 function timeoutError({ nodeName, settings }: ExecuteOptions): BuildFailed {
   const limit = `its time limit of ${humanDuration(settings.timeoutMs)} on ${nodeName}`;
-  return buildFailed(
+  return buildFailedError(
     "TimedOut",
     `the build exceeded ${limit}. To raise the limit, start that node with --build-timeout`,
   );
@@ -122,13 +128,13 @@ function uploadedDirectories({ spec }: BuildJob): string[] {
 
 /** Stops the build if the node runs short of memory or disk space. Returns when `signal` is aborted. */
 async function watchResources(
-  { nodeName, clock, measure }: ExecuteOptions,
+  { nodeName, clock, measureResources }: ExecuteOptions,
   stop: AbortController,
   signal: AbortSignal,
   onTick: () => void,
 ): Promise<void> {
   while (!signal.aborted) {
-    const shortage = shortageOf(nodeName, await measure());
+    const shortage = resourceShortageError(nodeName, await measureResources());
     if (shortage !== undefined && !signal.aborted) stop.abort(shortage);
     await sleep(clock, watchIntervalMs, signal);
     onTick();
@@ -137,14 +143,14 @@ async function watchResources(
 
 async function buildAndStore(
   options: ExecuteOptions,
-  { job, stop, report }: RunningBuild,
+  { job, stop, report }: BuildHandle,
   builder: Builder,
   buildLog: BuildLog,
 ): Promise<BuiltImage> {
   const { runtime, settings, log } = options;
   try {
     await removeStaleImages(options, builder);
-    for (const name of mentionedImages(job.spec, job.namespace))
+    for (const name of baseImagesToCopy(job.spec, job.namespace))
       await copyBaseImage(options, builder, name, stop.signal);
     const result = await builder.build(job.spec, (bytes) => buildLog.write(bytes));
     buildLog.end();

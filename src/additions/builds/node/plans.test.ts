@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
 import { defaultEvictionSettings } from "../../../node/eviction/settings.ts";
 import { BuildSpec } from "../protocol.ts";
-import { mentionedImages } from "./base_images.ts";
+import { baseImagesToCopy } from "./base_images.ts";
 import { buildCommand, firewallRules } from "./builder_commands.ts";
 import { cachesToDelete } from "./cache.ts";
-import { memoryLimitOf, type NodeResources, outOfMemoryError, shortageOf } from "./resources.ts";
+import { memoryLimitOf, type NodeResources, outOfMemoryError, resourceShortageError } from "./resources.ts";
 
 const mebibyte = 1024 ** 2;
 const disk = { sizeBytes: 20e9, freeBytes: 10e9, availableBytes: 10e9, inodes: 1e6, freeInodes: 1e6 };
@@ -17,8 +17,8 @@ const nodeWith = (availableMebibytes: number): NodeResources => ({
 });
 
 test("the memory limit is half of the node's memory, or the free memory if that is less", () => {
-  expect(memoryLimitOf(nodeWith(900), undefined)).toEqual({ bytes: 512 * mebibyte, isLowered: false });
-  expect(memoryLimitOf(nodeWith(500), 2048 * mebibyte)).toEqual({ bytes: 336 * mebibyte, isLowered: true });
+  expect(memoryLimitOf(nodeWith(900), undefined)).toEqual({ bytes: 512 * mebibyte, isCappedByFreeMemory: false });
+  expect(memoryLimitOf(nodeWith(500), 2048 * mebibyte)).toEqual({ bytes: 336 * mebibyte, isCappedByFreeMemory: true });
 });
 
 test("does not suggest a higher limit if the node has no more memory", () => {
@@ -27,19 +27,19 @@ test("does not suggest a higher limit if the node has no more memory", () => {
 
 test("a build stops before the node reaches an eviction threshold", () => {
   const reasonOf = (changes: Partial<NodeResources>) =>
-    shortageOf("n1", { ...nodeWith(900), ...changes })?.failure.reason;
+    resourceShortageError("n1", { ...nodeWith(900), ...changes })?.failure.reason;
   expect(reasonOf({})).toBeUndefined();
   expect(reasonOf({ availableMemoryBytes: 120 * mebibyte })).toBe("OutOfMemory");
   expect(reasonOf({ imagefs: { ...disk, availableBytes: 3.1e9 } })).toBe("DiskFull");
   expect(reasonOf({ nodefs: { ...disk, freeInodes: 51_000 } })).toBe("DiskFull");
 });
 
-test("deletes the least recently used caches, and any cache that exceeds the limit alone", () => {
+test("deletes the least recently used caches, and any single cache that is larger than the limit", () => {
   const caches = [11, 6, 5, 4].map((bytes, age) => ({ name: `${bytes}`, bytes, lastUsedMs: -age }));
   expect(cachesToDelete(caches, 10)).toEqual(["11", "5"]);
 });
 
-test("copies the images that a build mentions, except for other namespaces' builds", () => {
+test("selects the images that a build mentions, except for images built in other namespaces", () => {
   const tag = "0".repeat(32);
   const spec = BuildSpec.parse({
     name: "web",
@@ -47,7 +47,7 @@ test("copies the images that a build mentions, except for other namespaces' buil
     args: { OWN: `wherry.invalid/shop/db:${tag}` },
     contexts: [{ name: "other", image: `wherry.invalid/bank/db:${tag}` }],
   });
-  expect(mentionedImages(spec, "shop")).toEqual([
+  expect(baseImagesToCopy(spec, "shop")).toEqual([
     "docker.io/library/base:1",
     "docker.io/library/busybox:1.36",
     `wherry.invalid/shop/db:${tag}`,
@@ -62,12 +62,12 @@ test.each([
   "ARG TAG=2\nFROM scratch\nARG TAG=3\nFROM base:$TAG",
 ])("finds the base image in %j", (dockerfile) => {
   const spec = BuildSpec.parse({ name: "web", dockerfile, args: { VERSION: "2" } });
-  expect(mentionedImages(spec, "shop")).toContain("docker.io/library/base:2");
+  expect(baseImagesToCopy(spec, "shop")).toContain("docker.io/library/base:2");
 });
 
-test("limits the growth of arguments that refer to themselves", () => {
+test("limits the expansion of a Dockerfile ARG that refers to itself", () => {
   const spec = BuildSpec.parse({ name: "web", dockerfile: `ARG A=a\n${"ARG A=$A$A\n".repeat(100)}FROM $A` });
-  expect(mentionedImages(spec, "shop")).toEqual(["docker.io/library/a:latest"]);
+  expect(baseImagesToCopy(spec, "shop")).toEqual(["docker.io/library/a:latest"]);
 });
 
 test("the firewall rules always deny link-local addresses and IPv6", () => {

@@ -5,7 +5,7 @@ import { sleep } from "../../../env/clock.ts";
 import type { Log } from "../../../env/log.ts";
 import { tarEnd, tarHeader } from "../../../lib/tar.ts";
 import { VirtualClock } from "../../../sim/clock.ts";
-import { BuildSpec, type Outcome } from "../protocol.ts";
+import { type BuildOutcome, BuildSpec } from "../protocol.ts";
 import type { Builder } from "./builder.ts";
 import { BuildQueue } from "./queue.ts";
 
@@ -20,7 +20,7 @@ let free: { memoryBytes: number; diskBytes: number };
 let caches: Set<string>;
 let builders: Set<Builder>;
 /** The function that completes each running build, by the build's name. */
-let running: Map<string, () => void>;
+let buildFinishers: Map<string, () => void>;
 let isCacheDamaged: boolean;
 /** How long it takes to remove a builder. */
 let removalMs: number;
@@ -38,9 +38,9 @@ function fakeBuilder(): Builder {
     removeImage: async (tag) => void cachedImages.delete(tag),
     loadImage: async () => {},
     build({ name }) {
-      const finished = new Promise<void>((resolve) => running.set(name, resolve));
+      const finished = new Promise<void>((resolve) => buildFinishers.set(name, resolve));
       const result = { digest: "a".repeat(64), architecture: "amd64", sizeBytes: 1, ports: [], volumes: [] };
-      return Promise.race([finished.then(() => result), removed.promise]).finally(() => running.delete(name));
+      return Promise.race([finished.then(() => result), removed.promise]).finally(() => buildFinishers.delete(name));
     },
     saveResult: () => Promise.reject(new Error("the node has the image already")),
     prune: async () => {},
@@ -60,11 +60,11 @@ beforeEach(() => {
   removalMs = 0;
   [nodeImages, cachedImages] = [new Map(), new Map()];
   free = { memoryBytes: gibibyte, diskBytes: 10 * gibibyte };
-  [caches, builders, running, isCacheDamaged] = [new Set(), new Set(), new Map(), false];
+  [caches, builders, buildFinishers, isCacheDamaged] = [new Set(), new Set(), new Map(), false];
   queue = new BuildQueue({
     nodeName: "n1",
     settings: { memoryBytes: undefined, timeoutMs: 120_000, cacheBytes: gibibyte },
-    host: { problem: async () => undefined, start: async () => fakeBuilder() },
+    builderHost: { problem: async () => undefined, start: async () => fakeBuilder() },
     caches: {
       open: async (uid) => caches.add(uid) && uid,
       delete: async (uid) => void caches.delete(uid),
@@ -80,7 +80,7 @@ beforeEach(() => {
     },
     clock,
     log,
-    measure: async () => ({
+    measureResources: async () => ({
       thresholds: [],
       memoryBytes: 2 * gibibyte,
       availableMemoryBytes: free.memoryBytes,
@@ -95,33 +95,33 @@ afterEach(() => expect(builders.size).toBe(0));
 interface StartOptions {
   readonly namespace?: string;
   readonly key?: string;
-  readonly uploads?: boolean;
+  readonly uploadsContext?: boolean;
 }
 
-function start(name: string, { namespace = "shop", key, uploads = true }: StartOptions = {}) {
-  const client = new AbortController();
+function start(name: string, { namespace = "shop", key, uploadsContext = true }: StartOptions = {}) {
+  const clientConnection = new AbortController();
   const spec = BuildSpec.parse({ name, key, dockerfile: "" });
   const job = { id: name, user: "ann", namespace, namespaceUid: namespace, spec, deniedAddresses: [] };
   const outcome = queue.run(job, {
-    signal: client.signal,
-    report: ({ type }) => void (type === "upload" && uploads && queue.write(job, piece)),
+    signal: clientConnection.signal,
+    report: ({ type }) => void (type === "upload" && uploadsContext && queue.writeContextPiece(job, piece)),
   });
-  const reasonOf = (result: Outcome) => ("built" in result ? "Built" : result.failure.reason);
-  return { job, client, reason: async () => reasonOf(await clock.complete(outcome, 600_000)) };
+  const outcomeName = (result: BuildOutcome) => ("built" in result ? "Built" : result.failure.reason);
+  return { job, clientConnection, waitForOutcome: async () => outcomeName(await clock.complete(outcome, 600_000)) };
 }
 
-const untilRunning = (name: string) => clock.runUntil(() => running.has(name), 10_000);
+const untilRunning = (name: string) => clock.runUntil(() => buildFinishers.has(name), 10_000);
 
 async function finish(name: string): Promise<void> {
   await untilRunning(name);
   expect(builders.size).toBe(1);
-  running.get(name)?.();
+  buildFinishers.get(name)?.();
 }
 
 test("runs builds one at a time, in order of arrival", async () => {
   const builds = ["a", "b", "c"].map((name) => start(name));
   for (const name of ["a", "b", "c"]) await finish(name);
-  for (const build of builds) expect(await build.reason()).toBe("Built");
+  for (const build of builds) expect(await build.waitForOutcome()).toBe("Built");
 });
 
 test("a new build cancels running and queued builds with the same key, but only in its own namespace", async () => {
@@ -130,16 +130,16 @@ test("a new build cancels running and queued builds with the same key, but only 
   const foreign = start("foreign", { key: "web", namespace: "bank" });
   const second = start("second", { key: "web" });
   const third = start("third", { key: "web" });
-  expect([await first.reason(), await second.reason()]).toEqual(["Superseded", "Superseded"]);
+  expect([await first.waitForOutcome(), await second.waitForOutcome()]).toEqual(["Superseded", "Superseded"]);
   for (const name of ["foreign", "third"]) await finish(name);
-  expect([await foreign.reason(), await third.reason()]).toEqual(["Built", "Built"]);
+  expect([await foreign.waitForOutcome(), await third.waitForOutcome()]).toEqual(["Built", "Built"]);
 });
 
 test("removes the builder when the client disconnects, and keeps the cache", async () => {
   const build = start("web");
   await untilRunning("web");
-  build.client.abort();
-  await build.reason();
+  build.clientConnection.abort();
+  await build.waitForOutcome();
   expect([...caches]).toEqual(["shop"]);
 });
 
@@ -149,51 +149,51 @@ test("a build does not see cached copies of images that the node has replaced or
   const build = start("web");
   await finish("web");
   expect([...cachedImages.keys()]).toEqual(["current:1"]);
-  expect(await build.reason()).toBe("Built");
+  expect(await build.waitForOutcome()).toBe("Built");
 });
 
 test("stops a build at its time limit, which excludes the time in the queue", async () => {
   const [slow, next] = [start("slow"), start("next")];
-  expect(await slow.reason()).toBe("TimedOut");
+  expect(await slow.waitForOutcome()).toBe("TimedOut");
   await clock.advance(100_000);
   await finish("next");
-  expect(await next.reason()).toBe("Built");
+  expect(await next.waitForOutcome()).toBe("Built");
 });
 
 test("a stalled upload blocks the queue for only a minute", async () => {
   const startedMs = clock.monotonicMs();
-  expect(await start("stalled", { uploads: false }).reason()).toBe("TimedOut");
+  expect(await start("stalled", { uploadsContext: false }).waitForOutcome()).toBe("TimedOut");
   expect(clock.monotonicMs() - startedMs).toBe(60_000);
 });
 
 test("accepts a build context only from the build's own user and namespace", async () => {
-  const build = start("web", { uploads: false });
+  const build = start("web", { uploadsContext: false });
   await clock.advance(1000);
   for (const sender of [{ user: "bob" }, { namespace: "bank" }, { id: "other" }])
-    await expect(queue.write({ ...build.job, ...sender }, piece)).rejects.toMatchObject({ code: 410 });
-  await queue.write(build.job, { ...piece, data: "AAAA" });
-  expect(await build.reason()).toBe("InvalidContext");
+    await expect(queue.writeContextPiece({ ...build.job, ...sender }, piece)).rejects.toMatchObject({ code: 410 });
+  await queue.writeContextPiece(build.job, { ...piece, data: "AAAA" });
+  expect(await build.waitForOutcome()).toBe("InvalidContext");
 });
 
 test("stops a build when the node runs low on memory", async () => {
   const build = start("web");
   await untilRunning("web");
   free.memoryBytes = 0;
-  expect(await build.reason()).toBe("OutOfMemory");
-  expect(await start("next").reason()).toBe("OutOfMemory");
+  expect(await build.waitForOutcome()).toBe("OutOfMemory");
+  expect(await start("next").waitForOutcome()).toBe("OutOfMemory");
 });
 
 test("stops a build that fills the disk, and deletes its cache", async () => {
   const build = start("web");
   await untilRunning("web");
   free.diskBytes = 0;
-  expect(await build.reason()).toBe("DiskFull");
+  expect(await build.waitForOutcome()).toBe("DiskFull");
   expect([...caches]).toEqual([]);
 });
 
 test("deletes the cache if the builder cannot start with it", async () => {
   isCacheDamaged = true;
-  expect(await start("web").reason()).toBe("BuilderFailed");
+  expect(await start("web").waitForOutcome()).toBe("BuilderFailed");
   expect([...caches]).toEqual([]);
 });
 
@@ -201,7 +201,7 @@ test("the eviction manager can stop the running build, and then delete the cache
   const build = start("web");
   await untilRunning("web");
   expect(await clock.complete(queue.reclaim("memory"), 1000)).toBe(true);
-  expect(await build.reason()).toBe("OutOfMemory");
+  expect(await build.waitForOutcome()).toBe("OutOfMemory");
   expect([await queue.reclaim("memory"), await queue.reclaim("disk"), await queue.reclaim("disk")]).toEqual([
     false,
     true,
@@ -219,14 +219,14 @@ test.each(["memory", "disk"] as const)(
     await clock.advance(1000);
     const result = queue.reclaim(resource).then((hasFreed) => ({ hasFreed, builders: builders.size }));
     expect(await clock.complete(result, 10_000)).toEqual({ hasFreed: true, builders: 0 });
-    await build.reason();
+    await build.waitForOutcome();
   },
 );
 
 test("one namespace cannot fill the queue", async () => {
   const builds = Array.from({ length: 12 }, (_, index) => start(`web${index}`));
-  expect(await start("extra").reason()).toBe("NoNode");
+  expect(await start("extra").waitForOutcome()).toBe("NoNode");
   expect((await queue.prepare("bank", undefined)).problem).toBeUndefined();
-  for (const { client } of builds) client.abort();
-  for (const build of builds) await build.reason();
+  for (const { clientConnection } of builds) clientConnection.abort();
+  for (const build of builds) await build.waitForOutcome();
 });

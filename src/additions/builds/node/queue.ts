@@ -1,12 +1,12 @@
 /** The builds of one node. They run one at a time, in order of arrival. */
 import { describeError } from "../../../env/log.ts";
-import { aborted, abortedWith } from "../../../lib/abort.ts";
+import { aborted, childAbortController } from "../../../lib/abort.ts";
 import type { OperationContext } from "../../rpc/operation.ts";
-import type { BuildJob, BuildStatus, Progress } from "../operations.ts";
-import { type BuiltImage, buildFailed, type ContextPiece, type Outcome } from "../protocol.ts";
-import { buildEndedError, ContextUpload } from "./context_upload.ts";
-import { asFailure, type ExecuteOptions, executeBuild, type RunningBuild } from "./execute.ts";
-import { freeMemoryBytes, lowDiskError, lowMemoryError, minMemoryBytes, shortageOf } from "./resources.ts";
+import type { BuildJob, NodeBuildStatus, Progress } from "../operations.ts";
+import { type BuildOutcome, type BuiltImage, buildFailedError, type ContextPiece } from "../protocol.ts";
+import { ContextUpload, uploadClosedError } from "./context_upload.ts";
+import { type BuildHandle, type ExecuteOptions, executeBuild, toBuildError } from "./execute.ts";
+import { freeMemoryBytes, lowDiskError, lowMemoryError, minMemoryBytes, resourceShortageError } from "./resources.ts";
 
 const maxBuilds = 32;
 /** The maximum number of builds per namespace, so that one namespace cannot fill the queue. */
@@ -15,10 +15,10 @@ const maxNamespaceBuilds = 12;
 export class BuildQueue {
   readonly #options: ExecuteOptions;
   /** The running build and the waiting builds. */
-  readonly #builds = new Set<RunningBuild>();
-  #running: RunningBuild | undefined;
+  readonly #builds = new Set<BuildHandle>();
+  #running: BuildHandle | undefined;
   /** Resolves when all work that has been queued is finished. */
-  #idle: Promise<unknown> = Promise.resolve();
+  #queueTail: Promise<unknown> = Promise.resolve();
   /** Resolves when the running build has stopped and the caches have been trimmed. */
   #currentBuildDone: Promise<unknown> = Promise.resolve();
 
@@ -30,31 +30,31 @@ export class BuildQueue {
    * Called before a server chooses the node for a new build. Cancels the namespace's earlier builds with the same
    * `key`, and reports whether this node can accept the new build.
    */
-  async prepare(namespace: string, key: string | undefined): Promise<BuildStatus> {
-    const { host, measure, nodeName } = this.#options;
+  async prepare(namespace: string, key: string | undefined): Promise<NodeBuildStatus> {
+    const { builderHost, measureResources, nodeName } = this.#options;
     this.#supersede(namespace, key);
-    const resources = await measure();
+    const resources = await measureResources();
     // Ignore a shortage while a build is running, because that build frees its memory and disk space before the next
     // one starts.
-    const shortage = this.#builds.size === 0 ? shortageOf(nodeName, resources) : undefined;
+    const shortage = this.#builds.size === 0 ? resourceShortageError(nodeName, resources) : undefined;
     return {
-      problem: (await host.problem()) ?? this.#queueProblem(namespace),
+      problem: (await builderHost.problem()) ?? this.#queueProblem(namespace),
       builds: this.#activeBuilds().length,
       freeMemoryBytes: shortage === undefined ? freeMemoryBytes(resources) : 0,
     };
   }
 
-  async run(job: BuildJob, { signal, report }: OperationContext<Progress>): Promise<Outcome> {
+  async run(job: BuildJob, { signal, report }: OperationContext<Progress>): Promise<BuildOutcome> {
     const { nodeName, clock } = this.#options;
     this.#supersede(job.namespace, job.spec.key);
     const problem = this.#queueProblem(job.namespace);
-    if (problem !== undefined) return { failure: buildFailed("NoNode", `${nodeName}: ${problem}`).failure };
-    const stop = abortedWith(signal);
+    if (problem !== undefined) return { failure: buildFailedError("NoNode", `${nodeName}: ${problem}`).failure };
+    const stop = childAbortController(signal);
     const build = { job, stop, report, upload: new ContextUpload(clock, stop.signal) };
     report({ type: "queued", ahead: this.#activeBuilds().length });
     this.#builds.add(build);
-    const result = this.#idle.then(() => this.#start(build));
-    this.#idle = result.catch(() => undefined).then(() => this.#currentBuildDone);
+    const result = this.#queueTail.then(() => this.#start(build));
+    this.#queueTail = result.catch(() => undefined).then(() => this.#currentBuildDone);
     // If a waiting build is cancelled, fail at once. If a running build is cancelled, first wait until its builder
     // container has been removed.
     const cancelled = aborted(stop.signal).then(() =>
@@ -63,17 +63,17 @@ export class BuildQueue {
     try {
       return { built: await Promise.race([result, cancelled]) };
     } catch (error) {
-      return { failure: asFailure(nodeName, error).failure };
+      return { failure: toBuildError(nodeName, error).failure };
     } finally {
       this.#builds.delete(build);
       stop.abort();
     }
   }
 
-  async write(sender: Pick<BuildJob, "id" | "user" | "namespace">, piece: ContextPiece): Promise<void> {
+  async writeContextPiece(sender: Pick<BuildJob, "id" | "user" | "namespace">, piece: ContextPiece): Promise<void> {
     const build = this.#running;
     const { id, user, namespace } = sender;
-    if (build?.job.id !== id || build.job.user !== user || build.job.namespace !== namespace) throw buildEndedError();
+    if (build?.job.id !== id || build.job.user !== user || build.job.namespace !== namespace) throw uploadClosedError();
     await build.upload.write(piece);
   }
 
@@ -91,12 +91,12 @@ export class BuildQueue {
       return true;
     }
     if (resource === "memory") return false;
-    const deletion = this.#idle.then(() => caches.deleteAll());
-    this.#idle = deletion.catch(() => undefined);
+    const deletion = this.#queueTail.then(() => caches.deleteAll());
+    this.#queueTail = deletion.catch(() => undefined);
     return deletion;
   }
 
-  #start(build: RunningBuild): Promise<BuiltImage> {
+  #start(build: BuildHandle): Promise<BuiltImage> {
     const { caches, settings, log } = this.#options;
     build.stop.signal.throwIfAborted();
     this.#running = build;
@@ -113,22 +113,23 @@ export class BuildQueue {
 
   /** Deletes the caches if disk space is low. Throws BuildFailed if the node still lacks the resources for a build. */
   async #ensureResources(): Promise<void> {
-    const { nodeName, caches, measure } = this.#options;
-    if (shortageOf(nodeName, await measure())?.failure.reason === "DiskFull") await caches.deleteAll();
-    const resources = await measure();
-    const shortage = shortageOf(nodeName, resources);
+    const { nodeName, caches, measureResources } = this.#options;
+    if (resourceShortageError(nodeName, await measureResources())?.failure.reason === "DiskFull")
+      await caches.deleteAll();
+    const resources = await measureResources();
+    const shortage = resourceShortageError(nodeName, resources);
     if (shortage !== undefined) throw shortage;
     if (freeMemoryBytes(resources) < minMemoryBytes) throw lowMemoryError(nodeName);
   }
 
-  #activeBuilds(): RunningBuild[] {
+  #activeBuilds(): BuildHandle[] {
     return [...this.#builds].filter(({ stop }) => !stop.signal.aborted);
   }
 
   #queueProblem(namespace: string): string | undefined {
     const builds = this.#activeBuilds();
-    const ownCount = builds.filter(({ job }) => job.namespace === namespace).length;
-    const isFull = builds.length >= maxBuilds || ownCount >= maxNamespaceBuilds;
+    const namespaceBuildCount = builds.filter(({ job }) => job.namespace === namespace).length;
+    const isFull = builds.length >= maxBuilds || namespaceBuildCount >= maxNamespaceBuilds;
     return isFull ? "its build queue is full. Try again when a build has finished" : undefined;
   }
 
@@ -136,6 +137,6 @@ export class BuildQueue {
     if (key === undefined) return;
     for (const { job, stop } of this.#builds)
       if (job.namespace === namespace && job.spec.key === key)
-        stop.abort(buildFailed("Superseded", "the build was cancelled, because a newer build replaces it"));
+        stop.abort(buildFailedError("Superseded", "the build was cancelled, because a newer build replaces it"));
   }
 }

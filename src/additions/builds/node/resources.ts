@@ -1,8 +1,8 @@
 /** Decides how much memory a build may use, and when it must stop to protect the node's pods. Pure. */
 import { formatBytes, wholeMebibytes } from "../../../lib/byte_size.ts";
-import { amountOf, type Signal, type Threshold } from "../../../node/eviction/thresholds.ts";
+import { absoluteAmount, type Signal, type Threshold } from "../../../node/eviction/thresholds.ts";
 import type { FileSystemStats } from "../../../node/metrics/disk_stats.ts";
-import { type BuildFailed, buildFailed } from "../protocol.ts";
+import { type BuildFailed, buildFailedError } from "../protocol.ts";
 
 const mebibyte = 1024 ** 2;
 /** The least memory with which a builder can run small steps. */
@@ -27,7 +27,7 @@ export interface NodeResources {
 
 function thresholdOf({ thresholds }: NodeResources, signal: Signal, capacity: number): number {
   const matching = thresholds.filter((threshold) => threshold.signal === signal);
-  return Math.max(0, ...matching.map(({ minAvailable }) => amountOf(minAvailable, capacity)));
+  return Math.max(0, ...matching.map(({ minAvailable }) => absoluteAmount(minAvailable, capacity)));
 }
 
 /** The memory that a build can use before it must stop. Negative if the node has too little already. */
@@ -38,7 +38,7 @@ export function freeMemoryBytes(node: NodeResources): number {
 export interface MemoryLimit {
   readonly bytes: number;
   /** True if the node's free memory determines the limit, so that a higher setting would not help. */
-  readonly isLowered: boolean;
+  readonly isCappedByFreeMemory: boolean;
 }
 
 /**
@@ -50,27 +50,33 @@ export function memoryLimitOf(node: NodeResources, configuredBytes: number | und
   // `freeMemoryBytes` has already subtracted the margin. Subtract it again, so that a build reaches its own limit
   // before the node has to stop it.
   const free = Math.max(minMemoryBytes, freeMemoryBytes(node) - memoryMarginBytes);
-  return { bytes: Math.floor(Math.min(wanted, free) / mebibyte) * mebibyte, isLowered: free < wanted };
+  return { bytes: Math.floor(Math.min(wanted, free) / mebibyte) * mebibyte, isCappedByFreeMemory: free < wanted };
 }
 
-const moveAdvice = "Free some memory there, or build on a larger node";
+const lowMemoryAdvice = "Free some memory there, or build on a larger node";
 
-export function outOfMemoryError(nodeName: string, { bytes, isLowered }: MemoryLimit): BuildFailed {
+export function outOfMemoryError(nodeName: string, { bytes, isCappedByFreeMemory }: MemoryLimit): BuildFailed {
   const limit = wholeMebibytes(bytes);
-  const advice = isLowered
-    ? `, which is all that the node had free. ${moveAdvice}`
+  const advice = isCappedByFreeMemory
+    ? `, which is all that the node had free. ${lowMemoryAdvice}`
     : `. To raise the limit, start that node with a flag such as --build-memory ${2 * limit}Mi`;
-  return buildFailed("OutOfMemory", `the build ran out of memory: its limit on ${nodeName} is ${limit}Mi${advice}`);
+  return buildFailedError(
+    "OutOfMemory",
+    `the build ran out of memory: its limit on ${nodeName} is ${limit}Mi${advice}`,
+  );
 }
 
 export const lowMemoryError = (nodeName: string): BuildFailed =>
-  buildFailed("OutOfMemory", `the node ${nodeName} is low on memory, and its pods have priority. ${moveAdvice}`);
+  buildFailedError(
+    "OutOfMemory",
+    `the node ${nodeName} is low on memory, and its pods have priority. ${lowMemoryAdvice}`,
+  );
 
 export const lowDiskError = (nodeName: string, detail = ""): BuildFailed =>
-  buildFailed("DiskFull", `the disk of the node ${nodeName} is nearly full${detail}. Free some space there`);
+  buildFailedError("DiskFull", `the disk of the node ${nodeName} is nearly full${detail}. Free some space there`);
 
 /** Returns a failure if a disk is close to an eviction threshold, or will be when Docker has written `pendingBytes`. */
-export function diskShortageOf(nodeName: string, node: NodeResources, pendingBytes = 0): BuildFailed | undefined {
+export function diskShortageError(nodeName: string, node: NodeResources, pendingBytes = 0): BuildFailed | undefined {
   const imageDisk = node.imagefs === undefined ? "nodefs" : "imagefs";
   for (const name of ["nodefs", "imagefs"] as const) {
     const disk = node[name];
@@ -85,6 +91,6 @@ export function diskShortageOf(nodeName: string, node: NodeResources, pendingByt
 }
 
 /** Returns the failure with which a build must stop, if the node is close to an eviction threshold. */
-export function shortageOf(nodeName: string, node: NodeResources): BuildFailed | undefined {
-  return diskShortageOf(nodeName, node) ?? (freeMemoryBytes(node) < 0 ? lowMemoryError(nodeName) : undefined);
+export function resourceShortageError(nodeName: string, node: NodeResources): BuildFailed | undefined {
+  return diskShortageError(nodeName, node) ?? (freeMemoryBytes(node) < 0 ? lowMemoryError(nodeName) : undefined);
 }

@@ -1,10 +1,10 @@
 /** Converts a Compose bind mount to a hostPath volume, a copy of the files in a ConfigMap or Secret, or a PVC. */
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";
-import type { Context } from "../context.ts";
-import { noteDockerDns } from "../docker_dns.ts";
+import type { ConversionContext } from "../context.ts";
+import { warnIfUsesDockerDns } from "../docker_dns.ts";
 import { slowDigest } from "../environment.ts";
-import { filesToObject } from "../files_as_objects.ts";
+import { filesToVolume } from "../files_as_objects.ts";
 import { objectName } from "../names.ts";
 import type { VolumeSpec } from "../service_spec.ts";
 import type { Fields, MountCollector } from "./collected.ts";
@@ -21,7 +21,7 @@ const systemPathPattern =
  * replaced by a PVC.
  */
 export async function mountBind(
-  context: Context,
+  context: ConversionContext,
   collector: MountCollector,
   names: ServiceNames,
   volume: VolumeSpec,
@@ -37,38 +37,39 @@ export async function mountBind(
       `${where} shows the node's containers, but without the names, labels and networks that Compose gives them`,
     );
   if (systemPathPattern.test(source)) return collector.add({ hostPath: { path: source } }, mountFields);
-  const node = await context.directories.node();
+  const localNode = await context.directories.nodeName();
   const localSource =
-    inlineContent !== undefined && node === undefined ? undefined : await context.directories.read(source);
+    inlineContent !== undefined && localNode === undefined ? undefined : await context.directories.read(source);
   if (localSource === undefined && inlineContent !== undefined) {
     const file = { path: "", mode: inlineContent.startsWith("#!") ? 0o700 : 0o600, bytes: Buffer.from(inlineContent) };
-    collector.report(volume, identity, { type: "copy" });
+    collector.recordMount(volume, identity, { type: "copy" });
     // The inline content may contain secrets from interpolated variables. The file's owner-only mode makes
-    // `filesToObject` store it in a Secret instead of a ConfigMap.
+    // `filesToVolume` store it in a Secret instead of a ConfigMap.
     return collector.addCopy(
-      filesToObject(context, copiedFilesObjectName(context, source), collector.nextVolumeName(), [file]),
+      filesToVolume(context, copiedFilesObjectName(context, source), collector.nextVolumeName(), [file]),
       target,
     );
   }
   const files = localSource?.files === "large" ? undefined : localSource?.files;
-  for (const file of files ?? []) noteDockerDns(context, where, file.bytes);
+  for (const file of files ?? []) warnIfUsesDockerDns(context, where, file.bytes);
   const isFile = localSource?.kind === "file";
   if (localSource === undefined && options?.create_host_path === false) context.reject(`${where} does not exist`);
   // Treat a writable binary file as application data, such as an SQLite database.
-  const isData = readOnly !== true && files?.some((one) => one.bytes.includes(0)) === true;
+  const isApplicationData = readOnly !== true && files?.some((one) => one.bytes.includes(0)) === true;
   // The source is a socket, a pipe or a symbolic link.
-  const isSpecial = isFile && files?.length === 0;
-  const mustMountInPlace = !isFile || isSpecial || files === undefined || isData || !collector.mayChangeNode;
-  if (node !== undefined && mustMountInPlace) {
-    collector.pod.node = node;
-    collector.pod.isExclusive ||= readOnly !== true;
+  const isSpecialFile = isFile && files?.length === 0;
+  const mustMountInPlace =
+    !isFile || isSpecialFile || files === undefined || isApplicationData || !collector.mayRunOnOtherNodes;
+  if (localNode !== undefined && mustMountInPlace) {
+    collector.pod.node = localNode;
+    collector.pod.needsExclusiveAccess ||= readOnly !== true;
     // Record a read-only file's digest, so that a changed file restarts the pod. A restart is needed because editors
     // save by replacing the file, and the mount would keep showing the old file. Writable files get no digest, because
     // the container itself changes them.
     const content = isFile && readOnly === true ? files?.[0]?.bytes : undefined;
     if (content !== undefined) collector.pod.digests.push(await slowDigest(content, target));
-    const type = isSpecial ? {} : { type: isFile ? "File" : "DirectoryOrCreate" };
-    collector.report(volume, identity, { type: "hostPath", path: source, node });
+    const type = isSpecialFile ? {} : { type: isFile ? "File" : "DirectoryOrCreate" };
+    collector.recordMount(volume, identity, { type: "hostPath", path: source, node: localNode });
     return collector.add({ hostPath: { path: source, ...type } }, mountFields);
   }
   if (files !== undefined && files.length > 0) {
@@ -78,22 +79,22 @@ export async function mountBind(
       context.note(
         `${where} is copied to the cluster, so it is owned by root and readable by all users of the container`,
       );
-    collector.report(volume, identity, { type: "copy" });
+    collector.recordMount(volume, identity, { type: "copy" });
     return collector.addCopy(
-      filesToObject(context, copiedFilesObjectName(context, source), collector.nextVolumeName(), files),
+      filesToVolume(context, copiedFilesObjectName(context, source), collector.nextVolumeName(), files),
       target,
     );
   }
   if (localSource?.kind === "file") {
     // The last argument records that the local files are left out.
-    collector.report(volume, identity, { type: "none" }, true);
+    collector.recordMount(volume, identity, { type: "none" }, true);
     return context.note(`${where} is too large to copy to the cluster, and is not mounted: add it to the image`);
   }
   const claim = claimForSource(context, names, volume);
   addClaim(context, claim.name);
-  collector.pod.isExclusive = true;
+  collector.pod.needsExclusiveAccess = true;
   const backing = { type: "claim", name: claim.name } as const;
-  collector.report(
+  collector.recordMount(
     volume,
     claim.isSeparate ? anonymousVolumeIdentity(names, target) : identity,
     backing,
@@ -103,7 +104,7 @@ export async function mountBind(
 }
 
 export function propagationOf(
-  { specs, note }: Context,
+  { specs, note }: ConversionContext,
   service: string,
   { bind: bindOptions, target }: VolumeSpec,
 ): Fields {
@@ -119,7 +120,7 @@ export function propagationOf(
  * Chooses the PVC that replaces a bind-mounted directory. All services that mount the directory share one PVC, which is
  * named after the first of these services.
  */
-function claimForSource(context: Context, { service }: ServiceNames, { source = "", target }: VolumeSpec) {
+function claimForSource(context: ConversionContext, { service }: ServiceNames, { source = "", target }: VolumeSpec) {
   const where = `services.${service}.volumes: ${source}`;
   const binds = [...context.specs].flatMap(([mountingService, { volumes = [] }]) =>
     volumes
@@ -145,7 +146,7 @@ function claimForSource(context: Context, { service }: ServiceNames, { source = 
   const name = uniqueObjectName(
     context,
     "volume",
-    `${context.names.get(first.owner)}${path}`,
+    `${context.objectNames.get(first.owner)}${path}`,
     `${path} of ${first.owner}`,
   );
   return { name, isSeparate };
@@ -155,7 +156,7 @@ function claimForSource(context: Context, { service }: ServiceNames, { source = 
  * Returns the name of the ConfigMap or Secret for copied files. The name is derived from the path within the project,
  * so that services that mount the same files share one object.
  */
-function copiedFilesObjectName({ project: { name, directory } }: Context, path: string): string {
+function copiedFilesObjectName({ project: { name, directory } }: ConversionContext, path: string): string {
   const relativePath = path.startsWith(`${directory}/`) ? path.slice(directory.length + 1) : path;
   const digest = bytesToHex(sha256(new TextEncoder().encode(relativePath))).slice(0, 6);
   return `${objectName(`${name}-${relativePath.slice(relativePath.lastIndexOf("/") + 1)}`).slice(0, 50)}-${digest}`;

@@ -15,7 +15,7 @@ export class PodVolumes {
   /** The node whose files the pod mounts. The pod must run there. */
   node: string | undefined;
   /** True if only one pod at a time may use the volumes. */
-  isExclusive = false;
+  needsExclusiveAccess = false;
 }
 
 /** The mounts of one container. */
@@ -23,7 +23,7 @@ export class MountCollector {
   readonly pod: PodVolumes;
   readonly mounts: Fields[] = [];
   /** One record per mount, which says what data is mounted and how the cluster stores it. */
-  readonly data: Mount[] = [];
+  readonly mountRecords: Mount[] = [];
   /**
    * The mount paths of the volumes to fill: the node first copies the image's files at that path into the volume, as
    * Docker does.
@@ -37,7 +37,7 @@ export class MountCollector {
    * True if the service may run on nodes other than the local node. Mounting a single file must then not pin the pod to
    * the local node.
    */
-  mayChangeNode = false;
+  mayRunOnOtherNodes = false;
   /** True if the Compose file sets the placement, with `deploy.placement` or global mode. */
   hasPlacement = false;
 
@@ -61,13 +61,13 @@ export class MountCollector {
    * Adds an entry to `mountRecords`. `identity` says which data is mounted, and `backing` says how the cluster stores
    * it. Set `omitsFiles` if the local files were too large to copy.
    */
-  report(
+  recordMount(
     { target, read_only: readOnly, volume }: VolumeSpec,
     identity: DataIdentity,
     backing: Backing,
     omitsFiles = false,
   ): void {
-    this.data.push({
+    this.mountRecords.push({
       path: cleanPath(target),
       ...(volume?.subpath === undefined || identity.type !== "volume" ? {} : { subPath: volume.subpath }),
       isWritable: readOnly !== true && backing.type !== "copy" && backing.type !== "none",

@@ -1,17 +1,17 @@
 /** Converts a Compose service's `configs` and `secrets` to mounts. */
 import { ComposeError } from "../compose_error.ts";
-import type { Context } from "../context.ts";
-import { noteDockerDns } from "../docker_dns.ts";
+import type { ConversionContext } from "../context.ts";
+import { warnIfUsesDockerDns } from "../docker_dns.ts";
 import { filesToSecretOrConfigMap } from "../files_as_objects.ts";
 import type { FileSpec } from "../service_spec.ts";
-import type { Tree } from "../short_syntax.ts";
+import type { YamlMapping } from "../short_syntax.ts";
 import { mountBind } from "./binds.ts";
 import type { MountCollector } from "./collected.ts";
 import { explicitNameOrKey, isExternal, pathIdentity, uniqueObjectName } from "./identity.ts";
 
 /** Mounts a config or a secret at its target path in the container. */
-export async function mountFile(
-  context: Context,
+export async function mountConfigOrSecret(
+  context: ConversionContext,
   collector: MountCollector,
   { service, kind }: { readonly service: string; readonly kind: "configs" | "secrets" },
   { source, target, mode, uid = "0", gid = "0" }: FileSpec,
@@ -37,22 +37,22 @@ export async function mountFile(
   // readable by all users.
   const needsOriginal =
     localContent !== undefined &&
-    (sourceFile === undefined || (!isWorldReadable(sourceFile.mode) && !collector.mayChangeNode));
-  if (typeof file === "string" && needsOriginal && (await context.directories.node()) !== undefined) {
-    const names = { service, name: context.names.get(service) ?? service };
+    (sourceFile === undefined || (!isWorldReadable(sourceFile.mode) && !collector.mayRunOnOtherNodes));
+  if (typeof file === "string" && needsOriginal && (await context.directories.nodeName()) !== undefined) {
+    const names = { service, name: context.objectNames.get(service) ?? service };
     const volume = { type: "bind", source: file, target: mountPath, read_only: true } as const;
     return mountBind(context, collector, names, volume, { mountPath, readOnly: true });
   }
   if (typeof file === "string")
-    collector.report({ type: "bind", target: mountPath }, pathIdentity(context, file), { type: "copy" });
+    collector.recordMount({ type: "bind", target: mountPath }, pathIdentity(context, file), { type: "copy" });
   if (localContent?.files === "large")
     throw new ComposeError(`${fieldPath}: ${String(file)} is too large to copy to the cluster`);
   const content = sourceFile?.bytes ?? inlineContent(context, definition, fieldPath);
-  noteDockerDns(context, fieldPath, content);
+  warnIfUsesDockerDns(context, fieldPath, content);
   const fileMode = sourceFile?.mode ?? mode ?? 0o444;
-  const hasOwner = sourceFile !== undefined || uid !== "0" || gid !== "0";
-  const keepsMode = isWorldReadable(fileMode) || !hasOwner;
-  if (!keepsMode || (sourceFile === undefined && hasOwner))
+  const hasSpecificOwner = sourceFile !== undefined || uid !== "0" || gid !== "0";
+  const keepsMode = isWorldReadable(fileMode) || !hasSpecificOwner;
+  if (!keepsMode || (sourceFile === undefined && hasSpecificOwner))
     context.note(`services.${service}.${kind}: ${source} is owned by root and readable by all users of the container`);
   if (sourceFile === undefined)
     context.note(`services.${service}.${kind}: unlike with Compose, ${source} is read-only`);
@@ -64,7 +64,11 @@ export async function mountFile(
   await collector.addCopy(copy, mountPath);
 }
 
-function inlineContent({ project }: Context, { file, environment, content }: Tree, fieldPath: string): Uint8Array {
+function inlineContent(
+  { project }: ConversionContext,
+  { file, environment, content }: YamlMapping,
+  fieldPath: string,
+): Uint8Array {
   if (typeof content === "string") return Buffer.from(content);
   if (typeof environment !== "string") throw new ComposeError(`${fieldPath}: file ${String(file)} does not exist`);
   const value = project.environment[environment];

@@ -3,13 +3,13 @@
 import { isRecord } from "../../../lib/record.ts";
 import type { ContainerSettings } from "../../wherry_api/deploy/compose_settings.ts";
 import { ComposeError } from "../compose_error.ts";
-import type { Context } from "../context.ts";
+import type { ConversionContext } from "../context.ts";
 import type { Mount } from "../mounts.ts";
 import type { ServiceSpec, VolumeSpec } from "../service_spec.ts";
 import { byteCount } from "../units.ts";
 import { mountBind, propagationOf } from "./binds.ts";
 import { type Fields, MountCollector, type PodVolumes } from "./collected.ts";
-import { mountFile } from "./configs.ts";
+import { mountConfigOrSecret } from "./configs.ts";
 import { mountDevices } from "./devices.ts";
 import { mountVolume } from "./docker_volumes.ts";
 import type { ServiceNames } from "./identity.ts";
@@ -22,14 +22,14 @@ import { mountTmpfs } from "./tmpfs.ts";
  * - `mountRecords`: what data each mount holds, and how it is stored.
  */
 export async function mountsOf(
-  context: Context,
+  context: ConversionContext,
   pod: PodVolumes,
   service: string,
   spec: ServiceSpec,
 ): Promise<{
   readonly mounts: readonly Fields[];
   readonly settings: ContainerSettings;
-  readonly data: readonly Mount[];
+  readonly mountRecords: readonly Mount[];
 }> {
   const collector = new MountCollector(pod);
   const volumes = volumesOf(context, service, []);
@@ -39,12 +39,12 @@ export async function mountsOf(
   };
   const { deploy, scale } = spec;
   collector.hasPlacement = deploy?.mode === "global" || deploy?.placement !== undefined;
-  collector.mayChangeNode =
+  collector.mayRunOnOtherNodes =
     collector.hasPlacement ||
     (deploy?.replicas ?? scale ?? 1) > 1 ||
     volumes.some(({ volume }) => hasStorageClass(volume));
   for (const { from, volume } of volumes)
-    await mount(context, collector, { service: from, name: context.names.get(from) ?? from }, volume);
+    await mountByType(context, collector, { service: from, name: context.objectNames.get(from) ?? from }, volume);
   for (const entry of spec.tmpfs ?? []) {
     const [target = "", options = ""] = entry.split(":");
     mountTmpfs(context, collector, service, target, options.split(",").filter(Boolean));
@@ -53,11 +53,11 @@ export async function mountsOf(
   if (shmBytes > 0) mountTmpfs(context, collector, service, "/dev/shm", [`size=${shmBytes}`, "mode=1777"]);
   await mountDevices(context, collector, service, spec);
   for (const kind of ["configs", "secrets"] as const)
-    for (const file of spec[kind] ?? []) await mountFile(context, collector, { service, kind }, file);
+    for (const file of spec[kind] ?? []) await mountConfigOrSecret(context, collector, { service, kind }, file);
   // `fill` lists the volumes that the node must first fill with the image's files.
-  const { mounts, data, fill, tmpfs, devices } = collector;
+  const { mounts, mountRecords, fill, tmpfs, devices } = collector;
   const settings = Object.entries({ fill, tmpfs, devices }).filter(([, value]) => Object.keys(value).length > 0);
-  return { mounts, data, settings: Object.fromEntries(settings) };
+  return { mounts, mountRecords, settings: Object.fromEntries(settings) };
 }
 
 /**
@@ -65,7 +65,7 @@ export async function mountsOf(
  * declares each volume.
  */
 function volumesOf(
-  context: Context,
+  context: ConversionContext,
   service: string,
   visitedServices: readonly string[],
 ): { from: string; volume: VolumeSpec }[] {
@@ -97,8 +97,8 @@ function volumesOf(
   return [...new Map(all.map((one) => [one.volume.target, one])).values()];
 }
 
-async function mount(
-  context: Context,
+async function mountByType(
+  context: ConversionContext,
   collector: MountCollector,
   serviceNames: ServiceNames,
   volume: VolumeSpec,

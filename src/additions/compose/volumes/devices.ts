@@ -1,11 +1,11 @@
 /** Converts a Compose service's `devices` to hostPath mounts. */
-import type { Context } from "../context.ts";
+import type { ConversionContext } from "../context.ts";
 import { isCdiDevice } from "../host_access.ts";
 import type { ServiceSpec } from "../service_spec.ts";
 import type { MountCollector } from "./collected.ts";
 
 export async function mountDevices(
-  context: Context,
+  context: ConversionContext,
   collector: MountCollector,
   service: string,
   { devices }: ServiceSpec,
@@ -24,6 +24,6 @@ export async function mountDevices(
     collector.add({ hostPath: { path: source, type } }, { mountPath: target });
     collector.devices[target] = permissions;
     // Pin the pod to the local node, which has the device, unless the Compose file sets the placement.
-    collector.pod.node ??= collector.hasPlacement ? undefined : await context.directories.node();
+    collector.pod.node ??= collector.hasPlacement ? undefined : await context.directories.nodeName();
   }
 }

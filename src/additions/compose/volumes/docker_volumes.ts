@@ -4,10 +4,10 @@
  */
 import { isRecord } from "../../../lib/record.ts";
 import { ComposeError } from "../compose_error.ts";
-import type { Context } from "../context.ts";
+import type { ConversionContext } from "../context.ts";
 import type { Backing } from "../mounts.ts";
 import type { VolumeSpec } from "../service_spec.ts";
-import type { Tree } from "../short_syntax.ts";
+import type { YamlMapping } from "../short_syntax.ts";
 import { storageClassOf } from "../storage_class.ts";
 import { sizeQuantity } from "../units.ts";
 import type { Fields, MountCollector } from "./collected.ts";
@@ -24,10 +24,10 @@ import {
  * The size that a PVC requests if the Compose file gives none. Local volumes use only the space that they need, but
  * other storage classes allocate the full size.
  */
-const claimSize = "10Gi";
+const defaultClaimSize = "10Gi";
 
 export async function mountVolume(
-  context: Context,
+  context: ConversionContext,
   collector: MountCollector,
   serviceNames: ServiceNames,
   volume: VolumeSpec,
@@ -43,10 +43,10 @@ export async function mountVolume(
     const claim = uniqueObjectName(context, "volume", `${serviceNames.name}${target}`, `${target} of ${service}`);
     addClaim(context, claim);
     const { deploy, scale } = context.specs.get(service) ?? {};
-    collector.report(volume, anonymousVolumeIdentity(serviceNames, target), { type: "claim", name: claim });
+    collector.recordMount(volume, anonymousVolumeIdentity(serviceNames, target), { type: "claim", name: claim });
     if ((deploy?.replicas ?? scale ?? 1) > 1)
       context.note(`services.${service}.volumes: unlike in Docker, all replicas share the volume at ${target}`);
-    collector.pod.isExclusive = true;
+    collector.pod.needsExclusiveAccess = true;
     return collector.add({ persistentVolumeClaim: { claimName: claim } }, mountFields);
   }
   const definition = context.project.volumes[source];
@@ -60,14 +60,14 @@ export async function mountVolume(
     isExternal(definition) ? source : `${context.project.name}_${source}`,
   );
   const identity = { type: "volume", name: dockerName } as const;
-  const directVolume = await volumeFromDriverOptions(context, collector, source, options);
-  if (directVolume !== undefined) {
+  const nfsOrHostPath = await volumeFromDriverOptions(context, collector, source, options);
+  if (nfsOrHostPath !== undefined) {
     // Only one pod at a time may use a writable volume. The exception is an NFS share of a multi-node service, because
     // its replicas are meant to share it.
-    collector.pod.isExclusive ||=
-      readOnly !== true && (directVolume.backing.type === "hostPath" || !collector.mayChangeNode);
-    collector.report(volume, identity, directVolume.backing);
-    return collector.add(directVolume.source, { ...mountFields, ...subPath });
+    collector.pod.needsExclusiveAccess ||=
+      readOnly !== true && (nfsOrHostPath.backing.type === "hostPath" || !collector.mayRunOnOtherNodes);
+    collector.recordMount(volume, identity, nfsOrHostPath.backing);
+    return collector.add(nfsOrHostPath.source, { ...mountFields, ...subPath });
   }
   const unsupportedOptions = Object.keys(options).filter((key) => !["size", "class", "failover"].includes(key));
   const consequence = "the service would get an empty local volume instead";
@@ -81,8 +81,8 @@ export async function mountVolume(
     );
   const claim = uniqueObjectName(context, "volume", explicitNameOrKey(definition, source));
   if (!isExternal(definition)) addClaim(context, claim, options.size, storageClassOf(source, options));
-  collector.pod.isExclusive = true;
-  collector.report(volume, identity, {
+  collector.pod.needsExclusiveAccess = true;
+  collector.recordMount(volume, identity, {
     type: "claim",
     name: claim,
     ...(isExternal(definition) ? { isExternal: true } : {}),
@@ -92,10 +92,10 @@ export async function mountVolume(
 
 /** Converts the mount(8) options of Docker's local driver to an NFS or hostPath volume. Undefined for other options. */
 async function volumeFromDriverOptions(
-  { directories, project, reject }: Context,
+  { directories, project, reject }: ConversionContext,
   collector: MountCollector,
   volume: string,
-  { type, o, device }: Tree,
+  { type, o, device }: YamlMapping,
 ): Promise<{ readonly source: Fields; readonly backing: Backing } | undefined> {
   const options = String(o ?? "").split(",");
   const server = options.find((one) => one.startsWith("addr="))?.slice("addr=".length);
@@ -107,7 +107,7 @@ async function volumeFromDriverOptions(
   if (!options.includes("bind")) return undefined;
   const path = String(device ?? "");
   const where = `volumes.${volume}.driver_opts.device`;
-  const localNode = await directories.node();
+  const localNode = await directories.nodeName();
   const node = collector.hasPlacement ? undefined : localNode;
   // An unreadable directory may just belong to another user, so do not treat it as missing. The node checks it later.
   const isMissing = async () => (await directories.read(path).catch(() => null)) === undefined;
@@ -125,9 +125,14 @@ async function volumeFromDriverOptions(
   return { source: { hostPath: { path, type: "Directory" } }, backing };
 }
 
-export function addClaim({ add, labels }: Context, name: string, size?: unknown, storageClassName?: string): void {
-  const storage = size === undefined ? claimSize : sizeQuantity(String(size), `volumes.${name}`);
-  add({
+export function addClaim(
+  { addObject, labels }: ConversionContext,
+  name: string,
+  size?: unknown,
+  storageClassName?: string,
+): void {
+  const storage = size === undefined ? defaultClaimSize : sizeQuantity(String(size), `volumes.${name}`);
+  addObject({
     apiVersion: "v1",
     kind: "PersistentVolumeClaim",
     metadata: { name, labels },

@@ -1,10 +1,10 @@
 /** Identifies the data behind a Compose mount as Docker would, and names the Kubernetes objects that hold that data. */
 import { isRecord } from "../../../lib/record.ts";
-import type { Context } from "../context.ts";
+import type { ConversionContext } from "../context.ts";
 import type { DataIdentity } from "../mounts.ts";
 import { objectName } from "../names.ts";
 import { resolvePath } from "../project.ts";
-import type { Tree } from "../short_syntax.ts";
+import type { YamlMapping } from "../short_syntax.ts";
 
 export const cleanPath = (path: string) => resolvePath("/", path, "~");
 
@@ -25,7 +25,7 @@ export const anonymousVolumeIdentity = ({ name }: ServiceNames, target: string):
  * Identifies a bind mount by its source path. A path that belongs to the project is made relative to the project
  * directory, so that it is the same in every checkout.
  */
-export function pathIdentity({ project: { directory, relativePaths } }: Context, path: string): DataIdentity {
+export function pathIdentity({ project: { directory, relativePaths } }: ConversionContext, path: string): DataIdentity {
   if (relativePaths?.has(path) !== true && !`${path}/`.startsWith(`${directory}/`))
     return { type: "path", source: path };
   const [from = [], to = []] = [directory, path].map((one) => one.split("/").filter(Boolean));
@@ -38,26 +38,31 @@ export function pathIdentity({ project: { directory, relativePaths } }: Context,
   };
 }
 
-export const isExternal = ({ external }: Tree) => isRecord(external) || String(external) === "true";
+export const isExternal = ({ external }: YamlMapping) => isRecord(external) || String(external) === "true";
 
 /**
  * Returns the explicit name of a volume, config or secret, or `key` if it has none. Older Compose files give the name
  * as `external: {name: NAME}`.
  */
-export const explicitNameOrKey = ({ external, name }: Tree, key: string) =>
+export const explicitNameOrKey = ({ external, name }: YamlMapping, key: string) =>
   String((isRecord(external) && external.name) || name || key);
 
 /**
  * Converts `text` to a Kubernetes object name. Rejects the project if two Compose names map to the same object name, as
  * db_data and db-data would. `origin` identifies the Compose entry that the name is for.
  */
-export function uniqueObjectName({ origins, reject }: Context, kind: string, text: string, origin = text): string {
+export function uniqueObjectName(
+  { composeNamesByObject, reject }: ConversionContext,
+  kind: string,
+  text: string,
+  origin = text,
+): string {
   const name = objectName(text);
-  const firstOrigin = origins.get(`${kind}/${name}`) ?? origin;
+  const firstOrigin = composeNamesByObject.get(`${kind}/${name}`) ?? origin;
   if (firstOrigin !== origin)
     reject(
       `the ${kind}s ${firstOrigin} and ${origin} would both be named ${name}, and share their data. Rename one of them`,
     );
-  origins.set(`${kind}/${name}`, firstOrigin);
+  composeNamesByObject.set(`${kind}/${name}`, firstOrigin);
   return name;
 }

@@ -1,11 +1,11 @@
 /** Converts a tmpfs mount to a memory-backed emptyDir volume. */
 import { tmpfsOptionPattern } from "../../wherry_api/deploy/compose_settings.ts";
-import type { Context } from "../context.ts";
+import type { ConversionContext } from "../context.ts";
 import { sizeQuantity } from "../units.ts";
 import type { Fields, MountCollector } from "./collected.ts";
 
 export function mountTmpfs(
-  context: Context,
+  context: ConversionContext,
   collector: MountCollector,
   service: string,
   target: string,

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { ApiFailure, withRetries } from "./api.ts";
 
 test("temporary failures are retried, and other errors are not", async () => {
-  const requestWith = (...statuses: readonly number[]) => {
+  const attemptsAfterFailures = (...statuses: readonly number[]) => {
     let attempts = 0;
     const request = async () => {
       const status = statuses[attempts++];
@@ -12,6 +12,6 @@ test("temporary failures are retried, and other errors are not", async () => {
     return withRetries(request);
   };
   // Status 0 means that the server is unreachable.
-  expect(await requestWith(0, 503)).toBe(3);
-  await expect(requestWith(0, 401)).rejects.toThrow("HTTP 401");
+  expect(await attemptsAfterFailures(0, 503)).toBe(3);
+  await expect(attemptsAfterFailures(0, 401)).rejects.toThrow("HTTP 401");
 });

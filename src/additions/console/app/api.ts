@@ -1,9 +1,9 @@
 /** Sends the web console's requests to the API server, authenticated as the signed-in user. */
-import { userManager } from "../../deploy/change_author.ts";
+import { fieldManagerForUser } from "../../deploy/change_author.ts";
 import { takeEarlyResponse } from "./early_responses.ts";
 import type { ChangeRequest } from "./model/actions.ts";
 import { withQuery } from "./model/paths.ts";
-import { keyHeader, keyItem, keyProtocol } from "./model/session_key.ts";
+import { sessionKeyHeader, sessionKeyProtocolPrefix, sessionKeyStorageName } from "./model/session_key.ts";
 
 export interface Cause {
   readonly field?: string;
@@ -41,10 +41,10 @@ export interface RequestOptions {
  * Returns the session key, a secret that must accompany the session cookie. It is read from localStorage for each
  * request, because another tab may have signed in again.
  */
-const sessionKey = () => globalThis.localStorage?.getItem(keyItem) ?? "";
+const sessionKey = () => globalThis.localStorage?.getItem(sessionKeyStorageName) ?? "";
 
 export const openSocket = (path: string, protocol: string): WebSocket =>
-  new WebSocket(`wss://${location.host}${path}`, [protocol, keyProtocol + sessionKey()]);
+  new WebSocket(`wss://${location.host}${path}`, [protocol, sessionKeyProtocolPrefix + sessionKey()]);
 
 const signOutListeners = new Set<() => void>();
 
@@ -58,9 +58,9 @@ export function whenSignedOut(callback: () => void): () => void {
  * Sends a request. On failure, throws an ApiFailure with the server's message, or with status 0 if the server is
  * unreachable.
  */
-export async function call(path: string, options: RequestOptions = {}): Promise<Response> {
+export async function fetchApi(path: string, options: RequestOptions = {}): Promise<Response> {
   const { method = "GET", accept = "application/json", body, contentType = "application/json", signal } = options;
-  const headers: Record<string, string> = { accept, [keyHeader]: sessionKey() };
+  const headers: Record<string, string> = { accept, [sessionKeyHeader]: sessionKey() };
   if (body !== undefined) headers["content-type"] = contentType;
   const send = () =>
     fetch(path, {
@@ -125,30 +125,30 @@ async function failureOf(response: Response): Promise<ApiFailure> {
  * Sends a request and parses its JSON response. The response is not validated, because the server validates what it
  * stores.
  */
-export async function read<T>(path: string, options?: RequestOptions): Promise<T> {
-  return (await (await call(path, options)).json()) as T;
+export async function fetchJson<T>(path: string, options?: RequestOptions): Promise<T> {
+  return (await (await fetchApi(path, options)).json()) as T;
 }
 
-let manager = "console";
+let currentFieldManager = "console";
 
 /** The field manager for the page's writes. It contains the user's name. */
-export const fieldManager = () => manager;
+export const fieldManager = () => currentFieldManager;
 
 /**
  * Fetches and returns the user's name. Also sets the field manager, so that later writes are attributed to that user.
  */
 export async function whoAmI(): Promise<string> {
   const body = JSON.stringify({ apiVersion: "authentication.k8s.io/v1", kind: "SelfSubjectReview" });
-  const { status } = await read<{ readonly status: { readonly userInfo: { readonly username: string } } }>(
+  const { status } = await fetchJson<{ readonly status: { readonly userInfo: { readonly username: string } } }>(
     "/apis/authentication.k8s.io/v1/selfsubjectreviews",
     { method: "POST", body },
   );
-  manager = userManager(status.userInfo.username, "console");
+  currentFieldManager = fieldManagerForUser(status.userInfo.username, "console");
   return status.userInfo.username;
 }
 
 /** Sends a write request with the user's field manager. Throws ApiFailure if it fails. */
 export async function applyChange({ method, path, contentType, body }: ChangeRequest): Promise<void> {
-  const url = method !== "DELETE" ? withQuery(path, `fieldManager=${encodeURIComponent(manager)}`) : path;
-  await (await call(url, { method, contentType, body: JSON.stringify(body) })).arrayBuffer();
+  const url = method !== "DELETE" ? withQuery(path, `fieldManager=${encodeURIComponent(currentFieldManager)}`) : path;
+  await (await fetchApi(url, { method, contentType, body: JSON.stringify(body) })).arrayBuffer();
 }

@@ -13,13 +13,13 @@ import type { Service } from "../../../kinds/core/service.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import type { Ingress } from "../../../kinds/networking/ingress.ts";
 import {
+  hasIssuerAnnotation,
   ingressEventSelector,
-  metadataList,
-  requestsCertificate,
+  metadataListMediaType,
   tlsSecretSelector,
 } from "../../diagnosis/causes/ingress_causes.ts";
-import type { Named } from "../../diagnosis/observation.ts";
-import type { RouteChecks } from "../../diagnosis/reachability.ts";
+import type { NamedObject } from "../../diagnosis/observation.ts";
+import type { ReachabilityEvidence } from "../../diagnosis/reachability.ts";
 import { type ClosedRoute, closedRoutesPath } from "../../wherry_api/networking/closed_route.ts";
 import type { ApiFailure } from "./api.ts";
 import { useLive, usePolled } from "./hooks.ts";
@@ -31,10 +31,10 @@ export interface Cluster {
   readonly objects: ClusterObjects;
   readonly apps: readonly App[];
   /** The data that shows whether clients can reach the apps, such as closed ports and TLS Secrets. */
-  readonly checks: RouteChecks;
+  readonly checks: ReachabilityEvidence;
   readonly loaded: boolean;
   /** True once all the data for computing the apps' health has been fetched. */
-  readonly isChecked: boolean;
+  readonly isHealthKnown: boolean;
   readonly failure: ApiFailure | undefined;
 }
 
@@ -56,21 +56,23 @@ export function useCluster(namespace: string | undefined, nowMs: number): Cluste
   const pods = useLive<Observed<Pod>>(pathOf("v1", "pods", namespace));
   const services = useLive<Observed<Service>>(pathOf("v1", "services", namespace));
   const ingresses = useLive<Observed<Ingress>>(pathOf("networking.k8s.io/v1", "ingresses", namespace));
-  const needsCertificates = ingresses.items.some(requestsCertificate);
+  const needsCertificates = ingresses.items.some(hasIssuerAnnotation);
   const pathWithSelector = (plural: string, selector: string, isNeeded = needsCertificates) =>
     isNeeded ? `${pathOf("v1", plural, namespace)}?fieldSelector=${encodeURIComponent(selector)}` : undefined;
   const events = usePolled<List<Observed<Event>>>(
     pathWithSelector("events", ingressEventSelector, ingresses.items.length > 0),
     certificatePollMs,
   );
-  const secrets = usePolled<List<Named>>(
+  const secrets = usePolled<List<NamedObject>>(
     pathWithSelector("secrets", tlsSecretSelector),
     certificatePollMs,
-    metadataList,
+    metadataListMediaType,
   );
-  const areRoutesLoaded = [pods, services, ingresses].every(({ loaded, failure }) => loaded || failure !== undefined);
-  const routes = { pods: pods.items, services: services.items, ingresses: ingresses.items };
-  const closedPorts = useClosedPorts(routes, areRoutesLoaded, nowMs);
+  const areRoutingObjectsLoaded = [pods, services, ingresses].every(
+    ({ loaded, failure }) => loaded || failure !== undefined,
+  );
+  const routingObjects = { pods: pods.items, services: services.items, ingresses: ingresses.items };
+  const closedPorts = useClosedPorts(routingObjects, areRoutingObjectsLoaded, nowMs);
   const mayHaveIngresses = ingresses.items.length > 0 || !(ingresses.loaded || ingresses.failure);
   // A closed route is an Ingress that returns 503 because Wherry cannot enforce its access control.
   const closedRoutePoll = usePolled<List<ClosedRoute>>(
@@ -112,7 +114,7 @@ export function useCluster(namespace: string | undefined, nowMs: number): Cluste
     objects,
     apps,
     checks,
-    isChecked:
+    isHealthKnown:
       closedPorts !== undefined &&
       (!mayHaveIngresses || (closedRoutePoll.value ?? closedRoutePoll.failure) !== undefined) &&
       [jobs, cronJobs].every(({ loaded, failure }) => loaded || failure !== undefined) &&

@@ -123,31 +123,31 @@ export function TableHead({ names }: { readonly names: readonly string[] }) {
 }
 
 interface SearchProps {
-  readonly name: string;
+  readonly label: string;
   readonly value: string;
-  readonly set: (value: string) => void;
+  readonly onChange: (value: string) => void;
 }
 
-export function Search({ name, value, set }: SearchProps) {
+export function Search({ label, value, onChange }: SearchProps) {
   return (
     <input
       type="search"
       class="filter"
-      placeholder={name}
-      aria-label={name}
+      placeholder={label}
+      aria-label={label}
       value={value}
-      onInput={({ currentTarget }) => set(currentTarget.value)}
+      onInput={({ currentTarget }) => onChange(currentTarget.value)}
     />
   );
 }
 
 /** Limits a long list. Returns the items to display, and a "Show more" button if there are more. */
-export function useShowMore<T>(all: readonly T[], initialCount: number): readonly [readonly T[], ComponentChildren] {
+export function useShowMore<T>(items: readonly T[], initialCount: number): readonly [readonly T[], ComponentChildren] {
   const [count, setCount] = useState(initialCount);
-  const showMoreButton = all.length > count && (
+  const showMoreButton = items.length > count && (
     <button type="button" class="more" onClick={() => setCount(count * 4)}>
-      {strings.more(count, all.length)}
+      {strings.showMore(count, items.length)}
     </button>
   );
-  return [all.slice(0, count), showMoreButton];
+  return [items.slice(0, count), showMoreButton];
 }

@@ -1,32 +1,32 @@
 /** The console's layout: the navigation, the namespace filter and cluster-wide notices around the current page. */
 import { useEffect, useState } from "preact/hooks";
-import { call } from "./api.ts";
+import { fetchApi } from "./api.ts";
 import { useCluster } from "./cluster.ts";
 import { Failure } from "./components.tsx";
 import { linkTo, useNow, usePolled, useRoute } from "./hooks.ts";
 import { membersPath } from "./model/first_requests.ts";
 import type { Members } from "./model/members.ts";
-import { withoutQuorum } from "./model/paths.ts";
-import { keyItem } from "./model/session_key.ts";
+import { allowingStaleRead } from "./model/paths.ts";
+import { sessionKeyStorageName } from "./model/session_key.ts";
 import { homeRoute, type Route, routes } from "./routes.tsx";
 import { strings } from "./strings.ts";
 import { Icon, Notice } from "./ui/index.ts";
 
 export function Frame({ user }: { readonly user: string }) {
-  const [name, ...rest] = useRoute();
+  const [name, ...routeParams] = useRoute();
   const route = routes.find((one) => one.name === name) ?? homeRoute;
   const [namespace, setNamespace] = useState<string>();
   const nowMs = useNow();
   const cluster = useCluster(namespace, nowMs);
   const members = usePolled<Members>(membersPath, 5000);
   // Scroll to the top when the page changes. The fourth parameter selects a tab within an app's page, so it is ignored.
-  useEffect(() => void scrollTo(0, 0), [route, rest.slice(0, 3).join("/")]);
+  useEffect(() => void scrollTo(0, 0), [route, routeParams.slice(0, 3).join("/")]);
   // Status 0 means that the request got no response.
   const isUnreachable = members.failure?.status === 0 || cluster.failure?.status === 0;
   const needsNamespace = cluster.failure?.status === 403 && namespace === undefined;
   const signOut = () =>
-    call("/console/session", { method: "DELETE" }).then(() => {
-      localStorage.removeItem(keyItem);
+    fetchApi("/console/session", { method: "DELETE" }).then(() => {
+      localStorage.removeItem(sessionKeyStorageName);
       location.reload();
     });
   return (
@@ -46,7 +46,7 @@ export function Frame({ user }: { readonly user: string }) {
         <NamespaceFilter namespace={namespace} setNamespace={setNamespace} />
         <div class="account">
           <span title={user}>{user}</span>
-          <button type="button" class="quiet" aria-label={strings.signIn.out} onClick={signOut}>
+          <button type="button" class="quiet" aria-label={strings.signIn.signOut} onClick={signOut}>
             <Icon name="signOut" />
           </button>
         </div>
@@ -56,7 +56,7 @@ export function Frame({ user }: { readonly user: string }) {
         {needsNamespace && <Notice tone="info">{strings.forbidden}</Notice>}
         {isUnreachable && <UnreachableNotice members={members.value} />}
         {!isUnreachable && !needsNamespace && <Failure failure={cluster.failure} />}
-        <route.View rest={rest} namespace={namespace} cluster={cluster} members={members} nowMs={nowMs} />
+        <route.View routeParams={routeParams} namespace={namespace} cluster={cluster} members={members} nowMs={nowMs} />
       </main>
     </>
   );
@@ -97,7 +97,7 @@ interface NamespaceFilterProps {
  */
 function NamespaceFilter({ namespace, setNamespace }: NamespaceFilterProps) {
   const namespaceList = usePolled<{ readonly items: readonly { readonly metadata: { readonly name: string } }[] }>(
-    withoutQuorum("/api/v1/namespaces"),
+    allowingStaleRead("/api/v1/namespaces"),
     15_000,
   );
   return (
@@ -125,7 +125,7 @@ function UnreachableNotice({ members }: { readonly members: Members | undefined 
   );
   return (
     <p class="failure elsewhere" role="alert">
-      {strings.offline} {otherServers.length > 0 && strings.elsewhere}
+      {strings.offline} {otherServers.length > 0 && strings.otherServersHint}
       {otherServers.map(({ name, url }) => (
         <a key={name} href={`${url}/console/`}>
           {name}

@@ -1,5 +1,5 @@
 import { useEffect, useLayoutEffect, useState } from "preact/hooks";
-import { ApiFailure, read } from "./api.ts";
+import { ApiFailure, fetchJson } from "./api.ts";
 import { type ListFormat, type LiveObject, type LiveState, liveObjects } from "./live_objects.ts";
 
 const emptyState: LiveState<never> = { items: [], columns: [], loaded: false, failure: undefined };
@@ -26,7 +26,7 @@ const requestTimeoutMs = 15_000;
 const retryDelayMs = 5000;
 
 /** Polls an API path while the component is mounted. Use it for data that cannot be watched. */
-export function usePolled<T>(path: string | undefined, everyMs: number, accept?: string): Polled<T> {
+export function usePolled<T>(path: string | undefined, intervalMs: number, accept?: string): Polled<T> {
   const [state, setState] = useState<Omit<Polled<T>, "refresh"> & { readonly path?: string }>({
     value: undefined,
     failure: undefined,
@@ -40,18 +40,18 @@ export function usePolled<T>(path: string | undefined, everyMs: number, accept?:
     const poll = async () => {
       request = new AbortController();
       timer = setTimeout(() => request?.abort(), requestTimeoutMs);
-      let delayMs = everyMs;
+      let delayMs = intervalMs;
       try {
-        const value = await read<T>(path, { signal: request.signal, ...(accept === undefined ? {} : { accept }) });
+        const value = await fetchJson<T>(path, { signal: request.signal, ...(accept === undefined ? {} : { accept }) });
         if (!isStopped) setState({ value, failure: undefined, path });
       } catch (error) {
         const failure = error instanceof ApiFailure ? error : new ApiFailure(0, String(error));
         // Status 0 means that the server is unreachable.
         const isTemporary = failure.status === 0 || failure.status >= 429;
-        if (isTemporary) delayMs = Math.min(everyMs, retryDelayMs);
+        if (isTemporary) delayMs = Math.min(intervalMs, retryDelayMs);
         if (!isStopped)
-          setState((before) => ({
-            value: isTemporary && before.path === path ? before.value : undefined,
+          setState((previous) => ({
+            value: isTemporary && previous.path === path ? previous.value : undefined,
             failure,
             path,
           }));
@@ -65,18 +65,18 @@ export function usePolled<T>(path: string | undefined, everyMs: number, accept?:
       request?.abort();
       clearTimeout(timer);
     };
-  }, [path, everyMs, accept, refreshCount]);
+  }, [path, intervalMs, accept, refreshCount]);
   const refresh = () => setRefreshCount((count) => count + 1);
   return state.path === path ? { ...state, refresh } : { value: undefined, failure: undefined, refresh };
 }
 
 /** The current time, for displaying ages. */
-export function useNow(everyMs = 10_000): number {
+export function useNow(intervalMs = 10_000): number {
   const [now, setNow] = useState(Date.now());
   useEffect(() => {
-    const timer = setInterval(() => setNow(Date.now()), everyMs);
+    const timer = setInterval(() => setNow(Date.now()), intervalMs);
     return () => clearInterval(timer);
-  }, [everyMs]);
+  }, [intervalMs]);
   return now;
 }
 

@@ -1,10 +1,10 @@
 /** Follows container logs across container restarts and server outages, without duplicate lines. */
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { call } from "./api.ts";
+import { fetchApi } from "./api.ts";
 import { linesOf } from "./live_objects.ts";
-import { parseTimestamp } from "./model/log_lines.ts";
-import { pathOf, withoutQuorum } from "./model/paths.ts";
+import { parseTimestampedLine } from "./model/log_lines.ts";
+import { allowingStaleRead, pathOf } from "./model/paths.ts";
 
 export interface LogSource {
   /** A unique key, made of the pod's UID and the container's name. */
@@ -26,7 +26,7 @@ export function sourcesOf(pods: readonly Observed<Pod>[]): LogSource[] {
         .map(({ name, state, restartCount = 0 }) => ({
           key: `${uid}/${name}`,
           label: containerStatuses.length > 1 ? `${pod}/${name}` : pod,
-          path: withoutQuorum(`${pathOf("v1", "pods", namespace, pod)}/log?container=${name}&timestamps=true`),
+          path: allowingStaleRead(`${pathOf("v1", "pods", namespace, pod)}/log?container=${name}&timestamps=true`),
           restarts: restartCount,
           isRunning: state?.running !== undefined,
         }));
@@ -68,11 +68,11 @@ export class LiveLogs {
     let lastTimestamp = "";
     const read = async (query: string) => {
       const { path, label } = currentSource();
-      const readUpTo = lastTimestamp;
-      const startQuery = readUpTo === "" ? `tailLines=${tailLines}` : `sinceTime=${readUpTo.slice(0, 19)}Z`;
-      for await (const line of linesOf(await call(`${path}&${startQuery}&${query}`, { accept: "*/*", signal }))) {
-        const { time, text } = parseTimestamp(line) ?? {};
-        if (time === undefined || text === undefined || time <= readUpTo) continue;
+      const resumeAfter = lastTimestamp;
+      const startQuery = resumeAfter === "" ? `tailLines=${tailLines}` : `sinceTime=${resumeAfter.slice(0, 19)}Z`;
+      for await (const line of linesOf(await fetchApi(`${path}&${startQuery}&${query}`, { accept: "*/*", signal }))) {
+        const { time, text } = parseTimestampedLine(line) ?? {};
+        if (time === undefined || text === undefined || time <= resumeAfter) continue;
         lastTimestamp = time;
         this.#onLine(label, text, Date.parse(time));
       }
@@ -80,16 +80,16 @@ export class LiveLogs {
     // These restart counts prevent reading a finished log twice:
     // - `restartsAtFollow`: the count when the log was last followed to its end (-1 means never).
     // - `restartsAtPreviousLog`: the count when the previous container's log (`previous=true`) was last requested.
-    let [restartsAtCurrentRead, restartsAtPreviousRead] = [-1, 0];
+    let [restartsAtFollow, restartsAtPreviousLog] = [-1, 0];
     let lastError = "";
     while (!signal.aborted) {
       const { restarts, isRunning, label } = currentSource();
       try {
         // Ignore errors, because the previous container may already have been removed.
-        if (restarts > restartsAtPreviousRead) await read("previous=true").catch(() => undefined);
-        restartsAtPreviousRead = restarts;
-        if (isRunning || restartsAtCurrentRead !== restarts) await read("follow=true");
-        restartsAtCurrentRead = restarts;
+        if (restarts > restartsAtPreviousLog) await read("previous=true").catch(() => undefined);
+        restartsAtPreviousLog = restarts;
+        if (isRunning || restartsAtFollow !== restarts) await read("follow=true");
+        restartsAtFollow = restarts;
       } catch (error) {
         const message = error instanceof Error ? error.message : String(error);
         if (!signal.aborted && message !== lastError) this.#onLine(label, `[${message}]`, Date.now());

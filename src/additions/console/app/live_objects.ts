@@ -3,8 +3,8 @@
  */
 
 import { nextBackoffMs } from "../../../lib/backoff.ts";
-import { ApiFailure, call, read } from "./api.ts";
-import { withoutQuorum, withQuery } from "./model/paths.ts";
+import { ApiFailure, fetchApi, fetchJson } from "./api.ts";
+import { allowingStaleRead, withQuery } from "./model/paths.ts";
 import { type Column, keyOfRow } from "./model/table.ts";
 
 export interface LiveObject {
@@ -35,7 +35,7 @@ const acceptHeaders: Readonly<Record<ListFormat, { readonly list: string; readon
 };
 
 /** A list, a table, or the object of a watch event. */
-interface WatchPayload {
+interface ListOrWatchPayload {
   readonly metadata: LiveObject["metadata"] & { readonly resourceVersion?: string };
   readonly items?: readonly LiveObject[];
   readonly columnDefinitions?: readonly Column[] | null;
@@ -96,7 +96,7 @@ export class LiveObjects<T extends LiveObject> {
     let backoffMs = minBackoffMs;
     while (!signal.aborted) {
       try {
-        const list = await read<WatchPayload>(withoutQuorum(this.#path), {
+        const list = await fetchJson<ListOrWatchPayload>(allowingStaleRead(this.#path), {
           signal,
           accept: acceptHeaders[this.#format].list,
         });
@@ -123,9 +123,12 @@ export class LiveObjects<T extends LiveObject> {
   /** Applies watch events until the server closes the watch. The caller then lists again. */
   async #applyWatchEvents(resourceVersion: string, signal: AbortSignal): Promise<void> {
     const query = `watch=true&allowWatchBookmarks=true&resourceVersion=${resourceVersion}`;
-    const response = await call(withQuery(this.#path, query), { signal, accept: acceptHeaders[this.#format].watch });
+    const response = await fetchApi(withQuery(this.#path, query), {
+      signal,
+      accept: acceptHeaders[this.#format].watch,
+    });
     for await (const line of linesOf(response)) {
-      const { type, object } = JSON.parse(line) as { readonly type: string; readonly object: WatchPayload };
+      const { type, object } = JSON.parse(line) as { readonly type: string; readonly object: ListOrWatchPayload };
       if (type === "ERROR") return;
       if (type === "BOOKMARK") continue;
       for (const item of this.#itemsOf(object, [object]))
@@ -135,7 +138,7 @@ export class LiveObjects<T extends LiveObject> {
     }
   }
 
-  #itemsOf({ rows = [] }: WatchPayload, objects: readonly LiveObject[]): readonly T[] {
+  #itemsOf({ rows = [] }: ListOrWatchPayload, objects: readonly LiveObject[]): readonly T[] {
     const items =
       this.#format === "table" ? rows.map(({ cells, object }) => ({ cells, metadata: object.metadata })) : objects;
     // Safe cast, as long as the caller's type parameter matches the path and the format.

@@ -3,9 +3,9 @@ import { render } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
 import { type ApiFailure, whenSignedOut, whoAmI, withRetries } from "./api.ts";
 import { Frame } from "./frame.tsx";
-import { keyItem } from "./model/session_key.ts";
+import { sessionKeyStorageName } from "./model/session_key.ts";
 import { addStyleNonces } from "./style_nonce.ts";
-import { issuerFailure, SignIn, signIn } from "./views/sign_in.tsx";
+import { oidcFailure, SignIn, signIn } from "./views/sign_in.tsx";
 
 const hasSession = document.querySelector<HTMLMetaElement>("meta[name=session]")?.content === "true";
 /** Matches the URL fragment of a sign-in link from `wherry console`, or of the redirect after an OIDC sign-in. */
@@ -20,19 +20,19 @@ function Console() {
     hasSession && !signInFragment.test(location.hash) ? "" : undefined,
   );
   const [failure, setFailure] = useState<ApiFailure>();
-  const identify = () => withRetries(whoAmI).then(setUser, () => setUser(null));
+  const loadUser = () => withRetries(whoAmI).then(setUser, () => setUser(null));
   useLayoutEffect(() => {
     const [, parameter, value = ""] = signInFragment.exec(location.hash) ?? [];
     // Remove the sign-in code or session key from the URL and from the browser's history.
     if (parameter !== undefined) history.replaceState(null, "", "/console/");
-    if (parameter === "key") localStorage.setItem(keyItem, value);
-    if (parameter === "failed") setFailure(issuerFailure(value));
+    if (parameter === "key") localStorage.setItem(sessionKeyStorageName, value);
+    if (parameter === "failed") setFailure(oidcFailure(value));
     const signingIn = parameter === "code" ? withRetries(() => signIn({ code: value })) : Promise.resolve();
-    void signingIn.catch(setFailure).then(identify);
+    void signingIn.catch(setFailure).then(loadUser);
     return whenSignedOut(() => setUser(null));
   }, []);
   if (user === undefined) return null;
-  if (user === null) return <SignIn key={failure?.message} failure={failure} signedIn={identify} />;
+  if (user === null) return <SignIn key={failure?.message} failure={failure} onSignedIn={loadUser} />;
   return <Frame user={user} />;
 }
 

@@ -11,7 +11,7 @@ import { isUnreachable } from "../../diagnosis/causes/node_causes.ts";
 import type { NodeStorage } from "../../diagnosis/storage/node_storage_findings.ts";
 import { volumeProtection } from "../../diagnosis/storage/volume_protection.ts";
 import { nodeOperationPath } from "../../wherry_api/storage/node_operations.ts";
-import { call } from "./api.ts";
+import { fetchApi } from "./api.ts";
 import { linesOf } from "./live_objects.ts";
 
 const timeoutMs = 5000;
@@ -19,7 +19,7 @@ const pollIntervalMs = 60_000;
 
 async function readReport(node: string): Promise<NodeStorage[]> {
   const options = { method: "POST", body: "{}", signal: AbortSignal.timeout(timeoutMs) };
-  for await (const line of linesOf(await call(nodeOperationPath(node, "health"), options))) {
+  for await (const line of linesOf(await fetchApi(nodeOperationPath(node, "health"), options))) {
     const { type, value } = JSON.parse(line) as { readonly type: string; readonly value: Omit<NodeStorage, "node"> };
     if (type === "result") return [{ ...value, node }];
   }
@@ -40,18 +40,18 @@ export function useNodeStorage(
   // If any volume is replicated, query all nodes. Any node may have hosted that volume before, and may still have its
   // data.
   const isAnyReplicated = volumes.some(isReplicated);
-  const names = nodes
+  const nodeNames = nodes
     .filter((node) => !isUnreachable(node) && (isAnyReplicated || nodesWithVolumes.has(node.metadata.name)))
     .map(({ metadata }) => metadata.name);
   useEffect(() => {
-    if (names.length === 0) return undefined;
+    if (nodeNames.length === 0) return undefined;
     let isCurrent = true;
-    void Promise.all(names.map((name) => readReport(name).catch(() => []))).then(
+    void Promise.all(nodeNames.map((name) => readReport(name).catch(() => []))).then(
       (all) => isCurrent && setReports(all.flat()),
     );
     return () => {
       isCurrent = false;
     };
-  }, [names.join(), Math.floor(nowMs / pollIntervalMs)]);
-  return names.length === 0 ? [] : reports;
+  }, [nodeNames.join(), Math.floor(nowMs / pollIntervalMs)]);
+  return nodeNames.length === 0 ? [] : reports;
 }

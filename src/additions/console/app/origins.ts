@@ -4,19 +4,19 @@ import type { Source } from "../../sources/source.ts";
 import { sourcesPath } from "../../sources/sources_path.ts";
 import { useLive, usePolled } from "./hooks.ts";
 import type { LiveObject } from "./live_objects.ts";
-import { type Origins, parseRecord } from "./model/origins.ts";
+import { type OriginCandidates, parseRecord } from "./model/origins.ts";
 import { pathOf } from "./model/paths.ts";
 
-type RecordObject = LiveObject & { readonly data?: Readonly<Record<string, string>> };
+type RecordConfigMap = LiveObject & { readonly data?: Readonly<Record<string, string>> };
 
 export const useRecordConfigMaps = (namespace: string | undefined) =>
-  useLive<RecordObject>(`${pathOf("v1", "configmaps", namespace)}?labelSelector=${recordLabel}`);
+  useLive<RecordConfigMap>(`${pathOf("v1", "configmaps", namespace)}?labelSelector=${recordLabel}`);
 
 /**
  * Loads the lists that show where apps came from: the Git sources and the deployment records. A deployment record is a
  * ConfigMap that lists the objects that a deploy applied. Each list is empty if the user may not read it.
  */
-export function useOrigins(namespace: string | undefined): Origins & { readonly loaded: boolean } {
+export function useOrigins(namespace: string | undefined): OriginCandidates & { readonly loaded: boolean } {
   const sources = usePolled<{ readonly items: readonly Source[] }>(sourcesPath, 5000);
   const recordConfigMaps = useRecordConfigMaps(namespace);
   const records = useMemo(

@@ -1,7 +1,7 @@
 /** Finds Service target ports on which a pod is not listening, by probing them through port-forward as the CLI does. */
 import { useEffect, useState } from "preact/hooks";
-import { type ProbeCache, probeTargetPorts, type Routes } from "../../diagnosis/closed_ports.ts";
-import type { Named, PodPort } from "../../diagnosis/observation.ts";
+import { type ProbeCache, probeTargetPorts, type RoutingObjects } from "../../diagnosis/closed_ports.ts";
+import type { NamedObject, PodPort } from "../../diagnosis/observation.ts";
 import { openSocket } from "./api.ts";
 import { pathOf } from "./model/paths.ts";
 
@@ -12,7 +12,7 @@ import { pathOf } from "./model/paths.ts";
 const timeoutMs = 3000;
 const errorChannel = 1;
 
-function isPortClosed({ namespace, name }: Named["metadata"], port: number): Promise<boolean> {
+function isPortClosed({ namespace, name }: NamedObject["metadata"], port: number): Promise<boolean> {
   const path = `${pathOf("v1", "pods", namespace, name)}/portforward?ports=${port}`;
   const socket = openSocket(path, "v5.channel.k8s.io");
   socket.binaryType = "arraybuffer";
@@ -41,14 +41,18 @@ const checkIntervalMs = 10_000;
  * The closed target ports, or undefined until the first check has finished. Results are cached, so most checks make no
  * connection.
  */
-export function useClosedPorts(routes: Routes, isLoaded: boolean, nowMs: number): readonly PodPort[] | undefined {
-  const [closed, setClosed] = useState<readonly PodPort[]>();
-  const checkNumber = Math.floor(nowMs / checkIntervalMs);
+export function useClosedPorts(
+  routes: RoutingObjects,
+  isLoaded: boolean,
+  nowMs: number,
+): readonly PodPort[] | undefined {
+  const [closedPorts, setClosedPorts] = useState<readonly PodPort[]>();
+  const intervalIndex = Math.floor(nowMs / checkIntervalMs);
   useEffect(() => {
-    if (!isLoaded || (document.hidden && closed !== undefined)) return;
+    if (!isLoaded || (document.hidden && closedPorts !== undefined)) return;
     void probeTargetPorts(routes, { isPortClosed, monotonicMs: () => performance.now(), cache }).then((found) =>
-      setClosed((before) => (JSON.stringify(before) === JSON.stringify(found) ? before : found)),
+      setClosedPorts((before) => (JSON.stringify(before) === JSON.stringify(found) ? before : found)),
     );
-  }, [isLoaded, checkNumber, routes.services, routes.ingresses]);
-  return closed;
+  }, [isLoaded, intervalIndex, routes.services, routes.ingresses]);
+  return closedPorts;
 }

@@ -31,7 +31,7 @@ export const homeRoute: Route = { name: "home", nav: { title: "Overview", icon: 
 export const routes: readonly Route[] = [
   homeRoute,
   { name: "apps", nav: { title: "Apps", icon: "apps" }, View: Apps },
-  { name: "app", nav: "apps", View: (props) => <AppPage key={props.rest.slice(0, 3).join("/")} {...props} /> },
+  { name: "app", nav: "apps", View: (props) => <AppPage key={props.routeParams.slice(0, 3).join("/")} {...props} /> },
   {
     name: "project",
     nav: "apps",
@@ -41,7 +41,7 @@ export const routes: readonly Route[] = [
   {
     name: "shell",
     nav: "apps",
-    View: ({ rest: [namespace = "", pod = "", container = ""] }) => (
+    View: ({ routeParams: [namespace = "", pod = "", container = ""] }) => (
       <Shell key={`${namespace}/${pod}/${container}`} namespace={namespace} pod={pod} container={container} />
     ),
   },
@@ -63,7 +63,7 @@ export const routes: readonly Route[] = [
   {
     name: "browse",
     nav: { title: "Objects", icon: "objects" },
-    View: ({ rest: [groupVersion, plural], namespace, nowMs }) => (
+    View: ({ routeParams: [groupVersion, plural], namespace, nowMs }) => (
       <Browse namespace={namespace} groupVersion={groupVersion || "v1"} plural={plural || "pods"} nowMs={nowMs} />
     ),
   },
@@ -79,8 +79,14 @@ export const routes: readonly Route[] = [
   {
     name: "object",
     nav: "browse",
-    View: ({ rest, rest: [groupVersion = "", plural = "", namespace = "", name = ""] }) => (
-      <ObjectView key={rest.join("/")} groupVersion={groupVersion} plural={plural} namespace={namespace} name={name} />
+    View: ({ routeParams, routeParams: [groupVersion = "", plural = "", namespace = "", name = ""] }) => (
+      <ObjectView
+        key={routeParams.join("/")}
+        groupVersion={groupVersion}
+        plural={plural}
+        namespace={namespace}
+        name={name}
+      />
     ),
   },
 ];

@@ -5,7 +5,7 @@ import type { Members } from "./model/members.ts";
 /** What every view in the route table receives. */
 export interface ViewProps {
   /** The decoded parts of the URL after the route's name: ["add"] for #/servers/add. */
-  readonly rest: readonly string[];
+  readonly routeParams: readonly string[];
   /** The namespace filter. Undefined means all namespaces. */
   readonly namespace: string | undefined;
   readonly cluster: Cluster;

@@ -84,17 +84,18 @@ export async function buildServices(context: DeployContext, options: BuildServic
   // Services with equal build sections, such as a web server and its worker, share one build.
   const imagesBySection = new Map<string, BuiltImage>();
   const alreadyBuilt = builds.filter(({ service }) => existing.has(service));
-  for (const { baseServices, ...unresolved } of inBuildOrder(prepared, alreadyBuilt)) {
-    const { service, spec } = unresolved;
+  for (const { baseServices, ...buildWithoutBases } of inBuildOrder(prepared, alreadyBuilt)) {
+    const { service, spec } = buildWithoutBases;
     const bases = [...baseServices].map(([name, base]) => ({
       name,
       image: (images.get(base) ?? existing.get(base))?.image,
     }));
     const key = `${bundle.project}/${spec.name}`;
-    const build = { ...unresolved, spec: { ...spec, key, contexts: [...spec.contexts, ...bases] } };
-    const section = JSON.stringify([build.build, bases]);
-    const image = imagesBySection.get(section) ?? (await withCache(build, () => run(build)).catch(rethrowFor(service)));
-    imagesBySection.set(section, image);
+    const build = { ...buildWithoutBases, spec: { ...spec, key, contexts: [...spec.contexts, ...bases] } };
+    const buildSectionKey = JSON.stringify([build.build, bases]);
+    const image =
+      imagesBySection.get(buildSectionKey) ?? (await withCache(build, () => run(build)).catch(rethrowFor(service)));
+    imagesBySection.set(buildSectionKey, image);
     images.set(service, image);
   }
   return { images: Object.fromEntries(images), log };

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { buildFailed } from "../../builds/protocol.ts";
+import { buildFailedError } from "../../builds/protocol.ts";
 import type { DeployContext } from "../context.ts";
 import type { DeployInput } from "../read/input.ts";
 import { readInput } from "../read/read.ts";
@@ -11,13 +11,13 @@ type Files = Readonly<Record<string, string>>;
 const Dockerfile = "FROM scratch\n";
 const treeOf = (files: Files) =>
   new Map(Object.entries(files).map(([path, text]) => [path, { bytes: Buffer.from(text) }]));
-const project = (services: object, rest = {}) => ({
+const projectFiles = (services: object, rest = {}) => ({
   "compose.yaml": JSON.stringify({ services, ...rest }),
   Dockerfile,
 });
 const read = (files: Files, options: Partial<DeployInput> = {}) =>
   readInput({ files: treeOf(files), defaultProject: "shop", ...options });
-const exposing = (...ports: number[]) => ({
+const builtImageExposing = (...ports: number[]) => ({
   web: { image: "built", ports: ports.map((port) => ({ port, protocol: "TCP" })) },
 });
 
@@ -40,7 +40,7 @@ async function requestedBuilds(files: Files, variables = {}, options: Partial<Bu
 }
 
 describe("a build section", () => {
-  test("gives the Dockerfile, arguments, target, secrets and contexts", async () => {
+  test("is converted to a build spec with the Dockerfile, arguments, target, secrets and contexts", async () => {
     const build = {
       context: "app",
       dockerfile: "../Dockerfile",
@@ -52,7 +52,7 @@ describe("a build section", () => {
     const secrets = { token: { environment: "TOKEN" }, key: { file: "key.txt" } };
     const files = { "app/a": "", "app/b": "", "Dockerfile.dockerignore": "b", "assets/b": "", "key.txt": "k" };
     const variables = { FROM_VARIABLE: "2", TOKEN: "t" };
-    const [web] = await requestedBuilds({ ...project({ web: { build } }, { secrets }), ...files }, variables);
+    const [web] = await requestedBuilds({ ...projectFiles({ web: { build } }, { secrets }), ...files }, variables);
     expect(web?.spec).toEqual({
       name: "shop-web",
       key: "shop/shop-web",
@@ -67,7 +67,7 @@ describe("a build section", () => {
 
   test("keeps its context if an override file changes only its target", async () => {
     const override = "services: {web: {build: {target: dev}}}";
-    const { builds } = await read({ ...project({ web: { build: "app" } }), "compose.override.yaml": override });
+    const { builds } = await read({ ...projectFiles({ web: { build: "app" } }), "compose.override.yaml": override });
     expect(builds?.[0]?.build).toMatchObject({ context: "app", target: "dev" });
   });
 
@@ -85,57 +85,60 @@ describe("a build section", () => {
     [{ additional_contexts: { a: "service:web" } }, "in a cycle: web, web"],
     [{ additional_contexts: { a: "service:db" } }, "the service db is not built"],
   ])("is rejected if it is %j", async (build, message) => {
-    const files = project({ web: { build } }, { secrets: { outside: { file: "/etc/shadow" } } });
+    const files = projectFiles({ web: { build } }, { secrets: { outside: { file: "/etc/shadow" } } });
     await expect(requestedBuilds(files)).rejects.toThrow(message);
   });
 
   test.each([
     ["named", { dockerfile_inline: "FROM named", additional_contexts: { named: "service:base" } }],
     ["shop-base", { dockerfile_inline: "FROM shop-base:latest" }],
-  ])("gets the image of another service as %s", async (name, build) => {
-    const files = project({ web: { build }, base: { build: "." } });
+  ])("can use another service's built image under the name %j", async (name, build) => {
+    const files = projectFiles({ web: { build }, base: { build: "." } });
     expect((await requestedBuilds(files))[1]?.spec.contexts).toEqual([{ name, image: "built-base" }]);
     const [web] = await requestedBuilds(files, {}, { existingImages: { base: { image: "kept" } } });
     expect(web?.spec.contexts).toEqual([{ name, image: "kept" }]);
   });
 
-  test("is built once for all services that have it", async () => {
-    expect(await requestedBuilds(project({ web: { build: "." }, worker: { build: "." } }))).toHaveLength(1);
+  test("is built only once if several services have identical sections", async () => {
+    expect(await requestedBuilds(projectFiles({ web: { build: "." }, worker: { build: "." } }))).toHaveLength(1);
   });
 
-  test("is named in the error and the log if its build fails", async () => {
-    const withCache = () => Promise.reject(buildFailed("StepFailed", "exit code 1"));
-    await expect(requestedBuilds(project({ web: { build: "." } }), {}, { withCache })).rejects.toMatchObject({
+  test("reports the service's name and the cause if the build fails", async () => {
+    const withCache = () => Promise.reject(buildFailedError("StepFailed", "exit code 1"));
+    await expect(requestedBuilds(projectFiles({ web: { build: "." } }), {}, { withCache })).rejects.toMatchObject({
       failure: { reason: "StepFailed" },
       log: "cannot build web: exit code 1\n",
     });
   });
 
-  test("replaces a named image only on request, and then in every service that uses it", async () => {
-    const files = project({ web: { build: ".", image: "app" }, worker: { image: "app:latest" } });
+  test("with an explicit image name is built only if buildsNamedImages is set, and then applies to every service with that image", async () => {
+    const files = projectFiles({ web: { build: ".", image: "app" }, worker: { image: "app:latest" } });
     expect((await read(files)).builds).toEqual([]);
-    const { objects } = await read(files, { buildsNamedImages: true, images: exposing() });
+    const { objects } = await read(files, { buildsNamedImages: true, images: builtImageExposing() });
     expect(JSON.stringify(objects).match(/"image":"built"/g)).toHaveLength(2);
   });
 });
 
-describe("a domain", () => {
+describe("the hostname given to a deploy", () => {
   const host = "shop.example.com";
   const db = { image: "postgres", ports: ["5432:5432"] };
 
-  test("goes to the built service, on the port that its image exposes", async () => {
-    const { domain, objects } = await read(project({ db, web: { build: "." } }), { host, images: exposing(22, 3000) });
+  test("is routed to the built service, on the port that its image exposes", async () => {
+    const { domain, objects } = await read(projectFiles({ db, web: { build: "." } }), {
+      host,
+      images: builtImageExposing(22, 3000),
+    });
     expect(domain).toEqual({ host, service: "web", port: 3000, tls: "auto" });
     expect(objects.find(({ object }) => object.kind === "Ingress")?.object.spec).toMatchObject({ rules: [{ host }] });
   });
 
-  test("does not go to a migration step", async () => {
+  test("is not routed to a one-off migration service", async () => {
     const web = { build: ".", depends_on: { migrate: { condition: "service_completed_successfully" } } };
-    expect((await read(project({ db, migrate: { build: "." }, web }), { host })).domain?.service).toBe("web");
+    expect((await read(projectFiles({ db, migrate: { build: "." }, web }), { host })).domain?.service).toBe("web");
   });
 
-  test("must name its service if several could be meant", async () => {
-    const files = project({ admin: { image: "adminer", ports: ["8080:8080"] }, web: { build: "." } });
+  test("must be written as SERVICE=HOST if several services could receive its traffic", async () => {
+    const files = projectFiles({ admin: { image: "adminer", ports: ["8080:8080"] }, web: { build: "." } });
     expect((await read(files, { host })).problem).toContain("any of the services admin, web");
     expect((await read(files, { host: `admin=${host}` })).domain).toMatchObject({ service: "admin", port: 8080 });
   });
@@ -143,22 +146,24 @@ describe("a domain", () => {
   test.each([
     { build: "admin", ports: ["127.0.0.1:9000:9000"] },
     { image: "nginx", expose: [80] },
-  ])("is not guessed beside %j", async (other) => {
-    expect((await read(project({ web: { build: "." }, other }), { host })).problem).toContain("services web, other");
+  ])("is rejected as ambiguous if the project also has the service %j", async (other) => {
+    expect((await read(projectFiles({ web: { build: "." }, other }), { host })).problem).toContain(
+      "services web, other",
+    );
   });
 
-  test("does not prefer a loopback port", async () => {
+  test("is routed to an exposed port rather than a port published on loopback", async () => {
     const web = { build: ".", expose: [3000], ports: ["127.0.0.1:8080:8080"] };
-    expect((await read(project({ web }), { host })).domain?.port).toBe(3000);
+    expect((await read(projectFiles({ web }), { host })).domain?.port).toBe(3000);
   });
 
   test.each([
     [{ host: "https://shop.example.com" }, "is not a hostname"],
     [{ host: `api=${host}` }, "which the project does not have"],
-    [{ host, images: exposing() }, "exposes none"],
+    [{ host, images: builtImageExposing() }, "exposes none"],
     [{ port: 80 }, "applies only to a domain"],
   ])("is rejected with %j", async (options, message) => {
-    expect((await read(project({ web: { build: "." } }), options)).problem).toContain(message);
+    expect((await read(projectFiles({ web: { build: "." } }), options)).problem).toContain(message);
   });
 });
 
@@ -171,16 +176,18 @@ describe("a Dockerfile without a Compose file", () => {
 
   test("prefers its own port to that of its base image", async () => {
     const files = { Dockerfile: "FROM nginx\r\nEXPOSE 9000\r\n" };
-    expect((await read(files, { host: "a.example.com", images: exposing(80, 9000) })).domain?.port).toBe(9000);
+    expect((await read(files, { host: "a.example.com", images: builtImageExposing(80, 9000) })).domain?.port).toBe(
+      9000,
+    );
   });
 
-  test("does not replace a Compose project or manifests", async () => {
+  test("is not deployed if Compose was requested, or if there are Kubernetes manifests", async () => {
     expect((await read({ Dockerfile }, { type: "compose" })).problem).toContain("there is no Compose file");
     const manifest = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}";
     expect((await read({ Dockerfile, "a.yaml": manifest })).type).toBe("manifests");
   });
 
-  test("is not silently replaced by a file that looks like a Compose file", async () => {
+  test("is never ignored without a message because a subdirectory has a Compose-like file", async () => {
     const symfony = { Dockerfile, "config/services.yaml": "services:\n  _defaults: {autowire: true}" };
     expect((await read(symfony)).isDockerfileApp).toBe(true);
     const files = { Dockerfile, "test/compose.yaml": "services:\n  mock: {image: mock}" };
@@ -188,8 +195,8 @@ describe("a Dockerfile without a Compose file", () => {
     expect((await read(files)).notes[0]).toContain("test/compose.yaml is deployed");
   });
 
-  test("is not replaced by a Compose file that is added later", async () => {
-    const { notes } = await read(project({ db: { image: "postgres" } }), { isDockerfileApp: true });
+  test("is still used for an existing app after a Compose file is added", async () => {
+    const { notes } = await read(projectFiles({ db: { image: "postgres" } }), { isDockerfileApp: true });
     expect(notes).toContain("compose.yaml is skipped, because this app is deployed from Dockerfile");
   });
 });

@@ -1,5 +1,5 @@
 /** Orders a project's builds, so that an image is built before the images that are based on it. Does no I/O. */
-import { mentionedImages } from "../../builds/node/base_images.ts";
+import { baseImagesToCopy } from "../../builds/node/base_images.ts";
 import { type ServiceBuild, shortImageName } from "../../compose/service_builds.ts";
 import { DeployError } from "../context.ts";
 import { type PreparedBuild, servicePrefix } from "./prepare.ts";
@@ -47,7 +47,7 @@ function baseServicesOf(
   { image, build, spec }: PreparedService,
   available: readonly Pick<ServiceBuild, "service" | "image">[],
 ): Map<string, string> {
-  const mentioned = mentionedImages({ ...spec, args: {}, contexts: [] }, "").map(shortImageName);
+  const mentioned = baseImagesToCopy({ ...spec, args: {}, contexts: [] }, "").map(shortImageName);
   const bases = new Map<string, string>();
   for (const other of available) {
     const tag = shortImageName(other.image);

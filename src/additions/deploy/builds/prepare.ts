@@ -1,7 +1,7 @@
 /** Reads a service's Dockerfile and secrets, and lists the files of its contexts. */
 import { posix } from "node:path";
 import { type ContextFiles, type PackedContext, packContext } from "../../builds/context/pack.ts";
-import { BuildSpec, buildFailed } from "../../builds/protocol.ts";
+import { BuildSpec, buildFailedError } from "../../builds/protocol.ts";
 import type { BuildSecret, ServiceBuild } from "../../compose/service_builds.ts";
 import { isLocalContext } from "../../compose/short_syntax.ts";
 import type { BuildFiles } from "./build_files.ts";
@@ -16,7 +16,7 @@ export interface PreparedBuild {
 const imagePrefix = "docker-image://";
 export const servicePrefix = "service:";
 
-const invalid = (message: string) => buildFailed("InvalidContext", message);
+const invalidContextError = (message: string) => buildFailedError("InvalidContext", message);
 
 /** Returns the first context that is a URL, such as a Git repository. The cluster does not download contexts. */
 export function remoteContextOf({ build }: Pick<ServiceBuild, "build">): string | undefined {
@@ -37,9 +37,11 @@ export async function prepareBuild(
 ): Promise<PreparedBuild> {
   const remote = remoteContextOf({ build })?.replace(/\/\/[^/]*@/, "//");
   if (remote !== undefined)
-    throw invalid(`the context ${remote} is a URL. Use a directory, and fetch the URL with ADD in the Dockerfile`);
+    throw invalidContextError(
+      `the context ${remote} is a URL. Use a directory, and fetch the URL with ADD in the Dockerfile`,
+    );
   if (build.dockerfile && build.dockerfile_inline !== undefined)
-    throw invalid("dockerfile and dockerfile_inline are both set. Remove one of them");
+    throw invalidContextError("dockerfile and dockerfile_inline are both set. Remove one of them");
   const dockerfile = await dockerfilePath(files, build);
   const ownIgnoreFile = build.dockerfile_inline === undefined ? [`${dockerfile}.dockerignore`] : [];
   const directories = [await contextFiles(files, build.context, ownIgnoreFile)];
@@ -65,28 +67,28 @@ export async function prepareBuild(
   const problems = parsed.error.issues.map(
     (issue) => `${issue.path.join(".")}: ${issue.code === "invalid_key" ? issue.issues[0]?.message : issue.message}`,
   );
-  throw invalid(`invalid build: ${problems.join("; ")}`);
+  throw invalidContextError(`invalid build: ${problems.join("; ")}`);
 }
 
 /** Returns the Dockerfile's path. As in Docker, the default is "Dockerfile", with "dockerfile" as a fallback. */
 async function dockerfilePath(files: BuildFiles, { context, dockerfile }: ServiceBuild["build"]): Promise<string> {
   if (dockerfile) return posix.isAbsolute(dockerfile) ? dockerfile : posix.join(context, dockerfile);
   const standardPath = posix.join(context, "Dockerfile");
-  return (await firstFile(files, [standardPath, posix.join(context, "dockerfile")])) ?? standardPath;
+  return (await firstExistingFile(files, [standardPath, posix.join(context, "dockerfile")])) ?? standardPath;
 }
 
-async function firstFile(files: BuildFiles, paths: readonly string[]): Promise<string | undefined> {
+async function firstExistingFile(files: BuildFiles, paths: readonly string[]): Promise<string | undefined> {
   for (const path of paths) if ((await files.kindOf(path)) === "file") return path;
   return undefined;
 }
 
 async function readRequired(files: BuildFiles, path: string): Promise<Buffer> {
-  if ((await files.kindOf(path)) !== "file") throw invalid(`the file ${path} does not exist`);
+  if ((await files.kindOf(path)) !== "file") throw invalidContextError(`the file ${path} does not exist`);
   return Buffer.from(await files.readFile(path));
 }
 
 async function readSecret(files: BuildFiles, secret: BuildSecret): Promise<[id: string, base64: string]> {
-  if ("problem" in secret) throw invalid(`the secret ${secret.id} has no value: ${secret.problem}`);
+  if ("problem" in secret) throw invalidContextError(`the secret ${secret.id} has no value: ${secret.problem}`);
   const bytes = "file" in secret ? await readRequired(files, secret.file) : Buffer.from(secret.value);
   return [secret.id, bytes.toString("base64")];
 }
@@ -98,10 +100,10 @@ async function contextFiles(
   preferredIgnoreFiles: readonly string[] = [],
 ): Promise<ContextFiles> {
   if ((await files.kindOf(directory)) !== "directory")
-    throw invalid(`the build context "${directory || "."}" is not a directory`);
-  const ignorePath = await firstFile(files, [...preferredIgnoreFiles, posix.join(directory, ".dockerignore")]);
+    throw invalidContextError(`the build context "${directory || "."}" is not a directory`);
+  const ignorePath = await firstExistingFile(files, [...preferredIgnoreFiles, posix.join(directory, ".dockerignore")]);
   return {
-    ignoreFile: ignorePath === undefined ? "" : Buffer.from(await files.readFile(ignorePath)).toString(),
+    dockerignoreText: ignorePath === undefined ? "" : Buffer.from(await files.readFile(ignorePath)).toString(),
     walk: (shouldEnter) => files.walk(directory, shouldEnter),
   };
 }

@@ -13,7 +13,7 @@ const secretRefPathPattern =
  * variables are stored in one Secret, whose name is a hash of its contents. Changing one value therefore renames the
  * Secret, and the raw diff shows every variable as changed.
  */
-export async function withChangedVariables(
+export async function omitUnchangedVariables(
   api: RestClient,
   { namespace, object }: Manifest,
   manifests: readonly Manifest[],

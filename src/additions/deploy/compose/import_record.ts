@@ -7,7 +7,7 @@ import { fieldOf } from "../../../lib/record.ts";
 import { objectName } from "../../compose/names.ts";
 import { DeployError } from "../context.ts";
 import type { DeploymentId } from "../record/record.ts";
-import { undefinedIfHidden } from "../record/store.ts";
+import { ignoreForbiddenOrNotFound } from "../record/store.ts";
 
 const ImportRecord = z.object({
   version: z.literal(1),
@@ -49,7 +49,7 @@ export function parseImportRecord(configMap: AnyObject, project: Project): Impor
 
 /** Throws if an import is in progress, because a service must not start on a partially copied volume. */
 export async function rejectDuringImport(api: RestClient, project: Project): Promise<void> {
-  const configMap = await findObject(api, importRecordPath(project)).catch(undefinedIfHidden);
+  const configMap = await findObject(api, importRecordPath(project)).catch(ignoreForbiddenOrNotFound);
   const phase = configMap && parseImportRecord(configMap, project).phase;
   if (phase === "copying" || phase === "reverting")
     throw new DeployError(

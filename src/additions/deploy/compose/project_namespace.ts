@@ -7,16 +7,16 @@ import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { projectLabel } from "../../compose/context.ts";
 import { objectName } from "../../compose/names.ts";
-import { namespaceProject, projectNamespace } from "../../compose/namespace.ts";
+import { projectNamespace, projectOfNamespace } from "../../compose/namespace.ts";
 import { DeployError } from "../context.ts";
 import { derivedProjectName, isOtherProject } from "../record/project_name.ts";
-import { readRecord, undefinedIfHidden } from "../record/store.ts";
+import { ignoreForbiddenOrNotFound, readRecord } from "../record/store.ts";
 
 /** Lists the workloads and PVCs that have the Compose project's label. */
 async function labelledObjects(api: RestClient, namespace: string | undefined, project: string): Promise<AnyObject[]> {
   const labelSelector = `${projectLabel}=${objectName(project)}`;
   const lists = [deploymentKind, daemonSetKind, jobKind, persistentVolumeClaimKind].map((kind) =>
-    readAnyList(api, kind, namespace, { labelSelector }).catch(undefinedIfHidden),
+    readAnyList(api, kind, namespace, { labelSelector }).catch(ignoreForbiddenOrNotFound),
   );
   return (await Promise.all(lists)).flatMap((list) => list?.items ?? []);
 }
@@ -25,11 +25,11 @@ async function labelledObjects(api: RestClient, namespace: string | undefined, p
  * Returns the project's name as the user wrote it. The label holds only a normalized form, so `my_app` and `my-app`
  * share a label.
  */
-async function exactName(api: RestClient, namespace: string, name: string, objects: readonly AnyObject[]) {
+async function exactProjectName(api: RestClient, namespace: string, name: string, objects: readonly AnyObject[]) {
   const record = await readRecord(api, { type: "compose", name, namespace });
   if (record !== undefined) return record.id.name;
   const namespaceObject = await findObject(api, resourcePath(namespaceKind, undefined, namespace)).catch(
-    undefinedIfHidden,
+    ignoreForbiddenOrNotFound,
   );
   return derivedProjectName(objectName(name), [...objects, { ...namespaceObject, kind: "Namespace" }]);
 }
@@ -39,7 +39,7 @@ async function exactName(api: RestClient, namespace: string, name: string, objec
  * undefined if that spelling is not known.
  */
 export async function projectNameIn(api: RestClient, namespace: string, name: string): Promise<string | undefined> {
-  return exactName(api, namespace, name, await labelledObjects(api, namespace, name));
+  return exactProjectName(api, namespace, name, await labelledObjects(api, namespace, name));
 }
 
 /**
@@ -67,16 +67,18 @@ export async function recordedNamespace(
 export async function findProjectNamespace(api: RestClient, project: string): Promise<string> {
   const ownNamespace = projectNamespace(project);
   const labelled = await labelledObjects(api, undefined, project);
-  const used = new Set<string>();
+  const usedNamespaces = new Set<string>();
   for (const [namespace, objects] of Map.groupBy(labelled, ({ metadata }) => metadata?.namespace ?? "")) {
     // Compare the exact names, because my_app and my-app have the same label.
-    const name = await exactName(api, namespace, project, objects);
-    if (name === undefined || !isOtherProject(name, project)) used.add(namespace);
+    const name = await exactProjectName(api, namespace, project, objects);
+    if (name === undefined || !isOtherProject(name, project)) usedNamespaces.add(namespace);
   }
-  if (used.size === 0 && (await recordedNamespace(api, project)) === "default") return "default";
-  const [firstNamespace, secondNamespace] = used.has(ownNamespace) ? [] : [...used].sort();
+  if (usedNamespaces.size === 0 && (await recordedNamespace(api, project)) === "default") return "default";
+  const [firstNamespace, secondNamespace] = usedNamespaces.has(ownNamespace) ? [] : [...usedNamespaces].sort();
   if (secondNamespace !== undefined)
-    throw new DeployError(`the project ${project} runs in several namespaces (${[...used].join(", ")}): choose one`);
+    throw new DeployError(
+      `the project ${project} runs in several namespaces (${[...usedNamespaces].join(", ")}): choose one`,
+    );
   if (firstNamespace === "default") return firstNamespace;
   // Do not pick another namespace just because it has labelled objects: a user of that namespace could have set the
   // label in order to receive the project's Secrets.
@@ -85,10 +87,10 @@ export async function findProjectNamespace(api: RestClient, project: string): Pr
       `the project ${project} already has objects in the namespace ${firstNamespace}. To continue there, choose that namespace (-n ${firstNamespace}). For a separate copy, choose ${ownNamespace}`,
     );
   const namespaceObject = await findObject(api, resourcePath(namespaceKind, undefined, ownNamespace)).catch(
-    undefinedIfHidden,
+    ignoreForbiddenOrNotFound,
   );
   const { labels, annotations } = namespaceObject?.metadata ?? {};
-  const owningProject = namespaceProject({ labels: labels ?? {}, annotations: annotations ?? {} });
+  const owningProject = projectOfNamespace({ labels: labels ?? {}, annotations: annotations ?? {} });
   if (owningProject !== undefined && owningProject !== project)
     throw new DeployError(
       `the namespace ${ownNamespace} belongs to the project ${owningProject}: choose another name or namespace`,

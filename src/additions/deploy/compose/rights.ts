@@ -8,38 +8,41 @@ import { podKind } from "../../../kinds/core/pod.ts";
 import type { AnyKind } from "../../../kinds/kind.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { dependsOnAnnotation } from "../../compose/context.ts";
-import { rightText } from "../failure_text.ts";
+import { missingPermissionMessage } from "../failure_text.ts";
 import { type Manifest, podSpecOf } from "../manifest.ts";
-import { isWorkload } from "../record/workloads.ts";
+import { isComposeWorkloadKind } from "../record/workloads.ts";
 
-export type Right = readonly [verb: string, kind: AnyKind, namespace: string | undefined];
+export type Permission = readonly [verb: string, kind: AnyKind, namespace: string | undefined];
 
 /** Returns the permissions needed to wait for `depends_on` services and to check that the containers start. */
-export function observationRights(manifests: readonly Manifest[]): Right[] {
+export function permissionsToMonitorStartup(manifests: readonly Manifest[]): Permission[] {
   const hasDependencies = manifests.some(({ object }) => object.metadata?.annotations?.[dependsOnAnnotation]);
   return manifests
-    .filter(({ kind }) => isWorkload(kind))
-    .flatMap(({ kind, namespace, object }): Right[] => {
+    .filter(({ kind }) => isComposeWorkloadKind(kind))
+    .flatMap(({ kind, namespace, object }): Permission[] => {
       const hasHostPorts = podSpecOf(object)?.containers.some(({ ports }) => ports?.some(({ hostPort }) => hostPort));
       const kindsToList = [
         podKind,
         ...(kind === deploymentKind ? [replicaSetKind] : []),
         ...(hasHostPorts ? [eventKind] : []),
       ];
-      const watchRights: Right[] = hasDependencies ? [["watch", kind, namespace]] : [];
-      return [...kindsToList.map((one): Right => ["list", one, namespace]), ...watchRights];
+      const watchPermissions: Permission[] = hasDependencies ? [["watch", kind, namespace]] : [];
+      return [...kindsToList.map((one): Permission => ["list", one, namespace]), ...watchPermissions];
     });
 }
 
 /** Returns an error message for each of the permissions that the user lacks. */
-export async function missingRights(api: RestClient, rights: readonly Right[]): Promise<string[]> {
-  const check = async ([verb, { group, plural }, namespace]: Right) => {
+export async function describeMissingPermissions(
+  api: RestClient,
+  permissions: readonly Permission[],
+): Promise<string[]> {
+  const check = async ([verb, { group, plural }, namespace]: Permission) => {
     const spec = { resourceAttributes: { verb, group, resource: plural, namespace } };
     const body = { apiVersion: "authorization.k8s.io/v1", kind: "SelfSubjectAccessReview", spec };
     const path = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews";
     const { status } = anyObject(await api.json({ method: "POST", path, body }));
-    return isRecord(status) && status.allowed === true ? [] : [rightText(verb, plural, namespace)];
+    return isRecord(status) && status.allowed === true ? [] : [missingPermissionMessage(verb, plural, namespace)];
   };
-  const distinct = new Map(rights.map((one) => [`${one[0]} ${one[1].kind} ${one[2]}`, one]));
+  const distinct = new Map(permissions.map((one) => [`${one[0]} ${one[1].kind} ${one[2]}`, one]));
   return (await Promise.all([...distinct.values()].map(check))).flat().sort();
 }

@@ -17,7 +17,7 @@ import { findProjectNamespace } from "./project_namespace.ts";
  * Returns the services' object names, including those of stopped services. `project` is the project name as the user
  * wrote it.
  */
-export async function runningServices(api: RestClient, project: string, namespace: string): Promise<string[]> {
+export async function deployedServiceNames(api: RestClient, project: string, namespace: string): Promise<string[]> {
   const live = new LiveObjects(api);
   const labelSelector = `${composeProjectLabel}=${objectName(project)}`;
   await live.list([deploymentKind, daemonSetKind, jobKind].map((kind) => ({ kind, namespace, labelSelector })));
@@ -31,10 +31,12 @@ export async function runningServices(api: RestClient, project: string, namespac
  */
 export function withRunningGuestsPreserved(api: RestClient, reader: Reader, namespace: string | undefined): Reader {
   return async (input) => {
-    const first = await reader(input);
-    const { project, inactiveGuests = [] } = first;
-    if (project === undefined || inactiveGuests.length === 0) return first;
-    const running = await runningServices(api, project, namespace || (await findProjectNamespace(api, project)));
-    return inactiveGuests.some((name) => running.includes(objectName(name))) ? reader({ ...input, running }) : first;
+    const firstRead = await reader(input);
+    const { project, inactiveGuests = [] } = firstRead;
+    if (project === undefined || inactiveGuests.length === 0) return firstRead;
+    const running = await deployedServiceNames(api, project, namespace || (await findProjectNamespace(api, project)));
+    return inactiveGuests.some((name) => running.includes(objectName(name)))
+      ? reader({ ...input, running })
+      : firstRead;
   };
 }

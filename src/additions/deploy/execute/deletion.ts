@@ -11,7 +11,7 @@ import { fieldOf } from "../../../lib/record.ts";
 import type { DeployContext } from "../context.ts";
 import type { Target } from "../manifest.ts";
 import { deleteObject } from "../objects.ts";
-import type { LiveObject, Observed } from "../plan/plan.ts";
+import type { ClusterSnapshot, LiveObject } from "../plan/plan.ts";
 import { isOwnedBy, podTemplateOf } from "../plan/usage.ts";
 import { waitForObject } from "../wait.ts";
 import { stopTimeoutMs } from "./writers.ts";
@@ -36,14 +36,14 @@ export async function deleteAndWait(context: DeployContext, target: LiveObject, 
     throw isConflict(error) ? new Error("it was created again in the meantime, so it was not deleted") : error;
   }
   const done = new AbortController();
-  const graceShortener =
-    hasPods && graceSeconds !== undefined && shortenGrace(context, target, graceSeconds, done.signal);
+  const gracePeriodLoop =
+    hasPods && graceSeconds !== undefined && shortenPodGracePeriods(context, target, graceSeconds, done.signal);
   try {
     const isGone = (present: AnyObject | undefined) => present === undefined || present.metadata?.uid !== uid;
     if (await waitForObject(context, target, stopTimeoutMs(object), isGone)) return;
   } finally {
     done.abort();
-    await graceShortener;
+    await gracePeriodLoop;
   }
   throw new Error(
     hasPods
@@ -56,7 +56,7 @@ export async function deleteAndWait(context: DeployContext, target: LiveObject, 
  * Shortens the grace period of the workload's terminating pods, until `done` is aborted. Pods that are not terminating
  * yet are skipped: if such a pod were deleted, its controller would replace it.
  */
-export async function shortenGrace(
+export async function shortenPodGracePeriods(
   context: DeployContext,
   workload: LiveObject,
   graceSeconds: number,
@@ -81,7 +81,7 @@ export async function shortenGrace(
   }
 }
 
-export const ownersWithUids = ({ objects }: Observed, uids: readonly string[]): LiveObject[] =>
+export const ownersWithUids = ({ objects }: ClusterSnapshot, uids: readonly string[]): LiveObject[] =>
   objects.filter(({ object }) => uids.includes(object.metadata?.uid ?? ""));
 
 /** Removes the PVC's owner references to `owners`, so that the PVC survives their deletion. */

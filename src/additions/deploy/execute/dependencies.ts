@@ -4,14 +4,14 @@ import { fieldOf } from "../../../lib/record.ts";
 import type { DeployContext } from "../context.ts";
 import type { Manifest } from "../manifest.ts";
 import { dependenciesOf } from "../plan/usage.ts";
-import { isWorkload } from "../record/workloads.ts";
+import { isComposeWorkloadKind } from "../record/workloads.ts";
 import { waitForObject } from "../wait.ts";
 import { hasJobFailed, isStatusCurrent, replicaCountsOf } from "../workload_status.ts";
 import { awaitOutcome, type Workload, workloadOutcome } from "./outcome.ts";
 
 export interface UnmetDependency {
   /** The name of the service that failed. */
-  readonly failed: string;
+  readonly failedService: string;
   /**
    * The text that follows the service's name in the error message, such as "is still not healthy after 5 minutes"
    * (default: "failed").
@@ -34,23 +34,23 @@ const hintDelayMs = 20_000;
 export async function waitForDependencies(
   context: DeployContext,
   { object, namespace, name: dependent }: Pick<Manifest, "object" | "namespace" | "name">,
-  all: readonly Workload[],
+  workloads: readonly Workload[],
   failedServices: ReadonlyMap<string, UnmetDependency>,
   readyTimeoutMs = startTimeoutMs,
 ): Promise<"met" | UnmetDependency> {
   for (const [name, condition] of Object.entries(dependenciesOf(object))) {
     const cause = failedServices.get(name);
     if (cause !== undefined) return cause;
-    const dependency = all.find((one) => one.name === name && isWorkload(one.kind));
+    const dependency = workloads.find((one) => one.name === name && isComposeWorkloadKind(one.kind));
     if (dependency === undefined) continue;
     const timeoutMs =
       condition === "service_completed_successfully" ? Math.max(completionTimeoutMs, readyTimeoutMs) : readyTimeoutMs;
-    const hint = context.clock.schedule(hintDelayMs, () => {
+    const hintTimer = context.clock.schedule(hintDelayMs, () => {
       const text = `still waiting for ${name}, for up to ${durationText(timeoutMs)}. For details, run: wherry why ${name} -n ${namespace}`;
       void context.report({ type: "progress", text });
     });
     const result = await waitForCondition(context, dependency, condition, dependent, timeoutMs).finally(() =>
-      hint.cancel(),
+      hintTimer.cancel(),
     );
     if (result !== "met") return result;
   }
@@ -70,14 +70,14 @@ async function waitForCondition(
   const { name } = dependency;
   const deadlineMs = clock.monotonicMs() + timeoutMs;
   const timeoutResult = (state: string) => ({
-    failed: name,
+    failedService: name,
     problem: `is still not ${state} after ${durationText(timeoutMs)}`,
   });
   const startOutcome = await awaitOutcome(context, () => workloadOutcome(context, dependency), deadlineMs);
   if (startOutcome === "pending") return timeoutResult("started");
   if (startOutcome !== "ok") {
     await context.report({ type: "error", text: `${name}: ${startOutcome.problem}` });
-    return { failed: name };
+    return { failedService: name };
   }
   if (condition === "service_started") return "met";
   const needsCompletion = condition === "service_completed_successfully";
@@ -98,7 +98,7 @@ async function waitForCondition(
     },
   );
   if (!isSettled) return timeoutResult(needsCompletion ? "complete" : "healthy");
-  return isFailed ? { failed: name } : "met";
+  return isFailed ? { failedService: name } : "met";
 }
 
 function isMet(workload: AnyObject, needsCompletion: boolean): boolean {

@@ -6,32 +6,32 @@ import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import { ingressKind } from "../../../kinds/networking/ingress.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
-import { heldPortsCondition, portConflictCondition } from "../../wherry_api/networking/held_ports.ts";
-import { hostTakenReason, recordedHosts, rejectionEndedReason } from "../../wherry_api/networking/host_record.ts";
+import { heldPortsCondition, portsAvailableCondition } from "../../wherry_api/networking/held_ports.ts";
+import { hostTakenReason, recordedHosts, rulesAcceptedReason } from "../../wherry_api/networking/host_record.ts";
 import type { ObjectRef } from "../manifest.ts";
-import { undefinedIfHidden } from "../record/store.ts";
+import { ignoreForbiddenOrNotFound } from "../record/store.ts";
 
 /**
  * The result of a check. "pending" means that the result is not known yet. `mayBeTransient` is true if the problem
  * often resolves itself.
  */
-export type Outcome = "ok" | "pending" | { readonly problem: string; readonly mayPass?: boolean };
+export type Outcome = "ok" | "pending" | { readonly problem: string; readonly mayBeTransient?: boolean };
 
 /**
  * How long to wait for a result. This must exceed the 5 s that Wherry's ingress controller takes to report a rejected
  * host. A limit is needed because an Ingress that belongs to another controller never gets a result.
  */
-export const entranceTimeoutMs = 12_000;
+export const ingressOrServiceTimeoutMs = 12_000;
 
 /**
  * Checks an Ingress or a Service. Returns "ok" for other kinds, and for an object that is missing or that the caller
  * may not read.
  */
-export async function entranceOutcome(api: RestClient, ref: ObjectRef): Promise<Outcome> {
+export async function ingressOrServiceOutcome(api: RestClient, ref: ObjectRef): Promise<Outcome> {
   const isKind = ({ apiVersion, kind }: Pick<ObjectRef, "apiVersion" | "kind">) =>
     apiVersion === ref.apiVersion && kind === ref.kind;
   const check = isKind(ingressKind) ? hostsOutcome : isKind(serviceKind) ? addressOutcome : undefined;
-  return (await check?.(api, ref).catch(undefinedIfHidden)) ?? "ok";
+  return (await check?.(api, ref).catch(ignoreForbiddenOrNotFound)) ?? "ok";
 }
 
 /**
@@ -42,7 +42,7 @@ export async function entranceOutcome(api: RestClient, ref: ObjectRef): Promise<
 async function hostsOutcome(api: RestClient, { namespace = "", name }: ObjectRef): Promise<Outcome> {
   const [ingress, namespaceObject] = await Promise.all([
     findObject(api, resourcePath(ingressKind, namespace, name)),
-    readObject(api, namespaceKind, undefined, namespace).catch(undefinedIfHidden),
+    readObject(api, namespaceKind, undefined, namespace).catch(ignoreForbiddenOrNotFound),
   ]);
   const hostRoles = namespaceObject && recordedHosts(namespaceObject);
   const hosts = listAt(ingress, "spec", "rules").map((rule) => String(fieldOf(rule, "host") ?? "").toLowerCase());
@@ -55,11 +55,11 @@ async function hostsOutcome(api: RestClient, { namespace = "", name }: ObjectRef
   const [latestEvent] = (await readList(api, eventKind, namespace, { fieldSelector }))
     .filter(
       ({ reason, message }) =>
-        reason === rejectionEndedReason ||
+        reason === rulesAcceptedReason ||
         (reason === hostTakenReason && messagePrefixes.some((subject) => message?.startsWith(`${subject} `))),
     )
     .sort((a, b) => Date.parse(b.lastTimestamp ?? "") - Date.parse(a.lastTimestamp ?? ""));
-  if (latestEvent?.reason === hostTakenReason) return { problem: latestEvent.message ?? "", mayPass: true };
+  if (latestEvent?.reason === hostTakenReason) return { problem: latestEvent.message ?? "", mayBeTransient: true };
   // An Ingress gets an address only if at least one of its rules is served.
   return ungrantedHosts.length === 0 && listAt(ingress, "status", "loadBalancer", "ingress").length > 0
     ? "ok"
@@ -70,14 +70,14 @@ async function addressOutcome(api: RestClient, { namespace, name }: ObjectRef): 
   const { spec, status } = await readObject(api, serviceKind, namespace, name);
   const { conditions = [], loadBalancer } = status;
   const failedCondition = conditions.find(
-    (one) => ["AddressAssigned", portConflictCondition].includes(one.type) && one.status === "False",
+    (one) => ["AddressAssigned", portsAvailableCondition].includes(one.type) && one.status === "False",
   );
   if (failedCondition !== undefined) {
     const ports = spec.ports?.map(({ port }) => port).join(", ");
     const portHoldHint = failedCondition.message?.includes("a process on ")
       ? ". A node holds a port for up to five minutes after its process exits. The port is then published automatically"
       : "";
-    return { problem: `cannot publish ${ports}: ${failedCondition.message}${portHoldHint}`, mayPass: true };
+    return { problem: `cannot publish ${ports}: ${failedCondition.message}${portHoldHint}`, mayBeTransient: true };
   }
   if (spec.type === "LoadBalancer") return loadBalancer?.ingress?.length ? "ok" : "pending";
   return spec.externalIPs?.length && !conditions.some(({ type }) => type === heldPortsCondition) ? "pending" : "ok";

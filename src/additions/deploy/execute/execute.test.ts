@@ -37,7 +37,7 @@ async function startCluster(sim: Simulation) {
     return node.http.fetch(6443, request);
   };
   const api = identityClient({ fetchAs }, { name: "admin", groups: [] });
-  const run = <T>(work: Promise<T>) => clock.complete(work, 3_600_000);
+  const runToCompletion = <T>(work: Promise<T>) => clock.complete(work, 3_600_000);
   const events: string[] = [];
   const contextOf = (client: RestClient = api): DeployContext => ({
     api: client,
@@ -50,14 +50,14 @@ async function startCluster(sim: Simulation) {
   };
   const startDeploy = async (text: string, options: ApplyBundleOptions = {}, client = api) =>
     applyBundle(contextOf(client), { ...(await load(text)), name: "shop" }, options);
-  const list = async (path: string) => listItems(await run(api.json({ method: "GET", path })));
-  const containers = () => [...node.engine.containers.values()].filter(({ config }) => config.pod.namespace === "shop");
+  const list = async (path: string) => listItems(await runToCompletion(api.json({ method: "GET", path })));
+  const containers = () => [...node.docker.containers.values()].filter(({ config }) => config.pod.namespace === "shop");
   /** The maximum number of containers with a mount at /data that have run at once. */
   let maxConcurrentWriters = 0;
   /** The last argument of each container that has started, in order. */
   const starts: string[] = [];
   const startedContainers = new Set<unknown>();
-  node.engine.listen((event) => {
+  node.docker.listen((event) => {
     // "cut" means that the event stream was disconnected.
     if (event === "cut" || event.type !== "started") return;
     const running = containers().filter(({ state }) => state === "running");
@@ -74,27 +74,30 @@ async function startCluster(sim: Simulation) {
     api,
     events,
     starts,
-    run,
+    run: runToCompletion,
     contextOf,
-    begin: startDeploy,
+    startDeploy,
     list,
-    up: (text: string, options?: ApplyBundleOptions, client?: RestClient) => run(startDeploy(text, options, client)),
-    preview: async (text: string) => run(preview(contextOf(), await run(load(text)))),
-    names: async (path: string) => (await list(path)).map(({ metadata }) => metadata?.name),
-    running: () => containers().flatMap(({ state, config }) => (state === "running" ? config.name : [])),
-    maxWriters: () => maxConcurrentWriters,
+    deploy: (text: string, options?: ApplyBundleOptions, client?: RestClient) =>
+      runToCompletion(startDeploy(text, options, client)),
+    preview: async (text: string) => runToCompletion(preview(contextOf(), await runToCompletion(load(text)))),
+    listNames: async (path: string) => (await list(path)).map(({ metadata }) => metadata?.name),
+    runningContainers: () => containers().flatMap(({ state, config }) => (state === "running" ? config.name : [])),
+    maxConcurrentWriters: () => maxConcurrentWriters,
     /** Returns an API client whose write requests pass through `intercept`. */
-    client: (intercept: (request: ApiRequest, send: () => Promise<unknown>) => Promise<unknown>): RestClient => ({
+    interceptingClient: (
+      intercept: (request: ApiRequest, send: () => Promise<unknown>) => Promise<unknown>,
+    ): RestClient => ({
       ...api,
       json: (request, signal) =>
         isWrite(request) ? intercept(request, () => api.json(request, signal)) : api.json(request, signal),
     }),
     patch: (path: string, body: unknown) =>
-      run(api.json({ method: "PATCH", path, contentType: "application/strategic-merge-patch+json", body })),
+      runToCompletion(api.json({ method: "PATCH", path, contentType: "application/strategic-merge-patch+json", body })),
   };
 }
 
-const project = (services: Record<string, object>) =>
+const composeFile = (services: Record<string, object>) =>
   JSON.stringify({ name: "shop", services, volumes: { data: {} } }).replace(/^\{|\}$/g, (brace) => `${brace}\n`);
 const web = { image: "nginx:1", restart: "always" };
 /** A service that ignores SIGTERM, so it keeps using its volume until its grace period expires. */
@@ -108,88 +111,97 @@ test("a deploy without changes writes nothing", async () => {
   await simulate(1, async (sim) => {
     const cluster = await startCluster(sim);
     const app = { ...dependsOnMigration, ports: ["8080:80"], environment: { PASSWORD: "secret" } };
-    const text = project({ db, migrate: job("exit", "0"), app });
-    expect((await cluster.up(text)).errors).toEqual([]);
-    const readOnly = cluster.client(({ method, path }) => Promise.reject(new Error(`${method} ${path}`)));
-    expect((await cluster.up(text, {}, readOnly)).errors).toEqual([]);
-    expect(await cluster.names(paths.leases)).toEqual([]);
+    const text = composeFile({ db, migrate: job("exit", "0"), app });
+    expect((await cluster.deploy(text)).errors).toEqual([]);
+    const readOnly = cluster.interceptingClient(({ method, path }) => Promise.reject(new Error(`${method} ${path}`)));
+    expect((await cluster.deploy(text, {}, readOnly)).errors).toEqual([]);
+    expect(await cluster.listNames(paths.leases)).toEqual([]);
   });
 });
 
-test("recovers from a deploy killed after any write without running two pods on one volume", async () => {
+test("a deploy can be killed after any write: the next deploy recovers, and two pods never share a volume", async () => {
   await simulate(2, async (sim) => {
     const cluster = await startCluster(sim);
     const versions = [
-      project({
+      composeFile({
         db: { ...db, ports: ["5432:5432"] },
         migrate: job("print", "a", "exit", "0"),
         app: dependsOnMigration,
       }),
-      project({ pg: db, migrate: job("print", "b", "exit", "0"), app: { ...dependsOnMigration, image: "nginx:2" } }),
+      composeFile({
+        pg: db,
+        migrate: job("print", "b", "exit", "0"),
+        app: { ...dependsOnMigration, image: "nginx:2" },
+      }),
     ];
-    await cluster.up(versions[0] ?? "");
-    for (let [limit, isKilled] = [1, true]; isKilled; limit++) {
+    await cluster.deploy(versions[0] ?? "");
+    for (let [writesBeforeKill, isKilled] = [1, true]; isKilled; writesBeforeKill++) {
       const killed = Promise.withResolvers<true>();
       let writes = 0;
-      const clientThatHangs = cluster.client(async ({ method, path }, send) => {
-        if (writes >= limit) return new Promise(() => {});
+      const clientThatHangs = cluster.interceptingClient(async ({ method, path }, send) => {
+        if (writes >= writesBeforeKill) return new Promise(() => {});
         const response = await send();
-        if ((method === "PUT" && path.includes("/leases/")) || ++writes < limit) return response;
+        if ((method === "PUT" && path.includes("/leases/")) || ++writes < writesBeforeKill) return response;
         killed.resolve(true);
         return new Promise(() => {});
       });
-      const attempt = cluster.begin(versions[1] ?? "", { prunes: true }, clientThatHangs).then(() => false);
+      const attempt = cluster.startDeploy(versions[1] ?? "", { prunes: true }, clientThatHangs).then(() => false);
       isKilled = await cluster.run(Promise.race([killed.promise, attempt]));
       // Recover by deploying the old version. In every second round, deploy the new version first.
-      for (const at of limit % 2 === 0 ? [1, 0] : [0]) {
-        const { errors, record } = await cluster.up(versions[at] ?? "", { prunes: true });
-        expect([limit, errors]).toEqual([limit, []]);
-        expect(await cluster.names(paths.deployments)).toEqual(["app", at === 0 ? "db" : "pg"]);
+      for (const at of writesBeforeKill % 2 === 0 ? [1, 0] : [0]) {
+        const { errors, record } = await cluster.deploy(versions[at] ?? "", { prunes: true });
+        expect([writesBeforeKill, errors]).toEqual([writesBeforeKill, []]);
+        expect(await cluster.listNames(paths.deployments)).toEqual(["app", at === 0 ? "db" : "pg"]);
         expect(record?.objects.filter(({ uid }) => uid === undefined)).toEqual([]);
       }
     }
     await sim.clock.advance(70_000);
-    expect((await cluster.names(paths.pods)).filter((name) => name?.startsWith("pull-"))).toEqual([]);
-    expect([cluster.maxWriters(), cluster.running().sort()]).toEqual([1, ["app", "db"]]);
+    expect((await cluster.listNames(paths.pods)).filter((name) => name?.startsWith("pull-"))).toEqual([]);
+    expect([cluster.maxConcurrentWriters(), cluster.runningContainers().sort()]).toEqual([1, ["app", "db"]]);
   });
 }, 240_000);
 
-test("starts a new pod only after the old pod has exited, regardless of how it was stopped", async () => {
+test("starts a new pod only after the old pod has exited, however the old pod was stopped", async () => {
   await simulate(3, async (sim) => {
     const cluster = await startCluster(sim);
     const remove = (path: string) => cluster.run(cluster.api.json({ method: "DELETE", path }));
-    const up = async (service: object) => expect((await cluster.up(project({ db: service }))).errors).toEqual([]);
-    await up(db);
+    const deployDb = async (service: object) =>
+      expect((await cluster.deploy(composeFile({ db: service }))).errors).toEqual([]);
+    await deployDb(db);
     await remove(`${paths.deployments}/db`);
-    await up(db);
-    await remove(`${paths.pods}/${(await cluster.names(paths.pods))[0]}`);
+    await deployDb(db);
+    await remove(`${paths.pods}/${(await cluster.listNames(paths.pods))[0]}`);
     await sim.clock.advance(20_000);
     await cluster.patch(`${paths.deployments}/db`, { spec: { replicas: 0 } });
-    await up(db);
+    await deployDb(db);
     for (const other of [{ restart: "no" }, { deploy: { mode: "global" } }])
-      for (const version of ["1", "2"]) await up({ ...db, ...other, environment: { VERSION: version } });
+      for (const version of ["1", "2"]) await deployDb({ ...db, ...other, environment: { VERSION: version } });
     await sim.clock.advance(20_000);
-    expect([cluster.maxWriters(), cluster.starts.length, cluster.running()]).toEqual([1, 8, ["db"]]);
+    expect([cluster.maxConcurrentWriters(), cluster.starts.length, cluster.runningContainers()]).toEqual([
+      1,
+      8,
+      ["db"],
+    ]);
   });
 });
 
-test("pulls an image before the old pod stops, and cleans up the pull pod", async () => {
+test("pre-pulls a new image before the old pod stops, and deletes the temporary pod that pulled it", async () => {
   await simulate(4, async (sim) => {
     const cluster = await startCluster(sim);
-    await cluster.up(project({ web }));
-    const before = await cluster.names(paths.pods);
+    await cluster.deploy(composeFile({ web }));
+    const before = await cluster.listNames(paths.pods);
     const labels = { "pod-security.kubernetes.io/enforce": "restricted" };
     await cluster.patch("/api/v1/namespaces/shop", { metadata: { labels } });
-    const { errors } = await cluster.up(project({ web: { ...web, image: "nginx:typo" } }));
+    const { errors } = await cluster.deploy(composeFile({ web: { ...web, image: "nginx:typo" } }));
     expect(errors).toEqual([expect.stringContaining("nginx:typo cannot be pulled")]);
-    expect(await cluster.names(paths.pods)).toEqual(before);
+    expect(await cluster.listNames(paths.pods)).toEqual(before);
     await cluster.patch("/api/v1/namespaces/shop", { metadata: { labels: null } });
-    expect((await cluster.up(project({ web: { ...web, image: "nginx:3" } }))).errors).toEqual([]);
+    expect((await cluster.deploy(composeFile({ web: { ...web, image: "nginx:3" } }))).errors).toEqual([]);
 
-    const clientWithoutPodQuota = cluster.client(({ path }, send) =>
+    const clientWithoutPodQuota = cluster.interceptingClient(({ path }, send) =>
       path === paths.pods ? Promise.reject(new StatusError(403, "Forbidden", "exceeded quota")) : send(),
     );
-    expect((await cluster.up(project({ web }), {}, clientWithoutPodQuota)).errors).toEqual([]);
+    expect((await cluster.deploy(composeFile({ web }), {}, clientWithoutPodQuota)).errors).toEqual([]);
     expect(cluster.events).toContain("nginx:1 is pulled only after web stops: exceeded quota");
   });
 });
@@ -197,39 +209,41 @@ test("pulls an image before the old pod stops, and cleans up the pull pod", asyn
 test("does not update or publish a service if its dependency fails or times out", async () => {
   await simulate(5, async (sim) => {
     const cluster = await startCluster(sim);
-    await cluster.up(project({ migrate: job("exit", "0"), app: { ...dependsOnMigration, ports: ["8080:80"] } }));
-    const next = (...script: string[]) =>
-      project({ migrate: job(...script), app: { ...dependsOnMigration, image: "nginx:2" } });
+    await cluster.deploy(
+      composeFile({ migrate: job("exit", "0"), app: { ...dependsOnMigration, ports: ["8080:80"] } }),
+    );
+    const nextVersion = (...script: string[]) =>
+      composeFile({ migrate: job(...script), app: { ...dependsOnMigration, image: "nginx:2" } });
     for (const [script, problem] of [
       [["exit", "1"], "migrate failed"],
       [["sleep", "9999000"], "migrate is still not complete after 25 minutes"],
     ] as const) {
-      expect((await cluster.up(next(...script))).errors).toEqual([expect.stringContaining(problem)]);
-      expect(await cluster.names(paths.services)).not.toContain("app-published");
+      expect((await cluster.deploy(nextVersion(...script))).errors).toEqual([expect.stringContaining(problem)]);
+      expect(await cluster.listNames(paths.services)).not.toContain("app-published");
       expect(imageOf((await cluster.list(paths.deployments))[0])).toBe("nginx:1");
     }
-    expect((await cluster.up(next("sleep", "400000", "exit", "0"))).errors).toEqual([]);
+    expect((await cluster.deploy(nextVersion("sleep", "400000", "exit", "0"))).errors).toEqual([]);
   });
 }, 60_000);
 
 test("never routes a new port or Ingress to the previous version of a service", async () => {
   await simulate(11, async (sim) => {
     const cluster = await startCluster(sim);
-    await cluster.up(project({ migrate: job("exit", "0"), app: dependsOnMigration }));
+    await cluster.deploy(composeFile({ migrate: job("exit", "0"), app: dependsOnMigration }));
     const labels = { "traefik.http.routers.a.rule": "Host(`shop.test`)" };
     const app = { ...dependsOnMigration, image: "nginx:2", ports: ["8080:80"], labels };
     const exposedObjectNames = async () => [
-      ...(await cluster.names(paths.services)).filter((name) => name === "app-published"),
-      ...(await cluster.names("/apis/networking.k8s.io/v1/namespaces/shop/ingresses")),
+      ...(await cluster.listNames(paths.services)).filter((name) => name === "app-published"),
+      ...(await cluster.listNames("/apis/networking.k8s.io/v1/namespaces/shop/ingresses")),
     ];
-    expect((await cluster.up(project({ migrate: job("exit", "1"), app }))).isOk).toBe(false);
+    expect((await cluster.deploy(composeFile({ migrate: job("exit", "1"), app }))).isOk).toBe(false);
     expect(await exposedObjectNames()).toEqual([]);
     await cluster.patch(`${paths.deployments}/app`, { spec: { paused: true } });
-    const text = project({ migrate: job("exit", "0"), app });
-    expect((await cluster.up(text)).errors).toContainEqual(expect.stringContaining("the previous version of app"));
+    const text = composeFile({ migrate: job("exit", "0"), app });
+    expect((await cluster.deploy(text)).errors).toContainEqual(expect.stringContaining("the previous version of app"));
     expect(await exposedObjectNames()).toEqual([]);
     await cluster.patch(`${paths.deployments}/app`, { spec: { paused: false } });
-    expect([(await cluster.up(text)).errors, await exposedObjectNames()]).toEqual([
+    expect([(await cluster.deploy(text)).errors, await exposedObjectNames()]).toEqual([
       [],
       ["app-published", "app-routes"],
     ]);
@@ -240,16 +254,16 @@ test("resumes stopped services in dependency order, using the new version of a c
   await simulate(6, async (sim) => {
     const cluster = await startCluster(sim);
     const text = (version: string) =>
-      project({
+      composeFile({
         task: { ...job("print", version), depends_on: ["web"] },
         web: { ...web, command: ["sim", "print", "web"], deploy: { mode: "global" } },
         other: { ...web, command: ["sim", "print", "other"], depends_on: ["task"] },
       });
-    await cluster.up(text("faulty"));
+    await cluster.deploy(text("faulty"));
     const start = () => cluster.run(startProject(cluster.contextOf(), shop));
-    for (const resume of [() => cluster.up(text("fixed")), () => cluster.up(text("fixed")), start]) {
+    for (const resume of [() => cluster.deploy(text("fixed")), () => cluster.deploy(text("fixed")), start]) {
       await cluster.run(stopProject(cluster.contextOf(), shop));
-      expect(cluster.running()).toEqual([]);
+      expect(cluster.runningContainers()).toEqual([]);
       cluster.starts.length = 0;
       await resume();
       expect(cluster.starts).toEqual(["web", "fixed", "other"]);
@@ -257,38 +271,40 @@ test("resumes stopped services in dependency order, using the new version of a c
   });
 });
 
-test("serializes the deploys of a project, and lets a new deploy interrupt a stuck one", async () => {
+test("serializes the deploys of a project, and lets a removal interrupt a stuck deploy", async () => {
   await simulate(7, async (sim) => {
     const cluster = await startCluster(sim);
-    await cluster.up(project({ db }));
+    await cluster.deploy(composeFile({ db }));
     const concurrentDeploys = ["pg", "postgres"].map((name) =>
-      cluster.begin(project({ [name]: db }), { prunes: true }),
+      cluster.startDeploy(composeFile({ [name]: db }), { prunes: true }),
     );
     expect((await cluster.run(Promise.all(concurrentDeploys))).map(({ errors }) => errors)).toEqual([[], []]);
-    expect([cluster.maxWriters(), cluster.running().length]).toEqual([1, 1]);
+    expect([cluster.maxConcurrentWriters(), cluster.runningContainers().length]).toEqual([1, 1]);
 
-    const stuck = cluster.begin(project({ migrate: job("sleep", "9999000"), app: dependsOnMigration })).catch(String);
+    const stuck = cluster
+      .startDeploy(composeFile({ migrate: job("sleep", "9999000"), app: dependsOnMigration }))
+      .catch(String);
     await sim.clock.advance(10_000);
     const removal = await cluster.run(applyRemoval(cluster.contextOf(), shop, { graceSeconds: 1 }));
     expect([removal.errors, await cluster.run(stuck)]).toEqual([[], expect.stringContaining("has taken over")]);
-    expect([cluster.running(), await cluster.names(paths.leases)]).toEqual([[], []]);
+    expect([cluster.runningContainers(), await cluster.listNames(paths.leases)]).toEqual([[], []]);
   });
 });
 
 test("a spec change in the cluster invalidates the preview digest, but a status change does not", async () => {
   await simulate(8, async (sim) => {
     const cluster = await startCluster(sim);
-    const first = project({ web, other: web });
-    expect((await cluster.up(first, { digest: (await cluster.preview(first)).digest })).errors).toEqual([]);
-    const text = project({ web: { ...web, image: "nginx:2" }, other: web });
+    const first = composeFile({ web, other: web });
+    expect((await cluster.deploy(first, { digest: (await cluster.preview(first)).digest })).errors).toEqual([]);
+    const text = composeFile({ web: { ...web, image: "nginx:2" }, other: web });
     const { digest } = await cluster.preview(text);
-    for (const name of await cluster.names(paths.pods))
+    for (const name of await cluster.listNames(paths.pods))
       await cluster.run(cluster.api.json({ method: "DELETE", path: `${paths.pods}/${name}` }));
     await sim.clock.advance(10_000);
     expect((await cluster.preview(text)).digest).toBe(digest);
     const containers = [{ name: "other", image: "nginx:2" }];
     await cluster.patch(`${paths.deployments}/other`, { spec: { template: { spec: { containers } } } });
-    expect(await cluster.up(text, { digest }).catch(String)).toContain("the preview is out of date");
+    expect(await cluster.deploy(text, { digest }).catch(String)).toContain("the preview is out of date");
   });
 });
 
@@ -300,9 +316,9 @@ test("applying manifests deletes a removed stringData key and replaces a changed
 ---
 {apiVersion: batch/v1, kind: Job, metadata: {name: once}, spec: {template: {spec: {restartPolicy: Never,
   containers: [{name: c, image: "nginx:1", args: [sim, print, ${argument}]}]}}}}`;
-    await cluster.up(text("current: a, revoked: b", "one"));
+    await cluster.deploy(text("current: a, revoked: b", "one"));
     await cluster.patch(`${paths.secrets}/keys`, { stringData: { added: "c" } });
-    expect((await cluster.up(text("current: a", "two"))).errors).toEqual([]);
+    expect((await cluster.deploy(text("current: a", "two"))).errors).toEqual([]);
     expect(Object.keys(anyObject((await cluster.list(paths.secrets))[0]?.data)).sort()).toEqual(["added", "current"]);
     await sim.clock.advance(5000);
     expect(cluster.starts.at(-1)).toBe("two");
@@ -312,10 +328,10 @@ test("applying manifests deletes a removed stringData key and replaces a changed
 test("does not overwrite an object that another project creates during the deploy", async () => {
   await simulate(10, async (sim) => {
     const cluster = await startCluster(sim);
-    await cluster.up(project({ db }));
-    const other = project({ web }).replace('"shop"', '"blog"');
-    const onChecked = async () => void (await cluster.begin(other));
-    const { errors } = await cluster.up(project({ db, web }), { onChecked });
+    await cluster.deploy(composeFile({ db }));
+    const other = composeFile({ web }).replace('"shop"', '"blog"');
+    const onChecked = async () => void (await cluster.startDeploy(other));
+    const { errors } = await cluster.deploy(composeFile({ db, web }), { onChecked });
     expect(errors).toContainEqual(expect.stringContaining("another deployment has just created it"));
     const owners = (await cluster.list(paths.deployments)).map(
       ({ metadata }) => metadata?.labels?.[composeProjectLabel],

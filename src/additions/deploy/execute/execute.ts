@@ -10,14 +10,14 @@ import { fieldOf } from "../../../lib/record.ts";
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import type { DeployContext } from "../context.ts";
 import { waitUntilEstablished } from "../definitions.ts";
-import { type CheckedPlan, isHidden, keyOfStep, liveObject, targetOf } from "../dry_run.ts";
+import { type CheckedPlan, isOmittedFromOutput, keyOfStep, liveObject, targetOf } from "../dry_run.ts";
 import { failureTexts } from "../failure_text.ts";
 import { keyOf, type Manifest, refOf, type Target } from "../manifest.ts";
-import { type Applied, applyObject, createObject } from "../objects.ts";
+import { type ApplyObjectResult, applyObject, createObject } from "../objects.ts";
 import type { Step } from "../plan/plan.ts";
 import { podTemplateOf, selects, uses } from "../plan/usage.ts";
 import type { PreviewOptions } from "../preview_types.ts";
-import { missingMembership } from "../record/membership.ts";
+import { missingAppliedByAnnotation } from "../record/membership.ts";
 import type { DeploymentRecord } from "../record/record.ts";
 import { deleteRecord, writeRecord } from "../record/store.ts";
 import { deleteAndWait, ownersWithUids, releaseClaim } from "./deletion.ts";
@@ -25,15 +25,15 @@ import { type UnmetDependency, waitForDependencies } from "./dependencies.ts";
 import { pullImages } from "./pull.ts";
 import { recordForProgress } from "./record_state.ts";
 import { isUpToDate, waitForRollout } from "./rollout.ts";
-import { restartedTemplate } from "./run_steps.ts";
-import { resumptionOf } from "./stopped.ts";
-import { waitForOldWriters } from "./writers.ts";
+import { restartTemplatePatch } from "./run_steps.ts";
+import { resumeChangeFor } from "./stopped.ts";
+import { waitForOldVolumeWriters } from "./writers.ts";
 
 export interface ExecuteOptions extends Pick<PreviewOptions, "graceSeconds"> {
   /**
    * A custom function that writes each object, instead of client-side apply. It is also called for unchanged objects.
    */
-  readonly write?: ((manifest: Manifest) => Promise<Applied>) | undefined;
+  readonly write?: ((manifest: Manifest) => Promise<ApplyObjectResult>) | undefined;
   /** Workloads that this deploy does not apply, but still waits for if an applied service depends on them. */
   readonly awaited?: readonly Manifest[] | undefined;
   /**
@@ -89,18 +89,18 @@ class Execution {
   }
 
   async run(): Promise<DeploymentRecord | undefined> {
-    const { plan, observed, isIdle } = this.#checkedPlan;
+    const { plan, observed, isNoOp } = this.#checkedPlan;
     const pulls = plan.steps.filter((step) => step.type === "pull");
     const credentialSteps = plan.steps.filter((step) => step.type === "apply" && isNeededToPull(step.manifest, pulls));
     if (credentialSteps.length > 0) await this.#saveRecord();
-    for (const step of credentialSteps) await this.#start(step);
-    if (!(await this.#startAll(pulls))) return credentialSteps.length > 0 ? this.#saveRecord() : observed.record;
-    if (!isIdle) {
+    for (const step of credentialSteps) await this.#runOnce(step);
+    if (!(await this.#runAll(pulls))) return credentialSteps.length > 0 ? this.#saveRecord() : observed.record;
+    if (!isNoOp) {
       await this.#saveRecord();
       await this.#options.onRecorded?.();
     }
     for (const group of groupSteps(plan.steps)) {
-      const isOk = await this.#startAll(group);
+      const isOk = await this.#runAll(group);
       // A "release" step detaches a PVC from its owners. Stop if it fails, because deleting the owners would delete the
       // PVC.
       if (!isOk && group[0]?.type === "release") break;
@@ -109,13 +109,13 @@ class Execution {
   }
 
   /** Runs the steps concurrently and waits for all of them, even if one throws. Returns whether all succeeded. */
-  async #startAll(steps: readonly Step[]): Promise<boolean> {
-    const results = steps.map((step) => this.#start(step));
+  async #runAll(steps: readonly Step[]): Promise<boolean> {
+    const results = steps.map((step) => this.#runOnce(step));
     await Promise.allSettled(results);
     return (await Promise.all(results)).every(Boolean);
   }
 
-  #start(step: Step): Promise<boolean> {
+  #runOnce(step: Step): Promise<boolean> {
     const result = this.#results.get(step) ?? this.#tryStep(step);
     this.#results.set(step, result);
     return result;
@@ -129,7 +129,7 @@ class Execution {
       if (step.type === "delete" && !(await this.#havePrerequisitesSucceeded(step))) return false;
       if (step.type === "delete") await this.#delete(step);
       else if (step.type === "apply") await this.#apply(step);
-      else if (step.type === "close") await this.#close(step);
+      else if (step.type === "close") await this.#restrictExposure(step);
       else if (step.type === "release")
         await releaseClaim(context, step.target, ownersWithUids(observed, step.ownerUids));
       else await pullImages(context, step.manifest, liveObject(observed, step.manifest), observed);
@@ -141,11 +141,11 @@ class Execution {
       if (step.type === "delete") this.#undeletedObject ??= step.target;
       const { name, object } = targetOf(step);
       if (podTemplateOf(object) !== undefined && !this.#failedServices.has(name))
-        this.#failedServices.set(name, { failed: name });
+        this.#failedServices.set(name, { failedService: name });
       for (const text of failureTexts(targetOf(step), error)) {
-        const outcome =
+        const message =
           step.type === "pull" ? `${text.replace(/\.\s*$/, "")}. The running version was left alone` : text;
-        await context.report({ type: "error", text: outcome });
+        await context.report({ type: "error", text: message });
       }
       return false;
     }
@@ -160,7 +160,7 @@ class Execution {
   async #delete(step: StepOf<"delete">): Promise<void> {
     await deleteAndWait(this.#context, step.target, this.#options.graceSeconds);
     this.#deletedKeys.add(keyOfStep(step));
-    if (!isHidden(step.target.object))
+    if (!isOmittedFromOutput(step.target.object))
       await this.#context.report({ type: "object", object: refOf(step.target), action: "deleted" });
   }
 
@@ -169,11 +169,11 @@ class Execution {
    * after its workloads are updated. If those workloads are already up to date, the object's final version is applied
    * now instead.
    */
-  async #close(step: StepOf<"close">): Promise<void> {
+  async #restrictExposure(step: StepOf<"close">): Promise<void> {
     const applies = this.#checkedPlan.plan.steps.filter((one) => one.type === "apply");
     const finalApply = applies.find((one) => keyOfStep(one) === keyOfStep(step));
-    const isSafe = finalApply?.publishes?.every((workload) => isUpToDate(this.#checkedPlan, workload));
-    if (finalApply !== undefined && isSafe && (await this.#start(finalApply))) return;
+    const areWorkloadsUpToDate = finalApply?.publishes?.every((workload) => isUpToDate(this.#checkedPlan, workload));
+    if (finalApply !== undefined && areWorkloadsUpToDate && (await this.#runOnce(finalApply))) return;
     await this.#write(step.manifest, false);
   }
 
@@ -193,25 +193,25 @@ class Execution {
     }
     if (action === "replace" && live !== undefined && !this.#deletedKeys.has(keyOfStep(step)))
       await deleteAndWait(context, { ...manifest, object: live }, this.#options.graceSeconds);
-    if (hasPods && action !== "unchanged") await waitForOldWriters(context, manifest, live);
+    if (hasPods && action !== "unchanged") await waitForOldVolumeWriters(context, manifest, live);
     const applied =
       action === "unchanged" && live !== undefined && this.#options.write === undefined
         ? ({ object: live, before: live, operation: "unchanged" } as const)
         : await this.#write(manifest, action === "create" || action === "replace");
     this.#appliedUids.set(keyOfStep(step), applied.object.metadata?.uid);
-    const isStarted = await this.#resumeOrRestart(manifest, applied, mustRestart === true);
+    const wasResumedOrRestarted = await this.#resumeOrRestart(manifest, applied, mustRestart === true);
     await context.report({
       type: "object",
       object: refOf(manifest),
-      action: isStarted ? "configured" : operationOf(applied),
+      action: wasResumedOrRestarted ? "configured" : operationOf(applied),
     });
     if (manifest.kind.kind === "CustomResourceDefinition") await waitUntilEstablished(context, manifest);
   }
 
-  async #write(manifest: Manifest, isNew: boolean): Promise<Applied> {
+  async #write(manifest: Manifest, isNew: boolean): Promise<ApplyObjectResult> {
     const { api, manager } = this.#context;
     const { plan, observed } = this.#checkedPlan;
-    const annotations = missingMembership(
+    const annotations = missingAppliedByAnnotation(
       plan.record?.id,
       manifest,
       isNew ? undefined : liveObject(observed, manifest),
@@ -220,7 +220,7 @@ class Execution {
     const options = { manager, annotations, resetsVariables: true, prunesStringData: true, warn: () => undefined };
     // Use create instead of apply, so that the request fails if another project has just taken this name. The deploy
     // lock cannot prevent that race, because each project has its own lock.
-    if (isNew && this.#checkedPlan.isProject) {
+    if (isNew && this.#checkedPlan.isComposeProject) {
       const created =
         this.#options.write === undefined &&
         (await createObject(api, manifest, options).catch((error: unknown) =>
@@ -242,11 +242,11 @@ class Execution {
    */
   #checkPrerequisites({ object }: Manifest): void {
     const isNeeded = (other: AnyObject) => uses(object, other) || (other.kind !== "Service" && selects(other, object));
-    const missing = this.#failedManifests.find((one) => isNeeded(one.object));
-    const cause = missing ?? this.#undeletedObject;
+    const failedPrerequisite = this.#failedManifests.find((one) => isNeeded(one.object));
+    const cause = failedPrerequisite ?? this.#undeletedObject;
     if (cause !== undefined)
       throw new Error(
-        `it was not applied, because the ${cause.kind.kind} ${cause.name} could not be ${missing ? "applied" : "deleted"}`,
+        `it was not applied, because the ${cause.kind.kind} ${cause.name} could not be ${failedPrerequisite ? "applied" : "deleted"}`,
       );
   }
 
@@ -261,9 +261,9 @@ class Execution {
     );
     if (dependencyResult === "met") return;
     // Mark the dependency as failed too, so that its other dependents do not wait for it again.
-    for (const service of [name, dependencyResult.failed]) this.#failedServices.set(service, dependencyResult);
+    for (const service of [name, dependencyResult.failedService]) this.#failedServices.set(service, dependencyResult);
     throw new Error(
-      `${name} was not applied because ${dependencyResult.failed} ${dependencyResult.problem ?? "failed"}. For details, run: wherry why ${dependencyResult.failed} -n ${namespace}`,
+      `${name} was not applied because ${dependencyResult.failedService} ${dependencyResult.problem ?? "failed"}. For details, run: wherry why ${dependencyResult.failedService} -n ${namespace}`,
     );
   }
 
@@ -273,14 +273,14 @@ class Execution {
    */
   async #resumeOrRestart(
     { kind, namespace, name }: Manifest,
-    { before, object }: Applied,
+    { before, object }: ApplyObjectResult,
     mustRestart: boolean,
   ): Promise<boolean> {
     const { api, clock } = this.#context;
     const hasSamePods = equalJson(fieldOf(before, "spec", "template"), fieldOf(object, "spec", "template"));
     const patches = [
-      mustRestart && hasSamePods ? { spec: { template: restartedTemplate(clock) } } : undefined,
-      this.#checkedPlan.isProject ? resumptionOf(object)?.patch : undefined,
+      mustRestart && hasSamePods ? { spec: { template: restartTemplatePatch(clock) } } : undefined,
+      this.#checkedPlan.isComposeProject ? resumeChangeFor(object)?.patch : undefined,
     ].filter((body) => body !== undefined);
     const [path, contentType] = [resourcePath(kind, namespace, name), "application/strategic-merge-patch+json"];
     for (const body of patches) await api.json({ method: "PATCH", path, contentType, body });
@@ -311,7 +311,7 @@ class Execution {
  * Returns the operation to report. This is "unchanged" if the server normalized the patch into a no-op, as happens with
  * `stringData` or `cpu: 0.5`.
  */
-function operationOf({ operation, before, object }: Applied): Applied["operation"] {
+function operationOf({ operation, before, object }: ApplyObjectResult): ApplyObjectResult["operation"] {
   const isSame = before !== undefined && before.metadata?.resourceVersion === object.metadata?.resourceVersion;
   return isSame ? "unchanged" : operation;
 }

@@ -10,9 +10,9 @@ import { isAlreadyExists, isConflict, isForbidden, isNotFound } from "../../../k
 import { fieldOf } from "../../../lib/record.ts";
 import { objectName } from "../../compose/names.ts";
 import { type DeployContext, DeployError } from "../context.ts";
-import { missingRight } from "../failure_text.ts";
+import { describeRbacDenial } from "../failure_text.ts";
 
-export interface LockName {
+export interface LockId {
   readonly namespace: string;
   readonly name: string;
 }
@@ -34,8 +34,8 @@ export class LockLostError extends Error {
  * The Lease's `holderIdentity` for a stop command and for a Git sync. After a takeover, each command reads the other's
  * identity to tell the user what happened.
  */
-export const stopHolder = "stop";
-export const sourceHolder = (source: string, shortCommit: string) => `source/${source}@${shortCommit}`;
+export const stopHolderIdentity = "stop";
+export const gitSyncHolderIdentity = (source: string, shortCommit: string) => `source/${source}@${shortCommit}`;
 
 const holderOf = (lease: AnyObject | undefined) => String(fieldOf(lease, "spec", "holderIdentity"));
 
@@ -61,7 +61,7 @@ const transitionsOf = (lease: AnyObject | undefined) => Number(fieldOf(lease, "s
  */
 export async function withLock<T>(
   context: DeployContext,
-  name: LockName | undefined,
+  name: LockId | undefined,
   work: (context: DeployContext) => Promise<T>,
   { takesOver = true }: LockOptions = {},
 ): Promise<T> {
@@ -70,7 +70,7 @@ export async function withLock<T>(
   const done = new AbortController();
   const renewalLoop = lock.renewUntil(done.signal);
   try {
-    await lock.awaitPredecessor();
+    await lock.waitForPreviousHolder();
     return await work(lock.guardedContext());
   } finally {
     done.abort();
@@ -81,7 +81,7 @@ export async function withLock<T>(
 
 class Lock {
   readonly #context: DeployContext;
-  readonly #name: LockName;
+  readonly #id: LockId;
   readonly #leaseName: string;
   readonly #path: string;
   readonly #lost = new AbortController();
@@ -91,9 +91,9 @@ class Lock {
   /** The monotonic time until which the previous holder may still write. */
   #previousHolderDeadlineMs = 0;
 
-  constructor(context: DeployContext, name: LockName) {
+  constructor(context: DeployContext, name: LockId) {
     this.#context = context;
-    this.#name = name;
+    this.#id = name;
     this.#leaseName = `wherry-deploy-${objectName(name.name)}`;
     this.#path = resourcePath(leaseKind, name.namespace, this.#leaseName);
   }
@@ -110,41 +110,42 @@ class Lock {
         currentLease = await findObject(api, this.#path);
         if (currentLease === undefined) return await this.#take(undefined);
         if (lastObserved === undefined)
-          await this.#report("progress", `waiting for another deploy of ${this.#name.name}`);
+          await this.#report("progress", `waiting for another deploy of ${this.#id.name}`);
         const [version, nowMs] = [currentLease.metadata?.resourceVersion, clock.monotonicMs()];
         if (lastObserved === undefined || lastObserved.version !== version) lastObserved = { version, atMs: nowMs };
         const isExpired = nowMs - lastObserved.atMs >= expiryMs;
         if (isExpired || (takesOver && nowMs - startMs >= takeoverMs)) {
           await this.#take(currentLease);
           if (!isExpired) this.#previousHolderDeadlineMs = clock.monotonicMs() + expiryMs;
-          if (takesOver) await this.#reportPendingCommit(currentLease);
+          if (takesOver) await this.#reportInterruptedGitSync(currentLease);
           return true;
         }
       } catch (error) {
-        const right = isForbidden(error) ? missingRight(error) : undefined;
-        if (right !== undefined) await this.#report("note", `simultaneous deploys are not detected, because ${right}`);
+        const denialMessage = isForbidden(error) ? describeRbacDenial(error) : undefined;
+        if (denialMessage !== undefined)
+          await this.#report("note", `simultaneous deploys are not detected, because ${denialMessage}`);
         if (isForbidden(error) || (isNotFound(error) && currentLease === undefined)) return false;
         if (!isConflict(error) && !isAlreadyExists(error) && !isNotFound(error)) throw error;
       }
       await sleep(clock, pollMs, signal);
     }
     throw new DeployError(
-      `nothing was changed, because ${this.#name.name} is still being deployed after ${timeoutMs / 60_000} minutes. Try again when that deploy has finished`,
+      `nothing was changed, because ${this.#id.name} is still being deployed after ${timeoutMs / 60_000} minutes. Try again when that deploy has finished`,
     );
   }
 
-  async #reportPendingCommit(lease: AnyObject): Promise<void> {
+  async #reportInterruptedGitSync(lease: AnyObject): Promise<void> {
     const [, source, commit] = /^source\/([a-z0-9-]+)@([0-9a-f]+)$/.exec(holderOf(lease)) ?? [];
     if (source === undefined) return;
     const text = `the commit ${commit} of the source ${source} is not completely applied. To apply it, which starts its services, run: wherry source sync ${source}`;
     await this.#report("note", text);
   }
 
-  async awaitPredecessor(): Promise<void> {
+  async waitForPreviousHolder(): Promise<void> {
     const { clock, signal } = this.#context;
     const remainingMs = this.#previousHolderDeadlineMs - clock.monotonicMs();
     if (remainingMs <= 0) return;
-    await this.#report("progress", `stopping the other deploy of ${this.#name.name}`);
+    await this.#report("progress", `stopping the other deploy of ${this.#id.name}`);
     await sleep(clock, remainingMs, signal);
   }
 
@@ -194,8 +195,8 @@ class Lock {
       const isSame = currentLease !== undefined && currentLease.metadata?.uid === this.#lease?.metadata?.uid;
       if (isSame && transitionsOf(currentLease) === transitionsOf(this.#lease))
         return this.#write(currentLease, transitionsOf(currentLease));
-      const successor = holderOf(currentLease) === stopHolder ? "a stop" : "a newer deploy";
-      this.#lost.abort(new LockLostError(`stopped, because ${successor} of ${this.#name.name} has taken over`));
+      const successor = holderOf(currentLease) === stopHolderIdentity ? "a stop" : "a newer deploy";
+      this.#lost.abort(new LockLostError(`stopped, because ${successor} of ${this.#id.name} has taken over`));
     };
     this.#renewal ??= renew().finally(() => {
       this.#renewal = undefined;
@@ -212,7 +213,7 @@ class Lock {
     const body = { apiVersion: leaseKind.apiVersion, kind: leaseKind.kind, metadata, spec };
     const request: ApiRequest =
       currentLease === undefined
-        ? { method: "POST", path: resourcePath(leaseKind, this.#name.namespace), body }
+        ? { method: "POST", path: resourcePath(leaseKind, this.#id.namespace), body }
         : { method: "PUT", path: this.#path, body };
     this.#lease = anyObject(await api.json(request));
     this.#renewedAtMs = startMs;

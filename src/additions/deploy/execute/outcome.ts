@@ -18,8 +18,8 @@ import { mustKeepRunning } from "../../wherry_api/deploy/built_images.ts";
 import { hasCompleted } from "../../wherry_api/deploy/compose_settings.ts";
 import type { DeployContext } from "../context.ts";
 import { type Manifest, podSpecOf, refOf } from "../manifest.ts";
-import { isWorkload } from "../record/workloads.ts";
-import { entranceOutcome, entranceTimeoutMs, type Outcome } from "./entrance_outcome.ts";
+import { isComposeWorkloadKind } from "../record/workloads.ts";
+import { ingressOrServiceOutcome, ingressOrServiceTimeoutMs, type Outcome } from "./entrance_outcome.ts";
 
 export type Workload = Pick<Manifest, "kind" | "namespace" | "name" | "object">;
 
@@ -32,7 +32,10 @@ const startFailureReasons = /^(ImagePullBackOff|ErrImageNeverPull|InvalidImageNa
  * Returns the pods of the workload's current version. If there are no such pods to check, returns the workload's
  * outcome instead.
  */
-async function currentPods(context: DeployContext, manifest: Workload): Promise<readonly Observed<Pod>[] | Outcome> {
+async function currentPodsOrOutcome(
+  context: DeployContext,
+  manifest: Workload,
+): Promise<readonly Observed<Pod>[] | Outcome> {
   const { kind, namespace, name } = manifest;
   const { api } = context;
   const liveWorkload = await findObject(api, resourcePath(kind, namespace, name));
@@ -51,7 +54,8 @@ async function currentPods(context: DeployContext, manifest: Workload): Promise<
     );
     if (current === undefined || Number(status?.updatedReplicas ?? 0) > current.status.replicas) return "pending";
     const failure = current.status.conditions?.find(({ type }) => type === "ReplicaFailure");
-    if (failure !== undefined) return { problem: failure.message ?? "its pods cannot be created", mayPass: true };
+    if (failure !== undefined)
+      return { problem: failure.message ?? "its pods cannot be created", mayBeTransient: true };
     owner = current.metadata.uid;
   }
   if (kind.kind === "DaemonSet" && !status?.updatedNumberScheduled) return "pending";
@@ -82,18 +86,18 @@ export const lostNodeText = ({ spec }: Observed<Pod>) => `its node ${spec.nodeNa
  * Returns the outcome for a workload that has no new pod yet. Reports a problem if an old pod is on a lost node,
  * because the new pod is not created while the old pod may still be running.
  */
-async function predecessorOutcome({ api }: DeployContext, { namespace, name, object }: Workload): Promise<Outcome> {
+async function outcomeWithoutNewPods({ api }: DeployContext, { namespace, name, object }: Workload): Promise<Outcome> {
   const labelSelector = `${projectLabel}=${object.metadata?.labels?.[projectLabel]},app.kubernetes.io/name=${name}`;
   const lost = (await readList(api, podKind, namespace, { labelSelector })).find(isOnLostNode);
-  return lost === undefined ? "pending" : { problem: lostNodeText(lost), mayPass: true };
+  return lost === undefined ? "pending" : { problem: lostNodeText(lost), mayBeTransient: true };
 }
 
 /**
  * Checks whether the workload's containers have started, which is the condition that `docker compose up -d` waits for.
  */
 export async function workloadOutcome(context: DeployContext, manifest: Workload): Promise<Outcome> {
-  const pods = await currentPods(context, manifest);
-  if (pods === "pending") return predecessorOutcome(context, manifest);
+  const pods = await currentPodsOrOutcome(context, manifest);
+  if (pods === "pending") return outcomeWithoutNewPods(context, manifest);
   if (typeof pods === "string" || "problem" in pods) return pods;
   const isRejected = ({ status }: Observed<Pod>) => status.message?.startsWith("Pod was rejected") === true;
   const admittedPods = pods.filter((pod) => !isRejected(pod));
@@ -101,10 +105,10 @@ export async function workloadOutcome(context: DeployContext, manifest: Workload
   for (const pod of admittedPods) {
     const unschedulableMessage = pod.status.conditions?.find(({ reason }) => reason === "Unschedulable")?.message;
     if (unschedulableMessage !== undefined)
-      return { problem: `its pod cannot be scheduled: ${unschedulableMessage}`, mayPass: true };
+      return { problem: `its pod cannot be scheduled: ${unschedulableMessage}`, mayBeTransient: true };
     for (const { state, lastState } of statusesOf(pod)) {
       const { reason = "", message = reason } = state?.waiting ?? {};
-      if (startFailureReasons.test(reason)) return { problem: message, mayPass: reason.startsWith("Create") };
+      if (startFailureReasons.test(reason)) return { problem: message, mayBeTransient: reason.startsWith("Create") };
       const exit = state?.running ? undefined : (state?.terminated ?? lastState?.terminated);
       if (/^(StartError|ContainerCannotRun)$/.test(exit?.reason ?? "")) return { problem: exit?.message ?? "" };
     }
@@ -114,7 +118,7 @@ export async function workloadOutcome(context: DeployContext, manifest: Workload
     statusesOf(pod).every(({ state, lastState }) => !state?.waiting || lastState?.terminated);
   const reachable = admittedPods.filter((pod) => !isOnLostNode(pod));
   if (admittedPods[0] !== undefined && reachable.length === 0)
-    return { problem: lostNodeText(admittedPods[0]), mayPass: true };
+    return { problem: lostNodeText(admittedPods[0]), mayBeTransient: true };
   if (!reachable.some(hasStarted)) return "pending";
   const hasHostPorts = podSpecOf(manifest.object)?.containers.some(({ ports }) =>
     ports?.some(({ hostPort }) => hostPort),
@@ -156,14 +160,14 @@ export async function awaitOutcome(
     const outcome = await check();
     const nowMs = clock.monotonicMs();
     problemSinceMs = typeof outcome === "string" ? undefined : (problemSinceMs ?? nowMs);
-    const mustWait = typeof outcome === "string" ? outcome === "pending" : outcome.mayPass === true;
+    const mustWait = typeof outcome === "string" ? outcome === "pending" : outcome.mayBeTransient === true;
     if (!mustWait || nowMs >= deadlineMs || nowMs - (problemSinceMs ?? nowMs) >= transientMs) return outcome;
     await sleep(clock, Math.min(round * 100, 2 * pollMs), context.signal);
     context.signal?.throwIfAborted();
   }
 }
 
-export const isPublished = ({ object }: Workload): boolean =>
+export const isLoadBalancerService = ({ object }: Workload): boolean =>
   isRecord(object.spec) && object.spec.type === "LoadBalancer";
 
 /**
@@ -175,9 +179,9 @@ export async function reportHostAndPortConflicts<T extends Workload>(
   manifests: readonly T[],
   isChanged: (manifest: T) => boolean,
 ): Promise<void> {
-  const deadlineMs = context.clock.monotonicMs() + entranceTimeoutMs;
+  const deadlineMs = context.clock.monotonicMs() + ingressOrServiceTimeoutMs;
   for (const manifest of manifests) {
-    const check = () => entranceOutcome(context.api, refOf(manifest));
+    const check = () => ingressOrServiceOutcome(context.api, refOf(manifest));
     const outcome = isChanged(manifest) ? await awaitOutcome(context, check, deadlineMs) : await check();
     if (typeof outcome !== "string")
       await context.report({ type: "error", text: `${manifest.kind.kind} ${manifest.name}: ${outcome.problem}` });
@@ -194,7 +198,7 @@ export async function reportLostVolumes(context: DeployContext, workloads: reado
       (error: unknown) => (isForbidden(error) ? [] : Promise.reject(error)),
     );
     for (const workload of events.length === 0 ? [] : namespaceWorkloads) {
-      const pods = await currentPods(context, workload);
+      const pods = await currentPodsOrOutcome(context, workload);
       if (typeof pods === "string" || "problem" in pods) continue;
       for (const { involvedObject, message } of events)
         if (pods.some(({ metadata }) => metadata.uid === involvedObject.uid))
@@ -212,12 +216,17 @@ export async function reportLostVolumes(context: DeployContext, workloads: reado
  */
 export async function reportOutcomes(context: DeployContext, manifests: readonly Workload[]): Promise<boolean> {
   const deadlineMs = context.clock.monotonicMs() + timeoutMs;
-  const watched = manifests.filter((manifest) => isWorkload(manifest.kind) || isPublished(manifest));
+  const watched = manifests.filter(
+    (manifest) => isComposeWorkloadKind(manifest.kind) || isLoadBalancerService(manifest),
+  );
   const outcomes = await Promise.all(
     watched.map((one) =>
       awaitOutcome(
         context,
-        () => (isWorkload(one.kind) ? workloadOutcome(context, one) : entranceOutcome(context.api, refOf(one))),
+        () =>
+          isComposeWorkloadKind(one.kind)
+            ? workloadOutcome(context, one)
+            : ingressOrServiceOutcome(context.api, refOf(one)),
         deadlineMs,
       ),
     ),
@@ -231,22 +240,22 @@ export async function reportOutcomes(context: DeployContext, manifests: readonly
   }
   await reportLostVolumes(
     context,
-    watched.filter(({ kind }) => isWorkload(kind)),
+    watched.filter(({ kind }) => isComposeWorkloadKind(kind)),
   );
   return outcomes.every((outcome) => typeof outcome === "string");
 }
 
 /** Whether a container of the workload's current version has exited. */
 export async function hasExitedContainer(context: DeployContext, manifest: Workload): Promise<boolean> {
-  const pods = await currentPods(context, manifest);
+  const pods = await currentPodsOrOutcome(context, manifest);
   if (typeof pods === "string" || "problem" in pods) return false;
   const statuses = pods.flatMap(({ status }) => status.containerStatuses ?? []);
   return statuses.some(({ state, lastState }) => state?.terminated ?? lastState?.terminated);
 }
 
 /** Describes a container of the workload's current version that keeps crashing, or that has exited permanently. */
-export async function findLastingExit(context: DeployContext, manifest: Workload): Promise<string | undefined> {
-  const pods = await currentPods(context, manifest);
+export async function describeCrashLoopOrExit(context: DeployContext, manifest: Workload): Promise<string | undefined> {
+  const pods = await currentPodsOrOutcome(context, manifest);
   if (typeof pods === "string" || "problem" in pods) return undefined;
   const minReadySeconds = fieldOf(manifest.object, "spec", "minReadySeconds");
   if (pods.some((pod) => hasCompleted(pod) && mustKeepRunning(minReadySeconds, pod.spec.containers)))
@@ -264,6 +273,6 @@ export async function findLastingExit(context: DeployContext, manifest: Workload
  * it again.
  */
 export async function isCompleted(context: DeployContext, manifest: Workload): Promise<boolean> {
-  const pods = await currentPods(context, manifest);
+  const pods = await currentPodsOrOutcome(context, manifest);
   return typeof pods !== "string" && !("problem" in pods) && pods.every(hasCompleted);
 }

@@ -46,7 +46,7 @@ export const inspectThroughApi =
 /**
  * Returns the images that the `stop` command recorded in the workload's annotation, if the workload is still stopped.
  */
-export function recordedImages(workload: AnyObject): LastImages | undefined {
+export function imagesRecordedAtStop(workload: AnyObject): LastImages | undefined {
   const text = workload.metadata?.annotations?.[lastImagesAnnotation];
   try {
     return text !== undefined && isStopped(workload) ? LastImages.safeParse(JSON.parse(text)).data : undefined;
@@ -60,7 +60,7 @@ export function recordedImages(workload: AnyObject): LastImages | undefined {
  * generation is allowed, because the stop's own patch increments it.
  */
 function imagesBeforeStop({ object }: LiveObject): LastImages["containers"] {
-  const recorded = recordedImages(object);
+  const recorded = imagesRecordedAtStop(object);
   return recorded !== undefined && Number(object.metadata?.generation ?? 0) <= recorded.generation + 1
     ? recorded.containers
     : [];

@@ -7,7 +7,7 @@ import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, findObject } from "../../../client/rest/object.ts";
 import { sleep } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
-import { sharesData, writableData } from "../../../kinds/core/pod/writable_data.ts";
+import { storagePathsOverlap, writableStoragePaths } from "../../../kinds/core/pod/writable_data.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { canonicalJson } from "../../../lib/json/fields.ts";
@@ -15,11 +15,11 @@ import { fieldOf, listAt } from "../../../lib/record.ts";
 import { builtImagePrefix } from "../../builds/image_name.ts";
 import { imagePulledReason, imagePullLabel } from "../../wherry_api/deploy/compose_label.ts";
 import type { DeployContext } from "../context.ts";
-import { missingRight } from "../failure_text.ts";
+import { describeRbacDenial } from "../failure_text.ts";
 import type { Manifest } from "../manifest.ts";
 import { deleteObject } from "../objects.ts";
-import type { Observed } from "../plan/plan.ts";
-import { dataOf, isOwnedBy, type PodTemplate, podTemplateOf } from "../plan/usage.ts";
+import type { ClusterSnapshot } from "../plan/plan.ts";
+import { isOwnedBy, type PodTemplate, podTemplateOf, writableVolumeKeys } from "../plan/usage.ts";
 import { isPodReady } from "../workload_status.ts";
 
 type Spec = PodTemplate["spec"];
@@ -49,7 +49,7 @@ export async function pullImages(
   context: DeployContext,
   manifest: Manifest,
   live: AnyObject | undefined,
-  observed: Observed,
+  observed: ClusterSnapshot,
 ): Promise<void> {
   const [spec, oldSpec] = [manifest.object, live ?? {}].map((object) => podTemplateOf(object)?.spec);
   const containers = containersOf(spec).filter(
@@ -85,10 +85,12 @@ function nodesWithReadyPods(
   spec: Spec,
   { namespace }: Manifest,
   live: AnyObject | undefined,
-  { objects }: Observed,
+  { objects }: ClusterSnapshot,
 ): string[] {
   const isOld = (pod: AnyObject) =>
-    live === undefined ? sharesData(dataOf(pod), writableData(spec)) : isOwnedBy(pod, live);
+    live === undefined
+      ? storagePathsOverlap(writableVolumeKeys(pod), writableStoragePaths(spec))
+      : isOwnedBy(pod, live);
   const names = objects
     .filter((one) => one.kind.kind === "Pod" && one.namespace === namespace && isOld(one.object))
     .filter(({ object }) => isPodReady(object))
@@ -106,13 +108,13 @@ async function pullOnNode(
   const { api } = context;
   let skipReason: string | undefined;
   for (const resources of resourceChoices) {
-    const body = pullPod(name, spec, node, resources);
+    const body = pullPodManifest(name, spec, node, resources);
     let pod: AnyObject;
     try {
       pod = anyObject(await api.json({ method: "POST", path: resourcePath(podKind, namespace), body, warn: () => {} }));
     } catch (error) {
       if (!(error instanceof StatusError) || error.code >= 500) throw error;
-      skipReason ??= missingRight(error) ?? describeError(error);
+      skipReason ??= describeRbacDenial(error) ?? describeError(error);
       continue;
     }
     const target = { kind: podKind, namespace, name: pod.metadata?.name ?? "" };
@@ -127,7 +129,7 @@ async function pullOnNode(
 }
 
 /** The pod that pulls the images. It meets the restricted level of Pod Security. */
-function pullPod(workload: string, spec: Spec, nodeName: string | undefined, resources: object): AnyObject {
+function pullPodManifest(workload: string, spec: Spec, nodeName: string | undefined, resources: object): AnyObject {
   const { serviceAccountName, imagePullSecrets, tolerations, nodeSelector, affinity } = spec;
   return {
     apiVersion: "v1",

@@ -34,12 +34,12 @@ export function recordForProgress(
   for (const one of before?.objects ?? [])
     if (pending.has(keyOf(one)) && !objects.has(keyOf(one))) objects.set(keyOf(one), one);
   const pendingWorkloads = [...objects.values()].filter((one) => pending.has(keyOf(one)) && isWorkloadKind(one.kind));
-  const unchangedServices = (before?.services ?? []).filter(({ workload }) =>
+  const pendingServices = (before?.services ?? []).filter(({ workload }) =>
     pendingWorkloads.some(({ name }) => name === workload),
   );
-  const keepsOldEntry = ({ name, workload }: (typeof unchangedServices)[number]) =>
-    unchangedServices.some((one) => one.name === name && (base.id.type === "compose" || one.workload === workload));
-  const services = [...(planned?.services ?? []).filter((one) => !keepsOldEntry(one)), ...unchangedServices];
+  const keepsOldEntry = ({ name, workload }: (typeof pendingServices)[number]) =>
+    pendingServices.some((one) => one.name === name && (base.id.type === "compose" || one.workload === workload));
+  const services = [...(planned?.services ?? []).filter((one) => !keepsOldEntry(one)), ...pendingServices];
   return { ...base, objects: [...objects.values()], services };
 }
 

@@ -9,7 +9,7 @@ import { type CheckedPlan, liveObject } from "../dry_run.ts";
 import { keyOf, type Manifest, refOf } from "../manifest.ts";
 import { waitForObject } from "../wait.ts";
 import { isStatusCurrent, replicaCountsOf } from "../workload_status.ts";
-import { awaitOutcome, findLastingExit, hasExitedContainer, workloadOutcome } from "./outcome.ts";
+import { awaitOutcome, describeCrashLoopOrExit, hasExitedContainer, workloadOutcome } from "./outcome.ts";
 
 const [progressMessageDelayMs, defaultTimeoutMs] = [5000, 5 * 60_000];
 /**
@@ -33,7 +33,7 @@ function hasOnlyCurrentPods(workload: AnyObject | undefined): boolean {
  * Matches the fields that do not affect how the pods behave: the replica count, and the annotations that hold Traefik
  * or Caddy labels.
  */
-const harmlessFieldPattern = /^spec\.(replicas$|template\.metadata\.annotations\W+(traefik\.|caddy))/;
+const ignoredFieldPattern = /^spec\.(replicas$|template\.metadata\.annotations\W+(traefik\.|caddy))/;
 
 /** Whether the workload's pods are already of the version that the plan applies. */
 export function isUpToDate({ observed, decisions, preview }: CheckedPlan, workload: Manifest): boolean {
@@ -41,7 +41,7 @@ export function isUpToDate({ observed, decisions, preview }: CheckedPlan, worklo
   const change = preview.changes.find(({ object }) => keyOf(object) === keyOf(refOf(workload)));
   if (change === undefined || change.action === "replace" || decision?.mustRestart) return false;
   return (
-    change.fields.every(({ path }) => harmlessFieldPattern.test(path)) &&
+    change.fields.every(({ path }) => ignoredFieldPattern.test(path)) &&
     hasOnlyCurrentPods(liveObject(observed, workload))
   );
 }
@@ -64,7 +64,10 @@ export async function waitForRollout(
     do {
       const waitMs = Math.min(crashGraceMs, Math.max(1000, deadlineMs - context.clock.monotonicMs()));
       if (await waitForObject(context, workload, waitMs, hasOnlyCurrentPods)) return;
-    } while (context.clock.monotonicMs() < deadlineMs && (await findLastingExit(context, workload)) === undefined);
+    } while (
+      context.clock.monotonicMs() < deadlineMs &&
+      (await describeCrashLoopOrExit(context, workload)) === undefined
+    );
   throw new Error(
     `it was not applied, because it would publish the previous version of ${name}. For details, run: wherry why ${name} -n ${namespace}`,
   );

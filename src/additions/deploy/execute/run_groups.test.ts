@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { simulate } from "../../../sim/simulation.ts";
 import { Cluster, planAfter, service } from "../plan/cluster.test_support.ts";
-import { checkRunState } from "../stop_start.ts";
+import { planRunStateOrThrow } from "../stop_start.ts";
 import { runGroups } from "./run_groups.ts";
 
 test("if a service fails to stop during a restart, its dependencies are skipped and the other services restart", async () => {
@@ -9,14 +9,14 @@ test("if a service fails to stop during a restart, its dependencies are skipped 
   const services = [service("app", "depends_on: [db]"), service("db"), service("cache")].join(", ");
   await planAfter([{ services }], cluster);
   const request = { namespace: "shop", project: "shop", action: "restart", graceSeconds: 1 } as const;
-  const { groups } = await checkRunState(cluster.api, request);
+  const { groups } = await planRunStateOrThrow(cluster.api, request);
   await simulate(1, async ({ clock }) => {
-    const done: string[] = [];
+    const completedSteps: string[] = [];
     const running = runGroups({ api: cluster.api, clock, report: () => {} }, groups, async ({ type, target }) => {
       if (type === "stop" && target.name === "app") throw new Error("the node is down");
-      done.push(`${type} ${target.name}`);
+      completedSteps.push(`${type} ${target.name}`);
     });
     expect(await running.catch(String)).toBe("Error: the node is down\ndb was not stopped because app did not stop");
-    expect(done.sort()).toEqual(["start app", "start cache", "stop cache"]);
+    expect(completedSteps.sort()).toEqual(["start app", "start cache", "stop cache"]);
   });
 });

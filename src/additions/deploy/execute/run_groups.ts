@@ -6,7 +6,7 @@ import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
 import { describeError } from "../../../env/log.ts";
 import type { DeployContext } from "../context.ts";
-import { missingRight } from "../failure_text.ts";
+import { describeRbacDenial } from "../failure_text.ts";
 import type { LiveObject } from "../plan/plan.ts";
 import type { RunPlan, RunStep } from "../plan/run_state.ts";
 import { dependenciesOf } from "../plan/usage.ts";
@@ -19,15 +19,16 @@ interface Failure {
   readonly isSkipped: boolean;
 }
 
-type Perform = (step: RunStep) => Promise<void>;
+type StepRunner = (step: RunStep) => Promise<void>;
 
-const dependsOn = (one: RunStep, other: RunStep) => Object.hasOwn(dependenciesOf(one.target.object), other.target.name);
+const dependsOn = (step: RunStep, other: RunStep) =>
+  Object.hasOwn(dependenciesOf(step.target.object), other.target.name);
 
 /**
  * Runs all stop steps, then all start steps. Always waits for every step to finish, and then throws one error that
  * describes all failures.
  */
-export async function runGroups(context: DeployContext, groups: RunPlan["groups"], perform: Perform): Promise<void> {
+export async function runGroups(context: DeployContext, groups: RunPlan["groups"], perform: StepRunner): Promise<void> {
   const steps = groups.flat();
   const [stops, starts] = [steps.filter(({ type }) => type === "stop"), steps.filter(({ type }) => type === "start")];
   const stopFailures = await runSteps(stops, (step, earlier) => dependsOn(earlier, step), perform);
@@ -52,7 +53,7 @@ export async function runGroups(context: DeployContext, groups: RunPlan["groups"
 async function runSteps(
   steps: readonly RunStep[],
   waitsFor: (step: RunStep, earlier: RunStep) => boolean,
-  perform: Perform,
+  perform: StepRunner,
 ): Promise<Failure[]> {
   const results = new Map<RunStep, Promise<Failure | undefined>>();
   const run = async (step: RunStep): Promise<Failure | undefined> => {
@@ -65,7 +66,7 @@ async function runSteps(
       await perform(step);
       return undefined;
     } catch (error) {
-      const permissionProblem = missingRight(error);
+      const permissionProblem = describeRbacDenial(error);
       return {
         step,
         isSkipped: false,

@@ -10,9 +10,9 @@ import type { LiveObject } from "../plan/plan.ts";
 import type { RunStep } from "../plan/run_state.ts";
 import { isOwnedBy, podTemplateOf } from "../plan/usage.ts";
 import { containersOf, isKind } from "../record/workloads.ts";
-import { deleteAndWait, shortenGrace } from "./deletion.ts";
+import { deleteAndWait, shortenPodGracePeriods } from "./deletion.ts";
 import { isFinished, lastImagesAnnotation, startPatch, stopPatch } from "./stopped.ts";
-import { stopTimeoutMs, waitForOldWriters } from "./writers.ts";
+import { stopTimeoutMs, waitForOldVolumeWriters } from "./writers.ts";
 
 type StepOf<Type extends RunStep["type"]> = Extract<RunStep, { readonly type: Type }>;
 
@@ -22,7 +22,7 @@ const pollMs = 250;
  * Returns a pod template patch that triggers a rollout restart. The timestamp includes milliseconds, so that two
  * restarts within one second both take effect.
  */
-export const restartedTemplate = (clock: Clock) => ({
+export const restartTemplatePatch = (clock: Clock) => ({
   metadata: { annotations: { "kubectl.kubernetes.io/restartedAt": new Date(clock.now()).toISOString() } },
 });
 
@@ -43,12 +43,13 @@ export async function stopWorkload(
   // Skip the patch if the workload is already stopped, because the earlier stop recorded its images.
   if (patchToStop !== undefined) await patch(context, target, { ...patchToStop, metadata: { annotations } });
   const done = new AbortController();
-  const graceShortener = graceSeconds !== undefined && shortenGrace(context, target, graceSeconds, done.signal);
+  const gracePeriodLoop =
+    graceSeconds !== undefined && shortenPodGracePeriods(context, target, graceSeconds, done.signal);
   try {
     await waitUntilStopped(context, target);
   } finally {
     done.abort();
-    await graceShortener;
+    await gracePeriodLoop;
   }
 }
 
@@ -83,15 +84,15 @@ export async function startWorkload(
   const mustReplacePods = replacesPods || containersOf(live.object).some((one) => images.has(one.name));
   if (mustReplacePods && isKind(live, "Job")) return recreateJob(context, live, images);
   const patchToStart = startPatch(live.object);
-  if (patchToStart !== undefined) await waitForOldWriters(context, live, live.object);
+  if (patchToStart !== undefined) await waitForOldVolumeWriters(context, live, live.object);
   if (mustReplacePods) {
-    const template = { ...restartedTemplate(context.clock), spec: withImages(live.object, images) };
+    const template = { ...restartTemplatePatch(context.clock), spec: containerImagesPatch(live.object, images) };
     await patch(context, live, { spec: { template } });
   }
   await patch(context, live, patchToStart);
 }
 
-function withImages(workload: AnyObject, images: ReadonlyMap<string, string>) {
+function containerImagesPatch(workload: AnyObject, images: ReadonlyMap<string, string>) {
   const lists = (["containers", "initContainers"] as const).flatMap((key) => {
     const containers = podTemplateOf(workload)?.spec[key] ?? [];
     const list = containers.map(({ name, image }) => ({ name, image: images.get(name) ?? image }));
@@ -111,11 +112,13 @@ async function recreateJob(
   const applied = anyObject(original);
   const annotations = { ...applied.metadata?.annotations, [lastAppliedAnnotation]: JSON.stringify(applied) };
   // Use the live Job's images, because an earlier restart may have pinned them.
-  const current = new Map(containersOf(job.object).map(({ name, image }) => [name, images.get(name) ?? image]));
+  const imagesByContainer = new Map(
+    containersOf(job.object).map(({ name, image }) => [name, images.get(name) ?? image]),
+  );
   for (const container of containersOf(applied))
-    Object.assign(container, { image: current.get(container.name) ?? container.image });
+    Object.assign(container, { image: imagesByContainer.get(container.name) ?? container.image });
   await deleteAndWait(context, job);
-  await waitForOldWriters(context, job, undefined);
+  await waitForOldVolumeWriters(context, job, undefined);
   const body = { ...applied, metadata: { ...applied.metadata, annotations } };
   await context.api.json({ method: "POST", path: resourcePath(job.kind, job.namespace), body });
 }

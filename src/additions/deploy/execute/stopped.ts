@@ -13,7 +13,9 @@ import { hasCondition, hasJobFailed } from "../workload_status.ts";
 export const lastImagesAnnotation = "compose.wherry.io/last-images";
 
 /** Returns the field that prevents the workload from having pods, if any. Accepts manifests and live objects. */
-export function stoppedBy(workload: AnyObject): "replicas" | "parallelism" | "suspend" | "nodeSelector" | undefined {
+export function stoppingField(
+  workload: AnyObject,
+): "replicas" | "parallelism" | "suspend" | "nodeSelector" | undefined {
   const spec = (...path: readonly string[]) => fieldOf(workload, "spec", ...path);
   if (spec("replicas") === 0) return "replicas";
   if (spec("suspend") === true) return "suspend";
@@ -21,7 +23,7 @@ export function stoppedBy(workload: AnyObject): "replicas" | "parallelism" | "su
   return spec("template", "spec", "nodeSelector", stoppedKey) === undefined ? undefined : "nodeSelector";
 }
 
-export const isStopped = (workload: AnyObject): boolean => stoppedBy(workload) !== undefined;
+export const isStopped = (workload: AnyObject): boolean => stoppingField(workload) !== undefined;
 
 /** Whether a Job or a pod has completed or failed. */
 export function isFinished(object: AnyObject): boolean {
@@ -29,7 +31,7 @@ export function isFinished(object: AnyObject): boolean {
   return /^(Succeeded|Failed)$/.test(phase) || hasCondition(object, "Complete") || hasJobFailed(object);
 }
 
-export interface Resumption {
+export interface ResumeChange {
   /** A strategic merge patch. */
   readonly patch: unknown;
   /** The change to show in the deploy preview. */
@@ -40,10 +42,10 @@ export interface Resumption {
  * Returns the change that resumes a stopped workload after its manifest is re-applied. The change removes the fields
  * that `stopPatch` added. Returns undefined if the workload was not stopped.
  */
-export function resumptionOf(live: AnyObject): Resumption | undefined {
-  if (live.kind === "Job" && stoppedBy(live) === "suspend")
+export function resumeChangeFor(live: AnyObject): ResumeChange | undefined {
+  if (live.kind === "Job" && stoppingField(live) === "suspend")
     return { patch: { spec: { suspend: false } }, field: { path: "spec.suspend", before: "true", after: "false" } };
-  if (stoppedBy(live) === "nodeSelector")
+  if (stoppingField(live) === "nodeSelector")
     return {
       patch: { spec: { template: { spec: { nodeSelector: { [stoppedKey]: null } } } } },
       field: { path: `spec.template.spec.nodeSelector.${stoppedKey}`, before: "true" },
@@ -73,7 +75,7 @@ export function stopPatch(live: AnyObject): AnyObject | undefined {
  * `resumeChangeFor`, it also restores the replica count, so no manifest needs to be applied.
  */
 export function startPatch(live: AnyObject): unknown {
-  if (live.kind !== "Deployment") return resumptionOf(live)?.patch;
+  if (live.kind !== "Deployment") return resumeChangeFor(live)?.patch;
   const replicas = Number(
     live.metadata?.annotations?.[stoppedKey] ?? fieldOf(lastApplied(live), "spec", "replicas") ?? 1,
   );

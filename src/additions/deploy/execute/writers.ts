@@ -10,12 +10,12 @@ import { deploymentKind } from "../../../kinds/apps/deployment.ts";
 import { replicaSetKind } from "../../../kinds/apps/replica_set.ts";
 import { statefulSetKind } from "../../../kinds/apps/stateful_set.ts";
 import { jobKind } from "../../../kinds/batch/job.ts";
-import { sharesData } from "../../../kinds/core/pod/writable_data.ts";
+import { storagePathsOverlap } from "../../../kinds/core/pod/writable_data.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import type { DeployContext } from "../context.ts";
-import { dataOf, isOwnedBy, podTemplateOf } from "../plan/usage.ts";
+import { isOwnedBy, podTemplateOf, writableVolumeKeys } from "../plan/usage.ts";
 import type { Workload } from "./outcome.ts";
 import { isFinished, isStopped } from "./stopped.ts";
 
@@ -33,7 +33,7 @@ export const stopTimeoutMs = (object: AnyObject): number =>
  * Waits until no old pod can write to the workload's volumes. Throws if such a pod outlives its grace period. `live` is
  * the workload's state before the deploy.
  */
-export async function waitForOldWriters(
+export async function waitForOldVolumeWriters(
   context: DeployContext,
   manifest: Workload,
   live: AnyObject | undefined,
@@ -63,25 +63,25 @@ async function findOldWriter(
   { namespace, object }: Workload,
   live: AnyObject | undefined,
 ): Promise<AnyObject | undefined> {
-  const data = dataOf(object);
-  if (data.length === 0) return undefined;
+  const volumeKeys = writableVolumeKeys(object);
+  if (volumeKeys.length === 0) return undefined;
   const { items } = await readAnyList(context.api, podKind, namespace, {}).catch((error: unknown) =>
     isForbidden(error) ? { items: [] } : Promise.reject(error),
   );
-  const writers = items.filter((pod) => !isFinished(pod) && sharesData(dataOf(pod), data));
+  const writers = items.filter((pod) => !isFinished(pod) && storagePathsOverlap(writableVolumeKeys(pod), volumeKeys));
   const isOwn = (pod: AnyObject) => live !== undefined && isOwnedBy(pod, live);
   // Ignore the workload's own old pods if a replacement pod is already running. Otherwise an old pod on an unreachable
   // node, which stays in Terminating indefinitely, would block every update.
-  const hasSuccessor = writers.some((pod) => isOwn(pod) && !isTerminating(pod) && phaseOf(pod) === "Running");
+  const hasRunningReplacement = writers.some((pod) => isOwn(pod) && !isTerminating(pod) && phaseOf(pod) === "Running");
   for (const pod of writers) {
-    if (hasSuccessor && isOwn(pod)) continue;
-    if (isTerminating(pod) || (await isAboutToStop(context, pod, data))) return pod;
+    if (hasRunningReplacement && isOwn(pod)) continue;
+    if (isTerminating(pod) || (await isAboutToStop(context, pod, volumeKeys))) return pod;
   }
   return undefined;
 }
 
 /** Whether the pod's controller was deleted, stopped or changed, so that the pod will be deleted shortly. */
-async function isAboutToStop({ api }: DeployContext, pod: AnyObject, data: readonly string[]): Promise<boolean> {
+async function isAboutToStop({ api }: DeployContext, pod: AnyObject, volumeKeys: readonly string[]): Promise<boolean> {
   let object = pod;
   // Follow the controller references up at most two levels, as from a pod to its ReplicaSet and then its Deployment.
   for (const _ of ["ReplicaSet", "Deployment"]) {
@@ -96,5 +96,7 @@ async function isAboutToStop({ api }: DeployContext, pod: AnyObject, data: reado
     if (owner === undefined || owner.metadata?.uid !== fieldOf(reference, "uid") || isTerminating(owner)) return true;
     object = owner;
   }
-  return isStopped(object) || (object.kind !== "StatefulSet" && !sharesData(dataOf(object), data));
+  return (
+    isStopped(object) || (object.kind !== "StatefulSet" && !storagePathsOverlap(writableVolumeKeys(object), volumeKeys))
+  );
 }

@@ -1,8 +1,8 @@
 import { isRecord } from "../../../lib/record.ts";
 
-type Values = Record<string, unknown>;
+type JsonObject = Record<string, unknown>;
 
-const sourceOf = ({ valueFrom }: Values) => (isRecord(valueFrom) ? Object.keys(valueFrom).join() : "value");
+const sourceOf = ({ valueFrom }: JsonObject) => (isRecord(valueFrom) ? Object.keys(valueFrom).join() : "value");
 
 /**
  * Adjusts the last applied configuration (`original`) for environment variables whose source was changed in the live
@@ -11,7 +11,7 @@ const sourceOf = ({ valueFrom }: Values) => (isRecord(valueFrom) ? Object.keys(v
  * Each such variable is copied from the live object into the result. A three-way patch then removes `valueFrom` when it
  * restores `value`. Without this step, the variable would have both fields, which is invalid.
  */
-export function withSwitchedVariables(original: Values | undefined, current: Values): Values | undefined {
+export function withLiveEnvSources(original: JsonObject | undefined, current: JsonObject): JsonObject | undefined {
   const merge = (old: unknown, live: unknown, key: string): unknown => {
     if (isRecord(old) && isRecord(live))
       return Object.fromEntries(Object.entries(old).map(([name, value]) => [name, merge(value, live[name], name)]));

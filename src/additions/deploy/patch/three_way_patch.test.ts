@@ -92,7 +92,7 @@ describe("the three-way patch", () => {
     expect(patch).toEqual({ spec: { strategy: { type: "Recreate", $retainKeys: ["type"] } } });
   });
 
-  test("list items with an inline merge key are matched by that key", () => {
+  test("produces no patch if another manager has only added an item to a merged list", () => {
     const secrets = (...names: string[]) => ({ secrets: names.map((name) => ({ name })) });
     expect(threeWayPatch(secrets("a"), secrets("a"), secrets("a", "theirs"), serviceAccountKind.schema)).toBe(
       undefined,
@@ -108,7 +108,7 @@ describe("the last-applied annotation", () => {
     data: { b: "<1>", a: "2" },
   };
 
-  test("matches kubectl's byte for byte, so that both tools can apply the same object", () => {
+  test("is byte-for-byte identical to the annotation that kubectl writes, so both tools can apply the same object", () => {
     expect(withLastApplied(object).metadata?.annotations?.[lastAppliedAnnotation]).toBe(
       '{"apiVersion":"v1","data":{"a":"2","b":"\\u003c1\\u003e"},"kind":"ConfigMap","metadata":{"annotations":{},"name":"x","namespace":"default"}}\n',
     );

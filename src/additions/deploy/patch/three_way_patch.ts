@@ -3,7 +3,7 @@ import { type Field, type FieldMap, fieldType, type Type } from "../../../kinds/
 import { equalJson } from "../../../lib/json/fields.ts";
 import { isRecord } from "../../../lib/record.ts";
 
-type Values = Readonly<Record<string, unknown>>;
+type JsonObject = Readonly<Record<string, unknown>>;
 
 /**
  * Computes the strategic merge patch that sets the fields of `modified` in `current`, and removes the fields that are
@@ -11,9 +11,9 @@ type Values = Readonly<Record<string, unknown>>;
  * are left alone. Returns undefined if there is nothing to change.
  */
 export function threeWayPatch(
-  original: Values | undefined,
-  modified: Values,
-  current: Values,
+  original: JsonObject | undefined,
+  modified: JsonObject,
+  current: JsonObject,
   schema: Type,
 ): Record<string, unknown> | undefined {
   const patch: Record<string, unknown> = {};
@@ -40,8 +40,8 @@ function addMapPatch(
   patch: Record<string, unknown>,
   key: string,
   original: unknown,
-  wanted: Values,
-  currentValue: Values,
+  wanted: JsonObject,
+  currentValue: JsonObject,
   field: Field | undefined,
 ): void {
   const strategy = field?.options.patchStrategy ?? "";
@@ -76,45 +76,48 @@ function addListPatch(
     if (added.length + removed.length > 0) patch[`$setElementOrder/${key}`] = wanted;
     return;
   }
-  const items = (list: readonly unknown[]) => list.filter(isRecord);
-  const findByMergeKey = (list: readonly unknown[], name: unknown) =>
-    items(list).find((item) => item[patchMergeKey] === name);
+  const objectItems = (list: readonly unknown[]) => list.filter(isRecord);
+  const findByMergeKey = (list: readonly unknown[], mergeKeyValue: unknown) =>
+    objectItems(list).find((item) => item[patchMergeKey] === mergeKeyValue);
   const type = typeOf(field);
   const itemType: Type = type.type === "list" ? type.item : type;
-  const isManaged = (item: Values) => findByMergeKey([...wanted, ...before], item[patchMergeKey]) !== undefined;
-  const managedItems = items(currentValue).filter(isManaged);
-  const hasDuplicates = (list: readonly Values[]) =>
+  const isManaged = (item: JsonObject) => findByMergeKey([...wanted, ...before], item[patchMergeKey]) !== undefined;
+  const managedItems = objectItems(currentValue).filter(isManaged);
+  const hasDuplicates = (list: readonly JsonObject[]) =>
     new Set(list.map((item) => item[patchMergeKey])).size < list.length;
   // If several items have the same merge key, replace the entire list, because a merge would collapse them into one
   // item. An example is two ports that differ only in protocol.
-  if ([items(wanted), items(before), managedItems].some(hasDuplicates)) {
-    const isCurrent = (item: Values, at: number) =>
-      threeWayPatch(items(before)[at], item, managedItems[at] ?? {}, itemType) === undefined;
-    if (managedItems.length !== wanted.length || !items(wanted).every(isCurrent))
-      patch[key] = [...wanted, ...items(currentValue).filter((item) => !isManaged(item)), { $patch: "replace" }];
+  if ([objectItems(wanted), objectItems(before), managedItems].some(hasDuplicates)) {
+    const isUpToDate = (item: JsonObject, at: number) =>
+      threeWayPatch(objectItems(before)[at], item, managedItems[at] ?? {}, itemType) === undefined;
+    if (managedItems.length !== wanted.length || !objectItems(wanted).every(isUpToDate))
+      patch[key] = [...wanted, ...objectItems(currentValue).filter((item) => !isManaged(item)), { $patch: "replace" }];
     return;
   }
   const changes: unknown[] = [];
-  for (const item of items(wanted)) {
-    const name = item[patchMergeKey];
-    const currentItem = findByMergeKey(currentValue, name);
+  for (const item of objectItems(wanted)) {
+    const mergeKeyValue = item[patchMergeKey];
+    const currentItem = findByMergeKey(currentValue, mergeKeyValue);
     if (currentItem === undefined) {
       changes.push(item);
       continue;
     }
-    const inner = threeWayPatch(findByMergeKey(before, name), item, currentItem, itemType);
+    const inner = threeWayPatch(findByMergeKey(before, mergeKeyValue), item, currentItem, itemType);
     if (inner === undefined) continue;
     const retainKeysDirective = patchStrategy.includes("retainKeys") ? { $retainKeys: Object.keys(item).sort() } : {};
-    changes.push({ ...inner, ...retainKeysDirective, [patchMergeKey]: name });
+    changes.push({ ...inner, ...retainKeysDirective, [patchMergeKey]: mergeKeyValue });
   }
-  for (const item of items(before)) {
-    const name = item[patchMergeKey];
-    if (findByMergeKey(wanted, name) === undefined && findByMergeKey(currentValue, name) !== undefined)
-      changes.push({ $patch: "delete", [patchMergeKey]: name });
+  for (const item of objectItems(before)) {
+    const mergeKeyValue = item[patchMergeKey];
+    if (
+      findByMergeKey(wanted, mergeKeyValue) === undefined &&
+      findByMergeKey(currentValue, mergeKeyValue) !== undefined
+    )
+      changes.push({ $patch: "delete", [patchMergeKey]: mergeKeyValue });
   }
   if (changes.length === 0) return;
   patch[key] = changes;
-  patch[`$setElementOrder/${key}`] = items(wanted).map((item) => ({ [patchMergeKey]: item[patchMergeKey] }));
+  patch[`$setElementOrder/${key}`] = objectItems(wanted).map((item) => ({ [patchMergeKey]: item[patchMergeKey] }));
 }
 
 function fieldOf(schema: Type, key: string): Field | undefined {

@@ -10,20 +10,20 @@ import { matchesLabels, parseLabelSelector } from "../../../kinds/meta/label_sel
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import type { BuiltImages } from "../../compose/context.ts";
-import { composedObjects } from "../../compose/objects.ts";
+import { projectToObjects } from "../../compose/objects.ts";
 import { readProject } from "../../compose/project.ts";
 import { composeProjectLabel, imageVolumeKey } from "../../wherry_api/deploy/compose_label.ts";
 import { type Bundle, composeBundle, readInThisProcess, resolveBundle } from "../bundle.ts";
 import { keyOf } from "../manifest.ts";
 import { lastAppliedAnnotation, withLastApplied } from "../patch/last_applied.ts";
-import { appliedByAnnotation, missingMembership } from "../record/membership.ts";
+import { appliedByAnnotation, missingAppliedByAnnotation } from "../record/membership.ts";
 import { observe } from "../record/observe.ts";
 import { writeRecord } from "../record/store.ts";
 import { planDeploy } from "./deploy.ts";
 import type { Plan, PlanOptions } from "./plan.ts";
 
 /** One version of an app's Compose file or manifests, with the options to deploy it with. */
-export interface Version extends PlanOptions {
+export interface AppVersion extends PlanOptions {
   /** A Compose file's `services`. */
   readonly services?: string;
   readonly volumes?: string;
@@ -46,7 +46,7 @@ export class Cluster {
   readonly objects = new Map<string, AnyObject>();
   readonly requests: ApiRequest[] = [];
   isForbidden = (_: ApiRequest) => false;
-  #uids = 0;
+  #lastUid = 0;
 
   readonly api: RestClient = {
     server: "",
@@ -75,7 +75,7 @@ export class Cluster {
     const metadata = {
       ...object.metadata,
       namespace: /\/namespaces\/([^/]+)\//.exec(path)?.[1],
-      uid: this.objects.get(path)?.metadata?.uid ?? `uid-${++this.#uids}`,
+      uid: this.objects.get(path)?.metadata?.uid ?? `uid-${++this.#lastUid}`,
       managedFields: manager === undefined ? [] : [{ manager, operation: "Update", fieldsV1 }],
     };
     this.objects.set(path, { ...object, metadata });
@@ -87,7 +87,7 @@ export class Cluster {
   }
 
   /** Simulates `compose down`: deletes workloads, networking objects and Secrets, but not PVCs. */
-  down = () =>
+  composeDown = () =>
     this.remove(/(?<!kube-system)\/(deployments|daemonsets|jobs|services|ingresses|networkpolicies|secrets)\//);
   /** Removes the deployment records, as if everything had been deployed by an older Wherry release that wrote none. */
   dropRecords = () => this.remove(/\/configmaps\/wherry-/);
@@ -95,7 +95,7 @@ export class Cluster {
   /** Gives every object a new UID, as a restore from a backup does. */
   renewUids(): void {
     for (const [path, object] of this.objects)
-      this.objects.set(path, { ...object, metadata: { ...object.metadata, uid: `uid-${++this.#uids}` } });
+      this.objects.set(path, { ...object, metadata: { ...object.metadata, uid: `uid-${++this.#lastUid}` } });
   }
 
   /** Adds the PVC that a node would create for a VOLUME path in the service's Dockerfile. */
@@ -106,19 +106,21 @@ export class Cluster {
     this.put(`/api/v1/namespaces/shop/persistentvolumeclaims/${metadata.name}`, { metadata });
   }
 
-  async bundle(version: Version): Promise<Bundle> {
+  async bundle(version: AppVersion): Promise<Bundle> {
     const { source, name = "shop" } = version;
-    const read = version.manifests ? { ...(await this.#manifests(version)), name } : await project(version);
-    return { ...read, owner: source === undefined ? undefined : { type: "source", name: source } };
+    const bundle = version.manifests
+      ? { ...(await this.#manifestBundleOf(version)), name }
+      : await composeBundleOf(version);
+    return { ...bundle, owner: source === undefined ? undefined : { type: "source", name: source } };
   }
 
-  async plan(version: Version, existingBundle?: Bundle): Promise<Plan> {
+  async plan(version: AppVersion, existingBundle?: Bundle): Promise<Plan> {
     const bundle = existingBundle ?? (await this.bundle(version));
     return planDeploy(await observe(this.api, bundle, version), bundle, version);
   }
 
   /** Plans the version and executes the plan, ignoring its hazards. */
-  async deploy(version: Version): Promise<Plan> {
+  async deploy(version: AppVersion): Promise<Plan> {
     const plan = await this.plan(version);
     const { source } = version;
 
@@ -135,7 +137,7 @@ export class Cluster {
           [appliedByAnnotation]: live.metadata.annotations[appliedByAnnotation],
         }),
         ...applied.metadata?.annotations,
-        ...missingMembership(plan.record?.id, step.manifest, live),
+        ...missingAppliedByAnnotation(plan.record?.id, step.manifest, live),
       };
       const stored = this.put(
         path,
@@ -158,13 +160,13 @@ export class Cluster {
     return { ...plan, record: plan.record && { ...plan.record, objects } };
   }
 
-  async #manifests({ manifests = [], namespace = "shop" }: Version): Promise<Bundle> {
+  async #manifestBundleOf({ manifests = [], namespace = "shop" }: AppVersion): Promise<Bundle> {
     const files = new Map([["app.yaml", { bytes: Buffer.from(manifests.join("\n---\n")) }]]);
     return resolveBundle(this.api, await readInThisProcess({ files, namespace }), namespace);
   }
 }
 
-async function project(version: Version): Promise<Bundle> {
+async function composeBundleOf(version: AppVersion): Promise<Bundle> {
   const { name = "shop", namespace = "shop", directory = "/app", files = {}, environment = {}, node } = version;
   const { services, volumes = "data: {}", networks = "" } = version;
   const text = `name: ${name}\nservices: {${services}}\nvolumes: {${volumes}}\nnetworks: {${networks}}`;
@@ -186,24 +188,24 @@ async function project(version: Version): Promise<Bundle> {
     profiles: [],
     files: reader,
   });
-  const composed = await composedObjects(
+  const composed = await projectToObjects(
     parsed,
-    { files: reader, directories: { node: async () => node, read } },
+    { files: reader, directories: { nodeName: async () => node, read } },
     version,
   );
   return { ...composeBundle(composed, namespace, "compose.yaml"), projectName: name };
 }
 
 /** One step of a test scenario: a version to deploy, or a function that changes the cluster. */
-export type HistoryStep = Version | ((cluster: Cluster) => void);
-export const down: HistoryStep = (cluster) => cluster.down();
-export const restoreFromBackup: HistoryStep = (cluster) => cluster.renewUids();
-export const dropDeploymentRecords: HistoryStep = (cluster) => cluster.dropRecords();
+export type ScenarioStep = AppVersion | ((cluster: Cluster) => void);
+export const composeDown: ScenarioStep = (cluster) => cluster.composeDown();
+export const restoreFromBackup: ScenarioStep = (cluster) => cluster.renewUids();
+export const dropDeploymentRecords: ScenarioStep = (cluster) => cluster.dropRecords();
 
 /** Runs the steps of `scenario` in order, and returns the plan of the last deploy. */
-export async function planAfter(history: readonly HistoryStep[], cluster = new Cluster()): Promise<Plan> {
+export async function planAfter(scenario: readonly ScenarioStep[], cluster = new Cluster()): Promise<Plan> {
   let plan: Plan | undefined;
-  for (const event of history)
+  for (const event of scenario)
     if (typeof event === "function") event(cluster);
     else plan = await cluster.deploy(event);
   if (plan === undefined) throw new Error("the history has no deploy");
@@ -211,10 +213,10 @@ export async function planAfter(history: readonly HistoryStep[], cluster = new C
 }
 
 /** A test case: its title, its steps, and the hazard IDs expected for the last deploy. */
-export type Case = readonly [string, readonly HistoryStep[], readonly string[]];
+export type HazardTestCase = readonly [string, readonly ScenarioStep[], readonly string[]];
 
-export const hazardsAfter = async (history: readonly HistoryStep[]): Promise<string[]> =>
-  (await planAfter(history)).hazards.map(({ id }) => id);
+export const hazardsAfter = async (scenario: readonly ScenarioStep[]): Promise<string[]> =>
+  (await planAfter(scenario)).hazards.map(({ id }) => id);
 
 export const service = (name: string, extraFields = "", image = "app:1"): string =>
   `${name}: {image: "${image}", ${extraFields}}`;

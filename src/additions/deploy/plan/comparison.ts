@@ -8,9 +8,9 @@ import type { Bundle } from "../bundle.ts";
 import type { Manifest } from "../manifest.ts";
 import type { DeploymentId, RecordedService } from "../record/record.ts";
 import { dataKey, serviceKey, servicesOf } from "../record/services.ts";
-import { isTopWorkload, projectOf, targetKey } from "../record/workloads.ts";
+import { isTopLevelWorkload, projectOf, targetKey } from "../record/workloads.ts";
 import type { Hazard, HazardKind } from "./hazard.ts";
-import type { LiveObject, Observed, PlanOptions } from "./plan.ts";
+import type { ClusterSnapshot, LiveObject, PlanOptions } from "./plan.ts";
 
 export interface ServiceChange {
   readonly manifest: Manifest;
@@ -21,13 +21,13 @@ export interface ServiceChange {
 }
 
 export interface Comparison {
-  readonly observed: Observed;
+  readonly observed: ClusterSnapshot;
   /** The new objects, rewritten to mount the PVCs and host directories that already hold the app's data. */
   readonly bundle: Bundle;
   readonly options: PlanOptions;
-  readonly selected: readonly Manifest[];
+  readonly manifestsToApply: readonly Manifest[];
   /** The changes to all services in the bundle, including services that this deploy does not apply. */
-  readonly services: readonly ServiceChange[];
+  readonly allChanges: readonly ServiceChange[];
   /** The changes to the services that this deploy applies. */
   readonly changes: readonly ServiceChange[];
   readonly liveOf: (manifest: Manifest) => LiveObject | undefined;
@@ -51,13 +51,13 @@ export const titleOfService = ({ project }: Bundle, { name, workload }: Recorded
  * Returns the services in the new files. Compose services also get details that their manifests lack, such as the
  * source of each volume and the interpolated variables.
  */
-function nextServices({ manifests, services }: Bundle, { objects }: Observed) {
+function nextServices({ manifests, services }: Bundle, { objects }: ClusterSnapshot) {
   const keys = new Set(manifests.map(targetKey));
   const referencedObjects = [
     ...manifests,
     ...objects.filter((one) => !keys.has(targetKey(one)) && /Secret|ConfigMap/.test(one.kind.kind)),
   ];
-  return manifests.filter(isTopWorkload).flatMap((manifest) =>
+  return manifests.filter(isTopLevelWorkload).flatMap((manifest) =>
     servicesOf(manifest, referencedObjects).map((service): { manifest: Manifest; next: RecordedService } => {
       const info = services.find(({ name, workload }) => name === service.name && workload === service.workload);
       if (info === undefined) return { manifest, next: service };
@@ -76,12 +76,12 @@ function nextServices({ manifests, services }: Bundle, { objects }: Observed) {
 }
 
 /** Pairs each service in the files with the running service that it replaces. */
-export function serviceChanges(observed: Observed, bundle: Bundle): ServiceChange[] {
+export function serviceChanges(observed: ClusterSnapshot, bundle: Bundle): ServiceChange[] {
   const { record, objects } = observed;
   const keys = new Set(bundle.manifests.map(targetKey));
   const recorded = record?.services ?? [];
   const adoptedServices = objects
-    .filter((one) => keys.has(targetKey(one)) && isTopWorkload(one))
+    .filter((one) => keys.has(targetKey(one)) && isTopLevelWorkload(one))
     .filter((one) => bundle.project === undefined || projectOf(one) !== bundle.project)
     .flatMap((one) => servicesOf(one, objects))
     .filter((service) => !recorded.some((one) => serviceKey(one) === serviceKey(service)));
@@ -90,7 +90,7 @@ export function serviceChanges(observed: Observed, bundle: Bundle): ServiceChang
   const isSame = (a: RecordedService, b: RecordedService) =>
     bundle.project === undefined ? serviceKey(a) === serviceKey(b) : a.name === b.name;
   const removedServices = previousServices.filter(
-    (one) => !all.some(({ next }) => isSame(one, next)) && !isDeclared(bundle, one.name),
+    (one) => !all.some(({ next }) => isSame(one, next)) && !isDeclaredInComposeFiles(bundle, one.name),
   );
   // The record also lists services that an earlier deploy removed. Such an entry counts only if its workload still
   // exists. Otherwise a service that reuses the name is treated as new, and goes through rename detection.
@@ -109,7 +109,7 @@ export function serviceChanges(observed: Observed, bundle: Bundle): ServiceChang
 }
 
 /** Whether the Compose files define the service, even if its profile is not active. */
-export const isDeclared = ({ declared }: Bundle, name: string): boolean => declared.includes(name);
+export const isDeclaredInComposeFiles = ({ declared }: Bundle, name: string): boolean => declared.includes(name);
 
 /** Returns the image's repository, without the service name suffix that Compose adds to the images it builds. */
 export function repositoryOf({ image, name }: RecordedService): string {
@@ -120,7 +120,7 @@ export function repositoryOf({ image, name }: RecordedService): string {
 const writableMountsOf = ({ mounts }: RecordedService) => mounts.filter(({ isWritable }) => isWritable);
 const pathsOf = (service: RecordedService) => writableMountsOf(service).map(({ path }) => path);
 const settingsOf = ({ variables, ports, routes }: RecordedService) => [...variables, ...ports, ...routes];
-const dataOf = (service: RecordedService) =>
+const dataKeysOf = (service: RecordedService) =>
   writableMountsOf(service).flatMap(({ identity, backing }) => [
     ...(identity === undefined ? [] : [canonicalJson(identity)]),
     ...[dataKey(backing, service.namespace) ?? []].flat(),
@@ -135,19 +135,20 @@ function renamedFrom(
   removedServices: readonly RecordedService[],
   added: readonly RecordedService[],
 ) {
-  const isOnlyPair = added.length === 1 && removedServices.filter(({ isRemoved }) => !isRemoved).length === 1;
+  const isOneAddedAndOneRemoved =
+    added.length === 1 && removedServices.filter(({ isRemoved }) => !isRemoved).length === 1;
   const score = (old: RecordedService, candidate = next) => {
     const shares = (keysOf: (service: RecordedService) => string[]) =>
       keysOf(old).some((key) => keysOf(candidate).includes(key));
-    if (old.isRemoved) return shares(dataOf) ? 2 : 0;
+    if (old.isRemoved) return shares(dataKeysOf) ? 2 : 0;
     const isSameWorkload = old.workload === candidate.workload && old.namespace === candidate.namespace;
     const evidence: readonly [boolean, number][] = [
-      [shares(dataOf), 4],
+      [shares(dataKeysOf), 4],
       [repositoryOf(old) === repositoryOf(candidate), 2],
       [isSameWorkload, 1],
       [shares(pathsOf), 1],
       [shares(settingsOf), 1],
-      [isOnlyPair, 1],
+      [isOneAddedAndOneRemoved, 1],
     ];
     return evidence.reduce((sum, [applies, weight]) => sum + (applies ? weight : 0), 0);
   };

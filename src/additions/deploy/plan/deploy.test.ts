@@ -4,18 +4,19 @@ import {
   Cluster,
   claim,
   dropDeploymentRecords,
-  type HistoryStep,
   planAfter,
+  type ScenarioStep,
   secret,
   service,
   serviceWithVolumes,
   workload,
 } from "./cluster.test_support.ts";
 
-const serviceWithPort = (name: string, text = "80:80", image = "app:1") => service(name, `ports: ["${text}"]`, image);
+const serviceWithPort = (name: string, portMapping = "80:80", image = "app:1") =>
+  service(name, `ports: ["${portMapping}"]`, image);
 const serviceWithRoute = (name: string, extraFields = "") =>
   service(name, `expose: ["80"], labels: {traefik.http.routers.a.rule: "Host(\`shop.test\`)", ${extraFields}}`);
-const files = (...services: string[]) => ({ services: services.join(", ") });
+const composeFile = (...services: string[]) => ({ services: services.join(", ") });
 const db = (name: string, extraFields = "") => service(name, `volumes: ["data:/data"], ${extraFields}`);
 
 const dbWithStrategy = (image: string, type = "Recreate") => ({
@@ -28,44 +29,63 @@ const dbWithStrategy = (image: string, type = "Recreate") => ({
  * Service, "web-routes" its Ingress and "web-networks" its NetworkPolicy. A "close" step removes a Service's old port
  * before the new port opens.
  */
-const cases: [string, HistoryStep[], string[]][] = [
+const cases: [string, ScenarioStep[], string[]][] = [
   ["a manifest's new image", [dbWithStrategy("app:1"), dbWithStrategy("app:2")], ["pull db", "apply db"]],
   [
     "a rolling update",
     [dbWithStrategy("app:1", "RollingUpdate"), dbWithStrategy("app:2", "RollingUpdate")],
     ["apply db"],
   ],
-  ["a removed port", [files(serviceWithPort("web")), files(service("web"))], ["delete web-published", "apply web"]],
   [
-    "a port that moves to an address",
-    [files(serviceWithPort("web")), dropDeploymentRecords, files(serviceWithPort("web", "127.0.0.1:81:80"))],
+    "a removed port",
+    [composeFile(serviceWithPort("web")), composeFile(service("web"))],
+    ["delete web-published", "apply web"],
+  ],
+  [
+    "a published port that is now bound to a specific host IP",
+    [
+      composeFile(serviceWithPort("web")),
+      dropDeploymentRecords,
+      composeFile(serviceWithPort("web", "127.0.0.1:81:80")),
+    ],
     ["delete web-published", "apply web"],
   ],
   [
     "a port that moves to another service",
-    [files(serviceWithPort("web")), files(serviceWithPort("gate"), serviceWithPort("web", "81:80"))],
+    [composeFile(serviceWithPort("web")), composeFile(serviceWithPort("gate"), serviceWithPort("web", "81:80"))],
     ["close web-published", "apply gate-published", "apply gate", "apply web", "apply web-published"],
   ],
   [
-    "a new route to the image's port",
-    [files(service("web")), files(serviceWithRoute("web").replace('expose: ["80"], ', ""))],
+    "a new route to a service that declares no port",
+    [composeFile(service("web")), composeFile(serviceWithRoute("web").replace('expose: ["80"], ', ""))],
     ["apply web", "apply web-routes"],
   ],
-  ["a new port", [files(service("web")), files(serviceWithPort("web"))], ["apply web", "apply web-published"]],
-  ["a new route", [files(service("web")), files(serviceWithRoute("web"))], ["apply web", "apply web-routes"]],
+  [
+    "a new port",
+    [composeFile(service("web")), composeFile(serviceWithPort("web"))],
+    ["apply web", "apply web-published"],
+  ],
+  [
+    "a new route",
+    [composeFile(service("web")), composeFile(serviceWithRoute("web"))],
+    ["apply web", "apply web-routes"],
+  ],
   [
     "a route that gets a middleware",
-    [files(serviceWithRoute("web")), files(serviceWithRoute("web", "traefik.http.routers.a.middlewares: x"))],
+    [
+      composeFile(serviceWithRoute("web")),
+      composeFile(serviceWithRoute("web", "traefik.http.routers.a.middlewares: x")),
+    ],
     ["delete web-routes", "apply web"],
   ],
   [
     "a route of a renamed service",
-    [files(serviceWithRoute("web")), files(serviceWithRoute("app"))],
+    [composeFile(serviceWithRoute("web")), composeFile(serviceWithRoute("app"))],
     ["delete web-routes", "apply app-routes", "apply app"],
   ],
   [
     "a renamed service",
-    [files(serviceWithPort("web")), { ...files(serviceWithPort("app", "80:80", "app:2")), prunes: true }],
+    [composeFile(serviceWithPort("web")), { ...composeFile(serviceWithPort("app", "80:80", "app:2")), prunes: true }],
     [
       "pull app",
       "delete web-published",
@@ -76,32 +96,40 @@ const cases: [string, HistoryStep[], string[]][] = [
       "delete web-networks",
     ],
   ],
-  ["a new image", [files(db("db")), files(service("db", 'volumes: ["data:/data"]', "app:2"))], ["pull db", "apply db"]],
-  ["a service that becomes a Job", [files(db("db")), files(db("db", 'restart: "no"'))], ["delete db", "apply db"]],
   [
-    "a service that leaves a pod",
-    [files(service("vpn"), db("db", "network_mode: service:vpn")), files(db("db"), service("vpn"))],
+    "a new image",
+    [composeFile(db("db")), composeFile(service("db", 'volumes: ["data:/data"]', "app:2"))],
+    ["pull db", "apply db"],
+  ],
+  [
+    "a service that becomes a Job",
+    [composeFile(db("db")), composeFile(db("db", 'restart: "no"'))],
+    ["delete db", "apply db"],
+  ],
+  [
+    "a service that stops sharing another service's pod",
+    [composeFile(service("vpn"), db("db", "network_mode: service:vpn")), composeFile(db("db"), service("vpn"))],
     ["delete vpn", "apply db", "apply vpn"],
   ],
   [
     "a service of an inactive profile",
     [
-      files(serviceWithPort("a"), service("b")),
-      { ...files(service("a", "profiles: [x]"), service("b")), prunes: true },
+      composeFile(serviceWithPort("a"), service("b")),
+      { ...composeFile(service("a", "profiles: [x]"), service("b")), prunes: true },
     ],
     ["apply b"],
   ],
   [
     "a service that is not selected",
     [
-      files(serviceWithPort("a"), service("b")),
-      { ...files(service("a"), service("b")), only: ({ name }) => name === "b" },
+      composeFile(serviceWithPort("a"), service("b")),
+      { ...composeFile(service("a"), service("b")), only: ({ name }) => name === "b" },
     ],
     ["apply b"],
   ],
   [
-    "the host's network",
-    [files(service("a")), files(service("a", "network_mode: host"))],
+    "a service that switches to host networking",
+    [composeFile(service("a")), composeFile(service("a", "network_mode: host"))],
     ["apply a", "delete a-networks"],
   ],
 ];
@@ -117,14 +145,14 @@ test.each(cases)("plans the steps for %s", async (_, history, expected) => {
 
 const path = "/api/v1/namespaces/shop/secrets/keys";
 const pruneCases: [string, (cluster: Cluster) => void, string | undefined][] = [
-  ["its own Secret", () => {}, undefined],
+  ["a Secret that this deployment created", () => {}, undefined],
   [
     "a Secret that another tool applied",
     (one) => one.put(path, one.objects.get(path) ?? {}, "kubectl"),
     "kubectl has applied it since",
   ],
   [
-    "a Secret that was created again",
+    "a Secret that a user deleted and re-created",
     (one) => {
       one.objects.delete(path);
       one.put(path, { metadata: { name: "keys" } });
@@ -150,7 +178,7 @@ test.each(pruneCases)("decides whether to prune %s", async (_, change, reason) =
 });
 
 // A deployment record is a ConfigMap that describes an app's last deploy.
-test("an unchanged deploy writes nothing, and reads only deployment records outside its namespace", async () => {
+test("an unchanged deploy writes nothing, and its only request outside its namespace lists the deployment records", async () => {
   const cluster = new Cluster();
   const version = {
     services: `${serviceWithVolumes("db", "data:/data", "./files:/files")}, ${serviceWithPort("web")}`,
@@ -163,26 +191,26 @@ test("an unchanged deploy writes nothing, and reads only deployment records outs
   expect(others.map((one) => one.path)).toEqual(["/api/v1/configmaps"]);
 });
 
-test("infers a corrupt or unreadable deployment record from the running objects", async () => {
-  const record = "/api/v1/namespaces/shop/configmaps/wherry-project.shop";
-  const faults: HistoryStep[] = [
-    (one) => one.put(record, { ...one.objects.get(record), data: { "record.json": "{" } }),
+test("falls back to the live objects if the deployment record is corrupt or unreadable", async () => {
+  const recordPath = "/api/v1/namespaces/shop/configmaps/wherry-project.shop";
+  const faults: ScenarioStep[] = [
+    (one) => one.put(recordPath, { ...one.objects.get(recordPath), data: { "record.json": "{" } }),
     (one) => Object.assign(one, { isForbidden: (request: { path: string }) => request.path.includes("configmaps") }),
   ];
   for (const fault of faults)
-    expect((await planAfter([files(db("db")), fault, files(db("pg"))])).hazards).toMatchObject([
+    expect((await planAfter([composeFile(db("db")), fault, composeFile(db("pg"))])).hazards).toMatchObject([
       { id: "writer:pg:db" },
     ]);
 });
 
 test("finds a project's namespace by its original name, with or without a deployment record", async () => {
   const cluster = new Cluster();
-  await cluster.deploy({ ...files(db("db")), name: "my_app", namespace: "default" });
+  await cluster.deploy({ ...composeFile(db("db")), name: "my_app", namespace: "default" });
   const findNamespaces = () => Promise.all(["my_app", "my-app"].map((name) => findProjectNamespace(cluster.api, name)));
   expect(await findNamespaces()).toEqual(["default", "my-app"]);
   cluster.dropRecords();
   expect(await findNamespaces()).toEqual(["default", "my-app"]);
-  await cluster.deploy({ ...files(db("db")), name: "my-app", namespace: "my-app" });
+  await cluster.deploy({ ...composeFile(db("db")), name: "my-app", namespace: "my-app" });
   expect(await findNamespaces()).toEqual(["default", "my-app"]);
 });
 

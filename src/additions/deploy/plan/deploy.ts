@@ -8,43 +8,47 @@ import type { Bundle } from "../bundle.ts";
 import { keyOf, refOf } from "../manifest.ts";
 import { isKind, projectOf, targetKey } from "../record/workloads.ts";
 import { type Comparison, serviceChanges } from "./comparison.ts";
-import { blankHazards } from "./hazards/blank.ts";
+import { emptiedValueHazards } from "./hazards/blank.ts";
 import { dataHazards, emptyVolumeNotes, reusedVolumeNotes } from "./hazards/data.ts";
 import { nodeHazards } from "./hazards/data_node.ts";
 import { inUseHazards } from "./hazards/in_use.ts";
 import { ownerHazards } from "./hazards/owner.ts";
 import { restrictionHazards } from "./hazards/restriction.ts";
 import { dataHandover } from "./hazards/writer.ts";
-import { deployedOneOffHazards } from "./hazards/writer_one_off.ts";
+import { oneOffHazardsForDeploy } from "./hazards/writer_one_off.ts";
 import { portHandover } from "./hazards/writer_ports.ts";
-import { keepData } from "./keep_data.ts";
+import { reuseExistingVolumes } from "./keep_data.ts";
 import { leftoversOf, whyNotPruned } from "./leftovers.ts";
 import { nextRecord } from "./next_record.ts";
-import type { KeptObject, LiveObject, Observed, Plan, PlanOptions } from "./plan.ts";
+import type { ClusterSnapshot, KeptObject, LiveObject, Plan, PlanOptions } from "./plan.ts";
 import { removalSteps } from "./removal_steps.ts";
 import { withRollingUpdates } from "./rolling_updates.ts";
 import { orderedSteps } from "./steps.ts";
 
-export function planDeploy(observed: Observed, originalBundle: Bundle, options: PlanOptions = {}): Plan {
-  const { bundle: bundleWithKeptData, notes } = keepData(observed, originalBundle);
-  const bundle = withRollingUpdates(observed, bundleWithKeptData);
+export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, options: PlanOptions = {}): Plan {
+  const { bundle: bundleWithExistingVolumes, notes } = reuseExistingVolumes(observed, originalBundle);
+  const bundle = withRollingUpdates(observed, bundleWithExistingVolumes);
   const comparison = compare(observed, bundle, originalBundle, options);
   // Leftovers are the app's live objects that are not in the new files. Orphans are the leftovers that are deleted only
   // if pruning is enabled.
   const leftovers = leftoversOf(comparison);
-  const { superseded, closed, environments, orphans } = leftovers;
+  const { superseded, obsoleteServicesAndIngresses, oldEnvSecrets, orphans } = leftovers;
 
   const prunable = options.prunes ? orphans.filter((one) => whyNotPruned(comparison, one) === undefined) : [];
-  const removal = removalSteps(observed, [...superseded, ...closed, ...prunable, ...environments], comparison.selected);
-  const removals = removal.steps.filter((step) => step.type === "delete");
-  const pruned = prunable.filter((one) => removals.some(({ target }) => target === one));
+  const removalPlan = removalSteps(
+    observed,
+    [...superseded, ...obsoleteServicesAndIngresses, ...prunable, ...oldEnvSecrets],
+    comparison.manifestsToApply,
+  );
+  const deleteSteps = removalPlan.steps.filter((step) => step.type === "delete");
+  const pruned = prunable.filter((one) => deleteSteps.some(({ target }) => target === one));
   // A handover lists the old objects that must be deleted before new workloads can use their data or ports.
   const handovers = [dataHandover(comparison, leftovers, pruned), portHandover(comparison, leftovers, pruned)];
   const steps = orderedSteps(
     comparison,
     leftovers,
-    removals,
-    handovers.flatMap(({ stopped }) => stopped),
+    deleteSteps,
+    handovers.flatMap(({ objectsToDeleteFirst }) => objectsToDeleteFirst),
   );
   const deleted = steps.flatMap((step) => (step.type === "delete" ? [step.target] : []));
 
@@ -52,9 +56,9 @@ export function planDeploy(observed: Observed, originalBundle: Bundle, options: 
     ...ownerHazards(comparison),
     ...dataHazards(comparison),
     ...nodeHazards(comparison),
-    ...deployedOneOffHazards(comparison),
+    ...oneOffHazardsForDeploy(comparison),
     ...handovers.flatMap((one) => one.hazards),
-    ...blankHazards(comparison),
+    ...emptiedValueHazards(comparison),
     ...restrictionHazards(comparison, deleted),
     ...inUseHazards(comparison, deleted),
   ];
@@ -62,7 +66,7 @@ export function planDeploy(observed: Observed, originalBundle: Bundle, options: 
     .filter((one) => !deleted.includes(one))
     .map((one): KeptObject => {
       const object = refOf(one);
-      const keptReason = removal.kept.find((other) => keyOf(other.object) === keyOf(object))?.reason;
+      const keptReason = removalPlan.kept.find((other) => keyOf(other.object) === keyOf(object))?.reason;
       return { object, reason: whyNotPruned(comparison, one) ?? keptReason ?? "orphans are removed only on request" };
     });
   return {
@@ -81,26 +85,36 @@ export function planDeploy(observed: Observed, originalBundle: Bundle, options: 
 }
 
 function compare(
-  observed: Observed,
+  observed: ClusterSnapshot,
   bundle: Bundle,
   originalBundle: Bundle,
   { only, ...options }: PlanOptions,
 ): Comparison {
-  // Evaluate the `only` filter on the original manifests, because `reuseExistingVolumes` may have renamed PVCs. `given`
-  // is the object as it was read from its file, so it is the same in both bundles.
-  const chosen = new Set(originalBundle.manifests.filter((one) => only?.(one) !== false).map((one) => one.given));
-  const selected = bundle.manifests.filter((one) => chosen.has(one.given));
-  const services = serviceChanges(observed, bundle);
+  // Evaluate the `only` filter on the original manifests, because `reuseExistingVolumes` may have renamed PVCs.
+  // `originalObject` is the object as it was read from its file, so it is the same in both bundles.
+  const chosen = new Set(
+    originalBundle.manifests.filter((one) => only?.(one) !== false).map((one) => one.originalObject),
+  );
+  const manifestsToApply = bundle.manifests.filter((one) => chosen.has(one.originalObject));
+  const allChanges = serviceChanges(observed, bundle);
   const live = new Map(observed.objects.map((one) => [targetKey(one), one]));
-  const changes = services.filter(({ manifest }) => selected.includes(manifest));
-  return { observed, bundle, options, selected, services, changes, liveOf: (one) => live.get(targetKey(one)) };
+  const changes = allChanges.filter(({ manifest }) => manifestsToApply.includes(manifest));
+  return {
+    observed,
+    bundle,
+    options,
+    manifestsToApply,
+    allChanges,
+    changes,
+    liveOf: (one) => live.get(targetKey(one)),
+  };
 }
 
 /** Warns about DNS names that also resolve to another project's Service in the same namespace. */
-function sharedNameNotes({ observed, bundle, selected }: Comparison): string[] {
+function sharedNameNotes({ observed, bundle, manifestsToApply }: Comparison): string[] {
   if (bundle.project === undefined) return [];
   const namesOf = ({ name, object }: LiveObject) => [name, ...dnsAliasesOf({ metadata: object.metadata ?? {} })];
-  const projectDnsNames = new Set(selected.filter((one) => isKind(one, "Service")).flatMap(namesOf));
+  const projectDnsNames = new Set(manifestsToApply.filter((one) => isKind(one, "Service")).flatMap(namesOf));
   return observed.objects
     .filter((one) => isKind(one, "Service") && projectOf(one) !== bundle.project)
     .flatMap((other) =>

@@ -2,7 +2,7 @@
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
-import { closedTarget, portsOf, routesOf } from "../record/exposure.ts";
+import { closedTargetPort, portsOf, routesOf } from "../record/exposure.ts";
 import { isKind } from "../record/workloads.ts";
 import type { LiveObject } from "./plan.ts";
 
@@ -15,7 +15,7 @@ const portsAndRoutes = (object: AnyObject) => [...portsOf(object), ...routesOf(o
 
 function openPortsAndRoutes(object: AnyObject | undefined): string[] {
   if (object === undefined) return [];
-  const ports = listAt(object, "spec", "ports").filter((one) => fieldOf(one, "targetPort") !== closedTarget);
+  const ports = listAt(object, "spec", "ports").filter((one) => fieldOf(one, "targetPort") !== closedTargetPort);
   return portsAndRoutes(withSpec(object, { ports }));
 }
 
@@ -40,11 +40,13 @@ export function onlyRenamesHost(next: AnyObject, live: AnyObject, domain: string
  * this copy instead of deleting the live object, which may have authentication or allow-list settings that a user
  * added.
  */
-export function withoutOpenings(next: AnyObject, live: AnyObject): AnyObject {
+export function withoutNewPortsAndRoutes(next: AnyObject, live: AnyObject): AnyObject {
   const opens = (fields: object) => opensPortOrRoute(withSpec(next, fields), live);
   const entries = (key: string) => listAt(next, "spec", key).filter(isRecord);
   if (next.kind === "Service") {
-    const ports = entries("ports").map((one) => (opens({ ports: [one] }) ? { ...one, targetPort: closedTarget } : one));
+    const ports = entries("ports").map((one) =>
+      opens({ ports: [one] }) ? { ...one, targetPort: closedTargetPort } : one,
+    );
     return withSpec(next, { ports });
   }
   const rules = entries("rules").map(({ http, ...rule }) => {
@@ -55,6 +57,6 @@ export function withoutOpenings(next: AnyObject, live: AnyObject): AnyObject {
 }
 
 /** Whether the object makes pods reachable from outside the cluster. */
-export const isEntrance = (one: LiveObject): boolean =>
+export const isExternallyExposed = (one: LiveObject): boolean =>
   isKind(one, "Ingress") ||
   (isKind(one, "Service") && ["LoadBalancer", "NodePort"].includes(String(fieldOf(one.object, "spec", "type"))));

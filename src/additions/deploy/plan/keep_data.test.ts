@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
 import {
   Cluster,
-  down,
+  composeDown,
   dropDeploymentRecords,
-  type HistoryStep,
   planAfter,
+  type ScenarioStep,
   service,
   serviceWithVolumes,
 } from "./cluster.test_support.ts";
@@ -24,35 +24,47 @@ const newDb = {
  * afterwards. The "record" is the stored description of the previous deploy. A deploy from a server runs on a cluster
  * node, and a deploy from a laptop runs outside the cluster.
  */
-const cases: [string, HistoryStep[], string[]][] = [
-  ["a renamed key with the volume's name", [withNamedVolume, withRenamedVolumeKey], ["data"]],
-  ["a renamed key, after down", [withNamedVolume, down, withRenamedVolumeKey], ["data"]],
-  ["a renamed key, without a record", [withNamedVolume, dropDeploymentRecords, withRenamedVolumeKey], ["data"]],
+const cases: [string, ScenarioStep[], string[]][] = [
+  ["a renamed volume key that keeps the Docker volume name", [withNamedVolume, withRenamedVolumeKey], ["data"]],
+  ["a renamed volume key, after compose down", [withNamedVolume, composeDown, withRenamedVolumeKey], ["data"]],
+  ["a renamed volume key, without a record", [withNamedVolume, dropDeploymentRecords, withRenamedVolumeKey], ["data"]],
   [
-    "a renamed key, after down without a record",
-    [withNamedVolume, down, dropDeploymentRecords, withRenamedVolumeKey],
+    "a renamed volume key, after compose down and without a record",
+    [withNamedVolume, composeDown, dropDeploymentRecords, withRenamedVolumeKey],
     ["data"],
   ],
-  ["a renamed key that is renamed back", [withRenamedVolumeKey, withNamedVolume], ["shop-data"]],
+  ["a volume key that is renamed back", [withRenamedVolumeKey, withNamedVolume], ["shop-data"]],
   ["a renamed service", [withBindMount(), withBindMount("pg")], ["db-data"]],
-  ["a renamed service, after down", [withBindMount(), down, withBindMount("pg")], ["db-data"]],
+  ["a renamed service, after compose down", [withBindMount(), composeDown, withBindMount("pg")], ["db-data"]],
   ["a renamed service, without a record", [withBindMount(), dropDeploymentRecords, withBindMount("pg")], ["db-data"]],
-  ["a new service with the old name", [withBindMount(), withBindMount("pg"), newDb], ["db-data-2", "db-data"]],
-  ["the server after a laptop", [withBindMount(), deployedFromServer], ["db-data"]],
   [
-    "the server after a laptop, without a record",
+    "a new service that takes a renamed service's old name",
+    [withBindMount(), withBindMount("pg"), newDb],
+    ["db-data-2", "db-data"],
+  ],
+  ["a deploy from a laptop, then from a server", [withBindMount(), deployedFromServer], ["db-data"]],
+  [
+    "a deploy from a laptop, then from a server, without a record",
     [withBindMount(), dropDeploymentRecords, deployedFromServer],
     ["db-data"],
   ],
-  ["a laptop after the server", [deployedFromServer, { ...withBindMount(), directory: "/home" }], ["/app/data n1"]],
   [
-    "a laptop after the server, without a record",
+    "a deploy from a server, then from a laptop",
+    [deployedFromServer, { ...withBindMount(), directory: "/home" }],
+    ["/app/data n1"],
+  ],
+  [
+    "a deploy from a server, then from a laptop, without a record",
     [deployedFromServer, dropDeploymentRecords, withBindMount()],
     ["/app/data n1"],
   ],
-  ["a laptop after down on the server", [deployedFromServer, down, withBindMount()], ["/app/data n1"]],
   [
-    "an image's VOLUME that is listed",
+    "a deploy from a server, then compose down, then a deploy from a laptop",
+    [deployedFromServer, composeDown, withBindMount()],
+    ["/app/data n1"],
+  ],
+  [
+    "a Dockerfile VOLUME that is later added to the Compose file",
     [
       { services: service("db") },
       (one) => one.addImageVolume("db", "/data"),

@@ -12,7 +12,7 @@
 import { canonicalJson } from "../../../lib/json/fields.ts";
 import type { Backing, DataIdentity, Mount } from "../../compose/mounts.ts";
 import { objectName } from "../../compose/names.ts";
-import { withRunningTemplate } from "../../compose/running_template.ts";
+import { alignWithRunningTemplate } from "../../compose/running_template.ts";
 import type { Bundle } from "../bundle.ts";
 import type { Manifest } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
@@ -21,8 +21,8 @@ import type { RecordedData, RecordedMount } from "../record/record.ts";
 import { imageVolumeClaims, isSameBacking, withImageVolumes } from "../record/services.ts";
 import { findIn, hostnameLabel, isKind, projectOf, replicasOf } from "../record/workloads.ts";
 import { type ServiceChange, serviceChanges } from "./comparison.ts";
-import type { Observed } from "./plan.ts";
-import { withBacking, withNode, withRecreateStrategy } from "./pod_mounts.ts";
+import type { ClusterSnapshot } from "./plan.ts";
+import { withBacking, withPinnedNode, withRecreateStrategy } from "./pod_mounts.ts";
 import { podTemplateOf } from "./usage.ts";
 
 const claimKind = "PersistentVolumeClaim";
@@ -30,7 +30,7 @@ const claimKind = "PersistentVolumeClaim";
 export const isSameIdentity = (a: DataIdentity | undefined, b: DataIdentity | undefined): boolean =>
   a !== undefined && b !== undefined && canonicalJson(a) === canonicalJson(b);
 
-export function keepData(observed: Observed, bundle: Bundle): { bundle: Bundle; notes: string[] } {
+export function reuseExistingVolumes(observed: ClusterSnapshot, bundle: Bundle): { bundle: Bundle; notes: string[] } {
   if (bundle.project === undefined) return { bundle, notes: [] };
   const changes = serviceChanges(observed, bundle);
   const locator = new DataLocator(observed, bundle, changes);
@@ -71,7 +71,7 @@ export function keepData(observed: Observed, bundle: Bundle): { bundle: Bundle; 
       claimBackings.length === 0
         ? [manifest.name]
         : claimBackings.flatMap((one) => (one.type === "claim" ? one.name : []));
-    return claimNames.filter((name) => locator.isApplied(name)).map((name) => withClaimName(manifest, name));
+    return claimNames.filter((name) => locator.shouldApplyClaim(name)).map((name) => withClaimName(manifest, name));
   });
   const isFirst = (one: Manifest) =>
     !isKind(one, claimKind) || findIn(manifests, claimKind, one.namespace, one.name) === one;
@@ -102,20 +102,24 @@ const withClaimName = (claim: Manifest, name: string): Manifest =>
  * Sets the node selector for the new backing. A pod with a host directory must run on that directory's node. A pod with
  * a PVC runs on the volume's node, which may be another host.
  */
-function withNodeSelectorFor({ objects }: Observed, manifest: Manifest, from: Backing, to: Backing): Manifest {
-  if (to.type === "hostPath") return withNode(manifest, to.node);
+function withNodeSelectorFor({ objects }: ClusterSnapshot, manifest: Manifest, from: Backing, to: Backing): Manifest {
+  if (to.type === "hostPath") return withPinnedNode(manifest, to.node);
   if (from.type !== "hostPath") return manifest;
   const live = findIn(objects, manifest.kind.kind, manifest.namespace, manifest.name);
   const { volumes = [] } = podTemplateOf(manifest.object)?.spec ?? {};
   const needsHost = volumes.some(({ hostPath }) => hostPath?.type) || portsOf(manifest.object).length > 0;
   const wasPinned = podTemplateOf(live?.object ?? {})?.spec.nodeSelector?.[hostnameLabel] !== undefined;
-  return needsHost || wasPinned ? manifest : withNode(manifest, undefined);
+  return needsHost || wasPinned ? manifest : withPinnedNode(manifest, undefined);
 }
 
-function keepRunningTemplate({ objects }: Observed, manifest: Manifest, changes: readonly ServiceChange[]): Manifest {
+function keepRunningTemplate(
+  { objects }: ClusterSnapshot,
+  manifest: Manifest,
+  changes: readonly ServiceChange[],
+): Manifest {
   const live = findIn(objects, manifest.kind.kind, manifest.namespace, manifest.name);
   const mounts = changes.flatMap(({ next }) => (next.workload === manifest.name ? next.mounts : []));
-  const object = withRunningTemplate(manifest.object, live && lastApplied(live.object), mounts);
+  const object = alignWithRunningTemplate(manifest.object, live && lastApplied(live.object), mounts);
   return object === manifest.object ? manifest : { ...manifest, object };
 }
 
@@ -124,7 +128,11 @@ function keepRunningTemplate({ objects }: Observed, manifest: Manifest, changes:
  * volumes. Normally the node sets Recreate on the live Deployment. But if the previous manifest had a strategy and the
  * new manifest has none, the apply would delete the field.
  */
-function keepRecreateStrategy({ objects }: Observed, manifest: Manifest, changes: readonly ServiceChange[]): Manifest {
+function keepRecreateStrategy(
+  { objects }: ClusterSnapshot,
+  manifest: Manifest,
+  changes: readonly ServiceChange[],
+): Manifest {
   const live = findIn(objects, "Deployment", manifest.namespace, manifest.name);
   if (live === undefined || JSON.stringify(lastApplied(live.object)?.spec)?.includes('"strategy":') === false)
     return manifest;
@@ -137,12 +145,12 @@ function keepRecreateStrategy({ objects }: Observed, manifest: Manifest, changes
 
 /** Finds where the data of each mount is. */
 class DataLocator {
-  readonly #observed: Observed;
+  readonly #observed: ClusterSnapshot;
   readonly #bundle: Bundle;
   readonly #changes: readonly ServiceChange[];
   readonly #knownData: RecordedData[];
 
-  constructor(observed: Observed, bundle: Bundle, changes: readonly ServiceChange[]) {
+  constructor(observed: ClusterSnapshot, bundle: Bundle, changes: readonly ServiceChange[]) {
     this.#observed = observed;
     this.#bundle = bundle;
     this.#changes = changes;
@@ -185,13 +193,13 @@ class DataLocator {
    * Whether the deploy applies this PVC. A PVC that was created by a node or by another project is only mounted, not
    * applied.
    */
-  isApplied(claim: string): boolean {
+  shouldApplyClaim(claim: string): boolean {
     const { namespace, project } = this.#bundle;
     const live = this.#findClaim(claim);
     if (live === undefined) return true;
     if (imageVolumeClaims([live], namespace, project).length > 0) return false;
     const isOnClaim = ({ backing }: Pick<Mount, "backing">) => backing.type === "claim" && backing.name === claim;
-    const shared = this.#observed.others
+    const shared = this.#observed.otherRecords
       .flatMap(({ id, data = [] }) => (id.namespace === namespace ? data.filter(isOnClaim) : []))
       .concat(this.#knownData.filter(isOnClaim))
       .filter(({ identity }) => identity.type === "volume" && this.#isMounted(identity));

@@ -3,13 +3,13 @@
  * A deployment is a Compose project or a named set of manifests, and its record lists the objects that it has applied.
  */
 
-import { environmentLabel } from "../../wherry_api/deploy/compose_label.ts";
+import { composeEnvironmentLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { keyOf } from "../manifest.ts";
 import { routesOf } from "../record/exposure.ts";
 import { appliersOf, isGitManager, isRollbackManager } from "../record/managers.ts";
 import { imageVolumeClaims, servicesOf } from "../record/services.ts";
 import { isKind, isServiceOf, projectOf, targetKey } from "../record/workloads.ts";
-import { type Comparison, isDeclared } from "./comparison.ts";
+import { type Comparison, isDeclaredInComposeFiles } from "./comparison.ts";
 import type { LiveObject } from "./plan.ts";
 import { belongsToAny, selects } from "./usage.ts";
 
@@ -17,17 +17,17 @@ export interface Leftovers {
   /** Workloads whose services now run in a workload of another kind or name. */
   readonly superseded: readonly LiveObject[];
   /** The Services and Ingresses that a redeployed Compose service no longer needs. */
-  readonly closed: readonly LiveObject[];
+  readonly obsoleteServicesAndIngresses: readonly LiveObject[];
   /** The NetworkPolicies that a redeployed Compose service no longer needs. */
-  readonly policies: readonly LiveObject[];
+  readonly obsoletePolicies: readonly LiveObject[];
   /** Old versions of the Secrets that hold the services' environment variables. */
-  readonly environments: readonly LiveObject[];
+  readonly oldEnvSecrets: readonly LiveObject[];
   /** All other objects that were removed from the files. */
   readonly orphans: readonly LiveObject[];
 }
 
 export function leftoversOf(comparison: Comparison): Leftovers {
-  const { observed, bundle, changes, services, selected } = comparison;
+  const { observed, bundle, changes, allChanges, manifestsToApply } = comparison;
   const { project, namespace } = bundle;
   const manifestKeys = new Set(bundle.manifests.map(targetKey));
   const recorded = new Set(observed.record?.objects.map(keyOf));
@@ -37,16 +37,16 @@ export function leftoversOf(comparison: Comparison): Leftovers {
   if (project === undefined) {
     const previous = new Set(comparison.options.previous?.map(keyOf));
     const orphans = notInFiles.filter((one) => recorded.has(targetKey(one)) || previous.has(targetKey(one)));
-    return { superseded: [], closed: [], policies: [], environments: [], orphans };
+    return { superseded: [], obsoleteServicesAndIngresses: [], obsoletePolicies: [], oldEnvSecrets: [], orphans };
   }
   const projectObjects = notInFiles.filter((one) => projectOf(one) === project && one.namespace === namespace);
   const appliedServiceNames = changes.map(({ next }) => next.name);
   const workloads = projectObjects.filter((one) => isServiceOf(project, one));
   const superseded = workloads.filter(({ name }) => appliedServiceNames.includes(name));
-  const appliedOrSuperseded = [...selected, ...superseded];
+  const appliedOrSuperseded = [...manifestsToApply, ...superseded];
   const isGeneratedFor = (name: string, pattern: RegExp) => appliedServiceNames.includes(pattern.exec(name)?.[1] ?? "");
-  const newRoutes = selected.flatMap(({ object }) => routesOf(object));
-  const closed = projectObjects.filter((one) => {
+  const newRoutes = manifestsToApply.flatMap(({ object }) => routesOf(object));
+  const obsoleteServicesAndIngresses = projectObjects.filter((one) => {
     if (isKind(one, "Service"))
       return (
         (recorded.has(targetKey(one)) || /-(published|image-port)$/.test(one.name)) &&
@@ -56,35 +56,40 @@ export function leftoversOf(comparison: Comparison): Leftovers {
     if (!isKind(one, "Ingress") || !pattern.test(one.name)) return false;
     return isGeneratedFor(one.name, pattern) || routesOf(one.object).some((route) => newRoutes.includes(route));
   });
-  const policies = projectObjects.filter(
+  const obsoletePolicies = projectObjects.filter(
     (one) => isKind(one, "NetworkPolicy") && isGeneratedFor(one.name, /^(.+)-networks$/),
   );
-  const environments = projectObjects.filter(({ object }) => object.metadata?.labels?.[environmentLabel] !== undefined);
+  const oldEnvSecrets = projectObjects.filter(
+    ({ object }) => object.metadata?.labels?.[composeEnvironmentLabel] !== undefined,
+  );
   const inactiveProfileWorkloads = workloads.filter(
-    (one) => !superseded.includes(one) && servicesOf(one, []).some(({ name }) => isDeclared(bundle, name)),
+    (one) =>
+      !superseded.includes(one) && servicesOf(one, []).some(({ name }) => isDeclaredInComposeFiles(bundle, name)),
   );
   const unusedVolumes = imageVolumeClaims(projectObjects, namespace, project)
     .filter(({ service, workload, path, claim }) => {
-      const next = services.find((one) => one.next.name === service)?.next;
+      const next = allChanges.find((one) => one.next.name === service)?.next;
       const backing = next?.mounts.find((mount) => mount.path === path)?.backing ?? { type: "imageVolume" };
       const isUsed = backing.type === "imageVolume" || (backing.type === "claim" && backing.name === claim);
-      return next === undefined ? !isDeclared(bundle, service) : next.workload !== workload || !isUsed;
+      return next === undefined ? !isDeclaredInComposeFiles(bundle, service) : next.workload !== workload || !isUsed;
     })
     .map(({ claim }) => claim);
-  const classified = new Set([...superseded, ...closed, ...policies, ...environments]);
-  const possibleUsers = [...inactiveProfileWorkloads, ...bundle.manifests].map(({ object }) => object);
+  const classified = new Set([...superseded, ...obsoleteServicesAndIngresses, ...obsoletePolicies, ...oldEnvSecrets]);
+  const possibleDependents = [...inactiveProfileWorkloads, ...bundle.manifests].map(({ object }) => object);
   const orphans = projectObjects.filter((one) => {
     if (isKind(one, "PersistentVolumeClaim") && unusedVolumes.includes(one.name)) return true;
     const isStillNeeded = belongsToAny(
       one.object,
-      isKind(one, "PersistentVolumeClaim") ? possibleUsers : possibleUsers.slice(0, inactiveProfileWorkloads.length),
+      isKind(one, "PersistentVolumeClaim")
+        ? possibleDependents
+        : possibleDependents.slice(0, inactiveProfileWorkloads.length),
     );
     const isWorkloadWithManifestName = bundle.manifests.some(
       (manifest) => manifest.name === one.name && workloads.includes(one),
     );
     return recorded.has(targetKey(one)) && !classified.has(one) && !isStillNeeded && !isWorkloadWithManifestName;
   });
-  return { superseded, closed, policies, environments, orphans };
+  return { superseded, obsoleteServicesAndIngresses, obsoletePolicies, oldEnvSecrets, orphans };
 }
 
 /**
@@ -110,7 +115,7 @@ export function whyNotPruned({ observed, bundle, options }: Comparison, orphan: 
   if (!prunableKinds[kind.group]?.includes(kind.kind)) return "deleting it could delete data";
   const key = targetKey(orphan);
   const uid = object.metadata?.uid;
-  const other = observed.others.find(({ objects }) =>
+  const other = observed.otherRecords.find(({ objects }) =>
     objects.some((one) => keyOf(one) === key && one.uid === uid && !one.isOrphan),
   );
   if (other !== undefined) return `the deployment ${other.id.name} also has it`;
@@ -126,6 +131,7 @@ export function whyNotPruned({ observed, bundle, options }: Comparison, orphan: 
   // Every object from a Compose project's previous deploy is safe to prune. Unlike plain manifests, a project never
   // adopts an existing object that lacks the project's label.
   if (bundle.project !== undefined && entry !== undefined) return undefined;
-  const isCreated = entry !== undefined && !entry.isAdopted && entry.uid !== undefined && entry.uid === uid;
-  return isCreated && (isSource || appliers.length > 0) ? undefined : "this deployment did not create it";
+  const wasCreatedByDeployment =
+    entry !== undefined && !entry.isAdopted && entry.uid !== undefined && entry.uid === uid;
+  return wasCreatedByDeployment && (isSource || appliers.length > 0) ? undefined : "this deployment did not create it";
 }

@@ -8,7 +8,7 @@ import { isRecord, listAt } from "../../../lib/record.ts";
 import { imagePortName } from "../../wherry_api/deploy/image_ports.ts";
 import type { Manifest } from "../manifest.ts";
 import { containersOf, findIn, isActive, isKind } from "../record/workloads.ts";
-import type { Observed } from "./plan.ts";
+import type { ClusterSnapshot } from "./plan.ts";
 import { podTemplateOf, selects } from "./usage.ts";
 
 const containerPorts = (workload: AnyObject) => containersOf(workload).flatMap(({ ports }) => ports ?? []);
@@ -30,9 +30,9 @@ export function withNamedPort(workload: Manifest, ports: readonly unknown[]): Ma
   // Skip the port if UDP uses the same number. A strategic merge patch identifies ports only by number, so it might put
   // the name on the UDP port.
   if (container === undefined || !listed.every(isTcp)) return workload;
-  const named = { name: imagePortName, containerPort, protocol: "TCP" };
-  if (listed[0] !== undefined) Object.assign(listed[0], named);
-  else Object.assign(container, { ports: [...(container.ports ?? []), named] });
+  const namedPort = { name: imagePortName, containerPort, protocol: "TCP" };
+  if (listed[0] !== undefined) Object.assign(listed[0], namedPort);
+  else Object.assign(container, { ports: [...(container.ports ?? []), namedPort] });
   return { ...workload, object };
 }
 
@@ -40,7 +40,11 @@ export function withNamedPort(workload: Manifest, ports: readonly unknown[]): Ma
  * Rewrites a Service or NetworkPolicy to refer to its workload's port by name. This starts when the port number first
  * changes, and continues in later deploys.
  */
-export function withNamedTargets({ objects }: Observed, workloads: readonly Manifest[], manifest: Manifest): Manifest {
+export function withNamedTargets(
+  { objects }: ClusterSnapshot,
+  workloads: readonly Manifest[],
+  manifest: Manifest,
+): Manifest {
   if (!isKind(manifest, "Service", "NetworkPolicy")) return manifest;
   const liveOf = ({ kind, namespace, name }: Manifest) => findIn(objects, kind.kind, namespace, name)?.object;
   const workload = workloads.find((one) => selects(manifest.object, one.object));
@@ -50,13 +54,13 @@ export function withNamedTargets({ objects }: Observed, workloads: readonly Mani
   if (oldPort === undefined || newPort === undefined) return manifest;
 
   const key = isKind(manifest, "Service") ? "targetPort" : "port";
-  const targets = (object: AnyObject, port: unknown) => tcpPortEntries(object).some((one) => one[key] === port);
+  const refersToPort = (object: AnyObject, port: unknown) => tcpPortEntries(object).some((one) => one[key] === port);
   // If the manifest still refers to the old port, the new port is an addition rather than a replacement, so keep the
   // numbers.
-  if (oldPort !== newPort && targets(manifest.object, oldPort)) return manifest;
+  if (oldPort !== newPort && refersToPort(manifest.object, oldPort)) return manifest;
   const pods = objects.filter((one) => isKind(one, "Pod") && isActive(one) && selects(live, one.object));
-  const canSwitch = targets(live, oldPort) && pods.every(({ object }) => namedPortOf(object) !== undefined);
-  if (!targets(live, imagePortName) && !(oldPort !== newPort && canSwitch)) return manifest;
+  const canSwitch = refersToPort(live, oldPort) && pods.every(({ object }) => namedPortOf(object) !== undefined);
+  if (!refersToPort(live, imagePortName) && !(oldPort !== newPort && canSwitch)) return manifest;
 
   const object = structuredClone(manifest.object);
   for (const entry of tcpPortEntries(object))

@@ -6,11 +6,11 @@ import { keyOf, refOf } from "../manifest.ts";
 import type { DeploymentRecord, RecordedData, RecordedObject, RecordedService } from "../record/record.ts";
 import { imageVolumeClaims, isSameBacking, serviceKey, withImageVolumes } from "../record/services.ts";
 import { targetKey } from "../record/workloads.ts";
-import { type Comparison, deploymentIdOf, isDeclared } from "./comparison.ts";
+import { type Comparison, deploymentIdOf, isDeclaredInComposeFiles } from "./comparison.ts";
 import { displacedDeployment } from "./hazards/owner.ts";
 import { isSameIdentity } from "./keep_data.ts";
 import type { LiveObject } from "./plan.ts";
-import { isOverlappingProject } from "./rolling_updates.ts";
+import { usesRollingUpdatesByDefault } from "./rolling_updates.ts";
 
 const sortedByKey = <T>(items: readonly T[], key: (item: T) => string): T[] =>
   items.toSorted((a, b) => (key(a) < key(b) ? -1 : 1));
@@ -28,17 +28,19 @@ export function nextRecord(
     version: 1,
     id,
     owner: bundle.owner ?? { type: "user" },
-    ...(isOverlappingProject(comparison.observed, bundle) && { overlapsVersions: true }),
+    ...(usesRollingUpdatesByDefault(comparison.observed, bundle) && { overlapsVersions: true }),
     objects: sortedByKey(objectsAfter(comparison, orphans, deleted), keyOf),
     services: sortedByKey(services, serviceKey),
-    data: sortedByKey(dataAfter(comparison, services), ({ backing }) => (backing.type === "claim" ? backing.name : "")),
+    data: sortedByKey(volumeMappingsAfter(comparison, services), ({ backing }) =>
+      backing.type === "claim" ? backing.name : "",
+    ),
   };
 }
 
 function objectsAfter(comparison: Comparison, orphans: readonly LiveObject[], deleted: readonly LiveObject[]) {
-  const { observed, bundle, selected, liveOf } = comparison;
+  const { observed, bundle, manifestsToApply, liveOf } = comparison;
   const recorded = new Map(observed.record?.objects.map((one) => [keyOf(one), one]));
-  const applied = selected.map((manifest): RecordedObject => {
+  const applied = manifestsToApply.map((manifest): RecordedObject => {
     const [live, entry] = [liveOf(manifest), recorded.get(targetKey(manifest))];
     const previousOwner = live && displacedDeployment(comparison, manifest, live);
     return {
@@ -51,19 +53,19 @@ function objectsAfter(comparison: Comparison, orphans: readonly LiveObject[], de
       takeovers: previousOwner === undefined ? entry?.takeovers : previousOwner.takeovers + 1,
     };
   });
-  const appliedOrDeletedKeys = new Set([...selected, ...deleted].map(targetKey));
+  const appliedOrDeletedKeys = new Set([...manifestsToApply, ...deleted].map(targetKey));
   const orphanKeys = new Set(orphans.map(targetKey));
-  const others = [...recorded]
+  const untouchedObjects = [...recorded]
     .filter(([key]) => !appliedOrDeletedKeys.has(key))
     .map(([key, entry]): RecordedObject => ({ ...entry, isOrphan: orphanKeys.has(key) || undefined }));
-  return [...applied, ...others];
+  return [...applied, ...untouchedObjects];
 }
 
 function servicesAfter({ observed, bundle, changes }: Comparison, deleted: readonly LiveObject[]): RecordedService[] {
   const claims = imageVolumeClaims(observed.objects, bundle.namespace, bundle.project);
   const isDeleted = ({ workload, namespace }: RecordedService) =>
     deleted.some((one) => one.name === workload && one.namespace === namespace);
-  const others = (observed.record?.services ?? []).filter((service) => {
+  const retainedServices = (observed.record?.services ?? []).filter((service) => {
     const successor = changes.find(({ before }) => before === service);
     if (successor !== undefined && !successor.isRenamed) return false;
     if (
@@ -75,7 +77,7 @@ function servicesAfter({ observed, bundle, changes }: Comparison, deleted: reado
   });
   return [
     ...changes.map(({ next }) => withImageVolumes(next, claims)),
-    ...others.map((one) => ({ ...one, isRemoved: !isDeclared(bundle, one.name) || undefined })),
+    ...retainedServices.map((one) => ({ ...one, isRemoved: !isDeclaredInComposeFiles(bundle, one.name) || undefined })),
   ];
 }
 
@@ -83,7 +85,7 @@ function servicesAfter({ observed, bundle, changes }: Comparison, deleted: reado
  * Returns a one-to-one mapping of Compose volumes to PVCs. If there is a conflict, the applied services take precedence
  * over the old record.
  */
-function dataAfter({ observed }: Comparison, services: readonly RecordedService[]): RecordedData[] {
+function volumeMappingsAfter({ observed }: Comparison, services: readonly RecordedService[]): RecordedData[] {
   const mounts = services.flatMap((service) => service.mounts);
   const data: RecordedData[] = [];
   for (const { identity, backing } of [...mounts, ...(observed.record?.data ?? [])]) {

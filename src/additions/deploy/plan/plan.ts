@@ -14,14 +14,14 @@ export interface LiveObject extends Target {
 }
 
 /** The state of the cluster, as far as the caller may read it. */
-export interface Observed {
+export interface ClusterSnapshot {
   /**
    * This deployment's record. If an older Wherry release stored none, it is inferred from the live objects. Undefined
    * for a new or unnamed deployment.
    */
   readonly record: DeploymentRecord | undefined;
   /** The records of other deployments. */
-  readonly others: readonly DeploymentRecord[];
+  readonly otherRecords: readonly DeploymentRecord[];
   /**
    * The live objects that the planner needs:
    * - every object that the files or the record list;
@@ -30,7 +30,7 @@ export interface Observed {
    */
   readonly objects: readonly LiveObject[];
   /** The workloads and claims of other namespaces. They are read only if the files add data that could be shared. */
-  readonly elsewhere?: readonly LiveObject[] | undefined;
+  readonly objectsInOtherNamespaces?: readonly LiveObject[] | undefined;
   /**
    * The kinds that the caller may not list, each with its namespace. If pods cannot be listed, the planner deletes
    * nothing that a pod might use.

@@ -3,12 +3,12 @@
 import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
 import type { Backing } from "../../compose/mounts.ts";
 import type { Manifest } from "../manifest.ts";
-import { cleanPath } from "../record/services.ts";
+import { withoutTrailingSlash } from "../record/services.ts";
 import { hostnameLabel } from "../record/workloads.ts";
 
 type Fields = Record<string, unknown>;
 
-const recordsAt = (value: unknown, key: string): Fields[] => listAt(value, key).filter(isRecord);
+const objectsAt = (value: unknown, key: string): Fields[] => listAt(value, key).filter(isRecord);
 
 function withEditedPodSpec(manifest: Manifest, edit: (podSpec: Fields) => void): Manifest {
   const object = structuredClone(manifest.object);
@@ -27,21 +27,23 @@ export function withBacking(manifest: Manifest, service: string, path: string, b
       ? { hostPath: { path: backing.path, type: "DirectoryOrCreate" } }
       : { persistentVolumeClaim: { claimName: fieldOf(backing, "name") } };
   return withEditedPodSpec(manifest, (podSpec) => {
-    const containers = [...recordsAt(podSpec, "initContainers"), ...recordsAt(podSpec, "containers")];
+    const containers = [...objectsAt(podSpec, "initContainers"), ...objectsAt(podSpec, "containers")];
     const container = containers.find(({ name }) => name === service);
     if (container === undefined) return;
-    const containerMounts = recordsAt(container, "volumeMounts");
-    const mount = containerMounts.find(({ mountPath }) => cleanPath(mountPath) === path) ?? { mountPath: path };
-    const otherMounts = containers.flatMap((one) => recordsAt(one, "volumeMounts")).filter((one) => one !== mount);
-    const isExclusive = mount.name !== undefined && !otherMounts.some(({ name }) => name === mount.name);
-    let volumes = recordsAt(podSpec, "volumes");
+    const containerMounts = objectsAt(container, "volumeMounts");
+    const mount = containerMounts.find(({ mountPath }) => withoutTrailingSlash(mountPath) === path) ?? {
+      mountPath: path,
+    };
+    const otherMounts = containers.flatMap((one) => objectsAt(one, "volumeMounts")).filter((one) => one !== mount);
+    const isOnlyMountOfVolume = mount.name !== undefined && !otherMounts.some(({ name }) => name === mount.name);
+    let volumes = objectsAt(podSpec, "volumes");
     const matchingVolume = volumes.find(({ name: _, ...rest }) => JSON.stringify(rest) === JSON.stringify(source));
-    if (isExclusive && matchingVolume?.name !== mount.name)
+    if (isOnlyMountOfVolume && matchingVolume?.name !== mount.name)
       volumes = volumes.flatMap((one) =>
         one.name !== mount.name ? [one] : matchingVolume ? [] : [{ name: one.name, ...source }],
       );
     if (matchingVolume !== undefined) mount.name = matchingVolume.name;
-    else if (!isExclusive) {
+    else if (!isOnlyMountOfVolume) {
       let index = volumes.length;
       while (volumes.some(({ name }) => name === `v${index}`)) index++;
       mount.name = `v${index}`;
@@ -53,7 +55,7 @@ export function withBacking(manifest: Manifest, service: string, path: string, b
 }
 
 /** Pins the pod to `node`, or unpins it if `node` is undefined. */
-export function withNode(manifest: Manifest, node: string | undefined): Manifest {
+export function withPinnedNode(manifest: Manifest, node: string | undefined): Manifest {
   return withEditedPodSpec(manifest, (podSpec) => {
     const { [hostnameLabel]: _, ...rest } = isRecord(podSpec.nodeSelector) ? podSpec.nodeSelector : {};
     if (node === undefined && Object.keys(rest).length === 0) Reflect.deleteProperty(podSpec, "nodeSelector");

@@ -4,19 +4,23 @@ import { KindRegistry } from "../../../kinds/registry.ts";
 import type { Mount } from "../../compose/mounts.ts";
 import { refOf as ref } from "../manifest.ts";
 import type { DeploymentRecord } from "../record/record.ts";
-import type { LiveObject, Observed, Plan, RemovalRequest } from "./plan.ts";
+import type { ClusterSnapshot, LiveObject, Plan, RemovalRequest } from "./plan.ts";
 import { planRemoval } from "./removal.ts";
 import { removalSteps } from "./removal_steps.ts";
 
 const kinds = new KindRegistry(allKinds);
-const shop = { "compose.wherry.io/project": "shop" };
+const shopLabels = { "compose.wherry.io/project": "shop" };
 
 type Labels = Record<string, string>;
 type Fields = { metadata?: object; labels?: Labels; spec?: unknown };
 type PodDependencies = { claims?: string[]; secrets?: string[] };
-type WorkloadFields = PodDependencies & { kind?: string; labels?: Labels; spec?: object; needs?: string };
+type WorkloadFields = PodDependencies & { kind?: string; labels?: Labels; spec?: object; dependsOn?: string };
 
-function live(kindName: string, name: string, { metadata = {}, labels = shop, ...fields }: Fields = {}): LiveObject {
+function liveObject(
+  kindName: string,
+  name: string,
+  { metadata = {}, labels = shopLabels, ...fields }: Fields = {},
+): LiveObject {
   const kind = kinds.byName(kindName);
   if (kind === undefined) throw new Error(`unknown kind ${kindName}`);
   const object = {
@@ -34,9 +38,9 @@ const podSpec = ({ claims = [], secrets = [] }: PodDependencies) => ({
 });
 const workload = (
   name: string,
-  { kind = "Deployment", labels = shop, spec = {}, needs: dependsOn, ...used }: WorkloadFields = {},
+  { kind = "Deployment", labels = shopLabels, spec = {}, dependsOn, ...used }: WorkloadFields = {},
 ) =>
-  live(kind, name, {
+  liveObject(kind, name, {
     labels,
     metadata: dependsOn
       ? { annotations: { "compose.wherry.io/depends-on": `{"${dependsOn}":"service_started"}` } }
@@ -44,21 +48,21 @@ const workload = (
     spec: { ...spec, template: { metadata: { labels: { app: name } }, spec: podSpec(used) } },
   });
 const podOf = (name: string, used: PodDependencies) =>
-  live("Pod", `${name}-abc-1`, {
+  liveObject("Pod", `${name}-abc-1`, {
     labels: { app: name, "pod-template-hash": "abc" },
     metadata: { ownerReferences: [{ kind: "ReplicaSet", name: `${name}-abc`, uid: "set" }] },
     spec: podSpec(used),
   });
-const service = (name: string, app: string, type?: string, labels: Labels = shop) =>
-  live("Service", name, { labels, spec: { type, selector: { app } } });
-const policy = (app: string, labels: Labels = shop) =>
-  live("NetworkPolicy", `${app}-networks`, { labels, spec: { podSelector: { matchLabels: { app } } } });
-const ingress = (name: string, backends: string[], labels: Labels = shop) =>
-  live("Ingress", name, {
+const service = (name: string, app: string, type?: string, labels: Labels = shopLabels) =>
+  liveObject("Service", name, { labels, spec: { type, selector: { app } } });
+const policy = (app: string, labels: Labels = shopLabels) =>
+  liveObject("NetworkPolicy", `${app}-networks`, { labels, spec: { podSelector: { matchLabels: { app } } } });
+const ingress = (name: string, backends: string[], labels: Labels = shopLabels) =>
+  liveObject("Ingress", name, {
     labels,
     spec: { rules: [{ http: { paths: backends.map((one) => ({ backend: { service: { name: one } } })) } }] },
   });
-const claim = (name: string, fields?: Fields) => live("PersistentVolumeClaim", name, fields);
+const claim = (name: string, fields?: Fields) => liveObject("PersistentVolumeClaim", name, fields);
 const mount = (volume: string, name: string, isExternal = false): Mount => ({
   path: "/data",
   isWritable: true,
@@ -77,15 +81,15 @@ const dbService = (mounts: Mount[]) => ({
 });
 
 const db = workload("db", { claims: ["data"], secrets: ["password"] });
-const web = workload("web", { needs: "db", secrets: ["password"] });
-const project = [
+const web = workload("web", { dependsOn: "db", secrets: ["password"] });
+const projectObjects = [
   db,
   podOf("db", { claims: ["data"], secrets: ["password"] }),
   web,
   policy("db"),
   policy("web"),
   claim("data"),
-  live("Secret", "password"),
+  liveObject("Secret", "password"),
   service("db", "db"),
   service("web", "web"),
   service("web-published", "web", "LoadBalancer"),
@@ -101,29 +105,32 @@ const recordOf = (objects: LiveObject[], fields: Partial<DeploymentRecord> = {})
   services: [dbService([mount("shop_data", "data")])],
   ...fields,
 });
-const observed = (objects: LiveObject[], fields: Partial<Observed> = {}): Observed => ({
+const observed = (objects: LiveObject[], fields: Partial<ClusterSnapshot> = {}): ClusterSnapshot => ({
   record: recordOf(objects),
-  others: [],
+  otherRecords: [],
   unreadable: [],
   objects,
   ...fields,
 });
-const title = ({ kind, name }: { kind: string; name: string }) => `${kind} ${name}`;
+const kindAndName = ({ kind, name }: { kind: string; name: string }) => `${kind} ${name}`;
 const deletions = ({ steps }: Pick<Plan, "steps">) => steps.filter((step) => step.type === "delete");
-const deletedBy = (plan: Pick<Plan, "steps">) => deletions(plan).map(({ target }) => title(ref(target)));
+const deletedBy = (plan: Pick<Plan, "steps">) => deletions(plan).map(({ target }) => kindAndName(ref(target)));
 const keptBy = ({ kept }: Pick<Plan, "kept">) =>
-  Object.fromEntries(kept.map(({ object, reason }) => [title(object), reason]));
+  Object.fromEntries(kept.map(({ object, reason }) => [kindAndName(object), reason]));
 const prerequisitesOf = (plan: Pick<Plan, "steps">, name: string) =>
   deletions(plan)
-    .find(({ target }) => title(ref(target)) === name)
-    ?.after?.map(title);
-const manifestOf = (one: LiveObject) => ({ ...one, source: "compose.yaml", given: one.object });
-const planDown = (objects: LiveObject[], request: Partial<RemovalRequest> = {}, fields: Partial<Observed> = {}) =>
-  planRemoval(observed(objects, fields), { namespace: "shop", project: "shop", ...request });
+    .find(({ target }) => kindAndName(ref(target)) === name)
+    ?.after?.map(kindAndName);
+const manifestOf = (one: LiveObject) => ({ ...one, source: "compose.yaml", originalObject: one.object });
+const planDown = (
+  objects: LiveObject[],
+  request: Partial<RemovalRequest> = {},
+  fields: Partial<ClusterSnapshot> = {},
+) => planRemoval(observed(objects, fields), { namespace: "shop", project: "shop", ...request });
 
 describe("removing a project", () => {
   test("deletes Ingresses first, then workloads in reverse dependency order, and NetworkPolicies last", () => {
-    const plan = planDown(project);
+    const plan = planDown(projectObjects);
     expect(deletedBy(plan)).toEqual([
       "Service web-published",
       "Ingress web-routes",
@@ -141,11 +148,11 @@ describe("removing a project", () => {
   });
 
   test("keeps the deployment record while the project still has data", () => {
-    expect(planDown(project).record).toMatchObject({
+    expect(planDown(projectObjects).record).toMatchObject({
       objects: [{ name: "data" }],
       services: [{ name: "db", ports: [], mounts: [{ identity: { name: "shop_data" } }] }],
     });
-    expect(planDown(project, { volumes: true }).record).toBeUndefined();
+    expect(planDown(projectObjects, { volumes: true }).record).toBeUndefined();
   });
 
   const bind = (backing: Mount["backing"]): Mount => ({
@@ -155,9 +162,9 @@ describe("removing a project", () => {
 
   test("keeps a host directory in the deployment record if only other volumes are deleted", () => {
     const directory = bind({ type: "hostPath", path: "/srv/data", node: "n1" });
-    const record = recordOf(project, { services: [dbService([directory])] });
+    const record = recordOf(projectObjects, { services: [dbService([directory])] });
     const mountsAfter = (declared: Mount) =>
-      planDown(project, { volumes: true, declaredMounts: [declared] }, { record }).record?.services[0]?.mounts;
+      planDown(projectObjects, { volumes: true, declaredMounts: [declared] }, { record }).record?.services[0]?.mounts;
     expect(mountsAfter({ ...mount("shop_cache", "cache"), path: "/cache" })).toEqual([directory]);
     expect(mountsAfter(directory)).toBeUndefined();
   });
@@ -165,13 +172,15 @@ describe("removing a project", () => {
   test("keeps the PVC that replaces a bind mount if `keepsBindMounts` is set", () => {
     const bindOnClaim = bind({ type: "claim", name: "data" });
     const request = { volumes: true, keepsBindMounts: true };
-    const withRecordedMounts = (mounts: Mount[]) => ({ record: recordOf(project, { services: [dbService(mounts)] }) });
+    const withRecordedMounts = (mounts: Mount[]) => ({
+      record: recordOf(projectObjects, { services: [dbService(mounts)] }),
+    });
     for (const plan of [
-      planDown(project, request, withRecordedMounts([bindOnClaim])),
-      planDown(project, { ...request, declaredMounts: [bindOnClaim] }, withRecordedMounts([])),
+      planDown(projectObjects, request, withRecordedMounts([bindOnClaim])),
+      planDown(projectObjects, { ...request, declaredMounts: [bindOnClaim] }, withRecordedMounts([])),
     ])
       expect(keptBy(plan)["PersistentVolumeClaim data"]).toMatch(/bind mount/);
-    expect(deletedBy(planDown(project, request))).toContain("PersistentVolumeClaim data");
+    expect(deletedBy(planDown(projectObjects, request))).toContain("PersistentVolumeClaim data");
   });
 
   test.each([true, false])(
@@ -184,14 +193,14 @@ describe("removing a project", () => {
   );
 
   test("removing one service deletes only what no other service needs", () => {
-    const plan = planDown(project, { workloads: [ref(db)] });
+    const plan = planDown(projectObjects, { workloads: [ref(db)] });
     expect(deletedBy(plan)).toEqual(["Deployment db", "Service db", "NetworkPolicy db-networks"]);
     expect(keptBy(plan)).toEqual({ "Secret password": "the Deployment web uses it" });
   });
 
-  test("deletes the saved Compose files and a user-created Ingress only if `forgets` is set", () => {
-    const saved = live("Secret", "wherry-deploy-shop", { labels: { "wherry.io/deployed-files": "shop" } });
-    const objects = [...project, saved, ingress("own", ["web"], {})];
+  test("deletes the stored Compose files and a user-created Ingress only when the app is removed permanently (`forgets`)", () => {
+    const saved = liveObject("Secret", "wherry-deploy-shop", { labels: { "wherry.io/deployed-files": "shop" } });
+    const objects = [...projectObjects, saved, ingress("own", ["web"], {})];
     const extra = deletedBy(planDown(objects, { forgets: true })).filter(
       (one) => !deletedBy(planDown(objects)).includes(one),
     );
@@ -199,10 +208,12 @@ describe("removing a project", () => {
   });
 
   test("asks for confirmation if a Git source manages the project, and rejects a similarly named project", () => {
-    const sourceOwnedRecord = recordOf(project, { owner: { type: "source", name: "prod" } });
-    expect(planDown(project, {}, { record: sourceOwnedRecord }).hazards).toMatchObject([{ id: "owner:source:prod" }]);
-    const similar = recordOf(project, { id: { type: "compose", name: "shop_", namespace: "shop" } });
-    expect(planDown(project, {}, { record: undefined, others: [similar] }).problems).toEqual([
+    const sourceOwnedRecord = recordOf(projectObjects, { owner: { type: "source", name: "prod" } });
+    expect(planDown(projectObjects, {}, { record: sourceOwnedRecord }).hazards).toMatchObject([
+      { id: "owner:source:prod" },
+    ]);
+    const similar = recordOf(projectObjects, { id: { type: "compose", name: "shop_", namespace: "shop" } });
+    expect(planDown(projectObjects, {}, { record: undefined, otherRecords: [similar] }).problems).toEqual([
       expect.stringContaining("belong to the project shop_"),
     ]);
   });
@@ -210,30 +221,42 @@ describe("removing a project", () => {
 
 describe.each([
   ["the whole project", {}],
-  ["its service", { workloads: [ref(db)] }],
-  ["the app", { project: undefined, workloads: [ref(db)] }],
+  ["one Compose service", { workloads: [ref(db)] }],
+  ["a workload that is requested without a project", { project: undefined, workloads: [ref(db)] }],
 ])("deleting the volumes of %s", (_, scope) => {
   const replaceObject = (objects: LiveObject[], other: LiveObject) =>
-    objects.map((one) => (title(ref(one)) === title(ref(other)) ? other : one));
-  const markedExternal = recordOf(project, { services: [dbService([mount("data", "data", true)])] });
-  test.each<[string, LiveObject[], Partial<RemovalRequest>, Partial<Observed>, RegExp | undefined]>([
-    ["its own", project, {}, {}, undefined],
-    ["one whose key was renamed", project, { declaredMounts: [mount("shop_data", "pgdata")] }, {}, undefined],
-    ["one that another app uses", [...project, workload("report", { labels: {}, claims: ["data"] })], {}, {}, /report/],
-    ["one that a user created", replaceObject(project, claim("data", { labels: {} })), {}, {}, /external/],
+    objects.map((one) => (kindAndName(ref(one)) === kindAndName(ref(other)) ? other : one));
+  const markedExternal = recordOf(projectObjects, { services: [dbService([mount("data", "data", true)])] });
+  test.each<[string, LiveObject[], Partial<RemovalRequest>, Partial<ClusterSnapshot>, RegExp | undefined]>([
+    ["the project owns it", projectObjects, {}, {}, undefined],
+    ["its volume key was renamed", projectObjects, { declaredMounts: [mount("shop_data", "pgdata")] }, {}, undefined],
     [
-      "one that the file now calls external",
-      project,
+      "another app uses it",
+      [...projectObjects, workload("report", { labels: {}, claims: ["data"] })],
+      {},
+      {},
+      /report/,
+    ],
+    ["a user created it", replaceObject(projectObjects, claim("data", { labels: {} })), {}, {}, /external/],
+    [
+      "the Compose file now marks it as external",
+      projectObjects,
       { declaredMounts: [mount("data", "data", true)] },
       {},
       /external/,
     ],
-    ["one that the record calls external", project, {}, { record: markedExternal }, /external/],
-    ["one that left the file", project, { declaredMounts: [] }, {}, /not in the Compose file/],
-    ["one of another provisioner", project, { onlyToTrash: true }, {}, /trash/],
+    ["the deployment record marks it as external", projectObjects, {}, { record: markedExternal }, /external/],
+    ["it was removed from the Compose file", projectObjects, { declaredMounts: [] }, {}, /not in the Compose file/],
     [
-      "one whose users are unknown",
-      project,
+      "the deletion must be recoverable, but the provisioner has no trash",
+      projectObjects,
+      { onlyToTrash: true },
+      {},
+      /trash/,
+    ],
+    [
+      "the pods that might use it cannot be listed",
+      projectObjects,
       {},
       { unreadable: [{ kind: podOf("db", {}).kind, namespace: "shop" }] },
       /list/,
@@ -253,7 +276,7 @@ describe("a StatefulSet with the PVC retention policy Delete", () => {
   };
   const statefulSet = workload("db", { kind: "StatefulSet", labels: {}, spec, secrets: ["password"] });
   const relatedObjects = [
-    live("Secret", "password", { labels: {} }),
+    liveObject("Secret", "password", { labels: {} }),
     policy("db", {}),
     service("db", "db", undefined, {}),
   ];
@@ -265,7 +288,7 @@ describe("a StatefulSet with the PVC retention policy Delete", () => {
     expect(Object.keys(keptBy(plan))).toHaveLength(4);
   });
 
-  test("has its ownerReferences removed from its PVCs before deletion if the user keeps the volumes", () => {
+  test("is removed from its PVCs' ownerReferences before it is deleted, so that the volumes survive", () => {
     const plan = planDown(objects, { project: undefined, workloads: [ref(statefulSet)] });
     expect(plan.steps[0]).toMatchObject({ type: "release", target: { name: "data-db-0" } });
     expect(deletedBy(plan)).toEqual(["StatefulSet db", "Service db"]);
@@ -273,12 +296,14 @@ describe("a StatefulSet with the PVC retention policy Delete", () => {
 });
 
 describe("pruning during an update", () => {
-  const secret = live("Secret", "password");
+  const secret = liveObject("Secret", "password");
   const updatedWorkload = workload("db", { claims: ["data"] });
 
   test("keeps a Secret until the old pods are gone", () => {
     expect(
-      keptBy(removalSteps(observed(project.filter((one) => one !== web)), [secret], [manifestOf(updatedWorkload)])),
+      keptBy(
+        removalSteps(observed(projectObjects.filter((one) => one !== web)), [secret], [manifestOf(updatedWorkload)]),
+      ),
     ).toEqual({
       "Secret password": "the Pod db-abc-1 uses it",
     });
@@ -288,7 +313,7 @@ describe("pruning during an update", () => {
   });
 
   test("removes an updated workload's NetworkPolicy only after the update", () => {
-    const plan = removalSteps(observed(project), [policy("db"), policy("web")], [manifestOf(db)]);
+    const plan = removalSteps(observed(projectObjects), [policy("db"), policy("web")], [manifestOf(db)]);
     expect(deletedBy(plan)).toEqual(["NetworkPolicy db-networks"]);
     expect(prerequisitesOf(plan, "NetworkPolicy db-networks")).toEqual(["Deployment db"]);
   });
@@ -296,7 +321,7 @@ describe("pruning during an update", () => {
 
 test("deleting an app keeps a Service and an Ingress that also route to another app", () => {
   const [a, b] = [workload("a", { labels: {} }), workload("b", { labels: {} })];
-  const canary = live("Deployment", "canary", { labels: {}, spec: b.object.spec });
+  const canary = liveObject("Deployment", "canary", { labels: {}, spec: b.object.spec });
   const routes = [ingress("both", ["a", "b"], {}), ingress("only-a", ["a"], {}), ingress("only-b", ["b"], {})];
   const objects = [a, b, canary, service("a", "a", undefined, {}), service("b", "b", undefined, {}), ...routes];
   const plan = planDown(objects, { project: undefined, workloads: [ref(a), ref(b)] });
@@ -304,16 +329,16 @@ test("deleting an app keeps a Service and an Ingress that also route to another 
   expect(Object.keys(keptBy(plan))).toEqual(["Ingress both", "Service b"]);
 });
 
-test("the saved files of named manifests are deleted with their last workload", () => {
+test("deletes the stored copy of an app's manifests together with the app's last workload", () => {
   const apps = ["api", "worker"].map((name) => workload(name, { labels: {} }));
-  const saved = live("Secret", "wherry-deploy-tools", { labels: { "wherry.io/deployed-files": "tools" } });
-  const others = [recordOf(apps, { id: { type: "manifests", name: "tools", namespace: "shop" } })];
+  const saved = liveObject("Secret", "wherry-deploy-tools", { labels: { "wherry.io/deployed-files": "tools" } });
+  const otherRecords = [recordOf(apps, { id: { type: "manifests", name: "tools", namespace: "shop" } })];
   const deletesSavedFiles = (removed: typeof apps, forgets: boolean) =>
     deletedBy(
       planDown(
         [...apps, saved],
         { project: undefined, workloads: removed.map(ref), forgets },
-        { record: undefined, others },
+        { record: undefined, otherRecords },
       ),
     ).includes("Secret wherry-deploy-tools");
   expect([

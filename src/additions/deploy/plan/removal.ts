@@ -1,7 +1,7 @@
 /**
  * Plans the removal of an app for `compose down`, `delete -f` and the web console. Does no I/O. The "record" is the
  * stored description of a deployment, and "saved files" are the copy of its source files in a Secret. A request with
- * `forgets` removes the app for good, including its saved files.
+ * `forgets` removes the app permanently, including its saved files.
  */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { replicatedDriver } from "../../../kinds/storage/replicated.ts";
@@ -9,17 +9,17 @@ import { canonicalJson } from "../../../lib/json/fields.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import type { Mount } from "../../compose/mounts.ts";
 import { objectName } from "../../compose/names.ts";
-import { environmentLabel } from "../../wherry_api/deploy/compose_label.ts";
-import { labelValueOf, valuesLabel } from "../../wherry_api/deploy/values_label.ts";
+import { composeEnvironmentLabel } from "../../wherry_api/deploy/compose_label.ts";
+import { environmentOwnerLabel, labelValueOf } from "../../wherry_api/deploy/values_label.ts";
 import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import { localPathProvisioner } from "../../wherry_api/storage/local_path.ts";
 import { keyOf, refOf } from "../manifest.ts";
 import type { DeploymentRecord, RecordedService } from "../record/record.ts";
 import { projectOf } from "../record/workloads.ts";
 import { savedFilesLabel } from "../route/protocol.ts";
-import { objectsIn } from "../route/saved_files.ts";
+import { parseSavedObjects } from "../route/saved_files.ts";
 import type { Hazard } from "./hazard.ts";
-import type { KeptObject, LiveObject, Observed, Plan, RemovalRequest } from "./plan.ts";
+import type { ClusterSnapshot, KeptObject, LiveObject, Plan, RemovalRequest } from "./plan.ts";
 import { removalSteps } from "./removal_steps.ts";
 import { backendNames, belongsTo, podTemplateOf, selects, uses } from "./usage.ts";
 
@@ -40,7 +40,7 @@ interface Scope {
   readonly isEntireProject: boolean;
 }
 
-export function planRemoval(observed: Observed, request: RemovalRequest): Plan {
+export function planRemoval(observed: ClusterSnapshot, request: RemovalRequest): Plan {
   const scope = scopeOf(observed, request);
   const claims = request.volumes ? claimsToDelete(scope) : { deleted: [], kept: [] };
   const attached = request.keepsAttached ? { deleted: [], kept: [] } : attachedObjects(scope);
@@ -54,7 +54,7 @@ export function planRemoval(observed: Observed, request: RemovalRequest): Plan {
   const deleted = steps.flatMap((step) => (step.type === "delete" ? [step.target] : []));
   return {
     steps,
-    hazards: sourceHazards(observed, deleted),
+    hazards: gitSourceHazards(observed, deleted),
     problems: otherProjectProblems(observed, request),
     notes: [],
     kept: [...attached.kept, ...kept, ...claims.kept],
@@ -62,7 +62,7 @@ export function planRemoval(observed: Observed, request: RemovalRequest): Plan {
   };
 }
 
-function scopeOf({ objects: all, record }: Observed, request: RemovalRequest): Scope {
+function scopeOf({ objects: all, record }: ClusterSnapshot, request: RemovalRequest): Scope {
   const objects = all.filter(({ namespace }) => namespace === request.namespace);
   const project = request.project === undefined ? undefined : objectName(request.project);
   const projectWorkloads = ofKinds(objects, "Deployment", "DaemonSet", "Job").filter(
@@ -87,11 +87,11 @@ interface Selection {
 function attachedObjects({ request, objects, project, workloads, isEntireProject }: Scope): Selection {
   const isAttached = (one: LiveObject, workload: LiveObject) => {
     const { object } = one;
-    if (labelOf(object, valuesLabel) === labelValueOf(workload.name)) return true;
+    if (labelOf(object, environmentOwnerLabel) === labelValueOf(workload.name)) return true;
     // For a workload outside a Compose project, delete only its Services. The user may have created the Secrets and
     // NetworkPolicies by hand, and may have no other copy.
     if (projectOf(workload) === undefined) return object.kind === "Service" && selects(object, workload.object);
-    const isEnvironment = labelOf(object, environmentLabel) === workload.name;
+    const isEnvironment = labelOf(object, composeEnvironmentLabel) === workload.name;
     return projectOf(one) === projectOf(workload) && (isEnvironment || belongsTo(object, workload.object));
   };
   const isSavedFiles = ({ object }: LiveObject) => labelOf(object, savedFilesLabel) === project;
@@ -124,16 +124,19 @@ function attachedObjects({ request, objects, project, workloads, isEntireProject
  * For apps that were deployed from plain manifests, returns the Secrets with their saved files. An app's Secret is
  * included only if all of its workloads are being removed.
  */
-function savedFilesSecrets({ request, objects, project, workloads }: Scope, { others }: Observed): LiveObject[] {
+function savedFilesSecrets(
+  { request, objects, project, workloads }: Scope,
+  { otherRecords }: ClusterSnapshot,
+): LiveObject[] {
   if (!request.forgets || project !== undefined) return [];
   return ofKinds(objects, "Secret").filter(({ object }) => {
     const name = labelOf(object, savedFilesLabel);
     if (name === undefined) return false;
-    const record = others.find(
+    const record = otherRecords.find(
       ({ id }) => id.type === "manifests" && id.namespace === request.namespace && id.name === name,
     );
     // Manifests that were applied by an older Wherry release have no record.
-    const keys = new Set((record?.objects ?? objectsIn(object, request.namespace)).map(keyOf));
+    const keys = new Set((record?.objects ?? parseSavedObjects(object, request.namespace)).map(keyOf));
     const ownWorkloads = objects.filter((one) => podTemplateOf(one.object) && keys.has(keyOf(refOf(one))));
     return ownWorkloads.length > 0 && ownWorkloads.every((one) => workloads.includes(one));
   });
@@ -141,7 +144,7 @@ function savedFilesSecrets({ request, objects, project, workloads }: Scope, { ot
 
 function claimsToDelete(scope: Scope): Selection {
   const [deleted, kept]: [LiveObject[], KeptObject[]] = [[], []];
-  for (const claim of ofKinds(scope.objects, "PersistentVolumeClaim").filter((one) => isRequested(scope, one))) {
+  for (const claim of ofKinds(scope.objects, "PersistentVolumeClaim").filter((one) => isClaimInScope(scope, one))) {
     const reason = whyClaimStays(scope, claim);
     if (reason === undefined) deleted.push(claim);
     else kept.push({ object: refOf(claim), reason });
@@ -170,7 +173,7 @@ function declarationsOf({ request, record }: Scope, claim: LiveObject): Mount[] 
 /**
  * Whether the removal covers the claim. A claim can outlive its workload, so the record and the files are checked too.
  */
-function isRequested(scope: Scope, claim: LiveObject): boolean {
+function isClaimInScope(scope: Scope, claim: LiveObject): boolean {
   const { request, record, project, workloads } = scope;
   if (workloads.some(({ object }) => uses(object, claim.object))) return true;
   if (project === undefined || projectOf(claim) !== project) return false;
@@ -217,9 +220,9 @@ function goesToTrash(claim: AnyObject): boolean {
  * Returns a hazard (a risky change that the user must confirm) if a Git source manages the deleted objects. It is easy
  * to delete such objects by accident, because a local checkout often has the same project name as production.
  */
-function sourceHazards({ record, others }: Observed, deleted: readonly LiveObject[]): Hazard[] {
+function gitSourceHazards({ record, otherRecords }: ClusterSnapshot, deleted: readonly LiveObject[]): Hazard[] {
   const keys = new Set(deleted.map((one) => keyOf(refOf(one))));
-  return [...(record === undefined ? [] : [record]), ...others].flatMap(({ owner, objects }): Hazard[] => {
+  return [...(record === undefined ? [] : [record]), ...otherRecords].flatMap(({ owner, objects }): Hazard[] => {
     const first = objects.find((one) => !one.isOrphan && keys.has(keyOf(one)));
     if (owner.type !== "source" || first === undefined) return [];
     return [
@@ -237,9 +240,12 @@ function sourceHazards({ record, others }: Observed, deleted: readonly LiveObjec
  * Rejects the removal if the objects belong to another project. This can happen because names such as my_app and my-app
  * have the same label value.
  */
-function otherProjectProblems({ record, others }: Observed, { project, namespace }: RemovalRequest): string[] {
+function otherProjectProblems(
+  { record, otherRecords }: ClusterSnapshot,
+  { project, namespace }: RemovalRequest,
+): string[] {
   if (project === undefined) return [];
-  return [...(record === undefined ? [] : [record]), ...others]
+  return [...(record === undefined ? [] : [record]), ...otherRecords]
     .map(({ id }) => id)
     .filter((id) => id.type === "compose" && id.namespace === namespace)
     .filter(({ name }) => name !== project && objectName(name) === objectName(project))

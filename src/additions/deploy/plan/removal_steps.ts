@@ -1,11 +1,11 @@
 /** Decides which candidate objects may be deleted, and in which order. Every deletion of a deploy goes through here. */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { fieldOf } from "../../../lib/record.ts";
-import { environmentLabel } from "../../wherry_api/deploy/compose_label.ts";
+import { composeEnvironmentLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { type Manifest, refOf, type Target } from "../manifest.ts";
 import { targetKey } from "../record/workloads.ts";
-import { isEntrance } from "./entrances.ts";
-import type { KeptObject, LiveObject, Observed, Step } from "./plan.ts";
+import { isExternallyExposed } from "./entrances.ts";
+import type { ClusterSnapshot, KeptObject, LiveObject, Step } from "./plan.ts";
 import { dependenciesOf, isOwnedBy, podTemplateOf, selects, uses } from "./usage.ts";
 
 export interface RemovalSteps {
@@ -15,7 +15,7 @@ export interface RemovalSteps {
 
 const titleOf = ({ kind, name }: Target) => `the ${kind.kind} ${name}`;
 const hasPods = ({ object }: LiveObject) => podTemplateOf(object) !== undefined;
-const isNeededBy = (object: AnyObject, user: AnyObject) => uses(user, object) || selects(object, user);
+const isNeededBy = (object: AnyObject, consumer: AnyObject) => uses(consumer, object) || selects(object, consumer);
 
 /**
  * Returns the steps that delete the candidates, and the candidates that must be kept. A candidate is kept if a
@@ -28,7 +28,7 @@ const isNeededBy = (object: AnyObject, user: AnyObject) => uses(user, object) ||
  * instead, and the candidate is deleted.
  */
 export function removalSteps(
-  observed: Observed,
+  observed: ClusterSnapshot,
   candidates: readonly LiveObject[],
   applied: readonly Manifest[] = [],
   { releasesClaims = false }: { readonly releasesClaims?: boolean } = {},
@@ -52,7 +52,7 @@ export function removalSteps(
     const after = prerequisites(target, ordered.slice(0, index), applied, observed).map(refOf);
     return { type: "delete", target, ...(after.length === 0 ? {} : { after }) };
   });
-  return { steps: [...releaseSteps(observed, deleted), ...deletions], kept };
+  return { steps: [...ownerReferenceRemovalSteps(observed, deleted), ...deletions], kept };
 }
 
 /** Returns the objects that remain after `gone` is deleted and the garbage collector has deleted its dependents. */
@@ -66,7 +66,7 @@ function withoutDependents(objects: readonly LiveObject[], gone: readonly LiveOb
   );
 }
 
-const claimsIn = ({ objects }: Observed) => objects.filter(({ kind }) => kind.kind === "PersistentVolumeClaim");
+const claimsIn = ({ objects }: ClusterSnapshot) => objects.filter(({ kind }) => kind.kind === "PersistentVolumeClaim");
 
 const hasDeleteRetentionPolicy = (owner: AnyObject) =>
   fieldOf(owner, "spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted") === "Delete";
@@ -78,13 +78,13 @@ const hasDeleteRetentionPolicy = (owner: AnyObject) =>
 const deletesClaim = (owner: AnyObject, claim: AnyObject) =>
   isOwnedBy(claim, owner) || (hasDeleteRetentionPolicy(owner) && uses(owner, claim));
 
-function dataOwnershipReason(observed: Observed, { object }: LiveObject): string | undefined {
+function dataOwnershipReason(observed: ClusterSnapshot, { object }: LiveObject): string | undefined {
   const ownsData =
     hasDeleteRetentionPolicy(object) || claimsIn(observed).some((claim) => isOwnedBy(claim.object, object));
   return ownsData ? "its volumes would be deleted with it" : undefined;
 }
 
-function releaseSteps(observed: Observed, deleted: readonly LiveObject[]): Step[] {
+function ownerReferenceRemovalSteps(observed: ClusterSnapshot, deleted: readonly LiveObject[]): Step[] {
   const keys = new Set(deleted.map(targetKey));
   return claimsIn(observed)
     .filter((claim) => !keys.has(targetKey(claim)))
@@ -98,7 +98,7 @@ function releaseSteps(observed: Observed, deleted: readonly LiveObject[]): Step[
 const podDependencyKinds = ["Secret", "ConfigMap", "ServiceAccount", "PersistentVolumeClaim", "NetworkPolicy"];
 
 function whyNeeded(
-  { unreadable, objects }: Observed,
+  { unreadable, objects }: ClusterSnapshot,
   { kind, namespace, object }: LiveObject,
   remaining: readonly LiveObject[],
   applied: readonly Manifest[],
@@ -108,35 +108,35 @@ function whyNeeded(
     unreadable.some((one) => one.kind.kind === "Pod" && one.namespace === namespace)
   )
     return "you may not list the pods that could use it";
-  const nextUser = applied.find((manifest) => uses(manifest.object, object));
-  if (nextUser !== undefined) return `${titleOf(nextUser)} uses it`;
+  const appliedConsumer = applied.find((manifest) => uses(manifest.object, object));
+  if (appliedConsumer !== undefined) return `${titleOf(appliedConsumer)} uses it`;
   const appliedKeys = new Set(applied.map(targetKey));
   const isApplied = (one: LiveObject) => appliedKeys.has(targetKey(one));
-  const current = remaining.filter((one) => !isObsoleteUser(one, object));
+  const current = remaining.filter((one) => !isObsoleteConsumer(one, object));
   const unchanged = withoutDependents(current, objects.filter(isApplied));
   const selectedWorkload = unchanged.find((one) => selects(object, one.object));
   if (selectedWorkload !== undefined) return `it applies to ${titleOf(selectedWorkload)}`;
   // The old pods of an updated workload still count as consumers. The rollout may stall, and those pods must then be
   // able to restart.
-  const user = [...unchanged, ...current.filter((one) => !isApplied(one))].find((one) => uses(one.object, object));
-  return user && `${titleOf(user)} uses it`;
+  const consumer = [...unchanged, ...current.filter((one) => !isApplied(one))].find((one) => uses(one.object, object));
+  return consumer && `${titleOf(consumer)} uses it`;
 }
 
 /**
  * Whether the object is a finished pod or an old ReplicaSet, and therefore does not count as a consumer of `needed`.
  * Always false if `needed` is a Compose service's environment Secret, because a rollback needs that Secret.
  */
-function isObsoleteUser({ object }: LiveObject, needed: AnyObject): boolean {
-  if (needed.metadata?.labels?.[environmentLabel] !== undefined) return false;
+function isObsoleteConsumer({ object }: LiveObject, needed: AnyObject): boolean {
+  if (needed.metadata?.labels?.[composeEnvironmentLabel] !== undefined) return false;
   if (object.kind === "Pod") return ["Succeeded", "Failed"].includes(String(fieldOf(object, "status", "phase")));
   return object.kind === "ReplicaSet" && fieldOf(object, "spec", "replicas") === 0;
 }
 
 function inDeletionOrder(objects: readonly LiveObject[]): LiveObject[] {
-  const otherObjects = objects.filter((one) => !isEntrance(one) && !hasPods(one));
+  const otherObjects = objects.filter((one) => !isExternallyExposed(one) && !hasPods(one));
   const rank = ({ kind }: LiveObject) => ["PersistentVolumeClaim", "NetworkPolicy"].indexOf(kind.kind);
   return [
-    ...objects.filter(isEntrance),
+    ...objects.filter(isExternallyExposed),
     ...dependentsFirst(objects.filter(hasPods)),
     ...otherObjects.toSorted((a, b) => rank(a) - rank(b)),
   ];
@@ -159,14 +159,14 @@ function prerequisites(
   target: LiveObject,
   earlier: readonly LiveObject[],
   applied: readonly Manifest[],
-  { objects }: Observed,
+  { objects }: ClusterSnapshot,
 ): Target[] {
-  if (isEntrance(target)) return [];
+  if (isExternallyExposed(target)) return [];
   if (hasPods(target)) return earlier.filter((one) => dependsOn(one, target));
   const isNetworkPolicy = target.kind.kind === "NetworkPolicy";
-  const userKeys = new Set(objects.filter(({ object }) => isNeededBy(target.object, object)).map(targetKey));
+  const consumerKeys = new Set(objects.filter(({ object }) => isNeededBy(target.object, object)).map(targetKey));
   return [
-    ...earlier.filter((one) => userKeys.has(targetKey(one)) || (isNetworkPolicy && isEntrance(one))),
-    ...applied.filter((one) => userKeys.has(targetKey(one)) || (isNetworkPolicy && one.kind === target.kind)),
+    ...earlier.filter((one) => consumerKeys.has(targetKey(one)) || (isNetworkPolicy && isExternallyExposed(one))),
+    ...applied.filter((one) => consumerKeys.has(targetKey(one)) || (isNetworkPolicy && one.kind === target.kind)),
   ];
 }

@@ -3,23 +3,29 @@ import type { Bundle } from "../bundle.ts";
 import { observe } from "../record/observe.ts";
 import { containersOf } from "../record/workloads.ts";
 import { Cluster } from "./cluster.test_support.ts";
-import { startsFirst, withRollingUpdates } from "./rolling_updates.ts";
+import { usesRollingUpdate, withRollingUpdates } from "./rolling_updates.ts";
 
-const volume = 'expose: [80], volumes: ["data:/data"]';
+const portAndVolume = 'expose: [80], volumes: ["data:/data"]';
 
 // Each case has a title, the service's Compose fields, bundle options, and whether a startup probe and a rolling update
 // are expected. `overlapsVersions` requests rolling updates, as `wherry deploy` does.
 test.each<[string, string, Partial<Bundle>, boolean, boolean]>([
-  ["up does not wait for a port that may be closed", "expose: [9229]", {}, false, false],
-  ["up waits for a port that is known to be open", "expose: [80]", { listeningWorkloads: ["web"] }, true, true],
-  ["up does not probe a service with a volume", volume, {}, false, false],
-  ["deploy probes a service with a volume, and stops it first", volume, { overlapsVersions: true }, true, false],
-])("a built service: %s", async (_, fields, bundleFields, hasProbe, isRolling) => {
+  ["compose up does not probe a port that may be closed", "expose: [9229]", {}, false, false],
+  ["compose up probes a port that is known to be open", "expose: [80]", { listeningWorkloads: ["web"] }, true, true],
+  ["compose up does not probe a service with a volume", portAndVolume, {}, false, false],
+  [
+    "wherry deploy probes a service with a volume, but does not use a rolling update",
+    portAndVolume,
+    { overlapsVersions: true },
+    true,
+    false,
+  ],
+])("for a service that is built from source: %s", async (_, fields, bundleFields, hasProbe, isRolling) => {
   const cluster = new Cluster();
   const version = { services: `web: {build: ., ${fields}}`, images: { web: { image: "wherry.invalid/shop/web:1" } } };
   const bundle = { ...(await cluster.bundle(version)), ...bundleFields };
   const { manifests } = withRollingUpdates(await observe(cluster.api, bundle), bundle);
   const containers = manifests.flatMap(({ object }) => containersOf(object));
   expect(containers.map(({ startupProbe }) => startupProbe !== undefined)).toEqual([hasProbe]);
-  expect(manifests.some(startsFirst)).toBe(isRolling);
+  expect(manifests.some(usesRollingUpdate)).toBe(isRolling);
 });

@@ -19,35 +19,39 @@ import { lastApplied } from "../patch/last_applied.ts";
 import { imageVolumeClaims } from "../record/services.ts";
 import { containersOf, findIn, isKind } from "../record/workloads.ts";
 import { withNamedPort, withNamedTargets } from "./named_ports.ts";
-import type { Observed } from "./plan.ts";
-import { dataOf, isOwnedBy, podTemplateOf, selects } from "./usage.ts";
+import type { ClusterSnapshot } from "./plan.ts";
+import { isOwnedBy, podTemplateOf, selects, writableVolumeKeys } from "./usage.ts";
 
 /**
  * How long a new pod must stay ready before the old pod stops, so that a crash at startup leaves the old pod running.
  */
 const minReadySeconds = 3;
 
-export function withRollingUpdates(observed: Observed, bundle: Bundle): Bundle {
+export function withRollingUpdates(observed: ClusterSnapshot, bundle: Bundle): Bundle {
   if (bundle.project === undefined) return bundle;
   const manifests = bundle.manifests.map((manifest) => {
     if (!isKind(manifest, "Deployment")) return manifest;
     const live = findIn(observed.objects, "Deployment", manifest.namespace, manifest.name)?.object;
     const applied = live && lastApplied(live);
-    const hasAppliedTemplate = ({ object }: Manifest) =>
+    const isTemplateUnchanged = ({ object }: Manifest) =>
       equalJson(fieldOf(object, "spec", "template"), fieldOf(applied, "spec", "template"));
-    const unnamed = withPortProbe(manifest, bundle);
+    const withProbe = withPortProbe(manifest, bundle);
     // Do not restart the pods only to name their port.
-    const probed = hasAppliedTemplate(unnamed) ? unnamed : withNamedPort(unnamed, targetPorts(bundle, manifest.object));
-    const isRolling = mayOverlap(observed, bundle, manifest, live);
-    const stopsFirst = mustListen(observed, bundle, manifest) ? probed : manifest;
-    const preferred = isRolling ? withRollingStrategy(probed) : stopsFirst;
+    const withProbeAndPortName = isTemplateUnchanged(withProbe)
+      ? withProbe
+      : withNamedPort(withProbe, targetPorts(bundle, manifest.object));
+    const isRolling = mayUseRollingUpdate(observed, bundle, manifest, live);
+    const nonRollingManifest = needsStartupProbe(observed, bundle, manifest) ? withProbeAndPortName : manifest;
+    const preferred = isRolling ? withRollingStrategy(withProbeAndPortName) : nonRollingManifest;
     // Add or remove the probe only if the pods are replaced anyway, because either change restarts them.
-    if (hasAppliedTemplate(preferred)) return preferred;
-    if (hasAppliedTemplate(manifest)) return manifest;
-    if (!hasAppliedTemplate(probed)) return preferred;
-    return fieldOf(applied, "spec", "minReadySeconds") === undefined ? probed : withRollingStrategy(probed);
+    if (isTemplateUnchanged(preferred)) return preferred;
+    if (isTemplateUnchanged(manifest)) return manifest;
+    if (!isTemplateUnchanged(withProbeAndPortName)) return preferred;
+    return fieldOf(applied, "spec", "minReadySeconds") === undefined
+      ? withProbeAndPortName
+      : withRollingStrategy(withProbeAndPortName);
   });
-  const rolling = manifests.filter(startsFirst);
+  const rolling = manifests.filter(usesRollingUpdate);
   return { ...bundle, manifests: manifests.map((one) => withNamedTargets(observed, rolling, one)) };
 }
 
@@ -55,8 +59,8 @@ export function withRollingUpdates(observed: Observed, bundle: Bundle): Bundle {
  * Whether the live workload already uses rolling updates successfully. False if a port probe was added and pods without
  * it are still running, because the rollout may be stuck on that probe.
  */
-function hasOverlapped({ objects }: Observed, live: AnyObject | undefined): boolean {
-  if (live === undefined || !startsFirst({ object: live })) return false;
+function hasWorkingRollingUpdates({ objects }: ClusterSnapshot, live: AnyObject | undefined): boolean {
+  if (live === undefined || !usesRollingUpdate({ object: live })) return false;
   const hasPortProbe = (one: AnyObject) =>
     containersOf(one).some(({ startupProbe }) => fieldOf(startupProbe, "tcpSocket"));
   const runningPods = objects
@@ -66,7 +70,10 @@ function hasOverlapped({ objects }: Observed, live: AnyObject | undefined): bool
 }
 
 /** Whether the project's stateless services get rolling updates by default, whichever command deploys it. */
-export function isOverlappingProject({ record }: Observed, { project, owner, overlapsVersions }: Bundle): boolean {
+export function usesRollingUpdatesByDefault(
+  { record }: ClusterSnapshot,
+  { project, owner, overlapsVersions }: Bundle,
+): boolean {
   if (project === undefined || owner?.type === "source") return false;
   const isNew = record === undefined || record.objects.length + record.services.length === 0;
   return record?.overlapsVersions === true || (isNew && Boolean(overlapsVersions));
@@ -75,14 +82,14 @@ export function isOverlappingProject({ record }: Observed, { project, owner, ove
 const runsBuiltImage = ({ object }: Manifest) =>
   containersOf(object).some(({ image }) => image?.startsWith(builtImagePrefix));
 
-const overlapsAllServices = (observed: Observed, bundle: Bundle) =>
-  bundle.overlapsVersions === true || isOverlappingProject(observed, bundle);
+const wantsRollingUpdatesForAll = (observed: ClusterSnapshot, bundle: Bundle) =>
+  bundle.overlapsVersions === true || usesRollingUpdatesByDefault(observed, bundle);
 
 /** Whether a service without rolling updates still gets a TCP startup probe. */
-function mustListen(observed: Observed, bundle: Bundle, manifest: Manifest): boolean {
+function needsStartupProbe(observed: ClusterSnapshot, bundle: Bundle, manifest: Manifest): boolean {
   // Do not probe a service with host ports. A port on the host's loopback address is often for a debugger, and is
   // usually closed.
-  if (usesHostPorts(manifest.object) || !overlapsAllServices(observed, bundle)) return false;
+  if (usesHostPorts(manifest.object) || !wantsRollingUpdatesForAll(observed, bundle)) return false;
   return runsBuiltImage(manifest) || servesDomain(bundle, manifest.object);
 }
 
@@ -112,32 +119,37 @@ export function assumedPort(bundle: Bundle, manifest: Manifest): number | undefi
  * Whether the service gets a rolling update because it is built from source, even if the project's other services do
  * not.
  */
-function overlapsAsBuiltService(
-  observed: Observed,
+function wantsRollingUpdateAsBuiltService(
+  observed: ClusterSnapshot,
   bundle: Bundle,
   manifest: Manifest,
   live: AnyObject | undefined,
 ): boolean {
   if (!runsBuiltImage(manifest)) return false;
   const isFromSourceOrConsole = bundle.owner?.type === "source" || bundle.overlapsVersions === "ifNew";
-  if (isFromSourceOrConsole || hasOverlapped(observed, live)) return true;
+  if (isFromSourceOrConsole || hasWorkingRollingUpdates(observed, live)) return true;
   return assumedPort(bundle, manifest) === undefined || bundle.listeningWorkloads?.includes(manifest.name) === true;
 }
 
 /** Whether the old and the new pod may run at the same time. */
-function mayOverlap(observed: Observed, bundle: Bundle, manifest: Manifest, live: AnyObject | undefined): boolean {
+function mayUseRollingUpdate(
+  observed: ClusterSnapshot,
+  bundle: Bundle,
+  manifest: Manifest,
+  live: AnyObject | undefined,
+): boolean {
   const { name, namespace, object } = manifest;
   const order = bundle.services.find((service) => service.name === name)?.updateOrder;
   if (bundle.services.some(({ workload, imageVolumes }) => workload === name && imageVolumes?.length)) return false;
   const isWanted =
-    overlapsAllServices(observed, bundle) ||
-    (bundle.overlapsVersions === "asRunning" && hasOverlapped(observed, live)) ||
-    overlapsAsBuiltService(observed, bundle, manifest, live);
+    wantsRollingUpdatesForAll(observed, bundle) ||
+    (bundle.overlapsVersions === "asRunning" && hasWorkingRollingUpdates(observed, live)) ||
+    wantsRollingUpdateAsBuiltService(observed, bundle, manifest, live);
   const guessedPorts: unknown[] = runsBuiltImage(manifest) ? [] : portsGuessedFrom(containersOf(object)[0]?.image);
   const hasPort = targetPorts(bundle, object).some((port) => !guessedPorts.includes(port));
   // A service without ports may be a worker that must not run twice.
-  const overlapsByDefault = order === undefined && isWanted && hasPort;
-  if (order !== "start-first" && !overlapsByDefault) return false;
+  const isRollingByDefault = order === undefined && isWanted && hasPort;
+  if (order !== "start-first" && !isRollingByDefault) return false;
   // Nodes create a PVC for each VOLUME path of an image. The manifest does not list these PVCs.
   const hasImplicitClaim = imageVolumeClaims(observed.objects, namespace, bundle.project).some(
     (one) => one.workload === name,
@@ -153,7 +165,7 @@ function usesHostPorts(workload: AnyObject): boolean {
 function isStateless(workload: AnyObject): boolean {
   const spec = podTemplateOf(workload)?.spec;
   const hasClaim = spec?.volumes?.some(({ persistentVolumeClaim }) => persistentVolumeClaim);
-  return dataOf(workload).length === 0 && !hasClaim && !usesHostPorts(workload);
+  return writableVolumeKeys(workload).length === 0 && !hasClaim && !usesHostPorts(workload);
 }
 
 /**
@@ -205,5 +217,5 @@ function withRollingStrategy(manifest: Manifest): Manifest {
 }
 
 /** Whether `withRollingUpdates` has given the Compose service a rolling update. */
-export const startsFirst = ({ object }: Pick<Manifest, "object">): boolean =>
+export const usesRollingUpdate = ({ object }: Pick<Manifest, "object">): boolean =>
   fieldOf(object, "spec", "minReadySeconds") !== undefined;

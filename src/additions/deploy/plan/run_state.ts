@@ -3,7 +3,7 @@
  * Does no I/O. An "orphan" is a workload that was removed from the files but still exists.
  */
 
-import { sharesData } from "../../../kinds/core/pod/writable_data.ts";
+import { storagePathsOverlap } from "../../../kinds/core/pod/writable_data.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
 import { objectName } from "../../compose/names.ts";
 import { isFinished, isStopped, startPatch, stopPatch } from "../execute/stopped.ts";
@@ -11,9 +11,9 @@ import { keyOf } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import { isActive, isKind, isServiceOf, targetKey } from "../record/workloads.ts";
 import { oneOffHazards } from "./hazards/writer_one_off.ts";
-import { startHazards } from "./hazards/writer_start.ts";
-import type { LiveObject, Observed, Plan } from "./plan.ts";
-import { dataOf, dependenciesOf, isOwnedBy, podTemplateOf } from "./usage.ts";
+import { hazardsOfStarting } from "./hazards/writer_start.ts";
+import type { ClusterSnapshot, LiveObject, Plan } from "./plan.ts";
+import { dependenciesOf, isOwnedBy, podTemplateOf, writableVolumeKeys } from "./usage.ts";
 
 export interface RunRequest {
   readonly namespace: string;
@@ -57,7 +57,7 @@ export interface RunPlan extends Pick<Plan, "hazards" | "problems" | "notes"> {
   readonly awaited: readonly LiveObject[];
 }
 
-export function planRunState(observed: Observed, request: RunRequest): RunPlan {
+export function planRunState(observed: ClusterSnapshot, request: RunRequest): RunPlan {
   const { namespace, project, action, graceSeconds } = request;
   const projectWorkloads = observed.objects.filter(
     (one) => one.namespace === namespace && isServiceOf(objectName(project), one),
@@ -75,9 +75,9 @@ export function planRunState(observed: Observed, request: RunRequest): RunPlan {
   const mustStop = action === "stop" || (action === "restart" && graceSeconds !== undefined);
   // Check the pods too. After an interrupted stop, a workload can be marked as stopped while its pods are still
   // shutting down.
-  const mayRun = (one: LiveObject) =>
+  const mayHaveRunningPods = (one: LiveObject) =>
     stopPatch(one.object) !== undefined || podsOf(one).some((pod) => !isFinished(pod.object));
-  const workloadsToStop = mustStop ? selectedWorkloads.filter(mayRun) : [];
+  const workloadsToStop = mustStop ? selectedWorkloads.filter(mayHaveRunningPods) : [];
   const workloadsToStart =
     action === "stop" ? [] : selectedWorkloads.filter((one) => canResume(one) || replacesPods(one));
   // Do not wait for a service that the Compose file scales to zero, because it never gets pods.
@@ -94,14 +94,14 @@ export function planRunState(observed: Observed, request: RunRequest): RunPlan {
     ],
     awaited,
     hazards: [
-      ...startHazards(observed, newlyStartedWorkloads),
+      ...hazardsOfStarting(observed, newlyStartedWorkloads),
       ...oneOffHazards(observed.objects, newlyStartedWorkloads),
     ],
     problems: [
       ...(projectWorkloads.length > 0 || request.workloads
         ? []
         : [`the project ${project} has no services in the namespace ${namespace}`]),
-      ...graceProblems(workloadsToStop, graceSeconds),
+      ...gracePeriodProblems(workloadsToStop, graceSeconds),
       ...workloadsToStart
         .filter((one) => isKind(one, "Job") && replacesPods(one) && lastApplied(one.object) === undefined)
         .map(({ name }) => `${name} cannot run again without its file. Use: wherry compose up`),
@@ -114,7 +114,7 @@ export function planRunState(observed: Observed, request: RunRequest): RunPlan {
 }
 
 /** Rejects a timeout above a workload's grace period, because a deleted pod's grace period cannot be extended. */
-export function graceProblems(workloads: readonly LiveObject[], graceSeconds: number | undefined): string[] {
+export function gracePeriodProblems(workloads: readonly LiveObject[], graceSeconds: number | undefined): string[] {
   return workloads.flatMap(({ kind, name, object }) => {
     const workloadGraceSeconds =
       podTemplateOf({ ...object, kind: kind.kind })?.spec.terminationGracePeriodSeconds ?? 30;
@@ -128,13 +128,15 @@ export function graceProblems(workloads: readonly LiveObject[], graceSeconds: nu
  * Finds the stopped orphans that a renamed service has replaced. A current workload counts as the replacement if it
  * writes to the same data.
  */
-function replacedOrphans({ record }: Observed, workloads: readonly LiveObject[]) {
+function replacedOrphans({ record }: ClusterSnapshot, workloads: readonly LiveObject[]) {
   const orphans = new Set(record?.objects.filter(({ isOrphan }) => isOrphan).map(keyOf));
   const current = workloads.filter((one) => !orphans.has(targetKey(one)));
   return workloads
     .filter((one) => !current.includes(one) && !isActive(one))
     .flatMap((orphan) => {
-      const successor = current.find(({ object }) => sharesData(dataOf(orphan.object), dataOf(object)));
+      const successor = current.find(({ object }) =>
+        storagePathsOverlap(writableVolumeKeys(orphan.object), writableVolumeKeys(object)),
+      );
       return successor === undefined ? [] : [{ orphan, successor }];
     });
 }
@@ -142,10 +144,10 @@ function replacedOrphans({ record }: Observed, workloads: readonly LiveObject[])
 /** Splits the workloads into groups, so that each workload depends only on workloads in earlier groups. */
 function inStartOrder(workloads: readonly LiveObject[]): LiveObject[][] {
   if (workloads.length === 0) return [];
-  const isWaiting = ({ object }: LiveObject) =>
+  const hasPendingDependency = ({ object }: LiveObject) =>
     workloads.some(({ name }) => Object.hasOwn(dependenciesOf(object), name));
-  const first = workloads.filter((one) => !isWaiting(one));
-  return first.length === 0 ? [[...workloads]] : [first, ...inStartOrder(workloads.filter(isWaiting))];
+  const first = workloads.filter((one) => !hasPendingDependency(one));
+  return first.length === 0 ? [[...workloads]] : [first, ...inStartOrder(workloads.filter(hasPendingDependency))];
 }
 
 function imagesOf({ object: pod }: LiveObject): RunningImage[] {

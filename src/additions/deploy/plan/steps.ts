@@ -4,9 +4,15 @@
  */
 import { fieldOf } from "../../../lib/record.ts";
 import { type Manifest, refOf } from "../manifest.ts";
-import { containersOf, isActive, isKind, isTopWorkload } from "../record/workloads.ts";
+import { containersOf, isActive, isKind, isTopLevelWorkload } from "../record/workloads.ts";
 import type { Comparison } from "./comparison.ts";
-import { closesPortOrRoute, isEntrance, onlyRenamesHost, opensPortOrRoute, withoutOpenings } from "./entrances.ts";
+import {
+  closesPortOrRoute,
+  isExternallyExposed,
+  onlyRenamesHost,
+  opensPortOrRoute,
+  withoutNewPortsAndRoutes,
+} from "./entrances.ts";
 import type { Leftovers } from "./leftovers.ts";
 import type { LiveObject, Step } from "./plan.ts";
 import { backendNames, selects } from "./usage.ts";
@@ -19,40 +25,40 @@ export type Deletion = Extract<Step, { readonly type: "delete" }>;
  */
 export function orderedSteps(
   comparison: Comparison,
-  { superseded, closed, policies, orphans }: Leftovers,
+  { superseded, obsoleteServicesAndIngresses, obsoletePolicies, orphans }: Leftovers,
   removals: readonly Deletion[],
   blocking: readonly LiveObject[],
 ): Step[] {
-  const { bundle, selected } = comparison;
+  const { bundle, manifestsToApply } = comparison;
   const pruned = removals.map(({ target }) => target).filter((one) => orphans.includes(one));
   // Like Docker Compose, remove a project's orphans first. For manifests and Git sources, remove orphans last unless
   // they block the deploy, so that they survive a failed deploy.
   const isLikeCompose = bundle.project !== undefined && bundle.owner?.type !== "source";
   const earlyDeletions = [
     ...new Set([
-      ...[...closed, ...pruned].filter(isEntrance),
+      ...[...obsoleteServicesAndIngresses, ...pruned].filter(isExternallyExposed),
       ...superseded,
       ...blocking,
-      ...(isLikeCompose ? pruned.filter(isTopWorkload) : []),
+      ...(isLikeCompose ? pruned.filter(isTopLevelWorkload) : []),
     ]),
   ];
   const lateDeletions = [
-    ...closed.map(deleteStep),
-    ...removals.filter(({ target }) => !closed.includes(target)),
-    ...policies.map(deleteStep),
+    ...obsoleteServicesAndIngresses.map(deleteStep),
+    ...removals.filter(({ target }) => !obsoleteServicesAndIngresses.includes(target)),
+    ...obsoletePolicies.map(deleteStep),
   ].filter(({ target }) => !earlyDeletions.includes(target));
-  const closingSteps = selected.flatMap((manifest) => closingStep(comparison, manifest) ?? []);
-  const remaining = selected.filter(
+  const closingSteps = manifestsToApply.flatMap((manifest) => closingStep(comparison, manifest) ?? []);
+  const remaining = manifestsToApply.filter(
     (one) => !closingSteps.some((step) => step.type === "apply" && step.manifest === one),
   );
-  const manifestsToPull = selected.filter((manifest) => needsPull(comparison, manifest, earlyDeletions));
+  const manifestsToPull = manifestsToApply.filter((manifest) => needsPull(comparison, manifest, earlyDeletions));
   return [
     ...manifestsToPull.map((manifest): Step => ({ type: "pull", manifest })),
-    ...earlyDeletions.filter((one) => !isTopWorkload(one)).map(deleteStep),
+    ...earlyDeletions.filter((one) => !isTopLevelWorkload(one)).map(deleteStep),
     ...closingSteps,
-    ...earlyDeletions.filter(isTopWorkload).map(deleteStep),
+    ...earlyDeletions.filter(isTopLevelWorkload).map(deleteStep),
     ...applyStepsWithPublishingLast(comparison, inApplyOrder(remaining)),
-    ...lateDeletions.map((step) => ({ ...step, after: [...selected.map(refOf), ...(step.after ?? [])] })),
+    ...lateDeletions.map((step) => ({ ...step, after: [...manifestsToApply.map(refOf), ...(step.after ?? [])] })),
   ];
 }
 
@@ -60,13 +66,17 @@ const deleteStep = (target: LiveObject): Deletion => ({ type: "delete", target }
 const applyStep = (manifest: Manifest): Step => ({ type: "apply", manifest });
 
 /** Returns the project's existing workloads that the manifest would expose through a new port or route. */
-function workloadsExposedBy({ bundle, selected, liveOf }: Comparison, manifest: Manifest): Manifest[] {
+function workloadsExposedBy({ bundle, manifestsToApply, liveOf }: Comparison, manifest: Manifest): Manifest[] {
   const { object } = manifest;
-  if (bundle.project === undefined || !isEntrance(manifest) || !opensPortOrRoute(object, liveOf(manifest)?.object))
+  if (
+    bundle.project === undefined ||
+    !isExternallyExposed(manifest) ||
+    !opensPortOrRoute(object, liveOf(manifest)?.object)
+  )
     return [];
-  const backends = selected.filter((one) => isKind(one, "Service") && backendNames(object).includes(one.name));
-  return selected
-    .filter((one) => isTopWorkload(one) && liveOf(one) !== undefined)
+  const backends = manifestsToApply.filter((one) => isKind(one, "Service") && backendNames(object).includes(one.name));
+  return manifestsToApply
+    .filter((one) => isTopLevelWorkload(one) && liveOf(one) !== undefined)
     .filter((workload) => [manifest, ...backends].some((service) => selects(service.object, workload.object)));
 }
 
@@ -93,7 +103,7 @@ function closingStep(comparison: Comparison, manifest: Manifest): Step | undefin
   // If only the hostname changes, keep serving the old hostname until the new Ingress is applied. This is safe, because
   // both hostnames expose the same routes.
   if (onlyRenamesHost(manifest.object, live, comparison.bundle.domain)) return undefined;
-  return { type: "close", manifest: { ...manifest, object: withoutOpenings(manifest.object, live) } };
+  return { type: "close", manifest: { ...manifest, object: withoutNewPortsAndRoutes(manifest.object, live) } };
 }
 
 /**
@@ -101,7 +111,7 @@ function closingStep(comparison: Comparison, manifest: Manifest): Step | undefin
  * their order.
  */
 function inApplyOrder(manifests: readonly Manifest[]): Manifest[] {
-  const first = manifests.findIndex((one) => isTopWorkload(one) || isEntrance(one));
+  const first = manifests.findIndex((one) => isTopLevelWorkload(one) || isExternallyExposed(one));
   const rest = first < 0 ? [] : manifests.slice(first);
   const isPolicy = (one: Manifest) => isKind(one, "NetworkPolicy");
   return [
@@ -120,10 +130,10 @@ function needsPull(
   manifest: Manifest,
   stopped: readonly LiveObject[],
 ): boolean {
-  if (!isTopWorkload(manifest)) return false;
+  if (!isTopLevelWorkload(manifest)) return false;
   if (bundle.project === undefined && !isKind(manifest, "Deployment", "StatefulSet")) return false;
   const live = liveOf(manifest);
-  const replaced = stopped.filter((one) => isTopWorkload(one) && (live === undefined || one === live));
+  const replaced = stopped.filter((one) => isTopLevelWorkload(one) && (live === undefined || one === live));
   const isRolling =
     isKind(manifest, "Deployment") &&
     [manifest, live].every((one) => fieldOf(one?.object, "spec", "strategy", "type") !== "Recreate");

@@ -5,7 +5,7 @@
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { podReferences } from "../../../kinds/core/pod/references.ts";
 import type { PodSpec } from "../../../kinds/core/pod/spec.ts";
-import { writableData } from "../../../kinds/core/pod/writable_data.ts";
+import { writableStoragePaths } from "../../../kinds/core/pod/writable_data.ts";
 import { matchesMap, matchesSelector } from "../../../kinds/meta/label_selector.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
 import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
@@ -37,10 +37,10 @@ export function podTemplateOf(object: AnyObject): PodTemplate | undefined {
   return Array.isArray(fieldOf(spec, "containers")) ? ({ labels, spec } as PodTemplate) : undefined;
 }
 
-/** Returns keys that identify the volumes the object's pods can write to. Compare them with `sharesData`. */
-export function dataOf(object: AnyObject): string[] {
+/** Returns keys that identify the volumes the object's pods can write to. Compare them with `storagePathsOverlap`. */
+export function writableVolumeKeys(object: AnyObject): string[] {
   const template = podTemplateOf(object);
-  return template === undefined ? [] : writableData(template.spec);
+  return template === undefined ? [] : writableStoragePaths(template.spec);
 }
 
 const nameOf = (object: AnyObject) => object.metadata?.name ?? "";
@@ -56,12 +56,15 @@ const isInSameNamespace = ({ metadata: a }: AnyObject, { metadata: b }: AnyObjec
  * Whether `consumer` (a workload, Ingress or ServiceAccount) references `object`, which is a Secret, ConfigMap,
  * PVC or ServiceAccount.
  */
-export function uses(user: AnyObject, object: AnyObject): boolean {
-  if (!isInSameNamespace(user, object)) return false;
+export function uses(consumer: AnyObject, object: AnyObject): boolean {
+  if (!isInSameNamespace(consumer, object)) return false;
   const name = nameOf(object);
-  const template = podTemplateOf(user);
-  if (template === undefined) return object.kind === "Secret" && secretsOf(user).includes(name);
-  const { secrets, configMaps, claims, serviceAccount } = podReferences(normalizeLists(template.spec), nameOf(user));
+  const template = podTemplateOf(consumer);
+  if (template === undefined) return object.kind === "Secret" && secretsOf(consumer).includes(name);
+  const { secrets, configMaps, claims, serviceAccount } = podReferences(
+    normalizeLists(template.spec),
+    nameOf(consumer),
+  );
   switch (object.kind) {
     case "Secret":
       return secrets.has(name);
@@ -70,7 +73,7 @@ export function uses(user: AnyObject, object: AnyObject): boolean {
     case "ServiceAccount":
       return serviceAccount === name;
     case "PersistentVolumeClaim":
-      return claims.has(name) || isImplicitClaimOf(object, user);
+      return claims.has(name) || isImplicitClaimOf(object, consumer);
     default:
       return false;
   }
@@ -103,13 +106,14 @@ function matches(selector: Selector, labels: PodTemplate["labels"]): boolean {
   }
 }
 
-function secretsOf(user: AnyObject): unknown[] {
-  if (user.kind === "ServiceAccount") return listAt(user, "imagePullSecrets").map((one) => fieldOf(one, "name"));
-  if (user.kind !== "Ingress") return [];
-  const annotationSecrets = Object.entries(user.metadata?.annotations ?? {})
+function secretsOf(consumer: AnyObject): unknown[] {
+  if (consumer.kind === "ServiceAccount")
+    return listAt(consumer, "imagePullSecrets").map((one) => fieldOf(one, "name"));
+  if (consumer.kind !== "Ingress") return [];
+  const annotationSecrets = Object.entries(consumer.metadata?.annotations ?? {})
     .filter(([key]) => key.endsWith("-secret"))
     .map(([, value]) => value.replace(/^.*\//, ""));
-  return [...listAt(user, "spec", "tls").map((one) => fieldOf(one, "secretName")), ...annotationSecrets];
+  return [...listAt(consumer, "spec", "tls").map((one) => fieldOf(one, "secretName")), ...annotationSecrets];
 }
 
 /**

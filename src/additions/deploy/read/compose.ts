@@ -1,8 +1,8 @@
-import { pasteMistake } from "../../../lib/yaml/documents.ts";
+import { describePasteMistake } from "../../../lib/yaml/documents.ts";
 import { ComposeError } from "../../compose/compose_error.ts";
 import { dockerfileProject } from "../../compose/dockerfile_app.ts";
 import { normalisedProjectName } from "../../compose/namespace.ts";
-import { composedObjects } from "../../compose/objects.ts";
+import { projectToObjects } from "../../compose/objects.ts";
 import { type Project, readProject } from "../../compose/project.ts";
 import { inactiveGuests, withRunningGuests } from "../../compose/selection.ts";
 import type { ServiceBuild } from "../../compose/service_builds.ts";
@@ -10,8 +10,8 @@ import { DeployError } from "../context.ts";
 import { locationOf } from "../location.ts";
 import { type DeployInput, failedRead, type ReadResult } from "./input.ts";
 import { fieldLines } from "./lines.ts";
-import { textOf } from "./text.ts";
-import { imagesOrPlaceholders, withTreePaths } from "./tree_builds.ts";
+import { decodeUtf8 } from "./text.ts";
+import { imagesOrPlaceholders, withProjectRelativePaths } from "./tree_builds.ts";
 import { TreeFiles, toVirtualPath, withRelativePaths } from "./tree_files.ts";
 import { variablesIn } from "./variables.ts";
 
@@ -20,7 +20,9 @@ import { variablesIn } from "./variables.ts";
  * the conversion fails.
  */
 export async function readCompose(input: DeployInput, paths: readonly string[]): Promise<ReadResult> {
-  const texts = new Map(paths.map((path) => [path, textOf(path, input.files.get(path)?.bytes ?? new Uint8Array())]));
+  const texts = new Map(
+    paths.map((path) => [path, decodeUtf8(path, input.files.get(path)?.bytes ?? new Uint8Array())]),
+  );
   const files = new TreeFiles(input.files);
   const envFile = (paths[0] ?? "").replace(/[^/]*$/, ".env");
   const read = async () => {
@@ -32,17 +34,17 @@ export async function readCompose(input: DeployInput, paths: readonly string[]):
   const result = await read().catch((error: unknown) => {
     if (!(error instanceof ComposeError || error instanceof DeployError)) throw error;
     for (const [path, text] of texts) {
-      const mistake = pasteMistake(text);
+      const mistake = describePasteMistake(text);
       if (mistake !== undefined) return failedRead(`${path} is not valid YAML: ${mistake}`);
     }
     return failedRead(withFileLocation(withRelativePaths(error.message).replace(/:$/, ""), texts));
   });
   const included = [...files.texts].flatMap(([path, text]) => (/\.ya?ml$/.test(path) ? [text] : []));
-  const missingTexts = [...files.missingTexts].filter((path) => result.problem?.includes(path));
+  const missingRequiredFiles = [...files.missingTexts].filter((path) => result.problem?.includes(path));
   return {
     ...result,
     variables: variablesIn([...texts.values(), ...included], files.texts.get(envFile) ?? ""),
-    missingFiles: [...missingTexts, ...files.missingMounts],
+    missingFiles: [...missingRequiredFiles, ...files.missingMounts],
     requestedPaths: files.requestedPaths,
     // If the project builds an image, report no unused files, because the build may read any of them.
     unusedFiles: result.builds?.length
@@ -71,7 +73,7 @@ export async function readDockerfileApp(input: DeployInput, path: string): Promi
 
 async function convert(input: DeployInput, project: Project, source: string, files: TreeFiles): Promise<ReadResult> {
   const images = imagesOrPlaceholders(project, input);
-  const { objects, notes, builds, domain, services, declared, generalNotes } = await composedObjects(
+  const { objects, notes, builds, domain, services, declared, generalNotes } = await projectToObjects(
     project,
     { files, directories: files },
     { images, host: input.host, port: input.port, tls: input.tls },
@@ -83,7 +85,7 @@ async function convert(input: DeployInput, project: Project, source: string, fil
     services,
     declared,
     generalNotes,
-    builds: builds.filter(isBuilt).map(withTreePaths),
+    builds: builds.filter(isBuilt).map(withProjectRelativePaths),
     domain,
     inactiveGuests: inactiveGuests(project),
     notes: [

@@ -27,7 +27,7 @@ const address = "192.0.2.1";
 const read = (variables: Record<string, string>, text = template) =>
   readInput({ files: new Map([["compose.yaml", { bytes: Buffer.from(text) }]]), defaultProject: "shop", variables });
 
-async function routes(variables: Record<string, string>, text = template) {
+async function readIngresses(variables: Record<string, string>, text = template) {
   const { objects, problem } = await read(variables, text);
   expect(problem).toBeUndefined();
   return objects.flatMap(({ object }) => (object.kind === "Ingress" ? [object] : []));
@@ -46,10 +46,10 @@ test("rejects a template until its secrets are generated, and then reuses the st
   });
   expect(generatedValues(variables, random, { stored, address: "192.0.2.2" })).toEqual(stored);
   expect(generatedValues([], random, { stored })).toEqual(stored);
-  expect(generatedValues(variables, random, { inUse: Object.keys(stored) })).toEqual({});
+  expect(generatedValues(variables, random, { previouslySetNames: Object.keys(stored) })).toEqual({});
   const host = stored.SERVICE_URL_SHOP_3000?.slice("http://".length) ?? "";
   const backend = { service: { port: { number: 3000 } } };
-  expect(await routes(withGenerated({ SERVICE_PASSWORD_64_KEY: "" }, stored))).toMatchObject([
+  expect(await readIngresses(withGenerated({ SERVICE_PASSWORD_64_KEY: "" }, stored))).toMatchObject([
     { spec: { rules: [{ host, http: { paths: [{ path: "/", backend }] } }] } },
     { spec: { rules: [{ host, http: { paths: [{ path: "/api" }] } }] } },
   ]);
@@ -63,7 +63,7 @@ test("a user-provided domain replaces the generated domain and gets a TLS certif
   const stored = generatedValues(variables, random, { address });
   const userValues = { SERVICE_FQDN_SHOP: "shop.example.com" };
   expect(
-    await routes(withGenerated(userValues, generatedValues(variables, random, { given: userValues, stored, address }))),
+    await readIngresses(withGenerated(userValues, generatedValues(variables, random, { userValues, stored, address }))),
   ).toMatchObject(
     Array(2).fill({
       metadata: { annotations: { "wherry.io/tls": "auto" } },
@@ -75,5 +75,5 @@ test("a user-provided domain replaces the generated domain and gets a TLS certif
 test("a SERVICE_URL variable for an external service does not create an Ingress", async () => {
   const text = "services: {web: {image: a, environment: [SERVICE_URL_PAYMENTS]}}";
   expect(generatedValues((await read({}, text)).variables, random, { address })).toEqual({});
-  expect(await routes({ SERVICE_URL_PAYMENTS: "https://pay.example.com" }, text)).toEqual([]);
+  expect(await readIngresses({ SERVICE_URL_PAYMENTS: "https://pay.example.com" }, text)).toEqual([]);
 });

@@ -4,21 +4,21 @@
  */
 
 import { nameSuffix, type Random } from "../../../env/random.ts";
-import { domainId, generatorOf, type ValueGenerator } from "../../compose/coolify.ts";
+import { canonicalVariableName, coolifyGeneratorOf, type ValueGenerator } from "../../compose/coolify.ts";
 import type { Variable } from "./input.ts";
 
 type Values = Readonly<Record<string, string | undefined>>;
 
 export interface GenerateOptions {
   /** The variables that the user provided. No value is generated for a variable that the user has set. */
-  readonly given?: Values | undefined;
+  readonly userValues?: Values | undefined;
   /** The values that were generated for the previous deploy. */
   readonly stored?: Readonly<Record<string, string>> | undefined;
   /**
    * The variables that had a value in the previous deploy. No value is generated for them, because a new password would
    * lock the app out of its data.
    */
-  readonly inUse?: readonly string[] | undefined;
+  readonly previouslySetNames?: readonly string[] | undefined;
   /** An IPv4 address of the cluster's ingress proxy. Without it, no domain is generated. */
   readonly address?: string | undefined;
 }
@@ -30,38 +30,44 @@ export interface GenerateOptions {
 export function generatedValues(
   variables: readonly Variable[],
   random: Random,
-  { given: userValues = {}, stored = {}, inUse = [], address }: GenerateOptions = {},
+  { userValues = {}, stored = {}, previouslySetNames = [], address }: GenerateOptions = {},
 ): Record<string, string> {
-  const userSetIds = new Set([
-    ...Object.keys(userValues).flatMap((name) => (userValues[name] ? domainId(name) : [])),
-    ...variables.flatMap(({ name, isInEnvFile }) => (isInEnvFile ? domainId(name) : [])),
+  const userSetNames = new Set([
+    ...Object.keys(userValues).flatMap((name) => (userValues[name] ? canonicalVariableName(name) : [])),
+    ...variables.flatMap(({ name, isInEnvFile }) => (isInEnvFile ? canonicalVariableName(name) : [])),
   ]);
   // Drop a stored value if it would take precedence over a value from the user. This happens if the user's value is in
   // .env, or is in an equivalent variable. For example, SERVICE_URL_X and SERVICE_FQDN_X set the same domain.
   const isOverridden = (name: string) =>
-    userSetIds.has(domainId(name)) && (domainId(name) !== name || !userValues[name]);
+    userSetNames.has(canonicalVariableName(name)) && (canonicalVariableName(name) !== name || !userValues[name]);
   const values = Object.fromEntries(Object.entries(stored).filter(([name]) => !isOverridden(name)));
-  const storedDomains = Object.keys(values).map(domainId);
+  const storedDomains = Object.keys(values).map(canonicalVariableName);
   for (const { name, generate } of variables) {
-    if (generate === undefined || userSetIds.has(domainId(name)) || values[name]) continue;
-    const generator = generatorOf(name);
-    if (generator !== undefined && inUse.includes(name)) continue;
+    if (generate === undefined || userSetNames.has(canonicalVariableName(name)) || values[name]) continue;
+    const generator = coolifyGeneratorOf(name);
+    if (generator !== undefined && previouslySetNames.includes(name)) continue;
     if (generator !== undefined) values[name] = randomValue(generator, random);
-    else if (/^\d+(\.\d+){3}$/.test(address ?? "") && !storedDomains.includes(domainId(name))) {
+    else if (/^\d+(\.\d+){3}$/.test(address ?? "") && !storedDomains.includes(canonicalVariableName(name))) {
       const label = name.replace(/^SERVICE_[A-Z]+_|_\d+$/g, "").toLowerCase();
       const nameParts = label.match(/[a-z0-9]+/g) ?? ["app"];
       const host = `${nameParts.join("-").slice(0, 50)}-${nameSuffix(random, 8)}.${address}.sslip.io`;
       values[name] = name.startsWith("SERVICE_URL_") ? `http://${host}` : host;
       // Variables for the same domain share one hostname, unless their names end in different ports.
-      if (!variables.some((other) => hasOtherPort(name, other.name))) storedDomains.push(domainId(name));
+      if (!variables.some((other) => isSameDomainWithDifferentPort(name, other.name)))
+        storedDomains.push(canonicalVariableName(name));
     }
   }
   return values;
 }
 
-function hasOtherPort(a: string, b: string): boolean {
+function isSameDomainWithDifferentPort(a: string, b: string): boolean {
   const [first, second] = [a, b].map((name) => /_(\d+)$/.exec(name)?.[1]);
-  return domainId(a) === domainId(b) && first !== undefined && second !== undefined && first !== second;
+  return (
+    canonicalVariableName(a) === canonicalVariableName(b) &&
+    first !== undefined &&
+    second !== undefined &&
+    first !== second
+  );
 }
 
 /** Merges the generated values into the user's variables. A non-empty user value takes precedence. */
@@ -80,8 +86,8 @@ function randomValue({ type, encoding, length }: ValueGenerator, random: Random)
   // A password with symbols gets a prefix that contains every character class. The prefix starts with a letter, because
   // a leading hyphen would look like a command-line option. A user name also starts with a letter, because an
   // identifier cannot start with a digit.
-  const start = encoding === "symbols" ? "a-A1" : type === "user" ? "u" : "";
-  let value = start;
+  const prefix = encoding === "symbols" ? "a-A1" : type === "user" ? "u" : "";
+  let value = prefix;
   while (value.length < length)
     for (const byte of random.bytes(length))
       if (byte < 256 - (256 % alphabet.length)) value += alphabet[byte % alphabet.length];

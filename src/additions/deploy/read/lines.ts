@@ -13,14 +13,14 @@ export function fieldLines(text: string): Record<string, number>[] {
   return parseAllDocuments(withLineFeeds(text), { lineCounter, uniqueKeys: false }).map(({ contents }) => {
     const lines = new Map<string, number>();
     // Traverse breadth first, so that `maxPaths` drops the deepest fields.
-    const queue: [path: string, start: unknown, node: unknown][] = [["", contents, contents]];
-    for (const [path, start, node] of queue) {
+    const pendingNodes: [path: string, start: unknown, node: unknown][] = [["", contents, contents]];
+    for (const [path, positionNode, node] of pendingNodes) {
       if (lines.size >= maxPaths) break;
-      if (isNode(start) && start.range) lines.set(path, lineCounter.linePos(start.range[0]).line);
-      if (isSeq(node)) for (const [at, item] of node.items.entries()) queue.push([`${path}[${at}]`, item, item]);
+      if (isNode(positionNode) && positionNode.range) lines.set(path, lineCounter.linePos(positionNode.range[0]).line);
+      if (isSeq(node)) for (const [at, item] of node.items.entries()) pendingNodes.push([`${path}[${at}]`, item, item]);
       if (isMap(node))
         for (const { key, value } of node.items)
-          if (isScalar(key)) queue.push([`${path}${path === "" ? "" : "."}${String(key.value)}`, key, value]);
+          if (isScalar(key)) pendingNodes.push([`${path}${path === "" ? "" : "."}${String(key.value)}`, key, value]);
     }
     return Object.fromEntries(lines);
   });

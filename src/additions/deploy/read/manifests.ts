@@ -27,14 +27,15 @@ export async function readManifests(source: string, text: string): Promise<ReadO
 }
 
 function validateManifest(source: string, value: unknown, lines: Record<string, number>): ReadObject {
-  const reject = (field: string, cause: string) => new DeployError(`${locationOf({ source, lines }, field)}: ${cause}`);
+  const errorAt = (field: string, cause: string) =>
+    new DeployError(`${locationOf({ source, lines }, field)}: ${cause}`);
   if (!isRecord(value) || (value.apiVersion === undefined && value.kind === undefined))
-    throw reject("", "expected a manifest with apiVersion and kind, or a Compose file with services");
+    throw errorAt("", "expected a manifest with apiVersion and kind, or a Compose file with services");
   if (Array.isArray(value.items) && value.metadata === undefined)
-    throw reject("kind", `a document with items must have kind List, not ${JSON.stringify(value.kind ?? "")}`);
+    throw errorAt("kind", `a document with items must have kind List, not ${JSON.stringify(value.kind ?? "")}`);
   const metadata = isRecord(value.metadata) ? value.metadata : {};
   if (metadata.generateName && !metadata.name)
-    throw reject("metadata.generateName", "an object with generateName cannot be applied again: set metadata.name");
+    throw errorAt("metadata.generateName", "an object with generateName cannot be applied again: set metadata.name");
   const { apiVersion, kind } = value;
   const stringFields = {
     apiVersion,
@@ -44,12 +45,12 @@ function validateManifest(source: string, value: unknown, lines: Record<string, 
     "metadata.namespace": metadata.namespace || "-",
   };
   for (const [field, text] of Object.entries(stringFields)) {
-    if (text === undefined || text === null || text === "") throw reject(field, `${field} is missing`);
-    if (typeof text !== "string") throw reject(field, `${field} must be a string: put it in quotes`);
-    if (field.startsWith("metadata") && /^\.\.?$|\//.test(text)) throw reject(field, `${field} cannot be "${text}"`);
+    if (text === undefined || text === null || text === "") throw errorAt(field, `${field} is missing`);
+    if (typeof text !== "string") throw errorAt(field, `${field} must be a string: put it in quotes`);
+    if (field.startsWith("metadata") && /^\.\.?$|\//.test(text)) throw errorAt(field, `${field} cannot be "${text}"`);
   }
   for (const field of ["labels", "annotations"])
-    if (!isRecord(metadata[field] ?? {})) throw reject(`metadata.${field}`, `metadata.${field} must be a map`);
+    if (!isRecord(metadata[field] ?? {})) throw errorAt(`metadata.${field}`, `metadata.${field} must be a map`);
   const userMetadata = Object.entries(metadata).filter(([field]) => !serverFields.includes(field));
   return { source, object: anyObject({ ...value, metadata: Object.fromEntries(userMetadata) }), lines };
 }

@@ -7,7 +7,7 @@ function read(files: Readonly<Record<string, string | Uint8Array>>, options: Par
   return readInput({ files: new Map(tree), defaultProject: "shop", ...options });
 }
 
-const web = (lines: string) => ({ "compose.yaml": `services:\n  web:\n    image: nginx\n${lines}\n` });
+const composeFileWith = (lines: string) => ({ "compose.yaml": `services:\n  web:\n    image: nginx\n${lines}\n` });
 const configMap = (name: string) => `apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: ${name}\n`;
 const variable = (expression: string) => `$\{${expression}}`;
 
@@ -18,7 +18,10 @@ test("converts mounted files to a ConfigMap, or to a Secret if they contain a pr
     "notes.txt": "",
     "data/.gitkeep": "",
   };
-  const result = await read({ ...web('    volumes: ["./nginx.conf:/a:ro", "./tls:/b:ro", "./data:/c"]'), ...files });
+  const result = await read({
+    ...composeFileWith('    volumes: ["./nginx.conf:/a:ro", "./tls:/b:ro", "./data:/c"]'),
+    ...files,
+  });
   expect(result.objects.slice(0, 3).map(({ object }) => object.kind)).toEqual([
     "ConfigMap",
     "Secret",
@@ -36,12 +39,12 @@ test.each([
   ["include: [../other.yaml]", "../.env"],
   ["    secrets: [key]\nsecrets: {key: {file: /etc/hostname}}", "/etc/hostname"],
 ])("rejects a path outside the uploaded files: %j", async (lines, path) => {
-  expect((await read(web(lines))).problem).toStartWith(`${path} is outside the project's files`);
+  expect((await read(composeFileWith(lines))).problem).toStartWith(`${path} is outside the project's files`);
 });
 
-test("variables come from the input and .env, never from the process", async () => {
+test("takes variables from the input and .env, never from the process environment", async () => {
   const values = [`A=${variable("PATH")}`, `B=${variable("B:-two")}`, "C=$C", "D=$$D", "E"];
-  const files = { ...web(`    environment: ${JSON.stringify(values)} # $F`), ".env": "\uFEFFC=three\r\n" };
+  const files = { ...composeFileWith(`    environment: ${JSON.stringify(values)} # $F`), ".env": "\uFEFFC=three\r\n" };
   const { variables, notes } = await read(files, { variables: { B: "given" } });
   expect(notes).toContain("the variable PATH is not set, so an empty string is used");
   expect(variables).toEqual([
@@ -50,18 +53,20 @@ test("variables come from the input and .env, never from the process", async () 
     { name: "B", isNeeded: false, fallback: "two", isInEnvFile: false },
     { name: "C", isNeeded: true, isInEnvFile: true },
   ]);
-  expect(await read(web(`    user: ${variable("UID:?}").slice(0, -1)}`))).toMatchObject({
+  expect(await read(composeFileWith(`    user: ${variable("UID:?}").slice(0, -1)}`))).toMatchObject({
     problem: "compose.yaml, line 4: services.web.user: the variable UID is not set",
     variables: [{ name: "UID", isNeeded: true }],
   });
 });
 
 test("takes the project name from the option, then from the files, then from the default", async () => {
-  const named = { "compose.yaml": `name: My.App\n${web("")["compose.yaml"]}` };
-  expect((await read(named, { project: "other" })).project).toBe("other");
-  expect((await read(named)).project).toBe("myapp");
-  expect((await read({ "ops/compose.yaml": web("")["compose.yaml"] }, { paths: ["ops"] })).project).toBe("shop");
-  expect((await read(web(""), { defaultProject: undefined })).problem).toContain("the project has no name");
+  const filesWithName = { "compose.yaml": `name: My.App\n${composeFileWith("")["compose.yaml"]}` };
+  expect((await read(filesWithName, { project: "other" })).project).toBe("other");
+  expect((await read(filesWithName)).project).toBe("myapp");
+  expect((await read({ "ops/compose.yaml": composeFileWith("")["compose.yaml"] }, { paths: ["ops"] })).project).toBe(
+    "shop",
+  );
+  expect((await read(composeFileWith(""), { defaultProject: undefined })).problem).toContain("the project has no name");
 });
 
 test("reads a directory's manifests in order, accepting Lists, a byte order mark and CRLF", async () => {
@@ -85,9 +90,12 @@ test("reads a directory's manifests in order, accepting Lists, a byte order mark
 });
 
 test.each<[Readonly<Record<string, string | Uint8Array>>, string]>([
-  [web("    prots: [80]"), "compose.yaml, line 4: services.web.prots: the Compose specification has no such key"],
-  [web("   ports: [80]"), "at line 4"],
-  [web("    user:\u00a0root"), 'line 4: "user:" is followed by a no-break space'],
+  [
+    composeFileWith("    prots: [80]"),
+    "compose.yaml, line 4: services.web.prots: the Compose specification has no such key",
+  ],
+  [composeFileWith("   ports: [80]"), "at line 4"],
+  [composeFileWith("    user:\u00a0root"), 'line 4: "user:" is followed by a no-break space'],
   [{ "compose.yaml": "```yaml\nservices: {}\n```" }, "line 1 is a Markdown fence"],
   [
     { "compose.yaml": "services:\n  web:\n    build: .." },
@@ -112,10 +120,12 @@ test.each<[Readonly<Record<string, string | Uint8Array>>, string]>([
 
 test("reads only files of the requested type (Compose or manifests)", async () => {
   const manifests = { "k8s/a.yaml": configMap("a") };
-  const both = await read({ ...web(""), ...manifests }, { type: "manifests" });
+  const both = await read({ ...composeFileWith(""), ...manifests }, { type: "manifests" });
   expect(both).toMatchObject({ type: "manifests", objects: [{ source: "k8s/a.yaml" }] });
   expect(both.notes).toEqual(["compose.yaml is skipped, because this deployment consists of manifests"]);
-  expect((await read(web(""), { type: "manifests" })).problem).toContain("there is no manifest");
+  expect((await read(composeFileWith(""), { type: "manifests" })).problem).toContain("there is no manifest");
   expect((await read(manifests, { type: "compose" })).problem).toContain("there is no Compose file");
-  expect((await read(web(""), { type: "manifests", paths: ["compose.yaml"] })).problem).toContain("is a Compose file");
+  expect((await read(composeFileWith(""), { type: "manifests", paths: ["compose.yaml"] })).problem).toContain(
+    "is a Compose file",
+  );
 });

@@ -3,7 +3,7 @@ import { readCompose, readDockerfileApp } from "./compose.ts";
 import { type DeployInput, failedRead, limits, type ReadObject, type ReadResult, treeProblem } from "./input.ts";
 import { readManifests } from "./manifests.ts";
 import { selectInput } from "./select.ts";
-import { textOf } from "./text.ts";
+import { decodeUtf8 } from "./text.ts";
 
 /**
  * Parses Compose files or manifests in the current process. It limits the size of the result, but not the time or
@@ -37,7 +37,7 @@ async function readAllManifests(
     );
   const objects: ReadObject[] = [];
   for (const path of paths)
-    objects.push(...(await readManifests(path, textOf(path, files.get(path)?.bytes ?? new Uint8Array()))));
+    objects.push(...(await readManifests(path, decodeUtf8(path, files.get(path)?.bytes ?? new Uint8Array()))));
   if (objects.length === 0) throw new DeployError(`there are no objects in ${paths.join(", ")}`);
   return {
     objects,

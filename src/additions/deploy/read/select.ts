@@ -18,7 +18,7 @@ export interface Selection {
 /** The directory has no Compose file, and no manifests that can be applied as they are. */
 class NothingToApply extends DeployError {}
 
-const typeTexts = { compose: "is a Compose project", manifests: "consists of manifests" };
+const typeDescriptions = { compose: "is a Compose project", manifests: "consists of manifests" };
 
 const decodeLeniently = (files: FileTree, path: string) => new TextDecoder().decode(files.get(path)?.bytes);
 const looksLikeManifest = (text: string) => /\bapiVersion\b|^["']?kind["']?\s*:/m.test(text) || text.includes("\0");
@@ -26,13 +26,13 @@ const looksLikeManifest = (text: string) => /\bapiVersion\b|^["']?kind["']?\s*:/
  * Whether the text looks like a Compose file. Unlike `looksLikeComposeFile`, this also accepts JSON, and YAML in which
  * every line is indented.
  */
-const isCompose = (text: string) =>
+const looksLikeComposeInAnyFormat = (text: string) =>
   looksLikeComposeFile(text) || (/(^|[{,])[ \t]*["']?services["']?[ \t]*:/m.test(text) && !looksLikeManifest(text));
 
 export function selectInput({ files, paths = [], type, isDockerfileApp, host }: DeployInput): Selection {
   const path = posix.normalize(paths[0] ?? "");
-  const namesDockerfile = files.has(path) && /(^|[/.])dockerfile(\.(?!ya?ml$|json$)[\w-]+)?$/i.test(path);
-  const candidates = namesDockerfile ? [path] : ["Dockerfile", "dockerfile"].map((name) => posix.join(path, name));
+  const pathIsDockerfile = files.has(path) && /(^|[/.])dockerfile(\.(?!ya?ml$|json$)[\w-]+)?$/i.test(path);
+  const candidates = pathIsDockerfile ? [path] : ["Dockerfile", "dockerfile"].map((name) => posix.join(path, name));
   const dockerfile = paths.length > 1 ? undefined : candidates.find((candidate) => files.has(candidate));
   if (dockerfile === undefined && isDockerfileApp)
     throw new DeployError(
@@ -46,7 +46,7 @@ export function selectInput({ files, paths = [], type, isDockerfileApp, host }: 
     notes: skipped === undefined ? [] : [`${skipped} is skipped, because this app is deployed from ${dockerfile}`],
     isDockerfileApp: true,
   });
-  if (namesDockerfile || isDockerfileApp)
+  if (pathIsDockerfile || isDockerfileApp)
     return dockerfileApp(composeFileNames.map((name) => posix.join(path, name)).find((name) => files.has(name)));
   try {
     const selection = selectFiles(files, paths);
@@ -75,10 +75,10 @@ function selectFiles(files: FileTree, paths: readonly string[] = [], requiredTyp
       );
     const path = segments.join("/");
     if (!files.has(path)) return selectDirectory(files, path, requiredType);
-    const type = isCompose(decodeLeniently(files, path)) ? "compose" : "manifests";
+    const type = looksLikeComposeInAnyFormat(decodeLeniently(files, path)) ? "compose" : "manifests";
     if (requiredType !== undefined && type !== requiredType)
       throw new DeployError(
-        `${path} is ${type === "compose" ? "a Compose file" : "not a Compose file"}, but this deployment ${typeTexts[requiredType]}. Restore the file, or deploy it separately`,
+        `${path} is ${type === "compose" ? "a Compose file" : "not a Compose file"}, but this deployment ${typeDescriptions[requiredType]}. Restore the file, or deploy it separately`,
       );
     return { type, paths: [path], notes: [] };
   });
@@ -107,10 +107,10 @@ function selectDirectory(files: FileTree, directory: string, requiredType: Input
   const candidates = pathsInDirectory.filter(
     (path) => /\.(ya?ml|json)$/i.test(path) && !/(^|\/)\./.test(path.slice(prefix.length)),
   );
-  const template = candidates.find((path) => /(^|\/)(kustomization\.ya?ml|Chart\.yaml)$/.test(path));
-  if (template !== undefined && requiredType !== "compose")
+  const helmOrKustomizeFile = candidates.find((path) => /(^|\/)(kustomization\.ya?ml|Chart\.yaml)$/.test(path));
+  if (helmOrKustomizeFile !== undefined && requiredType !== "compose")
     throw new NothingToApply(
-      `${template} needs ${template.endsWith("Chart.yaml") ? "Helm" : "Kustomize"}, which Wherry does not run: deploy the rendered manifests instead`,
+      `${helmOrKustomizeFile} needs ${helmOrKustomizeFile.endsWith("Chart.yaml") ? "Helm" : "Kustomize"}, which Wherry does not run: deploy the rendered manifests instead`,
     );
   const composeFiles = main === undefined ? [] : existingPaths([...composeFileNames, ...overrideFileNames]);
   const manifests = candidates.filter(
@@ -122,15 +122,15 @@ function selectDirectory(files: FileTree, directory: string, requiredType: Input
       .slice(0, 20)
       .map(
         (path) =>
-          `${path} is skipped, because ${composeFiles.includes(path) ? `this deployment ${typeTexts.manifests}` : "it has no apiVersion and no kind"}`,
+          `${path} is skipped, because ${composeFiles.includes(path) ? `this deployment ${typeDescriptions.manifests}` : "it has no apiVersion and no kind"}`,
       );
     return { type: "manifests", paths: manifests, notes };
   }
-  const detectedComposeFiles = skipped.filter((path) => isCompose(decodeLeniently(files, path)));
+  const detectedComposeFiles = skipped.filter((path) => looksLikeComposeInAnyFormat(decodeLeniently(files, path)));
   const location = directory === "" ? "the files" : directory;
   if (requiredType === "manifests" || (requiredType === "compose" && detectedComposeFiles.length === 0))
     throw new DeployError(
-      `there is no ${requiredType === "compose" ? "Compose file" : "manifest"} in ${location}, but this deployment ${typeTexts[requiredType]}. Restore its files, or deploy the new ones separately`,
+      `there is no ${requiredType === "compose" ? "Compose file" : "manifest"} in ${location}, but this deployment ${typeDescriptions[requiredType]}. Restore its files, or deploy the new ones separately`,
     );
   if (detectedComposeFiles.length === 1)
     return { type: "compose", paths: detectedComposeFiles, notes: [], isGuessed: true };

@@ -1,7 +1,7 @@
 import { DeployError } from "../context.ts";
 
 /** Decodes UTF-8 without its byte order mark. Throws DeployError for any other encoding. */
-export function textOf(path: string, bytes: Uint8Array): string {
+export function decodeUtf8(path: string, bytes: Uint8Array): string {
   if (bytes.includes(0)) throw new DeployError(`${path} is UTF-16 or binary: save it as UTF-8`);
   try {
     return new TextDecoder("utf-8", { fatal: true }).decode(bytes);

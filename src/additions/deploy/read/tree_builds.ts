@@ -25,13 +25,13 @@ export function imagesOrPlaceholders({ services }: Project, input: DeployInput):
  * Makes a build's paths relative to the project's root directory. Throws DeployError if a path is outside that
  * directory.
  */
-export function withTreePaths({ service, image, build, secrets }: ServiceBuild): ServiceBuild {
+export function withProjectRelativePaths({ service, image, build, secrets }: ServiceBuild): ServiceBuild {
   const relative = (key: string, path: string) => {
     const result = posix.relative(toVirtualPath(""), path);
     if (result.split("/")[0] !== "..") return result;
-    const shown = result.startsWith("../../") ? path : result;
+    const pathForMessage = result.startsWith("../../") ? path : result;
     throw new DeployError(
-      `services.${service}.build.${key}: ${shown} is outside the project's files. Use a relative path inside them`,
+      `services.${service}.build.${key}: ${pathForMessage} is outside the project's files. Use a relative path inside them`,
     );
   };
   const relativeContext = (key: string, source: string) => (isLocalContext(source) ? relative(key, source) : source);

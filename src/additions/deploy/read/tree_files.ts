@@ -2,7 +2,7 @@ import type { LocalDirectories, LocalFile } from "../../compose/context.ts";
 import type { ProjectFiles } from "../../compose/project.ts";
 import { DeployError } from "../context.ts";
 import type { FileTree, TreeFile } from "./input.ts";
-import { textOf } from "./text.ts";
+import { decodeUtf8 } from "./text.ts";
 
 /** A virtual parent directory for the uploaded files, because the Compose converter works with absolute paths. */
 const parent = "/.deploy";
@@ -47,7 +47,7 @@ export class TreeFiles implements ProjectFiles, LocalDirectories {
     if (file === undefined) return void this.missingTexts.add(name);
     // Only YAML and JSON must be valid UTF-8. The other files are env files, whose comments may use another encoding.
     // The env file parser validates the values itself.
-    const text = /\.(ya?ml|json)$/.test(name) ? textOf(name, file.bytes) : new TextDecoder().decode(file.bytes);
+    const text = /\.(ya?ml|json)$/.test(name) ? decodeUtf8(name, file.bytes) : new TextDecoder().decode(file.bytes);
     this.texts.set(name, text);
     return text;
   }
@@ -79,7 +79,7 @@ export class TreeFiles implements ProjectFiles, LocalDirectories {
   }
 
   /** Returns no node, because uploaded files are not on any node's disk. */
-  async node(): Promise<undefined> {
+  async nodeName(): Promise<undefined> {
     return undefined;
   }
 }
@@ -95,9 +95,9 @@ function toRelativePath(path: string): string {
  * Builds a file entry with a guessed mode, because uploads and Git do not preserve read permissions. A file that looks
  * private is made readable only by its owner, which makes the converter copy it into a Secret.
  */
-function localFile(path: string, name: string, { bytes, isExecutable }: TreeFile): LocalFile {
+function localFile(path: string, projectPath: string, { bytes, isExecutable }: TreeFile): LocalFile {
   const isPrivate =
-    /(^|\/)\.env(\.|$)|\.(env|key|p12|pfx)$|htpasswd/.test(name) ||
+    /(^|\/)\.env(\.|$)|\.(env|key|p12|pfx)$|htpasswd/.test(projectPath) ||
     Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).includes("PRIVATE KEY-----");
   return { path, bytes, mode: (isExecutable === true ? 0o755 : 0o644) & (isPrivate ? 0o700 : 0o777) };
 }

@@ -1,6 +1,6 @@
 import { isMap, isPair, isScalar, isSeq, parseDocument, visit } from "yaml";
 import { withLineFeeds } from "../../../lib/yaml/text.ts";
-import { declaredDomain, domainId, generatorOf, isCoolifyTemplate } from "../../compose/coolify.ts";
+import { canonicalVariableName, coolifyGeneratorOf, declaredRoute, isCoolifyTemplate } from "../../compose/coolify.ts";
 import type { Variable } from "./input.ts";
 
 const maxVariables = 500;
@@ -19,8 +19,8 @@ export function variablesIn(texts: readonly string[], envFile: string): Variable
   const isCoolify = texts.some(isCoolifyTemplate);
   /** The names that are used somewhere without a default. */
   const withoutDefault = new Set<string>();
-  const domains = new Set<string>();
-  const add = (name: string, isNeeded: boolean, fallback?: string) => {
+  const domainVariables = new Set<string>();
+  const addVariable = (name: string, isNeeded: boolean, fallback?: string) => {
     if (!fallback) withoutDefault.add(name);
     const existing = found.get(name);
     if (builtInVariables.includes(name) || (existing !== undefined && (existing.isNeeded || !isNeeded))) return;
@@ -32,31 +32,31 @@ export function variablesIn(texts: readonly string[], envFile: string): Variable
         if (!isScalar(key) || key.value !== "environment") return;
         const service = String(ancestors.findLast(isPair)?.key);
         for (const [name, text] of entriesOf(value)) {
-          const isDomain = declaredDomain(service, name, text, isCoolify) !== undefined;
-          if (isDomain) domains.add(name);
-          if (isDomain || (text === null && /^[A-Za-z_]\w*$/.test(name))) add(name, false);
+          const isDomain = declaredRoute(service, name, text, isCoolify) !== undefined;
+          if (isDomain) domainVariables.add(name);
+          if (isDomain || (text === null && /^[A-Za-z_]\w*$/.test(name))) addVariable(name, false);
         }
       },
       Scalar: (position, { value }) => {
         if (position === "key" || typeof value !== "string") return;
         for (const [, braced, operator, operand, name = braced] of value.matchAll(variableReferencePattern))
           if (name !== undefined)
-            add(name, operator !== "-" && operator !== "+", operator === "-" ? operand : undefined);
+            addVariable(name, operator !== "-" && operator !== "+", operator === "-" ? operand : undefined);
       },
     });
   // Variables for the same domain, such as SERVICE_URL_APP and SERVICE_FQDN_APP, share one domain ID.
-  const domainIds = new Set([...domains].map(domainId));
-  const idsInEnvFile = new Set([...inEnvFile].map((name = "") => domainId(name)));
+  const domainIds = new Set([...domainVariables].map(canonicalVariableName));
+  const domainIdsInEnvFile = new Set([...inEnvFile].map((name = "") => canonicalVariableName(name)));
   return [...found.values()]
     .flatMap((variable): Variable[] => {
       const { name } = variable;
-      const id = domainId(name);
-      if (domains.has(name))
-        return [{ ...variable, isNeeded: false, isInEnvFile: idsInEnvFile.has(id), generate: "domain" }];
+      const id = canonicalVariableName(name);
+      if (domainVariables.has(name))
+        return [{ ...variable, isNeeded: false, isInEnvFile: domainIdsInEnvFile.has(id), generate: "domain" }];
       // A Coolify template declares a domain with one variable (such as SERVICE_URL_APP). Omit the related variables
       // (such as SERVICE_FQDN_APP), because their values are derived from the declared one.
       if (domainIds.has(id)) return [];
-      const generate = withoutDefault.has(name) ? generatorOf(name)?.type : undefined;
+      const generate = withoutDefault.has(name) ? coolifyGeneratorOf(name)?.type : undefined;
       return [generate === undefined ? variable : { ...variable, isNeeded: false, generate }];
     })
     .slice(0, maxVariables);

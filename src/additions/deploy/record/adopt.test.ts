@@ -3,13 +3,16 @@ import { Cluster, service } from "../plan/cluster.test_support.ts";
 import { recordApplied } from "./adopt.ts";
 import { readRecord } from "./store.ts";
 
-test("does not record a generated variable as set if an older Wherry release deployed it empty", async () => {
+test("a re-created deployment record omits a generated variable that an older Wherry version left empty", async () => {
   const cluster = new Cluster();
-  const version = (value: string) => ({ services: service("db", `environment: ["PW=${value}"]`), source: "shop" });
-  await cluster.deploy(version(""));
+  const appWithPassword = (value: string) => ({
+    services: service("db", `environment: ["PW=${value}"]`),
+    source: "shop",
+  });
+  await cluster.deploy(appWithPassword(""));
   cluster.dropRecords();
   const generated = { SERVICE_PASSWORD_DB: "generated" };
-  const bundle = await cluster.bundle({ ...version("$SERVICE_PASSWORD_DB"), environment: generated });
+  const bundle = await cluster.bundle({ ...appWithPassword("$SERVICE_PASSWORD_DB"), environment: generated });
   const previous = [{ apiVersion: "apps/v1", kind: "Deployment", namespace: "shop", name: "db" }];
   await recordApplied({ api: cluster.api }, { ...bundle, generated }, { previous });
   const record = await readRecord(cluster.api, { type: "compose", name: "shop", namespace: "shop" });

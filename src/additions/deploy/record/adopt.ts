@@ -8,12 +8,12 @@ import type { Bundle } from "../bundle.ts";
 import type { DeployContext } from "../context.ts";
 import { keyOf } from "../manifest.ts";
 import { planDeploy } from "../plan/deploy.ts";
-import type { LiveObject, Observed, PlanOptions } from "../plan/plan.ts";
-import { missingMembership } from "./membership.ts";
+import type { ClusterSnapshot, LiveObject, PlanOptions } from "../plan/plan.ts";
+import { missingAppliedByAnnotation } from "./membership.ts";
 import { observe } from "./observe.ts";
 import type { DeploymentId, DeploymentRecord, Owner } from "./record.ts";
-import { readRecord, undefinedIfHidden, writeRecord } from "./store.ts";
-import { isTopWorkload, projectOf, targetKey } from "./workloads.ts";
+import { ignoreForbiddenOrNotFound, readRecord, writeRecord } from "./store.ts";
+import { isTopLevelWorkload, projectOf, targetKey } from "./workloads.ts";
 
 type Writer = Pick<DeployContext, "api" | "manager">;
 
@@ -28,7 +28,7 @@ export async function recordApplied(writer: Writer, bundle: Bundle, options: Pla
   // Wherry versions left these variables empty. The planned record would mark them as set, so they would never be
   // generated.
   const planMatchesCluster = plan.hazards.length === 0 && Object.keys(bundle.generated ?? {}).length === 0;
-  await store(writer, observed, planMatchesCluster ? plan.record : observed.record);
+  await annotateAndWriteRecord(writer, observed, planMatchesCluster ? plan.record : observed.record);
 }
 
 /**
@@ -36,7 +36,7 @@ export async function recordApplied(writer: Writer, bundle: Bundle, options: Pla
  * normalized name (my-app). If `expected` is a spelling of that name (my_app), returns `expected` instead of the label.
  */
 export function runningProject(objects: readonly LiveObject[], expected: string | undefined): string | undefined {
-  const [label, ...others] = objects.filter(isTopWorkload).map(projectOf);
+  const [label, ...others] = objects.filter(isTopLevelWorkload).map(projectOf);
   if (others.some((one) => one !== label)) return undefined;
   return expected !== undefined && objectName(expected) === label ? expected : label;
 }
@@ -56,14 +56,18 @@ export async function recordRunning(
   const names = type === "compose" ? { project: objectName(name), projectName: name } : { name };
   const bundle = { ...names, namespace, owner, manifests: [], services: [], declared: [], notes: [] };
   const observed = await observe(writer.api, bundle, { previous });
-  await store(writer, observed, observed.record);
+  await annotateAndWriteRecord(writer, observed, observed.record);
 }
 
-async function store({ api, manager }: Writer, { objects }: Observed, record: DeploymentRecord | undefined) {
+async function annotateAndWriteRecord(
+  { api, manager }: Writer,
+  { objects }: ClusterSnapshot,
+  record: DeploymentRecord | undefined,
+) {
   if (record === undefined) return;
   const keys = new Set(record.objects.map(keyOf));
   for (const live of objects.filter((one) => keys.has(targetKey(one)))) {
-    const annotations = missingMembership(record.id, live, live.object);
+    const annotations = missingAppliedByAnnotation(record.id, live, live.object);
     if (annotations === undefined) continue;
     await api
       .json({
@@ -73,7 +77,7 @@ async function store({ api, manager }: Writer, { objects }: Observed, record: De
         contentType: "application/merge-patch+json",
         body: { metadata: { uid: live.object.metadata?.uid, annotations } },
       })
-      .catch(undefinedIfHidden);
+      .catch(ignoreForbiddenOrNotFound);
   }
   await writeRecord(api, record);
 }

@@ -21,9 +21,9 @@ import type {
   RecordedService,
 } from "./record.ts";
 import { imageVolumeClaims, isSameBacking, serviceKey, servicesOf, withImageVolumes } from "./services.ts";
-import { findIn, isKind, isServiceOf, isTopWorkload, projectOf, targetKey } from "./workloads.ts";
+import { findIn, isKind, isServiceOf, isTopLevelWorkload, projectOf, targetKey } from "./workloads.ts";
 
-export interface RecordSources {
+export interface RecordInputs {
   readonly id: DeploymentId;
   readonly stored: DeploymentRecord | undefined;
   readonly objects: readonly LiveObject[];
@@ -33,17 +33,17 @@ export interface RecordSources {
 }
 
 /** Returns the up-to-date record. Undefined if no record is stored and none of the deployment's objects exist. */
-export function currentRecord(sources: RecordSources): DeploymentRecord | undefined {
-  const { id, stored, objects, previous = [], owner = { type: "user" } } = sources;
+export function currentRecord(inputs: RecordInputs): DeploymentRecord | undefined {
+  const { id, stored, objects, previous = [], owner = { type: "user" } } = inputs;
   const project = id.type === "compose" ? objectName(id.name) : undefined;
-  const recorded = currentObjects(sources, project);
+  const recorded = currentObjects(inputs, project);
   if (stored === undefined && recorded.length === 0) return undefined;
   const keys = new Set(recorded.map(keyOf));
   const workloads = objects.filter(
-    (one) => keys.has(targetKey(one)) && (project === undefined ? isTopWorkload(one) : isServiceOf(project, one)),
+    (one) => keys.has(targetKey(one)) && (project === undefined ? isTopLevelWorkload(one) : isServiceOf(project, one)),
   );
-  const exists = dataExistenceCheck(sources, project);
-  const data = (stored?.data ?? []).filter((one) => exists(one.backing, id.namespace));
+  const dataExists = dataExistenceCheck(inputs, project);
+  const data = (stored?.data ?? []).filter((one) => dataExists(one.backing, id.namespace));
   const claims = imageVolumeClaims(objects, id.namespace, project);
   const running = workloads
     .flatMap((workload) => servicesOf(workload, objects).map((service) => withHostPathNode(service, workload, objects)))
@@ -57,7 +57,7 @@ export function currentRecord(sources: RecordSources): DeploymentRecord | undefi
     .filter((service) => !isRunning(service) && namespaces.has(service.namespace ?? id.namespace))
     .map((service) => ({
       ...service,
-      mounts: service.mounts.filter(({ backing }) => exists(backing, service.namespace ?? id.namespace)),
+      mounts: service.mounts.filter(({ backing }) => dataExists(backing, service.namespace ?? id.namespace)),
     }));
   const services = [...running, ...stopped]
     .map((service) => withImageVolumes(service, claims))
@@ -94,7 +94,7 @@ export function currentRecord(sources: RecordSources): DeploymentRecord | undefi
  * Returns the live objects that belong to the deployment. For a Compose project, these are the objects with its label,
  * except those created by a node or by `wherry expose`.
  */
-function currentObjects({ id, stored, objects, previous = [] }: RecordSources, project: string | undefined) {
+function currentObjects({ id, stored, objects, previous = [] }: RecordInputs, project: string | undefined) {
   const previousByKey = new Map(
     previous.map(({ apiVersion, kind, namespace, name, uid }): [string, RecordedObject] => {
       const object = { apiVersion, kind, namespace, name, uid, isAdopted: uid === undefined || undefined };
@@ -124,7 +124,7 @@ function currentObjects({ id, stored, objects, previous = [] }: RecordSources, p
  * UID has changed, its data counts as lost. The exception is a PVC with the project's label, which may have been
  * restored from a backup.
  */
-function dataExistenceCheck({ objects, stored }: RecordSources, project: string | undefined) {
+function dataExistenceCheck({ objects, stored }: RecordInputs, project: string | undefined) {
   return (backing: RecordedMount["backing"], namespace: string): boolean => {
     if (backing.type !== "claim") return backing.type !== "imageVolume" && project !== undefined;
     const claim = findIn(objects, "PersistentVolumeClaim", namespace, backing.name);

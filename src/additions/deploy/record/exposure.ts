@@ -23,12 +23,12 @@ export function portsOf(object: AnyObject): string[] {
  * A placeholder `targetPort` that keeps a Service port closed. No container has a port with this name, so the Service
  * port has no endpoints.
  */
-export const closedTarget = "wherry-closed";
+export const closedTargetPort = "wherry-closed";
 
 /** Whether two published ports (such as "0.0.0.0:80/tcp") conflict on one host. */
-export function isSamePort(a: string, b: string): boolean {
-  const number = (port: string) => port.slice(port.lastIndexOf(":") + 1);
-  return a === b || (number(a) === number(b) && [a, b].some((port) => port.startsWith("0.0.0.0:")));
+export function portsConflict(a: string, b: string): boolean {
+  const portAndProtocol = (port: string) => port.slice(port.lastIndexOf(":") + 1);
+  return a === b || (portAndProtocol(a) === portAndProtocol(b) && [a, b].some((port) => port.startsWith("0.0.0.0:")));
 }
 
 export function routesOf(object: AnyObject): string[] {
@@ -55,7 +55,7 @@ const accessAnnotations: Readonly<Record<string, RegExp>> = {
 };
 
 /** Returns the types of access restriction that an Ingress's annotations configure. */
-export function accessRules(annotations: Readonly<Record<string, string>> | null | undefined): string[] {
+export function accessRestrictionTypes(annotations: Readonly<Record<string, string>> | null | undefined): string[] {
   const entries = Object.entries(annotations ?? {}).filter(([, value]) => value);
   return Object.entries(accessAnnotations).flatMap(([rule, pattern]) =>
     entries.some(([key, value]) => pattern.test(key) && !(rule === "allow-list" && admitsAll(value))) ? [rule] : [],

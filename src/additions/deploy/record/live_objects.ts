@@ -5,13 +5,13 @@ import type { AnyKind } from "../../../kinds/kind.ts";
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import type { Target } from "../manifest.ts";
 import type { LiveObject } from "../plan/plan.ts";
-import { undefinedIfHidden } from "./store.ts";
+import { ignoreForbiddenOrNotFound } from "./store.ts";
 import { targetKey } from "./workloads.ts";
 
 /** The maximum number of concurrent requests. It is below the per-user queue limit of API Priority and Fairness. */
 const parallelRequests = 16;
 
-export interface Listing {
+export interface ListRequest {
   readonly kind: AnyKind;
   readonly namespace: string | undefined;
   readonly labelSelector?: string | undefined;
@@ -27,10 +27,10 @@ async function inParallel<T>(items: readonly T[], work: (item: T) => Promise<voi
 
 export class LiveObjects {
   /** The requests that failed with 403 Forbidden. */
-  readonly unreadable: Listing[] = [];
+  readonly unreadable: ListRequest[] = [];
   readonly #api: RestClient;
   readonly #found = new Map<string, LiveObject>();
-  readonly #unfilteredListings: Listing[] = [];
+  readonly #fullyListed: ListRequest[] = [];
 
   constructor(api: RestClient) {
     this.#api = api;
@@ -41,13 +41,13 @@ export class LiveObjects {
     return [...this.#found].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, object]) => object);
   }
 
-  list(listings: readonly Listing[]): Promise<void> {
+  list(listings: readonly ListRequest[]): Promise<void> {
     return inParallel(listings, async (listing) => {
       const { kind, namespace, labelSelector } = listing;
       const list = await readAnyList(this.#api, kind, namespace, { labelSelector }).catch(
         this.#errorHandlerFor(listing),
       );
-      if (list !== undefined && labelSelector === undefined) this.#unfilteredListings.push(listing);
+      if (list !== undefined && labelSelector === undefined) this.#fullyListed.push(listing);
       for (const object of list?.items ?? [])
         this.#add(
           { kind, namespace: object.metadata?.namespace ?? namespace, name: object.metadata?.name ?? "" },
@@ -63,7 +63,7 @@ export class LiveObjects {
         // Skip names that are not valid as a URL path segment.
         /^(?!\.\.?$)[^/%?#]+$/.test(one.name) &&
         !this.#found.has(targetKey(one)) &&
-        !this.#unfilteredListings.some(({ kind, namespace }) => kind === one.kind && namespace === one.namespace),
+        !this.#fullyListed.some(({ kind, namespace }) => kind === one.kind && namespace === one.namespace),
     );
     return inParallel(missing, async ({ kind, namespace, name }) => {
       const path = resourcePath(kind, namespace, name);
@@ -72,10 +72,10 @@ export class LiveObjects {
     });
   }
 
-  #errorHandlerFor(listing: Listing) {
+  #errorHandlerFor(listing: ListRequest) {
     return (error: unknown) => {
       if (isForbidden(error)) this.unreadable.push(listing);
-      return undefinedIfHidden(error);
+      return ignoreForbiddenOrNotFound(error);
     };
   }
 

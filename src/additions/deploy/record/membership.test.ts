@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { Cluster, secret, type Version, workload } from "../plan/cluster.test_support.ts";
+import { type AppVersion, Cluster, secret, workload } from "../plan/cluster.test_support.ts";
 import { appliedByAnnotation } from "./membership.ts";
 import type { DeploymentRecord } from "./record.ts";
 import { writeRecord } from "./store.ts";
@@ -7,7 +7,7 @@ import { writeRecord } from "./store.ts";
 const otherWorkload = workload("ledger", "env: [{name: PRIVATE_NAME, value: x}]").replace("app:1", "private:1");
 
 /** Deploys an app, and returns its deployment record: the list of its objects, stored in a ConfigMap. */
-async function deploy(cluster: Cluster, version: Version): Promise<DeploymentRecord> {
+async function deploy(cluster: Cluster, version: AppVersion): Promise<DeploymentRecord> {
   const { record } = await cluster.deploy(version);
   if (record === undefined) throw new Error("no record");
   return record;
@@ -15,13 +15,13 @@ async function deploy(cluster: Cluster, version: Version): Promise<DeploymentRec
 
 const cases = ["bank", "shop"].flatMap((namespace) =>
   [undefined, "git"].flatMap((source) =>
-    [false, true].map((hasSecretInSameNamespace) => ({ namespace, source, isNear: hasSecretInSameNamespace })),
+    [false, true].map((hasSecretInSameNamespace) => ({ namespace, source, hasSecretInSameNamespace })),
   ),
 );
 
 test.each(cases)(
   "a forged deployment record cannot claim another deployment's object, even with the right UID: %j",
-  async ({ namespace, source, isNear: hasSecretInSameNamespace }) => {
+  async ({ namespace, source, hasSecretInSameNamespace }) => {
     const cluster = new Cluster();
     // The forged record belongs to "shop" in the namespace "shop". The victim differs either in name or in namespace.
     const otherRecord = await deploy(cluster, {
@@ -32,10 +32,10 @@ test.each(cases)(
     cluster.dropRecords();
     const version = { source, manifests: [workload("app"), secret("a: b")], prunes: true };
     const bundle = async () => {
-      const read = await cluster.bundle(version);
+      const original = await cluster.bundle(version);
       return {
-        ...read,
-        manifests: read.manifests.map((one) =>
+        ...original,
+        manifests: original.manifests.map((one) =>
           hasSecretInSameNamespace && one.name === "keys" ? { ...one, namespace } : one,
         ),
       };
@@ -47,7 +47,7 @@ test.each(cases)(
   },
 );
 
-test("a forged deployment record cannot block the deploys of another deployment's object", async () => {
+test("a forged record that lists another deployment's object does not prevent updating or pruning that object", async () => {
   const cluster = new Cluster();
   const bank = { name: "books", namespace: "bank", manifests: [otherWorkload] };
   const { objects } = await deploy(cluster, bank);

@@ -35,7 +35,7 @@ export function isMemberOf(id: DeploymentId, live: LiveObject): boolean {
  * Returns the annotation to add so that the target is marked as part of the deployment, or undefined if none is needed.
  * `live` is undefined for a new object.
  */
-export function missingMembership(
+export function missingAppliedByAnnotation(
   id: DeploymentId | undefined,
   target: Target,
   live: AnyObject | undefined,
@@ -48,7 +48,7 @@ export function missingMembership(
  * Removes the applied-by annotation from a manifest. Files exported from a cluster contain it, but only a deploy may
  * set it.
  */
-export function withoutMembership(object: AnyObject): AnyObject {
+export function withoutAppliedByAnnotation(object: AnyObject): AnyObject {
   if (object.metadata?.annotations?.[appliedByAnnotation] === undefined) return object;
   const { [appliedByAnnotation]: _, ...annotations } = object.metadata.annotations;
   return { ...object, metadata: { ...object.metadata, annotations } };

@@ -26,25 +26,25 @@ import { KindRegistry } from "../../../kinds/registry.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { secretOfSource } from "../../wherry_api/deploy/source_secret.ts";
-import { valuesLabel } from "../../wherry_api/deploy/values_label.ts";
+import { environmentOwnerLabel } from "../../wherry_api/deploy/values_label.ts";
 import type { Bundle } from "../bundle.ts";
 import { DeployError } from "../context.ts";
 import type { ObjectRef, Target } from "../manifest.ts";
 import { deploymentIdOf } from "../plan/comparison.ts";
 import { writesToHost } from "../plan/hazards/writer_start.ts";
-import type { LiveObject, Observed, PlanOptions, RemovalRequest } from "../plan/plan.ts";
+import type { ClusterSnapshot, LiveObject, PlanOptions, RemovalRequest } from "../plan/plan.ts";
 import type { RunRequest } from "../plan/run_state.ts";
 import { podTemplateOf } from "../plan/usage.ts";
 import { savedFilesLabel } from "../route/protocol.ts";
 import { currentRecord } from "./derive.ts";
-import { type Listing, LiveObjects } from "./live_objects.ts";
+import { type ListRequest, LiveObjects } from "./live_objects.ts";
 import { withMembersOnly } from "./membership.ts";
 import { type DeploymentId, type DeploymentRecord, isSameOwner, type Owner } from "./record.ts";
 import { dataKey, mountsOf } from "./services.ts";
-import { asReleased, listRecords, readRecord, recordName } from "./store.ts";
+import { listRecords, readRecord, recordName, withoutGitOwner } from "./store.ts";
 import { unrecordedSources } from "./unrecorded_sources.ts";
 import { keyReferenceOf } from "./variables.ts";
-import { containersOf, isActive, isTopWorkload, targetKey } from "./workloads.ts";
+import { containersOf, isActive, isTopLevelWorkload, targetKey } from "./workloads.ts";
 
 /** The workload kinds that the planner checks to prevent two workloads from writing to the same data. */
 const writerKinds = [deploymentKind, daemonSetKind, statefulSetKind, jobKind];
@@ -59,7 +59,7 @@ const listedKinds = [
   networkPolicyKind,
 ];
 
-function listingsOf(namespace: string, labels: readonly string[]): Listing[] {
+function listRequestsFor(namespace: string, labels: readonly string[]): ListRequest[] {
   return [
     ...listedKinds.map((kind) => ({ kind, namespace })),
     ...labels.flatMap((labelSelector) =>
@@ -72,7 +72,7 @@ const namespacesOf = (objects: readonly { readonly namespace?: string | undefine
   ...new Set(objects.flatMap(({ namespace }) => namespace ?? [])),
 ];
 
-export async function observe(api: RestClient, bundle: Bundle, options: PlanOptions = {}): Promise<Observed> {
+export async function observe(api: RestClient, bundle: Bundle, options: PlanOptions = {}): Promise<ClusterSnapshot> {
   const { manifests, project, owner } = bundle;
   const { previous } = options;
   const id = deploymentIdOf(bundle);
@@ -81,17 +81,17 @@ export async function observe(api: RestClient, bundle: Bundle, options: PlanOpti
   const labels = project === undefined ? [] : [`${composeProjectLabel}=${project}`];
   const [{ stored, others }] = await Promise.all([
     readRecords(api, id, namespaces, owner),
-    live.list(namespaces.flatMap((namespace) => listingsOf(namespace, labels))),
+    live.list(namespaces.flatMap((namespace) => listRequestsFor(namespace, labels))),
   ]);
   const previousTargets = await targetsOf(api, [...(stored?.objects ?? []), ...(previous ?? [])]);
   const oldNamespaces = namespacesOf(previousTargets).filter((namespace) => !namespaces.includes(namespace));
-  await live.list(oldNamespaces.flatMap((namespace) => listingsOf(namespace, [])));
+  await live.list(oldNamespaces.flatMap((namespace) => listRequestsFor(namespace, [])));
   const targetKeys = new Set([...manifests, ...previousTargets].map(targetKey));
   const workloads = [...manifests, ...live.objects.filter((one) => targetKeys.has(targetKey(one)))];
   await live.get([
     ...manifests,
     ...previousTargets,
-    ...workloads.flatMap(configSourcesOf),
+    ...workloads.flatMap(referencedConfigObjects),
     ...namespaceToRead(id, stored),
   ]);
   const { objects, unreadable } = live;
@@ -101,10 +101,10 @@ export async function observe(api: RestClient, bundle: Bundle, options: PlanOpti
   const record = id && currentRecord({ id, stored: stored ?? ownSourceRecord, objects, previous, owner });
   return {
     record,
-    others: [...withMembersOnly(others, objects), ...unrecorded.filter((one) => one !== ownSourceRecord)],
+    otherRecords: [...withMembersOnly(others, objects), ...unrecorded.filter((one) => one !== ownSourceRecord)],
     objects,
     unreadable,
-    elsewhere: await readOtherNamespaces(api, bundle, objects, record),
+    objectsInOtherNamespaces: await readOtherNamespaces(api, bundle, objects, record),
   };
 }
 
@@ -112,38 +112,41 @@ export async function observe(api: RestClient, bundle: Bundle, options: PlanOpti
  * Reads the state needed to plan a removal. Throws if the caller may not list the objects to remove, because they would
  * otherwise appear to be deleted already.
  */
-export async function observeRemoval(api: RestClient, request: RemovalRequest): Promise<Observed> {
+export async function observeRemoval(api: RestClient, request: RemovalRequest): Promise<ClusterSnapshot> {
   const { namespace, project, workloads, volumes } = request;
   const id: DeploymentId | undefined =
     project === undefined ? undefined : { type: "compose", name: project, namespace };
   const live = new LiveObjects(api);
   const [{ stored, others }] = await Promise.all([
     readRecords(api, id, [namespace], undefined),
-    live.list(listingsOf(namespace, [composeProjectLabel, valuesLabel, savedFilesLabel])),
+    live.list(listRequestsFor(namespace, [composeProjectLabel, environmentOwnerLabel, savedFilesLabel])),
   ]);
   const kindsToRemove = workloads ?? [deploymentKind, daemonSetKind, jobKind];
   requireListed(live, namespace, [...kindsToRemove, ...(volumes ? [persistentVolumeClaimKind] : [])]);
   await live.get(namespaceToRead(id, stored));
   const { objects, unreadable } = live;
   const record = id && currentRecord({ id, stored, objects });
-  return { record, others: withMembersOnly(others, objects), objects, unreadable };
+  return { record, otherRecords: withMembersOnly(others, objects), objects, unreadable };
 }
 
 /**
  * Reads the state needed to stop or start a project. Throws if the caller may not list its workloads and pods. A
  * missing record is not derived from the live objects.
  */
-export async function observeRunState(api: RestClient, { namespace, project, action }: RunRequest): Promise<Observed> {
+export async function observeRunState(
+  api: RestClient,
+  { namespace, project, action }: RunRequest,
+): Promise<ClusterSnapshot> {
   const live = new LiveObjects(api);
   const [record] = await Promise.all([
     readRecord(api, { type: "compose", name: project, namespace }),
     live.list([...writerKinds, podKind].map((kind) => ({ kind, namespace }))),
   ]);
   requireListed(live, namespace, [deploymentKind, daemonSetKind, jobKind, podKind]);
-  const mayWriteToHost = (one: LiveObject) => isTopWorkload(one) && !isActive(one) && writesToHost(one);
+  const mayWriteToHost = (one: LiveObject) => isTopLevelWorkload(one) && !isActive(one) && writesToHost(one);
   if (action !== "stop" && live.objects.some(mayWriteToHost))
     await live.list(writerKinds.map((kind) => ({ kind, namespace: undefined })));
-  return { record, others: [], objects: live.objects, unreadable: live.unreadable };
+  return { record, otherRecords: [], objects: live.objects, unreadable: live.unreadable };
 }
 
 function requireListed(live: LiveObjects, namespace: string, needed: readonly { readonly kind: string }[]): void {
@@ -176,8 +179,8 @@ async function readRecords(
 
   const disownIfSourceRemoved = async (record: DeploymentRecord) => {
     const isRelevant = record === ownRecord || namespacesOf(record.objects).some((one) => namespaces.includes(one));
-    const isForeign = owner === undefined || !isSameOwner(owner, record.owner);
-    return isRelevant && isForeign && (await isRemovedSource(api, record.owner)) ? asReleased(record) : record;
+    const hasOtherOwner = owner === undefined || !isSameOwner(owner, record.owner);
+    return isRelevant && hasOtherOwner && (await isRemovedSource(api, record.owner)) ? withoutGitOwner(record) : record;
   };
   const others = Promise.all(listed.filter((record) => !isSameRecord(record.id, id)).map(disownIfSourceRemoved));
   return Promise.all([ownRecord && disownIfSourceRemoved(ownRecord), others]).then(([stored, otherRecords]) => ({
@@ -218,7 +221,7 @@ async function targetsOf(api: RestClient, objects: readonly ObjectRef[]): Promis
 }
 
 /** Returns the Secrets and ConfigMaps that the workload uses for variables or files. */
-function configSourcesOf({ namespace, object }: LiveObject): Target[] {
+function referencedConfigObjects({ namespace, object }: LiveObject): Target[] {
   const containers = containersOf(object);
   const references = containers.flatMap((one) => listAt(one, "env")).flatMap((one) => keyReferenceOf(one) ?? []);
   const sources = [
@@ -253,7 +256,7 @@ async function readOtherNamespaces(
         .filter(({ backing, isWritable }) => isWritable && backing.type === "hostPath")
         .map(({ backing }) => `${targetKey(workload)} ${dataKey(backing, workload.namespace)}`),
     );
-  const currentHostPaths = writableHostPaths(objects.filter((one) => isTopWorkload(one) && isActive(one)));
+  const currentHostPaths = writableHostPaths(objects.filter((one) => isTopLevelWorkload(one) && isActive(one)));
   const knownVolumeNames = (record?.data ?? []).map(({ identity }) => identity.type === "volume" && identity.name);
   const addsDirectory = writableHostPaths(bundle.manifests).some((one) => !currentHostPaths.includes(one));
   const addsVolume = bundle.services.some(({ mounts }) =>

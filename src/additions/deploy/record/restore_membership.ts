@@ -2,10 +2,10 @@ import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { isConflict } from "../../../kinds/meta/status_error.ts";
 import type { DeployContext } from "../context.ts";
 import { keyOf, type ObjectRef } from "../manifest.ts";
-import { appliedByAnnotation, missingMembership } from "./membership.ts";
+import { appliedByAnnotation, missingAppliedByAnnotation } from "./membership.ts";
 import { observeObjects } from "./observe.ts";
 import type { DeploymentId } from "./record.ts";
-import { undefinedIfHidden } from "./store.ts";
+import { ignoreForbiddenOrNotFound } from "./store.ts";
 import { projectOf, targetKey } from "./workloads.ts";
 
 /**
@@ -13,7 +13,7 @@ import { projectOf, targetKey } from "./workloads.ts";
  * `applied` lists the objects that the deployment applied. It is trusted, so it must come from storage that users
  * cannot edit.
  */
-export async function restoreMembership(
+export async function restoreMembershipAnnotations(
   { api, manager }: Pick<DeployContext, "api" | "manager">,
   id: DeploymentId | undefined,
   applied: readonly (ObjectRef & { readonly uid?: string | undefined })[],
@@ -22,11 +22,12 @@ export async function restoreMembership(
   const uids = new Map(applied.map((one) => [keyOf(one), one.uid]));
   for (const live of await observeObjects(api, applied)) {
     const { uid, resourceVersion, annotations: currentAnnotations } = live.object.metadata ?? {};
-    const annotations = missingMembership(id, live, live.object);
-    const hasOwner = currentAnnotations?.[appliedByAnnotation] !== undefined || projectOf(live) !== undefined;
+    const annotations = missingAppliedByAnnotation(id, live, live.object);
+    const belongsToADeployment =
+      currentAnnotations?.[appliedByAnnotation] !== undefined || projectOf(live) !== undefined;
     // Skip an object that has a new UID and already belongs to a deployment, because that deployment may have
     // re-created it.
-    if (annotations === undefined || (hasOwner && uid !== uids.get(targetKey(live)))) continue;
+    if (annotations === undefined || (belongsToADeployment && uid !== uids.get(targetKey(live)))) continue;
     await api
       .json({
         method: "PATCH",
@@ -35,6 +36,6 @@ export async function restoreMembership(
         contentType: "application/merge-patch+json",
         body: { metadata: { resourceVersion, annotations } },
       })
-      .catch((error: unknown) => isConflict(error) || undefinedIfHidden(error));
+      .catch((error: unknown) => isConflict(error) || ignoreForbiddenOrNotFound(error));
   }
 }

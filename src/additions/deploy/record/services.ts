@@ -10,7 +10,7 @@ import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import type { LiveObject } from "../plan/plan.ts";
 import { backendNames, podTemplateOf, selects } from "../plan/usage.ts";
-import { accessRules, portsOf, routesOf } from "./exposure.ts";
+import { accessRestrictionTypes, portsOf, routesOf } from "./exposure.ts";
 import type { RecordedMount, RecordedService } from "./record.ts";
 import { variablesOf } from "./variables.ts";
 import { type Container, containersOf, hostnameLabel, isKind, projectOf, replicasOf } from "./workloads.ts";
@@ -19,7 +19,7 @@ import { type Container, containersOf, hostnameLabel, isKind, projectOf, replica
 const systemPaths =
   /^\/(?:dev|proc|run|sys|var\/run|lib\/modules|usr\/src|etc\/(?:localtime|timezone|machine-id))(?:\/|$)|^\/$/;
 
-export const cleanPath = (path: unknown): string => String(path).replace(/(?<=.)\/+$/, "");
+export const withoutTrailingSlash = (path: unknown): string => String(path).replace(/(?<=.)\/+$/, "");
 
 /**
  * Returns a key that is equal for backings that hold the same data, ignoring the node of a host directory. Undefined if
@@ -27,7 +27,7 @@ export const cleanPath = (path: unknown): string => String(path).replace(/(?<=.)
  */
 export function dataKey(backing: Backing, namespace: string | undefined): string | undefined {
   if (backing.type === "claim") return `claim:${namespace}/${backing.name}`;
-  if (backing.type === "hostPath") return `host:${cleanPath(backing.path)}`;
+  if (backing.type === "hostPath") return `host:${withoutTrailingSlash(backing.path)}`;
   return backing.type === "nfs" ? `nfs:${backing.server}:${backing.path}` : undefined;
 }
 
@@ -40,7 +40,9 @@ export function containsData(outer: NamespacedMount, inner: NamespacedMount): bo
     return key && `${key}/${subPath}/`.replace(/\/+/g, "/");
   });
   return (
-    outerPath !== undefined && innerPath?.startsWith(outerPath) === true && isOnSameNode(outer.backing, inner.backing)
+    outerPath !== undefined &&
+    innerPath?.startsWith(outerPath) === true &&
+    mayBeOnSameNode(outer.backing, inner.backing)
   );
 }
 
@@ -48,12 +50,12 @@ export const overlapsData = (a: NamespacedMount, b: NamespacedMount): boolean =>
   containsData(a, b) || containsData(b, a);
 
 /** Whether two backings may be on the same node. A host directory with an unknown node matches any node. */
-function isOnSameNode(a: Backing, b: Backing): boolean {
+function mayBeOnSameNode(a: Backing, b: Backing): boolean {
   return a.type !== "hostPath" || b.type !== "hostPath" || !a.node || !b.node || a.node === b.node;
 }
 
 export const isSameBacking = (a: Backing, b: Backing): boolean =>
-  a.type === b.type && dataKey(a, "") === dataKey(b, "") && isOnSameNode(a, b);
+  a.type === b.type && dataKey(a, "") === dataKey(b, "") && mayBeOnSameNode(a, b);
 
 export const serviceKey = ({ namespace, workload, name }: RecordedService): string =>
   `${namespace}/${workload}/${name}`;
@@ -84,11 +86,11 @@ function backingOf({ object, name }: LiveObject, volumeName: unknown): { backing
  */
 export function mountsOf(workload: LiveObject, container: Container): RecordedMount[] {
   // `fill` lists the mounts that are filled with the image's files when they are empty, as in Docker.
-  const filledPaths = composeContainers(workload)?.[container.name ?? ""]?.fill?.map(cleanPath) ?? [];
+  const filledPaths = composeContainers(workload)?.[container.name ?? ""]?.fill?.map(withoutTrailingSlash) ?? [];
   return listAt(container, "volumeMounts").flatMap((mount): RecordedMount[] => {
     const source = backingOf(workload, fieldOf(mount, "name"));
     if (source === undefined) return [];
-    const path = cleanPath(fieldOf(mount, "mountPath"));
+    const path = withoutTrailingSlash(fieldOf(mount, "mountPath"));
     const isCopy = source.backing.type === "copy";
     const subPath = isCopy ? undefined : fieldOf(mount, "subPath");
     return [
@@ -124,7 +126,7 @@ export function imageVolumeClaims(
     const volume = isClaim && !one.object.metadata?.deletionTimestamp ? imageVolumeOf(one.object) : undefined;
     if (volume === undefined || volume.project !== project) return [];
     const [, service = volume.service, path = ""] = /^(?:([^/:]+):)?(.*)$/.exec(volume.path) ?? [];
-    return [{ claim: one.name, workload: volume.service, service, path: cleanPath(path) }];
+    return [{ claim: one.name, workload: volume.service, service, path: withoutTrailingSlash(path) }];
   });
 }
 
@@ -165,7 +167,7 @@ export function servicesOf(workload: LiveObject, objects: readonly LiveObject[])
     ...selectingObjects.filter((one) => !services.includes(one)).map((one) => `policy:${one.name}`),
     ...ingresses.flatMap((one) =>
       routesOf(one.object).flatMap((route) =>
-        accessRules(one.object.metadata?.annotations).map((rule) => `route:${route}:${rule}`),
+        accessRestrictionTypes(one.object.metadata?.annotations).map((rule) => `route:${route}:${rule}`),
       ),
     ),
   ];

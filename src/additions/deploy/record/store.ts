@@ -23,7 +23,7 @@ export const recordName = ({ type, name }: DeploymentId): string =>
 export const recordPath = (id: DeploymentId): string => resourcePath(configMapKind, id.namespace, recordName(id));
 
 /** An error handler that turns 403 and 404 into undefined, and rethrows other errors. */
-export function undefinedIfHidden(error: unknown): undefined {
+export function ignoreForbiddenOrNotFound(error: unknown): undefined {
   if (isForbidden(error) || isNotFound(error)) return undefined;
   throw error;
 }
@@ -49,7 +49,7 @@ export function parseRecord(object: AnyObject | undefined): DeploymentRecord | u
  * my-app.
  */
 export async function readRecord(api: RestClient, id: DeploymentId): Promise<DeploymentRecord | undefined> {
-  return parseRecord(await findObject(api, recordPath(id)).catch(undefinedIfHidden));
+  return parseRecord(await findObject(api, recordPath(id)).catch(ignoreForbiddenOrNotFound));
 }
 
 /**
@@ -62,7 +62,7 @@ export async function listRecords(
   fallback: readonly string[] = [],
 ): Promise<DeploymentRecord[]> {
   const labelSelector = recordLabel;
-  const list = await readAnyList(api, configMapKind, namespace, { labelSelector }).catch(undefinedIfHidden);
+  const list = await readAnyList(api, configMapKind, namespace, { labelSelector }).catch(ignoreForbiddenOrNotFound);
   if (list === undefined) return (await Promise.all(fallback.map((one) => listRecords(api, one)))).flat();
   return list.items.flatMap((item) => parseRecord(item) ?? []);
 }
@@ -94,18 +94,18 @@ export async function writeRecord(api: RestClient, record: DeploymentRecord): Pr
 
 export async function deleteRecord(api: RestClient, id: DeploymentId): Promise<void> {
   const target = { kind: configMapKind, namespace: id.namespace, name: recordName(id) };
-  await deleteObject(api, target).catch(undefinedIfHidden);
+  await deleteObject(api, target).catch(ignoreForbiddenOrNotFound);
 }
 
 /** Hands a deployment over to users. `isReleased` lets another Git source take it over later. */
-export const asReleased = (record: DeploymentRecord): DeploymentRecord => ({
+export const withoutGitOwner = (record: DeploymentRecord): DeploymentRecord => ({
   ...record,
   owner: { type: "user" },
   isReleased: true,
 });
 
 /** Marks the deployments of a removed Git source as managed by users. */
-export async function releaseRecords(api: RestClient, source: string): Promise<void> {
+export async function detachRecordsFromSource(api: RestClient, source: string): Promise<void> {
   for (const record of await listRecords(api))
-    if (record.owner.type === "source" && record.owner.name === source) await writeRecord(api, asReleased(record));
+    if (record.owner.type === "source" && record.owner.name === source) await writeRecord(api, withoutGitOwner(record));
 }

@@ -13,8 +13,8 @@ import { keyOf, type ObjectRef } from "../manifest.ts";
 import type { LiveObject } from "../plan/plan.ts";
 import { appliersOf, isGitManager } from "./managers.ts";
 import { type DeploymentRecord, isSameOwner, RecordedObject } from "./record.ts";
-import { undefinedIfHidden } from "./store.ts";
-import { valuesIn } from "./variables.ts";
+import { ignoreForbiddenOrNotFound } from "./store.ts";
+import { decodedDataOf } from "./variables.ts";
 import { isKind, targetKey } from "./workloads.ts";
 
 const Definition = z.object({ namespace: z.string(), project: z.optional(z.string()) });
@@ -22,7 +22,7 @@ const Status = z.object({ objects: z.array(RecordedObject) });
 
 function recordOf(secret: AnyObject): DeploymentRecord[] {
   const name = secret.metadata?.name?.slice(sourceSecretPrefix.length) ?? "";
-  const values = valuesIn(secret);
+  const values = decodedDataOf(secret);
   try {
     const { namespace, project } = Definition.parse(JSON.parse(values.get("definition") ?? ""));
     const { objects } = Status.parse(JSON.parse(values.get("status") ?? ""));
@@ -49,7 +49,7 @@ export async function unrecordedSources(
   const isFromGit = (one: LiveObject) => !isKind(one, "Namespace") && appliersOf(one.object).some(isGitManager);
   if (!objects.some((one) => unlisted.has(targetKey(one)) && isFromGit(one))) return [];
   const { namespace, fieldSelector } = sourceSecrets;
-  const list = await readAnyList(api, secretKind, namespace, { fieldSelector }).catch(undefinedIfHidden);
+  const list = await readAnyList(api, secretKind, namespace, { fieldSelector }).catch(ignoreForbiddenOrNotFound);
   const sources = (list?.items ?? []).flatMap(recordOf).filter((record) => !isSameOwner(owner, record.owner));
   return sources.map((source) =>
     // A stored record for this source could be forged. So do not skip the source, but return its objects that no record

@@ -8,7 +8,7 @@ import type { LiveObject } from "../plan/plan.ts";
 import { type Container, findIn } from "./workloads.ts";
 
 /** Returns the decoded key-value pairs of a Secret or a ConfigMap. */
-export function valuesIn(object: AnyObject): Map<string, string> {
+export function decodedDataOf(object: AnyObject): Map<string, string> {
   const entries = (field: string, isEncoded: boolean) =>
     Object.entries(isRecord(object[field]) ? object[field] : {}).map(([key, value]): [string, string] => {
       const text = String(value ?? "");
@@ -43,7 +43,7 @@ export function variablesOf(
   objects: readonly LiveObject[],
 ): Map<string, string | undefined> {
   const valuesOf = (kind: string, name: unknown) =>
-    valuesIn(findIn(objects, kind, namespace, String(name))?.object ?? {});
+    decodedDataOf(findIn(objects, kind, namespace, String(name))?.object ?? {});
   const found = new Map<string, string | undefined>();
   for (const source of listAt(container, "envFrom")) {
     const [kind, field] = fieldOf(source, "secretRef") ? ["Secret", "secretRef"] : ["ConfigMap", "configMapRef"];

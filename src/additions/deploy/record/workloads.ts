@@ -11,7 +11,7 @@ export const targetKey = (target: Target): string => keyOf(refOf(target));
 export const projectOf = ({ object }: LiveObject): string | undefined => object.metadata?.labels?.[composeProjectLabel];
 export const isKind = ({ kind }: Target, ...kinds: readonly string[]): boolean => kinds.includes(kind.kind);
 /** Whether a Compose service can run as this kind. Accepts any value with a `kind` string. */
-export const isWorkload = ({ kind = "" }: { readonly kind?: string | undefined }): boolean =>
+export const isComposeWorkloadKind = ({ kind = "" }: { readonly kind?: string | undefined }): boolean =>
   ["Deployment", "DaemonSet", "Job"].includes(kind);
 
 export function findIn<T extends Target>(
@@ -27,7 +27,7 @@ export function findIn<T extends Target>(
  * Whether the object is a top-level workload: it runs pods, and is not a ReplicaSet, Job or pod owned by another
  * object.
  */
-export function isTopWorkload(one: LiveObject): boolean {
+export function isTopLevelWorkload(one: LiveObject): boolean {
   if (podTemplateOf(one.object) === undefined) return false;
   return !isKind(one, "Pod", "ReplicaSet", "Job") || listAt(one.object, "metadata", "ownerReferences").length === 0;
 }
@@ -37,7 +37,7 @@ export function isTopWorkload(one: LiveObject): boolean {
  * services.
  */
 export const isServiceOf = (project: string | undefined, one: LiveObject): boolean =>
-  project !== undefined && projectOf(one) === project && isWorkload(one.kind);
+  project !== undefined && projectOf(one) === project && isComposeWorkloadKind(one.kind);
 
 export function containersOf(object: AnyObject) {
   const { initContainers, containers } = podTemplateOf(object)?.spec ?? {};

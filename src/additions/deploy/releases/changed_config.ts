@@ -7,7 +7,7 @@ import type { Manifest } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import type { LiveObject } from "../plan/plan.ts";
 import { podTemplateOf, uses } from "../plan/usage.ts";
-import { keyReferenceOf, valuesIn } from "../record/variables.ts";
+import { decodedDataOf, keyReferenceOf } from "../record/variables.ts";
 import { containersOf, findIn, isKind } from "../record/workloads.ts";
 
 export const isConfig = (one: LiveObject): boolean => isKind(one, "ConfigMap", "Secret");
@@ -18,7 +18,7 @@ export function workloadsWithChangedConfig(manifests: readonly Manifest[], objec
   const changes = manifests.filter(isConfig).map((config) => ({ config, keys: changedKeys(config, liveOf(config)) }));
   return manifests
     .filter((one) => isKind(one, "Deployment", "StatefulSet", "DaemonSet") && liveOf(one) !== undefined)
-    .filter((workload) => changes.some(({ config, keys }) => keys.length > 0 && readsAny(workload, config, keys)));
+    .filter((workload) => changes.some(({ config, keys }) => keys.length > 0 && readsAnyKey(workload, config, keys)));
 }
 
 /**
@@ -26,12 +26,12 @@ export function workloadsWithChangedConfig(manifests: readonly Manifest[], objec
  * keeps them.
  */
 function changedKeys({ object }: Manifest, { object: live = {} }: Partial<LiveObject> = {}): string[] {
-  const [restored, current] = [valuesIn(object), valuesIn(live)];
-  const keys = [...restored.keys(), ...valuesIn(lastApplied(live) ?? {}).keys()];
+  const [restored, current] = [decodedDataOf(object), decodedDataOf(live)];
+  const keys = [...restored.keys(), ...decodedDataOf(lastApplied(live) ?? {}).keys()];
   return keys.filter((key) => restored.get(key) !== current.get(key));
 }
 
-function readsAny({ object }: Manifest, config: Manifest, keys: readonly string[]): boolean {
+function readsAnyKey({ object }: Manifest, config: Manifest, keys: readonly string[]): boolean {
   const containers = containersOf(object).map((container) => ({
     envFrom: listAt(container, "envFrom"),
     env: listAt(container, "env").filter((variable) => keys.includes(keyReferenceOf(variable)?.key ?? "")),

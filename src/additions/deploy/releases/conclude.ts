@@ -9,9 +9,9 @@ import { hasProblem } from "../../diagnosis/diagnosis.ts";
 import type { ApplyResult } from "../apply.ts";
 import type { Bundle } from "../bundle.ts";
 import type { DeployContext } from "../context.ts";
-import { recordedImages } from "../execute/pinned_images.ts";
+import { imagesRecordedAtStop } from "../execute/pinned_images.ts";
 import { keyOf, type ObjectRef, refOf, type Target } from "../manifest.ts";
-import { undefinedIfHidden } from "../record/store.ts";
+import { ignoreForbiddenOrNotFound } from "../record/store.ts";
 import { stableMs } from "../workload_status.ts";
 import { lastLogLines } from "./last_log_lines.ts";
 import type { ReleaseOrigin } from "./recorder.ts";
@@ -19,7 +19,7 @@ import { isOnTrial } from "./release.ts";
 import { watchedWorkloads } from "./trial.ts";
 import { failureText, storeVerdict } from "./trial_outcome.ts";
 import { noFallback, rollBackTrial, visibleReleases } from "./trial_rollback.ts";
-import { type LiveWorkload, type Rollout, readWorkloads, rolloutsOf } from "./workloads.ts";
+import { type LiveWorkload, type RolloutIssue, readWorkloads, rolloutIssuesOf } from "./workloads.ts";
 
 export interface ConcludeOptions extends Pick<ReleaseOrigin, "via" | "user"> {
   /** How long the workloads may take to become ready. A rollback gets the same time again. */
@@ -34,7 +34,7 @@ interface Recovery {
   /** The number of the restored release. Set only if its workloads are ready. */
   readonly rolledBackTo?: number;
   /** The reason why the deploy was not rolled back, as a clause that follows "because". */
-  readonly notRolledBack?: string;
+  readonly noRollbackReason?: string;
 }
 
 export type Conclusion =
@@ -63,7 +63,7 @@ export async function concludeRelease(
   result: ApplyResult,
   options: ConcludeOptions,
 ): Promise<Conclusion> {
-  const failed = async (failure: Rollout) => ({
+  const failedConclusion = async (failure: RolloutIssue) => ({
     outcome: "failed" as const,
     message: failureText(failure),
     logLines: await lastLogLines(context, failure.object, { ...bundle.generated, ...options.variables }),
@@ -73,7 +73,7 @@ export async function concludeRelease(
   // An incomplete release is rolled back even if its pods run, because it may have closed the app's port or domain.
   if (failure !== undefined || !result.isOk) {
     // Read the log first, because the rollback deletes the pod.
-    const conclusion = failure === undefined ? incompleteRelease : await failed(failure);
+    const conclusion = failure === undefined ? incompleteRelease : await failedConclusion(failure);
     return options.rollsBack === false ? conclusion : { ...conclusion, ...(await rollBack(context, result, options)) };
   }
   const unchanged = result.preview.changes.flatMap(({ object, action }) => (action === "unchanged" ? object : []));
@@ -82,7 +82,10 @@ export async function concludeRelease(
   const otherFailure = await awaitWorkloads(context, result, unchanged, { ...options, minStableMs });
   if (typeof otherFailure === "string") return { outcome: "failed", message: otherFailure, logLines: [] };
   if (otherFailure === undefined) return { outcome: "deployed" };
-  return { ...(await failed(otherFailure)), notRolledBack: `this deploy did not change ${otherFailure.object.name}` };
+  return {
+    ...(await failedConclusion(otherFailure)),
+    noRollbackReason: `this deploy did not change ${otherFailure.object.name}`,
+  };
 }
 
 async function isEarlierReleaseOnTrial(context: DeployContext, { record, release }: ApplyResult): Promise<boolean> {
@@ -92,7 +95,7 @@ async function isEarlierReleaseOnTrial(context: DeployContext, { record, release
 }
 
 /** The workload that failed, or a message if another command has interfered. Undefined if all workloads run. */
-type WaitResult = Rollout | string | undefined;
+type WaitResult = RolloutIssue | string | undefined;
 
 /** Waits for the changed workloads. If a workload fails, marks the release as failed. */
 async function awaitTrial(context: DeployContext, result: ApplyResult, timeoutMs: number): Promise<WaitResult> {
@@ -101,7 +104,7 @@ async function awaitTrial(context: DeployContext, result: ApplyResult, timeoutMs
   if (workloads.length === 0) return undefined;
   const failure = await awaitWorkloads(context, result, workloads, { timeoutMs, minStableMs: stableMs });
   if (typeof failure === "object" && record !== undefined && release !== undefined)
-    await storeVerdict(context, record.id, release, failure).catch(undefinedIfHidden);
+    await storeVerdict(context, record.id, release, failure).catch(ignoreForbiddenOrNotFound);
   return failure;
 }
 
@@ -124,8 +127,8 @@ async function awaitWorkloads(
     const interference = await withRetries(context, () => findInterference(context, result, workloads, live));
     if (interference !== undefined) return interference;
     const nowMs = serverNow();
-    const rollouts = rolloutsOf(live, rfc3339(startedMs), nowMs, { portsMustServe: true });
-    const pending = rollouts.find(({ isFailing }) => isFailing) ?? rollouts[0];
+    const issues = rolloutIssuesOf(live, rfc3339(startedMs), nowMs, { portsMustServe: true });
+    const pending = issues.find(({ isFailing }) => isFailing) ?? issues[0];
     if (pending === undefined) {
       const hasCrashed = minStableMs > 0 && live.some(({ health }) => health && hasProblem(health.state));
       if (nowMs - readySinceMs >= (hasCrashed ? stableAfterCrashMs : minStableMs)) return undefined;
@@ -157,7 +160,7 @@ async function findInterference(
   // Skip the next check after a failed apply, because a workload may never have been created or started.
   if (!isOk) return undefined;
   const isActive = (workload: ObjectRef) =>
-    live.some(({ ref, object }) => keyOf(ref) === keyOf(workload) && recordedImages(object) === undefined);
+    live.some(({ ref, object }) => keyOf(ref) === keyOf(workload) && imagesRecordedAtStop(object) === undefined);
   const inactive = workloads.find((one) => one.apiVersion === "apps/v1" && one.kind !== "ReplicaSet" && !isActive(one));
   return inactive && `${inactive.name} was stopped or removed in the meantime`;
 }
@@ -179,7 +182,7 @@ async function rollBack(
   { trial, record, release, preview }: ApplyResult,
   { via, user, timeoutMs }: ConcludeOptions,
 ): Promise<Recovery> {
-  if (trial === undefined || record === undefined) return { notRolledBack: noFallback.obstacle };
+  if (trial === undefined || record === undefined) return { noRollbackReason: noFallback.obstacle };
   // Remove what the failed deploy added, and nothing else.
   const added = preview.changes.flatMap(({ object, action }) => (action === "create" ? keyOf(object) : []));
   const scope = (target: Target) => added.includes(keyOf(refOf(target)));
@@ -188,12 +191,12 @@ async function rollBack(
     owner: record.owner,
     trial,
     origin: { via, user },
-    isOwn: ({ number }) => number === release,
+    belongsToTrial: ({ number }) => number === release,
     options: { prunes: true, scope },
   });
-  if ("obstacle" in outcome) return { notRolledBack: outcome.obstacle };
+  if ("obstacle" in outcome) return { noRollbackReason: outcome.obstacle };
   const failure = outcome.result.errors[0] ?? (await awaitTrial(context, outcome.result, timeoutMs));
   if (failure === undefined) return { rolledBackTo: outcome.release };
   const cause = typeof failure === "string" ? failure : failureText(failure);
-  return { notRolledBack: `release ${outcome.release} was applied again and failed too: ${cause}` };
+  return { noRollbackReason: `release ${outcome.release} was applied again and failed too: ${cause}` };
 }

@@ -15,7 +15,7 @@ import { objectName } from "../../compose/names.ts";
 import { deleteObject } from "../objects.ts";
 import { limits } from "../read/input.ts";
 import type { DeploymentId } from "../record/record.ts";
-import { listRecords, recordName, recordPath, undefinedIfHidden } from "../record/store.ts";
+import { ignoreForbiddenOrNotFound, listRecords, recordName, recordPath } from "../record/store.ts";
 import { readReleases, updateReleases } from "./ledger.ts";
 import { appliedReleases } from "./release.ts";
 
@@ -97,7 +97,7 @@ export async function writeContent(
   const existingSecret = await findObject(api, pathOf(id, number));
   if (existingSecret !== undefined && existingSecret.metadata?.labels?.[releaseLabel] === undefined)
     throw new Error(`the Secret ${name} exists and is used for something else`);
-  if (existingSecret === undefined) await ensureQuota(api, id, content);
+  if (existingSecret === undefined) await freeSecretQuota(api, id, content);
   // Make the deployment's record (a ConfigMap) the Secret's owner. The Secret is then garbage-collected even if an
   // older Wherry version deletes the record.
   const uid = (await findObject(api, recordPath(id)))?.metadata?.uid;
@@ -129,8 +129,8 @@ export async function writeContent(
  * The Secrets of failed builds are deleted first. If the new release is itself a failed build (`content` is undefined),
  * only those Secrets may be deleted.
  */
-async function ensureQuota(api: RestClient, id: DeploymentId, content: ReleaseContent | undefined): Promise<void> {
-  const quotas = await readAnyList(api, resourceQuotaKind, id.namespace, {}).catch(undefinedIfHidden);
+async function freeSecretQuota(api: RestClient, id: DeploymentId, content: ReleaseContent | undefined): Promise<void> {
+  const quotas = await readAnyList(api, resourceQuotaKind, id.namespace, {}).catch(ignoreForbiddenOrNotFound);
   const hardLimits = (quotas?.items ?? []).flatMap((quota) =>
     ["secrets", "count/secrets"].flatMap((key) => fieldOf(quota, "spec", "hard", key) ?? []),
   );
@@ -188,13 +188,15 @@ export async function deleteUnlistedContent(api: RestClient, id: DeploymentId): 
   const listed = (await readReleases(api, id)).map(({ number }) => secretName(id, number));
   for (const { metadata: { name = "", uid } = {} } of items)
     if (name.startsWith(`${recordName(id)}.release-`) && !listed.includes(name))
-      await deleteObject(api, { kind: secretKind, namespace: id.namespace, name }, { uid }).catch(undefinedIfHidden);
+      await deleteObject(api, { kind: secretKind, namespace: id.namespace, name }, { uid }).catch(
+        ignoreForbiddenOrNotFound,
+      );
 }
 
 /** Deletes all releases of a deployment. Skips anything that the caller may not delete. */
 export async function deleteReleases(api: RestClient, id: DeploymentId): Promise<void> {
-  await updateReleases(api, id, () => []).catch(undefinedIfHidden);
-  await deleteUnlistedContent(api, id).catch(undefinedIfHidden);
+  await updateReleases(api, id, () => []).catch(ignoreForbiddenOrNotFound);
+  await deleteUnlistedContent(api, id).catch(ignoreForbiddenOrNotFound);
 }
 
 /**

@@ -11,7 +11,7 @@ import { podTemplateOf } from "../plan/usage.ts";
 import { containersOf, isKind } from "../record/workloads.ts";
 import { currentPodsOf, findWorkload, imageIdOf } from "./pods.ts";
 import type { Release, ReleaseImage } from "./release.ts";
-import { titleOfObject } from "./scope.ts";
+import { kindAndName } from "./scope.ts";
 
 export interface PinnedManifest {
   readonly manifest: Manifest;
@@ -29,8 +29,8 @@ export async function withReleaseImages(
   objects: readonly LiveObject[],
   inspect: InspectImage,
 ): Promise<PinnedManifest> {
-  const title = titleOfObject(refOf(manifest));
-  const entries = release.images.filter(({ workload }) => workload === title);
+  const workloadKey = kindAndName(refOf(manifest));
+  const entries = release.images.filter(({ workload }) => workload === workloadKey);
   const unchangedManifest = withLiveImagesIfUnchanged(manifest, entries, objects);
   if (unchangedManifest !== undefined) return { manifest: unchangedManifest, notes: [] };
   const references = new Map<string, string>();
@@ -70,7 +70,7 @@ function withLiveImagesIfUnchanged(
   entries: readonly ReleaseImage[],
   objects: readonly LiveObject[],
 ) {
-  const live = findWorkload(objects, titleOfObject(refOf(manifest)));
+  const live = findWorkload(objects, kindAndName(refOf(manifest)));
   const applied = live && lastApplied(live.object);
   if (live === undefined || applied === undefined) return undefined;
   const pods = currentPodsOf(objects, live);

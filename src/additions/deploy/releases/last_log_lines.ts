@@ -10,7 +10,7 @@ import { SecretMasker } from "../../../lib/secret_masker.ts";
 import type { DeployContext } from "../context.ts";
 import type { ObjectRef } from "../manifest.ts";
 import { uses } from "../plan/usage.ts";
-import { valuesIn } from "../record/variables.ts";
+import { decodedDataOf } from "../record/variables.ts";
 import { findIn } from "../record/workloads.ts";
 import { containerStatuses, currentPodsOf, listWorkloads } from "./pods.ts";
 
@@ -47,7 +47,7 @@ export async function lastLogLines(
     const secrets = (await readAnyList(api, secretKind, namespace, {})).items.filter((secret) => uses(pod, secret));
     // Mask `variables` as well as the Secrets, because a variable may appear in the pod's command, or be only part of a
     // Secret's value.
-    const values = [...Object.values(variables), ...secrets.flatMap((secret) => [...valuesIn(secret).values()])];
+    const values = [...Object.values(variables), ...secrets.flatMap((secret) => [...decodedDataOf(secret).values()])];
     const masker = SecretMasker.forLogs(values);
     return lines.map((line) =>
       masker

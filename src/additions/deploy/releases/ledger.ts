@@ -10,7 +10,7 @@ import { fieldOf, listAt } from "../../../lib/record.ts";
 import { recordLabel, releasesKey } from "../record/keys.ts";
 import type { DeploymentId } from "../record/record.ts";
 import { recordPath } from "../record/store.ts";
-import { keptImages, keptReleases, parseReleases, type Release } from "./release.ts";
+import { keptImages, parseReleases, type Release, withoutOldReleases } from "./release.ts";
 
 /** Returns the releases, newest first. */
 export async function readReleases(api: RestClient, id: DeploymentId): Promise<Release[]> {
@@ -30,7 +30,7 @@ export async function updateReleases(
     const configMap = await findObject(api, recordPath(id));
     if (configMap?.metadata?.labels?.[recordLabel] === undefined) return undefined;
     const stored = fieldOf(configMap, "data", releasesKey);
-    const releases = keptReleases(change(parseReleases(stored)));
+    const releases = withoutOldReleases(change(parseReleases(stored)));
     const text = JSON.stringify(releases);
     if (text === (stored ?? "[]")) return releases;
     const data = Object.assign({}, configMap.data, { [releasesKey]: text });

@@ -9,7 +9,7 @@ import { updateRelease } from "./ledger.ts";
 import { unreadyWorkloads } from "./readiness.ts";
 import type { ReleaseOrigin } from "./recorder.ts";
 import { applyRollback, prepareRollback, type Rollback, type RollbackRequest } from "./rollback.ts";
-import { titleOfObject } from "./scope.ts";
+import { kindAndName } from "./scope.ts";
 
 /** The Git source that deploys an app. */
 export interface OwningSource {
@@ -70,12 +70,12 @@ export async function runManualRollback(
 ): Promise<ApplyResult> {
   const result = await applyRollback(context, rollback, origin, {
     ...options,
-    onPreviewed: async (checked) => {
+    onPreviewed: async (checkedPreview) => {
       if (source !== undefined) await pause(context, source);
-      await onPreviewed?.(checked);
+      await onPreviewed?.(checkedPreview);
     },
   });
-  await noteOrphans(context, result.preview);
+  await reportOrphans(context, result.preview);
   if (!result.isOk || timeoutMs === 0) return result;
   const { id, bundle } = rollback;
   const [unready] = await unreadyWorkloads(context, bundle.manifests.filter(rollback.options.only), timeoutMs);
@@ -94,12 +94,12 @@ async function pause({ report }: DeployContext, source: OwningSource): Promise<v
   });
 }
 
-async function noteOrphans({ report }: DeployContext, { changes, kept }: Preview): Promise<void> {
+async function reportOrphans({ report }: DeployContext, { changes, kept }: Preview): Promise<void> {
   for (const { object } of changes.filter(({ action }) => action === "orphan")) {
-    const reason = kept.find((one) => titleOfObject(one.object) === titleOfObject(object))?.reason;
+    const reason = kept.find((one) => kindAndName(one.object) === kindAndName(object))?.reason;
     await report({
       type: "note",
-      text: `${titleOfObject(object)} is not in the release. It is kept, because ${reason}`,
+      text: `${kindAndName(object)} is not in the release. It is kept, because ${reason}`,
     });
   }
 }

@@ -17,7 +17,7 @@ import { LiveObjects } from "../record/live_objects.ts";
 import { containersOf, isKind, projectOf } from "../record/workloads.ts";
 import { isStatusCurrent } from "../workload_status.ts";
 import { type Release, ReleaseImage } from "./release.ts";
-import { titleOfObject } from "./scope.ts";
+import { kindAndName } from "./scope.ts";
 
 const workloadKinds = [deploymentKind, replicaSetKind, statefulSetKind, daemonSetKind, jobKind, cronJobKind, podKind];
 
@@ -28,8 +28,8 @@ export async function listWorkloads(api: RestClient, namespace: string): Promise
   return live;
 }
 
-export const findWorkload = (objects: readonly LiveObject[], title: string): LiveObject | undefined =>
-  objects.find((one) => titleOfObject(refOf(one)) === title);
+export const findWorkload = (objects: readonly LiveObject[], workloadKey: string): LiveObject | undefined =>
+  objects.find((one) => kindAndName(refOf(one)) === workloadKey);
 
 export const containerStatuses = (pod: AnyObject): unknown[] => [
   ...listAt(pod, "status", "initContainerStatuses"),
@@ -77,8 +77,12 @@ export function withImageIds(images: readonly ReleaseImage[], objects: readonly 
       containersOf(pod).some(({ name, image }) => name === entry.container && image === entry.image);
     const pods = workload === undefined ? [] : currentPodsOf(objects, workload);
     const pod = pods.find((one) => hasSameImage(one) && imageIdOf(one, entry.container) !== undefined);
-    const observed = pod && { ...entry, id: imageIdOf(pod, entry.container), node: fieldOf(pod, "spec", "nodeName") };
-    return ReleaseImage.safeParse(observed).data ?? entry;
+    const entryWithId = pod && {
+      ...entry,
+      id: imageIdOf(pod, entry.container),
+      node: fieldOf(pod, "spec", "nodeName"),
+    };
+    return ReleaseImage.safeParse(entryWithId).data ?? entry;
   });
 }
 
@@ -88,9 +92,9 @@ export function withImageIds(images: readonly ReleaseImage[], objects: readonly 
  * kept.
  */
 function completedServices({ images, completed = [] }: Release, objects: readonly LiveObject[]): string[] {
-  return [...new Set(images.map(({ workload }) => workload))].filter((title) => {
-    const workload = findWorkload(objects, title);
-    if (workload === undefined || currentPodsOf(objects, workload).length === 0) return completed.includes(title);
+  return [...new Set(images.map(({ workload }) => workload))].filter((workloadKey) => {
+    const workload = findWorkload(objects, workloadKey);
+    if (workload === undefined || currentPodsOf(objects, workload).length === 0) return completed.includes(workloadKey);
     if (!isKind(workload, "Deployment") || projectOf(workload) === undefined) return false;
     // Safe cast: the server has validated the pods.
     const pods = currentPodsOf(objects, workload) as unknown as Parameters<typeof hasCompleted>[0][];
@@ -112,5 +116,5 @@ export const withPodStates = (release: Release, objects: readonly LiveObject[]):
 /** Whether the workload runs to completion, so that restoring it from `release` would repeat its work. */
 export function isOneShotStep(workload: LiveObject, release: Release): boolean {
   if (isKind(workload, "Pod")) return (podTemplateOf(workload.object)?.spec.restartPolicy ?? "Always") !== "Always";
-  return isKind(workload, "Job") || release.completed?.includes(titleOfObject(refOf(workload))) === true;
+  return isKind(workload, "Job") || release.completed?.includes(kindAndName(refOf(workload))) === true;
 }

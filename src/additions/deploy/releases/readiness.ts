@@ -24,7 +24,7 @@ function isReady(workload: AnyObject | undefined): boolean {
 }
 
 /** Returns a string that changes if a pod of the workload is replaced or restarted, or becomes ready or unready. */
-async function podStates({ api }: DeployContext, { kind, namespace = "", name }: Manifest): Promise<string> {
+async function podStateFingerprint({ api }: DeployContext, { kind, namespace = "", name }: Manifest): Promise<string> {
   const { objects } = await listWorkloads(api, namespace);
   const workload = findIn(objects, kind.kind, namespace, name);
   const states = (workload === undefined ? [] : currentPodsOf(objects, workload)).map((pod) => [
@@ -42,11 +42,11 @@ async function staysReady(context: DeployContext, workload: Manifest, timeoutMs:
     isReady(live) || (projectOf(workload) !== undefined && (await isCompleted(context, workload)));
   do {
     if (!(await waitForObject(context, workload, Math.max(1000, untilMs - clock.monotonicMs()), isDone))) return false;
-    const before = await podStates(context, workload);
+    const before = await podStateFingerprint(context, workload);
     await sleep(clock, stableMs, signal);
     signal?.throwIfAborted();
     const live = await findObject(context.api, resourcePath(workload.kind, workload.namespace, workload.name));
-    if ((await isDone(live)) && before === (await podStates(context, workload))) return true;
+    if ((await isDone(live)) && before === (await podStateFingerprint(context, workload))) return true;
   } while (clock.monotonicMs() < untilMs);
   return false;
 }

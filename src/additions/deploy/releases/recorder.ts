@@ -10,21 +10,21 @@ import { fieldOf } from "../../../lib/record.ts";
 import type { Bundle } from "../bundle.ts";
 import type { DeployContext, DeployEvent } from "../context.ts";
 import type { CheckedPlan } from "../dry_run.ts";
-import { logOf } from "../event_log.ts";
-import { missingRight } from "../failure_text.ts";
+import { formatEventLog } from "../event_log.ts";
+import { describeRbacDenial } from "../failure_text.ts";
 import { type ObjectRef, refOf } from "../manifest.ts";
 import { deploymentIdOf } from "../plan/comparison.ts";
 import type { PlanOptions } from "../plan/plan.ts";
 import { observe } from "../record/observe.ts";
 import type { DeploymentId } from "../record/record.ts";
-import { readRecord, undefinedIfHidden, writeRecord } from "../record/store.ts";
+import { ignoreForbiddenOrNotFound, readRecord, writeRecord } from "../record/store.ts";
 import { deleteUnlistedContent, type ReleaseContent, writeContent } from "./content.ts";
 import { lastWriteTime, readReleases, updateReleases } from "./ledger.ts";
 import { listWorkloads, withImageIds, withPodStates } from "./pods.ts";
 import { appliedReleases, maxTrialWorkloads, type Release, withCurrentRelease } from "./release.ts";
-import { titleOfObject } from "./scope.ts";
+import { kindAndName } from "./scope.ts";
 import { changeSummary, type Snapshot, snapshotOf } from "./snapshot.ts";
-import { newImageOnVolume, runningServers, type Trial, watchedWorkloads } from "./trial.ts";
+import { describeNewImageWithVolume, servingWorkloads, type Trial, watchedWorkloads } from "./trial.ts";
 import { checkTrial } from "./trial_outcome.ts";
 
 /** Describes where a deploy comes from. */
@@ -64,7 +64,7 @@ export class ReleaseRecorder {
   readonly #context: DeployContext;
   readonly #bundle: Bundle;
   readonly #origin: ReleaseOrigin;
-  readonly #only: PlanOptions["only"];
+  readonly #manifestFilter: PlanOptions["only"];
   #hasStarted = false;
   #currentRelease: { readonly id: DeploymentId; readonly number: number; readonly snapshot: Snapshot } | undefined;
 
@@ -72,7 +72,7 @@ export class ReleaseRecorder {
     this.#context = context;
     this.#bundle = bundle;
     this.#origin = origin;
-    this.#only = only;
+    this.#manifestFilter = only;
   }
 
   /** Adds the release to the list as "unfinished". The deployment record must exist. Later calls do nothing. */
@@ -92,7 +92,10 @@ export class ReleaseRecorder {
     let isSaved = false;
     await this.#runAndReportFailure(async () => {
       const content = { ...snapshot.content, omitted, request };
-      isSaved = await writeContent(api, id, number, content, { log: logOf(this.events, maxLogLength), buildLog });
+      isSaved = await writeContent(api, id, number, content, {
+        log: formatEventLog(this.events, maxLogLength),
+        buildLog,
+      });
       if (!isSaved) throw new Error("its objects are larger than 1 MB after compression");
     });
     await this.#runAndReportFailure(async () => {
@@ -106,24 +109,24 @@ export class ReleaseRecorder {
           return { ...one, outcome, isSaved, images: isCurrent ? withImageIds(one.images, objects) : one.images };
         }),
       );
-      await deleteUnlistedContent(api, id).catch(undefinedIfHidden);
+      await deleteUnlistedContent(api, id).catch(ignoreForbiddenOrNotFound);
     });
     return number;
   }
 
-  async #start(id: DeploymentId, { observed, preview, isIdle, decisions }: CheckedPlan): Promise<void> {
+  async #start(id: DeploymentId, { observed, preview, isNoOp, decisions }: CheckedPlan): Promise<void> {
     const { api } = this.#context;
     const { restores, source } = this.#origin;
     // Return silently if the user may not read ConfigMaps. The deploy has already reported that it cannot store its
     // record.
-    const previousReleases = await readReleases(api, id).catch(undefinedIfHidden);
+    const previousReleases = await readReleases(api, id).catch(ignoreForbiddenOrNotFound);
     if (previousReleases === undefined) return;
     const [latest] = appliedReleases(previousReleases);
     // Record a rollback even if it changes nothing, so that the next rollback goes further back.
     const isSameRelease = restores === undefined || restores === (latest?.restores ?? latest?.number);
-    if (isIdle && isSameRelease && latest?.outcome === "deployed") return;
-    const snapshot = snapshotOf(this.#bundle, observed, this.#only);
-    await checkTrial(this.#context, id).catch(undefinedIfHidden);
+    if (isNoOp && isSameRelease && latest?.outcome === "deployed") return;
+    const snapshot = snapshotOf(this.#bundle, observed, this.#manifestFilter);
+    await checkTrial(this.#context, id).catch(ignoreForbiddenOrNotFound);
     const [previous] = appliedReleases(await readReleases(api, id));
     // Also monitor restarted workloads. The preview lists them as unchanged, but their tags may point to new images.
     const restarted = [...decisions].flatMap(([step, { mustRestart }]) =>
@@ -160,9 +163,9 @@ export class ReleaseRecorder {
     this.trial = {
       startedAt,
       workloads,
-      servers: runningServers(workloads, observed.objects),
+      servers: servingWorkloads(workloads, observed.objects),
       fallback: fallback?.number,
-      migration: fallback && newImageOnVolume(workloads, fallback, observed.objects),
+      migration: fallback && describeNewImageWithVolume(workloads, fallback, observed.objects),
       clockOffsetMs: Date.parse(startedAt) - this.#context.clock.now(),
     };
   }
@@ -172,11 +175,11 @@ export class ReleaseRecorder {
    * workloads that are not restored, such as Jobs.
    */
   #stillOnTrial(previous: Release | undefined): ObjectRef[] {
-    const titles = (previous?.onTrial ?? []).map(titleOfObject);
+    const titles = (previous?.onTrial ?? []).map(kindAndName);
     return this.#bundle.manifests
-      .filter((one) => this.#origin.restores === undefined || this.#only?.(one) !== false)
+      .filter((one) => this.#origin.restores === undefined || this.#manifestFilter?.(one) !== false)
       .map(refOf)
-      .filter((one) => titles.includes(titleOfObject(one)));
+      .filter((one) => titles.includes(kindAndName(one)));
   }
 
   async #runAndReportFailure(work: () => Promise<void>): Promise<void> {
@@ -184,7 +187,7 @@ export class ReleaseRecorder {
       await work();
     } catch (error) {
       if (this.#context.signal?.aborted) return;
-      const text = `you cannot roll back to this deploy later, because it was not saved: ${missingRight(error) ?? describeError(error)}`;
+      const text = `you cannot roll back to this deploy later, because it was not saved: ${describeRbacDenial(error) ?? describeError(error)}`;
       await this.#context.report({ type: "note", text });
     }
   }
@@ -224,12 +227,12 @@ export async function recordFailedBuild(
     ]);
     const number = releases?.[0]?.number;
     if (number === undefined) return undefined;
-    await deleteUnlistedContent(api, id).catch(undefinedIfHidden);
+    await deleteUnlistedContent(api, id).catch(ignoreForbiddenOrNotFound);
     const log = "error: the build failed, so nothing was changed";
     await writeContent(api, id, number, undefined, { log, buildLog: origin.buildLog });
     return number;
   } catch (error) {
-    const text = `the log of the failed build was not saved: ${missingRight(error) ?? describeError(error)}`;
+    const text = `the log of the failed build was not saved: ${describeRbacDenial(error) ?? describeError(error)}`;
     if (!context.signal?.aborted) await context.report({ type: "note", text });
     return undefined;
   }
@@ -255,6 +258,6 @@ export async function currentUser(api: RestClient): Promise<string> {
   const body = { apiVersion: "authentication.k8s.io/v1", kind: "SelfSubjectReview" };
   const review = await api
     .json({ method: "POST", path: "/apis/authentication.k8s.io/v1/selfsubjectreviews", body })
-    .catch(undefinedIfHidden);
+    .catch(ignoreForbiddenOrNotFound);
   return String(fieldOf(review, "status", "userInfo", "username") ?? "unknown");
 }

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { imageList } from "./publish_images.ts";
-import { keptImages, keptReleases, parseReleases, previousRelease, type Release } from "./release.ts";
+import { keptImages, parseReleases, previousRelease, type Release, withoutOldReleases } from "./release.ts";
 
 /**
  * Parses a history, oldest first: "d" is deployed, "f" is failed, "b" is a failed build, and a digit is a rollback to
@@ -36,14 +36,14 @@ test.each([
   expect(previousRelease(history(text))?.number).toBe(number);
 });
 
-test("failed releases do not displace the deployed releases or their images", () => {
-  const kept = keptReleases(history("d".repeat(8) + "f".repeat(20)));
+test("deployed releases and their images are kept even after many failed releases", () => {
+  const kept = withoutOldReleases(history("d".repeat(8) + "f".repeat(20)));
   expect(kept.map(({ number }) => number).slice(9)).toEqual([19, 8, 7, 6, 5, 4, 3]);
   expect(keptImages(kept)).toEqual([28, 8, 7, 6, 5, 4, 3].map((number) => `web:${number}`));
 });
 
-test("failed builds displace only other failed builds", () => {
-  const kept = keptReleases(history(`df${"b".repeat(20)}`));
+test("only the newest failed builds are kept, and they do not push other releases out of the history", () => {
+  const kept = withoutOldReleases(history(`df${"b".repeat(20)}`));
   expect(kept.map(({ number }) => number)).toEqual([22, 21, 20, 19, 18, 2, 1]);
   expect(keptImages(kept)).toEqual(["web:2", "web:1"]);
 });
@@ -61,7 +61,7 @@ test("one namespace cannot fill the list of kept images", () => {
     const data = { "releases.json": JSON.stringify([{ ...history("d")[0], images }]) };
     return { metadata: { namespace, name: "", uid: "", resourceVersion: "", creationTimestamp: "" }, data };
   };
-  const many = Array.from({ length: 3000 }, (_, index) => String(index).padEnd(500, "a"));
-  const list = imageList([record("greedy", many), record("shop", ["web:1"])]);
+  const manyImages = Array.from({ length: 3000 }, (_, index) => String(index).padEnd(500, "a"));
+  const list = imageList([record("greedy", manyImages), record("shop", ["web:1"])]);
   expect([list.length <= 900_000, list.split("\n").includes("web:1")]).toEqual([true, true]);
 });

@@ -4,18 +4,18 @@
  */
 import * as z from "zod/mini";
 
-const text = (maxLength: number) => z.string().check(z.maxLength(maxLength));
+const boundedString = (maxLength: number) => z.string().check(z.maxLength(maxLength));
 
 export const ReleaseImage = z.object({
   /** Such as "Deployment/web". */
-  workload: text(300),
-  container: text(100),
+  workload: boundedString(300),
+  container: boundedString(100),
   /** The reference in the workload's spec. */
-  image: text(600),
+  image: boundedString(600),
   /** Docker's ID, or REPOSITORY@DIGEST. Undefined until a container has started. */
-  id: z.optional(text(400).check(z.regex(/^([\w.:/-]+@)?sha256:[0-9a-f]{64}$/))),
+  id: z.optional(boundedString(400).check(z.regex(/^([\w.:/-]+@)?sha256:[0-9a-f]{64}$/))),
   /** A node that has run the image. */
-  node: z.optional(text(253).check(z.regex(/^[a-z0-9][a-z0-9.-]*$/))),
+  node: z.optional(boundedString(253).check(z.regex(/^[a-z0-9][a-z0-9.-]*$/))),
 });
 export type ReleaseImage = z.infer<typeof ReleaseImage>;
 
@@ -23,21 +23,21 @@ export const [maxTrialWorkloads, maxFailureLength] = [100, 300];
 
 /** A workload in the release's namespace. */
 const TrialWorkload = z.object({
-  apiVersion: text(100),
-  kind: text(100),
-  name: text(253).check(z.regex(/^[a-z0-9][a-z0-9.-]*$/)),
+  apiVersion: boundedString(100),
+  kind: boundedString(100),
+  name: boundedString(253).check(z.regex(/^[a-z0-9][a-z0-9.-]*$/)),
 });
 
 export const Release = z.object({
   number: z.int().check(z.minimum(1), z.maximum(1e9)),
   /** When the deploy started, as RFC 3339. */
-  at: text(40),
-  user: text(300),
+  at: boundedString(40),
+  user: boundedString(300),
   /** The entry point: "cli", "console" or "git". */
-  via: text(20),
+  via: boundedString(20),
   /** The Git source that made the release. */
-  source: z.optional(text(63)),
-  commit: z.optional(z.object({ id: text(64), subject: text(300), author: text(300) })),
+  source: z.optional(boundedString(63)),
+  commit: z.optional(z.object({ id: boundedString(64), subject: boundedString(300), author: boundedString(300) })),
   /** The number of the original release that this release restores. Set only for a rollback. */
   restores: z.optional(z.int()),
   outcome: z.enum(["unfinished", "deployed", "failed"]),
@@ -52,12 +52,14 @@ export const Release = z.object({
    * Why a workload in `onTrial` failed. Set only if the release was applied completely. The text never contains log
    * output.
    */
-  failure: z.optional(text(maxFailureLength)),
+  failure: z.optional(boundedString(maxFailureLength)),
   images: z.array(ReleaseImage),
   /** The Compose services, other than Jobs, that ran to completion (exit code 0) during this release. */
-  completed: z.optional(z.array(text(300))),
+  completed: z.optional(z.array(boundedString(300))),
   /** The changed objects, with the names of their changed fields. */
-  changes: z.array(z.object({ object: text(300), action: text(20), fields: z.array(text(200)) })),
+  changes: z.array(
+    z.object({ object: boundedString(300), action: boundedString(20), fields: z.array(boundedString(200)) }),
+  ),
   /** Whether the release's objects were saved in a Secret, which a rollback needs. */
   isSaved: z.optional(z.boolean()),
 });
@@ -100,7 +102,7 @@ const newestDeployed = (releases: readonly Release[]) =>
   releases.filter(({ outcome }) => outcome === "deployed").slice(0, maxRestorable);
 
 /** Drops old releases. A series of failures cannot displace the releases that worked. */
-export function keptReleases(releases: readonly Release[]): Release[] {
+export function withoutOldReleases(releases: readonly Release[]): Release[] {
   const kept = [
     ...appliedReleases(releases).slice(0, maxReleases),
     ...newestDeployed(releases),

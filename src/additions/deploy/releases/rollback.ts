@@ -4,16 +4,16 @@ import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume
 import { fieldOf, isRecord } from "../../../lib/record.ts";
 import { type ApplyBundleOptions, type ApplyResult, applyBundle } from "../apply.ts";
 import { type Bundle, resolveBundle } from "../bundle.ts";
-import { userManager } from "../change_author.ts";
+import { fieldManagerForUser } from "../change_author.ts";
 import { type DeployContext, DeployError } from "../context.ts";
 import { type InspectImage, inspectThroughApi } from "../execute/pinned_images.ts";
-import { missingRight } from "../failure_text.ts";
+import { describeRbacDenial } from "../failure_text.ts";
 import { keyOf, type Manifest, refOf } from "../manifest.ts";
 import type { LiveObject, PlanOptions } from "../plan/plan.ts";
 import { belongsToAny, podTemplateOf } from "../plan/usage.ts";
 import type { Preview } from "../preview.ts";
 import type { DeploymentId, Owner } from "../record/record.ts";
-import { findIn, isKind, isTopWorkload } from "../record/workloads.ts";
+import { findIn, isKind, isTopLevelWorkload } from "../record/workloads.ts";
 import { parseRequest } from "../route/request.ts";
 import { saveFiles } from "../route/saved_files.ts";
 import { isConfig, replacesPods, workloadsWithChangedConfig } from "./changed_config.ts";
@@ -23,7 +23,7 @@ import { readReleases } from "./ledger.ts";
 import { isOneShotStep, listWorkloads } from "./pods.ts";
 import { currentUser, type ReleaseOrigin } from "./recorder.ts";
 import { appliedReleases, previousRelease, type Release } from "./release.ts";
-import { isInScope, titleOfObject } from "./scope.ts";
+import { isInScope, kindAndName } from "./scope.ts";
 import { deleteStuckPods } from "./stuck_pods.ts";
 
 export interface RollbackRequest {
@@ -37,7 +37,7 @@ export interface RollbackRequest {
   /** Whether to use the images that the tags point to now, instead of the images that the release ran. */
   readonly usesTags?: boolean | undefined;
   /** Selects the workloads that are pinned to the release's exact images and may be restarted (default: all). */
-  readonly pins?: ((manifest: Manifest) => boolean) | undefined;
+  readonly shouldPin?: ((manifest: Manifest) => boolean) | undefined;
 }
 
 export interface Rollback {
@@ -64,7 +64,7 @@ export async function prepareRollback(
   const { namespace, name, type } = id;
   const releases = await readReleases(api, id);
   const release = chooseRelease(releases, request);
-  const content = await readRestorable(context, id, release);
+  const content = await readValidatedContent(context, id, release);
   const objects = content.objects.map((object) => ({ source: `release ${release.number}`, object }));
   const project = type === "compose" ? name : undefined;
   const { services, declared } = content;
@@ -74,8 +74,8 @@ export async function prepareRollback(
   const overlapsVersions: Bundle["overlapsVersions"] =
     content.overlapsVersions ??
     ((await readContent(api, id, current.number))?.overlapsVersions ? "asRunning" : undefined);
-  const read = { objects, project, services, declared, notes: [], variables: [], missingFiles: [] };
-  const storedBundle = await resolveBundle(api, read, namespace);
+  const readResult = { objects, project, services, declared, notes: [], variables: [], missingFiles: [] };
+  const storedBundle = await resolveBundle(api, readResult, namespace);
   const live = await listWorkloads(api, namespace);
   await live.list([{ kind: persistentVolumeClaimKind, namespace }]);
   const skippedJobs = request.runsJobs ? [] : storedBundle.manifests.filter((one) => isOneShotStep(one, release));
@@ -86,24 +86,26 @@ export async function prepareRollback(
   const configs = project === undefined ? storedBundle.manifests.filter(isConfig) : [];
   await live.get(configs);
   const staleWorkloads = configs.length === 0 ? [] : workloadsWithChangedConfig(storedBundle.manifests, live.objects);
-  const restarted = staleWorkloads.filter((one) => replacesPods(one) && request.pins?.(one) !== false);
+  const restarted = staleWorkloads.filter((one) => replacesPods(one) && request.shouldPin?.(one) !== false);
   notes.push(...staleWorkloads.filter((one) => !restarted.includes(one)).map(restartNote));
   const mustRecreate = (manifest: Manifest) => restarted.some((one) => keyOf(refOf(one)) === keyOf(refOf(manifest)));
   // Apply the workloads last, so that new pods get the restored values.
-  const rank = (one: Manifest) => Number(configs.length > 0 && isTopWorkload(one));
+  const rank = (one: Manifest) => Number(configs.length > 0 && isTopLevelWorkload(one));
   const manifests: Manifest[] = [];
   for (const manifest of storedBundle.manifests.toSorted((a, b) => rank(a) - rank(b))) {
-    const shouldPinImages = isTopWorkload(manifest) && !skippedJobs.includes(manifest) && !request.usesTags;
+    const shouldPinImages = isTopLevelWorkload(manifest) && !skippedJobs.includes(manifest) && !request.usesTags;
     const pinned =
-      shouldPinImages && request.pins?.(manifest) !== false
+      shouldPinImages && request.shouldPin?.(manifest) !== false
         ? await withReleaseImages(manifest, release, mustRecreate(manifest) ? [] : live.objects, inspect)
         : undefined;
     manifests.push(pinned?.manifest ?? withCurrentClaimSize(manifest, live.objects));
     notes.push(...(pinned?.notes ?? []));
   }
   const jobs = skippedJobs.map(({ object }) => object);
-  const others = storedBundle.manifests.filter((one) => isTopWorkload(one) && !skippedJobs.includes(one));
-  const restoredWorkloads = others.map(({ object }) => object);
+  const workloadManifests = storedBundle.manifests.filter(
+    (one) => isTopLevelWorkload(one) && !skippedJobs.includes(one),
+  );
+  const restoredWorkloads = workloadManifests.map(({ object }) => object);
   const shouldRestore = ({ object }: Manifest) =>
     podTemplateOf(object) !== undefined
       ? !jobs.some(({ kind, metadata }) => kind === object.kind && metadata?.name === object.metadata?.name)
@@ -139,7 +141,7 @@ export async function applyRollback(
     await options.onChecked?.(preview);
     await restoreSavedFiles(context, id, request, preview);
   };
-  const result = await applyBundle({ manager: userManager(user, "rollback"), ...context }, bundle, {
+  const result = await applyBundle({ manager: fieldManagerForUser(user, "rollback"), ...context }, bundle, {
     ...options,
     ...planOptions,
     scope: (target) => [planOptions, options].every(({ scope }) => scope?.(target) !== false),
@@ -171,14 +173,18 @@ function chooseRelease(releases: readonly Release[], { id, number }: RollbackReq
   return release;
 }
 
-async function readRestorable({ api }: DeployContext, id: DeploymentId, release: Release): Promise<ReleaseContent> {
+async function readValidatedContent(
+  { api }: DeployContext,
+  id: DeploymentId,
+  release: Release,
+): Promise<ReleaseContent> {
   const failure = (cause: string) => new DeployError(`release ${release.number} cannot be restored, because ${cause}`);
   const content = release.isSaved ? await readContent(api, id, release.number) : undefined;
   if (content === undefined) throw failure("its Secret is missing or damaged");
   for (const { apiVersion, kind, metadata } of content.objects) {
     const { name, namespace = id.namespace } = metadata;
     if (!isInScope(id.namespace, { apiVersion, kind, name, namespace }))
-      throw failure(`its Secret was edited: a release cannot contain ${titleOfObject({ kind, name })}`);
+      throw failure(`its Secret was edited: a release cannot contain ${kindAndName({ kind, name })}`);
   }
   const omittedWorkload = content.omitted.find(({ isWorkload }) => isWorkload);
   if (omittedWorkload !== undefined)
@@ -223,7 +229,7 @@ async function restoreSavedFiles(context: DeployContext, id: DeploymentId, store
       objects.map(({ object }) => object),
     );
   } catch (error) {
-    const text = `the console still has the newer files: ${missingRight(error) ?? describeError(error)}`;
+    const text = `the console still has the newer files: ${describeRbacDenial(error) ?? describeError(error)}`;
     await context.report({ type: "note", text });
   }
 }

@@ -20,4 +20,4 @@ export const isInScope = (namespace: string, object: ObjectRef): boolean =>
   object.namespace === namespace && editableKinds.get(object.apiVersion)?.includes(object.kind) === true;
 
 /** Returns a string such as "Deployment/web". */
-export const titleOfObject = ({ kind, name }: Pick<ObjectRef, "kind" | "name">): string => `${kind}/${name}`;
+export const kindAndName = ({ kind, name }: Pick<ObjectRef, "kind" | "name">): string => `${kind}/${name}`;

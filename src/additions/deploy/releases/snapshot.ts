@@ -7,14 +7,14 @@ import type { ServiceInfo } from "../../compose/mounts.ts";
 import type { Bundle } from "../bundle.ts";
 import { type Manifest, refOf } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
-import type { LiveObject, Observed, PlanOptions } from "../plan/plan.ts";
+import type { ClusterSnapshot, LiveObject, PlanOptions } from "../plan/plan.ts";
 import { belongsToAny } from "../plan/usage.ts";
 import type { Change } from "../preview_types.ts";
 import type { RecordedService } from "../record/record.ts";
-import { containersOf, isKind, isTopWorkload, projectOf, targetKey } from "../record/workloads.ts";
+import { containersOf, isKind, isTopLevelWorkload, projectOf, targetKey } from "../record/workloads.ts";
 import type { ReleaseContent } from "./content.ts";
 import type { Release, ReleaseImage } from "./release.ts";
-import { isInScope, titleOfObject } from "./scope.ts";
+import { isInScope, kindAndName } from "./scope.ts";
 
 export interface Snapshot {
   readonly content: ReleaseContent;
@@ -27,7 +27,7 @@ const [maxChanges, maxFields, maxImages] = [20, 8, 100];
  * Builds the snapshot. If the filter `only` limits the deploy to some services, the other services are taken from the
  * cluster, not from the files.
  */
-export function snapshotOf(bundle: Bundle, observed: Observed, only: PlanOptions["only"]): Snapshot {
+export function snapshotOf(bundle: Bundle, observed: ClusterSnapshot, only: PlanOptions["only"]): Snapshot {
   const isApplied = (manifest: Manifest) => only?.(manifest) !== false;
   const untouched = untouchedObjects(bundle, observed, isApplied);
   const liveVersions = new Map(untouched.map((one) => [targetKey(one), one]));
@@ -39,7 +39,7 @@ export function snapshotOf(bundle: Bundle, observed: Observed, only: PlanOptions
   ];
   const stored = all.filter((one) => isInScope(bundle.namespace, refOf(one)));
   const hasWorkload = (objects: readonly LiveObject[], name: string) =>
-    objects.some((one) => isTopWorkload(one) && one.name === name);
+    objects.some((one) => isTopLevelWorkload(one) && one.name === name);
   const recorded = bundle.project === undefined ? [] : (observed.record?.services ?? []);
   const services = [
     ...bundle.services.filter(({ workload }) => hasWorkload(bundle.manifests.filter(isApplied), workload)),
@@ -64,25 +64,25 @@ export function snapshotOf(bundle: Bundle, observed: Observed, only: PlanOptions
     overlapsVersions: typeof bundle.overlapsVersions === "string" ? undefined : bundle.overlapsVersions,
     omitted: all
       .filter((one) => !stored.includes(one) && !isKind(one, "Namespace"))
-      .map((one) => ({ title: titleOfObject(refOf(one)), isWorkload: isTopWorkload(one) })),
+      .map((one) => ({ title: kindAndName(refOf(one)), isWorkload: isTopLevelWorkload(one) })),
   };
   return { content, images: stored.flatMap(imagesOf).slice(0, maxImages) };
 }
 
 /** The last applied configurations of the workloads that the deploy skips, and of the objects that belong to them. */
-function untouchedObjects(bundle: Bundle, { objects }: Observed, isApplied: (manifest: Manifest) => boolean) {
+function untouchedObjects(bundle: Bundle, { objects }: ClusterSnapshot, isApplied: (manifest: Manifest) => boolean) {
   const keysOf = (manifests: readonly Manifest[]) => new Set(manifests.map(targetKey));
   const [applied, inFiles] = [keysOf(bundle.manifests.filter(isApplied)), keysOf(bundle.manifests)];
-  const isOwn = (one: LiveObject) =>
+  const belongsToApp = (one: LiveObject) =>
     bundle.project === undefined ? inFiles.has(targetKey(one)) : projectOf(one) === bundle.project;
   const candidates = objects.flatMap((one): LiveObject[] => {
-    const original = isOwn(one) && !applied.has(targetKey(one)) ? lastApplied(one.object) : undefined;
+    const original = belongsToApp(one) && !applied.has(targetKey(one)) ? lastApplied(one.object) : undefined;
     return original === undefined ? [] : [{ ...one, object: anyObject(original) }];
   });
-  const workloads = candidates.filter((one) => isTopWorkload(one) && inFiles.has(targetKey(one)));
+  const workloads = candidates.filter((one) => isTopLevelWorkload(one) && inFiles.has(targetKey(one)));
   const workloadObjects = workloads.map(({ object }) => object);
   return candidates.filter((one) =>
-    isTopWorkload(one) ? workloads.includes(one) : belongsToAny(one.object, workloadObjects),
+    isTopLevelWorkload(one) ? workloads.includes(one) : belongsToAny(one.object, workloadObjects),
   );
 }
 
@@ -102,7 +102,7 @@ function serviceInfoOf(service: RecordedService): ServiceInfo {
 
 const imagesOf = (workload: LiveObject): ReleaseImage[] =>
   containersOf(workload.object).map(({ name = "", image = "" }) => ({
-    workload: titleOfObject(refOf(workload)),
+    workload: kindAndName(refOf(workload)),
     container: name,
     image: image.slice(0, 600),
   }));
@@ -113,7 +113,7 @@ export function changeSummary(namespace: string, changes: readonly Change[]): Re
     .filter(({ object, action }) => action !== "unchanged" && action !== "orphan" && object.namespace === namespace)
     .slice(0, maxChanges)
     .map(({ object, action, fields }) => ({
-      object: titleOfObject(object).slice(0, 300),
+      object: kindAndName(object).slice(0, 300),
       action,
       fields: action === "create" ? [] : fields.slice(0, maxFields).map(({ path }) => path.slice(0, 200)),
     }));

@@ -4,27 +4,31 @@
  */
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import type { Bundle } from "../bundle.ts";
-import { recordedImages } from "../execute/pinned_images.ts";
+import { imagesRecordedAtStop } from "../execute/pinned_images.ts";
 import { refOf } from "../manifest.ts";
 import { observeObjects } from "../record/observe.ts";
-import { isWorkload } from "../record/workloads.ts";
+import { isComposeWorkloadKind } from "../record/workloads.ts";
 
 export class StoppedError extends Error {
   override readonly name = "StoppedError";
 }
 
 /** Returns one ID per stopped service. The ID changes if the service is started and stopped again. */
-export async function stopsOf(api: RestClient, { project, manifests }: Bundle): Promise<string[]> {
+export async function listStopIds(api: RestClient, { project, manifests }: Bundle): Promise<string[]> {
   if (project === undefined) return [];
-  const workloads = await observeObjects(api, manifests.filter(({ kind }) => isWorkload(kind)).map(refOf));
+  const workloads = await observeObjects(api, manifests.filter(({ kind }) => isComposeWorkloadKind(kind)).map(refOf));
   return workloads.flatMap(({ object }) => {
-    const stopInfo = recordedImages(object);
+    const stopInfo = imagesRecordedAtStop(object);
     return stopInfo === undefined ? [] : `${object.metadata?.uid}/${stopInfo.generation}`;
   });
 }
 
 /** Throws StoppedError if a service has been newly stopped. `knownStopIds` is an earlier result of `listStopIds`. */
-export async function requireNoNewStop(api: RestClient, bundle: Bundle, knownStops: readonly string[]): Promise<void> {
-  if ((await stopsOf(api, bundle)).some((stop) => !knownStops.includes(stop)))
+export async function requireNoNewStop(
+  api: RestClient,
+  bundle: Bundle,
+  knownStopIds: readonly string[],
+): Promise<void> {
+  if ((await listStopIds(api, bundle)).some((stop) => !knownStopIds.includes(stop)))
     throw new StoppedError("a service was stopped");
 }

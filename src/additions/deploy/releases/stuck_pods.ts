@@ -16,17 +16,18 @@ import { listWorkloads, podsOf } from "./pods.ts";
 
 const controllerTimeoutMs = 30_000;
 
-const isObserved = (set: AnyObject | undefined) => set === undefined || isStatusCurrent(set);
+const isGoneOrStatusCurrent = (statefulSet: AnyObject | undefined) =>
+  statefulSet === undefined || isStatusCurrent(statefulSet);
 
 /** Whether the pod is due for an update by the StatefulSet, but is not ready. */
-function isStuck(set: AnyObject, pod: AnyObject): boolean {
-  const [strategy] = listAt(set, "spec", "updateStrategy");
+function isStuck(statefulSet: AnyObject, pod: AnyObject): boolean {
+  const [strategy] = listAt(statefulSet, "spec", "updateStrategy");
   const { name = "", labels, deletionTimestamp } = pod.metadata ?? {};
-  const index = Number(name.split("-").at(-1)) - Number(fieldOf(set, "spec", "ordinals", "start") ?? 0);
+  const index = Number(name.split("-").at(-1)) - Number(fieldOf(statefulSet, "spec", "ordinals", "start") ?? 0);
   return (
     fieldOf(strategy, "type") !== "OnDelete" &&
     index >= Number(fieldOf(strategy, "rollingUpdate", "partition") ?? 0) &&
-    labels?.["controller-revision-hash"] !== fieldOf(set, "status", "updateRevision") &&
+    labels?.["controller-revision-hash"] !== fieldOf(statefulSet, "status", "updateRevision") &&
     deletionTimestamp === undefined &&
     !isPodReady(pod)
   );
@@ -39,11 +40,11 @@ function isStuck(set: AnyObject, pod: AnyObject): boolean {
 export async function deleteStuckPods(context: DeployContext, manifests: readonly Manifest[]): Promise<void> {
   for (const manifest of manifests.filter((one) => isKind(one, "StatefulSet"))) {
     const { namespace = "" } = manifest;
-    await waitForObject(context, manifest, controllerTimeoutMs, isObserved);
+    await waitForObject(context, manifest, controllerTimeoutMs, isGoneOrStatusCurrent);
     const { objects } = await listWorkloads(context.api, namespace);
-    const set = findIn(objects, "StatefulSet", namespace, manifest.name);
-    if (set === undefined || !isObserved(set.object)) continue;
-    for (const pod of podsOf(objects, set).filter((one) => isStuck(set.object, one))) {
+    const statefulSet = findIn(objects, "StatefulSet", namespace, manifest.name);
+    if (statefulSet === undefined || !isGoneOrStatusCurrent(statefulSet.object)) continue;
+    for (const pod of podsOf(objects, statefulSet).filter((one) => isStuck(statefulSet.object, one))) {
       const { name = "", uid } = pod.metadata ?? {};
       try {
         await deleteObject(context.api, { kind: podKind, namespace, name }, { uid });

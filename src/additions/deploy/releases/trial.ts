@@ -9,15 +9,15 @@ import { hasProblem } from "../../diagnosis/diagnosis.ts";
 import { keyOf, type ObjectRef, refOf } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import type { LiveObject } from "../plan/plan.ts";
-import { dataOf, podTemplateOf, uses } from "../plan/usage.ts";
+import { podTemplateOf, uses, writableVolumeKeys } from "../plan/usage.ts";
 import type { Change } from "../preview.ts";
 import { imageVolumeClaims } from "../record/services.ts";
 import { containersOf, findIn, isKind, projectOf } from "../record/workloads.ts";
 import { isPodReady } from "../workload_status.ts";
 import { containerStatuses, imageIdOf, isOneShotStep, podsOf } from "./pods.ts";
 import type { Release } from "./release.ts";
-import { titleOfObject } from "./scope.ts";
-import type { LiveWorkload, Rollout } from "./workloads.ts";
+import { kindAndName } from "./scope.ts";
+import type { LiveWorkload, RolloutIssue } from "./workloads.ts";
 
 export interface Trial {
   /** The start time by the server's clock, as RFC 3339. */
@@ -47,7 +47,7 @@ export function watchedWorkloads(previousWorkloads: readonly ObjectRef[], change
 }
 
 /** Returns the workloads that have a ready pod with a port. */
-export function runningServers(workloads: readonly ObjectRef[], objects: readonly LiveObject[]): ObjectRef[] {
+export function servingWorkloads(workloads: readonly ObjectRef[], objects: readonly LiveObject[]): ObjectRef[] {
   const isServing = (pod: AnyObject) => isPodReady(pod) && containersOf(pod).some(({ ports }) => ports?.length);
   return workloads.filter(({ kind, namespace, name }) => {
     const workload = findIn(objects, kind, namespace, name);
@@ -58,10 +58,10 @@ export function runningServers(workloads: readonly ObjectRef[], objects: readonl
 /** Returns the failing rollout, if there is one. Otherwise returns "passed", or "open" if the trial must continue. */
 export function verdictOf(
   trial: Pick<Trial, "workloads">,
-  rollouts: readonly Rollout[],
+  rollouts: readonly RolloutIssue[],
   workloads: readonly LiveWorkload[],
   ageMs: number,
-): Rollout | "passed" | "open" {
+): RolloutIssue | "passed" | "open" {
   const watched = new Set(trial.workloads.map(keyOf));
   const pending = rollouts.filter(({ object }) => watched.has(keyOf(object)));
   // Also check the health state, which stays "degraded" while a container looks ready between two crashes.
@@ -77,25 +77,26 @@ export function verdictOf(
 export function possibleMigration(
   trial: Trial,
   fallback: Release,
-  stored: readonly AnyObject[],
+  fallbackObjects: readonly AnyObject[],
   objects: readonly LiveObject[],
 ): string | undefined {
   for (const { kind, namespace, name } of trial.workloads) {
     const workload = findIn(objects, kind, namespace, name);
-    const isInTrial = (time: unknown) => typeof time === "string" && time >= trial.startedAt;
+    const isSinceTrialStart = (time: unknown) => typeof time === "string" && time >= trial.startedAt;
     const allPods = workload === undefined ? [] : podsOf(objects, workload);
-    const pods = allPods.filter(({ metadata }) => isInTrial(metadata?.creationTimestamp));
+    const pods = allPods.filter(({ metadata }) => isSinceTrialStart(metadata?.creationTimestamp));
     const startedContainers = pods.flatMap((pod) =>
       startedContainerNames(pod).map((container) => ({ pod, container })),
     );
     if (kind === "Job") {
       // A Job's pods, or the Job itself, may have been deleted. So assume that it has run unless the live objects show
       // otherwise.
-      const hasNoEvidence = !workload || (pods.length === 0 && isInTrial(workload.object.metadata?.creationTimestamp));
+      const hasNoEvidence =
+        !workload || (pods.length === 0 && isSinceTrialStart(workload.object.metadata?.creationTimestamp));
       if (hasNoEvidence || startedContainers.length > 0) return `the one-shot step ${name} has run`;
     }
     if (workload === undefined) continue;
-    if (kind === "CronJob" && isInTrial(fieldOf(workload.object, "status", "lastScheduleTime")))
+    if (kind === "CronJob" && isSinceTrialStart(fieldOf(workload.object, "status", "lastScheduleTime")))
       return `the CronJob ${name} has run`;
     const isServer = trial.servers?.some((one) => keyOf(one) === keyOf(refOf(workload)));
     // A Deployment with a Succeeded pod is also a one-shot step. Wherry leaves the pod completed if the Compose service
@@ -107,10 +108,11 @@ export function possibleMigration(
     for (const { pod, container } of startedContainers.filter((one) => isInitContainer(one.pod, one.container))) {
       const step = `the init container ${container} of ${name} has run`;
       if (hasNewImage(fallback, workload, pod, container)) return `${step} with a new image`;
-      if (hasNewInput(stored, objects, workload, container)) return `${step} with a new command, variable or file`;
+      if (hasNewInput(fallbackObjects, objects, workload, container))
+        return `${step} with a new command, variable or file`;
     }
   }
-  return newImageOnVolume(trial.workloads, fallback, objects);
+  return describeNewImageWithVolume(trial.workloads, fallback, objects);
 }
 
 /**
@@ -131,7 +133,7 @@ export function pendingStep(trial: Trial, fallback: Release, objects: readonly L
  * Returns a message if a pod with a writable volume has started with a different image than in `fallback`. The new
  * image may have migrated the data.
  */
-export function newImageOnVolume(
+export function describeNewImageWithVolume(
   workloads: readonly ObjectRef[],
   fallback: Release,
   objects: readonly LiveObject[],
@@ -142,7 +144,7 @@ export function newImageOnVolume(
     if (workload === undefined || kind === "Job") continue;
     const claims = imageVolumeClaims(objects, namespace, projectOf(workload));
     const hasImageVolume = claims.some((claim) => claim.workload === name);
-    const writers = podsOf(objects, workload).filter((pod) => hasImageVolume || dataOf(pod).length > 0);
+    const writers = podsOf(objects, workload).filter((pod) => hasImageVolume || writableVolumeKeys(pod).length > 0);
     if (
       writers.some((pod) =>
         startedContainerNames(pod).some((container) => hasNewImage(fallback, workload, pod, container)),
@@ -154,7 +156,7 @@ export function newImageOnVolume(
 }
 
 function hasNewImage(fallback: Release, workload: LiveObject, pod: AnyObject, container: string): boolean {
-  const title = titleOfObject(refOf(workload));
+  const title = kindAndName(refOf(workload));
   const before = fallback.images.find((one) => one.workload === title && one.container === container);
   const image = containersOf(pod).find((one) => one.name === container)?.image;
   return before?.id === undefined ? before?.image !== image : before.id !== imageIdOf(pod, container);
@@ -165,26 +167,26 @@ function hasNewImage(fallback: Release, workload: LiveObject, pod: AnyObject, co
  * release.
  */
 function hasNewInput(
-  stored: readonly AnyObject[],
+  fallbackObjects: readonly AnyObject[],
   objects: readonly LiveObject[],
   workload: LiveObject,
   container: string,
 ): boolean {
-  const storedAs = ({ kind, name }: LiveObject) =>
-    stored.find((one) => one.kind === kind.kind && one.metadata?.name === name);
-  const [before, after] = [storedAs(workload), lastApplied(workload.object)].map(
-    (one) => one && inputOf(one, container),
+  const fallbackVersionOf = ({ kind, name }: LiveObject) =>
+    fallbackObjects.find((one) => one.kind === kind.kind && one.metadata?.name === name);
+  const [before, after] = [fallbackVersionOf(workload), lastApplied(workload.object)].map(
+    (one) => one && inputsAsPod(one, container),
   );
   if (after === undefined || !equalJson(before, after)) return true;
   const filesOf = (configMap: AnyObject) => ["data", "binaryData"].map((key) => fieldOf(configMap, key) ?? {});
   return objects.some((one) => {
-    const earlier = isKind(one, "ConfigMap") && uses(after, one.object) ? storedAs(one) : undefined;
+    const earlier = isKind(one, "ConfigMap") && uses(after, one.object) ? fallbackVersionOf(one) : undefined;
     return earlier !== undefined && !equalJson(filesOf(earlier), filesOf(one.object));
   });
 }
 
 /** Builds a minimal Pod object that holds only the inputs of one init container, for comparison. */
-function inputOf(workload: AnyObject, name: string): AnyObject {
+function inputsAsPod(workload: AnyObject, name: string): AnyObject {
   const spec = podTemplateOf(workload)?.spec;
   const container = listAt(spec, "initContainers").find((one) => fieldOf(one, "name") === name);
   const mounted = listAt(container, "volumeMounts").map((one) => fieldOf(one, "name"));

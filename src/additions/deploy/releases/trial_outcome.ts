@@ -8,17 +8,22 @@ import type { DeploymentId } from "../record/record.ts";
 import { readReleases, updateReleases } from "./ledger.ts";
 import { appliedReleases, isOnTrial, maxFailureLength, withCurrentRelease } from "./release.ts";
 import { verdictOf } from "./trial.ts";
-import { type Rollout, readWorkloads, rolloutsOf } from "./workloads.ts";
+import { type RolloutIssue, readWorkloads, rolloutIssuesOf } from "./workloads.ts";
 
 type Context = Pick<DeployContext, "api" | "clock">;
 
-export const failureText = ({ object, message }: Rollout): string => `${object.kind} ${object.name}: ${message}`;
+export const failureText = ({ object, message }: RolloutIssue): string => `${object.kind} ${object.name}: ${message}`;
 
 /**
  * Sets the outcome of release `number` from `verdict`, which is "passed" or the failure. Does nothing if a newer
  * release was applied, because the verdict may then describe the newer release's pods.
  */
-export async function storeVerdict({ api }: Context, id: DeploymentId, number: number, verdict: Rollout | "passed") {
+export async function storeVerdict(
+  { api }: Context,
+  id: DeploymentId,
+  number: number,
+  verdict: RolloutIssue | "passed",
+) {
   await updateReleases(api, id, (releases) =>
     withCurrentRelease(releases, (current) => {
       if (current.number !== number || !isOnTrial(current)) return current;
@@ -37,21 +42,22 @@ export async function storeVerdict({ api }: Context, id: DeploymentId, number: n
 export async function checkTrial(
   context: Context,
   id: DeploymentId,
-  applied?: { readonly number: number; readonly atMs: number },
+  expectedRelease?: { readonly number: number; readonly atMs: number },
 ): Promise<void> {
   const [release] = appliedReleases(await readReleases(context.api, id));
-  if (release === undefined || !isOnTrial(release) || (applied && applied.number !== release.number)) return;
-  const [nowMs, appliedMs] = [context.clock.now(), applied?.atMs ?? 0];
+  if (release === undefined || !isOnTrial(release) || (expectedRelease && expectedRelease.number !== release.number))
+    return;
+  const [nowMs, appliedMs] = [context.clock.now(), expectedRelease?.atMs ?? 0];
   const workloads = (release.onTrial ?? []).map((one) => ({ ...one, namespace: id.namespace }));
   const live = await readWorkloads(context.api, workloads, nowMs);
   // If the release has already failed, it recovers only when its services with ports are running. Exit code 0 is not
   // enough.
-  const rollouts = rolloutsOf(live, rfc3339(appliedMs), nowMs, { portsMustServe: release.failure !== undefined });
-  const verdict = verdictOf({ workloads }, rollouts, live, nowMs - appliedMs);
+  const issues = rolloutIssuesOf(live, rfc3339(appliedMs), nowMs, { portsMustServe: release.failure !== undefined });
+  const verdict = verdictOf({ workloads }, issues, live, nowMs - appliedMs);
   // A failed release must not pass merely because its failing workload was stopped or deleted.
-  const hasEvidence =
+  const allWorkloadsActive =
     live.length === workloads.length &&
     live.every(({ ref, health }) => ref.kind === "CronJob" || (health && health.state !== "stopped"));
-  if (verdict === "open" || (verdict === "passed" && release.failure !== undefined && !hasEvidence)) return;
+  if (verdict === "open" || (verdict === "passed" && release.failure !== undefined && !allWorkloadsActive)) return;
   await storeVerdict(context, id, release.number, verdict);
 }

@@ -9,26 +9,26 @@ import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import type { ApplyResult } from "../apply.ts";
 import { type DeployContext, DeployError } from "../context.ts";
 import { LockLostError } from "../execute/lock.ts";
-import { missingRight } from "../failure_text.ts";
+import { describeRbacDenial } from "../failure_text.ts";
 import { keyOf, type Manifest, refOf } from "../manifest.ts";
 import type { PreviewOptions } from "../preview.ts";
 import type { DeploymentId, Owner } from "../record/record.ts";
-import { undefinedIfHidden } from "../record/store.ts";
+import { ignoreForbiddenOrNotFound } from "../record/store.ts";
 import { readContent } from "./content.ts";
 import { readReleases } from "./ledger.ts";
 import { listWorkloads } from "./pods.ts";
 import type { ReleaseOrigin } from "./recorder.ts";
 import { appliedReleases, type Release } from "./release.ts";
 import { applyRollback, prepareRollback } from "./rollback.ts";
-import { stopsOf } from "./stops.ts";
+import { listStopIds } from "./stops.ts";
 import { pendingStep, possibleMigration, type Trial } from "./trial.ts";
 
 /** The applied releases, newest first. Empty if the caller may not read them. */
 export const visibleReleases = async ({ api }: DeployContext, id: DeploymentId) =>
-  appliedReleases((await readReleases(api, id).catch(undefinedIfHidden)) ?? []);
+  appliedReleases((await readReleases(api, id).catch(ignoreForbiddenOrNotFound)) ?? []);
 
 /** Lists the objects that show whether data was migrated. */
-export async function listEvidence({ api }: DeployContext, { namespace }: DeploymentId) {
+export async function listMigrationEvidence({ api }: DeployContext, { namespace }: DeploymentId) {
   const live = await listWorkloads(api, namespace);
   await live.list([persistentVolumeClaimKind, configMapKind].map((kind) => ({ kind, namespace })));
   return live;
@@ -43,11 +43,11 @@ export async function findMigration(
 ) {
   const fallback = releases.find(({ number }) => number === trial.fallback);
   if (trial.migration !== undefined || fallback === undefined) return trial.migration;
-  const live = await listEvidence(context, id);
+  const live = await listMigrationEvidence(context, id);
   const unreadableListing = live.unreadable.find(({ kind }) => ["Pod", "PersistentVolumeClaim"].includes(kind.kind));
   if (unreadableListing !== undefined)
     return `the deploying user may not list ${unreadableListing.kind.plural} to rule out a migration`;
-  const content = await readContent(context.api, id, fallback.number).catch(undefinedIfHidden);
+  const content = await readContent(context.api, id, fallback.number).catch(ignoreForbiddenOrNotFound);
   return possibleMigration(trial, fallback, content?.objects.map(anyObject) ?? [], live.objects);
 }
 
@@ -67,7 +67,7 @@ export interface FailedTrial {
   readonly trial: Trial;
   readonly origin: Pick<ReleaseOrigin, "via" | "user" | "source">;
   /** Whether a release belongs to the trial. Only such a release is rolled back. */
-  isOwn(release: Release): boolean;
+  belongsToTrial(release: Release): boolean;
   readonly options: PreviewOptions;
 }
 
@@ -77,17 +77,17 @@ export interface FailedTrial {
  */
 export async function rollBackTrial(
   context: DeployContext,
-  { id, owner, trial, origin, isOwn, options }: FailedTrial,
+  { id, owner, trial, origin, belongsToTrial, options }: FailedTrial,
 ): Promise<RollbackOutcome> {
   const releases = await visibleReleases(context, id);
   const fallback = releases.find(({ number }) => number === trial.fallback);
   if (fallback?.outcome !== "deployed") return noFallback;
   const { number } = fallback;
-  const requireOwn = ([current]: readonly Release[]) => {
-    if (current === undefined || !isOwn(current)) throw new DeployError("another deploy has replaced it");
+  const requireTrialIsCurrent = ([current]: readonly Release[]) => {
+    if (current === undefined || !belongsToTrial(current)) throw new DeployError("another deploy has replaced it");
   };
   try {
-    requireOwn(releases);
+    requireTrialIsCurrent(releases);
     const migration = await findMigration(context, id, trial, releases);
     if (migration !== undefined)
       return { obstacle: `${migration}, so the data may no longer fit release ${number}`, migration };
@@ -95,18 +95,18 @@ export async function rollBackTrial(
     if (step !== undefined) return { obstacle: `the one-shot step ${step} may still run` };
     // Pin images only for the workloads on trial. The other workloads keep their pods, even if those pods run a newer
     // image with the same tag.
-    const pins = (manifest: Manifest) => trial.workloads.some((one) => keyOf(one) === keyOf(refOf(manifest)));
-    const rollback = await prepareRollback(context, { id, owner, number, pins });
-    if ((await stopsOf(context.api, rollback.bundle)).length > 0) return { obstacle: "a service was stopped" };
+    const shouldPin = (manifest: Manifest) => trial.workloads.some((one) => keyOf(one) === keyOf(refOf(manifest)));
+    const rollback = await prepareRollback(context, { id, owner, number, shouldPin });
+    if ((await listStopIds(context.api, rollback.bundle)).length > 0) return { obstacle: "a service was stopped" };
     // Check again under the deploy lock, which a newer deploy may have held in the meantime.
     const onChecked = async () => {
-      requireOwn(await visibleReleases(context, id));
+      requireTrialIsCurrent(await visibleReleases(context, id));
       await context.report({ type: "progress", text: `rolling back to release ${number}` });
     };
     return { result: await applyRollback(context, rollback, origin, { ...options, onChecked }), release: number };
   } catch (error) {
     if (error instanceof LockLostError) return { obstacle: "another command has interrupted the rollback" };
-    if (isForbidden(error)) return { obstacle: missingRight(error) ?? "the deploying user lacks a right" };
+    if (isForbidden(error)) return { obstacle: describeRbacDenial(error) ?? "the deploying user lacks a right" };
     if (!(error instanceof DeployError)) throw error;
     return { obstacle: error.message.replace(/^nothing was changed, because:?\s*/, "") };
   }

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { Health } from "../../diagnosis/app_health.ts";
-import { rolloutsOf, vanishedFailures } from "./workloads.ts";
+import { failuresOfDeletedWorkloads, rolloutIssuesOf } from "./workloads.ts";
 
 function job(state: Health["state"]) {
   const health = { state, ready: 0, wanted: 1, reason: "", pods: [], failingPods: [], unreachable: [] };
@@ -8,8 +8,8 @@ function job(state: Health["state"]) {
 }
 
 test("a Job that has failed permanently is still reported after it is deleted", () => {
-  const failed = rolloutsOf([job("failed")], "", 0);
-  expect(vanishedFailures(failed, [])).toMatchObject([{ isFailing: true }]);
-  expect(vanishedFailures(failed, [job("completed")])).toEqual([]);
-  expect(vanishedFailures(rolloutsOf([job("degraded")], "", 0), [])).toEqual([]);
+  const failed = rolloutIssuesOf([job("failed")], "", 0);
+  expect(failuresOfDeletedWorkloads(failed, [])).toMatchObject([{ isFailing: true }]);
+  expect(failuresOfDeletedWorkloads(failed, [job("completed")])).toEqual([]);
+  expect(failuresOfDeletedWorkloads(rolloutIssuesOf([job("degraded")], "", 0), [])).toEqual([]);
 });

@@ -19,15 +19,15 @@ import type { Health } from "../../diagnosis/app_health.ts";
 import { type ClusterObjects, clusterApps } from "../../diagnosis/apps.ts";
 import { hasProblem } from "../../diagnosis/diagnosis.ts";
 import type { RolloutStatus } from "../../diagnosis/observation.ts";
-import { hasCrashed, isReady, isWithinGrace, statusesOf } from "../../diagnosis/pod_view.ts";
+import { containerStatusesOf, hasCrashed, isReady, isWithinGrace } from "../../diagnosis/pod_view.ts";
 import { mustKeepRunning } from "../../wherry_api/deploy/built_images.ts";
 import { hasCompleted } from "../../wherry_api/deploy/compose_settings.ts";
-import { entranceOutcome } from "../execute/entrance_outcome.ts";
+import { ingressOrServiceOutcome } from "../execute/entrance_outcome.ts";
 import { keyOf, type ObjectRef, objectReference } from "../manifest.ts";
 import { containersOf } from "../record/workloads.ts";
 
 /** A workload that is failing or not ready yet, or an Ingress or Service whose host or port is already in use. */
-export interface Rollout {
+export interface RolloutIssue {
   readonly object: ObjectRef;
   readonly isFailing: boolean;
   readonly message: string;
@@ -92,13 +92,13 @@ const startupGraceMs = 45_000;
  * with 0. By default, this rule covers only images that were built in the cluster. With `portsMustServe`, it covers all
  * images.
  */
-export function rolloutsOf(
+export function rolloutIssuesOf(
   workloads: readonly LiveWorkload[],
   appliedAt: string,
   nowMs: number,
   { portsMustServe = false } = {},
-): Rollout[] {
-  return workloads.flatMap((workload): Rollout[] => {
+): RolloutIssue[] {
+  return workloads.flatMap((workload): RolloutIssue[] => {
     const { ref: object, rollout, health } = workload;
     if (isExitedServer(workload, portsMustServe))
       return [{ object, isFailing: !isWithinGrace(appliedAt, nowMs, startupGraceMs), message: exitedServerMessage }];
@@ -130,7 +130,10 @@ function isExitedServer({ object, health }: LiveWorkload, portsMustServe: boolea
  * Returns the earlier permanent failures whose workloads no longer exist. A failed Job may be deleted by its TTL, but
  * must still be reported.
  */
-export function vanishedFailures(earlier: readonly Rollout[] = [], workloads: readonly LiveWorkload[]): Rollout[] {
+export function failuresOfDeletedWorkloads(
+  earlier: readonly RolloutIssue[] = [],
+  workloads: readonly LiveWorkload[],
+): RolloutIssue[] {
   return earlier.filter(({ object, isFinal }) => isFinal && !workloads.some(({ ref }) => keyOf(ref) === keyOf(object)));
 }
 
@@ -142,15 +145,17 @@ function isBroken({ state, ready, wanted, failingPods }: Health, nowMs: number):
   if (!hasProblem(state)) return false;
   const isUnstable = (pod: Health["pods"][number]) =>
     (!isReady(pod) && pod.status.phase !== "Failed") ||
-    statusesOf(pod).some((one) => hasCrashed(one) && isWithinGrace(one.state?.running?.startedAt, nowMs, 10_000));
+    containerStatusesOf(pod).some(
+      (one) => hasCrashed(one) && isWithinGrace(one.state?.running?.startedAt, nowMs, 10_000),
+    );
   return state === "failed" || ready < wanted || failingPods.some(isUnstable);
 }
 
 /** Returns a failure for each Ingress or Service whose host or port is already in use elsewhere. */
-export async function hostAndPortConflicts(api: RestClient, objects: readonly ObjectRef[]): Promise<Rollout[]> {
-  const conflicts: Rollout[] = [];
+export async function hostAndPortConflicts(api: RestClient, objects: readonly ObjectRef[]): Promise<RolloutIssue[]> {
+  const conflicts: RolloutIssue[] = [];
   for (const object of objects) {
-    const outcome = await entranceOutcome(api, object);
+    const outcome = await ingressOrServiceOutcome(api, object);
     if (typeof outcome !== "string")
       conflicts.push({ object: objectReference(object), isFailing: true, message: outcome.problem });
   }

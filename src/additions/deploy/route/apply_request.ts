@@ -4,7 +4,7 @@ import { describeError } from "../../../env/log.ts";
 import { applyBundle, requireApproved } from "../apply.ts";
 import { ServiceBuildFailed } from "../builds/build_services.ts";
 import type { DeployContext, DeployEvent } from "../context.ts";
-import { missingRight } from "../failure_text.ts";
+import { describeRbacDenial } from "../failure_text.ts";
 import { refOf } from "../manifest.ts";
 import { checkBundle, type Preview, preview } from "../preview.ts";
 import { type Conclusion, concludeRelease } from "../releases/conclude.ts";
@@ -27,7 +27,7 @@ const rolloutTimeoutMs = 300_000;
 
 /** Returns whether the deploy succeeded. Throws if it is rejected, or if a build fails. */
 export async function applyRequest(context: DeployContext, loaded: RequestToApply): Promise<boolean> {
-  const { saved, user } = loaded;
+  const { savedFilesRef, user } = loaded;
   const events: DeployEvent[] = [];
   const report = (event: DeployEvent) => {
     events.push(event);
@@ -43,27 +43,28 @@ export async function applyRequest(context: DeployContext, loaded: RequestToAppl
   } finally {
     const entry = { at: new Date(context.clock.now()).toISOString(), user, isOk };
     // Ignore errors: the history is optional, so lacking permission to write Secrets must not fail the deploy.
-    if (saved !== undefined) await addToHistory(context.api, saved, entry, events).catch(() => undefined);
+    if (savedFilesRef !== undefined)
+      await addToHistory(context.api, savedFilesRef, entry, events).catch(() => undefined);
   }
 }
 
 async function buildAndApply(context: DeployContext, loaded: RequestToApply): Promise<boolean> {
-  const { saved, user, options } = loaded;
+  const { savedFilesRef, user, options } = loaded;
   const origin = { via: "console", user } as const;
   const { bundle, digest, builds, buildLog } = await withBuiltImages(context, loaded, origin);
   const request = savedPartOf({ ...loaded.request, host: loaded.host, builds });
   const onChecked = async ({ changes }: Preview) => {
-    if (saved === undefined) return;
+    if (savedFilesRef === undefined) return;
     const orphans = changes.filter(({ action }) => action === "orphan").map(({ object }) => object);
     const objects = bundle.project === undefined ? [...bundle.manifests.map(refOf), ...orphans] : [];
-    await saveFiles(context.api, saved, request, objects).catch((error: unknown) => {
-      const text = `the files are not saved for later editing: ${missingRight(error) ?? describeError(error)}`;
+    await saveFiles(context.api, savedFilesRef, request, objects).catch((error: unknown) => {
+      const text = `the files are not saved for later editing: ${describeRbacDenial(error) ?? describeError(error)}`;
       return context.report({ type: "note", text });
     });
   };
   // Store the request with the release only if the saved files are in the same namespace as the release record.
   // Otherwise, users who may not read the files could read the request.
-  const release = { ...origin, buildLog, request: saved?.namespace === bundle.namespace ? request : undefined };
+  const release = { ...origin, buildLog, request: savedFilesRef?.namespace === bundle.namespace ? request : undefined };
   const hasBuilds = loaded.buildPlan !== undefined;
   const result = await applyBundle(context, bundle, {
     awaitsReplacement: !hasBuilds,
@@ -85,10 +86,10 @@ async function buildAndApply(context: DeployContext, loaded: RequestToApply): Pr
 }
 
 function describeFailure(failure: Extract<Conclusion, { outcome: "failed" }>): string {
-  const { message, logLines, rolledBackTo, notRolledBack } = failure;
+  const { message, logLines, rolledBackTo, noRollbackReason } = failure;
   const lines = [message, ...logLines.map((line) => `  ${line}`)];
   if (rolledBackTo !== undefined) lines.push(`The app was rolled back to release ${rolledBackTo}.`);
-  if (notRolledBack !== undefined) lines.push(`The deploy was not rolled back, because ${notRolledBack}.`);
+  if (noRollbackReason !== undefined) lines.push(`The deploy was not rolled back, because ${noRollbackReason}.`);
   return lines.join("\n");
 }
 

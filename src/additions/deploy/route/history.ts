@@ -7,9 +7,9 @@ import { findObject } from "../../../client/rest/object.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import type { DeployEvent } from "../context.ts";
-import { logOf } from "../event_log.ts";
+import { formatEventLog } from "../event_log.ts";
 import { type PastDeployment, savedFilesLabel, savedFilesSecret, savedHistoryKey } from "./protocol.ts";
-import type { SavedName } from "./saved_files.ts";
+import type { SavedFilesRef } from "./saved_files.ts";
 
 /**
  * The limits on the history. They keep the Secret within its size limit even if it also holds the largest allowed
@@ -29,14 +29,14 @@ function parseHistory(stored: unknown): unknown[] {
 /** Prepends an entry to the history. Does nothing if the deployment has no Secret with saved files. */
 export async function addToHistory(
   api: RestClient,
-  saved: SavedName,
-  apply: Omit<PastDeployment, "log">,
+  savedFilesRef: SavedFilesRef,
+  summary: Omit<PastDeployment, "log">,
   events: readonly DeployEvent[],
 ): Promise<void> {
-  const path = resourcePath(secretKind, saved.namespace, savedFilesSecret(saved.name));
+  const path = resourcePath(secretKind, savedFilesRef.namespace, savedFilesSecret(savedFilesRef.name));
   const secret = await findObject(api, path);
-  if (secret?.metadata?.labels?.[savedFilesLabel] !== saved.name) return;
-  const entry: PastDeployment = { ...apply, log: logOf(events, maxLogLength) };
+  if (secret?.metadata?.labels?.[savedFilesLabel] !== savedFilesRef.name) return;
+  const entry: PastDeployment = { ...summary, log: formatEventLog(events, maxLogLength) };
   const history = [entry, ...parseHistory(fieldOf(secret, "data", savedHistoryKey))].slice(0, maxEntries);
   const data = Object.assign({}, secret.data, {
     [savedHistoryKey]: Buffer.from(JSON.stringify(history)).toString("base64"),

@@ -10,12 +10,12 @@ import { type DeployContext, DeployError } from "../context.ts";
 import { readWithGenerated } from "../generated_values.ts";
 import type { PreviewOptions } from "../preview.ts";
 import type { Reader, ReadResult } from "../read/input.ts";
-import { readRecord, undefinedIfHidden } from "../record/store.ts";
+import { ignoreForbiddenOrNotFound, readRecord } from "../record/store.ts";
 import { settingsIn, settingsPath } from "../saved_settings.ts";
 import { withSettings } from "../shared_settings.ts";
 import type { DeployRequest } from "./protocol.ts";
-import { inputOf } from "./request.ts";
-import { type SavedName, savedObjects, savedRequest } from "./saved_files.ts";
+import { toDeployInput } from "./request.ts";
+import { type SavedFilesRef, savedObjects, savedRequest } from "./saved_files.ts";
 import { seededRandom } from "./seed.ts";
 import { type BuildPlan, planBuilds } from "./uploaded_builds.ts";
 
@@ -31,7 +31,7 @@ export interface LoadedRequest {
   /** The objects to apply, with a placeholder image for each service that must be built. */
   readonly bundle: Bundle;
   /** Where the files are saved for later editing. */
-  readonly saved: SavedName | undefined;
+  readonly savedFilesRef: SavedFilesRef | undefined;
   /**
    * The domain to save. For a Compose project it has the form SERVICE=HOST, so that a later edit cannot move the domain
    * to another service.
@@ -53,7 +53,7 @@ export async function loadRequest(
 ): Promise<LoadedRequest> {
   const { api } = context;
   const { variables = {}, namespace, allow, prune: prunes, recreate = false } = request;
-  const input = inputOf(request);
+  const input = toDeployInput(request);
   // A "guest" is a Compose service that runs in another service's pod.
   const readInput = withRunningGuestsPreserved(api, readFiles, namespace);
   const load = async (images?: BuiltImages) => {
@@ -66,18 +66,19 @@ export async function loadRequest(
     const resolved = await resolveRequest(api, read, request);
     const bundle = read.isDockerfileApp ? await withExpectedVariables(api, resolved.bundle) : resolved.bundle;
     const host = read.domain && !read.isDockerfileApp ? `${read.domain.service}=${read.domain.host}` : request.host;
-    const replacedByDotEnv = resolved.saved && (await findReplacedByDotEnv(api, resolved.saved, read, request));
+    const replacedByDotEnv =
+      resolved.savedFilesRef && (await findReplacedByDotEnv(api, resolved.savedFilesRef, read, request));
     const complete = await withSettings(api, { ...bundle, generated, replacedByDotEnv }, read, { ...request, host });
     return { ...resolved, bundle: complete, host, builds: read.builds ?? [] };
   };
   const bundleWith = async (images: BuiltImages) => (await load(images)).bundle;
-  const { bundle, builds, saved, previous, host } = await load();
+  const { bundle, builds, savedFilesRef, previous, host } = await load();
   const options: PreviewOptions = { previous, allow, prunes, howToPrune, mustRecreate: () => recreate };
-  if (builds.length === 0) return { bundle, saved, host, options, bundleWith };
-  const earlier = request.builds ?? (saved && (await savedRequest(api, saved)))?.builds ?? [];
+  if (builds.length === 0) return { bundle, savedFilesRef, host, options, bundleWith };
+  const earlierBuilds = request.builds ?? (savedFilesRef && (await savedRequest(api, savedFilesRef)))?.builds ?? [];
   const project = { bundle, builds, files: treeBuildFiles(input.files) };
-  const buildPlan = await planBuilds(context, project, earlier, recreate);
-  return { bundle: await bundleWith(buildPlan.images), saved, host, options, buildPlan, bundleWith };
+  const buildPlan = await planBuilds(context, project, earlierBuilds, recreate);
+  return { bundle: await bundleWith(buildPlan.images), savedFilesRef, host, options, buildPlan, bundleWith };
 }
 
 /**
@@ -100,13 +101,18 @@ async function withExpectedVariables(api: RestClient, bundle: Bundle): Promise<B
  * Lists the variables whose saved value would be replaced by the uploaded .env file, because the request does not set
  * them. This is risky, because a .env file often holds development values.
  */
-async function findReplacedByDotEnv(api: RestClient, saved: SavedName, read: ReadResult, request: DeployRequest) {
+async function findReplacedByDotEnv(
+  api: RestClient,
+  savedFilesRef: SavedFilesRef,
+  read: ReadResult,
+  request: DeployRequest,
+) {
   const fromDotEnv = read.variables.filter(
     ({ name, isInEnvFile }) => isInEnvFile && request.variables?.[name] === undefined,
   );
   if (fromDotEnv.length === 0) return [];
-  const settings = settingsIn(await findObject(api, settingsPath(saved)).catch(undefinedIfHidden));
-  const variables = (settings ?? (await savedRequest(api, saved)))?.variables ?? {};
+  const settings = settingsIn(await findObject(api, settingsPath(savedFilesRef)).catch(ignoreForbiddenOrNotFound));
+  const variables = (settings ?? (await savedRequest(api, savedFilesRef)))?.variables ?? {};
   return fromDotEnv.map(({ name }) => name).filter((name) => Object.hasOwn(variables, name));
 }
 
@@ -116,11 +122,16 @@ async function resolveRequest(api: RestClient, read: ReadResult, request: Deploy
   if (name && !/^[a-z0-9]([a-z0-9-]*[a-z0-9])?$/.test(name))
     throw new DeployError(`"${name}" is not a valid name: use lower-case letters, digits and hyphens`);
   const namespace = bundle.manifests.find((manifest) => manifest.namespace)?.namespace ?? bundle.namespace;
-  const saved: SavedName | undefined = name ? { namespace, name } : undefined;
+  const savedFilesRef: SavedFilesRef | undefined = name ? { namespace, name } : undefined;
   if (name && bundle.project === undefined && (await readRecord(api, { type: "compose", name, namespace }))) {
     const note = `the files are not saved for later editing, because the Compose project ${name} has this name`;
-    return { bundle: { ...bundle, name, notes: [...bundle.notes, note] }, saved: undefined, previous: [] };
+    return { bundle: { ...bundle, name, notes: [...bundle.notes, note] }, savedFilesRef: undefined, previous: [] };
   }
-  const previous = saved !== undefined && bundle.project === undefined ? await savedObjects(api, saved) : [];
-  return { bundle: bundle.project === undefined ? { ...bundle, name: saved?.name } : bundle, saved, previous };
+  const previous =
+    savedFilesRef !== undefined && bundle.project === undefined ? await savedObjects(api, savedFilesRef) : [];
+  return {
+    bundle: bundle.project === undefined ? { ...bundle, name: savedFilesRef?.name } : bundle,
+    savedFilesRef,
+    previous,
+  };
 }

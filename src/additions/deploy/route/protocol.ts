@@ -146,7 +146,7 @@ export type ApplyEvent =
  * The query parameter for a client-chosen ID of the operation. A POST to `follow` with the same ID replays the
  * operation's events.
  */
-export const runParameter = "run";
+export const operationIdParameter = "run";
 
 /** The key in the saved-files Secret that holds a list of PastDeployment, newest first. */
 export const savedHistoryKey = "history.json";

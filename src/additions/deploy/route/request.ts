@@ -116,7 +116,7 @@ function parse<T>(schema: z.ZodType<T>, body: Uint8Array): T {
   throw badRequest(`the request is invalid: ${issue?.path.join(".") || "body"}: ${issue?.message}`);
 }
 
-export function inputOf(request: DeployRequest): DeployInput {
+export function toDeployInput(request: DeployRequest): DeployInput {
   const { files, name, paths, variables, profiles, namespace, host, port, tls, buildsNamedImages } = request;
   const tree = files.map(({ path, text, base64 = "", isExecutable }) => {
     const bytes = text === undefined ? Buffer.from(base64, "base64") : Buffer.from(text);

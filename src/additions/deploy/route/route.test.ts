@@ -7,9 +7,9 @@ import { SimulatedNode } from "../../../sim/node.ts";
 import { type Simulation, simulate } from "../../../sim/simulation.ts";
 import type { ApplyEvent, DeployRequest, PreviewResponse } from "./protocol.ts";
 
-const secrets = "/api/v1/namespaces/shop/secrets";
-const deployments = (namespace: string) => `/apis/apps/v1/namespaces/${namespace}/deployments`;
-const oneFile = (text: string, overrides: Partial<DeployRequest> = {}) => ({
+const secretsPath = "/api/v1/namespaces/shop/secrets";
+const deploymentsPath = (namespace: string) => `/apis/apps/v1/namespaces/${namespace}/deployments`;
+const requestWithFile = (text: string, overrides: Partial<DeployRequest> = {}) => ({
   files: [{ path: "app.yaml", text }],
   ...overrides,
 });
@@ -47,7 +47,7 @@ async function startCluster(sim: Simulation) {
     const changed = body.preview?.changes.filter(({ action }) => action !== "unchanged") ?? [];
     return { ...body, changed: changed.map(({ action, object }) => `${action} ${object.kind}/${object.name}`) };
   };
-  const names = async (path: string) => {
+  const listNames = async (path: string) => {
     const { items } = (await (await send(path)).json()) as { items: { metadata: { name: string } }[] };
     return items.map(({ metadata }) => metadata.name);
   };
@@ -59,10 +59,10 @@ async function startCluster(sim: Simulation) {
       .split("\n")
       .map((line): unknown => JSON.parse(line));
   };
-  return { send, apply, preview, names, auditLog };
+  return { send, apply, preview, listNames, auditLog };
 }
 
-const shop = (image: string, extra = "") => `
+const shopComposeFile = (image: string, extra = "") => `
 name: shop
 services:
   web: {image: "${image}", depends_on: [db]}
@@ -73,12 +73,12 @@ volumes: {data: }
 
 test("previews, applies and updates a Compose project", async () => {
   await simulate(1, async (sim) => {
-    const { apply, preview, names, send } = await startCluster(sim);
-    const first = oneFile(shop("nginx:1", '  old: {image: "nginx:1"}'));
+    const { apply, preview, listNames, send } = await startCluster(sim);
+    const first = requestWithFile(shopComposeFile("nginx:1", '  old: {image: "nginx:1"}'));
     const planned = await preview(first);
     expect(planned.preview).toMatchObject({ namespace: "shop", problems: [] });
     expect(planned.changed).toContain("create Namespace/shop");
-    expect(await names("/api/v1/namespaces")).not.toContain("shop");
+    expect(await listNames("/api/v1/namespaces")).not.toContain("shop");
 
     const events = await apply(first);
     expect(events.filter((line) => /Namespace|Deployment|^ok|^error/.test(line))).toEqual([
@@ -88,29 +88,31 @@ test("previews, applies and updates a Compose project", async () => {
       "created Deployment/old",
       "ok",
     ]);
-    expect(await names(secrets)).toEqual(["wherry-deploy-shop", "wherry-project.shop.release-1"]);
+    expect(await listNames(secretsPath)).toEqual(["wherry-deploy-shop", "wherry-project.shop.release-1"]);
     expect((await preview(first)).changed).toEqual([]);
 
-    const second = await preview(oneFile(shop("nginx:2")));
+    const second = await preview(requestWithFile(shopComposeFile("nginx:2")));
     expect(second.changed).toContain("orphan Deployment/old");
     expect(second.preview?.changes.find(({ action }) => action === "change")?.fields).toEqual([
       { path: "spec.template.spec.containers[web].image", before: "nginx:1", after: "nginx:2" },
     ]);
-    expect(await apply(oneFile(shop("nginx:2")))).toContain("configured Deployment/web");
-    expect(await names(deployments("shop"))).toEqual(["db", "old", "web"]);
+    expect(await apply(requestWithFile(shopComposeFile("nginx:2")))).toContain("configured Deployment/web");
+    expect(await listNames(deploymentsPath("shop"))).toEqual(["db", "old", "web"]);
 
-    const withMode = oneFile(shop("nginx:2", '  old: {image: "nginx:1", environment: [MODE=live]}'));
-    await apply(withMode);
+    const withModeVariable = requestWithFile(
+      shopComposeFile("nginx:2", '  old: {image: "nginx:1", environment: [MODE=live]}'),
+    );
+    await apply(withModeVariable);
     const value = { name: "MODE", valueFrom: { secretKeyRef: { name: "other", key: "MODE" } } };
     const patch = [{ op: "replace", path: "/spec/template/spec/containers/0/env/0", value }];
     const patched = await send(
-      `${deployments("shop")}/old`,
+      `${deploymentsPath("shop")}/old`,
       patch,
       { "content-type": "application/json-patch+json" },
       "PATCH",
     );
     expect(patched.status).toBe(200);
-    expect(await apply(withMode)).toEqual(expect.arrayContaining(["configured Deployment/old", "ok"]));
+    expect(await apply(withModeVariable)).toEqual(expect.arrayContaining(["configured Deployment/old", "ok"]));
   });
 });
 
@@ -119,16 +121,20 @@ test("a redeploy reuses the project's namespace, replaces a changed Job and refu
     const { apply, preview } = await startCluster(sim);
     const text = (argument: string) =>
       `name: shop\nservices:\n  init: {image: "nginx:1", command: [sim, print, ${argument}, exit, "0"], restart: "no"}\n  web: {image: "nginx:1", depends_on: {init: {condition: service_completed_successfully}}}`;
-    expect(await apply(oneFile(text("one"), { namespace: "default" }))).toContain("created Job/init");
-    const { changed, preview: planned } = await preview(oneFile(text("two")));
+    expect(await apply(requestWithFile(text("one"), { namespace: "default" }))).toContain("created Job/init");
+    const { changed, preview: planned } = await preview(requestWithFile(text("two")));
     expect(planned).toMatchObject({ namespace: "default", problems: [] });
     expect(changed).toEqual(["replace Job/init"]);
 
     const projectWithVolume = (volume: string) =>
-      oneFile(`name: db\nservices: {db: {image: "nginx:1", volumes: ["data:/data"]}}\nvolumes: {data: ${volume}}`);
+      requestWithFile(
+        `name: db\nservices: {db: {image: "nginx:1", volumes: ["data:/data"]}}\nvolumes: {data: ${volume}}`,
+      );
     expect((await apply(projectWithVolume("{driver_opts: {o: bind, device: /srv/db/data}}"))).at(-1)).toBe("ok");
-    const pasted = oneFile('name: db\nservices: {db: {image: "nginx:1", volumes: ["./data:/data"]}}');
-    expect((await apply(pasted))[0]).toContain(
+    const withRelativeBindMount = requestWithFile(
+      'name: db\nservices: {db: {image: "nginx:1", volumes: ["./data:/data"]}}',
+    );
+    expect((await apply(withRelativeBindMount))[0]).toContain(
       "db uses /srv/db/data on its node at /data, and would start with an empty volume",
     );
   });
@@ -138,7 +144,7 @@ test("a redeploy does not switch namespaces or detach a service from its data", 
   await simulate(5, async (sim) => {
     const { apply } = await startCluster(sim);
     const project = (db: string, volume: string, extra = {}) =>
-      oneFile(
+      requestWithFile(
         `name: shop\nservices:\n  vpn: {image: "nginx:1"}\n  db: {image: "nginx:1", volumes: ["data:/data"], ${db}}\nvolumes: {data: ${volume}}`,
         extra,
       );
@@ -169,17 +175,17 @@ test("applies manifests after their prerequisites, and masks Secrets in the prev
       secret("hunter2"),
     ];
     const target = { name: "boats", namespace: "shop" };
-    const first = oneFile(documents.join("\n---\n"), target);
+    const first = requestWithFile(documents.join("\n---\n"), target);
     const planned = await preview(first);
     expect(planned.preview?.problems).toEqual([]);
     expect(JSON.stringify(planned)).not.toContain("hunter2");
     expect((await apply(first)).slice(-4)).toEqual(["created Boat/skiff", "created Pod/p", "created Secret/key", "ok"]);
     expect((await preview(first)).changed).toEqual([]);
 
-    const second = await preview(oneFile(secret("swordfish"), target));
+    const second = await preview(requestWithFile(secret("swordfish"), target));
     expect(second.preview?.changes[0]?.fields).toEqual([{ path: "data.key", before: "***", after: "***" }]);
     expect(second.changed).toContain("orphan Boat/skiff");
-    const mistyped = await preview(oneFile(secret("swordfish, port: 5432"), target));
+    const mistyped = await preview(requestWithFile(secret("swordfish, port: 5432"), target));
     expect(mistyped.preview?.problems).toEqual([expect.stringContaining("a value has the wrong type")]);
     expect(JSON.stringify(mistyped)).not.toContain("swordfish");
   });
@@ -187,26 +193,26 @@ test("applies manifests after their prerequisites, and masks Secrets in the prev
 
 test("reports an invalid object or a missing permission without changing anything", async () => {
   await simulate(4, async (sim) => {
-    const { apply, preview, names, send, auditLog } = await startCluster(sim);
+    const { apply, preview, listNames, send, auditLog } = await startCluster(sim);
     const service = "apiVersion: v1\nkind: Service\nmetadata: {name: web}\nspec:\n  ports:\n  - port: 99999\n";
-    const invalid = oneFile(`${configMap("a")}\n---\n${service}`, { namespace: "shop" });
+    const invalid = requestWithFile(`${configMap("a")}\n---\n${service}`, { namespace: "shop" });
     expect((await apply(invalid))[0]).toContain("app.yaml, line 8: Service web: spec.ports[0].port: Invalid value");
-    expect((await preview(oneFile(service.replace("ports", "prots")))).preview?.problems).toEqual([
+    expect((await preview(requestWithFile(service.replace("ports", "prots")))).preview?.problems).toEqual([
       "app.yaml, line 5: Service web: unknown field spec.prots. Check its spelling and indentation",
     ]);
-    expect(await names("/api/v1/namespaces")).not.toContain("shop");
+    expect(await listNames("/api/v1/namespaces")).not.toContain("shop");
 
     const role = `{apiVersion: rbac.authorization.k8s.io/v1, kind: Role, metadata: {name: ann}, rules: [{apiGroups: [""], resources: [configmaps], verbs: ["*"]}, {apiGroups: [""], resources: [secrets], verbs: [get]}]}`;
     const binding = `{apiVersion: rbac.authorization.k8s.io/v1, kind: RoleBinding, metadata: {name: ann}, roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: ann}, subjects: [{kind: User, name: ann}]}`;
-    expect((await apply(oneFile(`${binding}\n---\n${role}`))).at(-1)).toBe("ok");
-    expect(await apply(oneFile(`${configMap("a")}\n---\n${secret("x")}`), "ann")).toEqual([
+    expect((await apply(requestWithFile(`${binding}\n---\n${role}`))).at(-1)).toBe("ok");
+    expect(await apply(requestWithFile(`${configMap("a")}\n---\n${secret("x")}`), "ann")).toEqual([
       "error: nothing was changed, because you do not have the right to create secrets in the namespace default. Ask an administrator for it",
       "failed",
     ]);
-    expect(await names("/api/v1/namespaces/default/configmaps")).not.toContain("a");
-    expect((await apply(oneFile(shop("nginx:1")), "ann")).at(-1)).toBe("failed");
-    expect(await names("/api/v1/namespaces")).not.toContain("shop");
-    expect(await apply(oneFile(configMap("a")), "ann")).toEqual(["created ConfigMap/a", "ok"]);
+    expect(await listNames("/api/v1/namespaces/default/configmaps")).not.toContain("a");
+    expect((await apply(requestWithFile(shopComposeFile("nginx:1")), "ann")).at(-1)).toBe("failed");
+    expect(await listNames("/api/v1/namespaces")).not.toContain("shop");
+    expect(await apply(requestWithFile(configMap("a")), "ann")).toEqual(["created ConfigMap/a", "ok"]);
     expect((await auditLog()).at(-2)).toMatchObject({
       verb: "create",
       user: { username: "ann" },
@@ -223,99 +229,106 @@ test("reports an invalid object or a missing permission without changing anythin
     expect(await status({ "impersonate-user": "system:anonymous" })).toBe(403);
     expect(await status({ authorization: "Bearer wrong" })).toBe(401);
     expect(await status({}, { files: [{ path: "a" }] })).toBe(400);
-    expect(await status({}, oneFile("#".repeat(1_000_000)))).toBe(413);
+    expect(await status({}, requestWithFile("#".repeat(1_000_000)))).toBe(413);
   });
 });
 
 test("rejects a TLS mode without a domain, and changes nothing", async () => {
   await simulate(1, async (sim) => {
-    const { apply, names } = await startCluster(sim);
+    const { apply, listNames } = await startCluster(sim);
     const dockerfileApp = { files: [{ path: "Dockerfile", text: "FROM nginx:1" }], name: "shop" };
-    const manifests = oneFile(configMap("a"), { namespace: "shop" });
+    const manifests = requestWithFile(configMap("a"), { namespace: "shop" });
     for (const [request, message] of [
-      [oneFile(shop("nginx:1")), "applies only to a domain"],
+      [requestWithFile(shopComposeFile("nginx:1")), "applies only to a domain"],
       [dockerfileApp, "applies only to a domain"],
       [manifests, "cannot be added to manifests"],
     ] as const)
       expect(await apply({ ...request, tls: "internal" })).toEqual([expect.stringContaining(message), "failed"]);
-    expect(await names("/api/v1/namespaces")).not.toContain("shop");
+    expect(await listNames("/api/v1/namespaces")).not.toContain("shop");
   });
 });
 
 test("deletes a newly created namespace if admission rejects an object in it", async () => {
   await simulate(5, async (sim) => {
-    const { apply, names } = await startCluster(sim);
+    const { apply, listNames } = await startCluster(sim);
     const namespace = `{apiVersion: v1, kind: Namespace, metadata: {name: shop, labels: {pod-security.kubernetes.io/enforce: restricted}}}`;
     const pod = `{apiVersion: v1, kind: Pod, metadata: {name: p}, spec: {containers: [{name: c, image: "nginx:1"}]}}`;
-    const events = await apply(oneFile([configMap("a"), pod, namespace].join("\n---\n"), { namespace: "shop" }));
+    const events = await apply(
+      requestWithFile([configMap("a"), pod, namespace].join("\n---\n"), { namespace: "shop" }),
+    );
     expect(events).toEqual([expect.stringMatching(/^error: nothing was changed.*violates PodSecurity/), "failed"]);
     await sim.clock.advance(30_000);
-    expect(await names("/api/v1/namespaces")).not.toContain("shop");
+    expect(await listNames("/api/v1/namespaces")).not.toContain("shop");
   });
 });
 
 test("continues an apply after the client disconnects, and limits concurrent applies per user", async () => {
   await simulate(6, async (sim) => {
-    const { send, names } = await startCluster(sim);
+    const { send, listNames } = await startCluster(sim);
     const statuses: number[] = [];
     for (const name of ["a", "b", "c", "d"]) {
-      const response = await send("/wherry/v1/deploy/apply", oneFile(shop("nginx:1"), { name }));
+      const response = await send("/wherry/v1/deploy/apply", requestWithFile(shopComposeFile("nginx:1"), { name }));
       statuses.push(response.status);
       for await (const _ of bodyChunks(response.body)) break;
     }
     expect(statuses).toEqual([200, 200, 200, 429]);
     await sim.clock.advance(20_000);
-    expect(await names(deployments("c"))).toEqual(["db", "web"]);
+    expect(await listNames(deploymentsPath("c"))).toEqual(["db", "web"]);
   });
 });
 
 test("keeps generated variables stable across previews, redeploys and removals", async () => {
   await simulate(7, async (sim) => {
-    const { apply, preview, names, send } = await startCluster(sim);
+    const { apply, preview, listNames, send } = await startCluster(sim);
     const template = (image: string, overrides: Partial<DeployRequest> = {}) =>
-      oneFile(
+      requestWithFile(
         `name: shop\nservices: {db: {image: "${image}", volumes: ["data:/data"], environment: [PASSWORD=$SERVICE_PASSWORD_DB]}}`,
         overrides,
       );
-    const stream = async (action: string, extra = {}) => {
+    const runSuccessfully = async (action: string, extra = {}) => {
       const response = await send(`/wherry/v1/deploy/${action}`, { namespace: "shop", project: "shop", ...extra });
       expect(await sim.clock.complete(response.text(), 600_000)).toContain('{"type":"done","isOk":true}');
     };
     const { digest } = (await preview(template("nginx:1"))).preview ?? {};
     expect((await apply(template("nginx:1", { digest }))).at(-1)).toBe("ok");
-    const created = await names(secrets);
+    const created = await listNames(secretsPath);
     expect(created).toContain("wherry-generated-shop");
     expect((await preview(template("nginx:2"))).changed).toEqual(["change Deployment/db"]);
     expect(await apply(template("nginx:1", { recreate: true }))).toContain("configured Deployment/db");
-    await stream("stop");
-    expect(await names("/api/v1/namespaces/shop/pods")).toEqual([]);
-    await stream("start");
+    await runSuccessfully("stop");
+    expect(await listNames("/api/v1/namespaces/shop/pods")).toEqual([]);
+    await runSuccessfully("start");
 
     // `forgets` also deletes the saved files. The generated password must survive, because the volume still exists.
-    await stream("remove", { forgets: true });
-    expect(await names(secrets)).toEqual(["wherry-generated-shop"]);
+    await runSuccessfully("remove", { forgets: true });
+    expect(await listNames(secretsPath)).toEqual(["wherry-generated-shop"]);
     expect((await apply(template("nginx:1"))).at(-1)).toBe("ok");
-    expect(await names(secrets)).toEqual(created);
+    expect(await listNames(secretsPath)).toEqual(created);
     for (const action of ["preview-removal", "remove"]) {
       const request = { namespace: "shop", project: "shop" };
       const response = await send(`/wherry/v1/deploy/${action}`, request, { "impersonate-user": "ann" });
       expect(await sim.clock.complete(response.text(), 600_000)).toContain("do not have the right to list");
     }
-    await stream("remove", { forgets: true, volumes: true });
-    await stream("remove", { forgets: true, volumes: true });
-    expect([await names(secrets), await names(deployments("shop"))]).toEqual([["wherry-generated-shop"], []]);
+    await runSuccessfully("remove", { forgets: true, volumes: true });
+    await runSuccessfully("remove", { forgets: true, volumes: true });
+    expect([await listNames(secretsPath), await listNames(deploymentsPath("shop"))]).toEqual([
+      ["wherry-generated-shop"],
+      [],
+    ]);
 
-    await apply(oneFile('name: shop\nservices: {web: {image: "nginx:1", environment: [KEY=$SERVICE_PASSWORD_DB]}}'));
-    await stream("remove", { forgets: true, volumes: true });
-    expect(await names(secrets)).toEqual([]);
+    await apply(
+      requestWithFile('name: shop\nservices: {web: {image: "nginx:1", environment: [KEY=$SERVICE_PASSWORD_DB]}}'),
+    );
+    await runSuccessfully("remove", { forgets: true, volumes: true });
+    expect(await listNames(secretsPath)).toEqual([]);
   });
 });
 
-test("a service renamed while stopped runs only once, and its saved files and password are protected", async () => {
+test("after a stopped service is renamed, only the new service starts; saved files and password are not overwritten", async () => {
   await simulate(8, async (sim) => {
-    const { apply, names, send } = await startCluster(sim);
+    const { apply, listNames, send } = await startCluster(sim);
     const project = (service: string, variables: Record<string, string> = { SERVICE_PASSWORD_DB: "mine" }) =>
-      oneFile(
+      requestWithFile(
         `name: shop\nservices: {${service}: {image: "nginx:1", volumes: ["data:/data"], environment: [PASSWORD=$SERVICE_PASSWORD_DB]}}`,
         { variables },
       );
@@ -327,11 +340,11 @@ test("a service renamed while stopped runs only once, and its saved files and pa
     await run("stop");
     expect((await apply(project("pg"))).at(-1)).toBe("ok");
     expect(await run("start")).toContain("db is not started");
-    expect(await names("/api/v1/namespaces/shop/pods")).toEqual([expect.stringMatching(/^pg-/)]);
+    expect(await listNames("/api/v1/namespaces/shop/pods")).toEqual([expect.stringMatching(/^pg-/)]);
 
-    const savedFiles = async () => (await send(`${secrets}/wherry-deploy-shop`)).text();
+    const savedFiles = async () => (await send(`${secretsPath}/wherry-deploy-shop`)).text();
     const before = await savedFiles();
-    expect((await apply(oneFile(configMap("a"), { name: "shop", namespace: "shop" }))).at(-1)).toBe("ok");
+    expect((await apply(requestWithFile(configMap("a"), { name: "shop", namespace: "shop" }))).at(-1)).toBe("ok");
     expect(await savedFiles()).toBe(before);
 
     await run("remove");

@@ -1,11 +1,11 @@
 import { expect, test } from "bun:test";
 import { simulate } from "../../../sim/simulation.ts";
 import type { ApplyEvent } from "./protocol.ts";
-import { NamedRuns, Run } from "./runs.ts";
+import { Run, RunRegistry } from "./runs.ts";
 
 test("a deploy operation starts only once, and replays its events only to the user who started it", async () => {
   await simulate(1, async ({ clock }) => {
-    const runs = new NamedRuns();
+    const runs = new RunRegistry();
     const gate = Promise.withResolvers<void>();
     const events: ApplyEvent[] = [
       { type: "progress", text: "waiting" },

@@ -66,7 +66,7 @@ export class Run {
 }
 
 /** Stores runs by client-chosen ID. Only the user who started a run can look it up. */
-export class NamedRuns {
+export class RunRegistry {
   readonly #runs = new Map<string, Run>();
 
   find(user: string, id: string): Run | undefined {

@@ -9,7 +9,7 @@ import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf, isRecord } from "../../../lib/record.ts";
 import type { ObjectRef } from "../manifest.ts";
 import { limits } from "../read/input.ts";
-import { undefinedIfHidden } from "../record/store.ts";
+import { ignoreForbiddenOrNotFound } from "../record/store.ts";
 import { type DeployRequest, savedFilesLabel, savedFilesSecret, savedObjectsKey, savedRequestKey } from "./protocol.ts";
 import { parseRequest } from "./request.ts";
 
@@ -17,25 +17,25 @@ const Objects = z.array(
   z.object({ apiVersion: z.string(), kind: z.string(), namespace: z.string().optional(), name: z.string() }),
 );
 
-export interface SavedName {
+export interface SavedFilesRef {
   readonly namespace: string;
   readonly name: string;
 }
 
-const pathOf = ({ namespace, name }: SavedName) => resourcePath(secretKind, namespace, savedFilesSecret(name));
+const pathOf = ({ namespace, name }: SavedFilesRef) => resourcePath(secretKind, namespace, savedFilesSecret(name));
 const toBase64Json = (value: unknown) => Buffer.from(JSON.stringify(value)).toString("base64");
 
 /** Returns the objects that earlier versions of the files defined. Empty if the user may not read the Secret. */
-export async function savedObjects(api: RestClient, saved: SavedName): Promise<ObjectRef[]> {
-  const secret = await findObject(api, pathOf(saved)).catch((error: unknown) => {
+export async function savedObjects(api: RestClient, savedFilesRef: SavedFilesRef): Promise<ObjectRef[]> {
+  const secret = await findObject(api, pathOf(savedFilesRef)).catch((error: unknown) => {
     if (!isForbidden(error)) throw error;
     return undefined;
   });
-  return objectsIn(secret, saved.namespace);
+  return parseSavedObjects(secret, savedFilesRef.namespace);
 }
 
 /** Parses the object list in a saved-files Secret. */
-export function objectsIn(secret: AnyObject | undefined, ownNamespace: string): ObjectRef[] {
+export function parseSavedObjects(secret: AnyObject | undefined, ownNamespace: string): ObjectRef[] {
   if (!isRecord(secret?.data)) return [];
   try {
     const value: unknown = JSON.parse(Buffer.from(String(secret.data[savedObjectsKey]), "base64").toString());
@@ -53,8 +53,8 @@ export function savedPartOf({ allow, digest, prune, recreate, ...saved }: Deploy
 }
 
 /** Returns undefined if the saved request is missing or damaged, or if the user may not read it. */
-export async function savedRequest(api: RestClient, saved: SavedName): Promise<DeployRequest | undefined> {
-  const secret = await findObject(api, pathOf(saved)).catch(undefinedIfHidden);
+export async function savedRequest(api: RestClient, savedFilesRef: SavedFilesRef): Promise<DeployRequest | undefined> {
+  const secret = await findObject(api, pathOf(savedFilesRef)).catch(ignoreForbiddenOrNotFound);
   try {
     return parseRequest(Buffer.from(String(fieldOf(secret, "data", savedRequestKey)), "base64"));
   } catch {
@@ -65,13 +65,13 @@ export async function savedRequest(api: RestClient, saved: SavedName): Promise<D
 /** Saves the request's files. Throws if an unrelated Secret with the same name exists. */
 export async function saveFiles(
   api: RestClient,
-  saved: SavedName,
+  savedFilesRef: SavedFilesRef,
   request: DeployRequest,
   objects: readonly ObjectRef[],
 ): Promise<void> {
-  const name = savedFilesSecret(saved.name);
-  const existing = await findObject(api, pathOf(saved));
-  if (existing !== undefined && existing.metadata?.labels?.[savedFilesLabel] !== saved.name)
+  const name = savedFilesSecret(savedFilesRef.name);
+  const existing = await findObject(api, pathOf(savedFilesRef));
+  if (existing !== undefined && existing.metadata?.labels?.[savedFilesLabel] !== savedFilesRef.name)
     throw new Error(`the Secret ${name} exists and is used for something else`);
   const before = isRecord(existing?.data) ? existing.data : {};
   const data = {
@@ -83,12 +83,12 @@ export async function saveFiles(
   const body: AnyObject = {
     apiVersion: "v1",
     kind: "Secret",
-    metadata: existing?.metadata ?? { name, labels: { [savedFilesLabel]: saved.name } },
+    metadata: existing?.metadata ?? { name, labels: { [savedFilesLabel]: savedFilesRef.name } },
     data,
   };
   await api.json(
     existing === undefined
-      ? { method: "POST", path: resourcePath(secretKind, saved.namespace), body }
-      : { method: "PUT", path: pathOf(saved), body },
+      ? { method: "POST", path: resourcePath(secretKind, savedFilesRef.namespace), body }
+      : { method: "PUT", path: pathOf(savedFilesRef), body },
   );
 }

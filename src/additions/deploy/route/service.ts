@@ -7,9 +7,9 @@ import { describeError, type Log } from "../../../env/log.ts";
 import type { Random } from "../../../env/random.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { readInThisProcess } from "../bundle.ts";
-import { userManager } from "../change_author.ts";
+import { fieldManagerForUser } from "../change_author.ts";
 import { type DeployContext, DeployError, HazardError } from "../context.ts";
-import { missingRight } from "../failure_text.ts";
+import { describeRbacDenial } from "../failure_text.ts";
 import { readWithPlaceholders } from "../generated_values.ts";
 import { type Preview, preview } from "../preview.ts";
 import type { Reader, ReadResult } from "../read/input.ts";
@@ -38,7 +38,7 @@ import type {
   RollbackPreview,
   StartRequest,
 } from "./protocol.ts";
-import { inputOf } from "./request.ts";
+import { toDeployInput } from "./request.ts";
 import { Run } from "./runs.ts";
 import { joinDigest, splitDigest } from "./seed.ts";
 
@@ -67,15 +67,15 @@ const applyTimeoutMs = 30 * 60_000;
 export class DeployService {
   readonly #options: DeployServiceOptions;
   /** The user name of each in-flight request. */
-  readonly #callers: string[] = [];
+  readonly #inFlightUsers: string[] = [];
 
   constructor(options: DeployServiceOptions) {
     this.#options = options;
   }
 
   inspect(caller: Caller, request: DeployRequest): Promise<Inspection> {
-    const run = this.#admit(caller, previewTimeoutMs);
-    return run(async () => {
+    const runInSlot = this.#reserveSlot(caller, previewTimeoutMs);
+    return runInSlot(async () => {
       // Use a placeholder project name, because the user may not have entered a name yet. Without a name, parsing would
       // stop before it has found all of the required files.
       const read = await readWithPlaceholders(this.#reader(request, "unnamed"), request.variables ?? {});
@@ -84,8 +84,8 @@ export class DeployService {
   }
 
   preview(caller: Caller, request: DeployRequest): Promise<PreviewResponse> {
-    const run = this.#admit(caller, previewTimeoutMs);
-    return run(async (context) => {
+    const runInSlot = this.#reserveSlot(caller, previewTimeoutMs);
+    return runInSlot(async (context) => {
       const { seed } = splitDigest(request.digest, this.#options.random);
       let inspection: Inspection = { variables: [], missingFiles: [] };
       try {
@@ -113,14 +113,20 @@ export class DeployService {
       const loaded = await this.#load(context, request, { seed });
       const user = caller.name;
       const isOk = await applyRequest(context, { ...loaded, request, user, digest, send });
-      const fields = { area: "deploy", user, namespace: loaded.bundle.namespace, name: loaded.saved?.name, isOk };
+      const fields = {
+        area: "deploy",
+        user,
+        namespace: loaded.bundle.namespace,
+        name: loaded.savedFilesRef?.name,
+        isOk,
+      };
       this.#options.log.info("applied a user's files", fields);
       return isOk;
     });
   }
 
   previewRemoval(caller: Caller, request: RemoveRequest): Promise<Preview> {
-    return this.#admit(
+    return this.#reserveSlot(
       caller,
       previewTimeoutMs,
     )((context) =>
@@ -151,8 +157,8 @@ export class DeployService {
   }
 
   previewRollback(caller: Caller, request: ReleaseRollbackRequest): Promise<RollbackPreview> {
-    const run = this.#admit(caller, previewTimeoutMs);
-    return run(async (context) => {
+    const runInSlot = this.#reserveSlot(caller, previewTimeoutMs);
+    return runInSlot(async (context) => {
       try {
         const plan = await this.#planRollback(context, request);
         return { preview: await previewManualRollback(context, plan), source: plan.source?.name };
@@ -166,7 +172,7 @@ export class DeployService {
   rollBack(caller: Caller, request: ReleaseRollbackRequest): Run {
     return this.#runInBackground(caller, async (context) => {
       const plan = await this.#planRollback(context, request);
-      const manager = userManager(caller.name, "rollback");
+      const manager = fieldManagerForUser(caller.name, "rollback");
       const origin = { via: "console", user: caller.name } as const;
       return (await runManualRollback({ ...context, manager }, plan, { origin })).isOk;
     });
@@ -198,14 +204,18 @@ export class DeployService {
     caller: Caller,
     work: (context: DeployContext, send: (event: ApplyEvent) => void) => Promise<boolean>,
   ): Run {
-    const run = this.#admit(caller, applyTimeoutMs);
+    const runInSlot = this.#reserveSlot(caller, applyTimeoutMs);
     return new Run(this.#options.clock, async (send) => {
-      const manager = userManager(caller.name, "console");
-      const isOk = await run((context) => work({ ...context, manager, report: send }, send)).catch((error: unknown) => {
-        const text = missingRight(error) ?? describeError(error);
-        send(error instanceof HazardError ? { type: "error", text, hazards: error.hazards } : { type: "error", text });
-        return false;
-      });
+      const manager = fieldManagerForUser(caller.name, "console");
+      const isOk = await runInSlot((context) => work({ ...context, manager, report: send }, send)).catch(
+        (error: unknown) => {
+          const text = describeRbacDenial(error) ?? describeError(error);
+          send(
+            error instanceof HazardError ? { type: "error", text, hazards: error.hazards } : { type: "error", text },
+          );
+          return false;
+        },
+      );
       send({ type: "done", isOk });
     });
   }
@@ -215,21 +225,25 @@ export class DeployService {
   }
 
   #reader(request: DeployRequest, defaultProject: string): (variables: Variables) => Promise<ReadResult> {
-    return (variables) => (this.#options.read ?? readInThisProcess)({ ...inputOf(request), variables, defaultProject });
+    return (variables) =>
+      (this.#options.read ?? readInThisProcess)({ ...toDeployInput(request), variables, defaultProject });
   }
 
   /**
    * Reserves a request slot, and returns a function that runs the work and then releases the slot. That function must
    * be called exactly once.
    */
-  #admit({ name, api }: Caller, timeoutMs: number) {
+  #reserveSlot({ name, api }: Caller, timeoutMs: number) {
     const { clock, signal: stopSignal } = this.#options;
-    const callers = this.#callers;
-    if (callers.length >= maxRequests || callers.filter((other) => other === name).length >= maxRequestsPerUser)
+    const inFlightUsers = this.#inFlightUsers;
+    if (
+      inFlightUsers.length >= maxRequests ||
+      inFlightUsers.filter((other) => other === name).length >= maxRequestsPerUser
+    )
       throw new StatusError(429, "TooManyRequests", "too many deployments are in progress. Try again in a moment", {
         retryAfterSeconds: 5,
       });
-    callers.push(name);
+    inFlightUsers.push(name);
     return async <T>(work: (context: DeployContext) => Promise<T>): Promise<T> => {
       const stop = new AbortController();
       const stopWith = (cause: string) => () =>
@@ -247,7 +261,7 @@ export class DeployService {
       } finally {
         timer.cancel();
         stopSignal.removeEventListener("abort", onServerStop);
-        callers.splice(callers.indexOf(name), 1);
+        inFlightUsers.splice(inFlightUsers.indexOf(name), 1);
       }
     };
   }

@@ -10,7 +10,7 @@ import { type BuildServicesOptions, buildServices, ServiceBuildFailed } from "..
 import type { PreparedBuild } from "../builds/prepare.ts";
 import { type DeployContext, DeployError } from "../context.ts";
 import { placeholderImage } from "../read/tree_builds.ts";
-import { containersOf, isTopWorkload } from "../record/workloads.ts";
+import { containersOf, isTopLevelWorkload } from "../record/workloads.ts";
 import { listWorkloads } from "../releases/pods.ts";
 import type { ApplyEvent, SavedBuild } from "./protocol.ts";
 
@@ -33,10 +33,10 @@ const unknownImage = { architecture: "", sizeBytes: 0, ports: [], volumes: [] };
 export async function planBuilds(
   context: DeployContext,
   project: UploadedProject,
-  earlier: readonly SavedBuild[],
+  earlierBuilds: readonly SavedBuild[],
   rebuildsAll: boolean,
 ): Promise<BuildPlan> {
-  const reusable = rebuildsAll ? [] : await stillInUse(context, project.bundle.namespace, earlier);
+  const reusable = rebuildsAll ? [] : await stillInUse(context, project.bundle.namespace, earlierBuilds);
   const reused: SavedBuild[] = [];
   const withCache: BuildServicesOptions["withCache"] = async (build) => {
     // Yield to the event loop explicitly. Hashing in-memory files does no I/O, so it would otherwise block the server.
@@ -71,7 +71,7 @@ async function fingerprintOf({ spec, context }: PreparedBuild): Promise<string> 
 async function stillInUse({ api }: DeployContext, namespace: string, builds: readonly SavedBuild[]) {
   if (builds.length === 0) return [];
   const { objects } = await listWorkloads(api, namespace);
-  const containers = objects.filter(isTopWorkload).flatMap(({ object }) => containersOf(object));
+  const containers = objects.filter(isTopLevelWorkload).flatMap(({ object }) => containersOf(object));
   return builds.filter(({ built }) => containers.some(({ image }) => image === built.image));
 }
 

@@ -42,26 +42,26 @@ export function certificateStatus({ ingress, host, events, secret, nowMs }: Cert
   if (secretName === undefined) return { state: "none" };
   const { uid, annotations = {}, creationTimestamp } = ingress.metadata;
   // How Wherry issues the certificate. Undefined if the user or cert-manager provides the Secret.
-  const mode = annotations[tlsAnnotation];
+  const issuerMode = annotations[tlsAnnotation];
   const otherHosts = (ingress.spec.rules ?? []).flatMap((rule) => (rule.host && rule.host !== host ? rule.host : []));
   const isAboutHost = ({ message = "" }: Observed<Event>) =>
     mentions(message, host) || !otherHosts.some((other) => mentions(message, other));
-  const failureReasons = mode === undefined ? secretFailureReasons : issuanceFailureReasons;
+  const failureReasons = issuerMode === undefined ? secretFailureReasons : issuanceFailureReasons;
   // For a user-provided Secret, ignore failure events from before its last write. That write may have repaired the
   // Secret, and no event reports a repair.
-  const writes = mode === undefined ? (secret?.managedFields ?? []) : [];
+  const writes = issuerMode === undefined ? (secret?.managedFields ?? []) : [];
   const lastWriteMs = Math.max(0, ...writes.map(({ time }) => Date.parse(time ?? "") || 0));
   const isFailure = (event: Observed<Event>) =>
     failureReasons.includes(event.reason ?? "") && lastSeenMs(event) >= lastWriteMs;
   const isSuccess = ({ reason = "" }: Observed<Event>) =>
-    mode !== undefined && ["CertificateMade", "CertificateKept", "CertificateNotManaged"].includes(reason);
+    issuerMode !== undefined && ["CertificateMade", "CertificateKept", "CertificateNotManaged"].includes(reason);
   // Event timestamps have a resolution of one second. If a success and a failure tie, the success wins.
   const [latestEvent] = events
     .filter((event) => event.involvedObject.uid === uid && (isFailure(event) || isSuccess(event)) && isAboutHost(event))
     .sort((a, b) => lastSeenMs(b) - lastSeenMs(a) || Number(isSuccess(b)) - Number(isSuccess(a)));
   if (latestEvent !== undefined && isFailure(latestEvent))
     return { state: "failing", reason: latestEvent.message ?? "" };
-  if (mode === undefined) {
+  if (issuerMode === undefined) {
     if (secret !== null) return { state: "ready" };
     const isIssuedElsewhere = Object.keys(annotations).some((key) => key.startsWith("cert-manager.io/"));
     return isIssuedElsewhere
@@ -76,7 +76,7 @@ export function certificateStatus({ ingress, host, events, secret, nowMs }: Cert
     isLeftOver && latestEvent === undefined && nowMs - Date.parse(creationTimestamp) < firstEventTimeoutMs;
   // The Secret's label records how its certificate was issued. If the mode has changed since, a new certificate is
   // pending.
-  const isReady = secret !== null && !isUnconfirmed && (secret.labels?.[tlsAnnotation] ?? mode) === mode;
+  const isReady = secret !== null && !isUnconfirmed && (secret.labels?.[tlsAnnotation] ?? issuerMode) === issuerMode;
   return { state: isReady ? "ready" : "pending" };
 }
 

@@ -3,9 +3,9 @@ import { type Scalable, scaleWarning } from "./scale_warning.ts";
 
 const labels = { "compose.wherry.io/project": "shop" };
 
-function database(source: object, mount: object = {}, spec: object = {}): Scalable {
+function database(volumeSource: object, mount: object = {}, spec: object = {}): Scalable {
   const containers = [{ name: "db", volumeMounts: [{ name: "data", mountPath: "/data", ...mount }] }];
-  const template = { spec: { containers, volumes: [{ name: "data", ...source }] } };
+  const template = { spec: { containers, volumes: [{ name: "data", ...volumeSource }] } };
   return { metadata: { name: "db", labels }, spec: { replicas: 1, template, ...spec } };
 }
 
@@ -26,14 +26,14 @@ test.each([
   ],
   ["a socket", database({ hostPath: { path: "/var/run/docker.sock" } }), 2],
   ["an emptyDir", database({ emptyDir: {} }), 2],
-  ["a start", database(claimSource, {}, { replicas: 0 }), 1],
-  ["fewer replicas", database(claimSource, {}, { replicas: 3 }), 2],
+  ["scaling from zero to one replica", database(claimSource, {}, { replicas: 0 }), 1],
+  ["scaling down", database(claimSource, {}, { replicas: 3 }), 2],
 ])("does not warn for %s", (_, workload, replicas) => {
   expect(scaleWarning(workload, replicas, [])).toBeUndefined();
 });
 
 // Here, an image volume is a PVC that Wherry creates for a Dockerfile VOLUME of a Compose service.
-test("warns about a Compose service's own image volumes, but not another service's", () => {
+test("warns about an image volume only if it belongs to the scaled workload", () => {
   const imageVolumeClaim = (name: string) => ({
     metadata: { name, labels: { ...labels, "compose.wherry.io/image-volume": "true" } },
   });

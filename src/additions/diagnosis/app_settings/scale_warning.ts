@@ -8,14 +8,14 @@ import type { ObjectMeta } from "../../../kinds/meta/meta.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
 import { isImageVolumeOf } from "../../wherry_api/deploy/compose_label.ts";
 
-type Metadata = { readonly metadata?: DeepReadonly<ObjectMeta> | undefined };
+type WithMetadata = { readonly metadata?: DeepReadonly<ObjectMeta> | undefined };
 
 /** A Deployment, a StatefulSet or any other object with a scale subresource. */
-export interface Scalable extends Metadata {
+export interface Scalable extends WithMetadata {
   readonly spec?: {
     readonly replicas?: number | undefined;
     readonly template?: { readonly spec?: DeepReadonly<PodSpec> | undefined };
-    readonly volumeClaimTemplates?: readonly Metadata[] | undefined;
+    readonly volumeClaimTemplates?: readonly WithMetadata[] | undefined;
   };
 }
 
@@ -28,14 +28,14 @@ const systemPath = /\.sock$|^\/(dev|proc|sys|run|var\/run)(\/|$)|^\/etc\/(localt
 /** The persistent volumes that every pod of the workload can write to, such as "the volume db-data". */
 export function sharedVolumes({ spec: { template, volumeClaimTemplates = [] } = {} }: Scalable): string[] {
   const { containers = [], initContainers = [], volumes = [] } = template?.spec ?? {};
-  const isWritten = (volume: string) =>
+  const isMountedWritable = (volume: string) =>
     [...initContainers, ...containers].some(
       ({ volumeMounts = [], volumeDevices = [] }) =>
         volumeMounts.some(({ name, readOnly }) => name === volume && !readOnly) ||
         volumeDevices.some(({ name }) => name === volume),
     );
   return volumes.flatMap(({ name, persistentVolumeClaim: claim, hostPath, nfs }) => {
-    if (!isWritten(name) || volumeClaimTemplates.some(({ metadata }) => metadata?.name === name)) return [];
+    if (!isMountedWritable(name) || volumeClaimTemplates.some(({ metadata }) => metadata?.name === name)) return [];
     if (claim) return claim.readOnly ? [] : `the volume ${claim.claimName}`;
     if (nfs) return nfs.readOnly ? [] : `the NFS share ${nfs.server}:${nfs.path}`;
     return hostPath && !systemPath.test(hostPath.path) ? `the host path ${hostPath.path}` : [];
@@ -46,7 +46,11 @@ export function sharedVolumes({ spec: { template, volumeClaimTemplates = [] } = 
  * The warning to show before scaling to `replicas`. Undefined if there is no risk, or if the number of replicas does
  * not grow. `claims` are the PVCs of the workload's namespace.
  */
-export function scaleWarning(workload: Scalable, replicas: number, claims: readonly Metadata[]): string | undefined {
+export function scaleWarning(
+  workload: Scalable,
+  replicas: number,
+  claims: readonly WithMetadata[],
+): string | undefined {
   if (replicas <= Math.max(1, workload.spec?.replicas ?? 1)) return undefined;
   const { metadata = {} } = workload;
   const advice = "Keep one replica unless the application is designed for this";

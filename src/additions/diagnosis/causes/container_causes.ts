@@ -1,21 +1,21 @@
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { addQuantities, formatQuantity, parseQuantity } from "../../../kinds/machinery/quantity.ts";
-import { command, quoted, target } from "../command_text.ts";
+import { quoted, resourceArgument, wherryCommand } from "../command_text.ts";
 import type { Cause, Remedy } from "../diagnosis.ts";
 import { terminationText } from "../exit_code.ts";
 import type { Observation } from "../observation.ts";
 import {
+  containerStatusesOf,
   eventsOf,
   hasCrashed,
   isContainerFailing,
-  isDone,
   isPodFailing,
   isRateLimit,
   isRejected,
+  isSucceededOrDeleting,
   lastTermination,
-  type Status,
-  statusesOf,
+  type ReadonlyContainerStatus,
 } from "../pod_view.ts";
 import { missingObjectCause } from "./missing_object.ts";
 import { probeCause } from "./probe_cause.ts";
@@ -24,13 +24,13 @@ import { probeCause } from "./probe_cause.ts";
 export function containerCauses(observation: Observation): Cause[] {
   const causes = new Map<string, Cause>();
   for (const pod of observation.pods) {
-    if (!isPodFailing(pod, observation.nowMs) || isDone(pod) || !pod.spec.nodeName) continue;
+    if (!isPodFailing(pod, observation.nowMs) || isSucceededOrDeleting(pod) || !pod.spec.nodeName) continue;
     if (isRejected(pod) || pod.status.reason === "Evicted") {
       const cause = isRejected(pod) ? rejectedPodCause(observation, pod) : evictedPodCause(pod);
       causes.set(cause.id, cause);
       continue;
     }
-    for (const status of statusesOf(pod)) {
+    for (const status of containerStatusesOf(pod)) {
       const cause = causeOf(observation, pod, status);
       const key = `${status.name} ${cause?.id}`;
       if (cause !== undefined && !causes.has(key)) causes.set(key, cause);
@@ -39,7 +39,7 @@ export function containerCauses(observation: Observation): Cause[] {
   return [...causes.values()];
 }
 
-function causeOf(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
+function causeOf(observation: Observation, pod: Observed<Pod>, status: ReadonlyContainerStatus): Cause | undefined {
   const waiting = status.state?.waiting;
   if (!isContainerFailing(status, observation.nowMs)) return undefined;
   switch (waiting?.reason) {
@@ -66,14 +66,17 @@ function rejectedPodCause({ workload }: Observation, pod: Observed<Pod>): Cause 
     summary: `the node ${pod.spec.nodeName} rejected the pod (${reason})`,
     evidence: message,
     remedy: /^(OutOf|Evicted|NodeShutdown)/.test(reason)
-      ? { text: "Check the node's state and capacity", command: command(["describe", `node/${pod.spec.nodeName}`]) }
+      ? {
+          text: "Check the node's state and capacity",
+          command: wherryCommand(["describe", `node/${pod.spec.nodeName}`]),
+        }
       : workload === undefined
         ? podRemedy(
             pod,
             ["describe", `pod/${pod.metadata.name}`],
             "Re-create the pod without the rejected setting. To see it",
           )
-        : podRemedy(pod, ["edit", target(workload)], "Change the rejected setting"),
+        : podRemedy(pod, ["edit", resourceArgument(workload)], "Change the rejected setting"),
   };
 }
 
@@ -85,8 +88,11 @@ function evictedPodCause({ status, spec }: Observed<Pod>): Cause {
     summary: `the node ${spec.nodeName} ran low on ${isDiskPressure ? "disk space" : "memory"} and evicted the pod`,
     evidence: message,
     remedy: isDiskPressure
-      ? { text: "Remove unused images", command: command(["images", "prune"]) }
-      : { text: "Find the pods that use the most memory", command: command(["top", "pods", "-A", "--sort-by=memory"]) },
+      ? { text: "Remove unused images", command: wherryCommand(["images", "prune"]) }
+      : {
+          text: "Find the pods that use the most memory",
+          command: wherryCommand(["top", "pods", "-A", "--sort-by=memory"]),
+        },
   };
 }
 
@@ -102,11 +108,16 @@ function rollbackRemedy(
   if (workload === undefined || previousImage === undefined || !isDifferentImage(previousImage)) return undefined;
   return {
     text: `Roll back to the previous image, ${previousImage}`,
-    command: command(["rollout", "undo", target(workload)], workload.namespace),
+    command: wherryCommand(["rollout", "undo", resourceArgument(workload)], workload.namespace),
   };
 }
 
-function imageCause(observation: Observation, pod: Observed<Pod>, { name }: Status, message: string): Cause {
+function imageCause(
+  observation: Observation,
+  pod: Observed<Pod>,
+  { name }: ReadonlyContainerStatus,
+  message: string,
+): Cause {
   const image = [...(pod.spec.initContainers ?? []), ...pod.spec.containers].find((one) => one.name === name)?.image;
   const { workload } = observation;
   const workloadTarget = workload ?? { typeName: "pod", name: pod.metadata.name, namespace: pod.metadata.namespace };
@@ -122,11 +133,11 @@ function imageCause(observation: Observation, pod: Observed<Pod>, { name }: Stat
       evidence: pullError,
       remedy: {
         text: "Check the node's outbound network access. If you have the image, you can push it from here",
-        command: command(["push", image ?? ""]),
+        command: wherryCommand(["push", image ?? ""]),
       },
     };
-  const otherCause = registryOrDiskCause(pod, image ?? "", pullError);
-  if (otherCause !== undefined) return otherCause;
+  const infrastructureCause = registryOrDiskCause(pod, image ?? "", pullError);
+  if (infrastructureCause !== undefined) return infrastructureCause;
   const problem = /unauthorized|denied|forbidden|authentication required|no basic auth/i.test(pullError)
     ? "does not exist, or requires registry credentials"
     : /manifest unknown|not found/i.test(pullError)
@@ -138,14 +149,17 @@ function imageCause(observation: Observation, pod: Observed<Pod>, { name }: Stat
     evidence: pullError,
     remedy: rollbackRemedy(observation, (before) => before !== image, name) ?? {
       text: "Set an image that exists (replace NAME:TAG)",
-      command: command(["set", "image", target(workloadTarget), `${name}=NAME:TAG`], workloadTarget.namespace),
+      command: wherryCommand(
+        ["set", "image", resourceArgument(workloadTarget), `${name}=NAME:TAG`],
+        workloadTarget.namespace,
+      ),
     },
   };
 }
 
 /** Explains a pull that failed because of the registry or the node, for example a rate limit or a full disk. */
 function registryOrDiskCause(pod: Observed<Pod>, image: string, evidence: string): Cause | undefined {
-  const pushRemedy = (text: string) => ({ text, command: command(["push", image]) });
+  const pushRemedy = (text: string) => ({ text, command: wherryCommand(["push", image]) });
   if (isRateLimit(evidence))
     return {
       id: "RegistryRateLimit",
@@ -160,7 +174,7 @@ function registryOrDiskCause(pod: Observed<Pod>, image: string, evidence: string
       id: "DiskFull",
       summary: `the node ${pod.spec.nodeName} has no disk space for the image ${image}`,
       evidence,
-      remedy: { text: "Remove unused images", command: command(["images", "prune"]) },
+      remedy: { text: "Remove unused images", command: wherryCommand(["images", "prune"]) },
     };
   if (/x509:|HTTP response to HTTPS client/i.test(evidence))
     return {
@@ -187,7 +201,11 @@ function registryOrDiskCause(pod: Observed<Pod>, image: string, evidence: string
  * Reports a container that the node cannot start because of a configuration or sandbox error, such as a missing
  * runtime.
  */
-function startFailureCause(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
+function startFailureCause(
+  observation: Observation,
+  pod: Observed<Pod>,
+  status: ReadonlyContainerStatus,
+): Cause | undefined {
   const { waiting } = status.state ?? {};
   const hasSandbox = pod.status.conditions?.some(
     (one) => one.type === "PodReadyToStartContainers" && one.status === "True",
@@ -204,7 +222,7 @@ function startFailureCause(observation: Observation, pod: Observed<Pod>, status:
   };
 }
 
-function memoryCause(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
+function memoryCause(observation: Observation, pod: Observed<Pod>, status: ReadonlyContainerStatus): Cause | undefined {
   const termination = lastTermination(status);
   if (termination?.reason !== "OOMKilled") return undefined;
   const { workload } = observation;
@@ -218,7 +236,7 @@ function memoryCause(observation: Observation, pod: Observed<Pod>, status: Statu
       summary: `the node ${pod.spec.nodeName} ran out of memory and killed the container ${status.name}`,
       remedy: {
         text: "Find the pods that use the most memory",
-        command: command(["top", "pods", "-A", "--sort-by=memory"]),
+        command: wherryCommand(["top", "pods", "-A", "--sort-by=memory"]),
       },
     };
   const quantity = parseQuantity(limit);
@@ -227,28 +245,35 @@ function memoryCause(observation: Observation, pod: Observed<Pod>, status: Statu
   return {
     id: "OutOfMemory",
     summary: `the container ${status.name} exceeded its memory limit of ${limit}`,
-    evidence: `it was killed ${formatTimes(Math.max(1, status.restartCount))} (${terminationText(termination)})`,
+    evidence: `it was killed ${onceOrNTimes(Math.max(1, status.restartCount))} (${terminationText(termination)})`,
     remedy: {
       text: "Double the memory limit",
-      command: command(["set", "resources", target(workload ?? podSubject(pod)), ...limitArgs], pod.metadata.namespace),
+      command: wherryCommand(
+        ["set", "resources", resourceArgument(workload ?? podSubject(pod)), ...limitArgs],
+        pod.metadata.namespace,
+      ),
     },
   };
 }
 
 const podSubject = ({ metadata }: Observed<Pod>) => ({ typeName: "pod", name: metadata.name });
-const formatTimes = (count: number) => (count === 1 ? "once" : `${count} times`);
+const onceOrNTimes = (count: number) => (count === 1 ? "once" : `${count} times`);
 
-function fullDiskCause(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
+function fullDiskCause(
+  observation: Observation,
+  pod: Observed<Pod>,
+  status: ReadonlyContainerStatus,
+): Cause | undefined {
   if (!hasCrashed(status)) return undefined;
   const logs = observation.lastLogLines.find((one) => one.pod === pod.metadata.name && one.container === status.name);
   const line = logs?.lines.findLast((text) => /no space left on device|ENOSPC|disk (is )?full/i.test(text));
   if (line === undefined) return undefined;
-  const volume = volumeIn(line, pod, status.name);
+  const volume = volumeMentionedIn(line, pod, status.name);
   return {
     id: "DiskFull",
     summary: `the container ${status.name} has no space left ${volume === undefined ? "on its disk" : `in its volume ${volume.name}`}`,
     evidence: line.trim(),
-    remedy: diskSpaceRemedy(volume, pod, target(observation.workload ?? podSubject(pod))),
+    remedy: diskSpaceRemedy(volume, pod, resourceArgument(observation.workload ?? podSubject(pod))),
   };
 }
 
@@ -258,7 +283,7 @@ type Volume = NonNullable<Observed<Pod>["spec"]["volumes"]>[number];
  * Finds the file paths in a log line, and returns the volume that holds one of them. If mounts are nested, the deepest
  * mount is used.
  */
-function volumeIn(line: string, { spec }: Observed<Pod>, container: string): Volume | undefined {
+function volumeMentionedIn(line: string, { spec }: Observed<Pod>, container: string): Volume | undefined {
   const { volumeMounts = [] } =
     [...(spec.initContainers ?? []), ...spec.containers].find(({ name }) => name === container) ?? {};
   const paths = line.match(/(?<![\w.])\/[^\s'":]*/g) ?? [];
@@ -282,7 +307,7 @@ function diskSpaceRemedy(volume: Volume | undefined, pod: Observed<Pod>, workloa
   return { text, command: hostPath === undefined ? "docker system df" : `df -h ${quoted(hostPath.path)}` };
 }
 
-function crashCause(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
+function crashCause(observation: Observation, pod: Observed<Pod>, status: ReadonlyContainerStatus): Cause | undefined {
   const termination = lastTermination(status);
   if (termination === undefined || !hasCrashed(status)) {
     const { reason, message } = status.state?.waiting ?? {};
@@ -296,11 +321,11 @@ function crashCause(observation: Observation, pod: Observed<Pod>, status: Status
   }
   const { workload } = observation;
   const [previousRevision, currentRevision] = workload?.revisions.slice(-2) ?? [];
-  const undo: Remedy | undefined =
+  const undoRemedy: Remedy | undefined =
     workload !== undefined && previousRevision !== undefined && currentRevision !== undefined
       ? {
           text: "If the last change caused this, roll back",
-          command: command(["rollout", "undo", target(workload)], workload.namespace),
+          command: wherryCommand(["rollout", "undo", resourceArgument(workload)], workload.namespace),
         }
       : undefined;
   const previousFlag = status.state?.terminated === undefined ? ["--previous"] : [];
@@ -309,10 +334,10 @@ function crashCause(observation: Observation, pod: Observed<Pod>, status: Status
     id: "Crash",
     summary: `the process in the container ${status.name} exited: ${terminationText(termination)}`,
     evidence: termination.message,
-    remedy: undo ?? podRemedy(pod, logsArgs, "Read the container's full log"),
+    remedy: undoRemedy ?? podRemedy(pod, logsArgs, "Read the container's full log"),
   };
 }
 
 function podRemedy({ metadata }: Observed<Pod>, args: readonly string[], text: string): Remedy {
-  return { text, command: command(args, metadata.namespace) };
+  return { text, command: wherryCommand(args, metadata.namespace) };
 }

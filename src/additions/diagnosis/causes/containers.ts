@@ -5,12 +5,12 @@ import { integerValue, milliValue, parseQuantity } from "../../../kinds/machiner
 import { wholeMebibytes } from "../../../lib/byte_size.ts";
 import { terminationText } from "../exit_code.ts";
 import type { Observation } from "../observation.ts";
-import { lastTermination, statusesOf } from "../pod_view.ts";
+import { containerStatusesOf, lastTermination } from "../pod_view.ts";
 
 /** One line for each container of a pod: its state, and its resource usage compared with its limits. */
 export function containerLines({ usage }: Observation, pod: Observed<Pod>): string[] {
   const containers = [...(pod.spec.initContainers ?? []), ...pod.spec.containers];
-  return statusesOf(pod).map((status) => {
+  return containerStatusesOf(pod).map((status) => {
     const limits = containers.find(({ name }) => name === status.name)?.resources?.limits;
     const used = usage.find((one) => one.pod === pod.metadata.name && one.container === status.name);
     const termination = status.ready ? undefined : lastTermination(status);

@@ -1,7 +1,7 @@
-import { command } from "../command_text.ts";
+import { wherryCommand } from "../command_text.ts";
 import type { Diagnosis } from "../diagnosis.ts";
 import type { Observation } from "../observation.ts";
-import { ownNameMatcher, pastLogLines } from "./event_history.ts";
+import { pastLogLines, relatedNameMatcher } from "./event_history.ts";
 import { timelineOf } from "./timeline.ts";
 
 /** Diagnoses a deleted object from the event history. Returns undefined if the history does not mention it. */
@@ -30,7 +30,7 @@ export function diagnoseDeleted(
     closedPorts: [],
     usage: [],
   };
-  const matchesSubjectName = ownNameMatcher(observation);
+  const matchesSubjectName = relatedNameMatcher(observation);
   if (!pastEvents.some(({ involvedObject }) => matchesSubjectName(involvedObject.name ?? ""))) return undefined;
   return {
     subject: name,
@@ -41,7 +41,7 @@ export function diagnoseDeleted(
       {
         id: "Gone",
         summary: "it was deleted; the following is from the event history",
-        remedy: { text: "List the pods that exist now", command: command(["get", "pods"], namespace) },
+        remedy: { text: "List the pods that exist now", command: wherryCommand(["get", "pods"], namespace) },
       },
     ],
     timeline: timelineOf(observation),

@@ -18,7 +18,7 @@ interface Overrides {
 }
 
 /** An app "shop" with one pod on the node "n1". It is healthy, except for the given overrides. */
-function shop({ container, spec, status, containerStatus, events = [], observation }: Overrides): Observation {
+function observeShop({ container, spec, status, containerStatus, events = [], observation }: Overrides): Observation {
   const app = { name: "app", image: "shop:1", ...container };
   const ready = containerStatus === undefined && status === undefined;
   const pod = {
@@ -40,7 +40,7 @@ function shop({ container, spec, status, containerStatus, events = [], observati
     replicas: 1,
     template: pod.spec,
     labels: { app: "shop" },
-    parts: ["shop-7"],
+    dependentNames: ["shop-7"],
     revisions: [],
   };
   const eventObjects = events.map(([kind, name, reason, message]) => ({
@@ -174,13 +174,13 @@ const brokenApps: readonly (readonly [name: string, given: Overrides, id: string
     "df -h '/srv/my shop; $(id)'",
   ],
   [
-    "a Service that leads to no pod",
+    "a Service that selects no pod",
     { observation: service({ app: "stop" }, { port: 80 }) },
     "NoEndpoints",
     `wherry patch service shop -p '{"spec":{"selector":{"app":"shop"}}}' -n default`,
   ],
   [
-    "a Service that leads to a wrong port",
+    "a Service that targets the wrong port",
     {
       container: { ports: [{ containerPort: 80 }] },
       observation: {
@@ -237,19 +237,19 @@ const brokenApps: readonly (readonly [name: string, given: Overrides, id: string
 describe("a diagnosis names the cause and suggests a command", () => {
   for (const [name, overrides, id, command] of brokenApps)
     test(name, () => {
-      const { causes, healthy } = diagnose(shop(overrides));
+      const { causes, healthy } = diagnose(observeShop(overrides));
       expect(healthy).toBe(false);
       expect([causes[0]?.id, causes[0]?.remedy.command]).toEqual([id, command]);
     });
 });
 
 test("a healthy app has no causes", () => {
-  expect(diagnose(shop({}))).toMatchObject({ healthy: true, causes: [], state: "1 of 1 pods ready" });
+  expect(diagnose(observeShop({}))).toMatchObject({ healthy: true, causes: [], state: "1 of 1 pods ready" });
 });
 
 test("a recently restarted container is reported, although it is ready now", () => {
   const lastState = { terminated: { exitCode: 137, reason: "OOMKilled", finishedAt: timeAgo(1) } };
-  const observation = shop({
+  const observation = observeShop({
     container: { resources: { limits: { memory: "64Mi" } } },
     status: { conditions: [{ type: "Ready", status: "True" }] },
     containerStatus: { ready: true, restartCount: 1, lastState },
@@ -259,7 +259,7 @@ test("a recently restarted container is reported, although it is ready now", () 
 
 test("the timeline lists changes in order and merges repeated steps", () => {
   const template = (image: string) => ({ containers: [{ name: "app", image }] });
-  const base = shop({ containerStatus: crashing({}) });
+  const base = observeShop({ containerStatus: crashing({}) });
   const revisions = [
     { number: 1, atMs: nowMs - 50 * 60_000, template: template("shop:1") },
     { number: 2, atMs: nowMs - 5 * 60_000, template: template("shop:2") },
@@ -278,7 +278,7 @@ test("the timeline lists changes in order and merges repeated steps", () => {
   expect(diagnosis.causes[0]?.remedy.command).toBe("wherry rollout undo deployment/shop -n default");
 });
 
-test("a crash appears once in the timeline even if its event has an earlier release's wording", () => {
+test("a crash appears once in the timeline even if an older Wherry version worded its event differently", () => {
   const legacyEvent = {
     metadata: { name: "shop-1", creationTimestamp: timeAgo(1) },
     involvedObject: { kind: "Pod", name: "shop-1" },
@@ -286,7 +286,7 @@ test("a crash appears once in the timeline even if its event has an earlier rele
     message: "the container app ended: exit code 143, it was told to end",
   };
   const diagnosis = diagnose(
-    shop({ containerStatus: crashing({ exitCode: 143 }), observation: { pastEvents: [legacyEvent] } }),
+    observeShop({ containerStatus: crashing({ exitCode: 143 }), observation: { pastEvents: [legacyEvent] } }),
   );
   expect(diagnosis.timeline.map(({ text }) => text)).toEqual([
     "the container app exited: exit code 143, it received SIGTERM",
@@ -309,7 +309,7 @@ test("a recovered app still shows a crash from days ago and its last log lines",
   });
   // Only the first pod belongs to "shop". The other two merely have names with the same prefix.
   const past = [crash("shop-7d8c7dc949-lcp6p"), crash("shop-front-7d8c7dc949-lcp6p"), crash("shop-window")];
-  const diagnosis = diagnose(shop({ observation: { pastEvents: past } }));
+  const diagnosis = diagnose(observeShop({ observation: { pastEvents: past } }));
   expect(diagnosis.healthy).toBe(true);
   expect(diagnosis.timeline.map(({ text }) => text)).toEqual(["the container app exited: exit code 21"]);
   expect(diagnosis.lastLogLines).toEqual([
@@ -320,5 +320,5 @@ test("a recovered app still shows a crash from days ago and its last log lines",
     ...crash("shop-7", "FailedCreate"),
     involvedObject: { kind: "ReplicaSet", name: "shop-7" },
   };
-  expect(diagnose(shop({ observation: { pastEvents: [failedCreateEvent] } })).causes).toEqual([]);
+  expect(diagnose(observeShop({ observation: { pastEvents: [failedCreateEvent] } })).causes).toEqual([]);
 });

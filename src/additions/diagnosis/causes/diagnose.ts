@@ -1,22 +1,22 @@
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { appHealth, type Health, readinessText } from "../app_health.ts";
-import { command } from "../command_text.ts";
+import { wherryCommand } from "../command_text.ts";
 import type { Cause, Diagnosis } from "../diagnosis.ts";
 import { hasProblem } from "../diagnosis.ts";
 import { sourceCauses } from "../findings/source_findings.ts";
 import type { Observation } from "../observation.ts";
-import { isDone, isPodFailing, isReady } from "../pod_view.ts";
+import { isPodFailing, isReady, isSucceededOrDeleting } from "../pod_view.ts";
 import { rolloutCauses } from "../rollout.ts";
 import { heldVolumeCauses } from "../storage/held_volumes.ts";
-import { replicaCauses } from "../storage/replica_problems.ts";
+import { volumeReplicaCauses } from "../storage/replica_problems.ts";
 import { volumeCauses } from "../storage/volume_problems.ts";
 import { stuckPodCauses } from "../stuck_pods.ts";
 import { containerCauses } from "./container_causes.ts";
 import { containerLines, podLine } from "./containers.ts";
 import { pastLogLines } from "./event_history.ts";
 import { nodeCauses } from "./node_causes.ts";
-import { creationCauses, schedulingCauses } from "./scheduling_causes.ts";
+import { podCreationCauses, schedulingCauses } from "./scheduling_causes.ts";
 import { timelineOf } from "./timeline.ts";
 
 /**
@@ -29,7 +29,7 @@ export function diagnose(fullObservation: Observation): Diagnosis {
   // `health.pods` omits failed pods that have since been superseded.
   const observation = { ...fullObservation, pods: health?.pods ?? fullObservation.pods };
   const { subject, workload, pods, lastLogLines, nowMs } = observation;
-  const activePods = pods.filter((pod) => !isDone(pod));
+  const activePods = pods.filter((pod) => !isSucceededOrDeleting(pod));
   const worstPod = health?.failingPods[0] ?? activePods.find((pod) => isPodFailing(pod, nowMs));
   const desiredCount = workload?.replicas ?? activePods.length;
   const readyCount = activePods.filter(isReady).length;
@@ -37,7 +37,7 @@ export function diagnose(fullObservation: Observation): Diagnosis {
     // A volume is "held" while a move, restore or rollback locks it.
     ...heldVolumeCauses(observation),
     ...volumeCauses(observation),
-    ...replicaCauses(observation),
+    ...volumeReplicaCauses(observation),
   ];
   // Ignore pods that are stuck in Terminating if the workload has already replaced them.
   const isReplaced = subject.kind !== "Pod" && subject.kind !== "Node" && readyCount > 0 && readyCount >= desiredCount;
@@ -46,7 +46,7 @@ export function diagnose(fullObservation: Observation): Diagnosis {
   // Otherwise it is listed after the problems of the replacement pod.
   const isReplacementBlocked = activePods.length < Math.max(1, desiredCount);
   const isVolumeUnavailable = volumeProblems.some(({ id }) => id !== "VolumeDirectoryMissing");
-  const creationProblems = creationCauses(observation);
+  const creationProblems = podCreationCauses(observation);
   const causes =
     subject.kind === "Node"
       ? // If the node has a problem, its pods' failures are only consequences.
@@ -123,7 +123,7 @@ const podCount = (count: number) => `${count} pod${count === 1 ? "" : "s"}`;
 
 /** Reports all failing pods of a node as a single cause, and suggests `wherry why` for diagnosing each pod. */
 function failingPodCauses({ pods, nowMs }: Observation): Cause[] {
-  const failing = pods.filter((pod) => !isDone(pod) && isPodFailing(pod, nowMs));
+  const failing = pods.filter((pod) => !isSucceededOrDeleting(pod) && isPodFailing(pod, nowMs));
   const [first] = failing;
   if (first === undefined) return [];
   const names = failing.map(({ metadata }) => `${metadata.namespace}/${metadata.name}`);
@@ -134,7 +134,7 @@ function failingPodCauses({ pods, nowMs }: Observation): Cause[] {
       evidence: names.join(", "),
       remedy: {
         text: "Diagnose each pod, for example",
-        command: command(["why", `pod/${first.metadata.name}`], first.metadata.namespace),
+        command: wherryCommand(["why", `pod/${first.metadata.name}`], first.metadata.namespace),
       },
     },
   ];
@@ -152,7 +152,7 @@ function fallbackCause(
       summary: `the Job failed: ${health.reason}`,
       remedy: {
         text: "Check its settings and events",
-        command: command(["describe", `${subject.typeName}/${subject.name}`], subject.namespace),
+        command: wherryCommand(["describe", `${subject.typeName}/${subject.name}`], subject.namespace),
       },
     };
   const name = worstPod?.metadata.name;
@@ -162,7 +162,10 @@ function fallbackCause(
     summary: worstPod !== undefined ? `the pod ${name} ${state}` : "its pods have not been created yet",
     remedy: {
       text: "Watch for changes",
-      command: command(["get", "pods", ...(name === undefined ? [] : [name]), "-w"], (workload ?? subject).namespace),
+      command: wherryCommand(
+        ["get", "pods", ...(name === undefined ? [] : [name]), "-w"],
+        (workload ?? subject).namespace,
+      ),
     },
   };
 }

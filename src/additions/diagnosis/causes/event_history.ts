@@ -22,10 +22,10 @@ const generatedSuffix = new RegExp(
  * Returns a predicate that matches the names of the diagnosed object and its dependents. Deleted dependents are
  * recognised by their generated name suffix.
  */
-export function ownNameMatcher({ subject, workload, pods, claims }: SubjectObjects): (name: string) => boolean {
+export function relatedNameMatcher({ subject, workload, pods, claims }: SubjectObjects): (name: string) => boolean {
   const names = new Set([
     subject.name,
-    ...(workload === undefined ? [] : [workload.name, ...workload.parts]),
+    ...(workload === undefined ? [] : [workload.name, ...workload.dependentNames]),
     ...pods.map(({ metadata }) => metadata.name),
     ...claims.map(({ metadata }) => metadata.name),
   ]);
@@ -41,9 +41,9 @@ const maxPastLogs = 2;
 
 /** Returns the last log lines of past crashes, newest first. Skips the containers that are already in `reported`. */
 export function pastLogLines(observation: Observation, reported: readonly LastLogLines[]): LastLogLines[] {
-  const isOwn = ownNameMatcher(observation);
+  const isRelatedName = relatedNameMatcher(observation);
   return observation.pastEvents
-    .filter((event) => isCrash(event) && isOwn(event.involvedObject.name ?? ""))
+    .filter((event) => isCrash(event) && isRelatedName(event.involvedObject.name ?? ""))
     .sort((a, b) => lastSeenMs(b) - lastSeenMs(a))
     .flatMap((event): LastLogLines[] => {
       const lines = event.metadata.annotations?.[lastLinesAnnotation];

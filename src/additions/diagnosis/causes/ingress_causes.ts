@@ -2,11 +2,11 @@
 
 import type { Observed } from "../../../kinds/kind.ts";
 import type { Ingress } from "../../../kinds/networking/ingress.ts";
-import { rejectionEndedReason, rejectionReasons, rejectionRepeatMs } from "../../wherry_api/networking/host_record.ts";
+import { rejectionReasons, rejectionRepeatMs, rulesAcceptedReason } from "../../wherry_api/networking/host_record.ts";
 import { tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
-import { command } from "../command_text.ts";
+import { wherryCommand } from "../command_text.ts";
 import { isWithinGrace, lastSeenMs } from "../pod_view.ts";
-import type { Problem, Reachability } from "../reachability.ts";
+import type { ReachabilityInput, ReachabilityProblem } from "../reachability.ts";
 import { backendsOf, backendTargetsPort } from "../routing.ts";
 
 /** The field selector for listing Ingress events. */
@@ -14,14 +14,14 @@ export const ingressEventSelector = "involvedObject.kind=Ingress";
 /** The field selector for listing TLS Secrets. */
 export const tlsSecretSelector = "type=kubernetes.io/tls";
 /** The media type that requests only the metadata of the listed objects. */
-export const metadataList = "application/json;as=PartialObjectMetadataList;v=v1;g=meta.k8s.io";
+export const metadataListMediaType = "application/json;as=PartialObjectMetadataList;v=v1;g=meta.k8s.io";
 
 /** Whether the Ingress's annotations ask Wherry or cert-manager to issue a certificate. */
-export function requestsCertificate({ metadata: { annotations = {} } }: Observed<Ingress>): boolean {
+export function hasIssuerAnnotation({ metadata: { annotations = {} } }: Observed<Ingress>): boolean {
   return [tlsAnnotation, "cert-manager.io/issuer", "cert-manager.io/cluster-issuer"].some((key) => key in annotations);
 }
 
-export function ingressProblems(input: Reachability): Problem[] {
+export function ingressProblems(input: ReachabilityInput): ReachabilityProblem[] {
   return (input.ingresses ?? []).flatMap((ingress) => [
     ...rejectedHostProblems(input, ingress),
     ...backendPortProblems(input, ingress),
@@ -34,15 +34,15 @@ export function ingressProblems(input: Reachability): Problem[] {
  * comes from events, because the user may not be allowed to see the conflicting Ingress.
  */
 function rejectedHostProblems(
-  { events = [], nowMs }: Reachability,
+  { events = [], nowMs }: ReachabilityInput,
   { metadata, status }: Observed<Ingress>,
-): Problem[] {
+): ReachabilityProblem[] {
   const { name, namespace, uid } = metadata;
   const [latestEvent] = events
     .filter(({ involvedObject }) => involvedObject.uid === uid)
-    .filter(({ reason = "" }) => reason === rejectionEndedReason || rejectionReasons.includes(reason))
+    .filter(({ reason = "" }) => reason === rulesAcceptedReason || rejectionReasons.includes(reason))
     .sort((a, b) => lastSeenMs(b) - lastSeenMs(a));
-  if (latestEvent === undefined || latestEvent.reason === rejectionEndedReason) return [];
+  if (latestEvent === undefined || latestEvent.reason === rulesAcceptedReason) return [];
   // The event is repeated for as long as the rejection lasts, so an old event no longer applies.
   if (nowMs - lastSeenMs(latestEvent) > 2 * rejectionRepeatMs) return [];
   const isPartlyServed = (status?.loadBalancer?.ingress ?? []).length > 0;
@@ -53,13 +53,13 @@ function rejectedHostProblems(
         id: "RouteRefused",
         summary: `the Ingress ${name} is ${isPartlyServed ? "served only for some of its hosts" : "not served"}`,
         evidence: latestEvent.message,
-        remedy: { text: "Change the Ingress's rules", command: command(["edit", "ingress", name], namespace) },
+        remedy: { text: "Change the Ingress's rules", command: wherryCommand(["edit", "ingress", name], namespace) },
       },
     },
   ];
 }
 
-function backendPortProblems({ services }: Reachability, ingress: Observed<Ingress>): Problem[] {
+function backendPortProblems({ services }: ReachabilityInput, ingress: Observed<Ingress>): ReachabilityProblem[] {
   const { name, namespace } = ingress.metadata;
   const backends = backendsOf(ingress).flatMap((backend) => {
     const service = services.find(({ metadata }) => metadata.name === backend.name);
@@ -77,7 +77,10 @@ function backendPortProblems({ services }: Reachability, ingress: Observed<Ingre
         id: "WrongPort",
         summary: `the Ingress ${name} routes to port ${backend.port?.name || backend.port?.number} of the Service ${backend.name}, which has no such port`,
         evidence: `the Service's ports: ${ports.map(({ port }) => port).join(", ") || "none"}`,
-        remedy: { text: "Route to one of the Service's ports", command: command(["edit", "ingress", name], namespace) },
+        remedy: {
+          text: "Route to one of the Service's ports",
+          command: wherryCommand(["edit", "ingress", name], namespace),
+        },
       },
     },
   ];
@@ -86,8 +89,11 @@ function backendPortProblems({ services }: Reachability, ingress: Observed<Ingre
 const failureReasons = new Set(["CertificateWaits", "CertificateFailed", "CertificateRefused"]);
 const successReasons = new Set(["CertificateMade", "CertificateKept", "CertificateNotManaged"]);
 
-function certificateProblems({ events = [], tlsSecrets, nowMs }: Reachability, ingress: Observed<Ingress>): Problem[] {
-  if (!requestsCertificate(ingress)) return [];
+function certificateProblems(
+  { events = [], tlsSecrets, nowMs }: ReachabilityInput,
+  ingress: Observed<Ingress>,
+): ReachabilityProblem[] {
+  if (!hasIssuerAnnotation(ingress)) return [];
   const { name, namespace, uid, annotations, creationTimestamp } = ingress.metadata;
   const { tls = [], rules = [] } = ingress.spec;
   const hosts = [...new Set(rules.flatMap(({ host }) => host || []))].join(", ");
@@ -102,26 +108,29 @@ function certificateProblems({ events = [], tlsSecrets, nowMs }: Reachability, i
         involvedObject.uid === uid && (isFailure(reason) || successReasons.has(reason)),
     )
     .sort((a, b) => lastSeenMs(b) - lastSeenMs(a) || Number(isFailure(b.reason)) - Number(isFailure(a.reason)));
-  const secrets = (tls.length === 0 ? [undefined] : tls).map((one) => one?.secretName || `${name}-tls`);
+  const secretNames = (tls.length === 0 ? [undefined] : tls).map((one) => one?.secretName || `${name}-tls`);
   const exists = (secret: string) =>
     tlsSecrets?.some(({ metadata }) => metadata.name === secret && metadata.namespace === namespace);
-  const areAllSecretsMissing = secrets.every((secret) => exists(secret) === false);
+  const areAllSecretsMissing = secretNames.every((secret) => exists(secret) === false);
   // The latest event decides whether there is a problem. Without an event, there is one only if all Secrets are
   // missing.
   if (latestEvent === undefined ? !areAllSecretsMissing : !isFailure(latestEvent.reason)) return [];
-  const isOrdering = latestEvent === undefined && isWithinGrace(creationTimestamp, nowMs);
+  const isBeingIssued = latestEvent === undefined && isWithinGrace(creationTimestamp, nowMs);
   return [
     {
-      impact: isOrdering ? "starting" : areAllSecretsMissing ? "down" : "degraded",
+      impact: isBeingIssued ? "starting" : areAllSecretsMissing ? "down" : "degraded",
       cause: {
         id: "CertificateNotIssued",
         summary: areAllSecretsMissing
-          ? `the certificate for ${hosts} has not been issued${isOrdering ? " yet" : ", so HTTPS clients reject the connection"}`
+          ? `the certificate for ${hosts} has not been issued${isBeingIssued ? " yet" : ", so HTTPS clients reject the connection"}`
           : `the certificate for ${hosts} cannot be issued or renewed`,
         evidence: latestEvent?.message,
         remedy: {
           text: "Check that the hostname resolves to the cluster and that port 80 is reachable. To see each attempt",
-          command: command(isManagedByWherry ? ["describe", "ingress", name] : ["describe", "certificates"], namespace),
+          command: wherryCommand(
+            isManagedByWherry ? ["describe", "ingress", name] : ["describe", "certificates"],
+            namespace,
+          ),
         },
       },
     },

@@ -1,9 +1,9 @@
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { command } from "../command_text.ts";
+import { wherryCommand } from "../command_text.ts";
 import type { Cause } from "../diagnosis.ts";
 import type { Observation } from "../observation.ts";
-import { eventsOf, type Status } from "../pod_view.ts";
+import { eventsOf, type ReadonlyContainerStatus } from "../pod_view.ts";
 
 interface MissingReference {
   readonly kind: "secret" | "configmap";
@@ -13,7 +13,11 @@ interface MissingReference {
 }
 
 /** Reports a container that cannot start because a Secret, a ConfigMap or one of their keys is missing. */
-export function missingObjectCause(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
+export function missingObjectCause(
+  observation: Observation,
+  pod: Observed<Pod>,
+  status: ReadonlyContainerStatus,
+): Cause | undefined {
   const waiting = status.state?.waiting;
   if (waiting === undefined) return undefined;
   const mountError = eventsOf(observation, "Pod", pod.metadata.name, "FailedMount")[0]?.message;
@@ -28,18 +32,18 @@ export function missingObjectCause(observation: Observation, pod: Observed<Pod>,
       id: "MissingObject",
       summary: `the ${kindName} ${name} has no key ${key}, which the container ${status.name} needs`,
       evidence: message,
-      remedy: { text: "Add the key", command: command(["edit", kind, name], namespace) },
+      remedy: { text: "Add the key", command: wherryCommand(["edit", kind, name], namespace) },
     };
   const keys = referencedKeys(pod, missing);
-  const content = keys.length > 0 ? keys.map((one) => `--from-literal=${one}=VALUE`) : ["--from-file=FILE"];
-  const create = kind === "secret" ? ["create", "secret", "generic", name] : ["create", "configmap", name];
+  const dataFlags = keys.length > 0 ? keys.map((one) => `--from-literal=${one}=VALUE`) : ["--from-file=FILE"];
+  const createArgs = kind === "secret" ? ["create", "secret", "generic", name] : ["create", "configmap", name];
   return {
     id: "MissingObject",
     summary: `the ${kindName} ${name}, which the container ${status.name} needs, does not exist`,
     evidence: message,
     remedy: {
       text: `Create the ${kindName} (replace ${keys.length > 0 ? "VALUE" : "FILE"})`,
-      command: command([...create, ...content], namespace),
+      command: wherryCommand([...createArgs, ...dataFlags], namespace),
     },
   };
 }

@@ -1,9 +1,9 @@
 import type { Node } from "../../../kinds/core/node.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { command } from "../command_text.ts";
+import { wherryCommand } from "../command_text.ts";
 import type { Cause } from "../diagnosis.ts";
 import type { Observation } from "../observation.ts";
-import { isDone, isReady } from "../pod_view.ts";
+import { isReady, isSucceededOrDeleting } from "../pod_view.ts";
 
 /**
  * Returns node problems. If a node is being diagnosed, checks that node. If a workload or a pod is being diagnosed,
@@ -11,7 +11,7 @@ import { isDone, isReady } from "../pod_view.ts";
  */
 export function nodeCauses(observation: Observation): Cause[] {
   const { subject, pods, nodes } = observation;
-  const unreadyPods = pods.filter((pod) => !isReady(pod) && !isDone(pod));
+  const unreadyPods = pods.filter((pod) => !isReady(pod) && !isSucceededOrDeleting(pod));
   const relevantNodes = nodes.filter(({ metadata: { name } }) =>
     subject.kind === "Node" ? name === subject.name : unreadyPods.some(({ spec }) => spec.nodeName === name),
   );
@@ -21,7 +21,7 @@ export function nodeCauses(observation: Observation): Cause[] {
       (name): Cause => ({
         id: "NodeLost",
         summary: `the node ${name} is no longer part of the cluster`,
-        remedy: { text: "List the nodes", command: command(["get", "nodes"]) },
+        remedy: { text: "List the nodes", command: wherryCommand(["get", "nodes"]) },
       }),
     );
   return [
@@ -48,7 +48,7 @@ function unavailableNodeCauses(node: Observed<Node>): Cause[] {
         id: "NodeLost",
         summary: `the node ${name} has a network problem that blocks pod traffic`,
         evidence: network.message,
-        remedy: { text: `Check the host. On ${name}, run`, command: command(["doctor"]) },
+        remedy: { text: `Check the host. On ${name}, run`, command: wherryCommand(["doctor"]) },
       },
     ];
   }
@@ -66,7 +66,7 @@ function unavailableNodeCauses(node: Observed<Node>): Cause[] {
         text: hasNoHeartbeat
           ? `Check that ${name} has power and network; its pods recover when it does. On ${name}, run`
           : `Check the host. On ${name}, run`,
-        command: hasNoHeartbeat ? "systemctl restart wherry" : command(["doctor"]),
+        command: hasNoHeartbeat ? "systemctl restart wherry" : wherryCommand(["doctor"]),
       },
     },
   ];
@@ -81,7 +81,7 @@ function diskPressureCauses(node: Observed<Node>): Cause[] {
       id: "DiskFull",
       summary: `the disk of the node ${name} is full: the node rejects new pods and evicts running pods`,
       evidence: pressure.message,
-      remedy: { text: "Remove unused images", command: command(["images", "prune"]) },
+      remedy: { text: "Remove unused images", command: wherryCommand(["images", "prune"]) },
     },
   ];
 }

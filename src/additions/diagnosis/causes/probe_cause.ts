@@ -2,15 +2,19 @@ import type { Container } from "../../../kinds/core/pod/container.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
-import { command, target } from "../command_text.ts";
+import { resourceArgument, wherryCommand } from "../command_text.ts";
 import type { Cause } from "../diagnosis.ts";
 import type { Observation } from "../observation.ts";
-import { eventsOf, type Status } from "../pod_view.ts";
+import { eventsOf, type ReadonlyContainerStatus } from "../pod_view.ts";
 
 const probeFields = { Liveness: "livenessProbe", Readiness: "readinessProbe", Startup: "startupProbe" } as const;
 
 /** Finds a failing probe that keeps a container unready or causes it to restart. */
-export function probeCause(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
+export function probeCause(
+  observation: Observation,
+  pod: Observed<Pod>,
+  status: ReadonlyContainerStatus,
+): Cause | undefined {
   const container = [...(pod.spec.initContainers ?? []), ...pod.spec.containers].find(
     ({ name }) => name === status.name,
   );
@@ -43,7 +47,7 @@ export function probeCause(observation: Observation, pod: Observed<Pod>, status:
     evidence: output.trim(),
     remedy: {
       text: `Change ${probeFields[probeType]} to match what the app serves, or allow the app more time`,
-      command: command(["edit", target(editTarget)], pod.metadata.namespace),
+      command: wherryCommand(["edit", resourceArgument(editTarget)], pod.metadata.namespace),
     },
   };
 }

@@ -1,16 +1,16 @@
 import { addQuantities, formatQuantity, tryParseQuantity } from "../../../kinds/machinery/quantity.ts";
-import { command } from "../command_text.ts";
+import { wherryCommand } from "../command_text.ts";
 import type { Cause } from "../diagnosis.ts";
 import type { Observation } from "../observation.ts";
-import { eventsOf, isDone, isReady } from "../pod_view.ts";
+import { eventsOf, isReady, isSucceededOrDeleting } from "../pod_view.ts";
 
 /** Explains why a workload's pods are not created. */
-export function creationCauses(observation: Observation): Cause[] {
+export function podCreationCauses(observation: Observation): Cause[] {
   const { workload, pods } = observation;
   if (workload === undefined) return [];
-  const activePodCount = pods.filter((pod) => !isDone(pod)).length;
+  const activePodCount = pods.filter((pod) => !isSucceededOrDeleting(pod)).length;
   if (activePodCount >= (workload.replicas ?? 1)) return [];
-  const rejection = workload.parts
+  const rejection = workload.dependentNames
     .concat(workload.name)
     .flatMap((name) => observation.events.filter((event) => event.involvedObject.name === name))
     .find(({ reason }) => reason === "FailedCreate");
@@ -27,7 +27,7 @@ export function creationCauses(observation: Observation): Cause[] {
         evidence: `in use: ${used}; one more pod requests ${requested}`,
         remedy: {
           text: "Raise the quota to fit one more pod",
-          command: command(["patch", "quota", name, "--type=merge", "-p", quotaPatch], workload.namespace),
+          command: wherryCommand(["patch", "quota", name, "--type=merge", "-p", quotaPatch], workload.namespace),
         },
       },
     ];
@@ -39,7 +39,7 @@ export function creationCauses(observation: Observation): Cause[] {
       evidence: message,
       remedy: {
         text: "Fix the rejected settings in the pod template",
-        command: command(["edit", `${workload.typeName}/${workload.name}`], workload.namespace),
+        command: wherryCommand(["edit", `${workload.typeName}/${workload.name}`], workload.namespace),
       },
     },
   ];
@@ -61,10 +61,10 @@ function addAmounts(a: Readonly<Record<string, string>>, b: Readonly<Record<stri
 
 /** Explains why pods are not scheduled. */
 export function schedulingCauses(observation: Observation): Cause[] {
-  const pod = observation.pods.find((one) => !one.spec.nodeName && !isDone(one) && !isReady(one));
+  const pod = observation.pods.find((one) => !one.spec.nodeName && !isSucceededOrDeleting(one) && !isReady(one));
   if (pod === undefined) return [];
-  const claims = claimCauses(observation);
-  if (claims.length > 0) return claims;
+  const unboundClaimCauses = claimCauses(observation);
+  if (unboundClaimCauses.length > 0) return unboundClaimCauses;
   const scheduledCondition = pod.status.conditions?.find(({ type }) => type === "PodScheduled");
   if (scheduledCondition?.status !== "False") return [];
   const message = scheduledCondition.message ?? "";
@@ -74,15 +74,15 @@ export function schedulingCauses(observation: Observation): Cause[] {
   const editTarget = workload ?? subject;
   const remedy =
     cordonedNode !== undefined && /unschedulable/.test(message)
-      ? { text: `Allow scheduling on ${cordonedNode} again`, command: command(["uncordon", cordonedNode]) }
+      ? { text: `Allow scheduling on ${cordonedNode} again`, command: wherryCommand(["uncordon", cordonedNode]) }
       : insufficientResource !== undefined
         ? {
             text: "Check the nodes' free capacity, and lower the pods' resource requests",
-            command: command(["describe", "nodes"]),
+            command: wherryCommand(["describe", "nodes"]),
           }
         : {
             text: "Change the pods' scheduling constraints",
-            command: command(["edit", `${editTarget.typeName}/${editTarget.name}`], editTarget.namespace),
+            command: wherryCommand(["edit", `${editTarget.typeName}/${editTarget.name}`], editTarget.namespace),
           };
   const summary =
     insufficientResource === undefined
@@ -96,7 +96,7 @@ function claimCauses(observation: Observation): Cause[] {
   const classNames = storageClasses.map(({ metadata }) => metadata.name);
   const claimNames = new Set(
     pods
-      .filter((pod) => !pod.spec.nodeName && !isDone(pod))
+      .filter((pod) => !pod.spec.nodeName && !isSucceededOrDeleting(pod))
       .flatMap(({ spec }) => (spec.volumes ?? []).flatMap((volume) => volume.persistentVolumeClaim?.claimName ?? [])),
   );
   return [...claimNames].flatMap((name): Cause[] => {
@@ -108,7 +108,7 @@ function claimCauses(observation: Observation): Cause[] {
           summary: `the PVC ${name} does not exist`,
           remedy: {
             text: "Apply the manifest that defines the PersistentVolumeClaim, or list the existing PVCs",
-            command: command(["get", "pvc"], subject.namespace),
+            command: wherryCommand(["get", "pvc"], subject.namespace),
           },
         },
       ];
@@ -129,7 +129,7 @@ function claimCauses(observation: Observation): Cause[] {
         evidence: problem?.message,
         remedy: {
           text: `Available StorageClasses: ${classNames.join(", ") || "none"}. The PVC holds no data: delete it, then re-create it with an available class`,
-          command: command(["delete", "pvc", name], subject.namespace),
+          command: wherryCommand(["delete", "pvc", name], subject.namespace),
         },
       },
     ];

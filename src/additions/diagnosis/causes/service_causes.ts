@@ -1,11 +1,11 @@
 import type { Service } from "../../../kinds/core/service.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { imagePortsOf } from "../../wherry_api/deploy/image_ports.ts";
-import { portConflictCondition } from "../../wherry_api/networking/held_ports.ts";
-import { command } from "../command_text.ts";
+import { portsAvailableCondition } from "../../wherry_api/networking/held_ports.ts";
+import { wherryCommand } from "../command_text.ts";
 import type { Cause } from "../diagnosis.ts";
-import { isDone, isReady, isWithinGrace, statusesOf } from "../pod_view.ts";
-import type { Problem, Reachability } from "../reachability.ts";
+import { containerStatusesOf, isReady, isSucceededOrDeleting, isWithinGrace } from "../pod_view.ts";
+import type { ReachabilityInput, ReachabilityProblem } from "../reachability.ts";
 import { expectedPorts, ingressesRoutingTo, isRouted, selects } from "../routing.ts";
 
 /**
@@ -13,27 +13,28 @@ import { expectedPorts, ingressesRoutingTo, isRouted, selects } from "../routing
  * the broken Service or port, or if no Service port works. Otherwise it counts as degraded, for example if only a
  * metrics port is closed.
  */
-export function serviceProblems(input: Reachability): Problem[] {
+export function serviceProblems(input: ReachabilityInput): ReachabilityProblem[] {
   const { services, ingresses = [], nowMs } = input;
   const checks = services.map((service) => {
     const [selectorCause] = selectorCauses(input, service);
-    const portProblems = selectorCause === undefined ? wrongPorts(input, service) : [];
+    const portProblems = selectorCause === undefined ? targetPortProblems(input, service) : [];
     const works =
       selectorCause === undefined && portProblems.length < Math.max(1, expectedPorts(service, ingresses).length);
     return { service, selectorCause, portProblems, works };
   });
-  const impactOf = (isNeeded: boolean) => (isNeeded || !checks.some(({ works }) => works) ? "down" : "degraded");
+  const impactOf = (isIngressBackend: boolean) =>
+    isIngressBackend || !checks.some(({ works }) => works) ? "down" : "degraded";
   // A closed port is normal just after a container starts. Without a readiness probe, the container is ready before its
   // process listens.
   const hasJustStarted = input.pods.some((pod) =>
-    statusesOf(pod).some(({ state }) => isWithinGrace(state?.running?.startedAt, nowMs)),
+    containerStatusesOf(pod).some(({ state }) => isWithinGrace(state?.running?.startedAt, nowMs)),
   );
-  return checks.flatMap(({ service, selectorCause, portProblems }): Problem[] => [
+  return checks.flatMap(({ service, selectorCause, portProblems }): ReachabilityProblem[] => [
     ...(selectorCause === undefined
       ? []
       : [{ cause: selectorCause, impact: impactOf(ingressesRoutingTo([service], ingresses).length > 0) } as const]),
     ...portProblems.map(
-      ({ cause, port, isClosed }): Problem => ({
+      ({ cause, port, isClosed }): ReachabilityProblem => ({
         cause,
         impact: isClosed && hasJustStarted ? "starting" : impactOf(isRouted(service, port, ingresses)),
       }),
@@ -47,9 +48,9 @@ const hasAddress = ({ status }: Observed<Service>) => (status?.loadBalancer?.ing
 
 /** Reports a LoadBalancer Service that has no address. */
 function missingAddressProblems(
-  { nowMs, pods, services, ingresses = [] }: Reachability,
+  { nowMs, pods, services, ingresses = [] }: ReachabilityInput,
   service: Observed<Service>,
-): Problem[] {
+): ReachabilityProblem[] {
   if (service.spec.type !== "LoadBalancer" || hasAddress(service)) return [];
   const { name, namespace, creationTimestamp } = service.metadata;
   const unassignedCondition = service.status?.conditions?.find(
@@ -70,25 +71,31 @@ function missingAddressProblems(
         summary: `the Service ${name} is not published on port ${ports}: ${unassignedCondition?.message ?? "it has no external address"}`,
         remedy:
           unassignedCondition?.reason === "PortTaken"
-            ? { text: "Free the port, or choose another one", command: command(["edit", "service", name], namespace) }
-            : { text: "Check the Service's events", command: command(["describe", "service", name], namespace) },
+            ? {
+                text: "Free the port, or choose another one",
+                command: wherryCommand(["edit", "service", name], namespace),
+              }
+            : { text: "Check the Service's events", command: wherryCommand(["describe", "service", name], namespace) },
       },
     },
   ];
 }
 
 /** Reports a port that is already in use: a node port, an external IP's port, or a port added to a load balancer. */
-function portConflictProblems(service: Observed<Service>): Problem[] {
+function portConflictProblems(service: Observed<Service>): ReachabilityProblem[] {
   const { name, namespace } = service.metadata;
   const conflict = service.status?.conditions?.find(
-    ({ type, reason }) => type === portConflictCondition || (reason === "PortTaken" && hasAddress(service)),
+    ({ type, reason }) => type === portsAvailableCondition || (reason === "PortTaken" && hasAddress(service)),
   );
   if (conflict === undefined) return [];
   const cause: Cause = {
     id: "PortPending",
     summary: `the Service ${name} is not published on all of its ports`,
     evidence: conflict.message,
-    remedy: { text: "Free the port, or choose another one", command: command(["edit", "service", name], namespace) },
+    remedy: {
+      text: "Free the port, or choose another one",
+      command: wherryCommand(["edit", "service", name], namespace),
+    },
   };
   return [{ impact: "degraded", cause }];
 }
@@ -98,7 +105,7 @@ const formatLabels = (labels: Readonly<Record<string, string>>) =>
     .map(([key, value]) => `${key}=${value}`)
     .join(",");
 
-function selectorCauses({ pods, workload }: Reachability, service: Observed<Service>): Cause[] {
+function selectorCauses({ pods, workload }: ReachabilityInput, service: Observed<Service>): Cause[] {
   const { selector } = service.spec;
   if (selector === undefined || Object.keys(selector).length === 0) return [];
   const { name, namespace } = service.metadata;
@@ -116,10 +123,10 @@ function selectorCauses({ pods, workload }: Reachability, service: Observed<Serv
           : `the pods of ${workload?.name} have the labels ${formatLabels(templateLabels)}`,
       remedy:
         templateLabels === undefined
-          ? { text: "List the pods' labels", command: command(["get", "pods", "--show-labels"], namespace) }
+          ? { text: "List the pods' labels", command: wherryCommand(["get", "pods", "--show-labels"], namespace) }
           : {
               text: `Change the selector to match the pods of ${workload?.name}`,
-              command: command(
+              command: wherryCommand(
                 [
                   "patch",
                   "service",
@@ -134,9 +141,11 @@ function selectorCauses({ pods, workload }: Reachability, service: Observed<Serv
   ];
 }
 
-function wrongPorts({ pods, closedPorts = [], ingresses = [] }: Reachability, service: Observed<Service>) {
+function targetPortProblems({ pods, closedPorts = [], ingresses = [] }: ReachabilityInput, service: Observed<Service>) {
   const { name, namespace } = service.metadata;
-  const backends = pods.filter((pod) => selects(service, pod.metadata.labels) && isReady(pod) && !isDone(pod));
+  const backends = pods.filter(
+    (pod) => selects(service, pod.metadata.labels) && isReady(pod) && !isSucceededOrDeleting(pod),
+  );
   if (backends.length === 0) return [];
   const declaredPorts = [
     ...backends
@@ -148,31 +157,31 @@ function wrongPorts({ pods, closedPorts = [], ingresses = [] }: Reachability, se
     closedPorts.some((closed) => closed.port === port && backends.some(({ metadata }) => metadata.name === closed.pod));
   return expectedPorts(service, ingresses).flatMap((port) => {
     const targetPort = port.targetPort ?? port.port;
-    const number =
+    const portNumber =
       typeof targetPort === "string" ? declaredPorts.find((one) => one.name === targetPort)?.containerPort : targetPort;
-    if (number !== undefined && !((port.protocol ?? "TCP") === "TCP" && isClosed(number))) return [];
+    if (portNumber !== undefined && !((port.protocol ?? "TCP") === "TCP" && isClosed(portNumber))) return [];
     const suggestedPort = declaredPorts.find(
-      ({ containerPort }) => containerPort !== number && !isClosed(containerPort),
+      ({ containerPort }) => containerPort !== portNumber && !isClosed(containerPort),
     );
     const path = `/spec/ports/${service.spec.ports?.indexOf(port)}/targetPort`;
     const patch = [{ op: "add", path, value: suggestedPort?.containerPort }];
     const cause: Cause = {
       id: "WrongPort",
       summary:
-        number === undefined
+        portNumber === undefined
           ? `the Service ${name} targets the port named ${targetPort}, but its pods have no port with that name`
-          : `the Service ${name} targets port ${number}, but its pods do not listen on that port`,
+          : `the Service ${name} targets port ${portNumber}, but its pods do not listen on that port`,
       remedy:
         suggestedPort === undefined
           ? {
               text: "Set targetPort to the port that the app listens on",
-              command: command(["edit", "service", name], namespace),
+              command: wherryCommand(["edit", "service", name], namespace),
             }
           : {
               text: `The pods listen on ${suggestedPort.containerPort}. Set targetPort to ${suggestedPort.containerPort}`,
-              command: command(["patch", "service", name, "--type=json", "-p", JSON.stringify(patch)], namespace),
+              command: wherryCommand(["patch", "service", name, "--type=json", "-p", JSON.stringify(patch)], namespace),
             },
     };
-    return [{ cause, port, isClosed: number !== undefined }];
+    return [{ cause, port, isClosed: portNumber !== undefined }];
   });
 }

@@ -2,11 +2,11 @@ import type { PodSpec } from "../../../kinds/core/pod/spec.ts";
 import { firstDifference } from "../../../kinds/machinery/equality.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
-import type { Step } from "../diagnosis.ts";
+import type { TimelineStep } from "../diagnosis.ts";
 import { terminationText } from "../exit_code.ts";
 import type { Observation } from "../observation.ts";
-import { lastSeenMs, statusesOf } from "../pod_view.ts";
-import { ownNameMatcher } from "./event_history.ts";
+import { containerStatusesOf, lastSeenMs } from "../pod_view.ts";
+import { relatedNameMatcher } from "./event_history.ts";
 
 /**
  * The event reasons to omit from the timeline. They report normal progress, or duplicate information that is shown
@@ -34,14 +34,14 @@ const omittedReasons = new Set([
  * Returns what happened to the diagnosed object and its dependents, oldest first. A repeated step appears once, at the
  * time it last occurred.
  */
-export function timelineOf(observation: Observation): Step[] {
+export function timelineOf(observation: Observation): TimelineStep[] {
   const steps = [
     ...userChangeSteps(observation),
     ...(observation.subject.kind === "Node" ? [] : observation.pods.flatMap(terminationSteps)),
     ...nodeSteps(observation),
     ...eventSteps(observation),
   ];
-  const merged = new Map<string, Step>();
+  const merged = new Map<string, TimelineStep>();
   for (const step of steps) {
     const key = mergeKeyOf(step.text);
     const before = merged.get(key);
@@ -60,8 +60,8 @@ function mergeKeyOf(text: string): string {
 }
 
 /** Changes by users: new revisions, ConfigMaps and Secrets. */
-function userChangeSteps({ workload, configObjects }: Observation): Step[] {
-  const steps: Step[] = [];
+function userChangeSteps({ workload, configObjects }: Observation): TimelineStep[] {
+  const steps: TimelineStep[] = [];
   for (const [at, revision] of (workload?.revisions ?? []).entries()) {
     const before = workload?.revisions[at - 1];
     const images = revision.template.containers.map(({ image }) => image).join(", ");
@@ -85,17 +85,19 @@ function changeText(
   before: DeepReadonly<PodSpec>,
   { number, template }: { readonly number: number; readonly template: DeepReadonly<PodSpec> },
 ): string {
-  const images = [...template.containers, ...(template.initContainers ?? [])].flatMap(({ name, image }) => {
+  const imageChanges = [...template.containers, ...(template.initContainers ?? [])].flatMap(({ name, image }) => {
     const old = [...before.containers, ...(before.initContainers ?? [])].find((one) => one.name === name)?.image;
     return old === undefined || old === image ? [] : [`the image of ${name} from ${old} to ${image}`];
   });
   const changeSummary =
-    images.length > 0 ? images.join(", ") : (firstDifference(before, template, "") ?? "labels or annotations");
+    imageChanges.length > 0
+      ? imageChanges.join(", ")
+      : (firstDifference(before, template, "") ?? "labels or annotations");
   return `revision ${number} changed ${changeSummary}`;
 }
 
-function terminationSteps(pod: Observation["pods"][number]): Step[] {
-  return statusesOf(pod).flatMap(({ name, state, lastState, restartCount }) => {
+function terminationSteps(pod: Observation["pods"][number]): TimelineStep[] {
+  return containerStatusesOf(pod).flatMap(({ name, state, lastState, restartCount }) => {
     const currentTermination = state?.terminated;
     const termination = currentTermination ?? lastState?.terminated;
     const atMs = timeMs(termination?.finishedAt);
@@ -110,7 +112,7 @@ function terminationSteps(pod: Observation["pods"][number]): Step[] {
   });
 }
 
-function nodeSteps({ nodes, pods, subject }: Observation): Step[] {
+function nodeSteps({ nodes, pods, subject }: Observation): TimelineStep[] {
   const relevantNodes = nodes.filter(
     ({ metadata: { name } }) => name === subject.name || pods.some(({ spec }) => spec.nodeName === name),
   );
@@ -128,9 +130,9 @@ function nodeSteps({ nodes, pods, subject }: Observation): Step[] {
  * Returns timeline steps for the events of the diagnosed object, its dependents and its PVCs. Uses the long-term event
  * history if it is available.
  */
-function eventSteps(observation: Observation): Step[] {
+function eventSteps(observation: Observation): TimelineStep[] {
   const { events, pastEvents, pods } = observation;
-  const belongsToSubject = ownNameMatcher(observation);
+  const belongsToSubject = relatedNameMatcher(observation);
   // Existing pods report their last terminations in their status, so skip the duplicate events.
   const reportedTerminations = new Set(
     pods.flatMap((pod) => terminationSteps(pod).map(({ text }) => `${pod.metadata.name} ${text}`)),

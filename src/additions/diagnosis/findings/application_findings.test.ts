@@ -27,13 +27,18 @@ const crashingPod = {
 };
 
 function findingsFor(objects: object) {
-  const none = { deployments: [], statefulSets: [], daemonSets: [], jobs: [], pods: [] };
+  const emptyLists = { deployments: [], statefulSets: [], daemonSets: [], jobs: [], pods: [] };
   // Safe cast: no other fields are read.
-  return applicationFindings({ ...none, ...objects } as unknown as Applications);
+  return applicationFindings({ ...emptyLists, ...objects } as unknown as Applications);
 }
 
 test("an application gets a single finding even if several of its pods fail", () => {
-  const deployments = [deployment("web", 2), deployment("db", 3, 2), deployment("well", 1, 1), deployment("off", 0)];
+  const deployments = [
+    deployment("web", 2),
+    deployment("db", 3, 2),
+    deployment("healthy", 1, 1),
+    deployment("scaled-down", 0),
+  ];
   const findings = findingsFor({ deployments, pods: [crashingPod, crashingPod] });
   expect(findings.map(({ id, about, severity }) => [id, about, severity])).toEqual([
     ["AppDown", "shop/web", "high"],
@@ -45,8 +50,8 @@ test("an application gets a single finding even if several of its pods fail", ()
 
 test("a pod without a controller gets its own finding", () => {
   const unownedMetadata = metadata("web-1");
-  const done = { ...crashingPod, metadata: unownedMetadata, status: { phase: "Succeeded" } };
-  const findings = findingsFor({ pods: [{ ...crashingPod, metadata: unownedMetadata }, done] });
+  const succeededPod = { ...crashingPod, metadata: unownedMetadata, status: { phase: "Succeeded" } };
+  const findings = findingsFor({ pods: [{ ...crashingPod, metadata: unownedMetadata }, succeededPod] });
   expect(findings.map(({ id, about }) => [id, about])).toEqual([["PodDown", "shop/web-1"]]);
 });
 

@@ -7,9 +7,9 @@ import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { imagePullLabel } from "../../wherry_api/deploy/compose_label.ts";
-import { command } from "../command_text.ts";
+import { wherryCommand } from "../command_text.ts";
 import type { Finding } from "../finding.ts";
-import { hasFinished, isDone, isReady } from "../pod_view.ts";
+import { isReady, isSucceededOrDeleting, ranToCompletion } from "../pod_view.ts";
 
 export interface Applications {
   readonly deployments: readonly Observed<Deployment>[];
@@ -22,7 +22,7 @@ export interface Applications {
 interface WorkloadStatus {
   readonly typeName: string;
   readonly metadata: { readonly namespace?: string | undefined; readonly name: string };
-  readonly labels: Readonly<Record<string, string>> | undefined;
+  readonly matchLabels: Readonly<Record<string, string>> | undefined;
   readonly desiredCount: number;
   readonly readyCount: number;
 }
@@ -36,21 +36,21 @@ export function applicationFindings(applications: Applications): Finding[] {
     ...applications.deployments.map(({ metadata, spec, status }) => ({
       typeName: "deployment",
       metadata,
-      labels: spec.selector.matchLabels,
+      matchLabels: spec.selector.matchLabels,
       desiredCount: spec.replicas ?? 1,
       readyCount: status.readyReplicas ?? 0,
     })),
     ...applications.statefulSets.map(({ metadata, spec, status }) => ({
       typeName: "statefulset",
       metadata,
-      labels: spec.selector?.matchLabels,
+      matchLabels: spec.selector?.matchLabels,
       desiredCount: spec.replicas ?? 1,
       readyCount: status.readyReplicas ?? 0,
     })),
     ...applications.daemonSets.map(({ metadata, spec, status }) => ({
       typeName: "daemonset",
       metadata,
-      labels: spec.selector?.matchLabels,
+      matchLabels: spec.selector?.matchLabels,
       desiredCount: status.desiredNumberScheduled ?? 0,
       readyCount: status.numberReady ?? 0,
     })),
@@ -63,15 +63,15 @@ export function applicationFindings(applications: Applications): Finding[] {
 }
 
 function workloadFindings(
-  { typeName, metadata, labels, desiredCount, readyCount }: WorkloadStatus,
+  { typeName, metadata, matchLabels, desiredCount, readyCount }: WorkloadStatus,
   pods: readonly Observed<Pod>[],
 ): Finding[] {
   if (readyCount >= desiredCount) return [];
   const { namespace = "default", name } = metadata;
-  const workloadPods = pods.filter((pod) => pod.metadata.namespace === namespace && hasLabels(pod, labels));
+  const workloadPods = pods.filter((pod) => pod.metadata.namespace === namespace && hasLabels(pod, matchLabels));
   // A pod that ran to completion, such as a one-shot Compose service, counts as healthy.
-  if (readyCount + workloadPods.filter(hasFinished).length >= desiredCount) return [];
-  const failingPod = workloadPods.find((pod) => !isReady(pod) && !isDone(pod));
+  if (readyCount + workloadPods.filter(ranToCompletion).length >= desiredCount) return [];
+  const failingPod = workloadPods.find((pod) => !isReady(pod) && !isSucceededOrDeleting(pod));
   const reasonSuffix = failingPod === undefined ? "" : `: ${podSummary(failingPod).status}`;
   const isDown = readyCount === 0;
   return [
@@ -81,13 +81,13 @@ function workloadFindings(
       severity: isDown ? "high" : "medium",
       finding: `${namespace}/${name} ${isDown ? "is down" : "is degraded"}: ${readyCount} of ${desiredCount} pods ready${reasonSuffix}`,
       risk: isDown ? "clients cannot reach the app" : "the app has less capacity, and another failure may take it down",
-      command: command(["why", `${typeName}/${name}`], namespace),
+      command: wherryCommand(["why", `${typeName}/${name}`], namespace),
       autoFixable: false,
     },
   ];
 }
 
-function hasLabels({ metadata }: Observed<Pod>, labels: WorkloadStatus["labels"]): boolean {
+function hasLabels({ metadata }: Observed<Pod>, labels: WorkloadStatus["matchLabels"]): boolean {
   const requiredLabels = Object.entries(labels ?? {});
   return requiredLabels.length > 0 && requiredLabels.every(([key, value]) => metadata.labels?.[key] === value);
 }
@@ -99,7 +99,8 @@ function hasLabels({ metadata }: Observed<Pod>, labels: WorkloadStatus["labels"]
 function unmanagedPodFindings(pod: Observed<Pod>): Finding[] {
   const { namespace = "default", name, ownerReferences = [] } = pod.metadata;
   const isOwned = ownerReferences.some(({ controller, kind }) => controller === true && kind !== "Node");
-  if (isOwned || isDone(pod) || isReady(pod) || pod.metadata.labels?.[imagePullLabel] !== undefined) return [];
+  if (isOwned || isSucceededOrDeleting(pod) || isReady(pod) || pod.metadata.labels?.[imagePullLabel] !== undefined)
+    return [];
   return [
     {
       id: "PodDown",
@@ -107,7 +108,7 @@ function unmanagedPodFindings(pod: Observed<Pod>): Finding[] {
       severity: "medium",
       finding: `the pod ${namespace}/${name} is down: ${podSummary(pod).status}`,
       risk: "the app is down",
-      command: command(["why", `pod/${name}`], namespace),
+      command: wherryCommand(["why", `pod/${name}`], namespace),
       autoFixable: false,
     },
   ];
@@ -123,7 +124,7 @@ function jobFindings(jobs: readonly Observed<Job>[]): Finding[] {
     return `${namespace}/${owner ?? name}`;
   });
   return [...byOwner].flatMap(([about, ownedJobs]): Finding[] => {
-    const finishedJobs = ownedJobs.filter(({ status }) => status.conditions?.some((one) => isFinished(one)));
+    const finishedJobs = ownedJobs.filter(({ status }) => status.conditions?.some((one) => isTerminalCondition(one)));
     const createdMs = ({ metadata }: Observed<Job>) => timeMs(metadata.creationTimestamp) ?? 0;
     const newestJob = finishedJobs.sort((a, b) => createdMs(b) - createdMs(a))[0];
     const failure = newestJob?.status.conditions?.find(({ type, status }) => type === "Failed" && status === "True");
@@ -136,12 +137,12 @@ function jobFindings(jobs: readonly Observed<Job>[]): Finding[] {
         severity: "medium",
         finding: `the job ${about} failed: ${failure.message || failure.reason || "cause unknown"}`,
         risk: "the job's work was not completed",
-        command: command(["why", `job/${name}`], namespace),
+        command: wherryCommand(["why", `job/${name}`], namespace),
         autoFixable: false,
       },
     ];
   });
 }
 
-const isFinished = ({ type, status }: { readonly type: string; readonly status: string }) =>
+const isTerminalCondition = ({ type, status }: { readonly type: string; readonly status: string }) =>
   status === "True" && (type === "Failed" || type === "Complete");

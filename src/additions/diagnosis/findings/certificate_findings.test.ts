@@ -6,25 +6,28 @@ const dayMs = 86_400_000;
 /**
  * Returns the finding IDs for a certificate with `remainingDays` left. "CertificateEnds" means that it expires soon.
  */
-function findingIds(lifetimeDays: number, leftDays: number, isRenewedAutomatically: boolean): string[] {
+function findingIds(lifetimeDays: number, remainingDays: number, isRenewedAutomatically: boolean): string[] {
   const notAfterMs = lifetimeDays * dayMs;
   const certificate = { name: "c", notBeforeMs: 0, notAfterMs, command: "", isRenewedAutomatically };
-  return certificateFindings(certificate, notAfterMs - leftDays * dayMs).map(({ id }) => id);
+  return certificateFindings(certificate, notAfterMs - remainingDays * dayMs).map(({ id }) => id);
 }
 
-test.each([1, 6, 45, 64, 90])("a %d-day certificate is reported only once its renewal is overdue", (days) => {
-  expect(findingIds(days, days, true)).toEqual([]);
-  expect(findingIds(days, days * 0.3, true)).toEqual([]);
-  expect(findingIds(days, days * 0.2, true)).toEqual(["CertificateEnds"]);
-  expect(findingIds(days, 0, true)).toEqual(["CertificateInvalid"]);
-});
+test.each([1, 6, 45, 64, 90])(
+  "an automatically renewed %d-day certificate is reported only once its renewal is overdue",
+  (days) => {
+    expect(findingIds(days, days, true)).toEqual([]);
+    expect(findingIds(days, days * 0.3, true)).toEqual([]);
+    expect(findingIds(days, days * 0.2, true)).toEqual(["CertificateEnds"]);
+    expect(findingIds(days, 0, true)).toEqual(["CertificateInvalid"]);
+  },
+);
 
-test("a manually renewed certificate is reported 7 to 21 days before it expires", () => {
+test("warnings for a manually renewed certificate start 7 to 21 days before it expires, depending on its lifetime", () => {
   expect([findingIds(365, 22, false), findingIds(45, 15, false)]).toEqual([[], []]);
   expect([findingIds(365, 20, false), findingIds(6, 6, false)]).toEqual([["CertificateEnds"], ["CertificateEnds"]]);
 });
 
-test("a finding about the cluster CA keeps the legacy name in its `about` field", () => {
+test("the cluster CA's `about` value keeps its old wording, because alert settings match on it", () => {
   const certificate = { name: clusterCaName, notBeforeMs: 0, notAfterMs: dayMs, command: "" };
   expect(certificateFindings(certificate, 2 * dayMs)).toMatchObject([
     { about: "the authority of the cluster", finding: "the cluster's CA certificate expired on 1970-01-02" },

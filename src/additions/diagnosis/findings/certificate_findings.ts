@@ -12,15 +12,15 @@ export interface CertificateView {
   readonly command: string;
 }
 
-type Strings = Readonly<Record<string, string>> | undefined;
+type OptionalStringMap = Readonly<Record<string, string>> | undefined;
 
 /**
  * Whether a TLS Secret is renewed automatically, which is the case if Wherry or cert-manager issued it. Wherry marks
  * its Secrets with a label that has the same key as `tlsAnnotation`.
  */
 export function isRenewedAutomatically(metadata: {
-  readonly labels?: Strings;
-  readonly annotations?: Strings;
+  readonly labels?: OptionalStringMap;
+  readonly annotations?: OptionalStringMap;
 }): boolean {
   return (metadata.labels?.[tlsAnnotation] ?? metadata.annotations?.["cert-manager.io/certificate-name"]) !== undefined;
 }

@@ -9,15 +9,15 @@ import type { Service } from "../../../kinds/core/service.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import type { BackupObjects } from "../../inventory/backup_status.ts";
-import { command, quoted } from "../command_text.ts";
+import { quoted, wherryCommand } from "../command_text.ts";
 import type { Finding } from "../finding.ts";
-import { isDone, isPodFailing, isReady } from "../pod_view.ts";
+import { isPodFailing, isReady, isSucceededOrDeleting } from "../pod_view.ts";
 import { heldVolumeFindings } from "../storage/held_volumes.ts";
 import { type KeptData, keptDataFindings } from "../storage/kept_data_findings.ts";
 import type { NodeStorage } from "../storage/node_storage_findings.ts";
 import { protectionFindings } from "../storage/protection_findings.ts";
 import { volumeFindings } from "../storage/volume_problems.ts";
-import type { Backups } from "../storage/volume_protection.ts";
+import type { BackupScheduleStatus } from "../storage/volume_protection.ts";
 import { stuckPodFindings } from "../stuck_pods.ts";
 import { type CertificateView, certificateFindings } from "./certificate_findings.ts";
 
@@ -48,7 +48,7 @@ export interface ClusterSnapshot {
   /** Only the events that match `mountFailureSelector` are needed. */
   readonly events?: readonly Observed<Event>[];
   readonly services: readonly Observed<Service>[];
-  readonly backups: Backups;
+  readonly backups: BackupScheduleStatus;
   readonly backupObjects?: BackupObjects | undefined;
   /** The storage reports from the nodes that have volumes. Nodes that did not respond are omitted. */
   readonly nodeStorage?: readonly NodeStorage[];
@@ -65,7 +65,7 @@ export const mountFailureSelector = "reason=FailedMount";
 export function clusterFindings(snapshot: ClusterSnapshot): Finding[] {
   return [
     ...memberFindings(snapshot),
-    ...fullStoreFindings(snapshot),
+    ...memberDiskFullFindings(snapshot),
     ...snapshot.nodes.flatMap(nodeFindings),
     ...volumeFindings(snapshot),
     ...heldVolumeFindings(snapshot),
@@ -131,7 +131,7 @@ function memberFindings({ servers }: ClusterSnapshot): Finding[] {
  * Reports Raft members whose disk is full. Such a member is connected, but does not count towards the quorum for
  * writes.
  */
-function fullStoreFindings({ servers }: ClusterSnapshot): Finding[] {
+function memberDiskFullFindings({ servers }: ClusterSnapshot): Finding[] {
   const members = servers?.members ?? [];
   const voting = members.filter(({ role }) => role !== "learner");
   const writableCount = voting.filter(({ connected, fullDisk }) => connected && fullDisk === undefined).length;
@@ -163,14 +163,14 @@ function nodeFindings({ metadata: { name }, status, spec }: Observed<Node>): Fin
   const condition = (type: string) => status.conditions?.find((one) => one.type === type);
   const ready = condition("Ready");
   const findings: Finding[] = [];
-  const add = (id: Finding["id"], finding: string, risk: string, line: string) =>
-    findings.push({ id, about: name, severity: "high", finding, risk, command: line, autoFixable: false });
+  const add = (id: Finding["id"], finding: string, risk: string, commandLine: string) =>
+    findings.push({ id, about: name, severity: "high", finding, risk, command: commandLine, autoFixable: false });
   if (ready?.status !== "True")
     add(
       "NodeNotReady",
       `the node ${name} is not ready${ready?.message ? `: ${ready.message}` : ""}`,
       "its pods are unavailable, or will be re-created on other nodes",
-      command(["why", `node/${name}`]),
+      wherryCommand(["why", `node/${name}`]),
     );
   const network = condition("NetworkProblem");
   if (network?.status === "True")
@@ -185,14 +185,14 @@ function nodeFindings({ metadata: { name }, status, spec }: Observed<Node>): Fin
       "DiskPressure",
       `the disk of the node ${name} is too full for pods (DiskPressure)`,
       "its pods are evicted, and no new pods are scheduled on it",
-      command(["why", `node/${name}`]),
+      wherryCommand(["why", `node/${name}`]),
     );
   if (condition("MemoryPressure")?.status === "True")
     add(
       "MemoryPressure",
       `the node ${name} is low on memory`,
       "its pods are evicted, and no new pods are scheduled on it",
-      command(["top", "pods", "-A", "--sort-by=memory"]),
+      wherryCommand(["top", "pods", "-A", "--sort-by=memory"]),
     );
   if (spec.unschedulable === true)
     findings.push({
@@ -201,7 +201,7 @@ function nodeFindings({ metadata: { name }, status, spec }: Observed<Node>): Fin
       severity: "low",
       finding: `the node ${name} is cordoned: no new pods are scheduled on it`,
       risk: "new pods stay pending or overload the other nodes",
-      command: command(["uncordon", name]),
+      command: wherryCommand(["uncordon", name]),
       autoFixable: true,
     });
   return findings;
@@ -266,7 +266,7 @@ const maxPodFindings = 5;
 
 function podFindings({ pods, failingPods = pods, nowMs }: ClusterSnapshot): Finding[] {
   const failing = failingPods.filter(
-    (pod) => !isDone(pod) && isPodFailing(pod, nowMs) && !isYoung(pod.metadata, nowMs),
+    (pod) => !isSucceededOrDeleting(pod) && isPodFailing(pod, nowMs) && !isRecentlyCreated(pod.metadata, nowMs),
   );
   const findings = failing.slice(0, maxPodFindings).map((pod): Finding => {
     const { status, restarts } = podSummary(pod);
@@ -278,7 +278,7 @@ function podFindings({ pods, failingPods = pods, nowMs }: ClusterSnapshot): Find
       severity: "medium",
       finding: `the pod ${namespace}/${name} is failing: ${detail}${restarts > 0 ? `, ${restarts} restarts` : ""}`,
       risk: "the app is down or degraded",
-      command: command(["why", `pod/${name}`], namespace),
+      command: wherryCommand(["why", `pod/${name}`], namespace),
       autoFixable: false,
     };
   });
@@ -288,19 +288,19 @@ function podFindings({ pods, failingPods = pods, nowMs }: ClusterSnapshot): Find
       severity: "medium",
       finding: `${failing.length - maxPodFindings} more ${failing.length - maxPodFindings === 1 ? "pod is" : "pods are"} failing`,
       risk: "their apps are down or degraded",
-      command: command(["status", "--watch"]),
+      command: wherryCommand(["status", "--watch"]),
       autoFixable: false,
     });
   return findings;
 }
 
 /** Whether the object is less than two minutes old, and so may still be starting. */
-const isYoung = ({ creationTimestamp }: { readonly creationTimestamp: string }, nowMs: number) =>
+const isRecentlyCreated = ({ creationTimestamp }: { readonly creationTimestamp: string }, nowMs: number) =>
   nowMs - (timeMs(creationTimestamp) ?? 0) < 120_000;
 
 function claimFindings({ claims, pods, nowMs }: ClusterSnapshot): Finding[] {
   return claims
-    .filter(({ status, metadata }) => status.phase !== "Bound" && !isYoung(metadata, nowMs))
+    .filter(({ status, metadata }) => status.phase !== "Bound" && !isRecentlyCreated(metadata, nowMs))
     .flatMap(({ metadata: { namespace, name }, status }): Finding[] => {
       const consumerPods = pods.filter(
         ({ metadata, spec }) =>
@@ -316,7 +316,7 @@ function claimFindings({ claims, pods, nowMs }: ClusterSnapshot): Finding[] {
           severity: "medium",
           finding: `the PVC ${namespace}/${name} is not bound to a volume`,
           risk: "pods that use this PVC cannot start",
-          command: command(["describe", "pvc", name], namespace),
+          command: wherryCommand(["describe", "pvc", name], namespace),
           autoFixable: false,
         },
       ];

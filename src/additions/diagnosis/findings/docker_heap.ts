@@ -11,8 +11,8 @@ export const dockerGogc = 25;
 export function dockerHeapFindings({ docker, dockerSetsGogc, units }: HostDiagnostics): Finding[] {
   // The fix is a systemd drop-in, so it needs Docker to run as a systemd unit. `units` is undefined without systemd.
   if ("problem" in docker || dockerSetsGogc !== false || units === undefined || units.docker === "absent") return [];
-  const write = `mkdir -p $d && printf '[Service]\\nEnvironment=GOGC=${dockerGogc}\\n' > $d/wherry-memory.conf`;
-  const configure = `for d in /etc/systemd/system/docker.service.d /etc/systemd/system/containerd.service.d; do ${write}; done && systemctl daemon-reload`;
+  const writeDropInCommand = `mkdir -p $d && printf '[Service]\\nEnvironment=GOGC=${dockerGogc}\\n' > $d/wherry-memory.conf`;
+  const configureCommand = `for d in /etc/systemd/system/docker.service.d /etc/systemd/system/containerd.service.d; do ${writeDropInCommand}; done && systemctl daemon-reload`;
   return [
     {
       id: "DockerHeapDefault",
@@ -22,8 +22,8 @@ export function dockerHeapFindings({ docker, dockerSetsGogc, units }: HostDiagno
       // Restart only if no container is running, because without live-restore a restart would stop the containers.
       command:
         docker.runningContainers === 0
-          ? `${configure} && systemctl try-restart containerd.service docker.service`
-          : `${configure}   # takes effect when they next restart`,
+          ? `${configureCommand} && systemctl try-restart containerd.service docker.service`
+          : `${configureCommand}   # takes effect when they next restart`,
       autoFixable: true,
     },
   ];

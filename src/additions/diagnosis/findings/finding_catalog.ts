@@ -18,126 +18,126 @@ export interface FindingEntry {
   readonly isAlert: boolean;
 }
 
-function alert(severity: string, condition: string, remedy: string): FindingEntry {
+function withAlert(severity: string, condition: string, remedy: string): FindingEntry {
   return { severity, condition, remedy, isAlert: true };
 }
 
-function check(severity: string, condition: string, remedy: string): FindingEntry {
+function withoutAlert(severity: string, condition: string, remedy: string): FindingEntry {
   return { severity, condition, remedy, isAlert: false };
 }
 
 const whyCommand = "`wherry why NAME`";
-const showSource = "`wherry source show NAME`";
-const backUpAgain = "Fix the cause. `wherry backup schedule --volumes` then starts a backup at once";
+const showSourceCommand = "`wherry source show NAME`";
+const retryBackupRemedy = "Fix the cause. `wherry backup schedule --volumes` then starts a backup at once";
 
 // biome-ignore format: one row for each finding
 const apps = {
-  AppDown: alert("high", "An app is [down](../guides/troubleshooting.md#app-health). The alert fires if no pod is ready", whyCommand),
-  AppDegraded: alert("medium", "An app is degraded. The alert fires if it has fewer ready pods than desired, or its new version does not start", whyCommand),
-  AppUnreachable: alert("high; medium if some requests still work", "Only an alert: the pods are ready, but a published port is taken, an Ingress names a wrong port, or a certificate cannot be issued", whyCommand),
-  PodDown: alert("medium", "Only an alert: a pod without a controller is not ready", whyCommand),
-  JobFailed: alert("medium", "A Job failed. For a CronJob, only the most recent finished Job counts", whyCommand),
-  PodFails: check("medium", "A pod is failing. It appears in JSON, and if the apps could not be checked", whyCommand),
-  PodsFail: check("medium", "More than five pods are failing", "`wherry status --watch`"),
-  ServiceWithoutEndpoints: check("medium", "A published Service selects no pod", "Correct its selector"),
-  RouteClosed: check("high", "An Ingress is [closed](ingress-annotations.md#closed-routes)", "Change its annotations"),
-  AppsNotChecked: check("low", "The apps could not be read", "`wherry auth can-i --list`"),
-  SourceFails: alert("medium", "A [Git source](../guides/git-sources.md#states) cannot be read, or its commit cannot be built or applied", showSource),
-  SourceWaits: alert("medium", "A source's commit has hazards", "Push another commit, or run `wherry source approve`"),
-  SourceDegraded: alert("medium", "A source's commit is applied, but its rollout, pods or Jobs fail", "Revert the commit"),
-  SourceRolledBack: alert("medium", "A source's commit failed, and [was rolled back](../guides/releases.md#automatic-rollback)", "Push a fix"),
-  SourceOverridden: alert("medium", "A source's app is stopped or deleted, or a setting outranks Git", showSource),
-  CommitStatusFails: alert("low", "A source cannot report commit statuses", "`wherry source show NAME`"),
-  SourceDrifted: alert("low", "Objects differ from their source", "`wherry source sync NAME`"),
+  AppDown: withAlert("high", "An app is [down](../guides/troubleshooting.md#app-health). The alert fires if no pod is ready", whyCommand),
+  AppDegraded: withAlert("medium", "An app is degraded. The alert fires if it has fewer ready pods than desired, or its new version does not start", whyCommand),
+  AppUnreachable: withAlert("high; medium if some requests still work", "Only an alert: the pods are ready, but a published port is taken, an Ingress names a wrong port, or a certificate cannot be issued", whyCommand),
+  PodDown: withAlert("medium", "Only an alert: a pod without a controller is not ready", whyCommand),
+  JobFailed: withAlert("medium", "A Job failed. For a CronJob, only the most recent finished Job counts", whyCommand),
+  PodFails: withoutAlert("medium", "A pod is failing. It appears in JSON, and if the apps could not be checked", whyCommand),
+  PodsFail: withoutAlert("medium", "More than five pods are failing", "`wherry status --watch`"),
+  ServiceWithoutEndpoints: withoutAlert("medium", "A published Service selects no pod", "Correct its selector"),
+  RouteClosed: withoutAlert("high", "An Ingress is [closed](ingress-annotations.md#closed-routes)", "Change its annotations"),
+  AppsNotChecked: withoutAlert("low", "The apps could not be read", "`wherry auth can-i --list`"),
+  SourceFails: withAlert("medium", "A [Git source](../guides/git-sources.md#states) cannot be read, or its commit cannot be built or applied", showSourceCommand),
+  SourceWaits: withAlert("medium", "A source's commit has hazards", "Push another commit, or run `wherry source approve`"),
+  SourceDegraded: withAlert("medium", "A source's commit is applied, but its rollout, pods or Jobs fail", "Revert the commit"),
+  SourceRolledBack: withAlert("medium", "A source's commit failed, and [was rolled back](../guides/releases.md#automatic-rollback)", "Push a fix"),
+  SourceOverridden: withAlert("medium", "A source's app is stopped or deleted, or a setting outranks Git", showSourceCommand),
+  CommitStatusFails: withAlert("low", "A source cannot report commit statuses", "`wherry source show NAME`"),
+  SourceDrifted: withAlert("low", "Objects differ from their source", "`wherry source sync NAME`"),
 };
 
 // biome-ignore format: one row for each finding
 const cluster = {
-  ApiAway: check("high", "The API server does not respond", "Read its log, and start it"),
-  MemberLost: alert("high", "A server or witness is unreachable", "Start it, or [remove it](../guides/high-availability.md#remove-or-replace-a-server)"),
-  MemberDiskFull: alert("high", "A server cannot write, because its store's disk is full", "[Free space](../guides/high-availability.md#disk-failures)"),
-  EvenMembers: alert("medium", "The number of voting members is even. With two, one failure loses quorum", "Add a server or a witness"),
-  NodeNotReady: alert("high", "A node is down or not ready", "`wherry why node/NAME`"),
-  NodeCordoned: alert("low", "A node is cordoned", "`wherry uncordon NAME`"),
-  PodStuckOnLostNode: alert("medium; high for a StatefulSet", "Pods stay `Terminating` on an unreachable node", "Start the node, or [release its pods](../guides/high-availability.md#a-lost-node)"),
-  PodsCutOff: alert("high", "A node has a network problem that affects its pods", "Follow the Node's `NetworkProblem` condition"),
-  ClockOff: alert("high", "A node's clock is wrong", "`timedatectl set-ntp true`"),
-  DiskFull: alert("medium; high below 10%", "A disk has less than 20% free space", "`wherry images prune`"),
-  DiskFills: check("medium; high under 3 days", "A disk will be full within 14 days. In a node's first two hours, only less than a day counts", "Find what grows"),
-  NoInodes: alert("medium; high below 5%", "A disk has less than 10% free inodes", "`wherry images prune`"),
-  DiskPressure: alert("high", "A node evicts pods, because its disk is short", "`wherry why node/NAME`"),
-  MemoryPressure: alert("high", "A node evicts pods, because its memory is short", "`wherry top pods -A --sort-by=memory`"),
-  CertificateEnds: alert("medium", "A certificate in a Secret, or the cluster's CA, is in the last quarter of its lifetime, at most 21 days before it expires. One that you renew yourself is reported at least a week ahead", "[Renew it](../guides/tls.md)"),
-  CertificateInvalid: alert("high", "Such a certificate has expired or is not yet valid", "Renew it, or correct the clock"),
+  ApiAway: withoutAlert("high", "The API server does not respond", "Read its log, and start it"),
+  MemberLost: withAlert("high", "A server or witness is unreachable", "Start it, or [remove it](../guides/high-availability.md#remove-or-replace-a-server)"),
+  MemberDiskFull: withAlert("high", "A server cannot write, because its store's disk is full", "[Free space](../guides/high-availability.md#disk-failures)"),
+  EvenMembers: withAlert("medium", "The number of voting members is even. With two, one failure loses quorum", "Add a server or a witness"),
+  NodeNotReady: withAlert("high", "A node is down or not ready", "`wherry why node/NAME`"),
+  NodeCordoned: withAlert("low", "A node is cordoned", "`wherry uncordon NAME`"),
+  PodStuckOnLostNode: withAlert("medium; high for a StatefulSet", "Pods stay `Terminating` on an unreachable node", "Start the node, or [release its pods](../guides/high-availability.md#a-lost-node)"),
+  PodsCutOff: withAlert("high", "A node has a network problem that affects its pods", "Follow the Node's `NetworkProblem` condition"),
+  ClockOff: withAlert("high", "A node's clock is wrong", "`timedatectl set-ntp true`"),
+  DiskFull: withAlert("medium; high below 10%", "A disk has less than 20% free space", "`wherry images prune`"),
+  DiskFills: withoutAlert("medium; high under 3 days", "A disk will be full within 14 days. In a node's first two hours, only less than a day counts", "Find what grows"),
+  NoInodes: withAlert("medium; high below 5%", "A disk has less than 10% free inodes", "`wherry images prune`"),
+  DiskPressure: withAlert("high", "A node evicts pods, because its disk is short", "`wherry why node/NAME`"),
+  MemoryPressure: withAlert("high", "A node evicts pods, because its memory is short", "`wherry top pods -A --sort-by=memory`"),
+  CertificateEnds: withAlert("medium", "A certificate in a Secret, or the cluster's CA, is in the last quarter of its lifetime, at most 21 days before it expires. One that you renew yourself is reported at least a week ahead", "[Renew it](../guides/tls.md)"),
+  CertificateInvalid: withAlert("high", "Such a certificate has expired or is not yet valid", "Renew it, or correct the clock"),
 };
 
 // biome-ignore format: one row for each finding
 const backups = {
-  NoBackup: alert("high; medium with several servers", "No backups are scheduled", "[Schedule them](../guides/backup-and-restore.md#scheduled-backups)"),
-  BackupFailed: alert("high", "A scheduled backup failed or is overdue, or earlier backups have vanished from its destination", "`wherry backup schedule` shows the cause"),
-  VolumeBackupFailed: alert("high; low without a schedule", "A backup did not save a volume, a bind mount or a host path", backUpAgain),
-  VolumeBackupOverdue: alert("high", "The schedule has not saved such an item in time", backUpAgain),
-  VolumeBackupInconsistent: alert("medium; low without a schedule", "A volume was saved while its pods could write, or without the rest of its group", "Use [a replicated volume or a dump](../guides/backup-and-restore.md#databases)"),
-  BackupIncomplete: alert("medium; high for a dump", "A dump or an image was not saved, or another step of the backup failed", backUpAgain),
-  BackupCheckFailed: alert("high", "The scheduled check could not read the data back", "`wherry backup verify FILE`. If the data is damaged, schedule backups to a new destination"),
-  BackupCheckOverdue: alert("medium", "That check has not run for two days of backups", "`wherry backup verify FILE`"),
-  VolumesNotBackedUp: alert("medium; low after `--no-volumes`", "The schedule does not save volume data", "`wherry backup schedule --volumes`"),
-  BindMountsNotBackedUp: alert("medium", "The schedule is from an earlier release, and leaves bind mounts out", "`wherry backup schedule --bind-mounts`, or `--no-bind-mounts`"),
-  MountsNotBackedUp: alert("medium", "A mount is in Wherry's or Docker's data directory, is the backup's destination, or links to a system path", "Mount another directory, or name it in `wherry.io/backup-skip-mounts`"),
-  HostPathsNotBackedUp: alert("low", "A pod writes to a host path that backups leave out", "Name it in `wherry.io/backup-mounts` or `wherry.io/backup-skip-mounts`"),
-  StorageNotBackedUp: alert("low", "Backups cannot read an NFS, CSI or block volume", "Back it up in another way, and annotate its claim with `wherry.io/backup=false`"),
-  ResticMissing: alert("high; low if no schedule saves volumes", "A node with volumes cannot run restic", "Install restic on that node"),
+  NoBackup: withAlert("high; medium with several servers", "No backups are scheduled", "[Schedule them](../guides/backup-and-restore.md#scheduled-backups)"),
+  BackupFailed: withAlert("high", "A scheduled backup failed or is overdue, or earlier backups have vanished from its destination", "`wherry backup schedule` shows the cause"),
+  VolumeBackupFailed: withAlert("high; low without a schedule", "A backup did not save a volume, a bind mount or a host path", retryBackupRemedy),
+  VolumeBackupOverdue: withAlert("high", "The schedule has not saved such an item in time", retryBackupRemedy),
+  VolumeBackupInconsistent: withAlert("medium; low without a schedule", "A volume was saved while its pods could write, or without the rest of its group", "Use [a replicated volume or a dump](../guides/backup-and-restore.md#databases)"),
+  BackupIncomplete: withAlert("medium; high for a dump", "A dump or an image was not saved, or another step of the backup failed", retryBackupRemedy),
+  BackupCheckFailed: withAlert("high", "The scheduled check could not read the data back", "`wherry backup verify FILE`. If the data is damaged, schedule backups to a new destination"),
+  BackupCheckOverdue: withAlert("medium", "That check has not run for two days of backups", "`wherry backup verify FILE`"),
+  VolumesNotBackedUp: withAlert("medium; low after `--no-volumes`", "The schedule does not save volume data", "`wherry backup schedule --volumes`"),
+  BindMountsNotBackedUp: withAlert("medium", "The schedule is from an earlier release, and leaves bind mounts out", "`wherry backup schedule --bind-mounts`, or `--no-bind-mounts`"),
+  MountsNotBackedUp: withAlert("medium", "A mount is in Wherry's or Docker's data directory, is the backup's destination, or links to a system path", "Mount another directory, or name it in `wherry.io/backup-skip-mounts`"),
+  HostPathsNotBackedUp: withAlert("low", "A pod writes to a host path that backups leave out", "Name it in `wherry.io/backup-mounts` or `wherry.io/backup-skip-mounts`"),
+  StorageNotBackedUp: withAlert("low", "Backups cannot read an NFS, CSI or block volume", "Back it up in another way, and annotate its claim with `wherry.io/backup=false`"),
+  ResticMissing: withAlert("high; low if no schedule saves volumes", "A node with volumes cannot run restic", "Install restic on that node"),
 };
 
 // biome-ignore format: one row for each finding
 const volumes = {
-  ClaimUnbound: alert("medium", "Pods are waiting for a volume", "Read [the claim's events](volumes.md#events)"),
-  VolumeOnLostNode: alert("high; medium if no pod uses it", "A volume's node is unreachable. A replicated volume waits for a failover or a promotion", "Start the node, or [recover the volume](../guides/what-survives.md#a-dead-server)"),
-  VolumeOnRemovedNode: alert("high; medium if no pod uses it", "A volume's node is no longer in the cluster", "[Adopt its directory](../guides/volumes.md#adopt-a-directory), or [recover it](../guides/what-survives.md#a-dead-server)"),
-  VolumeDirectoryMissing: alert("high", "A pod cannot start, because its local volume's directory does not exist", "Mount the disk (`mount -a`), adopt the directory that has the data, or restore a backup. `mkdir` gives the pod an **empty** volume"),
-  VolumeHeld: alert("high; medium if no pod uses it", "A volume has been [held](volumes.md#held-volumes) for ten minutes", "Repeat the interrupted command, which `wherry why` prints"),
-  VolumesOnDifferentNodes: alert("high", "Volumes that a pod uses together are on different nodes, so it cannot be scheduled", "`wherry volume move CLAIM --to NODE`"),
-  TrashKeepsData: check("low; medium if both apply", "[Data that never expires](../guides/what-survives.md#the-trash) is large, or on a disk that is short", "Bring it back, or run `wherry volume purge --id ID`"),
+  ClaimUnbound: withAlert("medium", "Pods are waiting for a volume", "Read [the claim's events](volumes.md#events)"),
+  VolumeOnLostNode: withAlert("high; medium if no pod uses it", "A volume's node is unreachable. A replicated volume waits for a failover or a promotion", "Start the node, or [recover the volume](../guides/what-survives.md#a-dead-server)"),
+  VolumeOnRemovedNode: withAlert("high; medium if no pod uses it", "A volume's node is no longer in the cluster", "[Adopt its directory](../guides/volumes.md#adopt-a-directory), or [recover it](../guides/what-survives.md#a-dead-server)"),
+  VolumeDirectoryMissing: withAlert("high", "A pod cannot start, because its local volume's directory does not exist", "Mount the disk (`mount -a`), adopt the directory that has the data, or restore a backup. `mkdir` gives the pod an **empty** volume"),
+  VolumeHeld: withAlert("high; medium if no pod uses it", "A volume has been [held](volumes.md#held-volumes) for ten minutes", "Repeat the interrupted command, which `wherry why` prints"),
+  VolumesOnDifferentNodes: withAlert("high", "Volumes that a pod uses together are on different nodes, so it cannot be scheduled", "`wherry volume move CLAIM --to NODE`"),
+  TrashKeepsData: withoutAlert("low; medium if both apply", "[Data that never expires](../guides/what-survives.md#the-trash) is large, or on a disk that is short", "Bring it back, or run `wherry volume purge --id ID`"),
 };
 
 // biome-ignore format: one row for each finding
 const replication = {
-  VolumeNoStandby: alert("medium; low on a single node", "A volume is `Alone`", "Join or start another server that has btrfs-progs"),
-  VolumeBehind: alert("medium", "The copy is older than a minute or than `maxLoss`, or still incomplete after 30 minutes", "Fix the cause in the message. Copying resumes automatically"),
-  FailoverNotArmed: alert("medium", "The class has `failoverAfter`, but the volume [would not fail over](replication.md#automatic-failover)", "See the message, or the events in `wherry describe pv NAME`"),
-  VolumeFrozen: alert("high", "The pods are frozen, during a failover or because the cluster has no quorum", "Wait for the failover, or start the unreachable servers"),
-  VolumePromotionStuck: alert("high", "The new holder cannot finish taking over", "Fix the cause in the message or in that node's log"),
-  VolumeConflict: alert("high", "The cluster's record disagrees with the pools", "[Choose a copy](replication.md#conflicts)"),
-  ReplicaRecordUnreadable: alert("high", "The annotation `wherry.io/replica` was edited, or is from a later release", "Undo the edit, or upgrade"),
-  VolumeNearlyFull: alert("medium", "A volume uses 90% of its size", "Raise the claim's request, or delete files"),
-  VolumeDataKept: alert("low", "A node keeps data that a promotion, rollback or restore has replaced", "Copy what you need from the path in `wherry volume copies CLAIM`, then add `--delete SNAPSHOT`"),
-  VolumeDataStranded: alert("medium", "A former holder cannot set its data aside, usually because of a nested subvolume", "Copy what you need from the path in the message, then remove the subvolume"),
-  PoolNearlyFull: alert("high", "The pool has little free space, and cannot grow", "Delete snapshots or kept data, or free space on the disk"),
-  PoolUnavailable: alert("high", "The pool cannot be mounted", "Mount its disk, or see that node's log"),
-  PoolDamaged: alert("high", "A [scrub](replication.md#scrubbing) could not read a part of the pool", "Check the disk. A copy is sent again; restore a volume's own file from a backup"),
+  VolumeNoStandby: withAlert("medium; low on a single node", "A volume is `Alone`", "Join or start another server that has btrfs-progs"),
+  VolumeBehind: withAlert("medium", "The copy is older than a minute or than `maxLoss`, or still incomplete after 30 minutes", "Fix the cause in the message. Copying resumes automatically"),
+  FailoverNotArmed: withAlert("medium", "The class has `failoverAfter`, but the volume [would not fail over](replication.md#automatic-failover)", "See the message, or the events in `wherry describe pv NAME`"),
+  VolumeFrozen: withAlert("high", "The pods are frozen, during a failover or because the cluster has no quorum", "Wait for the failover, or start the unreachable servers"),
+  VolumePromotionStuck: withAlert("high", "The new holder cannot finish taking over", "Fix the cause in the message or in that node's log"),
+  VolumeConflict: withAlert("high", "The cluster's record disagrees with the pools", "[Choose a copy](replication.md#conflicts)"),
+  ReplicaRecordUnreadable: withAlert("high", "The annotation `wherry.io/replica` was edited, or is from a later release", "Undo the edit, or upgrade"),
+  VolumeNearlyFull: withAlert("medium", "A volume uses 90% of its size", "Raise the claim's request, or delete files"),
+  VolumeDataKept: withAlert("low", "A node keeps data that a promotion, rollback or restore has replaced", "Copy what you need from the path in `wherry volume copies CLAIM`, then add `--delete SNAPSHOT`"),
+  VolumeDataStranded: withAlert("medium", "A former holder cannot set its data aside, usually because of a nested subvolume", "Copy what you need from the path in the message, then remove the subvolume"),
+  PoolNearlyFull: withAlert("high", "The pool has little free space, and cannot grow", "Delete snapshots or kept data, or free space on the disk"),
+  PoolUnavailable: withAlert("high", "The pool cannot be mounted", "Mount its disk, or see that node's log"),
+  PoolDamaged: withAlert("high", "A [scrub](replication.md#scrubbing) could not read a part of the pool", "Check the disk. A copy is sent again; restore a volume's own file from a backup"),
 };
 
 // biome-ignore format: one row for each finding
 const host = {
-  DockerAway: check("high", "Docker does not respond", "Install or start Docker"),
-  DockerOld: check("high", "Docker is older than 20.10", "Upgrade Docker"),
-  NoLiveRestore: check("medium", "Docker runs without `live-restore`", "Set it in `/etc/docker/daemon.json`"),
-  DockerShimsNotShared: check("low", "Docker runs a shim process for each container", "Upgrade to Docker 24 or later"),
-  DockerHeapDefault: check("low", "Before installing: dockerd and containerd use Go's default garbage collection", "`wherry doctor --before-install --fix`"),
-  ProgramMissing: check("high", "A [required command](requirements.md#software) is not installed", "Install it"),
-  GitMissing: check("medium", "The cluster has Git sources, but this server lacks `git`", "Install it"),
-  BuildxMissing: check("low", "This node cannot [build images](../guides/builds.md), because it lacks Docker's buildx plugin", "Install `docker-buildx`"),
-  NotAtBoot: check("high", "A systemd unit is not enabled", "`systemctl enable UNIT`"),
-  PortTaken: check("medium; high for Wherry's own port", "Another process listens on a port that Wherry, a Service or a pod uses", "Stop or move that process"),
-  AddressesTaken: check("high", "Before installing: a route overlaps the pod or Service range", "Choose [another range](requirements.md#address-ranges)"),
-  FirewallActive: check("low", "Before installing: the host has a firewall", "Open [the ports](requirements.md#ports)"),
-  MemoryShort: check("medium; high below 5%", "Less than 10% of memory is available", "`wherry top pods -A --sort-by=memory`"),
-  SwapFull: check("medium", "At least 80% of swap is in use", "`wherry top pods -A --sort-by=memory`"),
-  HugePagesAlways: check("low", "Transparent huge pages are always on, on a host with little memory", "Run the printed command"),
-  InotifyShort: check("medium; high from 95%", "70% of the inotify instances are in use", "Raise the limit"),
-  ClockFree: check("medium", "The clock is not synchronized", "`timedatectl set-ntp true`"),
-  AgentServerUnreachable: check("low; high if it reaches none", "This agent cannot use a server", "Check that server and the network"),
-  TokenNotUsed: check("low", "The node has joined, and ignores its `--token`", "Remove the setting"),
+  DockerAway: withoutAlert("high", "Docker does not respond", "Install or start Docker"),
+  DockerOld: withoutAlert("high", "Docker is older than 20.10", "Upgrade Docker"),
+  NoLiveRestore: withoutAlert("medium", "Docker runs without `live-restore`", "Set it in `/etc/docker/daemon.json`"),
+  DockerShimsNotShared: withoutAlert("low", "Docker runs a shim process for each container", "Upgrade to Docker 24 or later"),
+  DockerHeapDefault: withoutAlert("low", "Before installing: dockerd and containerd use Go's default garbage collection", "`wherry doctor --before-install --fix`"),
+  ProgramMissing: withoutAlert("high", "A [required command](requirements.md#software) is not installed", "Install it"),
+  GitMissing: withoutAlert("medium", "The cluster has Git sources, but this server lacks `git`", "Install it"),
+  BuildxMissing: withoutAlert("low", "This node cannot [build images](../guides/builds.md), because it lacks Docker's buildx plugin", "Install `docker-buildx`"),
+  NotAtBoot: withoutAlert("high", "A systemd unit is not enabled", "`systemctl enable UNIT`"),
+  PortTaken: withoutAlert("medium; high for Wherry's own port", "Another process listens on a port that Wherry, a Service or a pod uses", "Stop or move that process"),
+  AddressesTaken: withoutAlert("high", "Before installing: a route overlaps the pod or Service range", "Choose [another range](requirements.md#address-ranges)"),
+  FirewallActive: withoutAlert("low", "Before installing: the host has a firewall", "Open [the ports](requirements.md#ports)"),
+  MemoryShort: withoutAlert("medium; high below 5%", "Less than 10% of memory is available", "`wherry top pods -A --sort-by=memory`"),
+  SwapFull: withoutAlert("medium", "At least 80% of swap is in use", "`wherry top pods -A --sort-by=memory`"),
+  HugePagesAlways: withoutAlert("low", "Transparent huge pages are always on, on a host with little memory", "Run the printed command"),
+  InotifyShort: withoutAlert("medium; high from 95%", "70% of the inotify instances are in use", "Raise the limit"),
+  ClockFree: withoutAlert("medium", "The clock is not synchronized", "`timedatectl set-ntp true`"),
+  AgentServerUnreachable: withoutAlert("low; high if it reaches none", "This agent cannot use a server", "Check that server and the network"),
+  TokenNotUsed: withoutAlert("low", "The node has joined, and ignores its `--token`", "Remove the setting"),
 };
 
 /** All findings, grouped by the headings of the reference page. */

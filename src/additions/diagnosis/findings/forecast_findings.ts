@@ -20,23 +20,23 @@ export function daysUntilFull({ availableBytes, growthBytesPerDay }: DiskForecas
  * How long a node must have sampled its disk usage (`watchedMinutes`) for a reliable forecast. With fewer samples,
  * growth is reported only if the disk will be full within a day.
  */
-const trustedMinutes = 120;
-const [urgentDays, soonDays] = [3, 14];
+const minSampleMinutes = 120;
+const [urgentDays, warningDays] = [3, 14];
 
 export function diskForecastFindings(nodes: Forecast["nodes"]): Finding[] {
   return nodes.flatMap(({ name, disks, watchedMinutes }) =>
     disks.flatMap((disk): Finding[] => {
-      const currentFindings = diskFindings(disk).map((one) => ({
+      const lowSpaceFindings = diskFindings(disk).map((one) => ({
         ...one,
         about: name,
         finding: `${name}: ${one.finding}`,
       }));
       const days = daysUntilFull(disk) ?? Number.POSITIVE_INFINITY;
-      const isTrusted = watchedMinutes >= trustedMinutes;
-      if (isTrusted ? days > soonDays : days >= 1) return currentFindings;
+      const hasEnoughSamples = watchedMinutes >= minSampleMinutes;
+      if (hasEnoughSamples ? days > warningDays : days >= 1) return lowSpaceFindings;
       const dailyGrowth = formatBytes(disk.growthBytesPerDay ?? 0);
       const timeLeft = days < 1 ? "under a day" : days < 2 ? "1 day" : `${Math.floor(days)} days`;
-      const basis = isTrusted ? "" : ` (measured over only ${watchedMinutes} minutes)`;
+      const basis = hasEnoughSamples ? "" : ` (measured over only ${watchedMinutes} minutes)`;
       const growthFinding: Finding = {
         id: "DiskFills",
         about: name,
@@ -46,7 +46,7 @@ export function diskForecastFindings(nodes: Forecast["nodes"]): Finding[] {
         command: `du -xh --max-depth=2 ${quoted(disk.path)} | sort -h | tail   # on ${name}`,
         autoFixable: false,
       };
-      return [...currentFindings, growthFinding];
+      return [...lowSpaceFindings, growthFinding];
     }),
   );
 }

@@ -1,7 +1,7 @@
 /** Converts the health of apps to findings for `wherry doctor`, `wherry status` and the web console. */
 
 import type { ClusterApp, ClusterObjects } from "../apps.ts";
-import { command } from "../command_text.ts";
+import { wherryCommand } from "../command_text.ts";
 import { hasProblem } from "../diagnosis.ts";
 import type { Finding } from "../finding.ts";
 import { isWithinGrace } from "../pod_view.ts";
@@ -12,7 +12,7 @@ export function healthFindings(
   objects: Pick<ClusterObjects, "services" | "ingresses">,
   nowMs: number,
 ): Finding[] {
-  return [...apps.flatMap(appFindings), ...strayServiceFindings(apps, objects, nowMs)];
+  return [...apps.flatMap(appFindings), ...unmatchedServiceFindings(apps, objects, nowMs)];
 }
 
 /**
@@ -35,7 +35,7 @@ export function readyAppFindings(apps: readonly ClusterApp[]): Finding[] {
  */
 export const isPodFinding = ({ id }: Finding) => id === "PodFails" || id === "PodsFail";
 
-const outcomes = {
+const findingsByAppState = {
   down: { id: "AppDown", severity: "high", verb: "is down", risk: "clients cannot reach the app" },
   degraded: { id: "AppDegraded", severity: "medium", verb: "is degraded", risk: "some requests or tasks may fail" },
   failed: { id: "JobFailed", severity: "medium", verb: "failed", risk: "its work was not completed" },
@@ -43,13 +43,13 @@ const outcomes = {
 
 function appFindings({ typeName, namespace, name, status: { state, reason } }: ClusterApp): Finding[] {
   if (!hasProblem(state)) return [];
-  const { verb, ...outcome } = outcomes[state];
+  const { verb, ...findingFields } = findingsByAppState[state];
   return [
     {
-      ...outcome,
+      ...findingFields,
       about: `${namespace}/${name}`,
       finding: `${namespace}/${name} ${verb}: ${reason}`,
-      command: command(["why", `${typeName}/${name}`], namespace),
+      command: wherryCommand(["why", `${typeName}/${name}`], namespace),
       autoFixable: false,
     },
   ];
@@ -59,7 +59,7 @@ function appFindings({ typeName, namespace, name, status: { state, reason } }: C
  * Reports externally exposed Services that select no app. Internal Services are not reported, because Helm charts often
  * leave some unused.
  */
-function strayServiceFindings(
+function unmatchedServiceFindings(
   apps: readonly ClusterApp[],
   { services, ingresses }: Pick<ClusterObjects, "services" | "ingresses">,
   nowMs: number,
@@ -80,7 +80,7 @@ function strayServiceFindings(
         severity: "medium",
         finding: `the Service ${namespace}/${name} is published, but no pod matches its selector`,
         risk: "requests to it fail",
-        command: command(["why", `service/${name}`], namespace),
+        command: wherryCommand(["why", `service/${name}`], namespace),
         autoFixable: false,
       },
     ];

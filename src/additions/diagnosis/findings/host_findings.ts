@@ -33,7 +33,7 @@ const defaultRanges = [
 /** Additional checks for a host on which Wherry is not installed yet. */
 export function beforeInstallFindings(hostInfo: HostDiagnostics): Finding[] {
   const overlapFindings = defaultRanges.flatMap(([range, flag, alternative, purpose]): Finding[] => {
-    const route = hostInfo.routes.find((one) => overlap(one, range));
+    const route = hostInfo.routes.find((one) => cidrsOverlap(one, range));
     if (route === undefined) return [];
     return [
       {
@@ -61,7 +61,7 @@ export function beforeInstallFindings(hostInfo: HostDiagnostics): Finding[] {
   ];
 }
 
-function overlap(one: string, other: string): boolean {
+function cidrsOverlap(one: string, other: string): boolean {
   const [a, b] = [parseCidr(one), parseCidr(other)];
   if (a === undefined || b === undefined) return false;
   const shift = BigInt(32 - Math.min(a.length, b.length));
@@ -70,8 +70,8 @@ function overlap(one: string, other: string): boolean {
 
 const percent = (part: number, total: number) => Math.round((100 * part) / total);
 
-function severityOf(freeFraction: number, high: number, medium: number): Severity | undefined {
-  return freeFraction < high ? "high" : freeFraction < medium ? "medium" : undefined;
+function severityOf(freeFraction: number, highBelow: number, mediumBelow: number): Severity | undefined {
+  return freeFraction < highBelow ? "high" : freeFraction < mediumBelow ? "medium" : undefined;
 }
 
 /** Reports a disk that is low on space or inodes. At high severity, the kubelet is evicting pods or soon will. */
@@ -299,7 +299,7 @@ function inotifyFindings({ inotify }: HostDiagnostics): Finding[] {
 }
 
 /** The ports that `wherry up` listens on, and their purposes. */
-const wherryPorts: readonly (readonly [port: number, what: string])[] = [
+const wherryPorts: readonly (readonly [port: number, purpose: string])[] = [
   [6443, "the API"],
   [2380, "traffic between servers"],
   [10250, "metrics and logs"],
@@ -330,7 +330,7 @@ function portFindings({ listening }: HostDiagnostics, workloadPorts: readonly nu
   });
 }
 
-const packages: Readonly<Record<string, string>> = { nft: "nftables", ip: "iproute2", nsenter: "util-linux" };
+const packageByProgram: Readonly<Record<string, string>> = { nft: "nftables", ip: "iproute2", nsenter: "util-linux" };
 
 function missingProgramFinding(program: string): Finding {
   return {
@@ -338,7 +338,7 @@ function missingProgramFinding(program: string): Finding {
     severity: "high",
     finding: `the required command ${program} is not installed`,
     risk: "pod networking does not work",
-    command: `apt-get install -y ${packages[program] ?? program}`,
+    command: `apt-get install -y ${packageByProgram[program] ?? program}`,
     autoFixable: true,
   };
 }

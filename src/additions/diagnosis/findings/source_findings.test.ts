@@ -4,25 +4,25 @@ import { sourceCauses, sourceFindings } from "./source_findings.ts";
 const web = { apiVersion: "apps/v1", kind: "Deployment", namespace: "shop", name: "web" };
 const db = { ...web, name: "db" };
 const commit = { id: "0123456789", subject: "", author: "", time: "" };
-const error = (reason: string) => ({ error: { reason, message: "first\nsecond", commit } });
-const drift = (override?: { message: string; command: string }) => ({
+const statusWithError = (reason: string) => ({ error: { reason, message: "first\nsecond", commit } });
+const statusWithDrift = (override?: { message: string; command: string }) => ({
   drift: [{ object: web, isMissing: false, fields: [], override }],
 });
 
 // A Git source is a repository that the cluster deploys from. Findings appear in `wherry doctor`, and causes appear in
 // `wherry why APP`.
 test.each([
-  ["nothing", {}, [], []],
-  ["an error", error("Invalid"), ["medium SourceFails"], ["web", "db"]],
-  ["a waiting commit", error("NeedsApproval"), ["medium SourceWaits"], ["web", "db"]],
-  ["a commit that does not run", error("Degraded"), ["medium SourceDegraded"], []],
-  ["drift", drift(), ["low SourceDrifted"], []],
-  ["a stopped app", drift({ message: "it is stopped", command: "" }), ["medium SourceOverridden"], ["web"]],
-])("reports consistent findings and causes for a Git source with %s", (_, status, findings, affected) => {
+  ["no problem", {}, [], []],
+  ["an error", statusWithError("Invalid"), ["medium SourceFails"], ["web", "db"]],
+  ["a commit that needs approval", statusWithError("NeedsApproval"), ["medium SourceWaits"], ["web", "db"]],
+  ["a commit whose pods fail", statusWithError("Degraded"), ["medium SourceDegraded"], []],
+  ["drift", statusWithDrift(), ["low SourceDrifted"], []],
+  ["a stopped app", statusWithDrift({ message: "it is stopped", command: "" }), ["medium SourceOverridden"], ["web"]],
+])("the findings and causes for a Git source with %s", (_, status, expectedFindings, appsWithCause) => {
   const source = { name: "shop", state: "", status: { drift: [], ...status, objects: [web, db] } };
-  expect(sourceFindings([source]).map(({ severity, id }) => `${severity} ${id}`)).toEqual([...findings]);
+  expect(sourceFindings([source]).map(({ severity, id }) => `${severity} ${id}`)).toEqual([...expectedFindings]);
   const hasCause = (name: string) => sourceCauses([source], { ...web, typeName: "deployment", name }).length > 0;
-  expect(["web", "db", "other"].filter(hasCause)).toEqual([...affected]);
+  expect(["web", "db", "other"].filter(hasCause)).toEqual([...appsWithCause]);
   expect(sourceFindings([{ ...source, state: "Paused" }])).toEqual([]);
 });
 
@@ -32,7 +32,7 @@ test("a finding includes only the first item of a multi-line error", () => {
   expect(found?.finding).toEndWith("because: first");
 });
 
-test("a failure to report commit statuses is a finding", () => {
+test("reports a source that cannot post commit statuses to its Git provider", () => {
   const failing = { name: "shop", state: "Synced", status: { drift: [], objects: [] }, commitStatus: { error: "401" } };
   expect(sourceFindings([failing])).toMatchObject([{ id: "CommitStatusFails", about: "shop" }]);
 });

@@ -72,14 +72,14 @@ interface Problem extends Omit<Finding, "about" | "autoFixable"> {
   readonly id: keyof typeof remedies | "SourceDegraded" | "SourceDrifted";
 }
 
-function problemsOf(source: SourceView, isWanted: (object: SourceObject) => boolean): Problem[] {
+function problemsOf(source: SourceView, isRelevantObject: (object: SourceObject) => boolean): Problem[] {
   const { name, state, status } = source;
   if (state === "Paused") return [];
   const showCommand = `wherry source show ${name}`;
   const problems = status.error === undefined ? [] : [errorProblem(name, status.error, showCommand)];
   // An override is a deliberate change in the cluster, such as stopping an app, that takes precedence over Git.
   const overrides = status.drift.flatMap(({ object, override }) =>
-    override && isWanted(object) ? [{ ...override, what: `${object.namespace}/${object.name}` }] : [],
+    override && isRelevantObject(object) ? [{ ...override, appName: `${object.namespace}/${object.name}` }] : [],
   );
   const [first] = overrides;
   if (first !== undefined) {
@@ -87,7 +87,7 @@ function problemsOf(source: SourceView, isWanted: (object: SourceObject) => bool
     problems.push({
       id: "SourceOverridden",
       severity: "medium",
-      finding: `the app ${first.what} does not run what the Git source ${name} says: ${first.message}${more}`,
+      finding: `the app ${first.appName} does not run what the Git source ${name} says: ${first.message}${more}`,
       risk: "commits may have no effect on the app",
       command: overrides.length === 1 ? first.command : showCommand,
     });
@@ -122,10 +122,10 @@ function errorProblem(name: string, error: NonNullable<SourceView["status"]["err
             .join(", ")}`,
         ]),
   ];
-  const problem = (id: Problem["id"], what: string, risk: string): Problem => ({
+  const problem = (id: Problem["id"], description: string, risk: string): Problem => ({
     id,
     severity: "medium",
-    finding: `the Git source ${name} ${what}: ${details.join(". ")}`,
+    finding: `the Git source ${name} ${description}: ${details.join(". ")}`,
     risk,
     command,
   });

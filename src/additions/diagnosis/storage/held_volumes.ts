@@ -28,7 +28,7 @@ function heldVolumes({ pods, volumes = [] }: Pick<StorageState, "pods" | "volume
         hold,
         about,
         summary,
-        isNeeded: volume.status.phase !== "Released" && podsUsing(pods, { namespace, name }).length > 0,
+        isUsedByPods: volume.status.phase !== "Released" && podsUsing(pods, { namespace, name }).length > 0,
       },
     ];
   });
@@ -58,7 +58,7 @@ export function heldVolumeCauses(state: StorageState): Cause[] {
     const text = "The pods start when the restore finishes. If it is no longer running, finish it with";
     return { id: "VolumeHeld", summary, evidence, remedy: { text, command: finish } };
   });
-  const volumes = heldVolumes(state).filter(({ isNeeded }) => isNeeded);
+  const volumes = heldVolumes(state).filter(({ isUsedByPods }) => isUsedByPods);
   return [...volumes.map(causeOf), ...paths];
 }
 
@@ -113,10 +113,10 @@ export function heldVolumeFindings(state: StorageState): Finding[] {
   const volumes = heldVolumes(state)
     .filter(({ hold }) => state.nowMs - (timeMs(hold.since) ?? 0) >= overdueAfterMs)
     .map(
-      ({ hold, about, summary, isNeeded }): Finding => ({
+      ({ hold, about, summary, isUsedByPods }): Finding => ({
         id: "VolumeHeld",
         about,
-        severity: isNeeded || hold.pods !== undefined ? "high" : "medium",
+        severity: isUsedByPods || hold.pods !== undefined ? "high" : "medium",
         finding: summary,
         risk: "no pod can start on the volume until it is released",
         command: hold.operation === "unknown" ? hold.finish : `${hold.finish}   # if it is no longer running`,

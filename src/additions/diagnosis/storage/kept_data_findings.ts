@@ -17,21 +17,21 @@ export interface KeptData {
   readonly disk: { readonly sizeBytes: number; readonly availableBytes: number } | undefined;
 }
 
-const significantBytes = 2 ** 30;
-const significantShare = 0.05;
+const largeDataBytes = 2 ** 30;
+const largeDataDiskFraction = 0.05;
 /**
  * The fraction of free space below which a disk counts as low on space. It is higher than the default eviction
  * thresholds, so that there is time to act.
  */
-const lowSpaceShare = 0.2;
+const lowSpaceFraction = 0.2;
 const maxListed = 3;
 
 export function keptDataFindings(kept: readonly KeptData[]): Finding[] {
   return [...Map.groupBy(kept, ({ node }) => node)].flatMap(([node, entries]): Finding[] => {
     const total = entries.reduce((sum, { bytes = 0 }) => sum + bytes, 0);
-    const isLowOnSpace = entries.some(({ disk }) => disk && disk.availableBytes < lowSpaceShare * disk.sizeBytes);
+    const isLowOnSpace = entries.some(({ disk }) => disk && disk.availableBytes < lowSpaceFraction * disk.sizeBytes);
     const isLarge =
-      total >= significantBytes || entries.some(({ disk }) => disk && total >= significantShare * disk.sizeBytes);
+      total >= largeDataBytes || entries.some(({ disk }) => disk && total >= largeDataDiskFraction * disk.sizeBytes);
     if (!isLowOnSpace && !isLarge) return [];
     const largestFirst = entries.toSorted((a, b) => (b.bytes ?? 0) - (a.bytes ?? 0));
     const descriptions = largestFirst.slice(0, maxListed).map(({ subject, reason }) => `${subject} (${reason})`);

@@ -2,7 +2,7 @@ import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts"
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { backupStatusOf } from "../../wherry_api/storage/volume_backup.ts";
-import { command } from "../command_text.ts";
+import { wherryCommand } from "../command_text.ts";
 
 export const hostnameLabel = "kubernetes.io/hostname";
 
@@ -54,7 +54,7 @@ export function podsUsing(pods: readonly Observed<Pod>[], claim: ClaimName): Obs
  */
 export function restoreCommand(volume: Observed<PersistentVolume> | undefined, { namespace, name }: ClaimName): string {
   const source = (volume && backupStatusOf(volume)?.lastGood?.to) ?? "SOURCE";
-  return command(["restore", source, "--volume", name, "--in-place"], namespace);
+  return wherryCommand(["restore", source, "--volume", name, "--in-place"], namespace);
 }
 
 export function usesVolume({ metadata, spec }: Observed<Pod>, { claim }: Pick<LocalVolume, "claim">): boolean {

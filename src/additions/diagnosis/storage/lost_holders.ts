@@ -5,7 +5,7 @@
 import { copyAgeMs, type ReplicaRecord, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import { humanDuration } from "../../../lib/duration.ts";
 import { isUnreachable } from "../causes/node_causes.ts";
-import { command } from "../command_text.ts";
+import { wherryCommand } from "../command_text.ts";
 import { podsUsing, restoreCommand } from "./local_volumes.ts";
 import type { StorageState, VolumeProblem } from "./storage_state.ts";
 
@@ -15,7 +15,13 @@ import type { StorageState, VolumeProblem } from "./storage_state.ts";
  */
 const isFailingOver = ({ state, armed }: ReplicaRecord) => state === "Fencing" || (state === "Protected" && armed);
 
-export function lostHolders({ nodes, pods, volumes = [], nodeStorage = [], nowMs }: StorageState): VolumeProblem[] {
+export function lostHolderProblems({
+  nodes,
+  pods,
+  volumes = [],
+  nodeStorage = [],
+  nowMs,
+}: StorageState): VolumeProblem[] {
   // The node list is empty if the user may not list nodes. Report nothing then, because every node would appear to be
   // removed.
   if (nodes.length === 0) return [];
@@ -49,13 +55,17 @@ export function lostHolders({ nodes, pods, volumes = [], nodeStorage = [], nowMs
     ];
     const reachableNodes = nodes.filter((node) => !isUnreachable(node)).map(({ metadata }) => metadata.name);
     // Volumes that a workload uses together form a group, and fail over together.
-    const group = volumes
+    const groupRecords = volumes
       .filter(({ metadata }) => record.group?.includes(metadata.name))
       .flatMap((member) => replicaRecordOf(member) ?? [])
       .filter((member) => member.holder === holder);
     const successor = record.requested?.node ?? standby ?? "";
-    if (blockedReason === undefined && reachableNodes.includes(successor) && [record, ...group].every(isFailingOver)) {
-      const list = command(["volume", "list"], namespace);
+    if (
+      blockedReason === undefined &&
+      reachableNodes.includes(successor) &&
+      [record, ...groupRecords].every(isFailingOver)
+    ) {
+      const list = wherryCommand(["volume", "list"], namespace);
       return problem(
         `it is ${state}`,
         `It fails over to ${successor} automatically. To follow that, run`,
@@ -63,29 +73,30 @@ export function lostHolders({ nodes, pods, volumes = [], nodeStorage = [], nowMs
         "it fails over automatically",
       );
     }
-    const reportOf = (node: string) => nodeStorage.find((report) => report.node === node)?.copies;
+    const copiesReportedBy = (node: string) => nodeStorage.find((report) => report.node === node)?.copies;
     // Look for copies on all nodes, not only on the current standby, because a former standby may have a better copy.
     // Each node reports two ages:
     // - "ageMs": the age of its newest consistent copy, taken of the whole group at one instant.
     // - "ownAgeMs": the age of its newest copy of this volume alone.
-    const ageOn = (node: string, age: "ageMs" | "ownAgeMs") => {
-      const report = reportOf(node);
-      if (report !== undefined) return report.find((copy) => copy.volume === volume.metadata.name)?.[age];
+    const copyAgeOn = (node: string, ageField: "ageMs" | "ownAgeMs") => {
+      const report = copiesReportedBy(node);
+      if (report !== undefined) return report.find((copy) => copy.volume === volume.metadata.name)?.[ageField];
       return node === standby ? copyAgeMs(record, nowMs) : undefined;
     };
-    const newestCopy = (age: "ageMs" | "ownAgeMs") =>
+    const newestCopy = (ageField: "ageMs" | "ownAgeMs") =>
       reachableNodes
-        .map((node) => ({ node, ageMs: ageOn(node, age) }))
+        .map((node) => ({ node, ageMs: copyAgeOn(node, ageField) }))
         .flatMap(({ node, ageMs }) => (ageMs === undefined ? [] : [{ node, ageMs }]))
         .sort((a, b) => a.ageMs - b.ageMs)[0];
-    const completeCopy = newestCopy("ageMs");
-    const bestCopy = completeCopy ?? newestCopy("ownAgeMs");
+    const consistentCopy = newestCopy("ageMs");
+    const bestCopy = consistentCopy ?? newestCopy("ownAgeMs");
     if (bestCopy === undefined) {
-      const removeAdvice = holderNode === undefined ? "" : `run "${command(["delete", "node", holder])}", and then `;
-      const haveAllReported = reachableNodes.every((node) => reportOf(node) !== undefined);
+      const removeAdvice =
+        holderNode === undefined ? "" : `run "${wherryCommand(["delete", "node", holder])}", and then `;
+      const haveAllReported = reachableNodes.every((node) => copiesReportedBy(node) !== undefined);
       const checkAdvice = haveAllReported
         ? ""
-        : `"${command(["volume", "copies", name], namespace)}" shows which nodes have a copy. `;
+        : `"${wherryCommand(["volume", "copies", name], namespace)}" shows which nodes have a copy. `;
       const hasLostStandby =
         standby !== undefined && !reachableNodes.includes(standby) && copyAgeMs(record, nowMs) !== undefined;
       const noCopyEvidence = haveAllReported
@@ -100,19 +111,19 @@ export function lostHolders({ nodes, pods, volumes = [], nodeStorage = [], nowMs
     }
     const { node, ageMs } = bestCopy;
     const promote = ["volume", "promote", name, ...(node === standby ? [] : ["--to", node])];
-    if (completeCopy === undefined)
+    if (consistentCopy === undefined)
       return problem(
         `${node} has a copy that is ${humanDuration(ageMs)} old, but not from one instant with the workload's other volumes`,
         `Start ${holder} again if you can. Otherwise make sure that it is powered off, and restore the last backup or ` +
           "continue from the copies, which can corrupt a database. The command shows their ages and asks first",
-        command([...promote, "--allow-mixed"], namespace),
+        wherryCommand([...promote, "--allow-mixed"], namespace),
         `only if ${holder} is powered off; the copies on ${node} are from different instants, so a backup may be safer`,
       );
     return problem(
       `${node} has a copy${ageMs === 0 ? "" : ` that is ${humanDuration(ageMs)} old`}`,
       `Start ${holder} again if you can, because the copy lacks the last writes. Otherwise make sure that it is ` +
         "powered off, and continue from the copy. The command shows its age and asks first",
-      command(promote, namespace),
+      wherryCommand(promote, namespace),
       `only if ${holder} is powered off; the copy on ${node} lacks the last writes`,
     );
   });

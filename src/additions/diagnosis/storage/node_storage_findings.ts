@@ -3,7 +3,7 @@
  * file system that stores replicated volumes), and old volume data that the node has kept.
  */
 import { formatBytes, wholeMebibytes } from "../../../lib/byte_size.ts";
-import { command } from "../command_text.ts";
+import { wherryCommand } from "../command_text.ts";
 import type { Finding } from "../finding.ts";
 import {
   isBackedUpByWherry,
@@ -43,24 +43,28 @@ export function nodeStorageFindings(
   input: ProtectionInput & { readonly nodeStorage?: readonly NodeStorage[] },
 ): Finding[] {
   const volumes = volumeProtection(input);
-  const isScheduled = scheduleOf(input.backups)?.volumes === "on";
+  const hasScheduledVolumeBackups = scheduleOf(input.backups)?.volumes === "on";
   return (input.nodeStorage ?? []).flatMap((report) => [
-    ...resticFindings(report, volumes, isScheduled),
+    ...resticFindings(report, volumes, hasScheduledVolumeBackups),
     ...poolFindings(report),
     ...damageFindings(report, volumes),
     ...fullVolumeFindings(report, volumes),
-    ...keptDataFindings(report, volumes),
+    ...replacedDataFindings(report, volumes),
   ]);
 }
 
-function resticFindings(report: NodeStorage, volumes: readonly VolumeProtection[], isScheduled: boolean): Finding[] {
+function resticFindings(
+  report: NodeStorage,
+  volumes: readonly VolumeProtection[],
+  hasScheduledVolumeBackups: boolean,
+): Finding[] {
   const { node, resticProblem } = report;
   if (resticProblem === undefined || !volumes.some((row) => row.node === node && isBackedUpByWherry(row))) return [];
   return [
     {
       id: "ResticMissing",
       about: node,
-      severity: isScheduled ? "high" : "low",
+      severity: hasScheduledVolumeBackups ? "high" : "low",
       finding: `the node ${node} has volumes, but cannot run restic: ${resticProblem}`,
       risk: "backups do not contain the data of its volumes",
       command: `apt-get install restic   # on ${node}, or use its distribution's package manager`,
@@ -92,7 +96,7 @@ function poolFindings({ node, poolSpace, poolProblem }: NodeStorage): Finding[] 
       ...common,
       finding: `the volume pool of the node ${node} is nearly full: ${cause}`,
       risk: "in a full pool, writes to every replicated volume fail, and copying stops",
-      command: `${command(["volume", "copies", "--node", node])}   # delete kept data or snapshots, or free space on the disk`,
+      command: `${wherryCommand(["volume", "copies", "--node", node])}   # delete kept data or snapshots, or free space on the disk`,
     },
   ];
 }
@@ -139,14 +143,14 @@ function fullVolumeFindings({ nearlyFull = [] }: NodeStorage, volumes: readonly 
         severity: "medium",
         finding: `the PVC ${about} uses ${formatBytes(usage.usedBytes)} of ${formatBytes(usage.sizeBytes)}`,
         risk: 'in a full volume, even overwriting a file fails with "Disk quota exceeded"',
-        command: command(["patch", "pvc", claim, "-p", JSON.stringify(patch)], namespace),
+        command: wherryCommand(["patch", "pvc", claim, "-p", JSON.stringify(patch)], namespace),
         autoFixable: false,
       },
     ];
   });
 }
 
-function keptDataFindings({ node, kept }: NodeStorage, volumes: readonly VolumeProtection[]): Finding[] {
+function replacedDataFindings({ node, kept }: NodeStorage, volumes: readonly VolumeProtection[]): Finding[] {
   return volumes.flatMap(({ volume, about, claim, namespace }): Finding[] => {
     const names = kept.filter((each) => each.volume === volume.metadata.name).map(({ snapshot }) => snapshot);
     const [oldest] = names;
@@ -158,7 +162,7 @@ function keptDataFindings({ node, kept }: NodeStorage, volumes: readonly VolumeP
         severity: "low",
         finding: `the node ${node} keeps replaced data of the PVC ${about}: ${names.join(", ")}`,
         risk: "it may have writes that the volume lacks, and it uses space until you delete it",
-        command: `${command(["volume", "copies", claim], namespace)}   # shows its path; to delete it, add --delete ${oldest}`,
+        command: `${wherryCommand(["volume", "copies", claim], namespace)}   # shows its path; to delete it, add --delete ${oldest}`,
         autoFixable: false,
       },
     ];

@@ -3,9 +3,9 @@ import { deployment, pod, podSpec } from "../../inventory/objects.test_support.t
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { composeServiceLabel } from "../../wherry_api/storage/image_volumes.ts";
 import { protectionFindings } from "./protection_findings.ts";
-import { replicaCauses } from "./replica_problems.ts";
+import { volumeReplicaCauses } from "./replica_problems.ts";
 
-type Input = Parameters<typeof protectionFindings>[0] & Parameters<typeof replicaCauses>[0];
+type Input = Parameters<typeof protectionFindings>[0] & Parameters<typeof volumeReplicaCauses>[0];
 
 const nowMs = Date.parse("2026-12-19T12:00:00Z");
 const timeAgo = (minutes: number) => new Date(nowMs - minutes * 60_000).toISOString();
@@ -51,7 +51,7 @@ function replicatedVolume(fields: object, volumeAttributes = {}) {
  * Builds the status of a backup schedule. The times are when the schedule was saved (`set`), when the next backup is
  * `due`, when the `last` backup succeeded, and when the data was verified (`checked`).
  */
-const schedule = (fields: object = {}, problem?: string) => ({
+const scheduleStatus = (fields: object = {}, problem?: string) => ({
   problem,
   state: {
     set: timeAgo(9000),
@@ -84,14 +84,14 @@ describe("backups", () => {
     ]);
   });
 
-  test("a failed or inconsistent backup is reported with its cause and the age of the last good one", () => {
-    expect(findingIds({ volumes: [backedUpVolume("good", 59)], backups: schedule() })).toEqual([]);
-    expect(findingIds({ volumes: [backedUpVolume("inconsistent", 59)], backups: schedule() })).toEqual([
+  test("a failed or inconsistent backup is reported with its cause and the age of the last good backup", () => {
+    expect(findingIds({ volumes: [backedUpVolume("good", 59)], backups: scheduleStatus() })).toEqual([]);
+    expect(findingIds({ volumes: [backedUpVolume("inconsistent", 59)], backups: scheduleStatus() })).toEqual([
       "VolumeBackupInconsistent medium",
     ]);
     const [failed, ...others] = findingsFor({
       volumes: [backedUpVolume("failed", 59)],
-      backups: schedule({ volumeProblem: "the same" }),
+      backups: scheduleStatus({ volumeProblem: "a summary of the same failure" }),
     });
     expect(others).toEqual([]);
     expect(failed).toMatchObject({ about: "shop/data", severity: "high" });
@@ -99,29 +99,31 @@ describe("backups", () => {
     expect(failed?.risk).toStartWith("its last good backup is 25h old");
   });
 
-  test("a volume is overdue if it missed a scheduled backup after it was created", () => {
-    expect(findingIds({ volumes: [backedUpVolume("good", 1500)], backups: schedule() })).toEqual([
+  test("a volume's backup is overdue if a scheduled run missed it, unless the volume was created after that run", () => {
+    expect(findingIds({ volumes: [backedUpVolume("good", 1500)], backups: scheduleStatus() })).toEqual([
       "VolumeBackupOverdue high",
     ]);
-    const late = schedule({ last: timeAgo(1500), due: timeAgo(60) }, "MISSED");
+    const late = scheduleStatus({ last: timeAgo(1500), due: timeAgo(60) }, "MISSED");
     expect(findingIds({ volumes: [backedUpVolume("good", 1500)], backups: late })).toEqual([
       "VolumeBackupOverdue high",
     ]);
     expect(findingIds({ volumes: [backedUpVolume("good", 5)], backups: late })).toEqual([]);
-    expect(findingIds({ volumes: [volume({}, localSpecOnN1, 30)], backups: schedule() })).toEqual([]);
+    expect(findingIds({ volumes: [volume({}, localSpecOnN1, 30)], backups: scheduleStatus() })).toEqual([]);
   });
 
   test("excluded volumes and NFS volumes are never overdue", () => {
     const claims = [optedOutClaim("shop", "owner")];
-    expect(findingIds({ volumes: [volume({}, localSpecOnN1)], claims, backups: schedule() })).toEqual([]);
-    expect(findingIds({ volumes: [volume({}, { nfs: {} })], backups: schedule() })).toEqual(["StorageNotBackedUp low"]);
-    expect(findingIds({ volumes: [volume({}, { nfs: {} })], claims, backups: schedule() })).toEqual([]);
+    expect(findingIds({ volumes: [volume({}, localSpecOnN1)], claims, backups: scheduleStatus() })).toEqual([]);
+    expect(findingIds({ volumes: [volume({}, { nfs: {} })], backups: scheduleStatus() })).toEqual([
+      "StorageNotBackedUp low",
+    ]);
+    expect(findingIds({ volumes: [volume({}, { nfs: {} })], claims, backups: scheduleStatus() })).toEqual([]);
   });
 
   test.each([optedOutClaim("tenant", "other"), optedOutClaim("shop", "successor")])(
     "opting out on an unrelated PVC does not hide a volume's failed backup",
     (claim) => {
-      const overrides = { volumes: [backedUpVolume("failed", 59)], claims: [claim], backups: schedule() };
+      const overrides = { volumes: [backedUpVolume("failed", 59)], claims: [claim], backups: scheduleStatus() };
       expect(findingIds(overrides)).toEqual(["VolumeBackupFailed high"]);
     },
   );
@@ -134,13 +136,13 @@ describe("backups", () => {
     ["off", []],
     ["on", []],
   ])("with bindMounts set to %s, a bind mount yields the findings %j", (bindMounts, expected) => {
-    expect(findingIds({ pods: podsWithBindMount, backups: schedule({ bindMounts }) })).toEqual(expected);
+    expect(findingIds({ pods: podsWithBindMount, backups: scheduleStatus({ bindMounts }) })).toEqual(expected);
   });
 
-  test("a bind mount that its node cannot back up is reported until the user excludes it", () => {
+  test("a bind mount that cannot be backed up is reported until the user excludes it", () => {
     const lastAttempt = { time: timeAgo(59), result: "excluded", problem: "it is in Wherry's data directory" };
     const itemStatuses = { "bind-mount/shop/shop/srv/pgdata@n1": { version: 1, title: "", lastAttempt } };
-    const overrides = { backupObjects: { itemStatuses }, backups: schedule({ bindMounts: "on" }) };
+    const overrides = { backupObjects: { itemStatuses }, backups: scheduleStatus({ bindMounts: "on" }) };
     expect(findingsFor({ ...overrides, pods: podsWithBindMount })).toMatchObject([
       { id: "MountsNotBackedUp", severity: "medium", finding: expect.stringContaining(lastAttempt.problem) },
     ]);
@@ -155,7 +157,7 @@ describe("backups", () => {
       const deployments = [deployment("web", podSpec(["/srv/logs"], { nodeName: "n1" }), { annotations })];
       return findingIds({
         backupObjects: { deployments, namespaces: [{ metadata: { name: "shop" } }] },
-        backups: schedule(),
+        backups: scheduleStatus(),
       });
     };
     expect(idsWithAnnotations({})).toEqual(["HostPathsNotBackedUp low"]);
@@ -164,14 +166,14 @@ describe("backups", () => {
   });
 
   test("each failed backup item gets a finding, unless the item no longer exists", () => {
-    const dumped = pod("pg", podSpec([]), { annotations: { "wherry.io/backup-dump-command": "pg_dump" } });
+    const podWithDump = pod("pg", podSpec([]), { annotations: { "wherry.io/backup-dump-command": "pg_dump" } });
     const failed = { version: 1, title: "image shop:1", lastAttempt: { time: timeAgo(59), result: "failed" } };
     const items = ["bind-mount/shop/shop/srv/pgdata@n1", "dump/shop/pod/pg", "dump/shop/pod/gone", "image/shop:1"];
     const found = findingsFor({
       volumes: [backedUpVolume("failed", 59)],
-      pods: [...podsWithBindMount, dumped],
+      pods: [...podsWithBindMount, podWithDump],
       backupObjects: { itemStatuses: Object.fromEntries(items.map((id) => [id, failed])) },
-      backups: schedule({ bindMounts: "on" }),
+      backups: scheduleStatus({ bindMounts: "on" }),
     });
     expect(found.map(({ id, about, severity }) => `${id} ${about} ${severity}`)).toEqual([
       "VolumeBackupFailed bind-mount/shop/shop/srv/pgdata@n1 high",
@@ -182,12 +184,12 @@ describe("backups", () => {
   });
 
   test("a legacy schedule without volume backups is reported only if volumes exist", () => {
-    const [volumes, backups] = [[volume({}, localSpecOnN1)], schedule({ volumes: undefined })];
+    const [volumes, backups] = [[volume({}, localSpecOnN1)], scheduleStatus({ volumes: undefined })];
     expect(findingsFor({ volumes, backups })).toMatchObject([
       { id: "VolumesNotBackedUp", severity: "medium", command: "wherry backup schedule --volumes" },
     ]);
     expect(findingIds({ backups })).toEqual([]);
-    expect(findingIds({ volumes, backups: schedule({ volumes: "off" }) })).toEqual(["VolumesNotBackedUp low"]);
+    expect(findingIds({ volumes, backups: scheduleStatus({ volumes: "off" }) })).toEqual(["VolumesNotBackedUp low"]);
   });
 
   test.each([
@@ -195,7 +197,7 @@ describe("backups", () => {
     [{ checked: timeAgo(4000) }, "BackupCheckOverdue medium"],
     [{ volumeProblem: "dump of pod shop/db-0: NOT SAVED" }, "BackupIncomplete medium"],
   ])("the schedule's state %j is reported as %s", (fields, id) => {
-    expect(findingIds({ volumes: [backedUpVolume("good", 59)], backups: schedule(fields) })).toEqual([id]);
+    expect(findingIds({ volumes: [backedUpVolume("good", 59)], backups: scheduleStatus(fields) })).toEqual([id]);
   });
 });
 
@@ -237,8 +239,8 @@ describe("replicated volumes", () => {
       spec: { volumes: [{ persistentVolumeClaim: { claimName } }] },
       status: { phase: "Running" },
     });
-    expect(replicaCauses(input({ volumes, pods: [pod("data")] }))).toMatchObject([{ id: "VolumeConflict" }]);
-    expect(replicaCauses(input({ volumes, pods: [pod("other")] }))).toEqual([]);
+    expect(volumeReplicaCauses(input({ volumes, pods: [pod("data")] }))).toMatchObject([{ id: "VolumeConflict" }]);
+    expect(volumeReplicaCauses(input({ volumes, pods: [pod("other")] }))).toEqual([]);
   });
 
   test("without quorum, only volumes with active automatic failover are reported as frozen", () => {

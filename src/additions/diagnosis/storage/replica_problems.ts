@@ -16,7 +16,7 @@ import {
 } from "../../../kinds/storage/replicated.ts";
 import { humanDuration } from "../../../lib/duration.ts";
 import { isUnreachable } from "../causes/node_causes.ts";
-import { command } from "../command_text.ts";
+import { wherryCommand } from "../command_text.ts";
 import type { Cause } from "../diagnosis.ts";
 import type { Finding, Severity } from "../finding.ts";
 import { podsUsing } from "./local_volumes.ts";
@@ -35,28 +35,38 @@ export interface ReplicaInput extends ProtectionInput {
  * How long a transitional state may last before it is reported. Choosing a standby, promoting it and arming failover
  * normally take seconds.
  */
-const settleMs = 60_000;
+const transitionGraceMs = 60_000;
 /** How long the first copy may take before it is reported, because the volume may be large. */
 const firstCopyGraceMs = 30 * 60_000;
 
 export function replicaFindings(input: ReplicaInput): Finding[] {
-  return replicatedVolumes(input).flatMap((row): Finding[] => {
-    const outage = outageOf(row, input);
+  return replicatedVolumes(input).flatMap((protection): Finding[] => {
+    const outage = outageOf(protection, input);
     if (outage === undefined)
-      return row.record === undefined ? [] : [...riskFindings(row, row.record, input), ...strandedFindings(row, input)];
+      return protection.record === undefined
+        ? []
+        : [...riskFindings(protection, protection.record, input), ...strandedFindings(protection, input)];
     const { id, summary, risk, remedyCommand, hint } = outage;
     const commandLine = `${remedyCommand}   # ${hint}`;
     return [
-      { id, about: row.about, severity: "high", finding: summary, risk, command: commandLine, autoFixable: false },
+      {
+        id,
+        about: protection.about,
+        severity: "high",
+        finding: summary,
+        risk,
+        command: commandLine,
+        autoFixable: false,
+      },
     ];
   });
 }
 
 /** Explains why these pods cannot use their replicated volumes. */
-export function replicaCauses(input: ReplicaInput & { readonly pods: readonly Observed<Pod>[] }): Cause[] {
+export function volumeReplicaCauses(input: ReplicaInput & { readonly pods: readonly Observed<Pod>[] }): Cause[] {
   return replicatedVolumes(input)
     .filter(({ namespace, claim: name }) => podsUsing(input.pods, { namespace, name }).length > 0)
-    .flatMap((row) => outageOf(row, input) ?? [])
+    .flatMap((protection) => outageOf(protection, input) ?? [])
     .map(({ id, summary, risk, remedyCommand, hint }) => ({
       id,
       summary,
@@ -85,15 +95,15 @@ interface Outage extends Pick<Cause, "summary"> {
   readonly hint: string;
 }
 
-function outageOf(row: VolumeProtection, input: ReplicaInput): Outage | undefined {
-  const { about, claim, namespace, record, volume } = row;
-  const copiesCommand = command(["volume", "copies", claim], namespace);
+function outageOf(protection: VolumeProtection, input: ReplicaInput): Outage | undefined {
+  const { about, claim, namespace, record, volume } = protection;
+  const copiesCommand = wherryCommand(["volume", "copies", claim], namespace);
   if (record === undefined)
     return {
       id: "ReplicaRecordUnreadable",
       summary: `the annotation ${replicaAnnotation} of the volume of the PVC ${about} is missing or unreadable`,
       risk: "no pod can start on the volume; its data is unchanged",
-      remedyCommand: command(["get", "pv", volume.metadata.name, "-o", "yaml"]),
+      remedyCommand: wherryCommand(["get", "pv", volume.metadata.name, "-o", "yaml"]),
       hint: "if a later release wrote it, upgrade Wherry; otherwise undo the edit",
     };
   const { state, holder, standby, reason, armed } = record;
@@ -103,7 +113,7 @@ function outageOf(row: VolumeProtection, input: ReplicaInput): Outage | undefine
       id: "VolumeFrozen",
       summary: `the pods that use the PVC ${about} are frozen, because the cluster has no quorum`,
       risk: "a volume with automatic failover stops without quorum, so that it never has two writers",
-      remedyCommand: command(["member", "list"]),
+      remedyCommand: wherryCommand(["member", "list"]),
       hint: "start the unreachable members; the pods then continue",
     };
   }
@@ -113,17 +123,18 @@ function outageOf(row: VolumeProtection, input: ReplicaInput): Outage | undefine
       summary: `the copies of the PVC ${about} disagree with the cluster's record${reasonSuffix(reason)}`,
       risk: "no pod starts on the volume until you choose a copy; nothing is overwritten",
       remedyCommand: copiesCommand,
-      hint: `compare the copies, then choose one with "${command(["volume", "promote", claim, "--to", "NODE"], namespace)}"`,
+      hint: `compare the copies, then choose one with "${wherryCommand(["volume", "promote", claim, "--to", "NODE"], namespace)}"`,
     };
   if (state === "Fencing")
     return {
       id: "VolumeFrozen",
       summary: `the PVC ${about} is failing over from ${holder} to ${record.requested?.node ?? standby}`,
       risk: `its pods on ${holder} are frozen, and start on the other node after about 30 s`,
-      remedyCommand: command(["get", "nodes"]),
+      remedyCommand: wherryCommand(["get", "nodes"]),
       hint: "if it takes longer, check that the other node is ready",
     };
-  if (state !== "Promoting" || (reason === undefined && stateAgeMs(record, input) < settleMs)) return undefined;
+  if (state !== "Promoting" || (reason === undefined && stateAgeMs(record, input) < transitionGraceMs))
+    return undefined;
   return {
     id: "VolumePromotionStuck",
     summary: `the node ${holder} has not finished taking over the PVC ${about}${reasonSuffix(reason)}`,
@@ -133,10 +144,10 @@ function outageOf(row: VolumeProtection, input: ReplicaInput): Outage | undefine
   };
 }
 
-function riskFindings(row: VolumeProtection, record: ReplicaRecord, input: ReplicaInput): Finding[] {
+function riskFindings(protection: VolumeProtection, record: ReplicaRecord, input: ReplicaInput): Finding[] {
   // Without quorum, the record may be out of date, so report nothing.
   if (input.servers?.hasQuorum === false) return [];
-  const { about, volume, claim, namespace } = row;
+  const { about, volume, claim, namespace } = protection;
   const { state, holder, standby, reason, armed, failoverBlocked } = record;
   const makeFinding = (
     id: Finding["id"],
@@ -145,9 +156,9 @@ function riskFindings(row: VolumeProtection, record: ReplicaRecord, input: Repli
     risk: string,
     commandLine: string,
   ): Finding[] => [{ id, about, severity, finding, risk, command: commandLine, autoFixable: false }];
-  const isSettled = stateAgeMs(record, input) >= settleMs;
+  const isPastGrace = stateAgeMs(record, input) >= transitionGraceMs;
   const onlyCopyRisk = `only ${holder} has its data`;
-  if (state === "Alone" && isSettled)
+  if (state === "Alone" && isPastGrace)
     return makeFinding(
       "VolumeNoStandby",
       // Use low severity in a single-node cluster, which cannot have a standby.
@@ -155,13 +166,13 @@ function riskFindings(row: VolumeProtection, record: ReplicaRecord, input: Repli
       `the replicated PVC ${about} has no standby${reasonSuffix(reason)}`,
       onlyCopyRisk,
       input.nodes.length === 1
-        ? `${command(["token", "create"])}   # then join a second server, with btrfs-progs installed`
-        : `${command(["get", "nodes"])}   # another server must be ready, and have btrfs-progs installed`,
+        ? `${wherryCommand(["token", "create"])}   # then join a second server, with btrfs-progs installed`
+        : `${wherryCommand(["get", "nodes"])}   # another server must be ready, and have btrfs-progs installed`,
     );
   const ageMs = copyAgeMs(record, input.nowMs);
   // "Protected" means only that the standby's lag is within the StorageClass's `maxLoss`. A large `maxLoss` could hide
   // that copying has stopped, so check the copy's age too.
-  const isStalled = state === "Protected" && (ageMs ?? 0) >= settleMs;
+  const isStalled = state === "Protected" && (ageMs ?? 0) >= transitionGraceMs;
   if (state === "Behind" || isStalled || (state === "Copying" && stateAgeMs(record, input) >= firstCopyGraceMs)) {
     const noFailoverNote = isStalled ? "" : ", and there is no automatic failover";
     return makeFinding(
@@ -171,17 +182,17 @@ function riskFindings(row: VolumeProtection, record: ReplicaRecord, input: Repli
       ageMs === undefined ? onlyCopyRisk : `if ${holder} fails, later writes are lost${noFailoverNote}`,
       standby !== undefined && isLost(standby, input)
         ? `systemctl restart wherry   # on ${standby}, after you check its power and network`
-        : `${command(["volume", "copies", claim], namespace)}   # copying resumes after you fix the cause`,
+        : `${wherryCommand(["volume", "copies", claim], namespace)}   # copying resumes after you fix the cause`,
     );
   }
   const wantsFailover = replicationParameters(volume).failoverAfterMs !== undefined;
-  if (!wantsFailover || state !== "Protected" || (failoverBlocked === undefined && (armed || !isSettled))) return [];
+  if (!wantsFailover || state !== "Protected" || (failoverBlocked === undefined && (armed || !isPastGrace))) return [];
   return makeFinding(
     "FailoverNotArmed",
     "medium",
     `automatic failover of the PVC ${about} is not armed${reasonSuffix(failoverBlocked)}`,
     `if ${holder} fails, its pods stay down until you promote the standby`,
-    `${command(["describe", "pv", volume.metadata.name])}${failoverBlocked === undefined ? `   # its events give the cause, such as no watchdog on ${holder}` : ""}`,
+    `${wherryCommand(["describe", "pv", volume.metadata.name])}${failoverBlocked === undefined ? `   # its events give the cause, such as no watchdog on ${holder}` : ""}`,
   );
 }
 
@@ -197,7 +208,7 @@ function strandedFindings({ about, volume, claim, namespace }: VolumeProtection,
         severity: "medium",
         finding: `the former holder ${node} cannot set aside its data of the PVC ${about}: ${stranded.reason}`,
         risk: `${stranded.path} on ${node} may have files that no other node has, and ${node} cannot be the standby`,
-        command: `${command(["volume", "copies", claim], namespace)}   # copy the files that you need, then fix the cause`,
+        command: `${wherryCommand(["volume", "copies", claim], namespace)}   # copy the files that you need, then fix the cause`,
         autoFixable: false,
       },
     ];

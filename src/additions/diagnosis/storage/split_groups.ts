@@ -6,11 +6,11 @@
 import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
 import { groupsOf, takeInventory } from "../../inventory/inventory.ts";
-import { command } from "../command_text.ts";
+import { wherryCommand } from "../command_text.ts";
 import type { Finding } from "../finding.ts";
 import type { ProtectionInput } from "./volume_protection.ts";
 
-const changingStates: readonly (string | undefined)[] = ["Switching", "Fencing", "Promoting", "Conflict"];
+const unsettledReplicaStates: readonly (string | undefined)[] = ["Switching", "Fencing", "Promoting", "Conflict"];
 
 export function splitGroupFindings({ volumes, claims, pods }: ProtectionInput): Finding[] {
   return groupsOf(takeInventory({ volumes, claims, pods })).flatMap(({ items }): Finding[] => {
@@ -21,7 +21,7 @@ export function splitGroupFindings({ volumes, claims, pods }: ProtectionInput): 
     if (first === undefined || members.every(({ node }) => node === first.node)) return [];
     // The volumes may be on different nodes temporarily, during a failover or while a move or restore has locked one of
     // them (a "hold").
-    if (members.some(({ volume }) => holdOf(volume) || changingStates.includes(replicaRecordOf(volume)?.state)))
+    if (members.some(({ volume }) => holdOf(volume) || unsettledReplicaStates.includes(replicaRecordOf(volume)?.state)))
       return [];
     const locations = members.map(({ name, node }) => `${name} on ${node}`).join(", ");
     return [
@@ -31,7 +31,7 @@ export function splitGroupFindings({ volumes, claims, pods }: ProtectionInput): 
         severity: "high",
         finding: `volumes that pods in ${first.namespace} use together are on different nodes: ${locations}`,
         risk: "the pods cannot be scheduled",
-        command: command(["volume", "move", first.name, "--to", first.node], first.namespace),
+        command: wherryCommand(["volume", "move", first.name, "--to", first.node], first.namespace),
         autoFixable: false,
       },
     ];

@@ -4,7 +4,7 @@ import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { humanDuration } from "../../../lib/duration.ts";
 import { includeMountsAnnotation, skipMountsAnnotation } from "../../inventory/host_path_items.ts";
 import { backupAnnotation } from "../../wherry_api/storage/volume_backup.ts";
-import { command } from "../command_text.ts";
+import { wherryCommand } from "../command_text.ts";
 import type { Finding } from "../finding.ts";
 import {
   type ItemProtection,
@@ -19,7 +19,7 @@ import {
  * The command to suggest for retrying. Saving the backup schedule again immediately starts a backup and verifies its
  * data.
  */
-const rescheduleCommand = command(["backup", "schedule", "--volumes"]);
+const retryBackupCommand = wherryCommand(["backup", "schedule", "--volumes"]);
 /**
  * The time after which a verification of the backup data is overdue. A schedule verifies the data after a backup, at
  * most once a day.
@@ -27,18 +27,18 @@ const rescheduleCommand = command(["backup", "schedule", "--volumes"]);
 const verificationOverdueMs = 48 * 3_600_000;
 
 export function volumeBackupFindings(input: ProtectionInput & { readonly nowMs: number }): Finding[] {
-  const all = itemProtection(input);
-  const items = all.filter(isBackedUpByWherry);
+  const allItems = itemProtection(input);
+  const includedItems = allItems.filter(isBackedUpByWherry);
   const schedule = scheduleOf(input.backups);
   const isScheduled = schedule?.volumes === "on";
-  const itemFindings = items.flatMap((row) => itemFinding(row, isScheduled, input.nowMs) ?? []);
+  const itemFindings = includedItems.flatMap((item) => itemFinding(item, isScheduled, input.nowMs) ?? []);
   if (schedule === undefined) return itemFindings;
   if (!isScheduled)
-    return [...volumesOffFindings(schedule, items), ...itemFindings, ...verificationFindings(schedule, [])];
+    return [...volumesOffFindings(schedule, includedItems), ...itemFindings, ...verificationFindings(schedule, [])];
   return [
     ...(itemFindings.length > 0 ? itemFindings : incompleteBackupFindings(schedule)),
-    ...verificationFindings(schedule, items),
-    ...leftOutFindings(all),
+    ...verificationFindings(schedule, includedItems),
+    ...leftOutFindings(allItems),
   ];
 }
 
@@ -56,25 +56,25 @@ const findingsByBackupState = {
   overdue: { id: "VolumeBackupOverdue", severity: "high", text: "is overdue" },
 } as const;
 
-function itemFinding(row: ItemProtection, isScheduled: boolean, nowMs: number): Finding | undefined {
-  const { kind, claim, backup, backupProblem = "no cause was recorded", lastGoodMs } = row;
+function itemFinding(item: ItemProtection, isScheduled: boolean, nowMs: number): Finding | undefined {
+  const { kind, claim, backup, backupProblem = "no cause was recorded", lastGoodMs } = item;
   if (backup !== "failed" && backup !== "inconsistent" && backup !== "overdue") return undefined;
   const { id, severity, text } = findingsByBackupState[backup];
   return {
     id: kind === "dump" || kind === "image" ? "BackupIncomplete" : id,
-    about: claim === undefined ? row.id : `${row.namespace}/${claim}`,
+    about: claim === undefined ? item.id : `${item.namespace}/${claim}`,
     // Without a schedule, the severity is low: the user ran the backup manually and saw its error, and no later backup
     // would clear the finding.
     // For an image, the severity is medium, because an image can usually be rebuilt.
     severity: !isScheduled ? "low" : kind === "image" ? "medium" : severity,
-    finding: `the backup of ${nameOf(row)} ${text}${backup === "overdue" ? "" : `: ${backupProblem}`}`,
+    finding: `the backup of ${nameOf(item)} ${text}${backup === "overdue" ? "" : `: ${backupProblem}`}`,
     risk:
       lastGoodMs === undefined
         ? "it has no good backup, so its data is lost if its disk fails"
         : `its last good backup is ${humanDuration(nowMs - lastGoodMs)} old; later changes cannot be restored`,
     command: isScheduled
-      ? `${rescheduleCommand}   # after you fix the cause; backs up now`
-      : `${command(["backup", "now", "--to", "DESTINATION"])}   # after you fix the cause`,
+      ? `${retryBackupCommand}   # after you fix the cause; backs up now`
+      : `${wherryCommand(["backup", "now", "--to", "DESTINATION"])}   # after you fix the cause`,
     autoFixable: false,
   };
 }
@@ -90,7 +90,7 @@ function volumesOffFindings({ volumes }: ScheduleState, items: readonly ItemProt
       severity: volumes === "off" ? "low" : "medium",
       finding: `the backup schedule ${cause}, and does not save volume data${hasBindMounts ? " or bind mounts" : ""}`,
       risk: `a restore brings back the objects, but not the data of ${namesOf(items)}`,
-      command: hasBindMounts ? `${rescheduleCommand} --bind-mounts` : rescheduleCommand,
+      command: hasBindMounts ? `${retryBackupCommand} --bind-mounts` : retryBackupCommand,
       autoFixable: false,
     },
   ];
@@ -106,15 +106,15 @@ const leftOutIds = [
   "HostPathsNotBackedUp",
   "StorageNotBackedUp",
 ] as const;
-export const isLeftOutFinding = (findingId: string): boolean => leftOutIds.some((id) => id === findingId);
+export const isNotBackedUpFinding = (findingId: string): boolean => leftOutIds.some((id) => id === findingId);
 
 /**
  * Reports data that backups leave out. Host paths and other storage types get low severity, because they often hold
  * logs or are backed up separately.
  */
-function leftOutFindings(all: readonly ItemProtection[]): Finding[] {
-  const unrequested = all.filter(({ backup }) => backup === "not-requested");
-  const unsupported = all.filter(({ backup }) => backup === "unsupported");
+function leftOutFindings(allItems: readonly ItemProtection[]): Finding[] {
+  const unrequested = allItems.filter(({ backup }) => backup === "not-requested");
+  const unsupported = allItems.filter(({ backup }) => backup === "unsupported");
   const unsupportedPaths = unsupported.filter(({ kind }) => kind === "bind-mount" || kind === "host-path");
   const findingFor = (
     id: (typeof leftOutIds)[number],
@@ -135,29 +135,29 @@ function leftOutFindings(all: readonly ItemProtection[]): Finding[] {
       "BindMountsNotBackedUp",
       unrequested.filter(({ kind }) => kind === "bind-mount"),
       "the schedule is from an earlier release",
-      () => `${command(["backup", "schedule", "--bind-mounts"])}   # or --no-bind-mounts, if they need no backup`,
+      () => `${wherryCommand(["backup", "schedule", "--bind-mounts"])}   # or --no-bind-mounts, if they need no backup`,
     ),
     ...findingFor(
       "MountsNotBackedUp",
       unsupportedPaths,
       unsupportedPaths[0]?.backupProblem ?? "",
       ({ path = "", namespace, workload = "pod/NAME" }) =>
-        `${command(["edit", workload], namespace)}   # mount another directory, or add ${skipMountsAnnotation}: ${path} if it needs no backup`,
+        `${wherryCommand(["edit", workload], namespace)}   # mount another directory, or add ${skipMountsAnnotation}: ${path} if it needs no backup`,
     ),
     ...findingFor(
       "HostPathsNotBackedUp",
       unrequested.filter(({ kind }) => kind === "host-path"),
       "host paths are saved only on request",
       ({ path = "", namespace, workload = "pod/NAME" }) =>
-        `${command(["edit", workload], namespace)}   # add the pod annotation ${includeMountsAnnotation}: ${path}, or ${skipMountsAnnotation} if it needs no backup`,
+        `${wherryCommand(["edit", workload], namespace)}   # add the pod annotation ${includeMountsAnnotation}: ${path}, or ${skipMountsAnnotation} if it needs no backup`,
     ),
     ...findingFor(
       "StorageNotBackedUp",
-      unsupported.filter((row) => !unsupportedPaths.includes(row)),
+      unsupported.filter((item) => !unsupportedPaths.includes(item)),
       "only local and replicated volumes are saved",
       ({ id, claim, namespace }) => {
         const target = claim === undefined ? ["pv", id.replace("volume/", "")] : ["pvc", claim];
-        const line = command(["annotate", ...target, `${backupAnnotation}=false`], claim && namespace);
+        const line = wherryCommand(["annotate", ...target, `${backupAnnotation}=false`], claim && namespace);
         return `${line}   # once something else backs it up`;
       },
     ),
@@ -176,7 +176,7 @@ function incompleteBackupFindings({ volumeProblem }: ScheduleState): Finding[] {
       severity: "medium",
       finding: `the last scheduled backup is incomplete: ${volumeProblem}`,
       risk: "that part cannot be restored from this backup",
-      command: `${rescheduleCommand}   # after you fix the cause; backs up now`,
+      command: `${retryBackupCommand}   # after you fix the cause; backs up now`,
       autoFixable: false,
     },
   ];
@@ -193,20 +193,26 @@ function verificationFindings(schedule: ScheduleState, items: readonly ItemProte
         severity: "high",
         finding: `the volume data in ${to} cannot be read back: ${checkProblem}`,
         risk: "the backups may be damaged, and old volume data is not pruned",
-        command: `${command(["backup", "verify", `${to.replace(/\/$/, "")}/${file}`])}   # if it is damaged, schedule backups to a new destination`,
+        command: `${wherryCommand(["backup", "verify", `${to.replace(/\/$/, "")}/${file}`])}   # if it is damaged, schedule backups to a new destination`,
         autoFixable: false,
       },
     ];
-  const [lastMs, sinceMs] = [timeMs(last), timeMs(checked ?? set)];
+  const [lastBackupMs, unverifiedSinceMs] = [timeMs(last), timeMs(checked ?? set)];
   const hasData = items.some(({ lastGoodMs }) => lastGoodMs !== undefined);
-  if (!hasData || lastMs === undefined || sinceMs === undefined || lastMs - sinceMs < verificationOverdueMs) return [];
+  if (
+    !hasData ||
+    lastBackupMs === undefined ||
+    unverifiedSinceMs === undefined ||
+    lastBackupMs - unverifiedSinceMs < verificationOverdueMs
+  )
+    return [];
   return [
     {
       id: "BackupCheckOverdue",
       severity: "medium",
       finding: `the volume data in ${to} has not been read back since ${checked ?? "the schedule was set"}`,
       risk: "damage to the backups would not be noticed until a restore",
-      command: `${rescheduleCommand}   # backs up and checks now`,
+      command: `${retryBackupCommand}   # backs up and checks now`,
       autoFixable: false,
     },
   ];

@@ -4,10 +4,10 @@ import type { Observed } from "../../../kinds/kind.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { holdOf, type VolumeHold } from "../../../kinds/storage/volume_hold.ts";
 import { isUnreachable } from "../causes/node_causes.ts";
-import { command, quoted } from "../command_text.ts";
+import { quoted, wherryCommand } from "../command_text.ts";
 import type { Cause } from "../diagnosis.ts";
 import type { Finding } from "../finding.ts";
-import { eventsOf, isDone, isReady, lastSeenMs, statusesOf } from "../pod_view.ts";
+import { containerStatusesOf, eventsOf, isReady, isSucceededOrDeleting, lastSeenMs } from "../pod_view.ts";
 import {
   type ClaimName,
   hostnameLabel,
@@ -16,7 +16,7 @@ import {
   podsUsing,
   restoreCommand,
 } from "./local_volumes.ts";
-import { lostHolders } from "./lost_holders.ts";
+import { lostHolderProblems } from "./lost_holders.ts";
 import type { StorageState, VolumeProblem } from "./storage_state.ts";
 
 /**
@@ -25,14 +25,14 @@ import type { StorageState, VolumeProblem } from "./storage_state.ts";
  */
 export function volumeCauses(state: StorageState): Cause[] {
   return [
-    ...[...strandedVolumes(state), ...lostHolders(state)].filter(({ pods }) => pods.length > 0),
-    ...missingDirectories(state),
+    ...[...unavailableNodeProblems(state), ...lostHolderProblems(state)].filter(({ pods }) => pods.length > 0),
+    ...missingDirectoryProblems(state),
   ].map(({ cause }) => cause);
 }
 
 /** Returns findings for unusable volumes. Unlike `volumeCauses`, this includes PVCs that no pod currently uses. */
 export function volumeFindings(state: StorageState): Finding[] {
-  return [...strandedVolumes(state), ...lostHolders(state), ...missingDirectories(state)].map(
+  return [...unavailableNodeProblems(state), ...lostHolderProblems(state), ...missingDirectoryProblems(state)].map(
     ({ cause, about, pods, risk, hint }) => ({
       id: cause.id,
       about,
@@ -45,7 +45,7 @@ export function volumeFindings(state: StorageState): Finding[] {
   );
 }
 
-function strandedVolumes({ nodes, pods, volumes = [] }: StorageState): VolumeProblem[] {
+function unavailableNodeProblems({ nodes, pods, volumes = [] }: StorageState): VolumeProblem[] {
   // The node list is empty if the user may not list nodes. Report nothing then, because every node would appear to be
   // removed.
   if (nodes.length === 0) return [];
@@ -104,7 +104,7 @@ function lostNodeProblem(
       remedy: {
         text:
           `Only ${node} has this data, so deleting the pod does not help. If ${node} is permanently lost, run ` +
-          `"${command(["delete", "node", node])}", and then restore a backup on another node with "${restore}". ` +
+          `"${wherryCommand(["delete", "node", node])}", and then restore a backup on another node with "${restore}". ` +
           `Otherwise check its power and network. On ${node}, run`,
         command: "systemctl restart wherry",
       },
@@ -121,7 +121,7 @@ function removedNodeProblem(
   restore: string,
 ): VolumeProblem {
   const about = `${claim.namespace}/${claim.name}`;
-  const deleteClaimCommand = command(["delete", "pvc", claim.name], claim.namespace);
+  const deleteClaimCommand = wherryCommand(["delete", "pvc", claim.name], claim.namespace);
   return {
     about,
     pods,
@@ -134,7 +134,7 @@ function removedNodeProblem(
           `To restore a backup on another node, run "${restore}". If there is no copy at all, run "${deleteClaimCommand}" and ` +
           "re-create the PVC and its pod: the new volume is empty. If a node has the directory, because " +
           `${node} was renamed or you copied the data, run`,
-        command: command(["volume", "adopt", claim.name, "--node", "NODE"], claim.namespace),
+        command: wherryCommand(["volume", "adopt", claim.name, "--node", "NODE"], claim.namespace),
       },
     },
     risk: `; "${restore}" restores a backup, and "${deleteClaimCommand}" lets you start again with an empty volume`,
@@ -147,11 +147,11 @@ const missingPathPattern = /for volume "([^"]+)" : path "(.+)" does not exist$/;
 /** The reasons that a container may report while it waits for a mount. */
 const mountWaitReasons = new Set(["ContainerCreating", "PodInitializing", "CrashLoopBackOff"]);
 
-function missingDirectories({ pods, volumes = [], events = [] }: StorageState): VolumeProblem[] {
+function missingDirectoryProblems({ pods, volumes = [], events = [] }: StorageState): VolumeProblem[] {
   const blockedPods = pods.flatMap((pod) => {
     const { name, namespace, uid } = pod.metadata;
     const node = pod.spec.nodeName;
-    if (!node || isReady(pod) || isDone(pod)) return [];
+    if (!node || isReady(pod) || isSucceededOrDeleting(pod)) return [];
     // Compare the UID too, because a StatefulSet reuses pod names and events outlive their pods.
     const event = eventsOf({ events }, "Pod", name, "FailedMount").find(
       ({ involvedObject }) => involvedObject.namespace === namespace && (involvedObject.uid ?? uid) === uid,
@@ -168,8 +168,8 @@ function missingDirectories({ pods, volumes = [], events = [] }: StorageState): 
     const about = claim === undefined ? volume : `${claim.namespace}/${claim.name}`;
     const persistentVolume = volumes.find(({ metadata }) => metadata.name === volume);
     const subject = claim?.name ?? `pv/${volume}`;
-    const adopt = command(["volume", "adopt", subject, "--node", node, "--path", "DIRECTORY"], claim?.namespace);
-    const restore =
+    const adopt = wherryCommand(["volume", "adopt", subject, "--node", node, "--path", "DIRECTORY"], claim?.namespace);
+    const restoreAdvice =
       claim === undefined
         ? ""
         : `If it was deleted, restore a backup with "${restoreCommand(persistentVolume, claim)}". `;
@@ -182,7 +182,7 @@ function missingDirectories({ pods, volumes = [], events = [] }: StorageState): 
         evidence,
         remedy: {
           text:
-            `The pod starts when the directory is back. ${restore}If the data is elsewhere, run "${adopt}". ` +
+            `The pod starts when the directory is back. ${restoreAdvice}If the data is elsewhere, run "${adopt}". ` +
             `Creating the directory with mkdir gives the pod an empty volume. If its disk is not mounted, run on ${node}`,
           command: `mount -a && ls -ld ${quoted(path)}`,
         },
@@ -199,7 +199,7 @@ function missingDirectories({ pods, volumes = [], events = [] }: StorageState): 
  * FailedMount events.
  */
 function hasMountedSince(pod: Observed<Pod>, atMs: number): boolean {
-  return statusesOf(pod).some(({ state, lastState }) => {
+  return containerStatusesOf(pod).some(({ state, lastState }) => {
     const reason = state?.waiting?.reason;
     const started = state?.running ?? state?.terminated ?? lastState?.terminated;
     return (reason !== undefined && !mountWaitReasons.has(reason)) || (timeMs(started?.startedAt) ?? 0) > atMs;

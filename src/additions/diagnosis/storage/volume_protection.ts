@@ -35,13 +35,13 @@ export interface ScheduleState {
  * The state of scheduled backups. It is "none" if no backups are scheduled, and undefined if the schedule cannot be
  * read.
  */
-export type Backups =
+export type BackupScheduleStatus =
   | "none"
   | { readonly problem: string | undefined; readonly state?: ScheduleState | undefined }
   | undefined;
 
 export interface ProtectionInput extends Pick<InventoryInput, "volumes" | "claims" | "pods"> {
-  readonly backups?: Backups;
+  readonly backups?: BackupScheduleStatus;
   readonly backupObjects?: BackupObjects | undefined;
 }
 
@@ -93,7 +93,7 @@ export interface VolumeProtection extends BackupProtection {
  */
 const clockSlackMs = 60_000;
 
-export const scheduleOf = (backups: Backups) => (typeof backups === "object" ? backups.state : undefined);
+export const scheduleOf = (backups: BackupScheduleStatus) => (typeof backups === "object" ? backups.state : undefined);
 
 /** Returns the status of each bound volume, sorted by namespace and PVC name. */
 export function volumeProtection({ volumes, claims, backups }: ProtectionInput): VolumeProtection[] {
@@ -138,7 +138,7 @@ function workloadOf({ workloads: [first] }: Item): string | undefined {
   return owner === undefined ? first?.name : `statefulset/${owner.name}`;
 }
 
-function protectionOf(item: Item, statuses: ItemStatuses, backups: Backups): BackupProtection {
+function protectionOf(item: Item, statuses: ItemStatuses, backups: BackupScheduleStatus): BackupProtection {
   const { lastGood, lastAttempt } = backupStatusOfItem(item, statuses) ?? {};
   return {
     node: item.node,
@@ -148,7 +148,10 @@ function protectionOf(item: Item, statuses: ItemStatuses, backups: Backups): Bac
   };
 }
 
-function exclusionResultOf({ kind, coverage: { action } }: Item, backups: Backups): BackupResult | undefined {
+function exclusionResultOf(
+  { kind, coverage: { action } }: Item,
+  backups: BackupScheduleStatus,
+): BackupResult | undefined {
   if (action === "excluded" || action === "unsupported") return action;
   if (action === "on-request") return "not-requested";
   const { volumes, bindMounts } = scheduleOf(backups) ?? {};
@@ -156,13 +159,17 @@ function exclusionResultOf({ kind, coverage: { action } }: Item, backups: Backup
   return bindMounts === "off" ? "excluded" : "not-requested";
 }
 
-function resultOf(item: Item, attempt: VolumeBackupStatus["lastAttempt"] | undefined, backups: Backups): BackupResult {
+function resultOf(
+  item: Item,
+  attempt: VolumeBackupStatus["lastAttempt"] | undefined,
+  backups: BackupScheduleStatus,
+): BackupResult {
   if (attempt?.result === "failed" || attempt?.result === "inconsistent") return attempt.result;
   // The node refused to back up the path, for example because it links to a system directory.
   if (attempt?.result === "excluded" && item.volume === undefined && attempt.problem !== undefined)
     return "unsupported";
-  const seenMs = lastSeenMs(item, attempt, backups);
-  if (seenMs !== undefined && seenMs + clockSlackMs < (expectedBackupMs(backups) ?? 0)) return "overdue";
+  const baselineMs = overdueBaselineMs(item, attempt, backups);
+  if (baselineMs !== undefined && baselineMs + clockSlackMs < (expectedBackupMs(backups) ?? 0)) return "overdue";
   return attempt?.result === "good" ? "good" : "none";
 }
 
@@ -170,7 +177,11 @@ function resultOf(item: Item, attempt: VolumeBackupStatus["lastAttempt"] | undef
  * Returns the time of the item's last backup attempt or of its creation, whichever is later. The item is overdue if a
  * scheduled backup was expected after that time. Returns undefined if the item must not count as overdue.
  */
-function lastSeenMs(item: Item, attempt: VolumeBackupStatus["lastAttempt"] | undefined, backups: Backups) {
+function overdueBaselineMs(
+  item: Item,
+  attempt: VolumeBackupStatus["lastAttempt"] | undefined,
+  backups: BackupScheduleStatus,
+) {
   const attemptMs = timeMs(attempt?.time);
   if (item.volume !== undefined) return Math.max(attemptMs ?? 0, timeMs(item.volume.metadata.creationTimestamp) ?? 0);
   // Other items have no creation time, and count as overdue only if the schedule also reports a problem. An old result
@@ -180,7 +191,7 @@ function lastSeenMs(item: Item, attempt: VolumeBackupStatus["lastAttempt"] | und
 }
 
 /** When the latest scheduled backup of volumes began, or should have begun. */
-function expectedBackupMs(backups: Backups): number | undefined {
+function expectedBackupMs(backups: BackupScheduleStatus): number | undefined {
   if (typeof backups !== "object" || backups.state?.volumes !== "on") return undefined;
   return timeMs(backups.problem === undefined ? backups.state.last : backups.state.due);
 }

@@ -7,7 +7,7 @@ import { CommitTree } from "../git/commit_tree.ts";
 import { limitedGit } from "../git/limited_git.ts";
 import { appendToLog, finishLog, logPage } from "./build_log.ts";
 import { ContextFiles } from "./context_files.ts";
-import { afterApply, findImage, withImage } from "./stored_builds.ts";
+import { findImage, markImagesApplied, withImage } from "./stored_builds.ts";
 
 const commit = { id: "", subject: "", author: "", time: "" };
 
@@ -15,10 +15,10 @@ const commit = { id: "", subject: "", author: "", time: "" };
  * Packs a directory of a commit, and describes each entry of the archive. In `texts`, a content that starts with "->"
  * is a symlink, and one that starts with "#!" is executable.
  */
-async function archiveOf(texts: Record<string, string>, directory: string, ignoreFile = "") {
+async function archiveOf(texts: Record<string, string>, directory: string, dockerignoreText = "") {
   const fetched = commitInMemory(commit, texts);
   const files = new ContextFiles(fetched, await CommitTree.read(fetched), { now: () => 0 } as Clock);
-  const context = await packContext([{ ignoreFile, walk: (shouldEnter) => files.walk(directory, shouldEnter) }]);
+  const context = await packContext([{ dockerignoreText, walk: (shouldEnter) => files.walk(directory, shouldEnter) }]);
   const entries: string[] = [];
   for await (const { path, type, mode, size, target } of readTar(context.archive()))
     if (type !== "directory") entries.push(`${path} ${mode.toString(8)} ${target || size}`);
@@ -34,16 +34,19 @@ test("a context keeps executable bits and symlinks, and can itself be a symlink"
   ]);
 });
 
-test.each(["..", "/", "up", "root/etc"])("the context %s is outside the repository", async (directory) => {
-  await expect(archiveOf({ up: "->..", root: "->/" }, directory)).rejects.toThrow("leads outside the repository");
-});
+test.each(["..", "/", "up", "root/etc"])(
+  "rejects the build context %s, because it is outside the repository",
+  async (directory) => {
+    await expect(archiveOf({ up: "->..", root: "->/" }, directory)).rejects.toThrow("leads outside the repository");
+  },
+);
 
 test.each([
   ["a submodule", "submodule"],
   ["stored in Git LFS", "version https://git-lfs.github.com/spec/v1\noid sha256:4d7a\nsize 12345\n"],
-])("a path that is %s fails the build unless it is ignored", async (reason, theme) => {
-  await expect(archiveOf({ a: "", theme }, "")).rejects.toThrow(`theme is ${reason}`);
-  expect(await archiveOf({ a: "", theme }, "", "theme")).toEqual(["context/a 644 0"]);
+])("a path that is %s fails the build unless it is ignored", async (reason, content) => {
+  await expect(archiveOf({ a: "", theme: content }, "")).rejects.toThrow(`theme is ${reason}`);
+  expect(await archiveOf({ a: "", theme: content }, "", "theme")).toEqual(["context/a 644 0"]);
 });
 
 test("commits that are being built do not block other fetches", async () => {
@@ -60,10 +63,10 @@ test("commits that are being built do not block other fetches", async () => {
   expect(await Promise.all(Array.from({ length: 5 }, build))).toHaveLength(5);
 });
 
-test("the applied image outlasts many later builds, and an edited entry is not used", () => {
+test("the image cache keeps the deployed image through many later builds, and ignores tampered entries", () => {
   const key = new Uint8Array(32);
   const built = (image: string) => ({ image, architecture: "amd64", sizeBytes: 1, ports: [], volumes: [] });
-  let stored = afterApply(withImage({ images: [] }, key, "inputs", built("applied")), { web: built("applied") });
+  let stored = markImagesApplied(withImage({ images: [] }, key, "inputs", built("applied")), { web: built("applied") });
   for (let index = 0; index < 60; index++) stored = withImage(stored, key, `${index}`, built(`${index}`));
   expect([stored.images.length, findImage(stored, key, "inputs")?.built.image]).toEqual([51, "applied"]);
   const edited = stored.images.map((entry) => ({ ...entry, built: built("other") }));

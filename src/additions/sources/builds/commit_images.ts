@@ -1,19 +1,19 @@
 /** Provides the images of a commit's services. An image is built only if its inputs have not been built before. */
 import { createHash } from "node:crypto";
 import { canonicalJson } from "../../../lib/json/fields.ts";
-import { isRemovedImage } from "../../builds/cluster/retention.ts";
+import { mayImageBeRemoved } from "../../builds/cluster/retention.ts";
 import { includedEntries } from "../../builds/context/pack.ts";
 import type { BuildEvent } from "../../builds/protocol.ts";
 import { buildServices } from "../../deploy/builds/build_services.ts";
 import type { PreparedService } from "../../deploy/builds/order.ts";
 import type { Bundle } from "../../deploy/bundle.ts";
 import type { SourceContext } from "../context.ts";
-import type { Attempt, OpenCommit } from "../load_commit.ts";
+import type { AttemptContext, OpenCommit } from "../load_commit.ts";
 import { type CommitEntry, ContextFiles } from "./context_files.ts";
 import { findImage, type Images, type StoredBuilds, withImage } from "./stored_builds.ts";
 
 export interface ImageRequest {
-  readonly open: OpenCommit;
+  readonly openCommit: OpenCommit;
   /** The commit's objects, with placeholder images. */
   readonly bundle: Bundle;
   /** Part of the cache key. `source sync --rebuild` changes it to force new builds. */
@@ -27,30 +27,34 @@ export interface ImageRequest {
    * Whether a cached image seems to have disappeared from the nodes, for example because pods fail to pull it. If so,
    * it is rebuilt.
    */
-  mayBeLost(image: string): boolean;
+  mayImageBeMissing(image: string): boolean;
   /** Called before each build. If it throws, the build does not start. */
   beforeBuild(service: string): Promise<void>;
   log(lines: string): void;
 }
 
-export async function commitImages(context: SourceContext, attempt: Attempt, request: ImageRequest): Promise<Images> {
+export async function ensureCommitImages(
+  context: SourceContext,
+  attempt: AttemptContext,
+  request: ImageRequest,
+): Promise<Images> {
   const { client, clock, signingKey } = context;
-  const { open, bundle, cache } = request;
+  const { openCommit, bundle, cache } = request;
   const { namespace } = bundle;
   const { images } = await buildServices(attempt, {
     bundle,
-    builds: open.read.builds ?? [],
-    files: new ContextFiles(open.fetched, open.tree, clock),
+    builds: openCommit.readResult.builds ?? [],
+    files: new ContextFiles(openCommit.fetched, openCommit.tree, clock),
     onEvent: (event) => request.log(eventLines(event)),
     async withCache(build, run) {
       const digest = await inputsDigest(build, request.rebuildId);
-      const known = findImage(cache.builds, signingKey, digest)?.built;
+      const cached = findImage(cache.builds, signingKey, digest)?.built;
       if (
-        known &&
-        !request.mayBeLost(known.image) &&
-        !(await isRemovedImage(client, { namespace, name: build.spec.name, image: known.image }))
+        cached &&
+        !request.mayImageBeMissing(cached.image) &&
+        !(await mayImageBeRemoved(client, { namespace, name: build.spec.name, image: cached.image }))
       )
-        return known;
+        return cached;
       await request.beforeBuild(build.service);
       const built = await run();
       cache.builds = withImage(cache.builds, signingKey, digest, built);

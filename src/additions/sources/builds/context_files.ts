@@ -1,7 +1,7 @@
 /** Serves a fetched commit as build contexts. There is no work tree, and files are read as they are uploaded. */
 import { type Clock, sleep } from "../../../env/clock.ts";
 import type { LocalEntry } from "../../../env/local_files.ts";
-import { buildFailed, maxRequestBytes } from "../../builds/protocol.ts";
+import { buildFailedError, maxRequestBytes } from "../../builds/protocol.ts";
 import type { BuildFiles } from "../../deploy/builds/build_files.ts";
 import { type CommitTree, outsideRepository } from "../git/commit_tree.ts";
 import type { FetchedCommit, TreeEntry } from "../git/git.ts";
@@ -13,12 +13,12 @@ const batchFiles = 500;
 /**
  * The number of entries to list before yielding to the event loop, so that other work, such as Raft, is not blocked.
  */
-const entriesPerTurn = 200;
+const entriesPerYield = 200;
 const lfsPointerPattern = /^version https:\/\/git-lfs\.github\.com\/spec\/v1\r?\n.*^oid sha256:/ms;
 const maxLfsPointerBytes = 1024;
 
-const unsupported = (path: string, reason: string) =>
-  buildFailed("InvalidContext", `${path} ${reason}. If the build does not need it, list it in .dockerignore`);
+const unsupportedPathError = (path: string, reason: string) =>
+  buildFailedError("InvalidContext", `${path} ${reason}. If the build does not need it, list it in .dockerignore`);
 
 export interface CommitEntry extends LocalEntry {
   /** Git's hash of a file's content. */
@@ -44,9 +44,9 @@ export class ContextFiles implements BuildFiles {
 
   async readFile(path: string): Promise<Uint8Array> {
     const entry = this.#fetched.entries.get(this.#resolve(path) ?? "");
-    if (entry === undefined) throw buildFailed("InvalidContext", `the commit has no file ${path}`);
+    if (entry === undefined) throw buildFailedError("InvalidContext", `the commit has no file ${path}`);
     if (entry.size > maxRequestBytes)
-      throw buildFailed("InvalidContext", `${path} is too large: the limit is ${maxRequestBytes} bytes`);
+      throw buildFailedError("InvalidContext", `${path} is too large: the limit is ${maxRequestBytes} bytes`);
     return this.#readSmallFile(path, [entry], 0);
   }
 
@@ -56,12 +56,12 @@ export class ContextFiles implements BuildFiles {
    */
   async *walk(directory: string, shouldEnter: (directory: string) => boolean): AsyncGenerator<CommitEntry> {
     const root = this.#resolve(directory);
-    if (root === undefined) throw buildFailed("InvalidContext", `the commit has no directory ${directory}`);
+    if (root === undefined) throw buildFailedError("InvalidContext", `the commit has no directory ${directory}`);
     const modifiedAt = Math.floor(this.#clock.now() / 1000);
     const files: TreeEntry[] = [];
     const pending = [root];
     for (let count = 1, fullPath = pending.pop(); fullPath !== undefined; count++, fullPath = pending.pop()) {
-      if (count % entriesPerTurn === 0) await sleep(this.#clock, 0);
+      if (count % entriesPerYield === 0) await sleep(this.#clock, 0);
       const path = root === "" ? fullPath : fullPath.slice(root.length + 1);
       const entry = this.#fetched.entries.get(fullPath);
       const base = { path, modifiedAt, size: 0, read: async function* () {} };
@@ -80,7 +80,8 @@ export class ContextFiles implements BuildFiles {
       } else {
         yield { ...base, type: "directory", mode: 0o755 };
         if (!shouldEnter(path)) continue;
-        if (entry?.type === "submodule") throw unsupported(fullPath, "is a submodule, which Wherry does not fetch");
+        if (entry?.type === "submodule")
+          throw unsupportedPathError(fullPath, "is a submodule, which Wherry does not fetch");
         for (const child of [...this.#tree.childrenOf(fullPath)].reverse()) pending.push(child);
       }
     }
@@ -89,9 +90,9 @@ export class ContextFiles implements BuildFiles {
   #resolve(path: string): string | undefined {
     const resolved = path.startsWith("/") ? outsideRepository : this.#tree.resolve("", path);
     if (resolved === outsideRepository)
-      throw buildFailed("InvalidContext", `${path} leads outside the repository. Use a path inside it`);
+      throw buildFailedError("InvalidContext", `${path} leads outside the repository. Use a path inside it`);
     if (this.#fetched.entries.get(path)?.type === "submodule")
-      throw buildFailed("InvalidContext", `${path} is a submodule, which Wherry does not fetch. Commit its files`);
+      throw buildFailedError("InvalidContext", `${path} is a submodule, which Wherry does not fetch. Commit its files`);
     return resolved;
   }
 
@@ -99,7 +100,7 @@ export class ContextFiles implements BuildFiles {
     const entry = files[index];
     if (entry === undefined || entry.size <= batchBytes) yield await this.#readSmallFile(path, files, index);
     else if (entry.size <= maxDownloadBytes) yield* this.#fetched.streamBlob(entry);
-    else throw unsupported(path, `is larger than the limit of ${maxDownloadBytes / 2 ** 20} MiB for one file`);
+    else throw unsupportedPathError(path, `is larger than the limit of ${maxDownloadBytes / 2 ** 20} MiB for one file`);
   }
 
   /** Reads `files[index]`, and prefetches the following files in the same batch. */
@@ -109,7 +110,7 @@ export class ContextFiles implements BuildFiles {
       this.#batch = await this.#fetched.readBlobs(firstBatch(files.slice(index, index + batchFiles)));
     const bytes = this.#batch.get(id) ?? new Uint8Array();
     if (bytes.length < maxLfsPointerBytes && new TextDecoder().decode(bytes).search(lfsPointerPattern) === 0)
-      throw unsupported(path, "is stored in Git LFS, which Wherry does not fetch");
+      throw unsupportedPathError(path, "is stored in Git LFS, which Wherry does not fetch");
     return bytes;
   }
 }

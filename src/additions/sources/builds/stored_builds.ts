@@ -39,7 +39,7 @@ export const findImage = ({ images }: StoredBuilds, key: Uint8Array, inputsDiges
  * is true if an error message names the image. Any other ImagePull error may concern a different image, so it counts
  * only when the same commit is synced again.
  */
-export function mayBeLost({ applied, rollouts = [] }: SourceStatus, commitId: string, image: string): boolean {
+export function mayImageBeMissing({ applied, rollouts = [] }: SourceStatus, commitId: string, image: string): boolean {
   const failures = [applied?.error, ...rollouts].map((one) => one?.message).join("\n");
   return failures.includes(image) || (applied?.commit.id === commitId && failures.includes("ImagePull"));
 }
@@ -56,7 +56,7 @@ export function withImage(
   return { ...stored, images: images.filter(({ isApplied }, index) => isApplied || index < maxOtherImages) };
 }
 
-export function afterApply(stored: StoredBuilds, applied: Images): StoredBuilds {
+export function markImagesApplied(stored: StoredBuilds, applied: Images): StoredBuilds {
   if (stored.images.length === 0) return stored;
   const names = new Set(Object.values(applied).map(({ image }) => image));
   // Several entries can have the same image. Mark only the newest, because entries with `isApplied` are never evicted.

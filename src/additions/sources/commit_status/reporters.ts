@@ -7,7 +7,7 @@ import type { HttpClient } from "../../../env/http.ts";
 import { describeError } from "../../../env/log.ts";
 import { type Secret, secretKind } from "../../../kinds/core/secret.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { abortedWith } from "../../../lib/abort.ts";
+import { childAbortController } from "../../../lib/abort.ts";
 import { backoffDelayMs } from "../../../lib/backoff.ts";
 import type { SourceContext } from "../context.ts";
 import { SourceError } from "../source_error.ts";
@@ -64,7 +64,7 @@ class Reporter {
   readonly stopped: Promise<void>;
   readonly #context: ReporterContext;
   readonly #target: StatusTarget;
-  readonly #changes = new PollTrigger();
+  readonly #changeTrigger = new PollTrigger();
   #source: StoredSource;
   #statuses: StatusReports["statuses"];
   #error: string | undefined;
@@ -79,7 +79,7 @@ class Reporter {
     this.#error = stored?.error;
     this.#storedValue = stored && encodeValue(stored);
     this.observe(source);
-    this.stop = abortedWith(signal);
+    this.stop = childAbortController(signal);
     this.stopped = this.#run(this.stop.signal);
   }
 
@@ -88,20 +88,20 @@ class Reporter {
     const before = this.#statuses;
     if (url === this.#target.sourceUrl) this.#statuses = planStatuses(source, before);
     if (url !== this.#source.definition.spec.url || this.#statuses.some((status) => !before.includes(status)))
-      this.#changes.fire();
+      this.#changeTrigger.fire();
     this.#source = source;
   }
 
   async #run(signal: AbortSignal): Promise<void> {
     const { clock, log } = this.#context;
     for (let failures = 0; !signal.aborted; ) {
-      const seenChanges = this.#changes.count;
+      const seenChanges = this.#changeTrigger.count;
       const error = await this.#report(signal).then(() => this.#error, describeError);
       if (error !== undefined && failures === 0 && !signal.aborted)
         log.warn("cannot report a commit status; retrying", { source: this.#source.name, error });
       failures = error === undefined ? 0 : failures + 1;
       const waitMs = failures === 0 ? longestWaitMs : backoffDelayMs(failures - 1, firstRetryMs, longestWaitMs);
-      await this.#changes.sleep(clock, waitMs, seenChanges, signal);
+      await this.#changeTrigger.sleep(clock, waitMs, seenChanges, signal);
     }
   }
 

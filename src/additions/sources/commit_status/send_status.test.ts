@@ -35,11 +35,14 @@ test.each<[string, Settings, string]>([
   ],
   ["http://git.example:3000/tea/a/b.git", { provider: "gitea" }, "http://git.example:3000/tea/api/v1/repos/a/b"],
   ["ssh://git@git.example:2222/a/b.git", { provider: "gitea" }, "https://git.example/api/v1/repos/a/b"],
-])("a status for %s goes to its API, with git's address rules", async (url, settings, expected) => {
-  const [request] = await send(url, settings);
-  expect(request).toMatchObject({ url: `${expected}/statuses/abc`, redirect: "manual", isOutside: true });
-  expect(request?.isForbiddenAddress).toBe(isForbiddenAddress);
-});
+])(
+  "a status for %s is sent to the provider's API, with the same address restrictions as a Git fetch",
+  async (url, settings, expected) => {
+    const [request] = await send(url, settings);
+    expect(request).toMatchObject({ url: `${expected}/statuses/abc`, redirect: "manual", isExternal: true });
+    expect(request?.isForbiddenAddress).toBe(isForbiddenAddress);
+  },
+);
 
 test("an unknown provider, a path without an owner, and credentials in the API URL are rejected", () => {
   expect(() => locateApi("https://git.example/a/b", {})).toThrow("provider of git.example");
@@ -56,7 +59,7 @@ test.each([200, 301, 400, 403, 404, 503])(
   },
 );
 
-test("a GitLab status that is already running counts as sent", async () => {
+test("GitLab's error for a status that is already running is treated as success", async () => {
   const [request] = await send("https://gitlab.com/a/b", {}, 400, "Cannot transition status via :run from :running");
   expect(request?.body).toContain('"state":"running"');
 });

@@ -48,7 +48,7 @@ export async function sendStatus(
       headers: { authorization: `Bearer ${token}`, "content-type": "application/json", accept: "application/json" },
       body: JSON.stringify({ state: stateNames[provider][state], context, description, ...selector }),
       ...(ca === undefined ? {} : { tls: { caPem: ca } }),
-      isOutside: true,
+      isExternal: true,
       isForbiddenAddress,
       redirect: "manual",
       limits: { totalMs: 15_000, maxBytes: 64 * 1024 },
@@ -66,7 +66,7 @@ export async function sendStatus(
   // The pipeline may have been deleted, so retry without its ID.
   if (response.status === 404 && pipelineId !== undefined)
     return sendStatus(http, target, { commit, state, description, ref }, signal);
-  throw rejection(target, response.status);
+  throw errorForHttpStatus(target, response.status);
 }
 
 function connectionProblem(error: unknown): string {
@@ -76,19 +76,22 @@ function connectionProblem(error: unknown): string {
   return `the request failed${code && ` (${code})`}. Check the API URL and the network`;
 }
 
-function rejection({ provider, apiUrl, repository }: StatusTarget, status: number): SourceError {
-  const start = `${apiUrl} responded with HTTP status ${status}`;
+function errorForHttpStatus({ provider, apiUrl, repository }: StatusTarget, status: number): SourceError {
+  const messagePrefix = `${apiUrl} responded with HTTP status ${status}`;
   if (status === 401 || status === 403)
     return new SourceError(
       "AuthenticationFailed",
-      `${start}. Check that the token is valid and has ${permissions[provider]}`,
+      `${messagePrefix}. Check that the token is valid and has ${permissions[provider]}`,
     );
   if (status === 404 || status === 422)
-    return new SourceError("NotFound", `${start}. Check the API URL, and that the token has access to ${repository}`);
+    return new SourceError(
+      "NotFound",
+      `${messagePrefix}. Check the API URL, and that the token has access to ${repository}`,
+    );
   if (status === 409 || status === 429 || status >= 500)
-    return new SourceError("Unreachable", `${start}, so it is busy or has failed`);
+    return new SourceError("Unreachable", `${messagePrefix}, so it is busy or has failed`);
   return new SourceError(
     "Invalid",
-    `${start}. Check the provider and the API URL, and whether the repository has moved`,
+    `${messagePrefix}. Check the provider and the API URL, and whether the repository has moved`,
   );
 }

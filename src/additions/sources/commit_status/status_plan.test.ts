@@ -6,29 +6,37 @@ import { planStatuses } from "./status_plan.ts";
 const commit = (id: string) => ({ id, subject: "", author: "", time: "" });
 const failed = (reason: string, id?: string) => ({ error: { reason, message: "", commit: id && commit(id) } });
 const object = { apiVersion: "apps/v1", kind: "Deployment", name: "web" };
-const trial = { trial: { startedAt: "", workloads: [] } };
-const waiting = failed("NeedsApproval", "b");
+const inRollbackWindow = { trial: { startedAt: "", workloads: [] } };
+const awaitingApproval = failed("NeedsApproval", "b");
 
 // Each case has a title, a sequence of Git source states, and the expected commit statuses. Commit "a" is deployed, and
 // "b" is a newer commit.
 test.each<[string, object[], string]>([
-  ["a commit that may still be rolled back is pending", [trial], "a pending"],
+  ["a commit that may still be rolled back is pending", [inRollbackWindow], "a pending"],
   [
-    "a stopped app is pending",
+    "the commit is pending while its app is stopped",
     [{ drift: [{ object, isMissing: false, fields: [], override: { message: "", command: "" } }] }],
     "a pending",
   ],
-  ["unchecked workloads are pending", [failed("Forbidden")], "a pending"],
+  ["the commit is pending if its workloads could not be checked", [failed("Forbidden")], "a pending"],
   ["a later outage does not change a success", [{}, failed("Degraded", "a")], "a success"],
   [
-    "a Job that fails late changes a success",
+    "a Job that fails late turns a success into a failure",
     [{}, { rollouts: [{ object: { ...object, kind: "Job" }, message: "", isFailing: true, isFinal: true }] }],
     "a failure",
   ],
   ["a commit that recovers succeeds", [failed("Degraded", "a"), {}], "a success"],
-  ["a rejected commit does not supersede the running one", [trial, failed("Invalid", "b")], "a success, b failure"],
-  ["an unreachable repository supersedes nothing", [waiting, failed("Unreachable")], "a success, b pending"],
-  ["a commit that is removed from the branch is superseded", [waiting, {}], "a success, b superseded"],
+  [
+    "a rejected commit does not supersede the running one",
+    [inRollbackWindow, failed("Invalid", "b")],
+    "a success, b failure",
+  ],
+  [
+    "a commit stays pending while the repository is unreachable",
+    [awaitingApproval, failed("Unreachable")],
+    "a success, b pending",
+  ],
+  ["a commit that is removed from the branch is superseded", [awaitingApproval, {}], "a success, b superseded"],
 ])("%s", (_, sequence, expected) => {
   let statuses: StatusReports["statuses"] = [];
   for (const fields of sequence) {

@@ -9,13 +9,13 @@ import type { CommitStatus, StatusReports } from "./commit_status.ts";
 
 type SourceState = Pick<StoredSource, "status" | "pausedBy" | "revision">;
 type Statuses = StatusReports["statuses"];
-type Outcome = Omit<CommitStatus, "commit">;
+type StatusFields = Omit<CommitStatus, "commit">;
 
 const maxStatuses = 10;
 
-const pending = (description: string): Outcome => ({ state: "pending", description });
+const pending = (description: string): StatusFields => ({ state: "pending", description });
 const paused = pending("The source is paused");
-const superseded: Outcome = { state: "superseded", description: "Superseded by another commit" };
+const superseded: StatusFields = { state: "superseded", description: "Superseded by another commit" };
 
 const failureTexts: Readonly<Record<string, string>> = {
   BuildFailed: "The build failed",
@@ -24,7 +24,7 @@ const failureTexts: Readonly<Record<string, string>> = {
   RolledBack: "The commit did not run, and was rolled back",
 };
 
-function outcomeOfFailure({ reason }: Failure): Outcome {
+function statusOfFailure({ reason }: Failure): StatusFields {
   if (reason === "NeedsApproval") return pending("Waiting for approval");
   return { state: "failure", description: failureTexts[reason] ?? "The deployment failed" };
 }
@@ -35,16 +35,16 @@ function appliedStatus({ status, pausedBy }: SourceState, before: Statuses): Com
   // `applied.revision` is cleared when the next apply starts.
   if (applied === undefined || applied.revision === "") return undefined;
   const commit = applied.commit.id;
-  if (applied.error !== undefined) return { commit, ...outcomeOfFailure(applied.error) };
+  if (applied.error !== undefined) return { commit, ...statusOfFailure(applied.error) };
   const previous = before.find((one) => one.commit === commit);
   // A success is final, so a later outage such as a failed node does not change it. There are two exceptions:
   // - The commit is in its `trial`, the period in which it can be rolled back automatically.
   // - One of its Jobs has failed. A Job, such as a slow migration, is part of the deploy however late it ends.
   const hasFailedJob = rollouts.some(({ object, isFinal }) => object.kind === "Job" && isFinal);
   if (previous?.state === "success" && trial === undefined && !hasFailedJob) return previous;
-  if (error?.commit?.id === commit) return { commit, ...outcomeOfFailure(error) };
+  if (error?.commit?.id === commit) return { commit, ...statusOfFailure(error) };
   if (trial?.failure !== undefined || rollouts.some(({ isFailing }) => isFailing))
-    return { commit, ...outcomeOfFailure({ reason: "Degraded", message: "" }) };
+    return { commit, ...statusOfFailure({ reason: "Degraded", message: "" }) };
   if (pausedBy !== undefined) return { commit, ...paused };
   // An error that is not tied to a commit may have prevented the workload check, so keep the previous status.
   if (error !== undefined && error.commit === undefined) return previous ?? { commit, ...pending("Deploying") };
@@ -69,7 +69,7 @@ export function currentStatuses(source: SourceState, before: Statuses): CommitSt
   else if (build?.state === "running" || (build?.retryAt !== undefined && error?.reason === "BuildFailed"))
     newest = { commit: build.commit.id, ...(source.pausedBy === undefined ? pending("Building") : paused) };
   else if (error?.commit !== undefined && error.commit.id !== applied?.commit)
-    newest = { commit: error.commit.id, ...outcomeOfFailure(error) };
+    newest = { commit: error.commit.id, ...statusOfFailure(error) };
   else if (unfinished !== undefined) newest = { commit: unfinished.commitId, ...inProgress };
   return [applied?.commit === newest?.commit ? undefined : applied, newest].filter((one) => one !== undefined);
 }

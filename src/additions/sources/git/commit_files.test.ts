@@ -74,7 +74,7 @@ test("a project converts to the same objects, whatever the size of its repositor
       expect(await convert({ ...nested, [largeFile]: large }, path)).toEqual(expected);
 });
 
-test("manifests and mounted directories are never read in part", async () => {
+test("oversized manifests and mounted directories are rejected instead of being read partially", async () => {
   const manifests = { "a.yaml": "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}", "more/b.yaml": large };
   await expect(read(manifests, "", readInput)).rejects.toThrow("the repository has more than");
   const project = { "compose.yaml": composeFile({ image: "web", volumes: ["./site:/site"] }), "site/video": large };

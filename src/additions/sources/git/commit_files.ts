@@ -124,11 +124,13 @@ export class CommitFiles {
    */
   #checkOmittedPaths({ builds = [], requestedPaths = [], problem, type }: ReadResult): void {
     const mayBuild = builds.length > 0 || (problem !== undefined && type === "compose");
-    const isRead = (link: string) =>
+    const isUsedByReader = (link: string) =>
       (parentOf(link) === this.#directory && isProjectFile(link)) ||
       requestedPaths.some((path) => isWithin(link, path) || isWithin(path, link));
-    if (mayBuild) for (const path of this.#notes.keys()) if (!isRead(path)) this.#notes.delete(path);
-    const link = [...this.#externalLinks].find((one) => isWithin(one, this.#directory) && (!mayBuild || isRead(one)));
+    if (mayBuild) for (const path of this.#notes.keys()) if (!isUsedByReader(path)) this.#notes.delete(path);
+    const link = [...this.#externalLinks].find(
+      (one) => isWithin(one, this.#directory) && (!mayBuild || isUsedByReader(one)),
+    );
     if (link !== undefined)
       throw new SourceError("Invalid", `${link} is a symlink to outside the repository. Remove it, or commit a copy`);
   }

@@ -52,7 +52,7 @@ export class CommitTree {
     for (const path of entries.keys()) {
       if (path.length > maxLinkBytes || path.split("/").length > maxDepth) throw tooComplexError();
       for (let child = path; child !== ""; child = parentOf(child)) {
-        this.#step();
+        this.#consumeStep();
         const siblings = this.#children.get(parentOf(child));
         if (siblings === undefined) this.#children.set(parentOf(child), new Set([child]));
         else if (siblings.add(child)) break;
@@ -60,7 +60,7 @@ export class CommitTree {
     }
   }
 
-  #step(): void {
+  #consumeStep(): void {
     if (this.#stepsLeft-- <= 0) throw tooComplexError();
   }
 
@@ -83,7 +83,7 @@ export class CommitTree {
     let current = directory;
     let hops = 0;
     for (let part = pending.pop(); part !== undefined; part = pending.pop()) {
-      this.#step();
+      this.#consumeStep();
       if (part === "" || part === ".") continue;
       if (!this.isDirectory(current)) return undefined;
       if (part === ".." && current === "") return outsideRepository;
@@ -104,28 +104,28 @@ export class CommitTree {
     const externalLinks: string[] = [];
     let bytes = 0;
     let visits = 0;
-    const visit = (name: string, path: string, ancestors: readonly string[]): boolean => {
+    const visit = (logicalPath: string, path: string, ancestors: readonly string[]): boolean => {
       if (ancestors.length > maxDepth) throw tooComplexError();
       // Limit the number of visits, because symlinks to directories can multiply the number of paths.
       if (++visits > 2 * (this.#entries.size + this.#children.size + limits.files)) return false;
       const resolvedPath = this.resolve(parentOf(path), path.slice(path.lastIndexOf("/") + 1));
-      if (resolvedPath === outsideRepository) externalLinks.push(name);
+      if (resolvedPath === outsideRepository) externalLinks.push(logicalPath);
       if (resolvedPath === outsideRepository || resolvedPath === undefined || ancestors.includes(resolvedPath)) {
         const reason =
           this.#entries.get(path)?.type === "submodule" ? "a submodule" : "a symlink that cannot be followed";
-        if (notes.size < 10) notes.set(name, `${name} is ${reason}, so it is left out`);
+        if (notes.size < 10) notes.set(logicalPath, `${logicalPath} is ${reason}, so it is left out`);
         return true;
       }
       const entry = this.#entries.get(resolvedPath);
       if (entry?.type === "file") {
-        if (!isWanted(name)) return true;
-        files.set(name, entry);
+        if (!isWanted(logicalPath)) return true;
+        files.set(logicalPath, entry);
         bytes += entry.size;
         return bytes <= limits.bytes && files.size <= limits.files;
       }
       const childAncestors = [...ancestors, resolvedPath];
       return [...this.childrenOf(resolvedPath)].every((child) =>
-        visit(joinPath(name, child.slice(child.lastIndexOf("/") + 1)), child, childAncestors),
+        visit(joinPath(logicalPath, child.slice(child.lastIndexOf("/") + 1)), child, childAncestors),
       );
     };
     const start = this.resolve("", root);

@@ -87,9 +87,9 @@ export function gitFailure(stderr: string, { host, port, transport }: Repository
   const status = /returned error: (\d{3})/.exec(localOutput)?.[1];
   // Detect whether the file size limit killed index-pack. In that case, git's "invalid index-pack output" is the only
   // error. For any other failure, index-pack adds an error of its own.
-  const isKilled =
+  const hitFileSizeLimit =
     /invalid index-pack output/.test(localOutput) && localOutput.match(/^(fatal|error):/gm)?.length === 1;
-  if (isKilled || /File too large|died of signal 25|Out of memory|Cannot allocate memory/i.test(localOutput))
+  if (hitFileSizeLimit || /File too large|died of signal 25|Out of memory|Cannot allocate memory/i.test(localOutput))
     return new SourceError(
       "TooLarge",
       `the commit is too large: the limit is a download of ${maxDownloadBytes / 2 ** 20} MiB. Use a smaller repository`,

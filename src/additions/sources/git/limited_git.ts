@@ -2,11 +2,11 @@ import type { Git } from "./git.ts";
 
 /** Limits the number of concurrent git processes, across all repositories and requests on this server. */
 export function limitedGit(git: Git): Git {
-  const [lookups, fetches] = [semaphore(8), semaphore(2)];
+  const [withLookupSlot, withFetchSlot] = [semaphore(8), semaphore(2)];
   return {
-    resolve: (...args) => lookups(() => git.resolve(...args)),
+    resolve: (...args) => withLookupSlot(() => git.resolve(...args)),
     fetch: (remote, ref, signal, use) =>
-      fetches((releaseSlot) => git.fetch(remote, ref, signal, (fetched) => use({ ...fetched, releaseSlot }))),
+      withFetchSlot((releaseSlot) => git.fetch(remote, ref, signal, (fetched) => use({ ...fetched, releaseSlot }))),
   };
 }
 

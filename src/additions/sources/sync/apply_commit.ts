@@ -10,23 +10,23 @@ import { rfc3339 } from "../../../env/clock.ts";
 import { SecretMasker } from "../../../lib/secret_masker.ts";
 import { applyBundle } from "../../deploy/apply.ts";
 import { DeployError, HazardError } from "../../deploy/context.ts";
-import { LockLostError, sourceHolder } from "../../deploy/execute/lock.ts";
+import { gitSyncHolderIdentity, LockLostError } from "../../deploy/execute/lock.ts";
 import { deploymentIdOf } from "../../deploy/plan/comparison.ts";
 import { type Preview, preview } from "../../deploy/preview.ts";
 import { recordApplied } from "../../deploy/record/adopt.ts";
 import { readRecord } from "../../deploy/record/store.ts";
-import { requireNoNewStop, StoppedError, stopsOf } from "../../deploy/releases/stops.ts";
+import { listStopIds, requireNoNewStop, StoppedError } from "../../deploy/releases/stops.ts";
 import { urlsOf } from "../../deploy/urls.ts";
 import { nextTrial } from "../auto_rollback.ts";
 import { logPage } from "../builds/build_log.ts";
-import { afterApply } from "../builds/stored_builds.ts";
-import { requireConfirmed, requireNoProblems, switchHazards } from "../commit_check.ts";
+import { markImagesApplied } from "../builds/stored_builds.ts";
+import { projectSwitchHazards, requireConfirmed, requireNoProblems } from "../commit_check.ts";
 import { driftOf } from "../drift.ts";
-import { earlierDeployment } from "../earlier_release.ts";
+import { replacedLegacyProject } from "../earlier_release.ts";
 import { expiringJobs } from "../expiring_jobs.ts";
 import type { Commit } from "../git/git.ts";
 import { nextInventory } from "../inventory.ts";
-import { type Attempt, failureOf, type LoadedCommit } from "../load_commit.ts";
+import { type AttemptContext, failureOf, type LoadedCommit } from "../load_commit.ts";
 import { SourceError } from "../source_error.ts";
 import { shortCommit } from "../source_text.ts";
 import type { StoredSource } from "../stored_source.ts";
@@ -41,7 +41,7 @@ const historyLength = 10;
 export async function adoptCommit(
   state: SyncState,
   source: StoredSource,
-  attempt: Attempt,
+  attempt: AttemptContext,
   loaded: LoadedCommit,
 ): Promise<void> {
   if (state.status.applied?.error?.reason === "RolledBack" || loaded.lacksImages) return;
@@ -63,8 +63,8 @@ function approvedHazardIds(
   { definition: { approval }, revision }: StoredSource,
   commit: Commit,
 ): readonly string[] {
-  const isUnused = approval?.revision === revision && state.status.applied?.revision !== revision;
-  return isUnused && approval.commit === commit.id ? approval.hazards : [];
+  const isApprovalUnused = approval?.revision === revision && state.status.applied?.revision !== revision;
+  return isApprovalUnused && approval.commit === commit.id ? approval.hazards : [];
 }
 
 /**
@@ -74,7 +74,7 @@ function approvedHazardIds(
 export async function applyCommit(
   state: SyncState,
   source: StoredSource,
-  attempt: Attempt,
+  attempt: AttemptContext,
   loaded: LoadedCommit,
 ): Promise<void> {
   const { clock, log } = state.context;
@@ -88,7 +88,10 @@ export async function applyCommit(
   // Do not retry if a user has stopped a service since the first attempt, because the apply would start it again.
   if (isRetry) await requireNoNewStop(attempt.api, bundle, unfinished.stops);
   const previewResult = await preview(attempt, bundle, options);
-  const switchingHazards = switchHazards(deployment ?? earlierDeployment(state.earlierProject, bundle), bundle);
+  const switchingHazards = projectSwitchHazards(
+    deployment ?? replacedLegacyProject(state.legacyProject, bundle),
+    bundle,
+  );
   requireNoProblems(previewResult, switchingHazards);
   const nextStep = `Nothing was changed. To accept that, run: wherry source approve ${name} ${shortCommit(commit)}`;
   requireConfirmed([...switchingHazards, ...previewResult.hazards], allow, nextStep);
@@ -96,15 +99,15 @@ export async function applyCommit(
     const trial = await nextTrial(attempt, { name, status: state.status }, deploymentIdOf(bundle), changes);
     // Check again, because a user may have stopped a service between the first check and taking the deploy lock.
     if (isRetry) await requireNoNewStop(attempt.api, bundle, unfinished.stops);
-    else state.update({ unfinished: { commitId: commit.id, revision, stops: await stopsOf(attempt.api, bundle) } });
-    if (switchingHazards.length > 0) await state.context.releaseRecords(name);
+    else state.update({ unfinished: { commitId: commit.id, revision, stops: await listStopIds(attempt.api, bundle) } });
+    if (switchingHazards.length > 0) await state.context.disownDeployments(name);
     // Clear `applied.revision`, so that the previous commit no longer counts as applied. An interrupted apply would
     // leave it partly overwritten.
     const applied = before && { ...before, revision: "" };
     state.update({ applying: commit, applied, trial, error: undefined, deployment: deploymentIdOf(bundle) });
     await state.store(source);
   };
-  const holder = sourceHolder(name, shortCommit(commit));
+  const holder = gitSyncHolderIdentity(name, shortCommit(commit));
   const release = releaseOrigin(source, commit, unreleasedBuildLog(state, commit));
   const applyOptions = { ...options, onChecked, release };
   const result = await applyBundle({ ...attempt, holder }, bundle, applyOptions).catch((cause) => {
@@ -120,13 +123,13 @@ export async function applyCommit(
   });
   attempt.signal.throwIfAborted();
   const { changes, notes } = result.preview;
-  const secrets = state.secretsOf(source);
+  const secrets = state.valuesToMask(source);
   const retryHint = `To try again, run: wherry source sync ${name}`;
   const failure = new SourceError("ApplyFailed", [...result.errors, retryHint].join("\n"));
   const at = rfc3339(clock.now());
   state.appliedCommit = loaded;
   state.hasRecord = true;
-  state.builds = afterApply(state.builds, loaded.images);
+  state.builds = markImagesApplied(state.builds, loaded.images);
   state.update({
     urls: urlsOf(bundle),
     objects: nextInventory(objects, changes, result.record?.objects ?? []),

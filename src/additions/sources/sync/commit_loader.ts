@@ -11,14 +11,20 @@ import { equalJson } from "../../../lib/json/fields.ts";
 import { recordFailedBuild } from "../../deploy/releases/recorder.ts";
 import { type BuildLog, finishLog, logPage } from "../builds/build_log.ts";
 import { isTransient, retryDelayMs } from "../builds/retry.ts";
-import { switchHazards } from "../commit_check.ts";
+import { projectSwitchHazards } from "../commit_check.ts";
 import type { RemoteRef } from "../git/git.ts";
-import { type Attempt, failureOf, type LoadedCommit, newestCommit, type RejectedCommit } from "../load_commit.ts";
+import {
+  type AttemptContext,
+  failureOf,
+  type LoadedCommit,
+  type RejectedCommit,
+  resolveNewestCommit,
+} from "../load_commit.ts";
 import type { Failure, SourceBuild } from "../source.ts";
 import { shortCommit } from "../source_text.ts";
 import type { StoredSource } from "../stored_source.ts";
 import { releaseOrigin } from "./apply_commit.ts";
-import { type JobBuild, LoadJob, requireBuildable } from "./load_job.ts";
+import { type BuildProgress, LoadJob, requireBuildable } from "./load_job.ts";
 import type { SyncState } from "./sync_state.ts";
 
 export class CommitLoader {
@@ -36,15 +42,18 @@ export class CommitLoader {
   /**
    * Returns the newest commit, or a Failure if its images cannot be built. Returns undefined while a build is running.
    */
-  async newest(source: StoredSource, attempt: Attempt): Promise<LoadedCommit | RejectedCommit | Failure | undefined> {
+  async loadNewest(
+    source: StoredSource,
+    attempt: AttemptContext,
+  ): Promise<LoadedCommit | RejectedCommit | Failure | undefined> {
     const jobSource = this.#job?.source;
     if (jobSource && (jobSource.rebuildId !== source.rebuildId || !equalJson(jobSource.definition, source.definition)))
       await this.cancel("the source was changed");
-    await this.#collect(source, attempt);
-    const ref = await newestCommit(this.#state.context, source.definition, attempt.signal);
+    await this.#updateStateFromJob(source, attempt);
+    const ref = await resolveNewestCommit(this.#state.context, source.definition, attempt.signal);
     if (this.#job !== undefined && this.#job.build?.commit.id === ref.commitId) return undefined;
     await this.cancel(`the commit ${shortCommit({ id: ref.commitId })} is newer`);
-    return (await this.#knownResult(source, attempt, ref.commitId)) ?? this.#load(source, attempt, ref);
+    return (await this.#cachedResult(source, attempt, ref.commitId)) ?? this.#load(source, attempt, ref);
   }
 
   /** Cancels the running job, if any. `reason` completes the sentence "The build was cancelled, because ...". */
@@ -55,7 +64,7 @@ export class CommitLoader {
   }
 
   /** Returns the cached commit or its failure, or undefined if the commit has to be fetched. */
-  async #knownResult(source: StoredSource, attempt: Attempt, commitId: string) {
+  async #cachedResult(source: StoredSource, attempt: AttemptContext, commitId: string) {
     const { context, status, newestCommit: cached } = this.#state;
     const { build } = status;
     const isApplied = this.#state.isApplied(source, commitId);
@@ -68,11 +77,11 @@ export class CommitLoader {
     if ("error" in loaded || !loaded.lacksImages || isApplied) return loaded;
     return requireBuildable(this.#state, source, attempt, loaded.bundle).then(
       () => undefined,
-      (error: unknown) => failureOf(error, this.#state.secretsOf(source), loaded.commit),
+      (error: unknown) => failureOf(error, this.#state.valuesToMask(source), loaded.commit),
     );
   }
 
-  async #load(source: StoredSource, attempt: Attempt, ref: RemoteRef) {
+  async #load(source: StoredSource, attempt: AttemptContext, ref: RemoteRef) {
     const state = this.#state;
     const job = new LoadJob(state, source, ref);
     await Promise.race([job.finishedOrBuilding, aborted(attempt.signal)]);
@@ -83,21 +92,25 @@ export class CommitLoader {
     if (job.build !== undefined) this.#startBuild(source, job.build);
     const { result } = job;
     if (result === undefined) return undefined;
-    await this.#collect(source, attempt);
+    await this.#updateStateFromJob(source, attempt);
     if ("error" in result) return job.build ? state.status.build?.error : Promise.reject(result.error);
-    const known = await this.#knownResult(source, attempt, result.loaded.commit.id);
+    const known = await this.#cachedResult(source, attempt, result.loaded.commit.id);
     if (known === undefined) throw new Error("the commit could not be checked. The next poll tries again");
     return known;
   }
 
   /** Copies the job's progress or result into the state. */
-  async #collect(source: StoredSource, attempt: Attempt): Promise<void> {
+  async #updateStateFromJob(source: StoredSource, attempt: AttemptContext): Promise<void> {
     const state = this.#state;
     const { revision } = source;
     const { build, result } = this.#job ?? {};
     const running = state.status.build?.state === "running" ? state.status.build : undefined;
     if (this.#job === undefined && running !== undefined)
-      this.#failBuild(source, "the build was interrupted, because the leader has restarted or changed", true);
+      this.#failBuild(
+        source,
+        "the build was interrupted, because the leader has restarted or changed",
+        /* mayRetry */ true,
+      );
     // A sync request gives the source a new `revision` token. Copy it to the running build, so that the build also
     // counts for that request.
     if (running && build) state.update({ build: { ...running, revision, services: [...build.services] } });
@@ -112,7 +125,7 @@ export class CommitLoader {
     if (build !== undefined) await this.#recordFinalFailure(source, attempt, build);
   }
 
-  #startBuild({ revision }: StoredSource, { commit, startedAt, services, log }: JobBuild): void {
+  #startBuild({ revision }: StoredSource, { commit, startedAt, services, log }: BuildProgress): void {
     const before = this.#state.status.build;
     const isRetry = before?.retryAt !== undefined && before.commit.id === commit.id && before.revision === revision;
     const attempt = isRetry ? before.attempt + 1 : 1;
@@ -146,11 +159,15 @@ export class CommitLoader {
   }
 
   /** Adds a failed build to the app's release history, unless the build will be retried. */
-  async #recordFinalFailure(source: StoredSource, attempt: Attempt, { bundle, commit }: JobBuild): Promise<void> {
+  async #recordFinalFailure(
+    source: StoredSource,
+    attempt: AttemptContext,
+    { bundle, commit }: BuildProgress,
+  ): Promise<void> {
     const { status, builds } = this.#state;
     if (status.build?.state !== "failed" || status.build.retryAt !== undefined) return;
     // Skip a commit that renames the project, because it must not change another project's history without approval.
-    if (switchHazards(status.deployment, bundle).length > 0) return;
+    if (projectSwitchHazards(status.deployment, bundle).length > 0) return;
     await recordFailedBuild(attempt, bundle, releaseOrigin(source, commit, logPage(builds.log).text));
   }
 }

@@ -5,46 +5,48 @@
 import { rfc3339 } from "../../../env/clock.ts";
 import { SecretMasker } from "../../../lib/secret_masker.ts";
 import { applyBundle } from "../../deploy/apply.ts";
-import { storedValues } from "../../deploy/generated_values.ts";
+import { readStoredValues } from "../../deploy/generated_values.ts";
 import { keyOf, objectReference } from "../../deploy/manifest.ts";
 import { preview } from "../../deploy/preview.ts";
 import { lastLogLines } from "../../deploy/releases/last_log_lines.ts";
 import { verdictOf } from "../../deploy/releases/trial.ts";
 import {
+  failuresOfDeletedWorkloads,
   hostAndPortConflicts,
   type LiveWorkload,
   readWorkloads,
-  rolloutsOf,
-  vanishedFailures,
+  rolloutIssuesOf,
 } from "../../deploy/releases/workloads.ts";
-import { command } from "../../diagnosis/command_text.ts";
+import { wherryCommand } from "../../diagnosis/command_text.ts";
 import { markTrialReleases, rollBack } from "../auto_rollback.ts";
 import { requireNoProblems } from "../commit_check.ts";
 import { matchesAppliedCommit } from "../commit_match.ts";
 import { driftOf } from "../drift.ts";
 import { checkExpiringJobs } from "../expiring_jobs.ts";
 import { appliedObjects, inventoryAfterRollback } from "../inventory.ts";
-import { type Attempt, failureOf } from "../load_commit.ts";
+import { type AttemptContext, failureOf } from "../load_commit.ts";
 import type { Failure, Trial } from "../source.ts";
 import { SourceError } from "../source_error.ts";
 import { objectText } from "../source_text.ts";
 import type { StoredSource } from "../stored_source.ts";
 import type { SyncState } from "./sync_state.ts";
 
-export async function checkWorkloads(state: SyncState, { api }: Attempt): Promise<LiveWorkload[]> {
+export async function checkWorkloads(state: SyncState, { api }: AttemptContext): Promise<LiveWorkload[]> {
   const nowMs = state.context.clock.now();
   const appliedAt = state.status.applied?.at ?? "";
   const workloads = await readWorkloads(api, appliedObjects(state.status), nowMs);
-  const failures = vanishedFailures(state.status.rollouts, workloads);
+  const failures = failuresOfDeletedWorkloads(state.status.rollouts, workloads);
   const unresolvedJobs = (state.status.awaitedJobs ?? []).filter(
     ({ object }) => !failures.some((one) => keyOf(one.object) === keyOf(object)),
   );
   const jobs = await checkExpiringJobs(api, unresolvedJobs, workloads, nowMs);
   const portConflicts = await hostAndPortConflicts(api, appliedObjects(state.status));
-  const rollouts = [...failures, ...jobs.rollouts, ...portConflicts, ...rolloutsOf(workloads, appliedAt, nowMs)].slice(
-    0,
-    100,
-  );
+  const rollouts = [
+    ...failures,
+    ...jobs.rollouts,
+    ...portConflicts,
+    ...rolloutIssuesOf(workloads, appliedAt, nowMs),
+  ].slice(0, 100);
   state.update({
     rollouts: rollouts.length === 0 ? undefined : rollouts,
     awaitedJobs: jobs.awaited.length === 0 ? undefined : jobs.awaited,
@@ -59,7 +61,7 @@ export async function checkWorkloads(state: SyncState, { api }: Attempt): Promis
 export async function checkTrial(
   state: SyncState,
   source: StoredSource,
-  attempt: Attempt,
+  attempt: AttemptContext,
   workloads: readonly LiveWorkload[],
 ): Promise<void> {
   const { name, definition } = source;
@@ -70,7 +72,7 @@ export async function checkTrial(
   const verdict = verdictOf(trial, rollouts, workloads, state.context.clock.now() - Date.parse(applied.at));
   if (typeof verdict === "object" && trial.failure === undefined) {
     const message = `${objectText(verdict.object, definition.namespace)}: ${verdict.message}`;
-    const { variables } = await readSecrets(state, source, attempt);
+    const { variables } = await readValuesToMask(state, source, attempt);
     trial = { ...trial, failure: { message, logLines: await lastLogLines(attempt, verdict.object, variables) } };
     await markTrialReleases(attempt, { name, status: state.status }, "failed");
     // Store the failure first, so that the next leader finishes an interrupted rollback.
@@ -95,23 +97,23 @@ export async function checkTrial(
  * Returns the values to mask. Generated passwords are read from their Secret, because a new leader may not have loaded
  * the applied commit.
  */
-async function readSecrets(state: SyncState, source: StoredSource, { api }: Attempt) {
+async function readValuesToMask(state: SyncState, source: StoredSource, { api }: AttemptContext) {
   const { deployment } = state.status;
-  if (deployment?.type === "compose") state.addGeneratedValues(await storedValues(api, deployment));
-  return state.secretsOf(source);
+  if (deployment?.type === "compose") state.addGeneratedValues(await readStoredValues(api, deployment));
+  return state.valuesToMask(source);
 }
 
 async function rollBackTrial(
   state: SyncState,
   source: StoredSource,
-  attempt: Attempt,
+  attempt: AttemptContext,
   trial: Trial,
   failure: NonNullable<Trial["failure"]>,
 ) {
   const { name } = source;
   const { applied, objects, history = [] } = state.status;
   if (applied === undefined) return;
-  const secrets = await readSecrets(state, source, attempt);
+  const secrets = await readValuesToMask(state, source, attempt);
   const outcome = await rollBack(attempt, source, state.status, state.previewOptions(source));
   attempt.signal.throwIfAborted();
   if ("obstacle" in outcome) {
@@ -167,9 +169,9 @@ export function degradedFailure(state: SyncState, source: StoredSource): Failure
   if (first === undefined) return undefined;
   const lines = failing.map(({ object, message }) => `${objectText(object, definition.namespace)}: ${message}`);
   const { kind, name, namespace } = first.object;
-  const whyHint = `For the cause, run: ${command(["why", `${kind.toLowerCase()}/${name}`], namespace)}`;
+  const whyHint = `For the cause, run: ${wherryCommand(["why", `${kind.toLowerCase()}/${name}`], namespace)}`;
   const error = new SourceError("Degraded", [...lines.slice(0, 10), whyHint].join("\n"));
-  return failureOf(error, state.secretsOf(source), state.status.applied?.commit);
+  return failureOf(error, state.valuesToMask(source), state.status.applied?.commit);
 }
 
 /**
@@ -178,7 +180,7 @@ export function degradedFailure(state: SyncState, source: StoredSource): Failure
 export async function measureDrift(
   state: SyncState,
   source: StoredSource,
-  attempt: Attempt,
+  attempt: AttemptContext,
   workloads: readonly LiveWorkload[],
 ): Promise<void> {
   if (state.appliedCommit === undefined) return state.update({ drift: [], isDriftUnknown: true });

@@ -5,23 +5,23 @@ import { SecretMasker } from "../../../lib/secret_masker.ts";
 import type { Bundle } from "../../deploy/bundle.ts";
 import { preview } from "../../deploy/preview.ts";
 import { appendToLog, type BuildLog } from "../builds/build_log.ts";
-import { commitImages } from "../builds/commit_images.ts";
-import { mayBeLost } from "../builds/stored_builds.ts";
-import { requireNoProblems, switchHazards } from "../commit_check.ts";
+import { ensureCommitImages } from "../builds/commit_images.ts";
+import { mayImageBeMissing } from "../builds/stored_builds.ts";
+import { projectSwitchHazards, requireNoProblems } from "../commit_check.ts";
 import type { Commit, RemoteRef } from "../git/git.ts";
 import {
-  type Attempt,
-  createAttempt,
+  type AttemptContext,
+  createAttemptContext,
   type LoadedCommit,
   type OpenCommit,
   type RejectedCommit,
   withCommit,
 } from "../load_commit.ts";
-import { requireRightToBuild } from "../source_user.ts";
-import { type StoredSource, typeOf } from "../stored_source.ts";
+import { requireBuildPermission } from "../source_user.ts";
+import { type StoredSource, sourceTypeOf } from "../stored_source.ts";
 import type { SyncState } from "./sync_state.ts";
 
-export interface JobBuild {
+export interface BuildProgress {
   readonly commit: Commit;
   readonly bundle: Bundle;
   readonly startedAt: string;
@@ -40,10 +40,15 @@ class BuildNotAllowed extends Error {}
 /**
  * Throws if the user may not build, or if the commit could not be applied after the build. This avoids useless builds.
  */
-export async function requireBuildable(state: SyncState, source: StoredSource, attempt: Attempt, bundle: Bundle) {
-  requireRightToBuild(state.context, source.definition.user, bundle.namespace);
+export async function requireBuildable(
+  state: SyncState,
+  source: StoredSource,
+  attempt: AttemptContext,
+  bundle: Bundle,
+) {
+  requireBuildPermission(state.context, source.definition.user, bundle.namespace);
   const result = await preview(attempt, bundle, state.previewOptions(source));
-  requireNoProblems(result, switchHazards(state.status.deployment, bundle));
+  requireNoProblems(result, projectSwitchHazards(state.status.deployment, bundle));
 }
 
 export class LoadJob {
@@ -52,7 +57,7 @@ export class LoadJob {
   readonly finished: Promise<void>;
   /** Resolves when the job has finished or has started a build. */
   readonly finishedOrBuilding: Promise<void>;
-  build: JobBuild | undefined;
+  build: BuildProgress | undefined;
   result: JobResult | undefined;
   readonly #state: SyncState;
   readonly #stop = new AbortController();
@@ -77,13 +82,15 @@ export class LoadJob {
     // commit, leave the type undefined so that it is detected from the files.
     const isTypeUnknown =
       this.#state.isApplied(this.source, ref.commitId) && (definition.type ?? status.deployment) === undefined;
-    const draft = { ...definition, type: isTypeUnknown ? undefined : typeOf({ definition, status }) };
-    const attempt = createAttempt(context, definition, this.#stop.signal);
-    this.result = await withCommit(context, attempt, { name, draft, ref }, (open) => this.#load(attempt, open)).then(
+    const draft = { ...definition, type: isTypeUnknown ? undefined : sourceTypeOf({ definition, status }) };
+    const attempt = createAttemptContext(context, definition, this.#stop.signal);
+    this.result = await withCommit(context, attempt, { name, draft, ref }, (openCommit) =>
+      this.#load(attempt, openCommit),
+    ).then(
       (loaded) => ({ loaded }),
       (error: unknown) => ({ error: error instanceof BuildError ? error.cause : error }),
     );
-    if (this.build?.services.length && !attempt.signal.aborted) context.wake(this.source);
+    if (this.build?.services.length && !attempt.signal.aborted) context.triggerPoll(this.source);
     this.#stop.abort();
   }
 
@@ -91,8 +98,8 @@ export class LoadJob {
    * Converts the commit and builds its missing images. If building is not allowed, returns the commit with placeholder
    * images.
    */
-  async #load(attempt: Attempt, open: OpenCommit): Promise<LoadedCommit> {
-    const unbuilt = await open.convert();
+  async #load(attempt: AttemptContext, openCommit: OpenCommit): Promise<LoadedCommit> {
+    const unbuilt = await openCommit.convert();
     this.#state.addGeneratedValues(unbuilt.bundle.generated);
     if (!unbuilt.lacksImages) return unbuilt;
     const [state, { source }, { bundle, commit }] = [this.#state, this, unbuilt];
@@ -102,19 +109,19 @@ export class LoadJob {
         () => true,
         () => false,
       );
-    const images = await commitImages(state.context, attempt, {
-      open,
+    const images = await ensureCommitImages(state.context, attempt, {
+      openCommit,
       bundle,
       rebuildId: source.rebuildId,
       cache: state,
-      mayBeLost: (image) => !isApplied && mayBeLost(state.status, commit.id, image),
+      mayImageBeMissing: (image) => !isApplied && mayImageBeMissing(state.status, commit.id, image),
       beforeBuild: async (service) => {
         // Between builds, trigger a poll to store the images built so far. They then need no rebuild after a leader
         // change.
-        if (this.build !== undefined) state.context.wake(source);
+        if (this.build !== undefined) state.context.triggerPoll(source);
         else if (isApplied || !(await isBuildable())) throw new BuildNotAllowed();
         this.#beginBuild(unbuilt).services.push(service);
-        open.fetched.releaseSlot?.();
+        openCommit.fetched.releaseSlot?.();
         this.#building.resolve();
       },
       log: (lines) => {
@@ -127,10 +134,10 @@ export class LoadJob {
       if (!isApplied && !attempt.signal.aborted) this.#beginBuild(unbuilt);
       throw new BuildError("the build failed", { cause });
     });
-    return images === undefined ? unbuilt : open.convert(images);
+    return images === undefined ? unbuilt : openCommit.convert(images);
   }
 
-  #beginBuild({ commit, bundle }: LoadedCommit): JobBuild {
+  #beginBuild({ commit, bundle }: LoadedCommit): BuildProgress {
     const { clock, random } = this.#state.context;
     this.build ??= {
       commit,

@@ -2,22 +2,22 @@
 import { rfc3339 } from "../../../env/clock.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import { canonicalJson } from "../../../lib/json/fields.ts";
-import { generatorOf } from "../../compose/coolify.ts";
+import { coolifyGeneratorOf } from "../../compose/coolify.ts";
 import type { PreviewOptions } from "../../deploy/preview.ts";
 import { withGenerated } from "../../deploy/read/generated.ts";
 import type { StoredBuilds } from "../builds/stored_builds.ts";
 import type { SourceContext } from "../context.ts";
-import { previousObjects } from "../inventory.ts";
-import type { Draft, LoadedCommit, RejectedCommit } from "../load_commit.ts";
+import { toRecordedObjects } from "../inventory.ts";
+import type { DraftDefinition, LoadedCommit, RejectedCommit } from "../load_commit.ts";
 import type { Failure, SourceStatus } from "../source.ts";
 import { secretOfSource } from "../source_secrets.ts";
 import { encodeValue, type StoredSource } from "../stored_source.ts";
 
 export interface SyncContext extends SourceContext {
   /** The statuses of all other sources. */
-  others(source: StoredSource): readonly SourceStatus[];
+  otherSourceStatuses(source: StoredSource): readonly SourceStatus[];
   /** Polls the source as soon as possible. */
-  wake(source: StoredSource): void;
+  triggerPoll(source: StoredSource): void;
 }
 
 const comparableStatusJson = ({ changedAt: _, ...status }: SourceStatus) =>
@@ -38,7 +38,7 @@ export class SyncState {
   /** True once the stored list of the deployment's objects is known to exist. */
   hasRecord = false;
   /** The Compose project that an older Wherry version deployed for this source. Set when its objects are adopted. */
-  earlierProject: string | undefined;
+  legacyProject: string | undefined;
   readonly #generatedSecrets: Record<string, string> = {};
   #status: SourceStatus;
   #storedStatusJson: string;
@@ -63,7 +63,7 @@ export class SyncState {
   }
 
   previewOptions(source: StoredSource): PreviewOptions {
-    const previous = previousObjects(this.#status.objects, this.context.others(source));
+    const previous = toRecordedObjects(this.#status.objects, this.context.otherSourceStatuses(source));
     return { previous, prunes: source.definition.spec.prune };
   }
 
@@ -71,15 +71,16 @@ export class SyncState {
    * Adds generated passwords and user names to the values that are masked. Generated domains are skipped, because they
    * are not secret.
    */
-  addGeneratedValues(values: Draft["variables"] = {}): void {
-    for (const [name, value] of Object.entries(values)) if (generatorOf(name)) this.#generatedSecrets[name] = value;
+  addGeneratedValues(values: DraftDefinition["variables"] = {}): void {
+    for (const [name, value] of Object.entries(values))
+      if (coolifyGeneratorOf(name)) this.#generatedSecrets[name] = value;
   }
 
   /**
    * Returns the secret values to mask in the status. Users who can see the status are not necessarily allowed to read
    * Secrets.
    */
-  secretsOf({ definition }: StoredSource): Pick<Draft, "variables"> {
+  valuesToMask({ definition }: StoredSource): Pick<DraftDefinition, "variables"> {
     return { variables: withGenerated(definition.variables, this.#generatedSecrets) };
   }
 

@@ -21,14 +21,14 @@ test.each<[string, object, object, string, string]>([
   ["a deletion", github, { ref: "refs/heads/main", after: "0".repeat(64) }, "main", "deletes"],
   ["an unknown payload", github, {}, "main", "poll"],
   ["a ping", { "x-github-event": "ping" }, {}, "", "works"],
-  ["another event", { "x-gitea-event": "delete" }, {}, "", "not a push"],
-])("a delivery for %s is recognized", (_, headers, payload, ref, expected) => {
+  ["a non-push event", { "x-gitea-event": "delete" }, {}, "", "not a push"],
+])("decides whether a webhook for %s triggers a poll", (_, headers, payload, ref, expected) => {
   expect(reasonToIgnore(eventOf(headers), JSON.stringify({ after: "a", ...payload }), ref) ?? "poll").toContain(
     expected,
   );
 });
 
-test("only GitHub may send a form", () => {
+test("a form-encoded body is accepted only from GitHub", () => {
   const form = { ...github, "content-type": "application/x-www-form-urlencoded" };
   const body = String(new URLSearchParams({ payload: '{"ref": "refs/heads/x", "after": "a"}' }));
   expect(reasonToIgnore(eventOf(form), body, "main")).toContain("another branch");

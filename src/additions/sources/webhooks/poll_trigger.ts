@@ -1,5 +1,5 @@
 import { type Clock, sleep } from "../../../env/clock.ts";
-import { abortedWith } from "../../../lib/abort.ts";
+import { childAbortController } from "../../../lib/abort.ts";
 
 /** Wakes a polling loop early. If the trigger fires while the loop is busy, the loop's next sleep is skipped. */
 export class PollTrigger {
@@ -19,7 +19,7 @@ export class PollTrigger {
   /** Sleeps until the delay has passed, `signal` is aborted, or `count` differs from `seenCount`. */
   async sleep(clock: Clock, delayMs: number, seenCount: number, signal: AbortSignal): Promise<void> {
     if (this.#count !== seenCount) return;
-    const sleeper = abortedWith(signal);
+    const sleeper = childAbortController(signal);
     this.#sleepers.add(sleeper);
     await sleep(clock, delayMs, sleeper.signal);
     this.#sleepers.delete(sleeper);

@@ -24,7 +24,7 @@ interface AuthenticDelivery {
   /** Identifies the delivery, so that duplicates can be detected. */
   readonly fingerprint: string;
   /** Why the delivery needs no poll. */
-  readonly ignored: string | undefined;
+  readonly ignoreReason: string | undefined;
 }
 
 /**
@@ -34,7 +34,7 @@ interface AuthenticDelivery {
 interface WriteQueue {
   readonly pushes: TokenBucket;
   readonly ignoredEvents: TokenBucket;
-  last: Promise<unknown>;
+  lastWrite: Promise<unknown>;
 }
 
 const maxFingerprints = 100;
@@ -49,7 +49,7 @@ const unauthorized = () =>
     "the URL or the secret is wrong, or the webhook is disabled. To see both values, run: wherry source webhook NAME",
   );
 // Repeated and ignored deliveries get a 2xx status, because GitLab disables a webhook that keeps failing.
-const repeated = () => respond(200, "ignored, because this delivery was already received");
+const duplicateResponse = () => respond(200, "ignored, because this delivery was already received");
 const unavailable = () =>
   new StatusError(503, "ServiceUnavailable", "the delivery cannot be stored now. The next regular poll finds the push");
 
@@ -77,21 +77,23 @@ export class WebhookReceiver {
 
   async #receiveFor(name: string, request: Request): Promise<Response> {
     const event = readEvent(request.headers);
-    const cachedWebhook = await this.#useStore(() => this.#readCached(name));
+    const cachedWebhook = await this.#withStoreTimeout(() => this.#readCached(name));
     // Read the body even if there is no webhook, so that the response is the same as for a wrong secret.
     const verifier = createVerifier(event.provider, request.headers, cachedWebhook?.secret ?? "none");
     const body = await this.#bodies.read(request, verifier.update);
     const fingerprint = verifier.finish();
     if (cachedWebhook === undefined || fingerprint === undefined) return unauthorized();
-    if (cachedWebhook.fingerprints.includes(fingerprint)) return repeated();
-    const ignored = reasonToIgnore(event, body, cachedWebhook.ref);
+    if (cachedWebhook.fingerprints.includes(fingerprint)) return duplicateResponse();
+    const ignoreReason = reasonToIgnore(event, body, cachedWebhook.ref);
     const queue = this.#queueOf(name);
-    if (ignored !== undefined && !queue.ignoredEvents.take()) return respond(200, ignored);
-    if (ignored === undefined && !queue.pushes.take())
+    if (ignoreReason !== undefined && !queue.ignoredEvents.take()) return respond(200, ignoreReason);
+    if (ignoreReason === undefined && !queue.pushes.take())
       return respond(429, "the source receives too many pushes. The next poll finds this one", { "retry-after": "1" });
-    const delivery = { provider: event.provider, fingerprint, ignored };
-    const stored = this.#useStore(() => queue.last.then(() => this.#store(name, cachedWebhook.secret, delivery)));
-    queue.last = stored.catch(() => undefined);
+    const delivery = { provider: event.provider, fingerprint, ignoreReason };
+    const stored = this.#withStoreTimeout(() =>
+      queue.lastWrite.then(() => this.#store(name, cachedWebhook.secret, delivery)),
+    );
+    queue.lastWrite = stored.catch(() => undefined);
     return stored;
   }
 
@@ -116,17 +118,17 @@ export class WebhookReceiver {
     await updateSource(client, read, ({ webhook, pausedBy }) => {
       // Check the secret and the fingerprint again, because the cache may be out of date.
       if (webhook?.secret !== secret || webhook.fingerprints.includes(fingerprint)) {
-        response = webhook?.secret === secret ? repeated() : unauthorized();
+        response = webhook?.secret === secret ? duplicateResponse() : unauthorized();
         return {};
       }
-      const ignored =
-        delivery.ignored ?? (pausedBy === undefined ? undefined : "ignored, because the source is paused");
-      const result = ignored ?? "push accepted";
-      response = respond(ignored === undefined ? 202 : 200, result);
+      const ignoreReason =
+        delivery.ignoreReason ?? (pausedBy === undefined ? undefined : "ignored, because the source is paused");
+      const result = ignoreReason ?? "push accepted";
+      response = respond(ignoreReason === undefined ? 202 : 200, result);
       return {
         webhook: encodeValue({
           secret,
-          pushCount: webhook.pushCount + (ignored === undefined ? 1 : 0),
+          pushCount: webhook.pushCount + (ignoreReason === undefined ? 1 : 0),
           fingerprints: [fingerprint, ...webhook.fingerprints].slice(0, maxFingerprints),
           lastDelivery: { at: rfc3339(clock.now()), provider, result },
         }),
@@ -139,7 +141,7 @@ export class WebhookReceiver {
    * Runs a store operation with a timeout. Any error becomes a generic 503, because the original message may reveal
    * server names.
    */
-  #useStore<T>(operation: () => Promise<T>): Promise<T> {
+  #withStoreTimeout<T>(operation: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       const fail = () => reject(unavailable());
       const timer = this.#context.clock.schedule(storeTimeoutMs, fail);
@@ -154,7 +156,7 @@ export class WebhookReceiver {
     // now.
     if (this.#queues.size >= maxQueues) this.#queues.clear();
     const bucket = () => new TokenBucket(30, 1, () => this.#context.clock.monotonicMs());
-    const queue = this.#queues.get(name) ?? { pushes: bucket(), ignoredEvents: bucket(), last: Promise.resolve() };
+    const queue = this.#queues.get(name) ?? { pushes: bucket(), ignoredEvents: bucket(), lastWrite: Promise.resolve() };
     this.#queues.set(name, queue);
     return queue;
   }

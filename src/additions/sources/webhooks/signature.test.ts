@@ -37,7 +37,7 @@ test("GitLab's secret token must match, and its idempotency key identifies a ret
   expect(send("secret", "2")).not.toBe(send("secret", "1"));
 });
 
-test("GitLab's secret token is accepted although the webhook also has another signing token", () => {
+test("a correct GitLab secret token is accepted even if the request is also signed with an unknown key", () => {
   const secret = `whsec_${"a".repeat(32)}`;
   expect(verify("gitlab", { ...standardHeaders, "x-gitlab-token": secret }, secret, "{}")).toBeString();
 });

@@ -17,7 +17,7 @@ import { isOlderRelease, releaseOf } from "../../../lib/version.ts";
 import { firstUpgradableRelease } from "../node_protocol.ts";
 
 const VersionOutput = z.object({ clientVersion: z.object({ version: z.string() }) });
-const programTimeoutMs = 100_000;
+const commandTimeoutMs = 100_000;
 
 async function architectureOfFile(path: string): Promise<string | undefined> {
   const file = await realDisk.open(path, { readOnly: true });
@@ -28,11 +28,11 @@ async function architectureOfFile(path: string): Promise<string | undefined> {
  * Starts tar to extract the executable from an archive. It extracts to standard output, so that the archive cannot
  * control the file's path, owner or mode.
  */
-function extract(archive: string, output: number | "pipe") {
+function spawnTar(archive: string, output: number | "pipe") {
   const args = ["-xOf", archive, "--wildcards", "--no-wildcards-match-slash", "wherry-*/wherry"];
   // Request two threads, because decompression is the slowest step, and xz before 5.6 uses only one by default.
   const env = { XZ_DEFAULTS: "--threads=2", ...process.env };
-  const tar = spawn("tar", args, { env, stdio: ["ignore", output, "pipe"], timeout: programTimeoutMs });
+  const tar = spawn("tar", args, { env, stdio: ["ignore", output, "pipe"], timeout: commandTimeoutMs });
   let stderrText = "";
   tar.stderr?.on("data", (chunk: Buffer) => {
     stderrText = (stderrText + chunk.toString()).slice(0, 500);
@@ -49,10 +49,10 @@ function extract(archive: string, output: number | "pipe") {
 /**
  * Returns the architecture of an executable, or of the executable in an archive. Returns undefined if it is unknown.
  */
-export async function architectureIn(archive: string): Promise<string | undefined> {
+export async function architectureOfArchive(archive: string): Promise<string | undefined> {
   const fileArchitecture = await architectureOfFile(archive);
   if (fileArchitecture !== undefined) return fileArchitecture;
-  const { tar, finished } = extract(archive, "pipe");
+  const { tar, finished } = spawnTar(archive, "pipe");
   let header = Buffer.alloc(0);
   tar.stdout?.on("data", (chunk: Buffer) => {
     if (header.length < elfHeaderBytes) header = Buffer.concat([header, chunk]);
@@ -69,7 +69,7 @@ export async function unpack(archive: string, path: string): Promise<void> {
   if ((await architectureOfFile(archive)) !== undefined) await copy(archive, path);
   else {
     const output = await open(path, "wx", 0o755);
-    await extract(archive, output.fd).finished.finally(() => output.close());
+    await spawnTar(archive, output.fd).finished.finally(() => output.close());
   }
   await chmod(path, 0o755);
   await syncPath(path);
@@ -84,7 +84,7 @@ export async function versionOf(executable: string): Promise<string> {
   let version: string;
   try {
     const args = ["version", "--client", "-o", "json"];
-    const { stdout } = await promisify(execFile)(executable, args, { timeout: programTimeoutMs, cwd: "/" });
+    const { stdout } = await promisify(execFile)(executable, args, { timeout: commandTimeoutMs, cwd: "/" });
     version = VersionOutput.parse(JSON.parse(stdout)).clientVersion.version;
   } catch (error) {
     throw new Error(
@@ -99,9 +99,9 @@ export async function versionOf(executable: string): Promise<string> {
 /** Returns the reason why the executable cannot be replaced, or undefined if it can. */
 export async function whyNotReplaceable(
   executable: string,
-  packageFiles = "/var/lib/dpkg/info/wherry.list",
+  dpkgListPath = "/var/lib/dpkg/info/wherry.list",
 ): Promise<string | undefined> {
-  if ((await readFile(packageFiles, "utf8").catch(() => "")).split("\n").includes(executable))
+  if ((await readFile(dpkgListPath, "utf8").catch(() => "")).split("\n").includes(executable))
     return `${executable} belongs to the Debian package; install the package of the other version there, and restart Wherry`;
   return access(dirname(executable), constants.W_OK).then(
     () => undefined,
@@ -126,7 +126,11 @@ export async function linkOrCopy(from: string, to: string): Promise<void> {
  * data directory's SELinux label, and systemd may not execute files with that label. `beforeRename` runs after the copy
  * is written.
  */
-export async function replace(executable: string, source: string, beforeRename = async () => {}): Promise<void> {
+export async function replaceExecutable(
+  executable: string,
+  source: string,
+  beforeRename = async () => {},
+): Promise<void> {
   // Several nodes on one host may share the executable, so each node needs its own temporary file. The inode number of
   // this node's `DATA-DIR/upgrade` directory, which contains `source`, makes the name unique.
   const directoryInode = (await stat(dirname(dirname(source)))).ino;
@@ -144,7 +148,7 @@ export async function replace(executable: string, source: string, beforeRename =
   }
 }
 
-const copiedAttributes = ["security.selinux", "security.capability", "system.posix_acl_access"];
+const xattrsToCopy = ["security.selinux", "security.capability", "system.posix_acl_access"];
 
 /** Gives `to` the owner, mode, SELinux label, capabilities and ACL of `from`. */
 export async function copyAttributes(from: string, to: string): Promise<void> {
@@ -155,14 +159,14 @@ export async function copyAttributes(from: string, to: string): Promise<void> {
   await chmod(to, sourceStats.mode & 0o7777);
   const libc = await loadLibc();
   const cString = (value: string) => Buffer.from(`${value}\0`);
-  const read = (path: string, name: string) => {
+  const readXattr = (path: string, name: string) => {
     const value = Buffer.alloc(65_536);
     const length = libc.getxattr(cString(path), cString(name), value, value.length);
     return length > 0 ? value.subarray(0, length) : undefined;
   };
-  for (const name of copiedAttributes) {
-    const value = read(from, name);
-    if (value === undefined || read(to, name)?.equals(value) === true) continue;
+  for (const name of xattrsToCopy) {
+    const value = readXattr(from, name);
+    if (value === undefined || readXattr(to, name)?.equals(value) === true) continue;
     if (libc.setxattr(cString(to), cString(name), value, value.length, 0) < 0)
       throw new Error(`cannot copy the extended attribute ${name} from ${from}; replace the executable manually`);
   }

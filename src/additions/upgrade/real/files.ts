@@ -11,10 +11,18 @@ import { z } from "zod";
 import { realDisk } from "../../../env/real/fs/disk.ts";
 import { syncPath } from "../../../env/real/fs/sync_path.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
-import { type EarlierVersion, readRecord, updateRecord } from "../../installation/record.ts";
+import { type EarlierVersion, readInstallationRecord, updateInstallationRecord } from "../../installation/record.ts";
 import { NodeStatus } from "../node_protocol.ts";
 import { type ArchiveChunk, type ArchiveInfo, chunkBytes, UpgradeBackup } from "../status.ts";
-import { architectureIn, copyAttributes, isSameFile, linkOrCopy, replace, unpack, versionOf } from "./executable.ts";
+import {
+  architectureOfArchive,
+  copyAttributes,
+  isSameFile,
+  linkOrCopy,
+  replaceExecutable,
+  unpack,
+  versionOf,
+} from "./executable.ts";
 
 const Attempt = NodeStatus.shape.attempt
   .unwrap()
@@ -24,15 +32,15 @@ export type Attempt = z.infer<typeof Attempt>;
 /**
  * The metadata that is stored next to an executable. `source` is the archive's checksum, or "previous" in a rollback.
  */
-const Executable = z.object({ version: z.string(), source: z.string().optional() });
-type Executable = z.infer<typeof Executable>;
+const ExecutableMetadata = z.object({ version: z.string(), source: z.string().optional() });
+type ExecutableMetadata = z.infer<typeof ExecutableMetadata>;
 
 /**
  * The free space that an upgrade requires in addition to the archive's size: enough for the new and the previous
  * executable, plus a margin for the store.
  */
 const reserveBytes = 512 * 1024 * 1024;
-const retainedVersions = 10;
+const maxRecordedVersions = 10;
 
 export class UpgradeFiles {
   readonly directory: string;
@@ -46,7 +54,7 @@ export class UpgradeFiles {
    * The path of a copy of the running executable. The copy is needed because another node on this host may replace the
    * original before this node is upgraded.
    */
-  readonly #outgoingPath: string;
+  readonly #runningCopyPath: string;
   readonly #archiveDirectory: string;
   readonly #dataDir: string;
 
@@ -54,20 +62,20 @@ export class UpgradeFiles {
     this.directory = join(dataDir, "upgrade");
     this.stagedPath = join(this.directory, "next", "wherry");
     this.#previousPath = join(this.directory, "previous", "wherry");
-    this.#outgoingPath = join(this.directory, "outgoing", "wherry");
+    this.#runningCopyPath = join(this.directory, "outgoing", "wherry");
     this.#dataDir = dataDir;
     this.#archiveDirectory = join(this.directory, "archive");
   }
 
   readAttempt = () => readJson(join(this.directory, "attempt.json"), Attempt);
   saveAttempt = (attempt: Attempt) => writeJson(join(this.directory, "attempt.json"), attempt);
-  readStaged = () => readJson(`${this.stagedPath}.json`, Executable);
+  readStaged = () => readJson(`${this.stagedPath}.json`, ExecutableMetadata);
 
   async writeChunk({ sha256, size, offset, data, keep }: ArchiveChunk): Promise<void> {
     const bytes = Buffer.from(data, "base64");
     if (offset + bytes.length > size) throw new Error(`the chunk at ${offset} ends after the archive's ${size} bytes`);
     if (offset === 0) {
-      await this.discard(keep);
+      await this.discardStaged(keep);
       await mkdir(this.#archiveDirectory, { recursive: true, mode: 0o700 });
       const { bavail, bsize } = await statfs(this.#archiveDirectory);
       const [free, needed] = [bavail * bsize, size + reserveBytes];
@@ -85,13 +93,13 @@ export class UpgradeFiles {
     return Buffer.from(await file.read(offset, chunkBytes).finally(() => file.close())).toString("base64");
   }
 
-  architectureOf = (sha256: string) => architectureIn(join(this.#archiveDirectory, sha256));
+  architectureOf = (sha256: string) => architectureOfArchive(join(this.#archiveDirectory, sha256));
 
   /**
    * Stages the executable from the archive, or the previous executable if `archive` is undefined. The metadata file is
    * written last, so its presence shows that the executable is complete and runs on this host.
    */
-  async stage(archive: ArchiveInfo | undefined): Promise<Executable> {
+  async stage(archive: ArchiveInfo | undefined): Promise<ExecutableMetadata> {
     const source = archive?.sha256 ?? "previous";
     const staged = await this.readStaged();
     if (staged?.source === source) return staged;
@@ -123,8 +131,8 @@ export class UpgradeFiles {
    * called if another node on this host replaces the file first.
    */
   async saveRunningExecutable(runningPath: string, version: string): Promise<void> {
-    if ((await readJson(`${this.#outgoingPath}.json`, Executable))?.version !== version)
-      await this.#saveCopy(runningPath, version, this.#outgoingPath);
+    if ((await readJson(`${this.#runningCopyPath}.json`, ExecutableMetadata))?.version !== version)
+      await this.#saveCopy(runningPath, version, this.#runningCopyPath);
   }
 
   async #saveCopy(executable: string, version: string, path: string): Promise<void> {
@@ -138,11 +146,11 @@ export class UpgradeFiles {
   /** Atomically replaces `executable` with the staged executable. Safe to retry until the final rename has happened. */
   async install(executable: string, version: string): Promise<void> {
     if ((await this.readStaged())?.source === "previous") {
-      await replace(executable, this.stagedPath);
+      await replaceExecutable(executable, this.stagedPath);
       // Ignore errors: the rollback has succeeded, and the next start also deletes the previous executable.
       return this.discardPrevious().catch(() => undefined);
     }
-    await replace(executable, this.stagedPath, () => this.#saveCopy(executable, version, this.#previousPath));
+    await replaceExecutable(executable, this.stagedPath, () => this.#saveCopy(executable, version, this.#previousPath));
   }
 
   /**
@@ -155,10 +163,10 @@ export class UpgradeFiles {
     // directory's SELinux label. Copy the correct attributes from the previous executable.
     if ((await isSameFile(executable, this.stagedPath)) && (await this.readStaged())?.source !== "previous")
       await copyAttributes(this.#previousPath, executable);
-    const outgoing = await readJson(`${this.#outgoingPath}.json`, Executable);
-    if (!isUntried || outgoing === undefined || outgoing.version === version) return;
+    const runningCopy = await readJson(`${this.#runningCopyPath}.json`, ExecutableMetadata);
+    if (!isUntried || runningCopy === undefined || runningCopy.version === version) return;
     await rm(dirname(this.#previousPath), { recursive: true, force: true });
-    await rename(dirname(this.#outgoingPath), dirname(this.#previousPath));
+    await rename(dirname(this.#runningCopyPath), dirname(this.#previousPath));
     await realDisk.syncDirectory(this.directory);
   }
 
@@ -168,7 +176,8 @@ export class UpgradeFiles {
    */
   async previousVersion(version: string): Promise<EarlierVersion | undefined> {
     const latest =
-      (await this.#unrecordedPrevious()) ?? (await readRecord(realDisk, this.#dataDir))?.earlierVersions?.[0];
+      (await this.#unrecordedPreviousVersion()) ??
+      (await readInstallationRecord(realDisk, this.#dataDir))?.earlierVersions?.[0];
     return latest?.replacedBy === version && latest.executable !== undefined && existsSync(this.#previousPath)
       ? latest
       : undefined;
@@ -179,8 +188,8 @@ export class UpgradeFiles {
    * metadata has been moved into the installation record. Every release writes the metadata file, whereas older
    * releases do not write the record.
    */
-  async #unrecordedPrevious(): Promise<EarlierVersion | undefined> {
-    const metadata = await readJson(`${this.#previousPath}.json`, Executable);
+  async #unrecordedPreviousVersion(): Promise<EarlierVersion | undefined> {
+    const metadata = await readJson(`${this.#previousPath}.json`, ExecutableMetadata);
     if (metadata === undefined) return undefined;
     const attempt = await this.readAttempt();
     const successfulAttempt = attempt?.phase === "failed" ? undefined : attempt;
@@ -197,26 +206,29 @@ export class UpgradeFiles {
    * Moves the previous version's metadata into the installation record. Deletes the previous executable if it has the
    * same version as the running executable.
    */
-  async recordPrevious(executable: string, version: string): Promise<void> {
-    const unrecordedVersion = await this.#unrecordedPrevious();
+  async recordPreviousVersion(executable: string, version: string): Promise<void> {
+    const unrecordedVersion = await this.#unrecordedPreviousVersion();
     if (unrecordedVersion !== undefined && unrecordedVersion.version !== version) {
-      await updateRecord(realDisk, this.#dataDir, (record) => {
+      await updateInstallationRecord(realDisk, this.#dataDir, (record) => {
         const otherVersions = (record.earlierVersions ?? []).filter(
           (earlier) => earlier.version !== unrecordedVersion.version,
         );
-        const earlierVersions = [unrecordedVersion, ...otherVersions.map(withoutExecutable)].slice(0, retainedVersions);
+        const earlierVersions = [unrecordedVersion, ...otherVersions.map(withoutExecutable)].slice(
+          0,
+          maxRecordedVersions,
+        );
         return { ...record, executable, version, earlierVersions };
       });
       await rm(`${this.#previousPath}.json`);
       await realDisk.syncDirectory(dirname(this.#previousPath));
     }
-    const latest = unrecordedVersion ?? (await readRecord(realDisk, this.#dataDir))?.earlierVersions?.[0];
+    const latest = unrecordedVersion ?? (await readInstallationRecord(realDisk, this.#dataDir))?.earlierVersions?.[0];
     if (latest?.version === version && latest.executable !== undefined) await this.discardPrevious();
   }
 
   async discardPrevious(): Promise<void> {
     await rm(dirname(this.#previousPath), { recursive: true, force: true });
-    await updateRecord(realDisk, this.#dataDir, (record) => ({
+    await updateInstallationRecord(realDisk, this.#dataDir, (record) => ({
       ...record,
       earlierVersions: record.earlierVersions?.map(withoutExecutable),
     }));
@@ -226,8 +238,8 @@ export class UpgradeFiles {
    * Deletes the staged executable, the copy of the running executable, and every archive whose checksum is not in
    * `keep`.
    */
-  async discard(keep: readonly string[] = []): Promise<void> {
-    for (const path of [this.stagedPath, this.#outgoingPath]) {
+  async discardStaged(keep: readonly string[] = []): Promise<void> {
+    for (const path of [this.stagedPath, this.#runningCopyPath]) {
       await rm(`${path}.json`, { force: true });
       await rm(dirname(path), { recursive: true, force: true });
     }

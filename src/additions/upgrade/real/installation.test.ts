@@ -27,9 +27,9 @@ import type { Clock } from "../../../env/clock.ts";
 import { realClock } from "../../../env/real/clock.ts";
 import { realDisk } from "../../../env/real/fs/disk.ts";
 import { loadLibc } from "../../../env/real/net/libc.ts";
-import { readRecord, updateRecord } from "../../installation/record.ts";
+import { readInstallationRecord, updateInstallationRecord } from "../../installation/record.ts";
 import { agentStateFile } from "../../wherry_api/cluster/agent_state.ts";
-import { requireVersion } from "../data_version.ts";
+import { recordMinimumVersion } from "../data_version.ts";
 import { whyNotReplaceable } from "./executable.ts";
 import { type InstallationOptions, NodeInstallation } from "./installation.ts";
 import { probationMs } from "./probation.ts";
@@ -42,11 +42,11 @@ let printedLines: string[];
 const dataDir = () => join(directory, "data");
 const attemptFile = () => join(dataDir(), "upgrade", "attempt.json");
 
-const script = (version: string, body = "") =>
+const fakeWherryScript = (version: string, body = "") =>
   `#!/bin/sh\n[ "$1" != version ] || exec echo '{"clientVersion":{"version":"${version}"}}'\n${body}\n`;
 /** Returns a shell command that marks the upgrade attempt as confirmed. */
 const confirmCommand = () => `sed -i s/trying/confirmed/ ${attemptFile()}`;
-const oldScript = () => script("0.2.0", confirmCommand());
+const oldScript = () => fakeWherryScript("0.2.0", confirmCommand());
 
 beforeEach(() => {
   directory = realpathSync(mkdtempSync(join(tmpdir(), "wherry-installation-")));
@@ -58,7 +58,7 @@ beforeEach(() => {
 afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
 /** Simulates the start of a Wherry process with the given version. */
-async function boot(version: string, options: Partial<InstallationOptions> = {}) {
+async function startNode(version: string, options: Partial<InstallationOptions> = {}) {
   const node = new NodeInstallation({
     dataDir: dataDir(),
     version,
@@ -83,15 +83,15 @@ function archiveOf(content: string | Buffer, name = "wherry"): Buffer {
   return execFileSync("tar", ["-C", directory, "-cJf", "-", tree.slice(directory.length + 1)]);
 }
 
-async function stage(node: NodeInstallation, bytes: Buffer, sent = bytes) {
+async function uploadAndStage(node: NodeInstallation, bytes: Buffer, uploadedBytes = bytes) {
   const archive = { sha256: createHash("sha256").update(bytes).digest("hex"), size: bytes.length };
-  await node.handle({ type: "write", ...archive, offset: 0, data: sent.toString("base64") });
+  await node.handle({ type: "write", ...archive, offset: 0, data: uploadedBytes.toString("base64") });
   return node.handle({ type: "stage", archive });
 }
 
 async function requestTrial(body: string, timeoutMs = 60_000): Promise<void> {
-  const { node } = await boot("0.2.0");
-  await stage(node, archiveOf(script("0.3.0", body)));
+  const { node } = await startNode("0.2.0");
+  await uploadAndStage(node, archiveOf(fakeWherryScript("0.3.0", body)));
   await node.handle({ type: "try", id: "1", version: "0.3.0", timeoutMs });
 }
 
@@ -99,18 +99,21 @@ async function requestTrial(body: string, timeoutMs = 60_000): Promise<void> {
 const cutPowerIn = (phase: string) =>
   writeFileSync(attemptFile(), readFileSync(attemptFile(), "utf8").replace("requested", phase));
 
-test("installs a confirmed executable, and can restore the previous executable once", async () => {
+test("installs a confirmed version and can roll it back, after which no previous version remains", async () => {
   await requestTrial(confirmCommand());
-  await boot("0.2.0");
-  expect([executedPaths, readFileSync(executable, "utf8")]).toEqual([[executable], script("0.3.0", confirmCommand())]);
-  const { node, attempt } = await boot("0.3.0");
+  await startNode("0.2.0");
+  expect([executedPaths, readFileSync(executable, "utf8")]).toEqual([
+    [executable],
+    fakeWherryScript("0.3.0", confirmCommand()),
+  ]);
+  const { node, attempt } = await startNode("0.3.0");
   expect(attempt?.phase).toBe("installed");
 
   expect((await node.handle({ type: "stage" })).staged).toBe("0.2.0");
   await node.handle({ type: "try", id: "2", version: "0.2.0", timeoutMs: 60_000 });
-  await boot("0.3.0");
+  await startNode("0.3.0");
   expect(readFileSync(executable, "utf8")).toBe(oldScript());
-  expect((await (await boot("0.2.0")).node.handle({ type: "status" })).previous).toBeUndefined();
+  expect((await (await startNode("0.2.0")).node.handle({ type: "status" })).previous).toBeUndefined();
 });
 
 test.each([
@@ -118,7 +121,7 @@ test.each([
   ["hangs", "exec sleep 60", 200, "was not healthy within 0.2 s"],
 ])("the old version starts if the new one %s", async (_, body, timeoutMs, error) => {
   await requestTrial(body, timeoutMs);
-  const { exitCode, attempt } = await boot("0.2.0");
+  const { exitCode, attempt } = await startNode("0.2.0");
   expect(attempt).toMatchObject({ phase: "failed", error: expect.stringContaining(error) });
   expect([exitCode, executedPaths, readFileSync(executable, "utf8")]).toEqual([undefined, [], oldScript()]);
 });
@@ -126,39 +129,46 @@ test.each([
 test("after a power cut during the trial, the new executable is not run again", async () => {
   await requestTrial(`touch ${directory}/ran`);
   cutPowerIn("trying");
-  expect((await boot("0.2.0")).attempt?.error).toContain("restarted while it was trying 0.3.0");
+  expect((await startNode("0.2.0")).attempt?.error).toContain("restarted while it was trying 0.3.0");
   expect([existsSync(`${directory}/ran`), readFileSync(executable, "utf8")]).toEqual([false, oldScript()]);
 });
 
-test("after a power cut that follows the confirmation, the installation is finished", async () => {
+test("if the power fails after the confirmation, the next start finishes the installation", async () => {
   await requestTrial("exit 1");
   cutPowerIn("confirmed");
-  await boot("0.2.0");
-  expect([executedPaths, readFileSync(executable, "utf8")]).toEqual([[executable], script("0.3.0", "exit 1")]);
+  await startNode("0.2.0");
+  expect([executedPaths, readFileSync(executable, "utf8")]).toEqual([
+    [executable],
+    fakeWherryScript("0.3.0", "exit 1"),
+  ]);
 });
 
 test("rejects damaged, non-Wherry and outdated archives without leaving files behind", async () => {
-  const { node } = await boot("0.2.0");
-  const good = archiveOf(script("0.3.0"));
-  await expect(stage(node, good, good.subarray(0, 50))).rejects.toThrow("the archive is damaged");
-  await expect(stage(node, good.subarray(0, 50))).rejects.toThrow("cannot unpack");
-  await expect(stage(node, archiveOf("text", "README"))).rejects.toThrow("cannot unpack");
-  await expect(stage(node, archiveOf("#!/bin/sh\necho hello"))).rejects.toThrow("is not Wherry");
-  await expect(stage(node, archiveOf(script("0.1.0")))).rejects.toThrow("does not support wherry upgrade");
+  const { node } = await startNode("0.2.0");
+  const validArchive = archiveOf(fakeWherryScript("0.3.0"));
+  await expect(uploadAndStage(node, validArchive, validArchive.subarray(0, 50))).rejects.toThrow(
+    "the archive is damaged",
+  );
+  await expect(uploadAndStage(node, validArchive.subarray(0, 50))).rejects.toThrow("cannot unpack");
+  await expect(uploadAndStage(node, archiveOf("text", "README"))).rejects.toThrow("cannot unpack");
+  await expect(uploadAndStage(node, archiveOf("#!/bin/sh\necho hello"))).rejects.toThrow("is not Wherry");
+  await expect(uploadAndStage(node, archiveOf(fakeWherryScript("0.1.0")))).rejects.toThrow(
+    "does not support wherry upgrade",
+  );
   expect(await realDisk.list(join(dataDir(), "upgrade"))).toEqual([]);
 });
 
 test("a node rejects an archive if upgrades are disabled", async () => {
-  const { node } = await boot("0.2.0", { blocker: async () => "turned off" });
-  await expect(stage(node, archiveOf(script("0.3.0")))).rejects.toThrow("turned off");
+  const { node } = await startNode("0.2.0", { blocker: async () => "turned off" });
+  await expect(uploadAndStage(node, archiveOf(fakeWherryScript("0.3.0")))).rejects.toThrow("turned off");
 });
 
 test("an executable that is too old for the data directory does not start", async () => {
-  await requireVersion(realDisk, dataDir(), { release: "0.3.0", format: "new-things" });
-  await requireVersion(realDisk, dataDir(), { release: "0.2.0", format: "older-things" });
-  expect((await boot("0.2.0")).exitCode).toBe(2);
+  await recordMinimumVersion(realDisk, dataDir(), { release: "0.3.0", format: "new-things" });
+  await recordMinimumVersion(realDisk, dataDir(), { release: "0.2.0", format: "older-things" });
+  expect((await startNode("0.2.0")).exitCode).toBe(2);
   expect(printedLines.join()).toContain("the data uses new-things, which requires 0.3.0 or later");
-  expect((await boot("0.3.0")).exitCode).toBeUndefined();
+  expect((await startNode("0.3.0")).exitCode).toBeUndefined();
 });
 
 test("an executable installed by the Debian package cannot be replaced", async () => {
@@ -174,16 +184,16 @@ test.skipIf(process.getuid?.() !== 0)("uploads and trial runs fail on a full dis
     await requestTrial(confirmCommand());
     execFileSync("mount", ["-o", "remount,size=64k", dataDir()]);
     expect(() => writeFileSync(join(dataDir(), "filler"), Buffer.alloc(65_536))).toThrow("ENOSPC");
-    const { node, exitCode, attempt } = await boot("0.2.0");
+    const { node, exitCode, attempt } = await startNode("0.2.0");
     expect([exitCode, attempt?.error]).toEqual([undefined, expect.stringContaining("ENOSPC")]);
     expect(readFileSync(executable, "utf8")).toBe(oldScript());
-    await expect(stage(node, archiveOf(script("0.3.0")))).rejects.toThrow("but an upgrade needs");
+    await expect(uploadAndStage(node, archiveOf(fakeWherryScript("0.3.0")))).rejects.toThrow("but an upgrade needs");
   } finally {
     execFileSync("umount", [dataDir()]);
   }
 });
 
-const installedText = () => readFileSync(executable, "utf8");
+const installedScript = () => readFileSync(executable, "utf8");
 const statusOf = (node: NodeInstallation) => node.handle({ type: "status" });
 const noLock = async () => async () => {};
 
@@ -195,10 +205,10 @@ function installManually(content: string): void {
 
 /** Upgrades to 0.3.0 without starting it. If the old version is started again, it runs the shell code `oldBody`. */
 async function upgrade(oldBody = "echo ready now; exec sleep 60"): Promise<void> {
-  writeFileSync(executable, script("0.2.0", oldBody));
+  writeFileSync(executable, fakeWherryScript("0.2.0", oldBody));
   await requestTrial(confirmCommand());
-  await boot("0.2.0");
-  await updateRecord(realDisk, dataDir(), (record) => ({ ...record, executable, version: "0.3.0" }));
+  await startNode("0.2.0");
+  await updateInstallationRecord(realDisk, dataDir(), (record) => ({ ...record, executable, version: "0.3.0" }));
   executedPaths = [];
 }
 
@@ -210,88 +220,92 @@ describe("a version on probation", () => {
       ms === probationMs ? { cancel() {} } : realClock.schedule(ms < 10_000 ? 200 : ms, action),
   };
   /** Starts the new version up to `times` times. Each run counts as a crash, unless `stop` shuts it down cleanly. */
-  async function run(times: number, options: Partial<InstallationOptions> = {}, stop = (_: NodeInstallation) => {}) {
+  async function runNewVersion(
+    times: number,
+    options: Partial<InstallationOptions> = {},
+    stop = (_: NodeInstallation) => {},
+  ) {
     for (let count = 0; count < times && executedPaths.length === 0; count++) {
-      const { node, exitCode } = await boot("0.3.0", { clock, ...options });
+      const { node, exitCode } = await startNode("0.3.0", { clock, ...options });
       if (exitCode === undefined) await node.markReady();
       stop(node);
     }
   }
-  const expectNewVersion = () =>
-    expect([executedPaths, installedText()]).toEqual([[], script("0.3.0", confirmCommand())]);
+  const expectNoRollback = () =>
+    expect([executedPaths, installedScript()]).toEqual([[], fakeWherryScript("0.3.0", confirmCommand())]);
 
   test("is rolled back after three crashes, and the reason is reported", async () => {
     await upgrade();
-    await run(3, {}, (node) => node.beforeExit(1));
-    expectNewVersion();
-    await run(1);
-    expect([executedPaths, installedText()]).toEqual([[executable], expect.stringContaining("0.2.0")]);
-    const { node, attempt } = await boot("0.2.0");
+    await runNewVersion(3, {}, (node) => node.beforeExit(1));
+    expectNoRollback();
+    await runNewVersion(1);
+    expect([executedPaths, installedScript()]).toEqual([[executable], expect.stringContaining("0.2.0")]);
+    const { node, attempt } = await startNode("0.2.0");
     expect(attempt).toMatchObject({ id: "1", phase: "failed", error: expect.stringContaining("crashed 3 times") });
     expect((await statusOf(node)).previous).toBeUndefined();
   });
 
-  let boots = 0;
+  let bootCount = 0;
   const failingLock = async (path: string) =>
     path === dataDir() ? Promise.reject(new Error("in use")) : async () => {};
   test.each<[string, Partial<InstallationOptions>, (node: NodeInstallation) => void]>([
-    ["power cuts", { bootId: async () => `boot ${boots++}` }, () => {}],
-    ["stops by SIGTERM, even if it is then killed", {}, (node) => node.cancelRestart()],
-    ["exits for invalid settings", {}, (node) => node.beforeExit(2)],
-    ["starts of a second process", { lock: failingLock }, () => {}],
-    ["crashes once upgrades are turned off", { blocker: async () => "turned off" }, () => {}],
+    ["power cuts", { bootId: async () => `boot ${bootCount++}` }, () => {}],
+    ["shutdowns that begin with SIGTERM, even if they never finish", {}, (node) => node.cancelRestart()],
+    ["exits caused by invalid settings", {}, (node) => node.beforeExit(2)],
+    ["attempts to start a second process in the same data directory", { lock: failingLock }, () => {}],
+    ["repeated crashes, if upgrades are turned off", { blocker: async () => "turned off" }, () => {}],
   ])("is not rolled back after %s", async (_, options, stop) => {
     await upgrade();
-    await run(8, options, stop);
-    expectNewVersion();
+    await runNewVersion(8, options, stop);
+    expectNoRollback();
   });
 
   test("is not rolled back once the probation period has ended", async () => {
     await upgrade();
     const scheduledActions: (() => void)[] = [];
     const schedule: Clock["schedule"] = (_, action) => ({ cancel: () => {}, count: scheduledActions.push(action) });
-    await run(1, { clock: { ...realClock, schedule } });
+    await runNewVersion(1, { clock: { ...realClock, schedule } });
     for (const action of scheduledActions) action();
     while (existsSync(join(dataDir(), "upgrade", "probation.json"))) await Bun.sleep(5);
-    await run(8);
-    expectNewVersion();
+    await runNewVersion(8);
+    expectNoRollback();
   });
 
   test.each(["exit 1", "echo ready now; exit 1"])(
     "is not rolled back if the previous version also fails: %s",
     async (body) => {
       await upgrade(body);
-      await run(4);
-      expectNewVersion();
+      await runNewVersion(4);
+      expectNoRollback();
       expect(printedLines.join()).toContain("0.2.0 exited with code 1 too");
     },
   );
 
   test.each([
-    ["stays if it starts again after the previous version has", true],
-    ["is rolled back if it cannot start although the previous version can", false],
+    ["is kept if it fails to start three times, but starts on the final retry", true],
+    ["is rolled back if the previous version starts, but the final retry of the new version fails", false],
   ])("%s", async (_, recovers) => {
     await upgrade();
-    for (let count = 0; count < 3; count++) await boot("0.3.0", { clock });
-    const { node } = await boot("0.3.0", { clock });
-    expectNewVersion();
+    for (let count = 0; count < 3; count++) await startNode("0.3.0", { clock });
+    const { node } = await startNode("0.3.0", { clock });
+    expectNoRollback();
     if (recovers) await node.markReady();
-    await boot("0.3.0", { clock });
-    expect(installedText()).toContain(recovers ? "0.3.0" : "0.2.0");
+    await startNode("0.3.0", { clock });
+    expect(installedScript()).toContain(recovers ? "0.3.0" : "0.2.0");
   });
 
-  test("is not rolled back if a user installs another version in the meantime", async () => {
-    writeFileSync(join(directory, "fix"), script("0.3.1"), { mode: 0o755 });
+  test("is not rolled back if a user installs a fix while the previous version is on trial", async () => {
+    writeFileSync(join(directory, "fix"), fakeWherryScript("0.3.1"), { mode: 0o755 });
     await upgrade(`mv ${directory}/fix ${executable}; echo ready now; exec sleep 60`);
-    await run(4);
-    expect([executedPaths, installedText()]).toEqual([[executable], script("0.3.1")]);
+    await runNewVersion(4);
+    expect([executedPaths, installedScript()]).toEqual([[executable], fakeWherryScript("0.3.1")]);
   });
 
   test("is not rolled back if the stored data requires the new version", async () => {
     await upgrade(`touch ${directory}/ran`);
-    await requireVersion(realDisk, dataDir(), { release: "0.3.0", format: "new-things" });
-    await run(4);
-    expectNewVersion();
+    await recordMinimumVersion(realDisk, dataDir(), { release: "0.3.0", format: "new-things" });
+    await runNewVersion(4);
+    expectNoRollback();
     expect([existsSync(`${directory}/ran`), printedLines.join()]).toEqual([
       false,
       expect.stringContaining("new-things"),
@@ -300,12 +314,12 @@ describe("a version on probation", () => {
   });
 });
 
-test("a local rollback works once, even if the installed executable is broken", async () => {
+test("a local rollback works even if the installed executable is broken, and cannot be repeated", async () => {
   await upgrade();
-  await boot("0.3.0");
+  await startNode("0.3.0");
   writeFileSync(executable, "#!/bin/sh\nexit 1\n");
   expect(await rollBackLocally(dataDir(), noLock)).toEqual({ executable, from: "0.3.0", to: "0.2.0" });
-  expect(installedText()).toContain("0.2.0");
+  expect(installedScript()).toContain("0.2.0");
   await expect(rollBackLocally(dataDir(), noLock)).rejects.toThrow("there is nothing to roll back");
 });
 
@@ -313,77 +327,82 @@ test("a local rollback works once, even if the installed executable is broken", 
  * Creates the files that an older Wherry release leaves behind when it upgrades to 0.3.0. Such a release does not write
  * the installation record (installation.json).
  */
-function upgradeByEarlierRelease(from: string): void {
-  const files = join(dataDir(), "upgrade");
-  for (const name of ["previous", "next"]) mkdirSync(join(files, name), { recursive: true });
-  renameSync(executable, join(files, "previous/wherry"));
-  writeFileSync(join(files, "previous/wherry.json"), JSON.stringify({ version: from }));
-  writeFileSync(join(files, "next/wherry"), script("0.3.0"), { mode: 0o755 });
-  linkSync(join(files, "next/wherry"), executable);
+function simulateLegacyUpgrade(from: string): void {
+  const upgradeDirectory = join(dataDir(), "upgrade");
+  for (const name of ["previous", "next"]) mkdirSync(join(upgradeDirectory, name), { recursive: true });
+  renameSync(executable, join(upgradeDirectory, "previous/wherry"));
+  writeFileSync(join(upgradeDirectory, "previous/wherry.json"), JSON.stringify({ version: from }));
+  writeFileSync(join(upgradeDirectory, "next/wherry"), fakeWherryScript("0.3.0"), { mode: 0o755 });
+  linkSync(join(upgradeDirectory, "next/wherry"), executable);
   writeFileSync(attemptFile(), JSON.stringify({ id: "1", phase: "confirmed", version: "0.3.0", timeoutMs: 1 }));
 }
 
-test("an agent rejects a local rollback to a release that does not support every stored format", async () => {
-  upgradeByEarlierRelease("0.1.5");
-  await updateRecord(realDisk, dataDir(), (record) => ({ ...record, executable }));
+test("a worker node rejects a local rollback to a release that lacks support for a storage format", async () => {
+  simulateLegacyUpgrade("0.1.5");
+  await updateInstallationRecord(realDisk, dataDir(), (record) => ({ ...record, executable }));
   await realDisk.makeDirectory(join(dataDir(), agentStateFile, ".."));
   writeFileSync(join(dataDir(), agentStateFile), "{}");
   await expect(rollBackLocally(dataDir(), noLock)).rejects.toThrow("an agent cannot tell whether the cluster uses it");
 });
 
-test("an executable that an older release saved can be rolled back to, but not after a manual installation", async () => {
+test("an upgrade by an older release can be rolled back, until another version is installed manually", async () => {
   chmodSync(executable, 0o750);
-  upgradeByEarlierRelease("0.2.0");
-  expect((await statusOf((await boot("0.3.0")).node)).previous).toBe("0.2.0");
+  simulateLegacyUpgrade("0.2.0");
+  expect((await statusOf((await startNode("0.3.0")).node)).previous).toBe("0.2.0");
   expect(statSync(executable).mode & 0o777).toBe(0o750);
-  expect((await readRecord(realDisk, dataDir()))?.earlierVersions).toEqual([
+  expect((await readInstallationRecord(realDisk, dataDir()))?.earlierVersions).toEqual([
     { version: "0.2.0", replacedBy: "0.3.0", executable: join(dataDir(), "upgrade/previous/wherry") },
   ]);
-  installManually(script("0.4.0"));
-  expect((await statusOf((await boot("0.4.0")).node)).previous).toBeUndefined();
+  installManually(fakeWherryScript("0.4.0"));
+  expect((await statusOf((await startNode("0.4.0")).node)).previous).toBeUndefined();
 });
 
 test("a node on trial ignores an early confirmation from a leader that runs an older release", async () => {
   await requestTrial("");
   cutPowerIn("trying");
   const clock = { ...realClock, schedule: () => ({ cancel() {} }) };
-  const { node } = await boot("0.3.0", { clock, executable: join(dataDir(), "upgrade/next/wherry") });
+  const { node } = await startNode("0.3.0", { clock, executable: join(dataDir(), "upgrade/next/wherry") });
   await node.markReady();
   expect((await node.handle({ type: "confirm", id: "1" })).attempt?.phase).toBe("trying");
   const backup = { node: "s1", path: "/backup", passphraseFile: "/passphrase" };
   await node.handle({ type: "confirm", id: "1", isSoaked: true, backup });
-  await boot("0.2.0");
-  await boot("0.3.0");
-  expect((await readRecord(realDisk, dataDir()))?.earlierVersions).toMatchObject([{ version: "0.2.0", backup }]);
+  await startNode("0.2.0");
+  await startNode("0.3.0");
+  expect((await readInstallationRecord(realDisk, dataDir()))?.earlierVersions).toMatchObject([
+    { version: "0.2.0", backup },
+  ]);
 });
 
 test.each([
   ["is still running", false],
   ["has restarted", true],
-])("a node with a shared executable can be upgraded and rolled back if it %s", async (_, hasRestarted) => {
-  const running = join(directory, "running");
-  linkSync(executable, running);
-  let { node } = await boot("0.2.0", { runningPath: running });
-  await stage(node, archiveOf(script("0.3.0")));
-  installManually(oldScript());
-  expect((await statusOf(node)).blocker).toBeUndefined();
-  installManually(script("0.4.0"));
-  const request = { type: "try", id: "1", version: "0.3.0", timeoutMs: 60_000 } as const;
-  await expect(node.handle(request)).rejects.toThrow("was replaced after Wherry started");
-  installManually(script("0.3.0"));
-  if (hasRestarted) ({ node } = await boot("0.3.0"));
-  await node.handle(request);
-  const upgraded = await boot("0.3.0");
-  expect(upgraded.attempt).toMatchObject({ phase: "installed", isUntried: true });
-  expect((await upgraded.node.handle({ type: "stage" })).staged).toBe("0.2.0");
-});
+])(
+  "if another node replaces a shared executable, a node that %s can still upgrade and roll back",
+  async (_, hasRestarted) => {
+    const runningPath = join(directory, "running");
+    linkSync(executable, runningPath);
+    let { node } = await startNode("0.2.0", { runningPath });
+    await uploadAndStage(node, archiveOf(fakeWherryScript("0.3.0")));
+    installManually(oldScript());
+    expect((await statusOf(node)).blocker).toBeUndefined();
+    installManually(fakeWherryScript("0.4.0"));
+    const request = { type: "try", id: "1", version: "0.3.0", timeoutMs: 60_000 } as const;
+    await expect(node.handle(request)).rejects.toThrow("was replaced after Wherry started");
+    installManually(fakeWherryScript("0.3.0"));
+    if (hasRestarted) ({ node } = await startNode("0.3.0"));
+    await node.handle(request);
+    const upgraded = await startNode("0.3.0");
+    expect(upgraded.attempt).toMatchObject({ phase: "installed", isUntried: true });
+    expect((await upgraded.node.handle({ type: "stage" })).staged).toBe("0.2.0");
+  },
+);
 
 test("an archive or executable for another architecture is recognized and rejected", async () => {
   const otherArchitecture = processArchitecture() === "amd64" ? "arm64" : "amd64";
   const elf = Buffer.alloc(1 << 20);
   elf.set([0x7f, 0x45, 0x4c, 0x46, 2, 1]);
   elf.writeUInt16LE(architectureNames[otherArchitecture].elfMachine, 18);
-  const { node } = await boot("0.2.0");
+  const { node } = await startNode("0.2.0");
   const uploads = [elf, archiveOf(elf)].map((bytes) => ({
     bytes,
     sha256: createHash("sha256").update(bytes).digest("hex"),
@@ -393,8 +412,8 @@ test("an archive or executable for another architecture is recognized and reject
     await node.handle({ type: "write", sha256, size: bytes.length, offset: 0, keep, data: bytes.toString("base64") });
   for (const sha256 of keep) expect((await node.handle({ type: "inspect", sha256 })).data).toBe(otherArchitecture);
   for (const { bytes } of uploads)
-    await expect(stage(node, bytes)).rejects.toThrow(`the archive is for ${otherArchitecture}`);
-  expect(installedText()).toBe(oldScript());
+    await expect(uploadAndStage(node, bytes)).rejects.toThrow(`the archive is for ${otherArchitecture}`);
+  expect(installedScript()).toBe(oldScript());
 });
 
 test.skipIf(process.getuid?.() !== 0)(
@@ -409,7 +428,7 @@ test.skipIf(process.getuid?.() !== 0)(
     const expectAttributes = (version: string) => {
       const [value, { uid, gid, mode }] = [Buffer.alloc(label.length), statSync(executable)];
       libc.getxattr(path, name, value, value.length);
-      expect([installedText(), value, uid, gid, mode & 0o777]).toEqual([
+      expect([installedScript(), value, uid, gid, mode & 0o777]).toEqual([
         expect.stringContaining(version),
         label,
         12,

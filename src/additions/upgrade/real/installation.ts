@@ -10,7 +10,7 @@ import { describeError } from "../../../env/log.ts";
 import { realDisk } from "../../../env/real/fs/disk.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { whyTooOld } from "../data_version.ts";
-import type { Installation, NodeRequest, NodeStatus } from "../node_protocol.ts";
+import type { NodeRequest, NodeStatus, NodeUpgradeHandler } from "../node_protocol.ts";
 import { legacySoakTimeMs } from "../status.ts";
 import { isSameFile, versionOf } from "./executable.ts";
 import { type Attempt, UpgradeFiles } from "./files.ts";
@@ -42,17 +42,17 @@ export interface InstallationOptions {
 /** How long to delay a shutdown, so that the response reaches the leader first. */
 const shutdownDelayMs = 200;
 
-export class NodeInstallation implements Installation {
+export class NodeInstallation implements NodeUpgradeHandler {
   readonly #options: InstallationOptions;
   readonly #files: UpgradeFiles;
   readonly #probation: Probation;
   readonly #shutdownRequested = Promise.withResolvers<number>();
   #attempt: Attempt | undefined;
-  #isTrial = false;
+  #isTrialProcess = false;
   #readySinceMs: number | undefined;
-  #replacementVersionCache: { readonly file: string; readonly version: Promise<string> } | undefined;
+  #replacementVersionCache: { readonly fileIdentity: string; readonly version: Promise<string> } | undefined;
   #isRestarting = false;
-  #queue: Promise<unknown> = Promise.resolve();
+  #requestQueue: Promise<unknown> = Promise.resolve();
 
   constructor(options: InstallationOptions) {
     this.#options = options;
@@ -84,20 +84,20 @@ export class NodeInstallation implements Installation {
     }
     const attempt = await this.#files.readAttempt();
     this.#attempt = attempt;
-    this.#isTrial = executable === (await realpath(this.#files.stagedPath).catch(() => undefined));
-    if (this.#isTrial) {
+    this.#isTrialProcess = executable === (await realpath(this.#files.stagedPath).catch(() => undefined));
+    if (this.#isTrialProcess) {
       this.#stopWithParent(process.ppid);
       return undefined;
     }
-    let next: NextAction = "start";
+    let nextAction: NextAction = "start";
     if (attempt !== undefined && isInProgress(attempt))
-      next = await this.#withLock(() => this.#continueUpgrade(attempt));
-    if (next === "start") {
-      await this.#files.recordPrevious(executable, version).catch(() => undefined);
-      if (await this.#probation.load()) next = await this.#withLock(() => this.#probation.beforeStart());
+      nextAction = await this.#withLock(() => this.#continueUpgrade(attempt));
+    if (nextAction === "start") {
+      await this.#files.recordPreviousVersion(executable, version).catch(() => undefined);
+      if (await this.#probation.load()) nextAction = await this.#withLock(() => this.#probation.beforeStart());
     }
-    if (next === "execute") this.#options.execute(executable, this.#options.args);
-    return next === "start" ? undefined : 0;
+    if (nextAction === "execute") this.#options.execute(executable, this.#options.args);
+    return nextAction === "start" ? undefined : 0;
   }
 
   /**
@@ -144,8 +144,8 @@ export class NodeInstallation implements Installation {
       await files
         .completeInstallation(executable, version, isUntried)
         .catch((error: unknown) => print(`warning: cannot complete the installation: ${describeError(error)}`));
-      await this.#probation.begin();
-      await this.#finish({ ...attempt, phase: "installed", isUntried });
+      await this.#probation.beginProbation();
+      await this.#finishAttempt({ ...attempt, phase: "installed", isUntried });
       return "start";
     }
     let isInterrupted = false;
@@ -158,7 +158,7 @@ export class NodeInstallation implements Installation {
         const result = await runTrial(files.stagedPath, args, attempt.timeoutMs, clock);
         isInterrupted = result.isInterrupted;
         if ((await files.readAttempt())?.phase !== "confirmed")
-          throw new Error(`version ${attempt.version} ${result.outcome}; see the node's log`);
+          throw new Error(`version ${attempt.version} ${result.exitDescription}; see the node's log`);
       }
       await files.install(executable, version).catch((error: unknown) => {
         throw new Error(`cannot replace ${executable}: ${describeError(error)}`);
@@ -167,7 +167,7 @@ export class NodeInstallation implements Installation {
       return isInterrupted ? "exit" : "execute";
     } catch (error) {
       print(`the upgrade failed, so this node stays on Wherry ${version}: ${describeError(error)}`);
-      await this.#finish({ ...attempt, phase: "failed", error: describeError(error) });
+      await this.#finishAttempt({ ...attempt, phase: "failed", error: describeError(error) });
       return isInterrupted ? "exit" : "start";
     }
   }
@@ -176,9 +176,9 @@ export class NodeInstallation implements Installation {
    * Records the final result of an upgrade attempt. Saving may fail on a full disk. That is harmless, because the next
    * start reaches the same result again.
    */
-  async #finish(attempt: Attempt): Promise<void> {
+  async #finishAttempt(attempt: Attempt): Promise<void> {
     this.#attempt = attempt;
-    await this.#files.discard().catch(() => undefined);
+    await this.#files.discardStaged().catch(() => undefined);
     await this.#files.saveAttempt(attempt).catch(() => undefined);
   }
 
@@ -196,9 +196,9 @@ export class NodeInstallation implements Installation {
   async handle(request: NodeRequest): Promise<NodeStatus> {
     try {
       if (request.type === "status") return await this.#status();
-      const done = this.#queue.then(() => this.#perform(request));
-      this.#queue = done.catch(() => undefined);
-      const data = await done;
+      const pendingResult = this.#requestQueue.then(() => this.#perform(request));
+      this.#requestQueue = pendingResult.catch(() => undefined);
+      const data = await pendingResult;
       return { ...(await this.#status()), ...(data === undefined ? {} : { data }) };
     } catch (error) {
       throw new StatusError(422, "UpgradeRejected", describeError(error));
@@ -208,12 +208,12 @@ export class NodeInstallation implements Installation {
   async #perform(request: Exclude<NodeRequest, { type: "status" }>): Promise<string | undefined> {
     const files = this.#files;
     const attempt = this.#attempt;
-    const isBusy = attempt !== undefined && isInProgress(attempt);
+    const isUpgrading = attempt !== undefined && isInProgress(attempt);
     if (request.type === "read") return files.readChunk(request.sha256, request.offset);
     if (request.type === "inspect") return files.architectureOf(request.sha256);
-    if (request.type === "discard") return void (isBusy || (await files.discard()));
+    if (request.type === "discard") return void (isUpgrading || (await files.discardStaged()));
     if (request.type === "confirm") {
-      if (!this.#isTrial || attempt?.id !== request.id) throw new Error("this node is not trying that upgrade");
+      if (!this.#isTrialProcess || attempt?.id !== request.id) throw new Error("this node is not trying that upgrade");
       // The new version must stay ready for a minimum period, the soak time. A leader that runs an older release does
       // not wait for that period and omits `isSoaked`, so the node measures the time itself.
       const nowMs = this.#options.clock.monotonicMs();
@@ -223,7 +223,7 @@ export class NodeInstallation implements Installation {
     }
     if (request.type === "try" && attempt?.id === request.id) return undefined;
     const blocker =
-      isBusy || this.#isTrial ? "this node is still trying another version" : await this.#options.blocker();
+      isUpgrading || this.#isTrialProcess ? "this node is still trying another version" : await this.#options.blocker();
     if (blocker !== undefined) throw new Error(blocker);
     if (request.type === "try") {
       const { id, version, timeoutMs } = request;
@@ -238,7 +238,7 @@ export class NodeInstallation implements Installation {
       if (request.type === "write") await files.writeChunk(request);
       else await this.#stage(request);
     } catch (error) {
-      await files.discard();
+      await files.discardStaged();
       throw error;
     }
     return undefined;
@@ -264,9 +264,9 @@ export class NodeInstallation implements Installation {
     const { executable, runningPath, version } = this.#options;
     if (await isSameFile(executable, runningPath)) return undefined;
     const fileStats = await stat(executable).catch(() => undefined);
-    const file = `${fileStats?.ino} ${fileStats?.ctimeMs}`;
-    if (this.#replacementVersionCache?.file !== file)
-      this.#replacementVersionCache = { file, version: versionOf(executable).catch(() => "unknown") };
+    const fileIdentity = `${fileStats?.ino} ${fileStats?.ctimeMs}`;
+    if (this.#replacementVersionCache?.fileIdentity !== fileIdentity)
+      this.#replacementVersionCache = { fileIdentity, version: versionOf(executable).catch(() => "unknown") };
     const installed = await this.#replacementVersionCache.version;
     return installed === version ? undefined : installed;
   }
@@ -283,7 +283,9 @@ export class NodeInstallation implements Installation {
 
   async #status(): Promise<NodeStatus> {
     const { version } = this.#options;
-    const blocker = this.#isTrial ? "it is still trying another version; wait a moment" : await this.#options.blocker();
+    const blocker = this.#isTrialProcess
+      ? "it is still trying another version; wait a moment"
+      : await this.#options.blocker();
     const replacement = blocker === undefined ? await this.#replacementVersion() : undefined;
     return {
       version,

@@ -24,7 +24,7 @@ const crashLimit = 3;
  * Before a rollback, the previous version is run on trial, to check that it does not crash too. It must stay up for as
  * long as the new version's longest run, plus this margin.
  */
-const marginMs = 5000;
+const trialMarginMs = 5000;
 const readyTimeoutMs = 180_000;
 
 /**
@@ -33,7 +33,7 @@ const readyTimeoutMs = 180_000;
  */
 export type NextAction = "start" | "execute" | "exit";
 
-const State = z.object({
+const ProbationState = z.object({
   version: z.string(),
   /**
    * The crashes so far. `afterMs` is an upper bound on how long the crashed process ran: it is measured from that
@@ -46,7 +46,7 @@ const State = z.object({
    */
   previousStarts: z.boolean().optional(),
 });
-type State = z.infer<typeof State>;
+type ProbationState = z.infer<typeof ProbationState>;
 
 /** A marker file that exists while the node runs. A clean stop deletes the file, which works even on a full disk. */
 const RunMarker = z.object({ bootId: z.string(), startedMs: z.number(), wasReady: z.boolean() });
@@ -76,7 +76,7 @@ export class Probation {
   readonly #options: ProbationOptions;
   readonly #statePath: string;
   readonly #runMarkerPath: string;
-  #state: State | undefined;
+  #state: ProbationState | undefined;
   #runMarker: RunMarker | undefined;
 
   constructor(files: UpgradeFiles, options: ProbationOptions) {
@@ -91,15 +91,15 @@ export class Probation {
   }
 
   /** Call this when an upgrade has installed this version. */
-  async begin(): Promise<void> {
-    await this.#end();
+  async beginProbation(): Promise<void> {
+    await this.#endProbation();
     if ((await this.#files.previousVersion(this.#options.version)) !== undefined)
       await this.#save({ version: this.#options.version, crashes: [] });
   }
 
   /** Resolves to true if this version is on probation. */
   async load(): Promise<boolean> {
-    const state = await readJson(this.#statePath, State);
+    const state = await readJson(this.#statePath, ProbationState);
     this.#state = state?.version === this.#options.version ? state : undefined;
     return this.#state !== undefined;
   }
@@ -124,14 +124,14 @@ export class Probation {
   }
 
   async markReady(): Promise<void> {
-    const [state, run] = [this.#state, this.#runMarker];
-    if (state === undefined || run === undefined || run.wasReady) return;
-    this.#options.clock.schedule(probationMs, () => void this.#end());
+    const [state, marker] = [this.#state, this.#runMarker];
+    if (state === undefined || marker === undefined || marker.wasReady) return;
+    this.#options.clock.schedule(probationMs, () => void this.#endProbation());
     // Forget the crashes that happened during startup. This start succeeded, so the executable did not cause them.
     const crashes = state.crashes.filter(({ wasReady }) => wasReady);
     await Promise.all([
       this.#save({ version: state.version, crashes }),
-      this.#saveRunMarker({ ...run, wasReady: true }),
+      this.#saveRunMarker({ ...marker, wasReady: true }),
     ]);
   }
 
@@ -142,55 +142,56 @@ export class Probation {
     this.#removeRunMarker();
   }
 
-  async #rollBack(state: State): Promise<NextAction> {
+  async #rollBack(state: ProbationState): Promise<NextAction> {
     const { dataDir, version, executable, args, clock, print } = this.#options;
     const { crashes } = state;
     const reason = `version ${version} crashed ${crashes.length} times soon after it started`;
     try {
       const blocker = await this.#options.blocker();
       if (blocker !== undefined) throw new Error(blocker);
-      const previous = await stagePrevious(this.#files, dataDir, version);
-      print(`${reason}; trying the previous version, ${previous}`);
-      const requiredUptimeMs = Math.max(...crashes.map(({ afterMs }) => afterMs)) + marginMs;
+      const previousVersion = await stagePrevious(this.#files, dataDir, version);
+      print(`${reason}; trying the previous version, ${previousVersion}`);
+      const requiredUptimeMs = Math.max(...crashes.map(({ afterMs }) => afterMs)) + trialMarginMs;
       const result = await runTrial(this.#files.stagedPath, args, readyTimeoutMs, clock, requiredUptimeMs);
       if (result.isInterrupted) return "exit";
-      if (!result.hasPassed) throw new Error(`${previous} ${result.outcome} too, so the cause is not the new version`);
+      if (!result.hasPassed)
+        throw new Error(`${previousVersion} ${result.exitDescription} too, so the cause is not the new version`);
       if (crashes.at(-1)?.wasReady === false && state.previousStarts !== true) {
         // Retry the new version once. Its startup failures may have had a temporary cause, such as a port that was in
         // use until just before the trial.
-        print(`Wherry ${previous} starts; trying ${version} once more`);
-        await this.#files.discard();
+        print(`Wherry ${previousVersion} starts; trying ${version} once more`);
+        await this.#files.discardStaged();
         await this.#save({ version, crashes: crashes.slice(1 - crashLimit), previousStarts: true });
         return "start";
       }
       // The trial can take ten minutes, in which a user may have installed a fix.
-      const installed = await versionOf(executable).catch(() => version);
-      if (installed !== version && installed !== previous) {
-        print(`${reason}, but ${installed} was installed meanwhile; starting it`);
-        await this.#files.discard();
-        await this.#end();
+      const installedVersion = await versionOf(executable).catch(() => version);
+      if (installedVersion !== version && installedVersion !== previousVersion) {
+        print(`${reason}, but ${installedVersion} was installed meanwhile; starting it`);
+        await this.#files.discardStaged();
+        await this.#endProbation();
         return "execute";
       }
       await installPrevious(this.#files, { dataDir, version, executable, reason });
-      print(`rolled back to Wherry ${previous}, because ${reason}`);
-      await this.#end();
+      print(`rolled back to Wherry ${previousVersion}, because ${reason}`);
+      await this.#endProbation();
       return "execute";
     } catch (error) {
       print(`${reason}, but it is not rolled back: ${describeError(error)}`);
-      await this.#files.discard().catch(() => undefined);
+      await this.#files.discardStaged().catch(() => undefined);
       await this.#save({ version, crashes: [] });
       return "start";
     }
   }
 
-  async #save(state: State): Promise<void> {
+  async #save(state: ProbationState): Promise<void> {
     this.#state = state;
     await writeJson(this.#statePath, state).catch(() => undefined);
   }
 
-  async #saveRunMarker(run: RunMarker): Promise<void> {
-    this.#runMarker = run;
-    await writeJson(this.#runMarkerPath, run).catch(() => undefined);
+  async #saveRunMarker(marker: RunMarker): Promise<void> {
+    this.#runMarker = marker;
+    await writeJson(this.#runMarkerPath, marker).catch(() => undefined);
     // If the node was stopped while the marker was being written, delete the marker again.
     if (this.#runMarker === undefined) this.#removeRunMarker();
   }
@@ -204,7 +205,7 @@ export class Probation {
     }
   }
 
-  async #end(): Promise<void> {
+  async #endProbation(): Promise<void> {
     [this.#state, this.#runMarker] = [undefined, undefined];
     this.#removeRunMarker();
     await realDisk.remove(this.#statePath).catch(() => undefined);

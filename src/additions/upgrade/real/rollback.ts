@@ -2,7 +2,7 @@
 import { storedFormats } from "../../../client/stored_formats.ts";
 import { realDisk } from "../../../env/real/fs/disk.ts";
 import { isOlderRelease } from "../../../lib/version.ts";
-import { readRecord } from "../../installation/record.ts";
+import { readInstallationRecord } from "../../installation/record.ts";
 import { agentStateFile } from "../../wherry_api/cluster/agent_state.ts";
 import { whyTooOld } from "../data_version.ts";
 import { versionOf, whyNotReplaceable } from "./executable.ts";
@@ -19,7 +19,7 @@ export async function stagePrevious(files: UpgradeFiles, dataDir: string, versio
       `there is nothing to roll back: ${dataDir} has no executable that wherry upgrade replaced with ${version}`,
     );
   await throwIfTooOld(files, dataDir, version);
-  await files.discard();
+  await files.discardStaged();
   const staged = (await files.stage(undefined)).version;
   if (staged !== previous) throw new Error(`the saved executable is ${staged}, not ${previous}; install it manually`);
   return previous;
@@ -41,7 +41,7 @@ async function throwIfTooOld(files: UpgradeFiles, dataDir: string, version: stri
     );
 }
 
-interface Rollback {
+interface RollbackOptions {
   readonly dataDir: string;
   readonly version: string;
   readonly executable: string;
@@ -50,7 +50,7 @@ interface Rollback {
 }
 
 /** Installs the executable that `stagePrevious` staged. */
-export async function installPrevious(files: UpgradeFiles, { dataDir, version, executable, reason }: Rollback) {
+export async function installPrevious(files: UpgradeFiles, { dataDir, version, executable, reason }: RollbackOptions) {
   // Check again, because the server may have started to use a newer storage format since `stagePrevious` ran.
   await throwIfTooOld(files, dataDir, version);
   // Stage the executable again, because the staged file may be gone. An automatic rollback test-runs the previous
@@ -58,13 +58,13 @@ export async function installPrevious(files: UpgradeFiles, { dataDir, version, e
   await files.stage(undefined);
   await files.install(executable, version);
   // Ignore cleanup errors, such as a full disk, because the rollback has already succeeded.
-  await files.discard().catch(() => undefined);
+  await files.discardStaged().catch(() => undefined);
   const attempt = await files.readAttempt();
   if (attempt !== undefined)
     await files.saveAttempt({ ...attempt, phase: "failed", error: reason }).catch(() => undefined);
 }
 
-export interface LocalRollback {
+export interface LocalRollbackResult {
   readonly executable: string;
   readonly from: string;
   readonly to: string;
@@ -74,9 +74,9 @@ export interface LocalRollback {
 export async function rollBackLocally(
   dataDir: string,
   lock: (directory: string) => Promise<() => Promise<void>>,
-): Promise<LocalRollback> {
+): Promise<LocalRollbackResult> {
   const files = new UpgradeFiles(dataDir);
-  const executable = (await readRecord(realDisk, dataDir))?.executable;
+  const executable = (await readInstallationRecord(realDisk, dataDir))?.executable;
   if (executable === undefined)
     throw new Error(`cannot read a node's installation record in ${dataDir}; run this as root, or set --data-dir`);
   if (!(await realDisk.exists(files.directory)))
@@ -88,7 +88,9 @@ export async function rollBackLocally(
   });
   try {
     // The installed executable may be too broken to report its version.
-    const from = await versionOf(executable).catch(async () => (await readRecord(realDisk, dataDir))?.version ?? "");
+    const from = await versionOf(executable).catch(
+      async () => (await readInstallationRecord(realDisk, dataDir))?.version ?? "",
+    );
     const to = await stagePrevious(files, dataDir, from);
     const reason = 'a user ran "wherry upgrade --rollback --local"';
     await installPrevious(files, { dataDir, version: from, executable, reason });

@@ -9,7 +9,7 @@ const killAfterMs = 20_000;
 
 export interface TrialResult {
   /** How the child terminated, as a phrase that completes "the new version ...", such as "exited with code 1". */
-  readonly outcome: string;
+  readonly exitDescription: string;
   /** True if this process received SIGTERM or SIGINT during the trial. */
   readonly isInterrupted: boolean;
   /** True if the child became ready, and ran for `requiredUptimeMs`. */
@@ -51,11 +51,11 @@ export async function runTrial(
       console.log(line);
       if (!line.startsWith("ready ") || hasTimedOut) return;
       timers[0]?.cancel();
-      const pass = () => {
+      const passTrial = () => {
         hasPassed = true;
         stop();
       };
-      timers.push(clock.schedule(Math.max(0, startedMs + requiredUptimeMs - clock.monotonicMs()), pass));
+      timers.push(clock.schedule(Math.max(0, startedMs + requiredUptimeMs - clock.monotonicMs()), passTrial));
     });
   const interrupt = () => {
     isInterrupted = true;
@@ -63,10 +63,14 @@ export async function runTrial(
   };
   const ignore = () => {};
   process.on("SIGTERM", interrupt).on("SIGINT", interrupt).on("SIGHUP", ignore);
-  const outcome = await exit.promise;
+  const exitDescription = await exit.promise;
   process.off("SIGTERM", interrupt).off("SIGINT", interrupt).off("SIGHUP", ignore);
   child.stdout?.destroy();
   for (const timer of timers) timer.cancel();
-  if (isInterrupted) return { outcome: "was stopped before it was confirmed", isInterrupted, hasPassed: false };
-  return { outcome: hasTimedOut ? `was not healthy within ${timeoutMs / 1000} s` : outcome, isInterrupted, hasPassed };
+  if (isInterrupted) return { exitDescription: "was stopped before it was confirmed", isInterrupted, hasPassed: false };
+  return {
+    exitDescription: hasTimedOut ? `was not healthy within ${timeoutMs / 1000} s` : exitDescription,
+    isInterrupted,
+    hasPassed,
+  };
 }

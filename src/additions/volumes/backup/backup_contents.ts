@@ -72,7 +72,7 @@ function possibleDumpIds(pod: string): [string, ...string[]] {
  * Returns the state of each item, given the snapshots of one backup. If there is a manifest, it determines which
  * snapshots are good. An item counts as failed if the manifest lists a snapshot that the repository lacks.
  */
-export function entriesOf(
+export function backupEntriesOf(
   snapshots: readonly LabelledSnapshot[],
   manifest: DataManifest | undefined,
   resolveItemId: ItemIdResolver,
@@ -88,13 +88,14 @@ export function entriesOf(
     .filter(({ snapshot, gap }) => snapshot !== undefined || gap?.cause === "failed")
     .map((item) => {
       const { snapshot, gap } = item;
-      const found = snapshot && snapshots.find(({ id }) => id.startsWith(snapshot.id));
-      const state = found === undefined ? "failed" : gap === undefined && isConsistent(found) ? "good" : "flawed";
+      const storedSnapshot = snapshot && snapshots.find(({ id }) => id.startsWith(snapshot.id));
+      const state =
+        storedSnapshot === undefined ? "failed" : gap === undefined && isConsistent(storedSnapshot) ? "good" : "flawed";
       return { ...descriptionFromManifest(item), item: item.id, state };
     });
 }
 
-type Description = Omit<BackupEntry, "item" | "state">;
+type ItemDescription = Omit<BackupEntry, "item" | "state">;
 
 const descriptionFromManifest = ({
   title,
@@ -103,7 +104,7 @@ const descriptionFromManifest = ({
   volume,
   claim,
   isEphemeral,
-}: ManifestItem): Description => ({
+}: ManifestItem): ItemDescription => ({
   title,
   namespace,
   group,
@@ -112,7 +113,7 @@ const descriptionFromManifest = ({
   isEphemeral,
 });
 
-export function descriptionFromLabel(label: SnapshotLabel): Description {
+export function descriptionFromLabel(label: SnapshotLabel): ItemDescription {
   if (label.kind === "image") return { title: `image ${label.image}` };
   if (label.kind === "dump") return { title: `dump of pod ${label.pod}`, namespace: label.pod.split("/")[0] };
   const { group } = label;

@@ -19,7 +19,7 @@ export class CommandBudget {
   #usedMs = 0;
   #command: RunningCommand | undefined;
   /** Set while time is being charged to the budget. */
-  #chargingPeriod: { readonly sinceMs: number; readonly timer: Timer } | undefined;
+  #runningPeriod: { readonly sinceMs: number; readonly timer: Timer } | undefined;
 
   constructor(clock: Clock, limitMs = defaultCommandLimitMs) {
     this.#clock = clock;
@@ -36,8 +36,8 @@ export class CommandBudget {
    * `onTimeout` receives the end of an error message, such as "did not finish within 30s".
    */
   start({ timeoutMs }: PodSettings, onTimeout: (reason: string) => void): () => void {
-    const isOwnTimeoutFirst = this.#usedMs + timeoutMs < this.#limitMs;
-    const reason = isOwnTimeoutFirst
+    const isTimeoutWithinBudget = this.#usedMs + timeoutMs < this.#limitMs;
+    const reason = isTimeoutWithinBudget
       ? `did not finish within ${timeoutMs / 1000}s: raise ${podAnnotations.timeout}`
       : `was stopped, because ${this.#describeLimit()}`;
     const timeoutAtUsedMs = Math.min(this.#usedMs + timeoutMs, this.#limitMs);
@@ -52,10 +52,10 @@ export class CommandBudget {
   }
 
   /** Awaits the promise without charging the time to the budget. Use it while a command has to wait for Wherry. */
-  async waitWithoutCharging(waiting: Promise<void>): Promise<void> {
+  async waitWithoutCharging(promise: Promise<void>): Promise<void> {
     this.#pause();
     try {
-      await waiting;
+      await promise;
     } finally {
       this.#resume();
     }
@@ -64,14 +64,14 @@ export class CommandBudget {
   #resume(): void {
     if (this.#command === undefined) return;
     const timer = this.#clock.schedule(Math.max(0, this.#command.timeoutAtUsedMs - this.#usedMs), this.#command.expire);
-    this.#chargingPeriod = { sinceMs: this.#clock.monotonicMs(), timer };
+    this.#runningPeriod = { sinceMs: this.#clock.monotonicMs(), timer };
   }
 
   #pause(): void {
-    if (this.#chargingPeriod === undefined) return;
-    this.#chargingPeriod.timer.cancel();
-    this.#usedMs += this.#clock.monotonicMs() - this.#chargingPeriod.sinceMs;
-    this.#chargingPeriod = undefined;
+    if (this.#runningPeriod === undefined) return;
+    this.#runningPeriod.timer.cancel();
+    this.#usedMs += this.#clock.monotonicMs() - this.#runningPeriod.sinceMs;
+    this.#runningPeriod = undefined;
   }
 
   #describeLimit(): string {

@@ -9,7 +9,7 @@ import { FakeApi } from "../../../sim/fake_api.ts";
 import { SeededRandom } from "../../../sim/random.ts";
 import { TestBucket, testAccess } from "../../backup/bucket.test_support.ts";
 import { backupName, ownerOf } from "../../backup/names.ts";
-import { destinationAt, scheduleObject } from "../../backup/schedule.ts";
+import { destinationAt, scheduleObjectRef } from "../../backup/schedule.ts";
 import { backupStatusAnnotation } from "../../wherry_api/storage/volume_backup.ts";
 import { addBackupToHistory, checkDestination } from "./destination_history.ts";
 import { lastGoodBackups } from "./last_good.ts";
@@ -17,7 +17,8 @@ import { ensurePassword } from "./password.ts";
 import { repositoryName } from "./repository.ts";
 
 /** An archive is the file that holds a backup's API objects. Volume data is stored in a restic repository beside it. */
-const archiveOf = (day: number, cluster = "ours") => backupName(day * 86_400_000, ownerOf(cluster, "1", "nightly"));
+const scheduledArchiveName = (day: number, cluster = "ours") =>
+  backupName(day * 86_400_000, ownerOf(cluster, "1", "nightly"));
 
 describe.each(["/backups", "s3://harbour"])("the check for lost backups at the destination %s", (destinationUrl) => {
   async function setUp() {
@@ -28,25 +29,31 @@ describe.each(["/backups", "s3://harbour"])("the check for lost backups at the d
     const [disk, bucket] = [new SimulatedDisk({ random }), new TestBucket()];
     await disk.makeDirectory(`/backups/${repository}`);
     const destination = destinationAt(destinationUrl, testAccess, { disk, httpClient: bucket.httpClient });
-    const put = async (name: string) =>
+    const createFile = async (name: string) =>
       destinationUrl === "/backups"
         ? disk.writeFileAtomic(`${destinationUrl}/${name}`, new Uint8Array(1))
         : bucket.put(name);
     const check = (acceptMissing = false) => checkDestination(client, destination, { acceptMissing });
-    return { client, destination, put, check, resticConfig: `${repository}/config` };
+    return { client, destination, createFile, check, resticConfig: `${repository}/config` };
   }
 
   test("fails if the restic repository or the last scheduled archive is missing", async () => {
-    const { client, destination, put, check, resticConfig } = await setUp();
+    const { client, destination, createFile, check, resticConfig } = await setUp();
     await check();
-    for (const name of [archiveOf(1), archiveOf(2), archiveOf(3, "another"), resticConfig]) await put(name);
-    await addBackupToHistory(client, destination, archiveOf(2));
+    for (const name of [
+      scheduledArchiveName(1),
+      scheduledArchiveName(2),
+      scheduledArchiveName(3, "another"),
+      resticConfig,
+    ])
+      await createFile(name);
+    await addBackupToHistory(client, destination, scheduledArchiveName(2));
     // This is the name of a manual backup, which the check does not expect to find.
     await addBackupToHistory(client, destination, backupName(9e9));
     await check();
-    await destination.remove(archiveOf(2));
-    await expect(check()).rejects.toThrow(`Missing: the archive ${archiveOf(2)}.`);
-    await put(archiveOf(4));
+    await destination.remove(scheduledArchiveName(2));
+    await expect(check()).rejects.toThrow(`Missing: the archive ${scheduledArchiveName(2)}.`);
+    await createFile(scheduledArchiveName(4));
     await check();
     await destination.remove(resticConfig);
     await expect(check()).rejects.toThrow("Missing: the volume data");
@@ -54,8 +61,8 @@ describe.each(["/backups", "s3://harbour"])("the check for lost backups at the d
 
   test("detects lost backups from the status that an older Wherry release recorded", async () => {
     const { client, check } = await setUp();
-    const [backup, time] = [archiveOf(1), "1970-01-02T00:00:00Z"];
-    await client.create(configMapKind, { metadata: scheduleObject, data: { to: destinationUrl, file: backup } });
+    const [backup, time] = [scheduledArchiveName(1), "1970-01-02T00:00:00Z"];
+    await client.create(configMapKind, { metadata: scheduleObjectRef, data: { to: destinationUrl, file: backup } });
     const status = {
       version: 1,
       lastGood: { time, to: destinationUrl, backup, bytes: 1 },

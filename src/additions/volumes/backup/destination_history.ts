@@ -8,20 +8,20 @@
 import { z } from "zod";
 import type { Client } from "../../../client/client.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
-import { editable } from "../../../kinds/kind.ts";
+import { mutableCopy } from "../../../kinds/kind.ts";
 import { isAlreadyExists, isConflict, isNotFound } from "../../../kinds/meta/status_error.ts";
 import { BackupError } from "../../backup/backup_error.ts";
-import { vanishedPhrase } from "../../backup/backup_problem.ts";
+import { lostBackupsPhrase } from "../../backup/backup_problem.ts";
 import type { Destination } from "../../backup/destination.ts";
 import { parseBackupName } from "../../backup/names.ts";
 import {
   BackupSchedule,
   BackupState,
   isSameDestination,
-  scheduleObject,
+  scheduleObjectRef,
   VolumeSettings,
 } from "../../backup/schedule.ts";
-import { dropLastGood, lastGoodBackups } from "./last_good.ts";
+import { clearLastGoodBackups, lastGoodBackups } from "./last_good.ts";
 import { findPassword } from "./password.ts";
 import { repositoryName } from "./repository.ts";
 
@@ -34,8 +34,8 @@ const maxRecords = 100;
  * The state of the daily integrity check, which reads a different part of the repository each day. It holds the number
  * of the last part that was checked, and the error if the check failed.
  */
-const CheckProgress = BackupState.pick({ checkedPart: true, checkProblem: true });
-type CheckProgress = z.infer<typeof CheckProgress>;
+const IntegrityCheckState = BackupState.pick({ checkedPart: true, checkProblem: true });
+type IntegrityCheckState = z.infer<typeof IntegrityCheckState>;
 
 const DestinationRecord = z.object({
   /** The destination's path or URL. */
@@ -58,7 +58,7 @@ const DestinationRecord = z.object({
   /** The volume settings of that schedule. */
   volumes: VolumeSettings.optional(),
   /** The state of the integrity check when the schedule was last changed. */
-  check: CheckProgress.optional(),
+  check: IntegrityCheckState.optional(),
 });
 export type DestinationRecord = z.infer<typeof DestinationRecord>;
 
@@ -89,14 +89,14 @@ export async function updateDestinationRecord(
 ): Promise<void> {
   for (let attempt = 1; ; attempt++) {
     const { object, records } = await readHistory(client);
-    const before = records.find((record) => isSameDestination(record.to, to));
-    const record = { to, ...before, ...change };
-    if (JSON.stringify(record) === JSON.stringify(before ?? { to })) return;
-    const others = records.filter((other) => other !== before);
+    const existingRecord = records.find((record) => isSameDestination(record.to, to));
+    const record = { to, ...existingRecord, ...change };
+    if (JSON.stringify(record) === JSON.stringify(existingRecord ?? { to })) return;
+    const others = records.filter((other) => other !== existingRecord);
     const data = { [historyKey]: JSON.stringify([record, ...others].slice(0, maxRecords)) };
     try {
       if (object === undefined) await client.create(configMapKind, { metadata: historyConfigMap, data });
-      else await client.update(configMapKind, { ...editable(object), data });
+      else await client.update(configMapKind, { ...mutableCopy(object), data });
       return;
     } catch (error) {
       if (attempt === 5 || !(isConflict(error) || isAlreadyExists(error))) throw error;
@@ -111,7 +111,7 @@ export async function updateDestinationRecord(
 export async function lastArchive(client: Client, to: string): Promise<string | undefined> {
   const archive = (await findDestinationRecord(client, to))?.archive;
   if (archive !== undefined) return archive ?? undefined;
-  const state = (await findConfigMap(client, scheduleObject))?.data;
+  const state = (await findConfigMap(client, scheduleObjectRef))?.data;
   return isSameDestination(state?.to ?? "", to) ? state?.file : undefined;
 }
 
@@ -119,9 +119,9 @@ export async function lastArchive(client: Client, to: string): Promise<string | 
  * Returns the state of the last integrity check of the destination `to`. Falls back to the destination's record, so
  * that changing the schedule does not hide detected corruption.
  */
-export async function lastIntegrityCheck(client: Client, to: string): Promise<CheckProgress> {
-  const state = (await findConfigMap(client, scheduleObject))?.data;
-  if (isSameDestination(state?.to ?? "", to)) return CheckProgress.parse(state);
+export async function lastIntegrityCheck(client: Client, to: string): Promise<IntegrityCheckState> {
+  const state = (await findConfigMap(client, scheduleObjectRef))?.data;
+  if (isSameDestination(state?.to ?? "", to)) return IntegrityCheckState.parse(state);
   return (await findDestinationRecord(client, to))?.check ?? {};
 }
 
@@ -160,7 +160,7 @@ export async function checkDestination(
   const inspection = await inspectDestination(client, destination);
   const { names, archive, repository, lacksArchive, lacksRepository } = inspection;
   if (acceptMissing === true || inspection.isAccepted) {
-    await dropLastGood(client, to, (backup) => lacksRepository || !names.includes(backup));
+    await clearLastGoodBackups(client, to, (backup) => lacksRepository || !names.includes(backup));
     return updateDestinationRecord(client, to, {
       archive: lacksArchive ? null : archive,
       repository: lacksRepository ? undefined : repository,
@@ -168,24 +168,24 @@ export async function checkDestination(
     });
   }
   const loss = describeLoss(to, inspection);
-  if (loss !== undefined) throw new BackupError(`${vanishedPhrase} ${to}, so nothing was written there. ${loss}`);
+  if (loss !== undefined) throw new BackupError(`${lostBackupsPhrase} ${to}, so nothing was written there. ${loss}`);
 }
 
 /** Describes the backups that the destination has lost, if any. Unlike `checkDestination`, it changes nothing. */
-export async function findLoss(client: Client, destination: Destination): Promise<string | undefined> {
+export async function describeLostBackups(client: Client, destination: Destination): Promise<string | undefined> {
   const inspection = await inspectDestination(client, destination);
   const loss = inspection.isAccepted ? undefined : describeLoss(destination.name, inspection);
-  return loss && `${vanishedPhrase} ${destination.name}. ${loss}`;
+  return loss && `${lostBackupsPhrase} ${destination.name}. ${loss}`;
 }
 
 async function inspectDestination(client: Client, destination: Destination) {
   const to = destination.name;
   const record = await findDestinationRecord(client, to);
   const archive = await lastArchive(client, to);
-  const repository = record?.repository ?? (await repositoryOfLastGood(client, to));
+  const repository = record?.repository ?? (await repositoryFromBackupStatuses(client, to));
   // List the files after reading the record, so that a backup that finishes in between is not reported as missing.
   const names = (await destination.list()).map(({ name }) => name);
-  const lacksArchive = archive !== undefined && !names.some((name) => isSameOrSuccessor(name, archive));
+  const lacksArchive = archive !== undefined && !names.some((name) => isSameOrLaterArchive(name, archive));
   const lacksRepository = repository !== undefined && !(await hasRepository(destination, repository));
   return { names, archive, repository, lacksArchive, lacksRepository, isAccepted: record?.acceptsMissing === true };
 }
@@ -205,7 +205,7 @@ function describeLoss(to: string, inspection: Awaited<ReturnType<typeof inspectD
  * Whether `name` is `archive`, or a later archive of the same cluster. A cluster that was restored from a backup may
  * expect an old archive that has since expired, so a later archive is accepted too.
  */
-function isSameOrSuccessor(name: string, archive: string): boolean {
+function isSameOrLaterArchive(name: string, archive: string): boolean {
   const [found, expected] = [parseBackupName(name), parseBackupName(archive)];
   if (found === undefined || expected === undefined) return name === archive;
   return found.owner?.cluster === expected.owner?.cluster && found.created >= expected.created;
@@ -215,7 +215,7 @@ function isSameOrSuccessor(name: string, archive: string): boolean {
  * Returns the repository's name if any volume's last good backup is at the destination `to`. This is a fallback for
  * older Wherry releases, which kept no destination record.
  */
-async function repositoryOfLastGood(client: Client, to: string): Promise<string | undefined> {
+async function repositoryFromBackupStatuses(client: Client, to: string): Promise<string | undefined> {
   const password = await findPassword(client);
   if (password === undefined || (await lastGoodBackups(client, to)).length === 0) return undefined;
   return repositoryName(password);

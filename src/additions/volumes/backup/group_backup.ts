@@ -21,12 +21,12 @@ import { skipMountsAnnotation } from "../../inventory/host_path_items.ts";
 import { type Pool, snapshotPrefixes } from "../pool/pool.ts";
 import { pathHoldOf } from "../restore/paths/path_hold.ts";
 import type { Freezer } from "./freezer.ts";
-import { inspectHostPath, type PathEffects, requireData, standardExcludes } from "./host_paths.ts";
+import { assertDataExists, inspectHostPath, type PathEffects, standardExcludes } from "./host_paths.ts";
 import { usesStorage } from "./job_pods.ts";
-import { discardSnapshots, type JobRun } from "./node_run.ts";
+import { discardSnapshots, type JobContext } from "./node_run.ts";
 import type { GroupJob, JobResult, StorageJob } from "./operations.ts";
 import { runCommand } from "./pod_commands.ts";
-import { defaultFreezeLimitMs, type PodSettings, podAnnotations, podSettings } from "./pod_settings.ts";
+import { defaultFreezeLimitMs, type PodSettings, parsePodSettings, podAnnotations } from "./pod_settings.ts";
 import type { BackupSummary } from "./restic.ts";
 import { type Consistency, itemKeyOf, type SnapshotLabel } from "./tags.ts";
 
@@ -62,7 +62,7 @@ interface Member {
 
 export class GroupBackup {
   readonly #effects: GroupEffects;
-  readonly #run: JobRun;
+  readonly #context: JobContext;
   readonly #group: GroupJob;
   readonly #results: JobResult[] = [];
   /**
@@ -73,24 +73,25 @@ export class GroupBackup {
   #members: Member[] = [];
   #frozenMs: number | undefined;
 
-  constructor(effects: GroupEffects, run: JobRun, group: GroupJob) {
+  constructor(effects: GroupEffects, context: JobContext, group: GroupJob) {
     this.#effects = effects;
-    this.#run = run;
+    this.#context = context;
     this.#group = group;
   }
 
   /** Backs up the group, and returns a result for every member. */
   async save(): Promise<JobResult[]> {
-    const { resticSlot, supersededSnapshotIds } = this.#run;
+    const { resticSlot, supersededSnapshotIds } = this.#context;
     await resticSlot.acquire();
-    for (const job of this.#group.members) await this.#addMember(job).catch((error: unknown) => this.#fail(job, error));
+    for (const job of this.#group.members)
+      await this.#addMember(job).catch((error: unknown) => this.#recordFailure(job, error));
     try {
       if (this.#members.length > 0) await this.#capture();
     } catch (error) {
       for (const member of this.#members) member.problem ??= describeError(error);
     }
     // Check each member again, because a restore or a failover may have replaced its data while it was being read.
-    await this.#forEachOrFail(this.#members, ({ job }) => this.#checkUsableOnNode(job));
+    await this.#tryEachMember(this.#members, ({ job }) => this.#checkUsableOnNode(job));
     const unneededSnapshotIds = [...this.#createdSnapshots.keys()].filter(
       (id) => !this.#members.some(({ saved }) => saved?.snapshotId === id),
     );
@@ -99,7 +100,7 @@ export class GroupBackup {
     const wronglyTaggedIds = unneededSnapshotIds.filter((id) => this.#createdSnapshots.get(id) !== "inconsistent");
     supersededSnapshotIds.push(...unneededSnapshotIds.filter((id) => !wronglyTaggedIds.includes(id)));
     if (wronglyTaggedIds.length > 0)
-      await resticSlot.acquire().then(() => discardSnapshots(this.#run, wronglyTaggedIds));
+      await resticSlot.acquire().then(() => discardSnapshots(this.#context, wronglyTaggedIds));
     for (const { job, saved, problem, excludes = [] } of this.#members)
       this.#results.push({
         item: job.item,
@@ -111,16 +112,16 @@ export class GroupBackup {
     return this.#results;
   }
 
-  #fail({ item }: StorageJob, error: unknown): void {
+  #recordFailure({ item }: StorageJob, error: unknown): void {
     this.#results.push({ item, problem: describeError(error) });
   }
 
   /** Runs `work` for each member. If it throws, that member is marked as failed and removed from the group. */
-  async #forEachOrFail(members: readonly Member[], work: (member: Member) => Promise<void>): Promise<void> {
+  async #tryEachMember(members: readonly Member[], work: (member: Member) => Promise<void>): Promise<void> {
     for (const member of members)
       await work(member).catch((error: unknown) => {
         this.#members = this.#members.filter((other) => other !== member);
-        this.#fail(member.job, error);
+        this.#recordFailure(member.job, error);
       });
   }
 
@@ -129,21 +130,21 @@ export class GroupBackup {
     const timeout = Promise.withResolvers<never>();
     const problem = `node ${nodeName} could not inspect it within ${inspectTimeoutMs / 1000}s: check its disk or share`;
     const timer = clock.schedule(inspectTimeoutMs, () => timeout.reject(new BackupError(problem)));
-    const found = await Promise.race([this.#inspect(job), timeout.promise]).finally(() => timer.cancel());
-    if ("skipped" in found) this.#results.push({ item: job.item, skipped: found.skipped });
-    else this.#members.push(found);
+    const inspection = await Promise.race([this.#inspect(job), timeout.promise]).finally(() => timer.cancel());
+    if ("skipped" in inspection) this.#results.push({ item: job.item, skipped: inspection.skipped });
+    else this.#members.push(inspection);
   }
 
   async #inspect(job: StorageJob): Promise<Member | { readonly skipped: string }> {
     const { pool, nodeName } = this.#effects;
     await this.#checkUsableOnNode(job);
     if (job.kind === "path") {
-      const found = await inspectHostPath(this.#effects, job, this.#run.to);
-      return "skipped" in found ? found : { job, directory: found.path, excludes: found.excludes };
+      const inspection = await inspectHostPath(this.#effects, job, this.#context.to);
+      return "skipped" in inspection ? inspection : { job, directory: inspection.path, excludes: inspection.excludes };
     }
     const { volume, path } = job;
     if (path !== undefined) {
-      await requireData(this.#effects, path, job.mustHaveFiles);
+      await assertDataExists(this.#effects, path, job.mustHaveFiles);
       return { job, directory: path };
     }
     if (!(await pool.hasData(volume))) throw new BackupError(`its data is missing from the pool of node ${nodeName}`);
@@ -175,15 +176,15 @@ export class GroupBackup {
   async #capture(): Promise<void> {
     const initialMembers = this.#members;
     // Delete any pool snapshots that a crashed backup left behind.
-    await this.#forEachOrFail(initialMembers, (member) => this.#deletePoolSnapshot(member));
+    await this.#tryEachMember(initialMembers, (member) => this.#deletePoolSnapshot(member));
     try {
-      if (await this.#tryCaptureUnused()) return;
+      if (await this.#captureIfUnused()) return;
       const failureReason = await this.#captureInUse().then(() => undefined, describeError);
       if (failureReason === undefined) return;
       for (const member of this.#members) member.problem = failureReason;
       // Fall back to a live pass, because an inconsistent copy is better than no copy.
       const unsaved = this.#members.filter(({ saved }) => saved === undefined);
-      await this.#forEachOrFail(unsaved, (member) => this.#livePass(member));
+      await this.#tryEachMember(unsaved, (member) => this.#livePass(member));
     } finally {
       for (const member of initialMembers) await this.#deletePoolSnapshot(member).catch(() => undefined);
     }
@@ -193,15 +194,15 @@ export class GroupBackup {
    * Backs up the volumes without freezing, if no container uses them. Returns false if a container is running, or if a
    * container started during the read.
    */
-  async #tryCaptureUnused(): Promise<boolean> {
-    const before = await this.#containers();
-    if (before.running.length > 0) return false;
+  async #captureIfUnused(): Promise<boolean> {
+    const containersBefore = await this.#listContainers();
+    if (containersBefore.running.length > 0) return false;
     const summaries = new Map<Member, BackupSummary>();
-    await this.#forEachOrFail(this.#members, async (member) => {
+    await this.#tryEachMember(this.#members, async (member) => {
       if (member.poolVolume !== undefined) await this.#effects.pool.snapshot(member.poolVolume, poolSnapshotName);
       else summaries.set(member, await this.#runResticPass(member, "unused"));
     });
-    if ((await this.#containers()).started.some((id) => !before.started.includes(id))) {
+    if ((await this.#listContainers()).started.some((id) => !containersBefore.started.includes(id))) {
       for (const member of this.#members) await this.#deletePoolSnapshot(member);
       return false;
     }
@@ -211,24 +212,26 @@ export class GroupBackup {
 
   /** Backs up volumes that running pods use. Throws with the reason if they cannot be captured at one instant. */
   async #captureInUse(): Promise<void> {
-    const pods = (await this.#containers()).runningPods.map(podSettings);
+    const pods = (await this.#listContainers()).runningPods.map(parsePodSettings);
     const poolVolume = this.#members[0]?.poolVolume;
     if (this.#members.length === 1 && poolVolume !== undefined) {
       await this.#withPreAndPostCommands(pods, () => this.#effects.pool.snapshot(poolVolume, poolSnapshotName));
       return this.#finishMembers(new Map(), "snapshot");
     }
-    const unfreezable = pods.find(({ freezeLimitMs }) => freezeLimitMs === 0);
-    if (unfreezable !== undefined) {
+    const unfreezablePod = pods.find(({ freezeLimitMs }) => freezeLimitMs === 0);
+    if (unfreezablePod !== undefined) {
       await this.#withPreAndPostCommands(pods, () =>
-        this.#forEachOrFail(this.#members, (member) => this.#livePass(member)),
+        this.#tryEachMember(this.#members, (member) => this.#livePass(member)),
       );
-      throw new BackupError(`pod ${unfreezable.name} was not frozen, because its ${podAnnotations.freezeLimit} is 0`);
+      throw new BackupError(
+        `pod ${unfreezablePod.name} was not frozen, because its ${podAnnotations.freezeLimit} is 0`,
+      );
     }
     const withoutPoolSnapshot = this.#members.filter((member) => member.poolVolume === undefined);
-    await this.#forEachOrFail(withoutPoolSnapshot, (member) => this.#livePass(member));
+    await this.#tryEachMember(withoutPoolSnapshot, (member) => this.#livePass(member));
     if (this.#members.length === 0) return;
     // The live pass can take hours, during which the pods may have been replaced.
-    const currentPods = (await this.#containers()).runningPods.map(podSettings);
+    const currentPods = (await this.#listContainers()).runningPods.map(parsePodSettings);
     const limits = currentPods.map(({ freezeLimitMs }) => freezeLimitMs);
     const limitMs = limits.length === 0 ? defaultFreezeLimitMs : Math.min(...limits);
     await this.#finishMembers(
@@ -240,19 +243,19 @@ export class GroupBackup {
   async #frozenPass(limitMs: number): Promise<Map<Member, BackupSummary>> {
     const { clock, freezer, pool } = this.#effects;
     // Wait for this job's turn to run restic before freezing, so that frozen pods never wait for another job.
-    await this.#run.resticSlot.acquire();
-    const before = await this.#containers();
+    await this.#context.resticSlot.acquire();
+    const containersBefore = await this.#listContainers();
     const summaries = new Map<Member, BackupSummary>();
     const startedMs = clock.monotonicMs();
     const deadline = abortAfter(clock, limitMs);
-    const expired = new Promise<never>((_, reject) => {
+    const deadlineExceeded = new Promise<never>((_, reject) => {
       const hasPaths = this.#members.some(({ job }) => job.kind === "path");
       const alternative = hasPaths ? `leave mounts out with ${skipMountsAnnotation}` : 'use the class "replicated"';
       const advice = `raise the pod's annotation ${podAnnotations.freezeLimit}, or ${alternative}`;
       const problem = `the second pass did not finish within ${limitMs / 1000}s: ${advice}`;
       deadline.signal.addEventListener("abort", () => reject(new BackupError(problem)));
     });
-    expired.catch(() => undefined);
+    deadlineExceeded.catch(() => undefined);
     const readAll = async () => {
       for (const member of this.#members) {
         deadline.signal.throwIfAborted();
@@ -263,16 +266,16 @@ export class GroupBackup {
     let reading = Promise.resolve();
     try {
       // The pods are thawed at the deadline, without waiting for restic to exit.
-      await freezer.whileFrozen(before.running, limitMs, () => {
+      await freezer.whileFrozen(containersBefore.running, limitMs, () => {
         reading = readAll();
-        return Promise.race([expired, reading]);
+        return Promise.race([deadlineExceeded, reading]);
       });
     } finally {
       deadline.cancel();
       this.#frozenMs = Math.round(clock.monotonicMs() - startedMs);
       await reading.catch(() => undefined);
     }
-    if ((await this.#containers()).started.some((id) => !before.started.includes(id)))
+    if ((await this.#listContainers()).started.some((id) => !containersBefore.started.includes(id)))
       throw new BackupError("a container started during the second pass: back up again");
     return summaries;
   }
@@ -282,7 +285,7 @@ export class GroupBackup {
    * run even if a pre-backup command failed or the backup was cancelled.
    */
   async #withPreAndPostCommands<T>(pods: readonly PodSettings[], work: () => Promise<T>): Promise<T> {
-    const { resticSlot, budget, postBudget, signal, problems } = this.#run;
+    const { resticSlot, budget, postCommandBudget, signal, problems } = this.#context;
     const podsAwaitingPost: PodSettings[] = [];
     const runPreCommands = async () => {
       for (const pod of pods) {
@@ -296,7 +299,7 @@ export class GroupBackup {
     const runPostCommands = async () => {
       for (const pod of podsAwaitingPost.reverse())
         if (pod.commands.post !== undefined)
-          await runCommand(this.#effects, pod, "post", postBudget).catch((error: unknown) => {
+          await runCommand(this.#effects, pod, "post", postCommandBudget).catch((error: unknown) => {
             problems.push(describeError(error));
           });
     };
@@ -313,7 +316,7 @@ export class GroupBackup {
    * yet, so restic reads that snapshot first.
    */
   #finishMembers(summaries: ReadonlyMap<Member, BackupSummary>, consistency: Consistency): Promise<void> {
-    return this.#forEachOrFail(this.#members, async (member) => {
+    return this.#tryEachMember(this.#members, async (member) => {
       const summary = summaries.get(member) ?? (await this.#runResticPass(member, "snapshot"));
       const addedBytes = summary.addedBytes + (member.saved?.addedBytes ?? 0);
       member.saved = {
@@ -329,7 +332,7 @@ export class GroupBackup {
   }
 
   async #runResticPass(member: Member, consistency: Consistency, signal?: AbortSignal): Promise<BackupSummary> {
-    const { repository, parentSnapshotIds, report, resticSlot } = this.#run;
+    const { repository, parentSnapshotIds, report, resticSlot } = this.#context;
     const { pool, nodeName: node } = this.#effects;
     const { job, poolVolume, excludes = [] } = member;
     const subject = `${job.title}${consistency === "frozen" ? " (pods frozen)" : ""}`;
@@ -337,7 +340,7 @@ export class GroupBackup {
     const label = this.#labelOf(job, consistency);
     const backUp = (parentId: string | undefined) =>
       repository.backUpDirectory(isFromPool ? pool.snapshotPath(poolVolume, poolSnapshotName) : member.directory, {
-        tags: this.#run.tagsOf(label),
+        tags: this.#context.tagsOf(label),
         parentId,
         excludes: [...job.excludes, ...excludes, ...(job.kind === "path" ? standardExcludes : [])],
         onProgress: (progress) => report({ subject, ...progress }),
@@ -357,14 +360,19 @@ export class GroupBackup {
   }
 
   #labelOf(job: StorageJob, consistency: Consistency): SnapshotLabel {
-    const common = { backup: this.#run.backup, node: this.#effects.nodeName, item: job.item, group: this.#group.id };
+    const common = {
+      backup: this.#context.backup,
+      node: this.#effects.nodeName,
+      item: job.item,
+      group: this.#group.id,
+    };
     return job.kind === "path"
       ? { kind: "path", ...common, namespace: job.namespace, path: job.path, consistency }
       : { kind: "volume", ...common, volume: job.volume, claim: job.claim, consistency };
   }
 
   /** Lists the containers of the pods that use the group's volumes and paths. */
-  async #containers() {
+  async #listContainers() {
     const all = (await this.#effects.runtime.list()).containers;
     const pods = this.#effects.pods().filter((pod) => this.#group.members.some((job) => usesStorage(pod, job)));
     const containers = all.filter(({ pod }) => pods.some(({ metadata }) => metadata.uid === pod.uid));

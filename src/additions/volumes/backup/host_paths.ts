@@ -6,7 +6,7 @@
 import type { ContainerRuntime } from "../../../node/container/runtime.ts";
 import type { PodFiles } from "../../../node/host.ts";
 import { BackupError } from "../../backup/backup_error.ts";
-import { exactPattern, isBelow, isSystemPath, isWithin } from "../../wherry_api/storage/host_paths.ts";
+import { exactExcludePattern, isBelow, isSystemPath, isWithin } from "../../wherry_api/storage/host_paths.ts";
 import type { StorageJob } from "./operations.ts";
 
 export interface PathEffects {
@@ -32,34 +32,37 @@ export type InspectedPath =
 export async function inspectHostPath(
   effects: PathEffects,
   job: Extract<StorageJob, { kind: "path" }>,
-  to: string,
+  destinationUrl: string,
 ): Promise<InspectedPath> {
   const { files, runtime } = effects;
   const path = await files.resolve(job.path);
-  const subject = path === job.path ? "it is" : `it is a link to ${path}, which is`;
-  if (isSystemPath(path)) return { skipped: `${subject} part of the host's system` };
+  const reasonPrefix = path === job.path ? "it is" : `it is a link to ${path}, which is`;
+  if (isSystemPath(path)) return { skipped: `${reasonPrefix} part of the host's system` };
   const dataDir = await files.resolve(effects.dataDir);
   const dockerRoot = await files.resolve((await runtime.version()).dataDir ?? "/var/lib/docker");
-  const destination = to.startsWith("/") ? await files.resolve(to) : to;
-  if (isWithin(path, dataDir)) return { skipped: `${subject} in Wherry's data directory` };
-  if (isWithin(path, dockerRoot)) return { skipped: `${subject} in Docker's root directory` };
+  const destination = destinationUrl.startsWith("/") ? await files.resolve(destinationUrl) : destinationUrl;
+  if (isWithin(path, dataDir)) return { skipped: `${reasonPrefix} in Wherry's data directory` };
+  if (isWithin(path, dockerRoot)) return { skipped: `${reasonPrefix} in Docker's root directory` };
   // Skip only the destination itself and its restic repositories. Other paths below a destination such as /srv may hold
   // workload data.
   if (path === destination || path.startsWith(`${destination}/wherry-volumes-`))
-    return { skipped: `${subject} the backup's destination` };
+    return { skipped: `${reasonPrefix} the backup's destination` };
   const kind = await files.kindOf(path);
   if (kind !== undefined && kind !== "directory" && kind !== "file")
-    return { skipped: `${subject} a socket or a device` };
-  await requireData(effects, path, job.mustHaveFiles);
+    return { skipped: `${reasonPrefix} a socket or a device` };
+  await assertDataExists(effects, path, job.mustHaveFiles);
   const nestedDirectories = [dataDir, dockerRoot, destination].filter((directory) => isBelow(directory, path));
-  return { path, excludes: nestedDirectories.map((directory) => exactPattern(directory.slice(path.length + 1))) };
+  return {
+    path,
+    excludes: nestedDirectories.map((directory) => exactExcludePattern(directory.slice(path.length + 1))),
+  };
 }
 
 /** The exclude patterns for every bind mount and host path. They match only Wherry's own files. */
 export const standardExcludes = [restoreDirectoryName];
 
 /** Throws BackupError if `path` is missing, or if it is empty and `mustHaveFiles` is set. */
-export async function requireData({ files, nodeName }: PathEffects, path: string, mustHaveFiles: boolean) {
+export async function assertDataExists({ files, nodeName }: PathEffects, path: string, mustHaveFiles: boolean) {
   const kind = await files.kindOf(path);
   if (kind === undefined)
     throw new BackupError(`${path} does not exist on node ${nodeName}: mount its disk, or restore it`);

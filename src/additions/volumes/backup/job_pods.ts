@@ -13,13 +13,13 @@ import type { StorageJob } from "./operations.ts";
 
 export function usesStorage(pod: Observed<Pod>, job: StorageJob): boolean {
   const workload = workloadOfPod(pod);
-  const { namespace, claims, service } = workload;
+  const { namespace, claims, composeService } = workload;
   // A volume that was created for an image's VOLUME instruction is not listed in the pod spec, so it is matched by its
   // Compose service (`job.service`).
   if (job.kind === "volume")
     return (
       claims.some((name) => `${namespace}/${name}` === job.claim) ||
-      (job.service !== undefined && isSameService(service, job.service))
+      (job.service !== undefined && isSameService(composeService, job.service))
     );
   const overlaps = (path: string) => isWithin(path, job.path) || isWithin(job.path, path);
   return (

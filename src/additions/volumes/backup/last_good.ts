@@ -7,10 +7,10 @@
 import type { Client } from "../../../client/client.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
-import { editable } from "../../../kinds/kind.ts";
+import { mutableCopy } from "../../../kinds/kind.ts";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import { isSameDestination } from "../../backup/schedule.ts";
-import { itemStatusKey, itemStatusObject, parseItemStatuses } from "../../inventory/backup_status.ts";
+import { itemStatusConfigMap, itemStatusKey, parseItemStatuses } from "../../inventory/backup_status.ts";
 import {
   backupStatusAnnotation,
   backupStatusOf,
@@ -22,24 +22,30 @@ function ignoreNotFound(error: unknown): undefined {
   return undefined;
 }
 
-const lastGoodBackupAt = (to: string, status: VolumeBackupStatus | undefined): string | undefined =>
-  status?.lastGood !== undefined && isSameDestination(status.lastGood.to, to) ? status.lastGood.backup : undefined;
+const lastGoodBackupAt = (destination: string, status: VolumeBackupStatus | undefined): string | undefined =>
+  status?.lastGood !== undefined && isSameDestination(status.lastGood.to, destination)
+    ? status.lastGood.backup
+    : undefined;
 
 /** Returns the backup name from every `lastGood` field that refers to `destination`. */
-export async function lastGoodBackups(client: Client, to: string): Promise<string[]> {
+export async function lastGoodBackups(client: Client, destination: string): Promise<string[]> {
   const { items: volumes } = await client.listAll(persistentVolumeKind);
   const nonVolumeStatuses = parseItemStatuses(
-    (await client.get(configMapKind, itemStatusObject).catch(ignoreNotFound))?.data,
+    (await client.get(configMapKind, itemStatusConfigMap).catch(ignoreNotFound))?.data,
   );
   return [...volumes.map(backupStatusOf), ...Object.values(nonVolumeStatuses)].flatMap(
-    (status) => lastGoodBackupAt(to, status) ?? [],
+    (status) => lastGoodBackupAt(destination, status) ?? [],
   );
 }
 
 /** Clears each `lastGood` field that refers to `destination`, if `isGone` returns true for its backup. */
-export async function dropLastGood(client: Client, to: string, isGone: (backup: string) => boolean): Promise<void> {
+export async function clearLastGoodBackups(
+  client: Client,
+  destination: string,
+  isGone: (backup: string) => boolean,
+): Promise<void> {
   const isStale = (status: VolumeBackupStatus | undefined) => {
-    const backup = lastGoodBackupAt(to, status);
+    const backup = lastGoodBackupAt(destination, status);
     return backup !== undefined && isGone(backup);
   };
   for (const volume of (await client.listAll(persistentVolumeKind)).items) {
@@ -51,11 +57,11 @@ export async function dropLastGood(client: Client, to: string, isGone: (backup: 
       .patch(persistentVolumeKind, { name }, "application/merge-patch+json", { metadata: { annotations } })
       .catch(ignoreNotFound);
   }
-  const configMap = await client.get(configMapKind, itemStatusObject).catch(ignoreNotFound);
+  const configMap = await client.get(configMapKind, itemStatusConfigMap).catch(ignoreNotFound);
   const statuses = parseItemStatuses(configMap?.data);
   const staleStatuses = Object.values(statuses).filter(isStale);
   if (configMap === undefined || staleStatuses.length === 0) return;
   for (const status of staleStatuses) delete status.lastGood;
   const data = { ...configMap.data, [itemStatusKey]: JSON.stringify(statuses) };
-  await client.update(configMapKind, { ...editable(configMap), data });
+  await client.update(configMapKind, { ...mutableCopy(configMap), data });
 }

@@ -8,7 +8,7 @@ import { z } from "zod";
 import { describeError } from "../../../env/log.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import type { NodeCaller, Operation } from "../../rpc/operation.ts";
+import type { NodeRpcClient, Operation } from "../../rpc/operation.ts";
 import { listSnapshots } from "../restore/operations.ts";
 import { usesStorage } from "./job_pods.ts";
 import {
@@ -20,7 +20,7 @@ import {
   TransferReport,
   VolumeJob,
 } from "./operations.ts";
-import { hasDumpCommand, podName } from "./pod_settings.ts";
+import { hasDumpCommand, namespacedPodName } from "./pod_settings.ts";
 import { Repository } from "./repository.ts";
 import { Consistency, snapshotsOfBackup } from "./tags.ts";
 
@@ -82,9 +82,9 @@ export function jobsOfLegacyRequest({ volumes, images }: LegacyRequest, pods: re
   }
   return {
     groups: groups.map((members) => ({ id: "", namespace: members[0]?.claim?.split("/")[0] ?? "", members })),
-    dumps: pods.filter(hasDumpCommand).map((found) => {
-      const pod = podName(found);
-      const { namespace = "" } = found.metadata;
+    dumps: pods.filter(hasDumpCommand).map((dumpPod) => {
+      const pod = namespacedPodName(dumpPod);
+      const { namespace = "" } = dumpPod.metadata;
       return { item: `dump/${pod}`, title: `dump of pod ${pod}`, namespace, pod, workload: "" };
     }),
     images: images.map((job) => ({ ...job, item: `image/${job.image}`, title: `image ${job.image}` })),
@@ -93,43 +93,44 @@ export function jobsOfLegacyRequest({ volumes, images }: LegacyRequest, pods: re
 
 /** Runs the jobs on a node that runs an older Wherry release, and returns a result for every job. */
 export async function saveOnLegacyNode(
-  caller: NodeCaller,
+  nodeRpc: NodeRpcClient,
   node: string,
   request: SaveRequest,
   { signal, onProgress }: { readonly signal: AbortSignal; readonly onProgress: (progress: TransferReport) => void },
 ): Promise<SaveResult> {
   const { repository, backup, groups, images } = request;
   const partialResults: LegacyResult[] = [];
-  let failure = `node ${node} did not save it: back up again`;
+  let fallbackProblem = `node ${node} did not save it: back up again`;
   const recordFailure = (error: unknown) => {
     signal.throwIfAborted();
-    failure = describeError(error);
+    fallbackProblem = describeError(error);
   };
   const legacyRequest = { repository, backup, volumes: volumesOf(request), images };
   const handleProgress = (progress: LegacyProgress) =>
     "finished" in progress ? void partialResults.push(progress.finished) : onProgress(progress);
   const nodeResults =
-    (await caller
+    (await nodeRpc
       .call(node, legacyBackupOperation, legacyRequest, { signal, onProgress: handleProgress })
       .catch(recordFailure)) ?? partialResults;
   // An earlier release does not return snapshot IDs, so look them up in the repository.
   const listedSnapshots = nodeResults.some(({ saved }) => saved !== undefined)
-    ? await caller.call(node, listSnapshots, { repository }, { signal }).catch(recordFailure)
+    ? await nodeRpc.call(node, listSnapshots, { repository }, { signal }).catch(recordFailure)
     : [];
   const snapshots = snapshotsOfBackup(listedSnapshots ?? [], backup).filter(({ label }) => label.node === node);
   const results = [...legacyNamesByItem(request)].map(([item, { kind, name }]): JobResult => {
-    const { saved, problem, frozenMs } = nodeResults.find((one) => one.kind === kind && one.name === name) ?? {};
+    const { saved, problem, frozenMs } =
+      nodeResults.find((result) => result.kind === kind && result.name === name) ?? {};
     const snapshotId = snapshots.find(({ label, tags }) => {
       return label.kind === kind && tags.includes(`${kind === "dump" ? "pod" : kind}=${name}`);
     })?.id;
-    if (saved === undefined || snapshotId === undefined) return { item, problem: problem ?? failure };
+    if (saved === undefined || snapshotId === undefined) return { item, problem: problem ?? fallbackProblem };
     if (kind === "dump" && saved.bytes === 0) return { item, problem: "its dump command printed nothing" };
     return { item, saved: { ...saved, snapshotId }, problem, frozenMs };
   });
   const problem = `node ${node} runs an earlier release, which cannot save bind mounts or host paths: upgrade it`;
-  const paths = groups.flatMap(({ members }) => members.filter(({ kind }) => kind === "path"));
+  const pathJobs = groups.flatMap(({ members }) => members.filter(({ kind }) => kind === "path"));
   return {
-    results: [...results, ...paths.map(({ item }) => ({ item, problem }))],
+    results: [...results, ...pathJobs.map(({ item }) => ({ item, problem }))],
     problems: nodeResults.flatMap((result) => (result.kind === "command" ? (result.problem ?? []) : [])),
     superseded: [],
   };

@@ -8,7 +8,7 @@ import { describeError } from "../../../env/log.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import type { Destination } from "../../backup/destination.ts";
 import { manifestFileName } from "../../backup/names.ts";
-import { isManaged, type PruneOptions, type PruneResult, prune } from "../../backup/prune.ts";
+import { isManagedBySchedule, type PruneOptions, type PruneResult, prune } from "../../backup/prune.ts";
 import type { BackupState, KeptBackup } from "../../backup/schedule.ts";
 import { workloadsOf } from "../../inventory/workloads.ts";
 import type { VolumeCluster } from "../cluster.ts";
@@ -16,7 +16,7 @@ import { readInventoryInput } from "../groups/read_inventory.ts";
 import { listSnapshots } from "../restore/operations.ts";
 import { descriptionFromLabel } from "./backup_contents.ts";
 import { hasRepository } from "./destination_history.ts";
-import { dropLastGood } from "./last_good.ts";
+import { clearLastGoodBackups } from "./last_good.ts";
 import { type DataManifest, readManifest } from "./manifest.ts";
 import { maintenanceOperation, preflightOperation } from "./operations.ts";
 import { findPassword } from "./password.ts";
@@ -75,10 +75,10 @@ interface OpenedRepository {
  */
 export async function maintainDestination(
   cluster: VolumeCluster,
-  maintenance: MaintenanceOptions,
+  options: MaintenanceOptions,
   signal: AbortSignal,
 ): Promise<MaintenanceResult> {
-  const { destination, target, retention, previousCheck } = maintenance;
+  const { destination, target, retention, previousCheck } = options;
   const problems: string[] = [];
   const recordProblem = (error: unknown) => void problems.push(describeError(error));
   let check: CheckState = { ...previousCheck };
@@ -98,14 +98,14 @@ export async function maintainDestination(
     if (shouldCheck) check = await checkNextPart(cluster, openedRepository, previousCheck, signal);
     // Nothing is deleted from a repository that has failed its check.
     const intactRepository = check.checkProblem === undefined ? openedRepository : undefined;
-    const listedDestination = await withFixedListing(destination);
-    const contents = await readContents(cluster, listedDestination, password, retention);
+    const cachedDestination = await withCachedListing(destination);
+    const contents = await readContents(cluster, cachedDestination, password, retention);
     kept = backupsKeptBeyondPolicy(
       { ...contents, snapshots: repositoryExists ? intactRepository?.snapshots : [] },
       retention,
     );
     const pruned = await prune(
-      listedDestination,
+      cachedDestination,
       { ...retention, neededBackups: kept.map(({ backup }) => backup) },
       signal,
     );
@@ -114,8 +114,8 @@ export async function maintainDestination(
     const remainingFiles = new Set((await destination.list()).map(({ name }) => name));
     // If the listing lacks the archive that was just written, the listing is unreliable, so expire nothing.
     if (remainingFiles.has(retention.latestBackup)) {
-      await dropLastGood(cluster.client, target.to, (backup) => !remainingFiles.has(backup));
-      const isExpired = (backup: string) => !remainingFiles.has(backup) && isManaged(backup, retention);
+      await clearLastGoodBackups(cluster.client, target.to, (backup) => !remainingFiles.has(backup));
+      const isExpired = (backup: string) => !remainingFiles.has(backup) && isManagedBySchedule(backup, retention);
       // `restic prune` rewrites data, so it runs only after the daily integrity check. If the check is turned off,
       // `restic prune` runs whenever a snapshot is removed.
       const pruneMode = shouldCheck ? "always" : previousCheck === undefined ? "if-changed" : "never";
@@ -134,7 +134,7 @@ export async function maintainDestination(
 
 /** Lists the snapshots through the first node that can open the repository, trying ready nodes first. */
 async function openRepository(
-  { client, caller, clock }: VolumeCluster,
+  { client, nodeRpc, clock }: VolumeCluster,
   repository: Repository,
   latestBackup: string,
   signal: AbortSignal,
@@ -152,10 +152,10 @@ async function openRepository(
       // Check that the node sees the latest archive. Otherwise the node may have a different directory at the
       // destination's path, with an outdated copy of the repository.
       const file = to.startsWith("/") ? `${to}/${latestBackup}` : undefined;
-      const limits = { signal: AbortSignal.any([signal, timeout.signal]) };
-      const { hasFile } = await caller.call(node, preflightOperation, { images: [], file }, limits);
+      const callOptions = { signal: AbortSignal.any([signal, timeout.signal]) };
+      const { hasFile } = await nodeRpc.call(node, preflightOperation, { images: [], file }, callOptions);
       if (file !== undefined && !hasFile) throw new Error(`it does not see ${file}`);
-      return { node, repository, snapshots: await caller.call(node, listSnapshots, { repository }, { signal }) };
+      return { node, repository, snapshots: await nodeRpc.call(node, listSnapshots, { repository }, { signal }) };
     } catch (error) {
       signal.throwIfAborted();
       problems.push(`on node ${node}, ${describeError(error)}`);
@@ -170,14 +170,14 @@ const isCheckDue = ({ checked = "", checkProblem }: CheckState, nowMs: number): 
   !(nowMs - Date.parse(checked) < checkIntervalMs) || checkProblem !== undefined;
 
 async function checkNextPart(
-  { caller, clock }: VolumeCluster,
+  { nodeRpc, clock }: VolumeCluster,
   { node, repository }: OpenedRepository,
   { checked, checkedPart }: CheckState,
   signal: AbortSignal,
 ): Promise<CheckState> {
   const check = { part: ((Number(checkedPart) || 0) % checkPartCount) + 1, parts: checkPartCount };
   try {
-    await caller.call(node, maintenanceOperation, { repository, check, forget: [], prune: false }, { signal });
+    await nodeRpc.call(node, maintenanceOperation, { repository, check, forget: [], prune: false }, { signal });
     return { checked: rfc3339(clock.now()), checkedPart: String(check.part) };
   } catch (error) {
     return { checked, checkedPart, checkProblem: describeError(error) };
@@ -185,7 +185,7 @@ async function checkNextPart(
 }
 
 /** Wraps the destination with a cached file list, so that pruning and the retention plan see the same files. */
-async function withFixedListing(destination: Destination): Promise<Destination> {
+async function withCachedListing(destination: Destination): Promise<Destination> {
   const files = await destination.list();
   return { ...destination, list: async () => files };
 }
@@ -199,7 +199,9 @@ async function readContents(
   const files = (await destination.list()).map(({ name }) => name);
   const manifests = new Map<string, DataManifest>();
   if (password === undefined) return { files, manifests, imagesInUse: [] };
-  for (const name of files.filter((file) => isManaged(file, retention) && files.includes(manifestFileName(file)))) {
+  for (const name of files.filter(
+    (file) => isManagedBySchedule(file, retention) && files.includes(manifestFileName(file)),
+  )) {
     const manifest = await readManifest(destination, name, password).catch(() => undefined);
     if (manifest !== undefined) manifests.set(name, manifest);
   }
@@ -223,19 +225,19 @@ interface ForgetOptions {
  * Returns the backups that such snapshots belong to.
  */
 async function forgetExpiredSnapshots(
-  { caller }: VolumeCluster,
+  { nodeRpc }: VolumeCluster,
   { node, repository, snapshots }: OpenedRepository,
   { isExpired, released, pruneMode }: ForgetOptions,
   signal: AbortSignal,
 ): Promise<KeptBackup[]> {
-  const snapshotsOfExpired = labelSnapshots(snapshots).filter(({ label }) => isExpired(label.backup));
-  const expiredBackups = [...new Set(snapshotsOfExpired.map(({ label }) => label.backup))];
+  const candidateSnapshots = labelSnapshots(snapshots).filter(({ label }) => isExpired(label.backup));
+  const expiredBackups = [...new Set(candidateSnapshots.map(({ label }) => label.backup))];
   const idsToForget = new Set(expiredSnapshots(snapshots, expiredBackups, released));
   if (idsToForget.size > 0 || pruneMode === "always") {
     const request = { repository, forget: expiredBackups, released: [...released], prune: pruneMode !== "never" };
-    await caller.call(node, maintenanceOperation, request, { signal });
+    await nodeRpc.call(node, maintenanceOperation, request, { signal });
   }
-  const keptLabels = snapshotsOfExpired.filter(({ id }) => !idsToForget.has(id)).map(({ label }) => label);
+  const keptLabels = candidateSnapshots.filter(({ id }) => !idsToForget.has(id)).map(({ label }) => label);
   return [...Map.groupBy(keptLabels, ({ backup }) => backup)].reverse().map(([backup, labels]) => {
     const titles = labels.map((label) => `the ${descriptionFromLabel(label).title}`).join(" and ");
     return { backup, reason: `it is the last backup of ${titles}. Its archive is gone, so only restic can restore it` };

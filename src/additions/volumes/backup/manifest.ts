@@ -73,13 +73,13 @@ const maxManifestBytes = 64 * 1024 * 1024;
 const hmac = (password: string, message: string | Uint8Array): Buffer =>
   createHmac("sha256", password).update(message).digest();
 /** Derives the encryption key. It depends on the archive's name, so a manifest is valid only for its own backup. */
-const keyOf = (password: string, backup: string): Buffer => hmac(password, `manifest key of ${backup}`);
+const deriveKey = (password: string, backup: string): Buffer => hmac(password, `manifest key of ${backup}`);
 
 export async function writeManifest(destination: Destination, manifest: DataManifest, password: string): Promise<void> {
   const plaintext = Buffer.from(JSON.stringify(manifest));
   // The nonce is derived from the plaintext, so that it is never reused for a different plaintext.
   const nonce = hmac(password, plaintext).subarray(0, nonceBytes);
-  const cipher = createCipheriv("aes-256-gcm", keyOf(password, manifest.backup), nonce);
+  const cipher = createCipheriv("aes-256-gcm", deriveKey(password, manifest.backup), nonce);
   const file = Buffer.concat([header, nonce, cipher.update(plaintext), cipher.final(), cipher.getAuthTag()]);
   await writeSmallFile(destination, manifestFileName(manifest.backup), file);
 }
@@ -111,7 +111,7 @@ export async function readManifest(
     );
   try {
     const start = header.length + nonceBytes;
-    const decipher = createDecipheriv("aes-256-gcm", keyOf(password, backup), file.subarray(header.length, start));
+    const decipher = createDecipheriv("aes-256-gcm", deriveKey(password, backup), file.subarray(header.length, start));
     decipher.setAuthTag(file.subarray(-tagBytes));
     const plaintext = Buffer.concat([decipher.update(file.subarray(start, -tagBytes)), decipher.final()]);
     return DataManifest.parse(JSON.parse(plaintext.toString()));

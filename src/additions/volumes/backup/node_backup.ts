@@ -20,7 +20,7 @@ import {
   type LegacyResult,
   legacyNamesByItem,
 } from "./legacy_rpc.ts";
-import type { JobRun, NodeRun } from "./node_run.ts";
+import type { JobContext, NodeBackupContext } from "./node_run.ts";
 import type {
   ForgetRequest,
   JobResult,
@@ -41,7 +41,7 @@ import { formatTag, isConsistent, itemKeyOf, labelSnapshots, tagsOf } from "./ta
 
 export interface NodeBackupEffects extends GroupEffects {
   readonly runtime: Pick<ContainerRuntime, "list" | "exec" | "version" | "imageStatus" | "saveImage">;
-  readonly imageOrigins: Pick<ImageOrigins, "policy" | "fullPolicy">;
+  readonly imageOrigins: Pick<ImageOrigins, "policy" | "policyWithSourceLookup">;
   readonly disk: Pick<Disk, "exists">;
   readonly restic: Restic | undefined;
 }
@@ -88,11 +88,11 @@ export class NodeBackup {
    */
   async #imageToSave(name: string): Promise<LocalImage | undefined> {
     const { runtime, imageOrigins } = this.#effects;
-    const found = imageNameProblem(name) === undefined ? await runtime.imageStatus(name) : undefined;
-    if (found === undefined || (await imageOrigins.policy(found, name)).isPullable) return undefined;
-    const image = found.tags.find((tag) => normalizedTag(tag) === normalizedTag(name));
-    if (image !== undefined) return { image, imageId: found.id };
-    if ((await imageOrigins.fullPolicy(found, name)).isPullable) return undefined;
+    const imageStatus = imageNameProblem(name) === undefined ? await runtime.imageStatus(name) : undefined;
+    if (imageStatus === undefined || (await imageOrigins.policy(imageStatus, name)).isPullable) return undefined;
+    const image = imageStatus.tags.find((tag) => normalizedTag(tag) === normalizedTag(name));
+    if (image !== undefined) return { image, imageId: imageStatus.id };
+    if ((await imageOrigins.policyWithSourceLookup(imageStatus, name)).isPullable) return undefined;
     throw new Error(
       "no registry is known to have it, and only tags can be saved. Tag it, and use the tag in the workload",
     );
@@ -101,41 +101,41 @@ export class NodeBackup {
   async save(
     request: SaveRequest,
     { signal, report }: OperationContext<SaveProgress>,
-    tagsFor = tagsOf,
+    buildTags = tagsOf,
   ): Promise<SaveResult> {
     const { backup, repository: repositoryConfig } = request;
     const repository = this.#restic().open(repositoryConfig, signal);
-    const parentSnapshotIds = await this.#resticLock.run(signal, () => this.#findParents(repository, request));
+    const parentSnapshotIds = await this.#resticLock.run(signal, () => this.#findParentSnapshots(repository, request));
     report({ finished: [] });
-    const run: NodeRun = {
+    const context: NodeBackupContext = {
       ...{ repository, to: repositoryConfig.to, backup, signal, parentSnapshotIds, report },
-      ...{ supersededSnapshotIds: [], problems: [], tagsOf: tagsFor },
+      ...{ supersededSnapshotIds: [], problems: [], tagsOf: buildTags },
     };
     const results: JobResult[] = [];
-    await this.#saveAll(request, run, (finished) => {
+    await this.#saveAll(request, context, (finished) => {
       signal.throwIfAborted();
       results.push(...finished);
       report({ finished });
     });
-    return { results, problems: run.problems, superseded: run.supersededSnapshotIds };
+    return { results, problems: context.problems, superseded: context.supersededSnapshotIds };
   }
 
   /** Handles a backup request from a CLI or a leader that runs an older Wherry release. */
   async saveLegacyRequest(request: LegacyRequest, { signal, report }: OperationContext<LegacyProgress>) {
     const { repository, backup } = request;
     const jobs = jobsOfLegacyRequest(request, this.#effects.pods());
-    const names = legacyNamesByItem(jobs);
-    const convert = ({ item, ...result }: JobResult): LegacyResult[] => {
-      const name = names.get(item);
+    const legacyNames = legacyNamesByItem(jobs);
+    const toLegacyResults = ({ item, ...result }: JobResult): LegacyResult[] => {
+      const name = legacyNames.get(item);
       return name === undefined ? [] : [{ ...name, ...result }];
     };
-    const forward = (progress: SaveProgress) => {
+    const reportLegacyProgress = (progress: SaveProgress) => {
       if (!("finished" in progress)) return report(progress);
-      for (const finished of progress.finished.flatMap(convert)) report({ finished });
+      for (const finished of progress.finished.flatMap(toLegacyResults)) report({ finished });
     };
     const { results, problems, superseded } = await this.save(
       { ...jobs, repository, backup },
-      { signal, report: forward },
+      { signal, report: reportLegacyProgress },
       (label) => tagsOf(label).filter((tag) => !/^(item|group)=/.test(tag)),
     );
     await this.forget({ repository, snapshots: superseded }, signal).catch(() => {
@@ -143,7 +143,7 @@ export class NodeBackup {
       // superseded snapshot, and the retention policy removes the leftovers later.
     });
     return [
-      ...results.flatMap(convert),
+      ...results.flatMap(toLegacyResults),
       ...problems.map((problem) => ({ kind: "command", name: "", problem }) as const),
     ];
   }
@@ -171,7 +171,7 @@ export class NodeBackup {
   }
 
   /** Finds the parent snapshot for each volume, path, dump and image. Creates the repository if there is none. */
-  async #findParents(repository: ResticRepository, { backup, repository: { to } }: SaveRequest) {
+  async #findParentSnapshots(repository: ResticRepository, { backup, repository: { to } }: SaveRequest) {
     const { disk, nodeName } = this.#effects;
     // Check that this node sees the backup's archive file in the destination directory. The disk may have been
     // unmounted since the preflight check.
@@ -179,14 +179,14 @@ export class NodeBackup {
       throw new BackupError(describeUnsharedDirectory(nodeName, to));
     // Detect a missing repository from this command's error. A separate check would take half a second, because each
     // restic command derives the key again.
-    const found = await repository.snapshots([formatTag]).catch(async (error: unknown) => {
+    const snapshots = await repository.snapshots([formatTag]).catch(async (error: unknown) => {
       if (!(error instanceof ResticError && error.code === "NoRepository")) throw error;
       await repository.init();
       return [];
     });
     // Prefer the newest consistent snapshot as the parent. An inconsistent snapshot is often temporary, and a
     // concurrent backup may be about to remove it.
-    const candidates = labelSnapshots(found).sort((a, b) => Number(isConsistent(a)) - Number(isConsistent(b)));
+    const candidates = labelSnapshots(snapshots).sort((a, b) => Number(isConsistent(a)) - Number(isConsistent(b)));
     return new Map(candidates.map(({ id, label }) => [itemKeyOf(label), id]));
   }
 
@@ -201,46 +201,50 @@ export class NodeBackup {
    * As an exception, if a namespace's backup commands are slow, the images and the dumps of other namespaces do not
    * wait for its groups.
    */
-  async #saveAll(request: SaveRequest, run: NodeRun, onFinished: (results: JobResult[]) => void): Promise<void> {
+  async #saveAll(
+    request: SaveRequest,
+    context: NodeBackupContext,
+    onFinished: (results: JobResult[]) => void,
+  ): Promise<void> {
     const effects = this.#effects;
     const { clock } = effects;
     const { groups, images, dumps, commandLimitMs, dumpLimitBytes: limitBytes } = request;
     const newBudget = () => new CommandBudget(clock, commandLimitMs);
     const locks = { main: this.#resticLock, slowDump: this.#slowDumpLock };
     const namespaceRuns = [...new Set([...groups, ...dumps].map(({ namespace }) => namespace))].map((namespace) => {
-      const budgets = { budget: newBudget(), postBudget: newBudget() };
+      const budgets = { budget: newBudget(), postCommandBudget: newBudget() };
       const becameSlow = Promise.withResolvers<void>();
-      const runJob = async (job: (jobRun: JobRun) => Promise<JobResult[]>) => {
-        const slot = new ResticSlot(locks, clock, run.signal, becameSlow.resolve);
-        onFinished(await job({ ...run, ...budgets, resticSlot: slot }).finally(() => slot.release()));
+      const runJob = async (job: (jobContext: JobContext) => Promise<JobResult[]>) => {
+        const slot = new ResticSlot(locks, clock, context.signal, becameSlow.resolve);
+        onFinished(await job({ ...context, ...budgets, resticSlot: slot }).finally(() => slot.release()));
       };
       const lock = this.#namespaceLocks.get(namespace) ?? new Mutex();
       this.#namespaceLocks.set(namespace, lock);
       const saveGroups = async () => {
-        for (const group of groups.filter((one) => one.namespace === namespace))
-          await runJob(async (jobRun) => {
+        for (const group of groups.filter((job) => job.namespace === namespace))
+          await runJob(async (jobContext) => {
             // Treat the wait for the namespace's lock like a wait for a pod's command, because a concurrent backup may
             // hold the lock while it runs a slow command.
-            const unlock = await jobRun.resticSlot.waitForCommand(lock.acquire(run.signal));
-            return new GroupBackup(effects, jobRun, group).save().finally(unlock);
+            const unlock = await jobContext.resticSlot.waitForCommand(lock.acquire(context.signal));
+            return new GroupBackup(effects, jobContext, group).save().finally(unlock);
           });
       };
       const savingGroups = saveGroups();
-      return { namespace, runJob, savingGroups, doneOrSlow: Promise.race([savingGroups, becameSlow.promise]) };
+      return { namespace, runJob, savingGroups, groupsDoneOrSlow: Promise.race([savingGroups, becameSlow.promise]) };
     });
-    const streamsMayStart = awaitAll(namespaceRuns.map(({ doneOrSlow }) => doneOrSlow));
+    const streamsMayStart = awaitAll(namespaceRuns.map(({ groupsDoneOrSlow }) => groupsDoneOrSlow));
     const saveImages = async () => {
       await streamsMayStart;
       for (const image of images)
-        onFinished([await this.#resticLock.run(run.signal, () => saveImage(effects, run, image))]);
+        onFinished([await this.#resticLock.run(context.signal, () => saveImage(effects, context, image))]);
     };
     const options = { limitBytes, assignedPods: new Set(dumps.map(({ pod }) => pod)) };
     await awaitAll([
       saveImages(),
       ...namespaceRuns.map(async ({ namespace, runJob, savingGroups }) => {
         await awaitAll([savingGroups, streamsMayStart]);
-        for (const dump of dumps.filter((one) => one.namespace === namespace))
-          await runJob(async (jobRun) => [await saveDump(effects, jobRun, dump, options)]);
+        for (const dump of dumps.filter((job) => job.namespace === namespace))
+          await runJob(async (jobContext) => [await saveDump(effects, jobContext, dump, options)]);
       }),
     ]);
   }

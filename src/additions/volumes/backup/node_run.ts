@@ -8,7 +8,7 @@ import type { ResticRepository } from "./restic.ts";
 import type { ResticSlot } from "./restic_queue.ts";
 import type { SnapshotLabel } from "./tags.ts";
 
-export interface NodeRun {
+export interface NodeBackupContext {
   readonly repository: ResticRepository;
   /** The backup's destination: a directory or an S3 bucket. */
   readonly to: string;
@@ -27,7 +27,7 @@ export interface NodeRun {
 }
 
 /** The context of one job. */
-export interface JobRun extends NodeRun {
+export interface JobContext extends NodeBackupContext {
   /** The job's permission to run restic, which limits the number of restic processes on the node. */
   readonly resticSlot: ResticSlot;
   /** The time budget for the pods' pre-backup and dump commands. */
@@ -36,7 +36,7 @@ export interface JobRun extends NodeRun {
    * A separate time budget for post-backup commands. These commands release database locks, so they must run even if
    * `budget` is used up.
    */
-  readonly postBudget: CommandBudget;
+  readonly postCommandBudget: CommandBudget;
 }
 
 /**
@@ -44,7 +44,7 @@ export interface JobRun extends NodeRun {
  * interrupted before its final cleanup. If the removal fails, the final cleanup tries again.
  */
 export async function discardSnapshots(
-  { repository, supersededSnapshotIds }: NodeRun,
+  { repository, supersededSnapshotIds }: NodeBackupContext,
   ids: readonly string[],
 ): Promise<void> {
   await repository.forget(ids).catch(() => supersededSnapshotIds.push(...ids));

@@ -13,7 +13,7 @@ export type UnsavedReason = NonNullable<ManifestItem["gap"]>;
  * An item's outcome combines the item with the result from its node. The item has a good backup if `saved` is set and
  * `gap` is undefined.
  */
-export interface Outcome extends Pick<JobResult, "saved" | "frozenMs"> {
+export interface ItemOutcome extends Pick<JobResult, "saved" | "frozenMs"> {
   readonly item: Item;
   /** Why the item has no good snapshot. The field has the same name in the backup's stored manifest. */
   readonly gap?: UnsavedReason | undefined;
@@ -23,11 +23,11 @@ export interface Outcome extends Pick<JobResult, "saved" | "frozenMs"> {
   readonly needsSetup?: boolean | undefined;
 }
 
-export const hasFailed = ({ gap }: Outcome): boolean => gap?.cause === "failed";
+export const hasFailed = ({ gap }: ItemOutcome): boolean => gap?.cause === "failed";
 
-export const unsavedOutcome = (item: Item, gap: UnsavedReason): Outcome => ({ item, gap, excludes: item.excludes });
+export const unsavedOutcome = (item: Item, gap: UnsavedReason): ItemOutcome => ({ item, gap, excludes: item.excludes });
 
-export function outcomeOf(item: Item, { saved, problem, skipped, frozenMs, excludes = [] }: JobResult): Outcome {
+export function outcomeOf(item: Item, { saved, problem, skipped, frozenMs, excludes = [] }: JobResult): ItemOutcome {
   // A node skips a path only if it holds no workload data, such as a system directory. The cause is therefore "system".
   if (skipped !== undefined) return unsavedOutcome(item, { cause: "system", reason: skipped });
   const isGood = saved !== undefined && saved.consistency !== "inconsistent" && problem === undefined;
@@ -39,19 +39,19 @@ export function outcomeOf(item: Item, { saved, problem, skipped, frozenMs, exclu
  * Marks all members of a group as failed if any member failed, because a partial group is useless. For example, a
  * database's data volume cannot be restored without the volume that holds its write-ahead log.
  */
-export function propagateGroupFailure(members: readonly Outcome[]): Outcome[] {
+export function propagateGroupFailure(members: readonly ItemOutcome[]): ItemOutcome[] {
   const failed = members.find(hasFailed);
   if (failed === undefined) return [...members];
   const reason = `it must be restored together with ${failed.item.title}, which has no good snapshot in this backup`;
   return members.map((member) => (member.gap === undefined ? { ...member, gap: { cause: "failed", reason } } : member));
 }
 
-const isEphemeral = ({ claim, workloads }: Outcome["item"]): boolean =>
+const isEphemeral = ({ claim, workloads }: ItemOutcome["item"]): boolean =>
   workloads.some(({ pod, spec: { volumes = [] } }) =>
     volumes.some(({ name, ephemeral }) => ephemeral && `${pod?.metadata.name}-${name}` === claim?.metadata.name),
   );
 
-export function manifestItemOf({ item, saved, gap, excludes }: Outcome): ManifestItem {
+export function manifestItemOf({ item, saved, gap, excludes }: ItemOutcome): ManifestItem {
   const { id, kind, title, namespace, group, node, path, volume, claim } = item;
   return {
     ...{ id, kind, title, namespace, group, node, path, gap },

@@ -18,8 +18,8 @@ export async function findPassword(client: Client): Promise<string | undefined> 
 }
 
 export async function ensurePassword(client: Client, random: Random): Promise<string> {
-  const found = await findPassword(client);
-  if (found !== undefined) return found;
+  const existingPassword = await findPassword(client);
+  if (existingPassword !== undefined) return existingPassword;
   const password = Buffer.from(random.bytes(32)).toString("hex");
   try {
     const data = { password: Buffer.from(password).toString("base64") };

@@ -22,10 +22,7 @@ export interface BackupSettings {
 }
 
 /** Returns why the backup will not contain the item, or undefined if a node should save it. */
-export function plannedUnsavedReason(
-  { kind, coverage }: Item,
-  { bindMounts }: BackupSettings,
-): UnsavedReason | undefined {
+export function reasonToLeaveOut({ kind, coverage }: Item, { bindMounts }: BackupSettings): UnsavedReason | undefined {
   // `coverage.action` says how backups treat the item. "invalid" means that the item should be saved, but a problem
   // such as a bad annotation prevents that.
   if (coverage.action !== "save" && coverage.action !== "invalid")
@@ -45,9 +42,9 @@ export function plannedUnsavedReason(
  * group, and are saved together.
  */
 export function jobsOf(items: readonly Item[], statuses: ItemStatuses): Jobs {
-  const storage = items.filter(({ kind }) => kind !== "dump" && kind !== "image");
+  const storageItems = items.filter(({ kind }) => kind !== "dump" && kind !== "image");
   return {
-    groups: [...Map.groupBy(storage, ({ group }) => group)].map(([id, members]) => ({
+    groups: [...Map.groupBy(storageItems, ({ group }) => group)].map(([id, members]) => ({
       id,
       namespace: members[0]?.namespace ?? "",
       members: members.map((item) => storageJob(item, statuses)),
@@ -70,14 +67,18 @@ function storageJob(item: Item, statuses: ItemStatuses): StorageJob {
   if (volume === undefined) return { ...common, kind: "path", namespace, path: path ?? "", mustHaveFiles: hadData };
   const { metadata, spec } = volume;
   // Set if the volume was created for a VOLUME instruction in the image of a Compose service.
-  const image = imageVolumeOf(volume);
+  const imageVolume = imageVolumeOf(volume);
   return {
     ...common,
     kind: "volume",
     volume: metadata.name,
     claim: spec.claimRef?.name ? `${spec.claimRef.namespace}/${spec.claimRef.name}` : undefined,
     path,
-    service: image && { namespace: image.namespace, project: image.project, service: image.service },
+    service: imageVolume && {
+      namespace: imageVolume.namespace,
+      project: imageVolume.project,
+      service: imageVolume.service,
+    },
     // If a directory that had data is now empty, its disk may not be mounted. That cannot happen to a directory that
     // Wherry provisioned, so such a directory is allowed to be empty.
     mustHaveFiles: hadData && metadata.annotations?.[volumeAnnotations.provisionedBy] === undefined,

@@ -19,20 +19,20 @@ export async function* commandOutput(
   budget: CommandBudget,
   signal?: AbortSignal,
 ): AsyncGenerator<Uint8Array> {
-  const failure = (reason: string) => new BackupError(`the ${name} command of pod ${pod.name} ${reason}`);
+  const commandError = (reason: string) => new BackupError(`the ${name} command of pod ${pod.name} ${reason}`);
   const budgetProblem = budget.whyExhausted();
-  if (budgetProblem !== undefined) throw failure(budgetProblem);
+  if (budgetProblem !== undefined) throw commandError(budgetProblem);
   const container = (await runtime.list()).containers.find(
     (each) => each.pod.uid === pod.uid && each.name === pod.container && each.state === "running",
   );
-  if (container === undefined) throw failure(`cannot run, because the container ${pod.container} is not running`);
+  if (container === undefined) throw commandError(`cannot run, because the container ${pod.container} is not running`);
   signal?.throwIfAborted();
   const stream = await runtime.exec(container.id, { command: pod.commands[name] ?? [], stdin: false, tty: false });
   const stopped = Promise.withResolvers<never>();
   stopped.promise.catch(() => undefined);
   stream.exitCode.catch(() => undefined);
   const stop = (reason: string) => {
-    stopped.reject(failure(reason));
+    stopped.reject(commandError(reason));
     stream.close();
   };
   const stopBudgetTimer = budget.start(pod, stop);
@@ -53,7 +53,8 @@ export async function* commandOutput(
       await Promise.race([stopped.promise, Promise.reject(error)]);
     }
     const code = await Promise.race([stopped.promise, stream.exitCode]);
-    if (code !== 0) throw failure(`failed with exit code ${code ?? "unknown"}${stderr ? `: ${stderr.trim()}` : ""}`);
+    if (code !== 0)
+      throw commandError(`failed with exit code ${code ?? "unknown"}${stderr ? `: ${stderr.trim()}` : ""}`);
   } finally {
     stopBudgetTimer();
     signal?.removeEventListener("abort", cancel);

@@ -34,13 +34,13 @@ export interface PodSettings {
   readonly freezeLimitMs: number;
 }
 
-export const podName = ({ metadata }: Observed<Pod>): string => `${metadata.namespace}/${metadata.name}`;
+export const namespacedPodName = ({ metadata }: Observed<Pod>): string => `${metadata.namespace}/${metadata.name}`;
 
 /** Parses the pod's backup annotations. Throws BackupError if an annotation is invalid. */
-export function podSettings(pod: Observed<Pod>): PodSettings {
+export function parsePodSettings(pod: Observed<Pod>): PodSettings {
   const { uid, annotations = {} } = pod.metadata;
   const invalidAnnotationError = (key: string, advice: string) =>
-    new BackupError(`the annotation ${key} of pod ${podName(pod)} is invalid: ${advice}`);
+    new BackupError(`the annotation ${key} of pod ${namespacedPodName(pod)} is invalid: ${advice}`);
   const parseDuration = (key: string, defaultMs: number, minMs: number) => {
     const text = annotations[key];
     const value = text === undefined ? defaultMs : text === "0" ? 0 : durationMs(text);
@@ -70,7 +70,7 @@ export function podSettings(pod: Observed<Pod>): PodSettings {
     );
   return {
     uid,
-    name: podName(pod),
+    name: namespacedPodName(pod),
     container,
     commands: {
       pre: parseCommand(podAnnotations.pre),

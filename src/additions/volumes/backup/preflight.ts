@@ -42,18 +42,19 @@ const preflightTimeoutMs = 60_000;
 export async function checkNode(options: PreflightOptions, name: string, images: string[]): Promise<CheckedNode> {
   const { clock, signal, nodeWaitMs = 0 } = options;
   for (const deadlineMs = clock.monotonicMs() + nodeWaitMs; ; await sleep(clock, 5000, signal)) {
-    const withImages = await requestPreflight(options, name, images);
+    const resultWithImages = await requestPreflight(options, name, images);
     // Return if the check succeeded, or if the node needs setup, which a retry cannot fix. Other failures are retried.
-    if (withImages.nodeProblem?.needsSetup !== false) return withImages;
+    if (resultWithImages.nodeProblem?.needsSetup !== false) return resultWithImages;
     // Retry without images. On a node with an older Wherry release, one bad image fails the whole request, which must
     // not prevent the volumes from being saved.
-    const withoutImages = images.length === 0 ? withImages : await requestPreflight(options, name, []);
-    if (withoutImages.nodeProblem?.needsSetup === false && clock.monotonicMs() < deadlineMs) continue;
+    const resultWithoutImages = images.length === 0 ? resultWithImages : await requestPreflight(options, name, []);
+    if (resultWithoutImages.nodeProblem?.needsSetup === false && clock.monotonicMs() < deadlineMs) continue;
     // If the node responds now, the first failure may have been temporary, so request the images once more.
-    const retried = withoutImages.response === undefined ? withImages : await requestPreflight(options, name, images);
-    return retried.response === undefined
-      ? { ...withoutImages, imageProblem: withImages.nodeProblem.problem }
-      : retried;
+    const retryResult =
+      resultWithoutImages.response === undefined ? resultWithImages : await requestPreflight(options, name, images);
+    return retryResult.response === undefined
+      ? { ...resultWithoutImages, imageProblem: resultWithImages.nodeProblem.problem }
+      : retryResult;
   }
 }
 
@@ -93,11 +94,11 @@ async function requestPreflight(
   images: string[],
   file?: string,
 ): Promise<CheckedNode> {
-  const { caller, clock, signal } = options;
+  const { nodeRpc, clock, signal } = options;
   const timeout = abortAfter(clock, preflightTimeoutMs);
   try {
     const callOptions = { signal: AbortSignal.any([signal, timeout.signal]) };
-    const response = await caller.call(name, preflightOperation, { images, file }, callOptions);
+    const response = await nodeRpc.call(name, preflightOperation, { images, file }, callOptions);
     if (response.resticProblem === undefined) return { name, response };
     return { name, response, nodeProblem: { problem: `on node ${name}, ${response.resticProblem}`, needsSetup: true } };
   } catch (error) {

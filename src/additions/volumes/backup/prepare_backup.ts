@@ -17,7 +17,7 @@ import { workloadsOf } from "../../inventory/workloads.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
 import { hasRepository, lastIntegrityCheck } from "./destination_history.ts";
 import { ensurePassword, findPassword } from "./password.ts";
-import { type BackupSettings, plannedUnsavedReason } from "./plan.ts";
+import { type BackupSettings, reasonToLeaveOut } from "./plan.ts";
 import { type CheckedNode, checkNode, checkSharedDirectory, type PreflightOptions } from "./preflight.ts";
 import { readItemStatuses } from "./record_status.ts";
 import type { VolumeBackupReport } from "./report.ts";
@@ -51,39 +51,42 @@ export interface PreparedBackup {
  */
 export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise<PreparedBackup> {
   const { client, random, destination, settings } = options;
-  const input = await readInventoryInput(client);
+  const inventoryInput = await readInventoryInput(client);
   const statuses = await readItemStatuses(client);
-  const toSave = (items: readonly Item[]) => items.filter((item) => plannedUnsavedReason(item, settings) === undefined);
+  const itemsToSave = (items: readonly Item[]) =>
+    items.filter((item) => reasonToLeaveOut(item, settings) === undefined);
   // These ConfigMaps hold the release history of each application that Wherry has deployed. The images of those
   // releases are saved too, so that an application can still be rolled back after a restore.
   const deploymentRecords = await client.listAll(configMapKind, { labelSelector: recordLabel });
-  const images = [...new Set([...imagesInUse(input), ...deploymentRecords.items.flatMap(builtImagesOfReleases)])];
-  const nodes = await checkNodes(options, toSave(takeInventory(input)), images);
-  const items = takeInventory({ ...input, localImages: localImagesOf(nodes, images, statuses) });
+  const images = [
+    ...new Set([...imagesInUse(inventoryInput), ...deploymentRecords.items.flatMap(builtImagesOfReleases)]),
+  ];
+  const nodes = await checkNodes(options, itemsToSave(takeInventory(inventoryInput)), images);
+  const items = takeInventory({ ...inventoryInput, localImages: localImagesOf(nodes, images, statuses) });
   const nodeProblems = new Map(nodes.flatMap(({ name, nodeProblem }) => (nodeProblem ? [[name, nodeProblem]] : [])));
-  const canSave = toSave(items).some(({ node = "" }) => !nodeProblems.has(node));
-  const password = canSave ? await ensurePassword(client, random) : await findPassword(client);
+  const canSaveAnyItem = itemsToSave(items).some(({ node = "" }) => !nodeProblems.has(node));
+  const password = canSaveAnyItem ? await ensurePassword(client, random) : await findPassword(client);
   // If the destination already has a restic repository, write a manifest even if nothing can be saved now. The manifest
   // then records which items are missing.
   const hasVolumeData =
-    password !== undefined && (canSave || (await hasRepository(destination, repositoryName(password))));
-  const isSetUp = nodes.length === 0 || nodes.some(({ nodeProblem }) => nodeProblem?.needsSetup !== true);
+    password !== undefined && (canSaveAnyItem || (await hasRepository(destination, repositoryName(password))));
+  const hasCapableNode = nodes.length === 0 || nodes.some(({ nodeProblem }) => nodeProblem?.needsSetup !== true);
   const imageProblems = nodes.flatMap(({ name, response }) =>
-    (response?.imageProblems ?? []).map((one) => ({ ...one, name })),
+    (response?.imageProblems ?? []).map((imageProblem) => ({ ...imageProblem, name })),
   );
   const areAllImagesKnown =
     nodes.every(({ response, imageProblem }) => response && !imageProblem) && imageProblems.length === 0;
   const currentItemIds = new Set(items.map(({ id }) => id));
   const { checkProblem } = await lastIntegrityCheck(client, options.target.to);
   const plan: BackupPlan = {
-    ...{ items, statuses, nodeProblems, isSetUp },
+    ...{ items, statuses, nodeProblems, hasCapableNode },
     password: hasVolumeData ? password : undefined,
-    clusterUid: input.namespaces?.find(({ metadata }) => metadata.name === "kube-system")?.metadata.uid ?? "",
+    clusterUid: inventoryInput.namespaces?.find(({ metadata }) => metadata.name === "kube-system")?.metadata.uid ?? "",
     deletedItemIds: Object.keys(statuses).filter(
       (id) => !currentItemIds.has(id) && (areAllImagesKnown || !id.startsWith("image/")),
     ),
     problems: [
-      ...new Set(workloadsOf(input).flatMap(mountAnnotationProblems)),
+      ...new Set(workloadsOf(inventoryInput).flatMap(mountAnnotationProblems)),
       ...imageProblems.flatMap(({ name, image, problem, isInvalidName }) =>
         isInvalidName ? [] : [`image ${image} on node ${name}: NOT SAVED: ${problem}`],
       ),
@@ -126,18 +129,18 @@ function imagesInUse({
 }
 
 async function checkNodes(options: VolumeBackupOptions, items: readonly Item[], images: string[]) {
-  const all = images.length === 0 ? [] : (await options.client.listAll(nodeKind)).items;
+  const allNodes = images.length === 0 ? [] : (await options.client.listAll(nodeKind)).items;
   const nodesWithItems = new Set(items.flatMap(({ node }) => node ?? []));
-  const names = new Set([...all.map(({ metadata }) => metadata.name), ...nodesWithItems]);
+  const names = new Set([...allNodes.map(({ metadata }) => metadata.name), ...nodesWithItems]);
   const nodes = await Promise.all([...names].map((name) => checkNode(options, name, images)));
   const savingNodeNames = nodes
     .filter(
       ({ name, response, nodeProblem }) => !nodeProblem && (nodesWithItems.has(name) || response?.localImages.length),
     )
     .map(({ name }) => name);
-  const sharingProblems = await checkSharedDirectory(options, savingNodeNames, options.target.to);
+  const directoryProblems = await checkSharedDirectory(options, savingNodeNames, options.target.to);
   return nodes.map(
-    (node): CheckedNode => ({ ...node, nodeProblem: node.nodeProblem ?? sharingProblems.get(node.name) }),
+    (node): CheckedNode => ({ ...node, nodeProblem: node.nodeProblem ?? directoryProblems.get(node.name) }),
   );
 }
 
@@ -152,9 +155,9 @@ function localImagesOf(nodes: readonly CheckedNode[], inUse: readonly string[], 
   if (unreachableNode === undefined) return localImages;
   // The unreachable node cannot report its images. If a previously saved image is still in use but no other node has
   // it, assume that it is on the unreachable node. The image is then reported as failed instead of silently omitted.
-  const unlocatedTags = new Set(inUse.flatMap((image) => normalizedTag(image) ?? []));
-  for (const { image } of localImages) unlocatedTags.delete(normalizedTag(image) ?? "");
+  const tagsNotFound = new Set(inUse.flatMap((image) => normalizedTag(image) ?? []));
+  for (const { image } of localImages) tagsNotFound.delete(normalizedTag(image) ?? "");
   const previouslySavedImages = Object.keys(statuses).flatMap((id) => /^image\/([^#]+)$/.exec(id)?.[1] ?? []);
-  const unavailableImages = previouslySavedImages.filter((image) => unlocatedTags.has(normalizedTag(image) ?? ""));
+  const unavailableImages = previouslySavedImages.filter((image) => tagsNotFound.has(normalizedTag(image) ?? ""));
   return [...localImages, ...unavailableImages.map((image) => ({ node: unreachableNode.name, image, imageId: "" }))];
 }

@@ -10,7 +10,7 @@ import { cronJobKind } from "../../../kinds/batch/cron_job.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import type { Kind, KubeObject } from "../../../kinds/kind.ts";
-import { type BackupObjects, itemStatusObject, parseItemStatuses } from "../../inventory/backup_status.ts";
+import { type BackupObjects, itemStatusConfigMap, parseItemStatuses } from "../../inventory/backup_status.ts";
 
 /**
  * Reads the objects that are not in `alreadyRead`. If a read fails, for example because RBAC forbids it, the
@@ -25,7 +25,7 @@ export async function readBackupObjects(client: Client, alreadyRead: BackupObjec
     alreadyRead.daemonSets ?? list(daemonSetKind),
     alreadyRead.cronJobs ?? list(cronJobKind),
     alreadyRead.namespaces ?? list(namespaceKind),
-    client.get(configMapKind, itemStatusObject).then(({ data }) => parseItemStatuses(data), ignoreError),
+    client.get(configMapKind, itemStatusConfigMap).then(({ data }) => parseItemStatuses(data), ignoreError),
   ]);
   return { deployments, statefulSets, daemonSets, cronJobs, namespaces, itemStatuses };
 }

@@ -6,12 +6,12 @@
 import type { Client } from "../../../client/client.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
-import { editable } from "../../../kinds/kind.ts";
+import { mutableCopy } from "../../../kinds/kind.ts";
 import { isAlreadyExists, isConflict, isNotFound } from "../../../kinds/meta/status_error.ts";
 import {
   type ItemStatuses,
+  itemStatusConfigMap,
   itemStatusKey,
-  itemStatusObject,
   parseItemStatuses,
 } from "../../inventory/backup_status.ts";
 import {
@@ -19,10 +19,10 @@ import {
   backupStatusOf,
   type VolumeBackupStatus,
 } from "../../wherry_api/storage/volume_backup.ts";
-import type { Outcome } from "./outcome.ts";
+import type { ItemOutcome } from "./outcome.ts";
 
 /** The name, time and destination of the backup that is being recorded. */
-export type Attempt = Omit<NonNullable<VolumeBackupStatus["lastGood"]>, "bytes">;
+export type BackupAttempt = Omit<NonNullable<VolumeBackupStatus["lastGood"]>, "bytes">;
 
 /** The maximum length of a stored error message, so that the shared ConfigMap stays within its size limit. */
 const maxProblemChars = 600;
@@ -33,14 +33,18 @@ function ignoreNotFound(error: unknown): undefined {
 }
 
 export async function readItemStatuses(client: Client): Promise<ItemStatuses> {
-  return parseItemStatuses((await client.get(configMapKind, itemStatusObject).catch(ignoreNotFound))?.data);
+  return parseItemStatuses((await client.get(configMapKind, itemStatusConfigMap).catch(ignoreNotFound))?.data);
 }
 
 /**
  * Converts an item's outcome to the `lastAttempt.result` value of its status. Returns undefined if nothing should be
  * recorded, as for an item that --no-bind-mounts left out. `gap` is the reason why the item has no good snapshot.
  */
-function resultOf({ item, saved, gap }: Outcome): VolumeBackupStatus["lastAttempt"]["result"] | undefined {
+function lastAttemptResultOf({
+  item,
+  saved,
+  gap,
+}: ItemOutcome): VolumeBackupStatus["lastAttempt"]["result"] | undefined {
   if (gap === undefined) return "good";
   if (gap.cause === "failed") return saved === undefined ? "failed" : "inconsistent";
   // The item was meant to be saved, but its node found that it is a system directory, socket or device.
@@ -49,9 +53,9 @@ function resultOf({ item, saved, gap }: Outcome): VolumeBackupStatus["lastAttemp
 }
 
 /** Returns the item's new status, or undefined if the status does not change. */
-function nextStatus(previousStatus: VolumeBackupStatus | undefined, outcome: Outcome, attempt: Attempt) {
+function nextStatus(previousStatus: VolumeBackupStatus | undefined, outcome: ItemOutcome, attempt: BackupAttempt) {
   const { saved, gap } = outcome;
-  const result = resultOf(outcome);
+  const result = lastAttemptResultOf(outcome);
   const problem = gap?.cause === "excluded" ? undefined : gap?.reason.slice(0, maxProblemChars);
   const isSame = previousStatus?.lastAttempt.result === result && previousStatus?.lastAttempt.problem === problem;
   if (result === undefined || (result === "excluded" && isSame)) return undefined;
@@ -62,8 +66,12 @@ function nextStatus(previousStatus: VolumeBackupStatus | undefined, outcome: Out
   } satisfies VolumeBackupStatus;
 }
 
-export async function recordOutcomes(client: Client, outcomes: readonly Outcome[], attempt: Attempt): Promise<void> {
-  const outcomesToRecord = outcomes.filter((outcome) => resultOf(outcome) !== undefined);
+export async function recordOutcomes(
+  client: Client,
+  outcomes: readonly ItemOutcome[],
+  attempt: BackupAttempt,
+): Promise<void> {
+  const outcomesToRecord = outcomes.filter((outcome) => lastAttemptResultOf(outcome) !== undefined);
   for (const outcome of outcomesToRecord) await recordOnVolume(client, outcome, attempt).catch(ignoreNotFound);
   const nonVolumeOutcomes = outcomesToRecord.filter(({ item }) => item.volume === undefined);
   if (nonVolumeOutcomes.length === 0) return;
@@ -85,7 +93,7 @@ export async function dropItemStatuses(client: Client, ids: readonly string[]): 
   );
 }
 
-async function recordOnVolume(client: Client, outcome: Outcome, attempt: Attempt): Promise<void> {
+async function recordOnVolume(client: Client, outcome: ItemOutcome, attempt: BackupAttempt): Promise<void> {
   if (outcome.item.volume === undefined) return;
   const { name, uid } = outcome.item.volume.metadata;
   const current = await client.get(persistentVolumeKind, { name });
@@ -100,11 +108,11 @@ export async function updateItemStatuses(
   change: (statuses: ItemStatuses) => ItemStatuses,
 ): Promise<void> {
   for (let attempt = 1; ; attempt++) {
-    const object = await client.get(configMapKind, itemStatusObject).catch(ignoreNotFound);
-    const data = { [itemStatusKey]: JSON.stringify(change(parseItemStatuses(object?.data))) };
+    const configMap = await client.get(configMapKind, itemStatusConfigMap).catch(ignoreNotFound);
+    const data = { [itemStatusKey]: JSON.stringify(change(parseItemStatuses(configMap?.data))) };
     try {
-      if (object === undefined) await client.create(configMapKind, { metadata: itemStatusObject, data });
-      else await client.update(configMapKind, { ...editable(object), data });
+      if (configMap === undefined) await client.create(configMapKind, { metadata: itemStatusConfigMap, data });
+      else await client.update(configMapKind, { ...mutableCopy(configMap), data });
       return;
     } catch (error) {
       if (attempt === 5 || !(isConflict(error) || isAlreadyExists(error))) throw error;

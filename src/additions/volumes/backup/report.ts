@@ -7,11 +7,11 @@ import { humanDuration } from "../../../lib/duration.ts";
 import { isSystemPath } from "../../wherry_api/storage/host_paths.ts";
 import type { ManifestItem } from "./manifest.ts";
 import type { TransferReport } from "./operations.ts";
-import { hasFailed, manifestItemOf, type Outcome } from "./outcome.ts";
+import { hasFailed, type ItemOutcome, manifestItemOf } from "./outcome.ts";
 
 export interface VolumeBackupReport {
   /** The outcome of each volume, host path, dump and image. */
-  readonly items: readonly Outcome[];
+  readonly items: readonly ItemOutcome[];
   /** Failures that do not belong to a specific item, such as a failed post-backup command. */
   readonly problems: readonly string[];
   /** Possible problems that do not fail the backup. */
@@ -22,9 +22,9 @@ export interface VolumeBackupReport {
  * The overall result. "unavailable" means that the only failures are on nodes that lack restic or cannot access the
  * destination.
  */
-export type Verdict = "saved" | "unavailable" | "failed";
+export type OverallResult = "saved" | "unavailable" | "failed";
 
-export function verdictOf({ items, problems }: VolumeBackupReport): Verdict {
+export function overallResultOf({ items, problems }: VolumeBackupReport): OverallResult {
   const failed = items.filter(hasFailed);
   if (problems.length > 0 || failed.some(({ needsSetup }) => needsSetup !== true)) return "failed";
   return failed.length > 0 ? "unavailable" : "saved";
@@ -44,17 +44,17 @@ export function describeProgress(progress: TransferReport): string {
  * Formats one line about an item that the backup saved or failed to save. `gap` is the reason why the item has no good
  * snapshot.
  */
-export function describeOutcome({ item, saved, gap, excludes, frozenMs = 0 }: Outcome): string {
+export function describeOutcome({ item, saved, gap, excludes, frozenMs = 0 }: ItemOutcome): string {
   if (saved === undefined) return `${item.title}: NOT SAVED: ${gap?.reason}`;
   const size = `${item.title}: ${formatBytes(saved.bytes)} (${formatBytes(saved.addedBytes)} new)`;
   if (gap !== undefined) return `${size}, INCONSISTENT: ${gap.reason}`;
-  const method = {
+  const consistencySuffixes = {
     snapshot: ", from a snapshot",
     frozen: `, pods frozen for ${(frozenMs / 1000).toFixed(1)}s`,
     unused: ", not in use",
     inconsistent: "",
   };
-  return `${size}${saved.consistency === undefined ? "" : method[saved.consistency]}${describeExcludes(excludes)}`;
+  return `${size}${saved.consistency === undefined ? "" : consistencySuffixes[saved.consistency]}${describeExcludes(excludes)}`;
 }
 
 export const describeExcludes = (excludes: readonly string[]): string =>
@@ -69,7 +69,7 @@ export interface ReportLine {
  * Formats lines about the items that were skipped without a failure. A line is a warning unless the user excluded or
  * deleted the item.
  */
-export function describeLeftOut(items: readonly ManifestItem[]): ReportLine[] {
+export function describeSkippedItems(items: readonly ManifestItem[]): ReportLine[] {
   // Many pods mount the same system paths, so those share one line.
   const isSystemPathOrSocket = ({ gap, path = "" }: ManifestItem) =>
     gap?.cause === "system" && (isSystemPath(path) || path.endsWith(".sock"));
@@ -88,7 +88,7 @@ export function describeLeftOut(items: readonly ManifestItem[]): ReportLine[] {
 /** Formats lines about everything that is missing from the backup, with failures last. */
 export function describeMissingData(report: VolumeBackupReport): ReportLine[] {
   return [
-    ...describeLeftOut(report.items.map(manifestItemOf)),
+    ...describeSkippedItems(report.items.map(manifestItemOf)),
     ...report.warnings.map((text) => ({ severity: "warning", text }) as const),
     ...failuresOf(report).map((text) => ({ severity: "error", text }) as const),
   ];

@@ -18,10 +18,11 @@ export interface ResticUnderTest {
 }
 
 const timeoutMs = 60_000;
-const codeOf = (work: Promise<unknown>) => work.then(() => "no error").catch((error: { code: string }) => error.code);
+const errorCodeOf = (work: Promise<unknown>) =>
+  work.then(() => "no error").catch((error: { code: string }) => error.code);
 
 export function resticContract(getImplementation: () => ResticUnderTest): void {
-  const open = () =>
+  const openRepository = () =>
     getImplementation().restic.open(
       { to: getImplementation().destination, password: "secret" },
       new AbortController().signal,
@@ -34,45 +35,49 @@ export function resticContract(getImplementation: () => ResticUnderTest): void {
     const excludedFiles = { "videos/film": "anchored", "kept/a.tmp": "at any depth" };
     for (const [path, text] of Object.entries({ ...savedFiles, ...excludedFiles }))
       await write(`${directory}/data/${path}`, text);
-    expect(await codeOf(open().snapshots())).toBe("NoRepository");
-    await open().init();
+    expect(await errorCodeOf(openRepository().snapshots())).toBe("NoRepository");
+    await openRepository().init();
     const options = { tags: ["kind=volume", "node=a"], excludes: ["/videos", "*.tmp"] };
-    const { snapshotId, totalBytes, unreadable } = await open().backUpDirectory(`${directory}/data`, options);
-    [snapshot] = (await open().snapshots(["kind=volume", "node=a"])) as [Snapshot];
+    const { snapshotId, totalBytes, unreadable } = await openRepository().backUpDirectory(`${directory}/data`, options);
+    [snapshot] = (await openRepository().snapshots(["kind=volume", "node=a"])) as [Snapshot];
     expect([snapshot.id.startsWith(snapshotId), snapshot.root, totalBytes, unreadable]).toEqual([
       true,
       "data",
       11,
       undefined,
     ]);
-    await open().restore(snapshot, `${directory}/all`);
+    await openRepository().restore(snapshot, `${directory}/all`);
     expect(await readFiles(`${directory}/all/data`)).toEqual(savedFiles);
   }
 
   async function readsOnePath(): Promise<void> {
     const { directory, readFiles } = getImplementation();
-    expect(await open().ls(snapshot, "kept")).toEqual([
+    expect(await openRepository().ls(snapshot, "kept")).toEqual([
       { path: "kept", type: "dir", bytes: 0 },
       { path: "kept/file", type: "file", bytes: 3 },
       { path: "kept/videos", type: "dir", bytes: 0 },
     ]);
-    await open().restore(snapshot, `${directory}/part`, { path: "kept/videos" });
+    await openRepository().restore(snapshot, `${directory}/part`, { path: "kept/videos" });
     expect(await readFiles(`${directory}/part/data`)).toEqual({ "kept/videos/film": "three" });
-    expect(await codeOf(open().ls(snapshot, "videos"))).toBe("NotFound");
+    expect(await errorCodeOf(openRepository().ls(snapshot, "videos"))).toBe("NotFound");
   }
 
   async function savesStreamsAndForgets(): Promise<void> {
-    async function* rows() {
+    async function* dumpStream() {
       yield Buffer.from("rows");
     }
-    const { snapshotId } = await open().backUpStream("dump", rows(), { tags: ["kind=dump", "node=a"] });
-    const [dump] = (await open().snapshots(["kind=dump", "node=a"])) as [Snapshot];
-    expect(Buffer.concat(await Array.fromAsync(open().dump(dump))).toString()).toBe("rows");
-    await open().forget([snapshotId]);
-    expect(await open().snapshots()).toEqual([snapshot]);
+    const { snapshotId } = await openRepository().backUpStream("dump", dumpStream(), { tags: ["kind=dump", "node=a"] });
+    const [dump] = (await openRepository().snapshots(["kind=dump", "node=a"])) as [Snapshot];
+    expect(Buffer.concat(await Array.fromAsync(openRepository().dump(dump))).toString()).toBe("rows");
+    await openRepository().forget([snapshotId]);
+    expect(await openRepository().snapshots()).toEqual([snapshot]);
   }
 
   test("saves a directory without its excluded files, and restores it", savesAndRestores, timeoutMs);
   test("lists and restores one path", readsOnePath, timeoutMs);
-  test("saves a stream as a snapshot that can be found by its tags and forgotten", savesStreamsAndForgets, timeoutMs);
+  test(
+    "saves a stream as a snapshot, finds the snapshot by its tags, and removes it with forget",
+    savesStreamsAndForgets,
+    timeoutMs,
+  );
 }

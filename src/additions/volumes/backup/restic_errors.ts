@@ -12,7 +12,7 @@ const JsonError = z.object({
 });
 
 /** Returns the message in an output line. With --json, some restic versions print errors as JSON. */
-function textOf(line: string): string {
+function messageOfLine(line: string): string {
   try {
     const { message, item, error } = JsonError.parse(JSON.parse(line));
     return message ?? `${item}: ${error?.message ?? "cannot be read"}`;
@@ -22,11 +22,11 @@ function textOf(line: string): string {
 }
 
 export function errorLines(stderr: string): string[] {
-  const lines = stderr.split("\n").flatMap((line) => textOf(line).split("\n"));
+  const lines = stderr.split("\n").flatMap((line) => messageOfLine(line).split("\n"));
   return lines.map((line) => line.trim()).filter((line) => line !== "");
 }
 
-const causes: readonly (readonly [ResticErrorCode, RegExp, (location: string) => string])[] = [
+const knownErrors: readonly (readonly [ResticErrorCode, RegExp, (location: string) => string])[] = [
   [
     "Full",
     /no space left on device|disk quota exceeded|QuotaExceeded|StorageFull|cap exceeded/i,
@@ -56,9 +56,9 @@ const causes: readonly (readonly [ResticErrorCode, RegExp, (location: string) =>
   ],
 ];
 
-export function resticFailure(command: string, location: string, stderr: string): ResticError {
+export function parseResticError(command: string, location: string, stderr: string): ResticError {
   const lines = errorLines(stderr);
-  for (const [code, pattern, explain] of causes) {
+  for (const [code, pattern, explain] of knownErrors) {
     const line = lines.find((each) => pattern.test(each));
     if (line !== undefined) return new ResticError(code, `${explain(location)} (restic: ${line.slice(0, 300)})`);
   }

@@ -20,7 +20,7 @@ const keepLast = (last: number): RetentionPolicy => ({ last, daily: 0, weekly: 0
 type Outcome = "good" | "inconsistent" | "failed" | "excluded" | "absent";
 
 /** The conditions of one nightly backup. */
-interface Night {
+interface BackupConditions {
   readonly outcomes?: Readonly<Record<string, Outcome>>;
   /**
    * What the backup writes besides its archive of API objects:
@@ -31,7 +31,7 @@ interface Night {
    */
   readonly format?: "complete" | "earlier" | "interrupted" | "objects-only";
   /** True if the restic snapshots cannot be listed that night. */
-  readonly isUnlisted?: boolean;
+  readonly listingFails?: boolean;
 }
 
 /** A simulated backup destination that is pruned after each backup. */
@@ -40,12 +40,12 @@ class SimulatedDestination {
   snapshots: Snapshot[] = [];
   readonly manifests = new Map<string, DataManifest>();
   /** How many times the PVCs have been re-created. */
-  generation = 0;
+  claimGeneration = 0;
   imagesInUse = ["app:1"];
   /** The backups that the user has released for deletion, even if they hold an item's last good copy. */
   released: string[] = [];
   nowMs = Date.parse("2026-01-01T03:00Z");
-  kept: ReturnType<typeof backupsKeptBeyondPolicy> = [];
+  keptBeyondPolicy: ReturnType<typeof backupsKeptBeyondPolicy> = [];
   readonly policy: RetentionPolicy;
 
   constructor(policy: RetentionPolicy) {
@@ -56,7 +56,7 @@ class SimulatedDestination {
     return this.files.filter((name) => name.endsWith(".age"));
   }
 
-  backUp({ outcomes = {}, format = "complete", isUnlisted }: Night = {}, afterMs = 86_400_000): string {
+  backUp({ outcomes = {}, format = "complete", listingFails }: BackupConditions = {}, afterMs = 86_400_000): string {
     this.nowMs += afterMs;
     const latest = backupName(this.nowMs, owner);
     this.files.push(latest);
@@ -64,14 +64,14 @@ class SimulatedDestination {
     const schedule = { ...retentionFields(this.policy), released: this.released };
     const retention = { schedule, owner, storeClusterId: "1", latestBackup: latest };
     const { files, manifests, imagesInUse } = this;
-    const snapshots = isUnlisted ? undefined : this.snapshots;
-    this.kept = backupsKeptBeyondPolicy({ files, manifests, imagesInUse, snapshots }, retention);
-    const { backupsToRemove: remove } = planPrune(files, {
+    const snapshots = listingFails ? undefined : this.snapshots;
+    this.keptBeyondPolicy = backupsKeptBeyondPolicy({ files, manifests, imagesInUse, snapshots }, retention);
+    const { backupsToRemove } = planPrune(files, {
       ...retention,
-      neededBackups: this.kept.map(({ backup }) => backup),
+      neededBackups: this.keptBeyondPolicy.map(({ backup }) => backup),
     });
-    this.files = files.filter((name) => !remove.includes(archiveOfCompanionFile(name) ?? name));
-    for (const name of remove) manifests.delete(name);
+    this.files = files.filter((name) => !backupsToRemove.includes(archiveOfCompanionFile(name) ?? name));
+    for (const name of backupsToRemove) manifests.delete(name);
     const backups = [...new Set(this.snapshots.map(({ id }) => id.slice(0, id.indexOf("/"))))];
     const expired = backups.filter((name) => !this.files.includes(name));
     const forgotten = expiredSnapshots(this.snapshots, expired, this.released);
@@ -85,13 +85,17 @@ class SimulatedDestination {
     return hasFiles && this.snapshots.some(({ id }) => id === `${backup}/${item}`);
   }
 
-  #saveItems(backup: string, outcomes: NonNullable<Night["outcomes"]>, format: Night["format"]): void {
+  #saveItems(
+    backup: string,
+    outcomes: NonNullable<BackupConditions["outcomes"]>,
+    format: BackupConditions["format"],
+  ): void {
     const records = items.flatMap((id): ManifestItem[] => {
       const outcome = outcomes[id] ?? "good";
       if (outcome === "absent") return [];
       const [kind, , name = ""] = id.split("/");
       const group = id === walClaim ? dataClaim : id;
-      const volume = `pv-${name}-${this.generation}`;
+      const volume = `pv-${name}-${this.claimGeneration}`;
       const claimFields = kind === "claim" ? { volume, claim: { name, uid: `uid-${volume}` } } : {};
       const record = { id, kind: "claim" as const, title: id, group, excludes: [], ...claimFields };
       // A manifest entry's `gap` is the reason why the item has no good snapshot.
@@ -101,7 +105,7 @@ class SimulatedDestination {
       const labels: Record<string, SnapshotLabel> = {
         claim: { ...common, kind: "volume", volume, claim: `shop/${name}`, consistency },
         "bind-mount": { ...common, kind: "path", item: id, group, namespace: "shop", path: "/srv", consistency },
-        dump: { ...common, kind: "dump", pod: `shop/db-7f9c${this.generation}-x2k4p` },
+        dump: { ...common, kind: "dump", pod: `shop/db-7f9c${this.claimGeneration}-x2k4p` },
       };
       const label = labels[kind ?? ""] ?? { ...common, kind: "image", image: "app:1", imageId: "1" };
       this.snapshots.push({ id: `${backup}/${id}`, time: "", root: "", tags: tagsOf(label) });
@@ -125,7 +129,7 @@ test.each(Array.from({ length: 16 }, (_, seed) => seed))(
     const itemSets = [...items.map((item) => [item]), [dataClaim, walClaim]];
     const goodBackups = new Map(itemSets.map((itemSet) => [itemSet, [] as { backup: string; generation: number }[]]));
     /** The items and item groups that were excluded or absent on some night. Their older backups expire normally. */
-    const onceOmittedItemSets = new Set<readonly string[]>();
+    const omittedItemSets = new Set<readonly string[]>();
     const outcomes: Record<string, Outcome> = {};
     const oldFormatNights = randomBelow(10);
     for (let night = 0; night < 40; night++) {
@@ -136,45 +140,45 @@ test.each(Array.from({ length: 16 }, (_, seed) => seed))(
       const nextOutcome = choices[randomBelow(seed % 2 === 0 ? 5 : 7)] ?? "good";
       if (item !== undefined)
         outcomes[item] = nextOutcome === "inconsistent" && [dump, image].includes(item) ? "failed" : nextOutcome;
-      if (randomBelow(25) === 0) destination.generation++;
+      if (randomBelow(25) === 0) destination.claimGeneration++;
       const unusualFormat = (["interrupted", "objects-only"] as const)[randomBelow(12)];
       const format = night < oldFormatNights ? "earlier" : (unusualFormat ?? "complete");
-      const isUnlisted = randomBelow(10) === 0;
-      const backup = destination.backUp({ outcomes, format, isUnlisted }, (1 + randomBelow(100)) * 3_600_000);
+      const listingFails = randomBelow(10) === 0;
+      const backup = destination.backUp({ outcomes, format, listingFails }, (1 + randomBelow(100)) * 3_600_000);
       for (const [itemSet, backups] of goodBackups) {
         const states = itemSet.map((member) => outcomes[member] ?? "good");
         if (format !== "objects-only" && states.every((state) => state === "good"))
-          backups.unshift({ backup, generation: destination.generation });
-        if (states.some((state) => state === "excluded" || state === "absent")) onceOmittedItemSets.add(itemSet);
+          backups.unshift({ backup, generation: destination.claimGeneration });
+        if (states.some((state) => state === "excluded" || state === "absent")) omittedItemSets.add(itemSet);
         // Backups of older releases do not say which items belong together, so retention cannot protect their groups.
         if (itemSet.length > 1 && destination.manifests.size === 0 && oldFormatNights > 0) {
           backups.length = 0;
           continue;
         }
-        const names = backups.map((one) => one.backup);
+        const names = backups.map((entry) => entry.backup);
         const lastOfEachGeneration = [...Map.groupBy(backups, ({ generation }) => generation).values()].map(
           ([last]) => last?.backup,
         );
         const required = [
-          ...(onceOmittedItemSets.has(itemSet) ? names.slice(0, 1) : retainedBackups(names, policy)),
+          ...(omittedItemSets.has(itemSet) ? names.slice(0, 1) : retainedBackups(names, policy)),
           ...(itemSet[0]?.startsWith("claim/") ? lastOfEachGeneration : []),
         ];
         const lost = required.filter((name = "") => !itemSet.every((member) => destination.canRestore(name, member)));
         expect({ night, subject: itemSet, lost }).toEqual({ night, subject: itemSet, lost: [] });
       }
-      const perSeries = policy.last + policy.daily + policy.weekly + policy.monthly;
-      const bound = (itemSets.length + 1) * perSeries + 4 * (destination.generation + 1);
-      if (!isUnlisted) expect(destination.archives.length).toBeLessThanOrEqual(bound);
+      const maxBackupsPerItemSet = policy.last + policy.daily + policy.weekly + policy.monthly;
+      const maxArchives = (itemSets.length + 1) * maxBackupsPerItemSet + 4 * (destination.claimGeneration + 1);
+      if (!listingFails) expect(destination.archives.length).toBeLessThanOrEqual(maxArchives);
     }
   },
 );
 
 test.each(items)("the number of backups stays bounded while %s keeps failing", (item) => {
   const destination = new SimulatedDestination(keepLast(2));
-  const good = [destination.backUp(), destination.backUp()];
+  const goodBackups = [destination.backUp(), destination.backUp()];
   for (let night = 0; night < 30; night++) destination.backUp({ outcomes: { [item]: "failed" } });
   expect(destination.archives).toHaveLength(4);
-  expect(destination.kept.map(({ backup }) => backup)).toEqual(good.reverse());
+  expect(destination.keptBeyondPolicy.map(({ backup }) => backup)).toEqual(goodBackups.reverse());
   destination.backUp();
   destination.backUp();
   expect([destination.archives.length, destination.snapshots.length]).toEqual([2, 2 * items.length]);
@@ -185,7 +189,9 @@ test("keeps the last good backup of a deleted PVC until the user releases it", (
   const [, , last = ""] = [destination.backUp(), destination.backUp(), destination.backUp()];
   const night = { outcomes: { [dataClaim]: "absent" } } as const;
   for (let count = 0; count < 5; count++) destination.backUp(night);
-  expect(destination.kept).toMatchObject([{ backup: last, reason: `it is the last good backup of the ${dataClaim}` }]);
+  expect(destination.keptBeyondPolicy).toMatchObject([
+    { backup: last, reason: `it is the last good backup of the ${dataClaim}` },
+  ]);
   destination.released = [last];
   destination.backUp(night);
   expect(destination.archives).toHaveLength(3);
@@ -195,9 +201,9 @@ test("keeps the last good backup of a deleted PVC until the user releases it", (
 test("the reason for keeping a backup lists every item that has no other good copy", () => {
   const destination = new SimulatedDestination(keepLast(1));
   destination.backUp();
-  destination.generation++;
+  destination.claimGeneration++;
   destination.backUp({ outcomes: { [dataClaim]: "absent", [dump]: "failed" } });
-  expect(destination.kept.map(({ reason }) => reason.split("; "))).toEqual([
+  expect(destination.keptBeyondPolicy.map(({ reason }) => reason.split("; "))).toEqual([
     [
       `it is the last good backup of the ${dump}`,
       `it is the last good backup of the ${dataClaim}`,
@@ -206,21 +212,21 @@ test("the reason for keeping a backup lists every item that has no other good co
   ]);
 });
 
-test("no backup is kept for an image that no workload uses", () => {
+test("an expired backup is not kept just because it has the last copy of an unused image", () => {
   const destination = new SimulatedDestination(keepLast(1));
   destination.backUp();
   destination.imagesInUse = [];
   destination.backUp({ outcomes: { [image]: "absent" } });
-  expect(destination.kept).toEqual([]);
+  expect(destination.keptBeyondPolicy).toEqual([]);
 });
 
-test("no backup is kept for the ephemeral volumes of replaced pods", () => {
+test("an expired backup is not kept just because it has the ephemeral volumes of replaced pods", () => {
   const destination = new SimulatedDestination(keepLast(1));
   for (const item of destination.manifests.get(destination.backUp())?.items ?? [])
     item.isEphemeral = item.claim !== undefined;
-  destination.generation++;
+  destination.claimGeneration++;
   destination.backUp();
-  expect(destination.kept).toEqual([]);
+  expect(destination.keptBeyondPolicy).toEqual([]);
 });
 
 test("backups from an older release expire once their items have newer backups", () => {
@@ -230,7 +236,7 @@ test("backups from an older release expire once their items have newer backups",
   expect([destination.archives.length, destination.snapshots.length]).toEqual([1, items.length]);
 });
 
-test("keeps a backup if its successor lacks a key file, or if its own manifest is unreadable", () => {
+test("keeps a backup if the next backup lacks a key file, and keeps a backup with an unreadable manifest", () => {
   const destination = new SimulatedDestination(keepLast(2));
   const [first, second] = [destination.backUp(), destination.backUp()];
   destination.files = destination.files.filter((name) => name !== keyFileName(second));
@@ -239,7 +245,7 @@ test("keeps a backup if its successor lacks a key file, or if its own manifest i
   expect(destination.canRestore(first, dataClaim)).toBe(true);
   destination.manifests.delete(first);
   for (let count = 0; count < 3; count++) destination.backUp();
-  expect(destination.kept).toMatchObject([{ backup: first, reason: "its manifest cannot be read" }]);
+  expect(destination.keptBeyondPolicy).toMatchObject([{ backup: first, reason: "its manifest cannot be read" }]);
 });
 
 test("keeps the last good snapshot of each non-image item even if its archive was deleted", () => {

@@ -10,11 +10,11 @@
 
 import { normalizedTag } from "../../../node/images/exchange.ts";
 import { keyFileName, manifestFileName } from "../../backup/names.ts";
-import { isManaged, type PruneOptions } from "../../backup/prune.ts";
+import { isManagedBySchedule, type PruneOptions } from "../../backup/prune.ts";
 import { policyOf, type RetentionPolicy, retainedBackups } from "../../backup/retention.ts";
 import type { KeptBackup } from "../../backup/schedule.ts";
 import { type DataCopy, whyKeep } from "../../inventory/gate.ts";
-import { type BackupEntry, createItemIdResolver, entriesOf } from "./backup_contents.ts";
+import { type BackupEntry, backupEntriesOf, createItemIdResolver } from "./backup_contents.ts";
 import type { DataManifest } from "./manifest.ts";
 import type { Snapshot } from "./restic.ts";
 import { isConsistent, type LabelledSnapshot, labelSnapshots } from "./tags.ts";
@@ -75,7 +75,7 @@ export function backupsKeptBeyondPolicy(
 ): KeptBackup[] {
   const { schedule, latestBackup: latest } = retention;
   const policy = policyOf(schedule);
-  const olderNames = contents.files.filter((name) => name !== latest && isManaged(name, retention));
+  const olderNames = contents.files.filter((name) => name !== latest && isManagedBySchedule(name, retention));
   const names = [latest, ...olderNames.sort().reverse()];
   const backups = readBackups(names, contents);
   const retainedNames = retainedBackups(names, policy);
@@ -108,10 +108,10 @@ export function backupsKeptBeyondPolicy(
       series.filter((one) => isLastCopy(backup, one, backups, otherRetainedNames)),
     );
     const reasons = new Set([found.reason, ...seriesOnlyInBackup.map((one) => lastBackupReason(one, backups))]);
-    const isOfOneNamespace = seriesOnlyInBackup.every(
+    const isSingleNamespace = seriesOnlyInBackup.every(
       ({ namespace }) => namespace === undefined || namespace === found.namespace,
     );
-    return [{ ...found, reason: [...reasons].join("; "), namespace: isOfOneNamespace ? found.namespace : undefined }];
+    return [{ ...found, reason: [...reasons].join("; "), namespace: isSingleNamespace ? found.namespace : undefined }];
   });
 }
 
@@ -135,14 +135,14 @@ function readBackups(names: readonly string[], contents: DestinationContents): B
   const currentClaimUids = new Set(newestManifest?.items.map(({ claim }) => claim?.uid));
   // Images and ephemeral volumes are a reason to keep a backup only while they are in use. Each rollout replaces them,
   // so otherwise no backup would ever expire.
-  const isProtected = ({ item, isEphemeral, claimUid }: BackupEntry) => {
+  const isWorthKeeping = ({ item, isEphemeral, claimUid }: BackupEntry) => {
     if (isEphemeral === true) return currentClaimUids.has(claimUid);
     const image = /^image\/([^#]+)/.exec(item)?.[1];
     return image === undefined || images.has(normalizedTag(image) ?? image);
   };
   return names.map((name, index) => {
     const manifest = contents.manifests.get(name);
-    const entries = entriesOf(byBackup.get(name) ?? [], manifest, resolveItemId).filter(isProtected);
+    const entries = backupEntriesOf(byBackup.get(name) ?? [], manifest, resolveItemId).filter(isWorthKeeping);
     // An interrupted backup can have both an inconsistent and a good snapshot of a volume. Sort the good snapshot last,
     // so that it overwrites the other entry.
     const byKey = new Map(
@@ -200,10 +200,10 @@ function stateIn({ byKey }: Backup, { keys }: Series): BackupEntry["state"] | un
  */
 function retainedGoodBackups(series: Series, backups: readonly Backup[], policy: RetentionPolicy): string[] {
   const lastAttemptIndex = backups.findIndex((backup) => stateIn(backup, series) !== undefined);
-  const laterBackups = backups.slice(0, lastAttemptIndex).filter(({ hasManifest }) => hasManifest);
+  const backupsAfterDeletion = backups.slice(0, lastAttemptIndex).filter(({ hasManifest }) => hasManifest);
   const good = backups.filter((backup) => backup.hasKeyFile && stateIn(backup, series) === "good");
   const retained = retainedBackups(
-    [...laterBackups, ...good].map(({ name }) => name),
+    [...backupsAfterDeletion, ...good].map(({ name }) => name),
     policy,
   );
   // Leave out the newest good backup, because `lastCopiesOf` keeps it with a more precise reason.
@@ -254,9 +254,9 @@ function copiesOf(series: Series, backups: readonly Backup[]): Copy[] {
  * Whether `target` must be kept because none of the `remaining` copies can replace it. If the target's backup has a key
  * file (the encrypted restic password), the replacement must have a key file too.
  */
-function isNeeded(target: Copy, remaining: readonly Copy[], isReleased: boolean): boolean {
+function isNeeded(target: Copy, remaining: readonly Copy[], isDeletionRequested: boolean): boolean {
   const usable = remaining.filter(({ backup }) => backup.hasKeyFile || !target.backup.hasKeyFile);
-  return whyKeep({ target, remainingCopies: usable, isReleased }) !== undefined;
+  return whyKeep({ target, remainingCopies: usable, isDeletionRequested }) !== undefined;
 }
 
 function lastBackupReason(series: Series, backups: readonly Backup[]): string {
@@ -288,8 +288,8 @@ export function expiredSnapshots(
 ): string[] {
   const labelled = labelSnapshots(snapshots);
   const resolveItemId = createItemIdResolver(labelled);
-  const subjectOf = ({ label }: LabelledSnapshot) => (label.kind === "volume" ? label.volume : resolveItemId(label));
-  return [...Map.groupBy(labelled, subjectOf).values()].flatMap((series) => {
+  const seriesKeyOf = ({ label }: LabelledSnapshot) => (label.kind === "volume" ? label.volume : resolveItemId(label));
+  return [...Map.groupBy(labelled, seriesKeyOf).values()].flatMap((series) => {
     const copies = series.map((snapshot, recency) => ({ snapshot, timeMs: recency, isGood: isConsistent(snapshot) }));
     const isExpired = ({ snapshot }: { snapshot: LabelledSnapshot }) => expired.includes(snapshot.label.backup);
     const remaining: DataCopy[] = copies.filter((copy) => !isExpired(copy));
@@ -297,8 +297,8 @@ export function expiredSnapshots(
     const targets = copies.filter(isExpired).sort((a, b) => Number(b.isGood) - Number(a.isGood) || b.timeMs - a.timeMs);
     return targets.flatMap((target) => {
       const { id, label } = target.snapshot;
-      const isReleased = label.kind === "image" || released.includes(label.backup);
-      if (whyKeep({ target, remainingCopies: remaining, isReleased }) === undefined) return [id];
+      const isDeletionRequested = label.kind === "image" || released.includes(label.backup);
+      if (whyKeep({ target, remainingCopies: remaining, isDeletionRequested }) === undefined) return [id];
       remaining.push(target);
       return [];
     });

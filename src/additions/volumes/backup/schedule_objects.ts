@@ -17,7 +17,7 @@ import {
   readSchedule,
   scheduleIdOf,
   scheduleKey,
-  scheduleObject,
+  scheduleObjectRef,
 } from "../../backup/schedule.ts";
 import { applyChange, type ScheduleChange, type ScheduleSettings } from "../../backup/schedule_change.ts";
 import {
@@ -36,7 +36,7 @@ function ignoreNotFound(error: unknown): undefined {
  * Returns the schedule, or undefined if no backups are scheduled. Throws BackupError if the schedule cannot be parsed.
  */
 export async function findSchedule(client: Client): Promise<BackupSchedule | undefined> {
-  const secret = await client.get(secretKind, scheduleObject).catch(ignoreNotFound);
+  const secret = await client.get(secretKind, scheduleObjectRef).catch(ignoreNotFound);
   return secret && readSchedule(secret.data);
 }
 
@@ -52,18 +52,21 @@ export function findScheduleToReplace(client: Client): Promise<BackupSchedule | 
 
 /** The results of scheduled backups. Undefined if there is no schedule. */
 export async function findBackupState(client: Client): Promise<BackupState | undefined> {
-  const found = await client.get(configMapKind, scheduleObject).catch(ignoreNotFound);
+  const found = await client.get(configMapKind, scheduleObjectRef).catch(ignoreNotFound);
   return found && BackupState.safeParse(found.data).data;
 }
 
 export function writeBackupState(client: Client, state: BackupState): Promise<void> {
   const data: Record<string, string> = {};
   for (const [name, value] of Object.entries(state)) if (value !== undefined) data[name] = value;
-  return put(client, configMapKind, { metadata: scheduleObject, data });
+  return createOrReplace(client, configMapKind, { metadata: scheduleObjectRef, data });
 }
 
 export function writeSchedule(client: Client, schedule: BackupSchedule): Promise<void> {
-  return put(client, secretKind, { metadata: scheduleObject, stringData: { [scheduleKey]: JSON.stringify(schedule) } });
+  return createOrReplace(client, secretKind, {
+    metadata: scheduleObjectRef,
+    stringData: { [scheduleKey]: JSON.stringify(schedule) },
+  });
 }
 
 /** Returns the settings that would result from `change`, without storing them. */
@@ -130,8 +133,8 @@ export async function setSchedule(
 export async function removeSchedule(client: Client): Promise<void> {
   const oldSchedule = await findScheduleToReplace(client);
   if (oldSchedule !== undefined) await saveToHistory(client, oldSchedule);
-  await client.delete(secretKind, scheduleObject).catch(ignoreNotFound);
-  await client.delete(configMapKind, scheduleObject).catch(ignoreNotFound);
+  await client.delete(secretKind, scheduleObjectRef).catch(ignoreNotFound);
+  await client.delete(configMapKind, scheduleObjectRef).catch(ignoreNotFound);
 }
 
 /** Copies the schedule's settings and state into the destination's record, which outlives the schedule. */
@@ -149,7 +152,8 @@ async function saveToHistory(client: Client, schedule: BackupSchedule): Promise<
 }
 
 /** Replaces the object in one write, so that an interruption cannot leave the cluster without a schedule. */
-async function put<T extends KubeObject>(client: Client, kind: Kind<T>, object: NoInfer<T>): Promise<void> {
-  if ((await client.get(kind, scheduleObject).catch(ignoreNotFound)) !== undefined) await client.update(kind, object);
+async function createOrReplace<T extends KubeObject>(client: Client, kind: Kind<T>, object: NoInfer<T>): Promise<void> {
+  if ((await client.get(kind, scheduleObjectRef).catch(ignoreNotFound)) !== undefined)
+    await client.update(kind, object);
   else await client.create(kind, object);
 }

@@ -6,15 +6,15 @@
 import { describeError } from "../../../env/log.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { abortedWith } from "../../../lib/abort.ts";
+import { childAbortController } from "../../../lib/abort.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
 import type { ContainerRuntime } from "../../../node/container/runtime.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import { workloadOfPod } from "../../inventory/workloads.ts";
-import { discardSnapshots, type JobRun, type NodeRun } from "./node_run.ts";
+import { discardSnapshots, type JobContext, type NodeBackupContext } from "./node_run.ts";
 import type { DumpJob, ImageJob, JobResult } from "./operations.ts";
 import { type CommandEffects, commandOutput } from "./pod_commands.ts";
-import { hasDumpCommand, podName, podSettings } from "./pod_settings.ts";
+import { hasDumpCommand, namespacedPodName, parsePodSettings } from "./pod_settings.ts";
 import type { SnapshotLabel } from "./tags.ts";
 
 export interface StreamEffects extends CommandEffects {
@@ -30,7 +30,7 @@ const defaultDumpLimitBytes = 1024 ** 4;
  */
 const headBytes = 1024 * 1024;
 
-export async function saveImage({ nodeName: node, runtime }: StreamEffects, run: NodeRun, job: ImageJob) {
+export async function saveImage({ nodeName: node, runtime }: StreamEffects, run: NodeBackupContext, job: ImageJob) {
   const { item, image, imageId } = job;
   const label = { kind: "image", backup: run.backup, node, item, image, imageId } as const;
   try {
@@ -48,15 +48,15 @@ export interface DumpOptions {
   readonly assignedPods: Set<string>;
 }
 
-export async function saveDump(effects: StreamEffects, run: JobRun, job: DumpJob, options: DumpOptions) {
+export async function saveDump(effects: StreamEffects, run: JobContext, job: DumpJob, options: DumpOptions) {
   // `resticSlot` is a lock that limits the node's restic processes. `budget` limits the total run time of the pods'
   // commands.
   const { resticSlot, budget, backup } = run;
   const { item } = job;
-  const stop = abortedWith(run.signal);
+  const stop = childAbortController(run.signal);
   try {
     await resticSlot.acquire();
-    const pod = podSettings(findPod(effects.pods(), job, options.assignedPods));
+    const pod = parsePodSettings(findPod(effects.pods(), job, options.assignedPods));
     const rawOutput = commandOutput(effects, pod, "dump", budget, stop.signal);
     const output = withSizeLimit(rawOutput, pod.name, options.limitBytes ?? defaultDumpLimitBytes);
     const head = await resticSlot.waitForCommand(readHead(output));
@@ -87,10 +87,10 @@ export async function saveDump(effects: StreamEffects, run: JobRun, job: DumpJob
 function findPod(pods: readonly Observed<Pod>[], job: DumpJob, assignedPods: Set<string>): Observed<Pod> {
   const candidates = pods.filter((pod) => pod.metadata.namespace === job.namespace && hasDumpCommand(pod));
   const found =
-    candidates.find((pod) => podName(pod) === job.pod) ??
-    candidates.find((pod) => workloadOfPod(pod).name === job.workload && !assignedPods.has(podName(pod)));
+    candidates.find((pod) => namespacedPodName(pod) === job.pod) ??
+    candidates.find((pod) => workloadOfPod(pod).name === job.workload && !assignedPods.has(namespacedPodName(pod)));
   if (found === undefined) throw new BackupError("its pod is no longer running: back up again when it is");
-  assignedPods.add(podName(found));
+  assignedPods.add(namespacedPodName(found));
   return found;
 }
 
@@ -118,7 +118,7 @@ async function readHead(output: AsyncIterator<Uint8Array>): Promise<Uint8Array> 
 }
 
 async function saveStream(
-  run: NodeRun,
+  run: NodeBackupContext,
   { item, title: subject }: DumpJob | ImageJob,
   label: Extract<SnapshotLabel, { kind: "dump" | "image" }>,
   content: AsyncIterable<Uint8Array>,

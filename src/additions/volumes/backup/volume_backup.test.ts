@@ -39,7 +39,7 @@ import { findPassword } from "./password.ts";
 import type { BackupSettings } from "./plan.ts";
 import { prepareVolumeBackup } from "./prepare_backup.ts";
 import { readItemStatuses } from "./record_status.ts";
-import { describeMissingData, describeProgress, verdictOf } from "./report.ts";
+import { describeMissingData, describeProgress, overallResultOf } from "./report.ts";
 import { type BackupOptions, ResticError, type ResticRepository, type Snapshot } from "./restic.ts";
 import { labelSnapshots } from "./tags.ts";
 
@@ -83,7 +83,7 @@ class TestCluster {
   readonly random = new SeededRandom(1);
   readonly disk = new SimulatedDisk({ random: this.random });
   readonly files = new SimPodFiles();
-  readonly links = new Map<string, string>();
+  readonly symlinks = new Map<string, string>();
   readonly clock = new ManualClock();
   readonly client = new Client(new FakeApi(this.clock, this.random));
   readonly nodes = new FakeNodes(this.clock);
@@ -108,7 +108,7 @@ class TestCluster {
       ...{ nodeName, client, clock, disk, dataDir: "/srv/wherry" },
       pods: () => this.pods.filter(({ spec }) => spec.nodeName === nodeName),
       files: {
-        resolve: async (path) => this.links.get(path) ?? path,
+        resolve: async (path) => this.symlinks.get(path) ?? path,
         kindOf: async (path) => (path.endsWith("socket") ? "socket" : files.kindOf(path)),
         list: (path) => files.list(path),
         readFile: (path, limit) => files.readFile(path, limit),
@@ -117,7 +117,7 @@ class TestCluster {
         version: async () => (this.hasRestic ? "0.14.0" : Promise.reject(new Error("restic is not installed"))),
         open: () => this.#repository,
       },
-      imageOrigins: { policy: failIfCalled, fullPolicy: failIfCalled },
+      imageOrigins: { policy: failIfCalled, policyWithSourceLookup: failIfCalled },
       runtime: {
         list: async () => ({ sandboxes: [], containers: [...this.containers] }),
         version: async () => ({ dataDir: "/srv/docker" }) as never,
@@ -259,7 +259,7 @@ class TestCluster {
     const { client, clock, random, disk } = this;
     clock.advance(1000);
     const { save } = await prepareVolumeBackup({
-      ...{ client, clock, random, signal, nodeWaitMs, settings, caller: this.nodes.adminCaller },
+      ...{ client, clock, random, signal, nodeWaitMs, settings, nodeRpc: this.nodes.adminRpc },
       target: { to: "/backups" },
       destination: directoryDestination(disk, "/backups"),
       encryption: { recipients: ["age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"] },
@@ -320,15 +320,18 @@ scenario("captures all volumes of a pod in one freeze, between its pre and post 
   expect((await cluster.status("data"))?.lastGood).toMatchObject({ backup, to: "/backups", bytes: 10 });
 });
 
-scenario("a replicated volume is not frozen, unless a snapshot would miss a nested subvolume", async (cluster) => {
-  await cluster.addVolume("data", { isReplicated: true });
-  await cluster.addPod(["data"]);
-  await cluster.backUp();
-  expect(cluster.steps.splice(0)).toEqual(["snapshot data", "snapshot /pool/data@"]);
-  cluster.nestedSubvolumes = ["inner"];
-  await cluster.backUp();
-  expect(cluster.steps).toEqual(["inconsistent /pool/data", "freeze", "frozen /pool/data", "thaw"]);
-});
+scenario(
+  "does not freeze the pods of a replicated volume, unless the volume has a nested btrfs subvolume",
+  async (cluster) => {
+    await cluster.addVolume("data", { isReplicated: true });
+    await cluster.addPod(["data"]);
+    await cluster.backUp();
+    expect(cluster.steps.splice(0)).toEqual(["snapshot data", "snapshot /pool/data@"]);
+    cluster.nestedSubvolumes = ["inner"];
+    await cluster.backUp();
+    expect(cluster.steps).toEqual(["inconsistent /pool/data", "freeze", "frozen /pool/data", "thaw"]);
+  },
+);
 
 scenario("thaws the pods at the freeze limit, and does not count that backup as good", async (cluster) => {
   await cluster.addVolume("data");
@@ -344,7 +347,7 @@ scenario("thaws the pods at the freeze limit, and does not count that backup as 
   });
 });
 
-scenario("discards a snapshot if a container started while it was taken", async (cluster) => {
+scenario("discards a snapshot if a container started during the snapshot", async (cluster) => {
   await cluster.addVolume("data");
   cluster.onResticPass = async (consistency) => (consistency === "inconsistent" ? undefined : cluster.addPod(["data"]));
   const { items } = await cluster.backUp();
@@ -412,7 +415,7 @@ scenario("without restic, nothing but the archive is written", async (cluster) =
   expect(await cluster.disk.list("/backups")).toEqual([backup]);
 });
 
-scenario("a schedule waits for a node that is still starting", async (cluster) => {
+scenario("a backup waits up to nodeWaitMs for a node that is still starting", async (cluster) => {
   await cluster.addVolume("data", { node: "n2" });
   const pendingBackup = cluster.backUp({}, 120_000);
   while (cluster.nodes.calls.length === 0) await Bun.sleep(1);
@@ -422,11 +425,11 @@ scenario("a schedule waits for a node that is still starting", async (cluster) =
   expect(cluster.remainingSnapshots()).toEqual(["data unused"]);
 });
 
-scenario("a node that does not see the destination leaves nothing but the archive there", async (cluster) => {
+scenario("only the archive is written if the volume's node cannot access the destination", async (cluster) => {
   cluster.startNode("elsewhere", { exists: async () => false });
   await cluster.addVolume("data", { node: "elsewhere" });
   const report = await cluster.backUp();
-  expect(verdictOf(report)).toBe("unavailable");
+  expect(overallResultOf(report)).toBe("unavailable");
   expect(await cluster.disk.list("/backups")).toEqual([report.backup]);
 });
 
@@ -437,7 +440,7 @@ scenario("fails a whole group if one of its volumes fails, unless that volume wa
   const goodReport = await cluster.backUp();
   await cluster.files.moveDirectory("/data/wal", "/data/moved");
   const failedReport = await cluster.backUp();
-  expect(verdictOf(failedReport)).toBe("failed");
+  expect(overallResultOf(failedReport)).toBe("failed");
   expect(await cluster.manifest(failedReport.backup)).toMatchObject([
     { snapshot: {}, gap: { cause: "failed", reason: expect.stringContaining("volume shop/wal") } },
     { gap: { cause: "failed" } },
@@ -448,7 +451,7 @@ scenario("fails a whole group if one of its volumes fails, unless that volume wa
     if (consistency === "frozen") await cluster.client.delete(persistentVolumeKind, { name: "wal" });
   };
   const reportAfterDeletion = await cluster.backUp();
-  expect(verdictOf(reportAfterDeletion)).toBe("saved");
+  expect(overallResultOf(reportAfterDeletion)).toBe("saved");
   expect(reportAfterDeletion.items.map(({ gap }) => gap?.cause)).toEqual([undefined, "deleted"]);
 });
 
@@ -470,7 +473,7 @@ scenario("backs up bind mounts with their group, and reports the paths that are 
     "frozen /srv/app/db",
     "thaw",
   ]);
-  expect(verdictOf(report)).toBe("saved");
+  expect(overallResultOf(report)).toBe("saved");
   expect((await cluster.manifest(report.backup)).find(({ path }) => path === "/srv/app")?.excludes).toEqual(["/media"]);
   expect(describeMissingData(report).map(({ text }) => text.split(",")[0])).toEqual([
     "bind mount /srv/app/media of shop is left out",
@@ -485,15 +488,15 @@ scenario("backs up bind mounts with their group, and reports the paths that are 
     const { items } = await cluster.backUp(settings);
     expect(items.find(({ item }) => item.path === "/srv/app")?.gap?.cause).toBe(cause);
   }
-  const resultsOf = async () =>
+  const readLastResults = async () =>
     Object.values(await readItemStatuses(cluster.client)).map((one) => one.lastAttempt.result);
-  expect((await resultsOf()).sort()).toEqual(["excluded", "good", "good", "good"]);
+  expect((await readLastResults()).sort()).toEqual(["excluded", "good", "good", "good"]);
   await cluster.files.writeFile("/srv/app.db", new Uint8Array(), 0o644);
   await cluster.client.delete(podKind, { namespace: "shop", name: "db-1" }, { gracePeriodSeconds: 0 });
   expect(describeMissingData(await cluster.backUp()).map(({ text }) => text)).toContainEqual(
     expect.stringContaining("is empty, but had data"),
   );
-  expect((await resultsOf()).sort()).toEqual(["excluded", "failed", "inconsistent"]);
+  expect((await readLastResults()).sort()).toEqual(["excluded", "failed", "inconsistent"]);
 });
 
 scenario("skips system paths, Wherry's and Docker's directories, and the backup destination", async (cluster) => {
@@ -504,9 +507,9 @@ scenario("skips system paths, Wherry's and Docker's directories, and the backup 
     "/d": "/backups",
     "/e": "/e-socket",
   };
-  for (const [path, target] of Object.entries(links)) cluster.links.set(path, target);
+  for (const [path, target] of Object.entries(links)) cluster.symlinks.set(path, target);
   await cluster.files.makeDirectory("/srv/shop", 0o755);
-  cluster.links.set("/backups", "/srv/shop/[old]").set("/d", "/srv/shop/[old]");
+  cluster.symlinks.set("/backups", "/srv/shop/[old]").set("/d", "/srv/shop/[old]");
   await cluster.addPod([...Object.keys(links), "/srv"], {}, { isCompose: true });
   const items = await cluster.manifest((await cluster.backUp()).backup);
   expect(items.map(({ gap }) => gap?.cause)).toEqual(["system", "system", "system", "system", "system", undefined]);
@@ -520,14 +523,14 @@ for (const [fault, settings, options, message] of [
   ["a dump whose pod is not running", { "dump-command": "dump" }, { phase: "Pending" }, "not running"],
   ["a failed pre command", { "pre-command": "false" }, {}, "INCONSISTENT"],
   ["a failed post command", { "post-command": "false" }, {}, "the post command"],
-  ["an annotation that names no mount", { mounts: "/typo" }, {}, 'names "/typo"'],
-  ["an annotation that tries to skip a claim", { "skip-mounts": "v0" }, {}, 'names "v0"'],
+  ["an annotation with an unknown mount path", { mounts: "/typo" }, {}, 'names "/typo"'],
+  ["listing a PVC in the skip-mounts annotation", { "skip-mounts": "v0" }, {}, 'names "v0"'],
 ] as const)
   scenario(`${fault} fails the backup`, async (cluster) => {
     await cluster.addVolume("data");
     await cluster.addPod(["data"], settings, options);
     const report = await cluster.backUp({ dumpLimitBytes: 1024 });
-    expect([verdictOf(report), describeMissingData(report).at(-1)?.text]).toEqual([
+    expect([overallResultOf(report), describeMissingData(report).at(-1)?.text]).toEqual([
       "failed",
       expect.stringContaining(message),
     ]);
@@ -538,7 +541,7 @@ scenario("reports an invalid image name as a warning", async (cluster) => {
   await cluster.addVolume("data");
   await cluster.addPod([], {}, { namespace: "tenant", image: `${"a".repeat(300)}:1` });
   const report = await cluster.backUp();
-  expect([verdictOf(report), report.warnings.length, cluster.remainingSnapshots()]).toEqual([
+  expect([overallResultOf(report), report.warnings.length, cluster.remainingSnapshots()]).toEqual([
     "saved",
     1,
     ["data unused"],
@@ -553,7 +556,7 @@ for (const node of ["n1", "n2"])
     ["dump", "large hang"],
   ] as const)
     scenario(
-      `"${text}" as a ${command} command on ${node} delays no other namespace, and is stopped`,
+      `a hanging ${command} command ("${text}") on ${node} is stopped without delaying other namespaces`,
       async (cluster) => {
         cluster.startNode("n2");
         // The name "early" sorts before "shop", so the hanging commands start first.
@@ -571,7 +574,7 @@ for (const node of ["n1", "n2"])
         const startedMs = cluster.clock.now();
         let verdict: string | undefined;
         const pendingBackup = cluster.backUp({ commandLimitMs: 120_000 }).then((report) => {
-          verdict = verdictOf(report);
+          verdict = overallResultOf(report);
           return report;
         });
         await cluster.advanceUntil(async () => (await cluster.status("data"))?.lastGood !== undefined);

@@ -26,20 +26,20 @@ import {
 } from "./operations.ts";
 import {
   hasFailed,
+  type ItemOutcome,
   manifestItemOf,
-  type Outcome,
   outcomeOf,
   propagateGroupFailure,
   unsavedOutcome,
 } from "./outcome.ts";
-import { type BackupSettings, jobsOf, plannedUnsavedReason } from "./plan.ts";
+import { type BackupSettings, jobsOf, reasonToLeaveOut } from "./plan.ts";
 import type { NodeProblem } from "./preflight.ts";
-import { type Attempt, dropItemStatuses, recordOutcomes } from "./record_status.ts";
+import { type BackupAttempt, dropItemStatuses, recordOutcomes } from "./record_status.ts";
 import type { VolumeBackupReport } from "./report.ts";
 import { type Repository, writeKeyFile } from "./repository.ts";
 
 /** A progress event. An item is reported as `finished` once the results of its whole group are known. */
-export type BackupProgress = TransferReport | { readonly finished: Outcome };
+export type BackupProgress = TransferReport | { readonly finished: ItemOutcome };
 
 export interface BackupPlan {
   readonly items: readonly Item[];
@@ -50,7 +50,7 @@ export interface BackupPlan {
   /** For each node that cannot run the backup, the reason. */
   readonly nodeProblems: ReadonlyMap<string, NodeProblem>;
   /** Whether at least one node has both restic and access to the destination. */
-  readonly isSetUp: boolean;
+  readonly hasCapableNode: boolean;
   /** The restic password. Undefined if the backup has no volume data. */
   readonly password: string | undefined;
   readonly clusterUid: string;
@@ -72,11 +72,11 @@ interface Options extends VolumeCluster {
 export class VolumeBackup {
   readonly #options: Options;
   readonly #plan: BackupPlan;
-  readonly #attempt: Attempt;
+  readonly #attempt: BackupAttempt;
   readonly #groups: ReadonlyMap<string, readonly Item[]>;
   /** The outcome of each item by ID, before a failure is propagated to the rest of its group. */
-  readonly #reportedOutcomes = new Map<string, Outcome>();
-  readonly #outcomes: Outcome[] = [];
+  readonly #reportedOutcomes = new Map<string, ItemOutcome>();
+  readonly #outcomes: ItemOutcome[] = [];
   readonly #problems: string[];
   readonly #warnings: string[];
   /**
@@ -127,17 +127,20 @@ export class VolumeBackup {
    * the item still has to be saved.
    */
   #recordIfSkipped(item: Item): boolean {
-    const { nodeProblems, isSetUp } = this.#plan;
-    const gap = plannedUnsavedReason(item, this.#options.settings);
+    const { nodeProblems, hasCapableNode } = this.#plan;
+    const unsavedReason = reasonToLeaveOut(item, this.#options.settings);
     const nodeProblem = nodeProblems.get(item.node ?? "");
-    if (gap !== undefined)
-      this.#recordOutcome({ ...unsavedOutcome(item, gap), needsSetup: !isSetUp && item.volume === undefined });
+    if (unsavedReason !== undefined)
+      this.#recordOutcome({
+        ...unsavedOutcome(item, unsavedReason),
+        needsSetup: !hasCapableNode && item.volume === undefined,
+      });
     else if (nodeProblem !== undefined)
       this.#recordOutcome({
         ...unsavedOutcome(item, { cause: "failed", reason: nodeProblem.problem }),
         needsSetup: nodeProblem.needsSetup,
       });
-    return gap !== undefined || nodeProblem !== undefined;
+    return unsavedReason !== undefined || nodeProblem !== undefined;
   }
 
   async #saveOnNodes(repository: Repository, itemsByNode: ReadonlyMap<string, readonly Item[]>): Promise<void> {
@@ -152,7 +155,7 @@ export class VolumeBackup {
       return this.#failRemaining([...itemsByNode.values()].flat(), describeError(error));
     }
     const { commandLimitMs, dumpLimitBytes } = settings;
-    const running: Promise<boolean>[] = [];
+    const pendingSaves: Promise<boolean>[] = [];
     const requests = [...itemsByNode].map(([node, items]) => {
       const jobs = jobsOf(items, this.#plan.statuses);
       return { node, items, request: { repository, backup, commandLimitMs, dumpLimitBytes, ...jobs } };
@@ -160,10 +163,10 @@ export class VolumeBackup {
     for (const { node, items, request } of requests) {
       // Start the next node only after this one has opened the repository, so that two nodes never both create it.
       const opened = Promise.withResolvers<void>();
-      running.push(this.#saveOnNode(node, items, request, opened.resolve).finally(opened.resolve));
+      pendingSaves.push(this.#saveOnNode(node, items, request, opened.resolve).finally(opened.resolve));
       await opened.promise;
     }
-    const supportsSaveOperation = await Promise.all(running);
+    const supportsSaveOperation = await Promise.all(pendingSaves);
     // Nodes with an older Wherry release save their items one node at a time, because they sometimes lock the whole
     // repository.
     for (const { node, items, request } of requests.filter((_, index) => !supportsSaveOperation[index]))
@@ -172,9 +175,9 @@ export class VolumeBackup {
 
   /** Runs the node's jobs. Returns whether the node supports this RPC, which older releases do not. Never throws. */
   async #saveOnNode(node: string, items: readonly Item[], request: SaveRequest, onOpened: () => void) {
-    const { caller, signal, onProgress } = this.#options;
+    const { nodeRpc, signal, onProgress } = this.#options;
     try {
-      const result = await caller.call(node, saveOperation, request, {
+      const result = await nodeRpc.call(node, saveOperation, request, {
         signal,
         onProgress: (progress) => {
           onOpened();
@@ -191,10 +194,10 @@ export class VolumeBackup {
   }
 
   async #saveOnLegacyNode(node: string, items: readonly Item[], request: SaveRequest): Promise<void> {
-    const { caller, signal, onProgress = () => {} } = this.#options;
+    const { nodeRpc, signal, onProgress = () => {} } = this.#options;
     if (request.commandLimitMs !== undefined || request.dumpLimitBytes !== undefined)
       this.#warnings.push(`node ${node} runs an earlier release, which ignores --command-limit and --dump-limit`);
-    this.#finishNode(node, items, await saveOnLegacyNode(caller, node, request, { signal, onProgress }));
+    this.#finishNode(node, items, await saveOnLegacyNode(nodeRpc, node, request, { signal, onProgress }));
   }
 
   #finishNode(node: string, items: readonly Item[], { results, problems, superseded }: SaveResult): void {
@@ -220,7 +223,7 @@ export class VolumeBackup {
    * Records an item's outcome, unless the item already has an outcome. Finishes the group once every member has an
    * outcome.
    */
-  #recordOutcome(outcome: Outcome): void {
+  #recordOutcome(outcome: ItemOutcome): void {
     const { id, group } = outcome.item;
     if (this.#reportedOutcomes.has(id)) return;
     this.#reportedOutcomes.set(id, outcome);
@@ -230,7 +233,7 @@ export class VolumeBackup {
   }
 
   /** Records and reports the final results of a group. Never throws. */
-  async #finishGroup(reported: readonly Outcome[]): Promise<void> {
+  async #finishGroup(reported: readonly ItemOutcome[]): Promise<void> {
     const { client, signal, onProgress } = this.#options;
     if (signal.aborted) return;
     const members = propagateGroupFailure(await this.#reclassifyDeleted(reported).catch(() => reported));
@@ -240,8 +243,8 @@ export class VolumeBackup {
   }
 
   /** Changes an item's outcome from "failed" to "deleted" if the item no longer exists. */
-  async #reclassifyDeleted(members: readonly Outcome[]): Promise<readonly Outcome[]> {
-    const mayBeDeleted = (member: Outcome) =>
+  async #reclassifyDeleted(members: readonly ItemOutcome[]): Promise<readonly ItemOutcome[]> {
+    const mayBeDeleted = (member: ItemOutcome) =>
       hasFailed(member) && member.item.kind !== "image" && member.needsSetup === undefined;
     const failedMember = members.find(mayBeDeleted);
     if (failedMember === undefined) return members;
@@ -250,9 +253,9 @@ export class VolumeBackup {
       current.some((item) =>
         volume === undefined ? item.id === id : item.volume?.metadata.uid === volume.metadata.uid,
       );
-    const gap = { cause: "deleted", reason: "it was deleted during the backup" } as const;
+    const unsavedReason = { cause: "deleted", reason: "it was deleted during the backup" } as const;
     return members.map((member) =>
-      mayBeDeleted(member) && !exists(member.item) ? unsavedOutcome(member.item, gap) : member,
+      mayBeDeleted(member) && !exists(member.item) ? unsavedOutcome(member.item, unsavedReason) : member,
     );
   }
 
@@ -261,9 +264,9 @@ export class VolumeBackup {
    * finished.
    */
   async #forgetSuperseded(repository: Repository): Promise<void> {
-    const { caller, signal } = this.#options;
+    const { nodeRpc, signal } = this.#options;
     if (this.#nodeForForget === undefined) return;
-    await caller
+    await nodeRpc
       .call(this.#nodeForForget, forgetOperation, { repository, snapshots: this.#supersededSnapshots }, { signal })
       .catch(() => {
         // A failure is harmless: the manifest does not name these snapshots, and they expire with their backup.

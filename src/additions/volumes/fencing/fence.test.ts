@@ -26,7 +26,7 @@ import { type Simulation, simulate } from "../../../sim/simulation.ts";
 import { Fence } from "./fence.ts";
 import { FencedPods } from "./fenced_pods.ts";
 import { fencedRuntime } from "./fenced_runtime.ts";
-import { containerOf, sandboxOf } from "./pod.test_support.ts";
+import { containerConfigFor, sandboxConfigFor } from "./pod.test_support.ts";
 
 const mergePatch = "application/merge-patch+json";
 
@@ -50,14 +50,14 @@ async function setUpHolder(sim: Simulation, parameters: Record<string, string> =
     if (found === undefined) throw new Error("the volume has no record");
     return found;
   };
-  const change = (fields: Partial<ReplicaRecord>) =>
+  const patchRecord = (fields: Partial<ReplicaRecord>) =>
     admin.patch(
       persistentVolumeKind,
       { name },
       mergePatch,
       replicaRecordPatch(volume(), { ...record(), ...fields }, 0),
     );
-  await change({ standby: "n2", state: "Protected" });
+  await patchRecord({ standby: "n2", state: "Protected" });
 
   const docker = new SimDocker({ clock, random, images: ["busybox"] });
   const sendToApi = (call: ApiCall) => api.send(call);
@@ -69,7 +69,7 @@ async function setUpHolder(sim: Simulation, parameters: Record<string, string> =
   const start = async () => {
     const lifetime = new ProcessLifetime();
     const transport: Transport = { send: (call) => host.send(call), watch: (call, end) => api.watch(call, end) };
-    const effects = { client: new Client(lifetime.bind(transport)), clock: lifetime.clock(clock), log };
+    const effects = { client: new Client(lifetime.bind(transport)), clock: lifetime.bindClock(clock), log };
     const [unfencedRuntime, processGuard] = [lifetime.bind(docker.forCluster("cluster")), lifetime.bind(guard)];
     const fencedPods = new FencedPods(unfencedRuntime, processGuard);
     const fence = new Fence({
@@ -92,18 +92,18 @@ async function setUpHolder(sim: Simulation, parameters: Record<string, string> =
   const complete = <T>(work: Promise<T>) => clock.complete(work, 30_000);
   type StartedNode = Awaited<ReturnType<typeof start>>;
   const runPod = async ({ runtime }: StartedNode, attempt = 0) => {
-    const sandbox = await runtime.createPodSandbox(sandboxOf(pod, attempt));
+    const sandbox = await runtime.createPodSandbox(sandboxConfigFor(pod, attempt));
     await runtime.startPodSandbox(sandbox);
-    await runtime.startContainer(await runtime.createContainer(sandbox, containerOf(pod, { attempt })));
+    await runtime.startContainer(await runtime.createContainer(sandbox, containerConfigFor(pod, { attempt })));
     return sandbox;
   };
   return {
-    ...{ api, clock, docker, guard, host, pod, record, change, complete },
+    ...{ api, clock, docker, guard, host, pod, record, patchRecord, complete },
     start: () => complete(start()),
     runPod: (node: StartedNode, attempt?: number) => complete(runPod(node, attempt)),
     disconnect: () => Object.assign(host, { send: () => new Promise(() => undefined) }),
     reconnect: () => Object.assign(host, { send: sendToApi }),
-    state() {
+    podState() {
       if (![...docker.containers.values()].some(({ state }) => state === "running")) return "stopped";
       return docker.frozenPods.has(pod.uid) ? "frozen" : "running";
     },
@@ -122,16 +122,16 @@ function testWithArmedVolume(
       const fixture = await setUpHolder(sim);
       const node = await fixture.start();
       await fixture.runPod(node);
-      expect([fixture.record().armed, fixture.state()]).toEqual([true, "running"]);
+      expect([fixture.record().armed, fixture.podState()]).toEqual([true, "running"]);
       await body(fixture, node);
     });
   });
 }
 
-testWithArmedVolume("renewing the lease does not write to the cluster store", async ({ clock, record, state }) => {
+testWithArmedVolume("renewing the lease does not write to the cluster store", async ({ clock, record, podState }) => {
   const { sequence } = record();
   await clock.advance(120_000);
-  expect([record().sequence, state()]).toEqual([sequence, "running"]);
+  expect([record().sequence, podState()]).toEqual([sequence, "running"]);
 });
 
 testWithArmedVolume(
@@ -139,12 +139,12 @@ testWithArmedVolume(
   async (fixture, { fence }) => {
     fixture.disconnect();
     await fixture.clock.advance(12_000);
-    expect([fixture.state(), fence.lastFrozenMs(fixture.pod.uid)]).toEqual(["running", undefined]);
+    expect([fixture.podState(), fence.lastFrozenMs(fixture.pod.uid)]).toEqual(["running", undefined]);
     await fixture.clock.advance(3300);
-    expect([fixture.state(), fence.lastFrozenMs(fixture.pod.uid)]).toEqual(["frozen", fixture.clock.monotonicMs()]);
+    expect([fixture.podState(), fence.lastFrozenMs(fixture.pod.uid)]).toEqual(["frozen", fixture.clock.monotonicMs()]);
     fixture.reconnect();
     await fixture.clock.advance(5000);
-    expect([fixture.state(), fixture.host.resets]).toEqual(["running", 0]);
+    expect([fixture.podState(), fixture.host.resets]).toEqual(["running", 0]);
   },
 );
 
@@ -159,27 +159,27 @@ testWithArmedVolume(
       await sleep(fixture.clock, 3500);
       return response;
     };
-    await fixture.clock.runUntil(() => fixture.state() === "frozen", 30_000);
+    await fixture.clock.runUntil(() => fixture.podState() === "frozen", 30_000);
     expect(fixture.clock.monotonicMs() - (requestedAtMs ?? 0)).toBeCloseTo(15_250);
   },
 );
 
 testWithArmedVolume(
-  "in the Fencing state, the node can neither renew its lease nor disarm the volume",
+  "during a failover (state Fencing), the node can neither renew its lease nor disarm the volume",
   async (fixture, { fence }) => {
-    await fixture.change({ state: "Fencing" });
+    await fixture.patchRecord({ state: "Fencing" });
     await fixture.complete(fence.disarm());
     await fixture.clock.advance(15_000);
-    expect([fixture.state(), fixture.record().armed]).toEqual(["frozen", true]);
+    expect([fixture.podState(), fixture.record().armed]).toEqual(["frozen", true]);
   },
 );
 
 testWithArmedVolume(
   "pods freeze if the node is not allowed to renew its lease",
-  async ({ clock, state }, { fence }) => {
+  async ({ clock, podState }, { fence }) => {
     fence.renewOnlyIf(() => false);
     await clock.advance(15_300);
-    expect(state()).toBe("frozen");
+    expect(podState()).toBe("frozen");
   },
 );
 
@@ -188,15 +188,15 @@ for (const moved of [
   { holder: "n1", epoch: 3 },
 ])
   testWithArmedVolume(
-    `a frozen pod is killed without resuming if the volume is on node ${moved.holder} in a later epoch`,
+    `kills a frozen pod without thawing it if its volume has since moved (now on ${moved.holder})`,
     async (fixture, node) => {
       node.kill();
       await fixture.clock.advance(30_000);
-      expect(fixture.state()).toBe("frozen");
-      await fixture.change({ ...moved, armed: false, standby: undefined, state: "Alone" });
+      expect(fixture.podState()).toBe("frozen");
+      await fixture.patchRecord({ ...moved, armed: false, standby: undefined, state: "Alone" });
       await fixture.start();
-      await fixture.clock.runUntil(() => fixture.state() !== "frozen", 5000);
-      expect(fixture.state()).toBe("stopped");
+      await fixture.clock.runUntil(() => fixture.podState() !== "frozen", 5000);
+      expect(fixture.podState()).toBe("stopped");
       await fixture.clock.runUntil(() => !fixture.guard.isRunning, 10_000);
     },
   );
@@ -206,7 +206,7 @@ testWithArmedVolume("after a crash, Wherry renews the lease even if Docker does 
   fixture.docker.becomeUnavailable();
   await fixture.start();
   await fixture.clock.advance(60_000);
-  expect([fixture.state(), fixture.record().armed]).toEqual(["running", true]);
+  expect([fixture.podState(), fixture.record().armed]).toEqual(["running", true]);
 });
 
 testWithArmedVolume(
@@ -215,12 +215,12 @@ testWithArmedVolume(
     await fixture.complete(node.fence.disarm());
     node.kill();
     await fixture.clock.advance(60_000);
-    expect([fixture.state(), fixture.record().armed, fixture.guard.isRunning]).toEqual(["running", false, false]);
+    expect([fixture.podState(), fixture.record().armed, fixture.guard.isRunning]).toEqual(["running", false, false]);
     const restartedNode = await fixture.start();
     await fixture.clock.runUntil(() => fixture.record().armed, 5000);
     restartedNode.kill();
     await fixture.clock.advance(15_300);
-    expect(fixture.state()).toBe("frozen");
+    expect(fixture.podState()).toBe("frozen");
   },
 );
 
@@ -229,31 +229,31 @@ testWithArmedVolume("a graceful shutdown without quorum leaves the guard running
   await fixture.complete(node.fence.disarm());
   node.kill();
   await fixture.clock.advance(15_300);
-  expect(fixture.state()).toBe("frozen");
+  expect(fixture.podState()).toBe("frozen");
 });
 
 testWithArmedVolume("the watchdog resets the host only if a crashed guard is not restarted", async (fixture, node) => {
   fixture.guard.crash();
   await fixture.clock.advance(20_000);
-  expect([fixture.state(), fixture.host.resets]).toEqual(["running", 0]);
+  expect([fixture.podState(), fixture.host.resets]).toEqual(["running", 0]);
   node.kill();
   fixture.guard.crash();
   await fixture.clock.advance(10_100);
-  expect([fixture.state(), fixture.host.resets]).toEqual(["stopped", 1]);
+  expect([fixture.podState(), fixture.host.resets]).toEqual(["stopped", 1]);
 });
 
 testWithArmedVolume("after a reboot, no container starts without a lease", async (fixture, node) => {
   node.kill();
   fixture.docker.restart();
   fixture.guard.reboot();
-  await fixture.change({ state: "Fencing" });
+  await fixture.patchRecord({ state: "Fencing" });
   const restartedNode = await fixture.start();
   expect(await fixture.runPod(restartedNode, 1).catch(String)).toContain("this node has no lease on volume pvc-");
-  await fixture.change({ state: "Protected" });
+  await fixture.patchRecord({ state: "Protected" });
   await fixture.runPod(restartedNode, 1);
   restartedNode.kill();
   await fixture.clock.advance(15_300);
-  expect(fixture.state()).toBe("frozen");
+  expect(fixture.podState()).toBe("frozen");
 });
 
 testWithArmedVolume(
@@ -267,7 +267,7 @@ testWithArmedVolume(
     expect(fixture.record().armed).toBe(false);
     const { sequence } = fixture.record();
     await fixture.clock.advance(300_000);
-    expect([fixture.state(), fixture.record().sequence]).toEqual(["running", sequence]);
+    expect([fixture.podState(), fixture.record().sequence]).toEqual(["running", sequence]);
     expect(fixture.host.warnings).toEqual(["Automatic failover is off on node n1: the simulated host has no watchdog"]);
     fixture.guard.hasWatchdog = true;
     await fixture.clock.runUntil(() => fixture.record().armed, 65_000);
@@ -275,14 +275,14 @@ testWithArmedVolume(
 );
 
 testWithArmedVolume("pods do not freeze while failover is blocked for their volume", async (fixture) => {
-  await fixture.change({ failoverBlocked: "the cluster has no third vote" });
+  await fixture.patchRecord({ failoverBlocked: "the cluster has no third vote" });
   await fixture.clock.advance(3000);
   fixture.disconnect();
   await fixture.clock.advance(60_000);
-  expect([fixture.state(), fixture.record().armed, fixture.guard.isRunning]).toEqual(["running", false, false]);
+  expect([fixture.podState(), fixture.record().armed, fixture.guard.isRunning]).toEqual(["running", false, false]);
 });
 
-test("a timed-out write cannot arm the volume after the guard has stopped", async () => {
+test("an arming request that timed out has no effect if it reaches the API after the guard has stopped", async () => {
   await simulate(1, async (sim) => {
     const fixture = await setUpHolder(sim);
     let delayedCall: ApiCall | undefined;
@@ -311,7 +311,7 @@ test("replaces a sandbox that was created while its PVC was unreadable", async (
     expect(await fixture.runPod(node).catch(String)).toContain("a sandbox that is not fenced");
     expect([...fixture.docker.sandboxes.values()].map(({ state }) => state)).toEqual(["exited"]);
     await fixture.runPod(node, 1);
-    expect(fixture.state()).toBe("running");
+    expect(fixture.podState()).toBe("running");
   });
 });
 

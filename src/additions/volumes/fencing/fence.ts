@@ -59,7 +59,7 @@ interface HeldVolume {
  * short enough for all three steps to fit in one lease period.
  */
 const requestTimeoutMs = 4000;
-const retryGuardMs = 60_000;
+const guardRetryDelayMs = 60_000;
 
 export class Fence {
   readonly #options: FenceOptions;
@@ -303,7 +303,7 @@ export class Fence {
     } catch (error) {
       const message = describeError(error);
       if (message !== this.#guardFailure?.message) log.error("the fencing guard failed", { error: message });
-      this.#guardFailure = { message, retryAtMs: clock.monotonicMs() + retryGuardMs };
+      this.#guardFailure = { message, retryAtMs: clock.monotonicMs() + guardRetryDelayMs };
       return;
     }
     for (const uid of this.#orders?.keys() ?? []) {

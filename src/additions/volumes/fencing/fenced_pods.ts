@@ -52,11 +52,13 @@ export class FencedPods {
 
   async #findExisting(): Promise<void> {
     const { sandboxes, containers } = await this.#runtime.list();
-    const inUse = new Set(containers.filter(({ state }) => state === "running").map(({ sandboxId }) => sandboxId));
+    const activeSandboxIds = new Set(
+      containers.filter(({ state }) => state === "running").map(({ sandboxId }) => sandboxId),
+    );
     for (const { id, pod, state, labels } of sandboxes) {
       const epochs = labels[epochsLabel];
       // Skip a sandbox that is not running. It is added when the kubelet creates it again.
-      if (epochs === undefined || (state !== "running" && !inUse.has(id))) continue;
+      if (epochs === undefined || (state !== "running" && !activeSandboxIds.has(id))) continue;
       this.addSandbox(pod.uid, parseEpochs(epochs), id);
       await this.checkFreezer(pod.uid);
     }

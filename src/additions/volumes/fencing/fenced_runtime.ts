@@ -30,7 +30,7 @@ export interface FencedRuntimeOptions {
 
 export function fencedRuntime(runtime: ContainerRuntime, options: FencedRuntimeOptions): ContainerRuntime {
   const { fence, fencedPods } = options;
-  const fencedVolumesOf = volumeLookup(options);
+  const fencedVolumesOf = createVolumeLookup(options);
   /** Maps the ID of each existing container that uses a fenced volume to its pod's UID. */
   const podUids = new Map<string, string>();
   const overrides: Partial<ContainerRuntime> = {
@@ -103,7 +103,7 @@ export function fencedRuntime(runtime: ContainerRuntime, options: FencedRuntimeO
  * Returns a function that finds a pod's volumes with `failoverAfter`. Results are cached, so that a container can
  * restart without the API server.
  */
-function volumeLookup({ client, pods }: FencedRuntimeOptions): (pod: SandboxConfig["pod"]) => Promise<string[]> {
+function createVolumeLookup({ client, pods }: FencedRuntimeOptions): (pod: SandboxConfig["pod"]) => Promise<string[]> {
   const cache = new Map<string, string[]>();
   pods.on({ delete: ({ metadata }) => cache.delete(metadata.uid) });
   return async ({ namespace, name, uid }) => {

@@ -1,11 +1,14 @@
 import type { ContainerConfig, SandboxConfig } from "../../../node/container/runtime.ts";
 
-export function sandboxOf(pod: SandboxConfig["pod"], attempt = 0): SandboxConfig {
+export function sandboxConfigFor(pod: SandboxConfig["pod"], attempt = 0): SandboxConfig {
   const namespaces = { network: "pod", hostPid: false, hostIpc: false, shareProcessNamespace: false } as const;
   return { pod, attempt, hostname: pod.name, ...namespaces, sysctls: {}, labels: {} };
 }
 
-export function containerOf(pod: SandboxConfig["pod"], overrides: Partial<ContainerConfig> = {}): ContainerConfig {
+export function containerConfigFor(
+  pod: SandboxConfig["pod"],
+  overrides: Partial<ContainerConfig> = {},
+): ContainerConfig {
   return {
     pod,
     name: "main",

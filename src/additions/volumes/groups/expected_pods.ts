@@ -66,12 +66,16 @@ export function expectedPods(
         return { volume, record, stage, rank: `${stage} ${record.group?.[0] ?? volume.metadata.name}` };
       })
       .sort((a, b) => (a.rank < b.rank ? -1 : 1));
-  const [first] = sortByArrival(groupVolumes);
+  const [firstGroupVolume] = sortByArrival(groupVolumes);
   const earlierVolumes = sortByArrival(volumes).filter(({ volume, record, stage, rank }) => {
     if (groupVolumes.some(({ metadata }) => metadata.name === volume.metadata.name)) return false;
-    if (first !== undefined && rank >= first.rank) return false;
+    if (firstGroupVolume !== undefined && rank >= firstGroupVolume.rank) return false;
     if (stage !== stages.notStarted) return true;
-    return record.holder === first?.record.holder && record.standby === nodeName && willStandbyTakeOver(record, nodes);
+    return (
+      record.holder === firstGroupVolume?.record.holder &&
+      record.standby === nodeName &&
+      willStandbyTakeOver(record, nodes)
+    );
   });
   if (earlierVolumes.length === 0) return [];
   const claimKeys = earlierVolumes.flatMap(({ volume }) => claimKeyOf(volume) ?? []);

@@ -14,7 +14,12 @@ const memory = (amount: string, key = "requests") => ({ resources: { [key]: { me
  * Returns why the workloads that use the volume "data" could not run on node n2, or undefined if they could.
  * `neighbour` is the spec of a pod that already runs on n2.
  */
-async function whyNotOnN2({ workloads = {}, node = {}, neighbour = undefined as object | undefined, options = {} }) {
+async function placementProblemOnN2({
+  workloads = {},
+  node = {},
+  neighbour = undefined as object | undefined,
+  options = {},
+}) {
   let reason: string | undefined;
   await simulate(1, async ({ clock, random }) => {
     const client = new Client(new FakeApi(clock, random));
@@ -36,39 +41,51 @@ async function whyNotOnN2({ workloads = {}, node = {}, neighbour = undefined as 
 }
 
 const runningPod = (podFields = {}, container = {}) => ({ pods: [pod("db", podSpec(["data"], podFields, container))] });
-const idleDeployment = (podFields = {}, container = {}) => ({
+const deploymentWithoutPods = (podFields = {}, container = {}) => ({
   deployments: [deployment("db", podSpec(["data"], podFields, container))],
 });
 
 test.each([
   ["a pod", runningPod],
-  ["a workload without a pod", idleDeployment],
+  ["a workload without a pod", deploymentWithoutPods],
 ])("applies the scheduler's filters to %s", async (_, workload) => {
-  expect(await whyNotOnN2({ workloads: workload() })).toBeUndefined();
+  expect(await placementProblemOnN2({ workloads: workload() })).toBeUndefined();
   const node = { taints: [{ key: "reserved", effect: "NoSchedule" }] };
-  expect(await whyNotOnN2({ workloads: workload(), node })).toContain("untolerated taint");
-  expect(await whyNotOnN2({ workloads: workload({ tolerations: [{ operator: "Exists" }] }), node })).toBeUndefined();
-  expect(await whyNotOnN2({ workloads: workload({ nodeSelector: { zone: "a" } }) })).toContain("affinity/selector");
+  expect(await placementProblemOnN2({ workloads: workload(), node })).toContain("untolerated taint");
+  expect(
+    await placementProblemOnN2({ workloads: workload({ tolerations: [{ operator: "Exists" }] }), node }),
+  ).toBeUndefined();
+  expect(await placementProblemOnN2({ workloads: workload({ nodeSelector: { zone: "a" } }) })).toContain(
+    "affinity/selector",
+  );
   const neighbour = podSpec([], {}, { ...memory("600Mi"), ports: [{ containerPort: 80, hostPort: 80 }] });
-  expect(await whyNotOnN2({ workloads: workload({}, memory("600Mi", "limits")), neighbour })).toContain(
+  expect(await placementProblemOnN2({ workloads: workload({}, memory("600Mi", "limits")), neighbour })).toContain(
     "Insufficient memory",
   );
-  expect(await whyNotOnN2({ workloads: workload({ priority: 1 }, memory("600Mi")), neighbour })).toBeUndefined();
+  expect(
+    await placementProblemOnN2({ workloads: workload({ priority: 1 }, memory("600Mi")), neighbour }),
+  ).toBeUndefined();
   const ports = [{ containerPort: 80, hostPort: 80 }];
-  expect(await whyNotOnN2({ workloads: workload({}, { ports }), neighbour })).toContain("free ports");
+  expect(await placementProblemOnN2({ workloads: workload({}, { ports }), neighbour })).toContain("free ports");
   const term = { topologyKey: "zone", labelSelector: { matchLabels: { app: "other" } } };
   const affinity = { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [term] } };
-  expect(await whyNotOnN2({ workloads: workload({ affinity }), neighbour })).toContain("anti-affinity");
+  expect(await placementProblemOnN2({ workloads: workload({ affinity }), neighbour })).toContain("anti-affinity");
 });
 
 test("rejects a node if the pods that share a volume do not fit on it together", async () => {
   const pods = ["one", "two"].map((name) => pod(name, podSpec(["data"], {}, memory("600Mi"))));
-  expect(await whyNotOnN2({ workloads: { pods } })).toBe("pod/two cannot run on node n2: Insufficient memory");
+  expect(await placementProblemOnN2({ workloads: { pods } })).toBe(
+    "pod/two cannot run on node n2: Insufficient memory",
+  );
 });
 
 test("rejects a node that is cordoned or differs from the template's nodeName", async () => {
-  expect(await whyNotOnN2({ workloads: idleDeployment({ nodeName: "n1" }) })).toContain("nodeName: n1");
+  expect(await placementProblemOnN2({ workloads: deploymentWithoutPods({ nodeName: "n1" }) })).toContain(
+    "nodeName: n1",
+  );
   const node = { unschedulable: true };
-  expect(await whyNotOnN2({ workloads: runningPod(), node })).toContain("unschedulable");
-  expect(await whyNotOnN2({ workloads: runningPod(), node, options: { ignoreCordon: true } })).toBeUndefined();
+  expect(await placementProblemOnN2({ workloads: runningPod(), node })).toContain("unschedulable");
+  expect(
+    await placementProblemOnN2({ workloads: runningPod(), node, options: { ignoreCordon: true } }),
+  ).toBeUndefined();
 });

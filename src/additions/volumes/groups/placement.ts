@@ -7,11 +7,11 @@ import { syncedOrAborted } from "../../../client/controller.ts";
 import type { Informer } from "../../../client/informer.ts";
 import { Informers } from "../../../client/informers.ts";
 import { isPodActive, type ObservedPod } from "../../../control/pod_state.ts";
-import { filterFailureOn } from "../../../control/scheduler/filter.ts";
+import { runFiltersOnNode } from "../../../control/scheduler/filter.ts";
 import { type NodeView, nodeView, withoutPods, withPod } from "../../../control/scheduler/node_view.ts";
 import type { SchedulerPlugin } from "../../../control/scheduler/plugin.ts";
 import { plugins } from "../../../control/scheduler/plugins.ts";
-import { claimOf } from "../../../control/storage/pod_claims.ts";
+import { claimNameOf } from "../../../control/storage/pod_claims.ts";
 import { abortAfter, type Clock } from "../../../env/clock.ts";
 import type { Log } from "../../../env/log.ts";
 import type { Random } from "../../../env/random.ts";
@@ -27,7 +27,7 @@ import type { Group } from "../../inventory/inventory.ts";
 import type { Workload } from "../../inventory/workloads.ts";
 import { type ClusterObjects, expectedPods } from "./expected_pods.ts";
 
-type Members = Pick<Group, "items" | "workloads">;
+type GroupContents = Pick<Group, "items" | "workloads">;
 
 export interface PlacementOptions {
   /** Evaluates the node as if it were not cordoned. */
@@ -72,7 +72,7 @@ export class Placement {
 
   /** Returns why a workload could not run on the node, or undefined if all workloads could. */
   whyUnschedulable(
-    group: Members,
+    group: GroupContents,
     nodeName: string,
     { ignoreCordon = false }: PlacementOptions = {},
   ): string | undefined {
@@ -132,7 +132,7 @@ export class Placement {
   #podFor({ namespace, name, labels, annotations, spec, pod }: Workload, movingClaims: readonly string[]): ObservedPod {
     const podName = pod?.metadata.name ?? name.slice(name.indexOf("/") + 1);
     const volumes = (spec.volumes ?? []).filter((volume) => {
-      const claim = claimOf(podName, volume);
+      const claim = claimNameOf(podName, volume);
       if (claim === undefined) return true;
       if (volume.ephemeral !== undefined || movingClaims.includes(claim)) return false;
       return this.#claims.get(namespace, claim)?.status.phase === "Bound";
@@ -178,13 +178,13 @@ function filterFailureReason(
   otherNodes: readonly NodeView[],
   filterPlugins: readonly SchedulerPlugin[],
 ): string | undefined {
-  const failure = filterFailureOn(pod, target, [target, ...otherNodes], filterPlugins);
+  const failure = runFiltersOnNode(pod, target, [target, ...otherNodes], filterPlugins);
   if (failure === undefined) return undefined;
   const afterPreemption = withoutPods(target, ({ spec }) => (spec.priority ?? 0) < (pod.spec.priority ?? 0));
-  const mayPreempt = failure.resolvable && pod.spec.preemptionPolicy !== "Never";
+  const mayPreempt = failure.isResolvableByPreemption && pod.spec.preemptionPolicy !== "Never";
   if (
     mayPreempt &&
-    filterFailureOn(pod, afterPreemption, [afterPreemption, ...otherNodes], filterPlugins) === undefined
+    runFiltersOnNode(pod, afterPreemption, [afterPreemption, ...otherNodes], filterPlugins) === undefined
   )
     return undefined;
   return failure.reasons.map((reason) => reason.replace(/^node\(s\) /, "the node ")).join(", ");
@@ -200,7 +200,7 @@ const syncTimeoutMs = 30_000;
 /** Returns, by node name, why the group cannot move to that node. Suitable nodes are absent from the result. */
 export async function whyNotPlaceable(
   { client, clock }: { readonly client: Client; readonly clock: Clock },
-  group: Members,
+  group: GroupContents,
   nodeNames: readonly string[],
   options: PlacementOptions = {},
 ): Promise<Map<string, string>> {

@@ -25,7 +25,7 @@ export interface WorkloadsToRestore {
 export interface Writer {
   readonly workload: Workload;
   /** The storage that the workload writes to: either a description such as "the claim shop/data", or a host path. */
-  readonly data: string;
+  readonly storage: string;
   /** The node that has the host path, if it is known. */
   readonly node?: string | undefined;
   /** True if the data is a host path that is excluded from backups. */
@@ -60,14 +60,14 @@ export function writersIn(input: InventoryInput): Writer[] {
         (name) =>
           !sharedClaims.some(({ metadata }) => metadata.name === name && metadata.namespace === workload.namespace),
       )
-      .map((name) => ({ workload, data: `the claim ${workload.namespace}/${name}` })),
+      .map((name) => ({ workload, storage: `the claim ${workload.namespace}/${name}` })),
   );
   const hostPathWriters = hostPathItems(activeWorkloads, input.namespaces ?? [])
     .filter(({ coverage }) => coverage.action !== "system")
     .flatMap(({ workloads, path: data = "", node, coverage: { action } }) =>
       workloads.map((workload) => ({
         workload,
-        data,
+        storage: data,
         node,
         isExcludedFromBackups: action !== "save" && action !== "invalid",
       })),
@@ -76,8 +76,8 @@ export function writersIn(input: InventoryInput): Writer[] {
 }
 
 /** Returns the images, without tags, of the workload's containers that write to the host path. */
-function imagesOf({ workload, data }: Writer): string[] {
-  const names = writableMounts(workload).flatMap(({ path, names }) => (path === data ? names : []));
+function imagesOf({ workload, storage }: Writer): string[] {
+  const names = writableMounts(workload).flatMap(({ path, names }) => (path === storage ? names : []));
   return workload.spec.containers
     .filter(({ volumeMounts = [] }) => volumeMounts.some(({ name, readOnly }) => !readOnly && names.includes(name)))
     .map(({ image = "" }) => repositoryOf(image));
@@ -93,7 +93,7 @@ const overlaps = (a: string, b: string): boolean =>
  * writers conflict only if they run the same image, or if either writer looks like a database (it has a dump command).
  */
 function areInConflict(a: Writer, b: Writer): boolean {
-  if (!overlaps(a.data, b.data) || (a.node && b.node && a.node !== b.node)) return false;
+  if (!overlaps(a.storage, b.storage) || (a.node && b.node && a.node !== b.node)) return false;
   if (!(a.isExcludedFromBackups || b.isExcludedFromBackups)) return true;
   return (
     [a, b].some(({ workload }) => dumpAnnotation in workload.annotations) ||
@@ -102,14 +102,14 @@ function areInConflict(a: Writer, b: Writer): boolean {
 }
 
 export const isSameWriter = (a: Writer, b: Writer): boolean =>
-  a.workload.namespace === b.workload.namespace && a.workload.name === b.workload.name && a.data === b.data;
+  a.workload.namespace === b.workload.namespace && a.workload.name === b.workload.name && a.storage === b.storage;
 
 /** Returns an error message if re-creating the missing workloads would give some data a second writer. */
 export async function secondWriterProblem(client: Client, toRestore: WorkloadsToRestore): Promise<string | undefined> {
   const { namespace, savedObjects } = toRestore;
   const writers = writersIn(savedObjects);
   if (writers.length === 0) return undefined;
-  const hasPaths = writers.some(({ data }) => data.startsWith("/"));
+  const hasPaths = writers.some(({ storage }) => storage.startsWith("/"));
   const live: InventoryInput = await readInventoryInput(client, hasPaths ? undefined : namespace).catch(
     (error: unknown) => {
       // Skip the check if the user has access to only one namespace. Such a user can restore that namespace, but cannot
@@ -128,12 +128,12 @@ export async function secondWriterProblem(client: Client, toRestore: WorkloadsTo
       ? !writers.some((each) => isSameWriter(each, other))
       : !toRestore.wasSharing(other, live);
   for (const writer of writers) {
-    const { workload, data } = writer;
+    const { workload, storage } = writer;
     if (workload.isIdle || existing.some(({ name }) => name === workload.name)) continue;
     const other = liveWriters.find((each) => areInConflict(writer, each) && isNewWriter(each));
     if (other === undefined) continue;
-    const viaText = other.data === data ? "" : ` through ${other.data}`;
-    return `${workload.name} would start and write to ${data}, which ${other.workload.name} of namespace ${other.workload.namespace} now uses${viaText}. Stop that workload first. If both may write there, add --allow-second-writer`;
+    const viaText = other.storage === storage ? "" : ` through ${other.storage}`;
+    return `${workload.name} would start and write to ${storage}, which ${other.workload.name} of namespace ${other.workload.namespace} now uses${viaText}. Stop that workload first. If both may write there, add --allow-second-writer`;
   }
   return undefined;
 }

@@ -9,9 +9,9 @@ import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts"
 import type { Observed } from "../../../kinds/kind.ts";
 import { isReplicated } from "../../../kinds/storage/replicated.ts";
 import { nodeOfVolume } from "../../inventory/volume_items.ts";
-import type { NodeCaller, Operation, OperationHandlers } from "../../rpc/operation.ts";
+import type { NodeRpcClient, Operation, OperationHandlers } from "../../rpc/operation.ts";
 import type { Restic } from "../backup/restic.ts";
-import { type OtherCopy, readOtherCopies } from "../listing/copy_ages.ts";
+import { type NonHolderCopy, readNonHolderCopies } from "../listing/copy_ages.ts";
 import { type Pool, PoolError, snapshotPrefixes } from "../pool/pool.ts";
 import { isVolumeNearlyFull } from "../pool/quota.ts";
 
@@ -86,18 +86,18 @@ async function poolHealth(pool: HealthSources["pool"]): Promise<NodeHealth> {
  * release, or if the user lacks permission to query it.
  */
 export async function readNodeHealth(
-  { caller, clock }: { readonly caller: NodeCaller; readonly clock: Clock },
+  { nodeRpc, clock }: { readonly nodeRpc: NodeRpcClient; readonly clock: Clock },
   readyNodes: readonly string[],
   volumes: readonly Observed<PersistentVolume>[],
-): Promise<(NodeHealth & { readonly node: string; readonly copies?: OtherCopy[] | undefined })[]> {
+): Promise<(NodeHealth & { readonly node: string; readonly copies?: NonHolderCopy[] | undefined })[]> {
   const nodesWithVolumes = new Set(volumes.map(nodeOfVolume));
   // If any volume is replicated, query every ready node, because a volume's previous node may still have its data.
   const nodes = volumes.some(isReplicated) ? readyNodes : readyNodes.filter((node) => nodesWithVolumes.has(node));
   const { signal, cancel } = abortAfter(clock, timeoutMs);
   const results = await Promise.allSettled(
     nodes.map(async (node) => {
-      const copies = readOtherCopies({ caller, clock }, node, readyNodes, volumes);
-      return { node, ...(await caller.call(node, healthOperation, {}, { signal })), copies: await copies };
+      const copies = readNonHolderCopies({ nodeRpc, clock }, node, readyNodes, volumes);
+      return { node, ...(await nodeRpc.call(node, healthOperation, {}, { signal })), copies: await copies };
     }),
   );
   cancel();

@@ -18,7 +18,7 @@ import {
 type Api = Pick<VolumeCluster, "client" | "clock">;
 
 /** A volume in the group, with the hold to put on it. */
-export interface HeldMember extends GroupMember {
+export interface MemberToHold extends GroupMember {
   readonly request: HoldRequest;
 }
 
@@ -29,9 +29,9 @@ export interface HeldMember extends GroupMember {
  * If a pod must not be stopped, or another operation holds one of the volumes, this throws and leaves no new hold.
  * After any other failure, all volumes stay held.
  */
-export async function holdGroup(
+export async function holdGroupAndStopPods(
   cluster: VolumeCluster,
-  members: readonly HeldMember[],
+  members: readonly MemberToHold[],
   options: GroupStopOptions,
 ): Promise<string[]> {
   for (const { volumeName } of members) await checkStoppable(cluster.client, volumeName, options.force);
@@ -43,8 +43,8 @@ export async function holdGroup(
 /**
  * Puts a hold on all of the volumes or on none, without stopping any pod. Returns the names of the newly held volumes.
  */
-export async function takeGroupHold(api: Api, members: readonly Omit<HeldMember, "nodeName">[]): Promise<string[]> {
-  const newlyHeld: Omit<HeldMember, "nodeName">[] = [];
+export async function takeGroupHold(api: Api, members: readonly Omit<MemberToHold, "nodeName">[]): Promise<string[]> {
+  const newlyHeld: Omit<MemberToHold, "nodeName">[] = [];
   try {
     // Take the holds in a fixed order, so that if two commands run concurrently, one of them gets all the holds.
     for (const member of members.toSorted((a, b) => (a.volumeName < b.volumeName ? -1 : 1))) {

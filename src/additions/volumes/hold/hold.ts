@@ -4,17 +4,17 @@
  * crash.
  */
 import type { Client } from "../../../client/client.ts";
-import { useFormat } from "../../../client/stored_formats.ts";
+import { markFormatInUse } from "../../../client/stored_formats.ts";
 import { rfc3339 } from "../../../env/clock.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
-import { editable, type Observed } from "../../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../../kinds/kind.ts";
 import { isConflict, StatusError } from "../../../kinds/meta/status_error.ts";
 import { describeHold, holdAnnotation, holdOf, type VolumeHold } from "../../../kinds/storage/volume_hold.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { deletePodsOf, recreateSavedPods, withSavedPods } from "./stop_pods.ts";
 import { podsOfVolume, whyNotStoppable } from "./volume_pods.ts";
-import { volumeUse } from "./volume_use.ts";
+import { volumeInUseOperation } from "./volume_use.ts";
 
 type Volume = Observed<PersistentVolume>;
 type Api = Pick<VolumeCluster, "client" | "clock">;
@@ -52,7 +52,7 @@ export function holdAnnotations(request: HoldRequest, nowMs: number): Record<str
  * Holds the volume, and then stops its pods. When this resolves, no container uses the volume until `releaseHold`. If a
  * pod must not be stopped, this throws before changing anything. After any other failure, the volume may stay held.
  */
-export async function holdVolume(
+export async function holdVolumeAndStopPods(
   cluster: VolumeCluster,
   volumeName: string,
   request: HoldRequest,
@@ -76,17 +76,17 @@ export async function checkStoppable(client: Client, volumeName: string, force =
  */
 export async function takeHold({ client, clock }: Api, volumeName: string, request: HoldRequest): Promise<Volume> {
   // Record that the cluster now stores holds. This throws if a node's Wherry release is too old to support them.
-  await useFormat(client, "volume-holds");
+  await markFormatInUse(client, "volume-holds");
   return updateHold(client, volumeName, (hold) => {
     if (hold === undefined) return { version: 1, ...request, since: rfc3339(clock.now()) };
     if (hold.operation === request.operation && canonicalJson(hold.data) === canonicalJson(request.data)) return hold;
-    throw heldError(volumeName, hold);
+    throw volumeHeldError(volumeName, hold);
   });
 }
 
 const canonicalJson = (data: VolumeHold["data"]) => JSON.stringify(Object.entries(data ?? {}).sort());
 
-export const heldError = (volumeName: string, hold: VolumeHold): StatusError =>
+export const volumeHeldError = (volumeName: string, hold: VolumeHold): StatusError =>
   new StatusError(409, "VolumeHeld", `cannot change volume "${volumeName}": ${describeHold(hold)}`);
 
 /** Stops the pods of a single held volume. See `stopGroupPods`. */
@@ -104,7 +104,7 @@ export async function stopGroupPods(
   members: readonly GroupMember[],
   options: GroupStopOptions,
 ): Promise<void> {
-  const { client, caller } = cluster;
+  const { client, nodeRpc } = cluster;
   const { signal } = options;
   const seenPodUids = new Set<string>();
   const podsByMember: (GroupMember & { readonly pods: readonly Observed<Pod>[] })[] = [];
@@ -117,13 +117,13 @@ export async function stopGroupPods(
     podsByMember.push({ ...member, pods: pods.filter(({ metadata }) => !seenPodUids.has(metadata.uid)) });
     for (const { metadata } of pods) seenPodUids.add(metadata.uid);
   }
-  for (const { volumeName, pods } of podsByMember) await savePods(client, volumeName, pods);
+  for (const { volumeName, pods } of podsByMember) await savePodsInHold(client, volumeName, pods);
   const heldVolumes = podsByMember.map(({ volumeName, nodeName, pods }) => ({
     subject: `volume "${volumeName}"`,
     pods,
     async whyInUse() {
       if (nodeName === undefined) return undefined;
-      const { isInUse } = await caller.call(nodeName, volumeUse, { volumeName }, signal && { signal });
+      const { isInUse } = await nodeRpc.call(nodeName, volumeInUseOperation, { volumeName }, signal && { signal });
       return isInUse ? `a container on node "${nodeName}" still uses it` : undefined;
     },
   }));
@@ -136,7 +136,7 @@ export async function stopGroupPods(
  */
 export async function releaseHold({ client, clock }: Api, volumeName: string, operation: string): Promise<void> {
   const requireOwnHold = (hold: VolumeHold | undefined) => {
-    if (hold !== undefined && hold.operation !== operation) throw heldError(volumeName, hold);
+    if (hold !== undefined && hold.operation !== operation) throw volumeHeldError(volumeName, hold);
     return hold;
   };
   const hold = requireOwnHold(holdOf(await client.get(persistentVolumeKind, { name: volumeName })));
@@ -150,7 +150,7 @@ function throwIfNotStoppable({ metadata, spec }: Volume, pods: readonly Observed
     throw new StatusError(409, "VolumeInUse", `cannot stop the pods of volume "${metadata.name}": ${reason}`);
 }
 
-async function savePods(client: Client, volumeName: string, pods: readonly Observed<Pod>[]): Promise<void> {
+async function savePodsInHold(client: Client, volumeName: string, pods: readonly Observed<Pod>[]): Promise<void> {
   await updateHold(client, volumeName, (hold) => {
     if (hold === undefined)
       throw new StatusError(409, "VolumeNotHeld", `the hold on volume "${volumeName}" was released by another command`);
@@ -169,7 +169,7 @@ export async function updateHold(
     const before = holdOf(volume);
     const after = change(before, volume);
     if (after === before) return volume;
-    const copy = editable(volume);
+    const copy = mutableCopy(volume);
     const { [holdAnnotation]: _, ...otherAnnotations } = copy.metadata.annotations ?? {};
     copy.metadata.annotations =
       after === undefined ? otherAnnotations : { ...otherAnnotations, [holdAnnotation]: JSON.stringify(after) };

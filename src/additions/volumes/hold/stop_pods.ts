@@ -86,10 +86,10 @@ export async function deletePodsOf(
 
 /** Re-creates the pods that are saved in a hold. Safe to repeat. */
 export async function recreateSavedPods(api: Api, subject: string, hold: VolumeHold | undefined): Promise<void> {
-  for (const saved of hold?.pods ?? []) await recreate(api, subject, saved);
+  for (const saved of hold?.pods ?? []) await recreatePod(api, subject, saved);
 }
 
-async function recreate(
+async function recreatePod(
   { client, clock }: Api,
   subject: string,
   { uid, manifest }: NonNullable<VolumeHold["pods"]>[number],

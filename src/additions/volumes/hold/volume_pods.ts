@@ -2,7 +2,7 @@
 import type { Client } from "../../../client/client.ts";
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
 import { type Pod, podKind } from "../../../kinds/core/pod.ts";
-import { editable, type Observed } from "../../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../../kinds/kind.ts";
 import { lastPodAnnotation } from "../../wherry_api/storage/image_volumes.ts";
 
 /** The pods that are assigned to a node and may still run containers on the volume. */
@@ -58,7 +58,7 @@ export function whyNotStoppable(pod: Observed<Pod>, claimName: string, force: bo
 
 /** A manifest for re-creating the pod. It has no node name, because the volume may have moved. */
 export function manifestOf(pod: Observed<Pod>): Record<string, unknown> {
-  const { metadata, spec } = editable(pod);
+  const { metadata, spec } = mutableCopy(pod);
   const { name, namespace, labels, annotations, ownerReferences } = metadata;
   const { nodeName: _node, ephemeralContainers: _debuggers, priority: _priority, ...portableSpec } = spec;
   return { metadata: { name, namespace, labels, annotations, ownerReferences }, spec: portableSpec };

@@ -4,7 +4,7 @@ import type { PodFiles } from "../../../node/host.ts";
 import { isLocalVolumeInUse } from "../../../node/volumes/local_storage.ts";
 import type { Operation, OperationHandlers } from "../../rpc/operation.ts";
 
-export const volumeUse: Operation<{ volumeName: string }, { isInUse: boolean }> = {
+export const volumeInUseOperation: Operation<{ volumeName: string }, { isInUse: boolean }> = {
   name: "volume-use",
   allowed: "admins",
   request: z.object({ volumeName: z.string().min(1) }),
@@ -16,7 +16,7 @@ export const volumeUse: Operation<{ volumeName: string }, { isInUse: boolean }> 
  * after the pod's containers have exited, so even a force-deleted pod is detected.
  */
 export function serveVolumeUse(handlers: OperationHandlers, files: PodFiles, podsDir: string): void {
-  handlers.handle(volumeUse, async ({ volumeName }) => ({
+  handlers.handle(volumeInUseOperation, async ({ volumeName }) => ({
     isInUse: await isLocalVolumeInUse(files, podsDir, volumeName),
   }));
 }

@@ -17,7 +17,7 @@ type Volume = Observed<PersistentVolume>;
 const timeoutMs = 3000;
 
 /** The copy of a volume on a node other than the holder. */
-export interface OtherCopy {
+export interface NonHolderCopy {
   readonly volume: string;
   /** The age of the newest complete round on the node. Absent if the node has no complete round. */
   readonly ageMs?: number | undefined;
@@ -28,7 +28,12 @@ export interface OtherCopy {
 }
 
 /** Reads the state of the node's copy. Throws if the node does not respond. */
-async function readCopy(reader: StatusReader, node: string, volume: string, record: ReplicaRecord): Promise<OtherCopy> {
+async function readCopy(
+  reader: StatusReader,
+  node: string,
+  volume: string,
+  record: ReplicaRecord,
+): Promise<NonHolderCopy> {
   const otherVolumeNames = (record.group ?? []).filter((name) => name !== volume);
   const statuses = await readGroupStatus(reader, node, [volume, ...otherVolumeNames], timeoutMs);
   // Use the ages that the node reports instead of the record's `copiedAt`. If the node's disk was restored from an
@@ -41,7 +46,7 @@ async function readCopy(reader: StatusReader, node: string, volume: string, reco
  * Returns the standby's replication lag. All writes older than the lag have reached the standby. Returns undefined if
  * the standby has no copy.
  */
-export async function standbyAgeMs(reader: StatusReader, volume: Volume): Promise<number | undefined> {
+export async function readReplicationLagMs(reader: StatusReader, volume: Volume): Promise<number | undefined> {
   const record = replicaRecordOf(volume);
   if (record?.standby === undefined) return undefined;
   return readCopy(reader, record.standby, volume.metadata.name, record).then(
@@ -60,12 +65,12 @@ export async function standbyAgeMs(reader: StatusReader, volume: Volume): Promis
  * Queries the node for copies that the volumes' records may not list. This covers two kinds of volume: those whose
  * holder is not ready, and those that failed over from this node. Returns undefined if the node does not respond.
  */
-export async function readOtherCopies(
+export async function readNonHolderCopies(
   reader: StatusReader,
   node: string,
   readyNodes: readonly string[],
   volumes: readonly Volume[],
-): Promise<OtherCopy[] | undefined> {
+): Promise<NonHolderCopy[] | undefined> {
   const reads = volumes.flatMap((volume) => {
     const record = replicaRecordOf(volume);
     if (record === undefined || record.holder === node) return [];

@@ -6,9 +6,9 @@ import type { Observed } from "../../../kinds/kind.ts";
 import { isReplicated } from "../../../kinds/storage/replicated.ts";
 import { nodeOfVolume } from "../../inventory/volume_items.ts";
 import type { VolumeCluster } from "../cluster.ts";
-import { standbyAgeMs } from "./copy_ages.ts";
+import { readReplicationLagMs } from "./copy_ages.ts";
 import { type VolumeRow, volumeRow } from "./volume_rows.ts";
-import { volumeSizes } from "./volume_sizes.ts";
+import { volumeSizesOperation } from "./volume_sizes.ts";
 
 export interface VolumeList {
   readonly volumes: readonly VolumeRow[];
@@ -26,7 +26,7 @@ export async function listVolumes(
   namespace: string | undefined,
   isVisible = (_volume: Observed<PersistentVolume>) => true,
 ): Promise<VolumeList> {
-  const { client, caller, clock } = cluster;
+  const { client, nodeRpc, clock } = cluster;
   const { items } = await client.listAll(persistentVolumeKind);
   const volumes = items.filter(
     (volume) => (namespace === undefined || volume.spec.claimRef?.namespace === namespace) && isVisible(volume),
@@ -40,7 +40,7 @@ export async function listVolumes(
       const request = {
         volumes: nodeVolumes.map(({ metadata, spec }) => ({ name: metadata.name, path: spec.local?.path })),
       };
-      const measuredSizes = await caller.call(nodeName, volumeSizes, request, { signal: timeout.signal });
+      const measuredSizes = await nodeRpc.call(nodeName, volumeSizesOperation, request, { signal: timeout.signal });
       for (const [name, bytes] of Object.entries(measuredSizes)) sizes.set(name, bytes);
     } catch (error) {
       const reason = timeout.signal.aborted ? `no result within ${timeoutMs / 1000} s` : describeError(error);
@@ -49,14 +49,14 @@ export async function listVolumes(
       timeout.cancel();
     }
   };
-  const [standbyAgesMs] = await Promise.all([
-    Promise.all(volumes.map((volume) => standbyAgeMs(cluster, volume))),
+  const [replicationLagsMs] = await Promise.all([
+    Promise.all(volumes.map((volume) => readReplicationLagMs(cluster, volume))),
     ...[...Map.groupBy(volumes.filter(isMeasurable), nodeOfVolume)].map(measure),
   ]);
   const sortKey = (row: VolumeRow) => `${row.namespace ?? ""} ${row.claim ?? ""} ${row.name}`;
   const rows = volumes
     .map((volume, index) => ({
-      ...volumeRow(volume, standbyAgesMs[index]),
+      ...volumeRow(volume, replicationLagsMs[index]),
       usedBytes: sizes.get(volume.metadata.name),
     }))
     .sort((a, b) => (sortKey(a) < sortKey(b) ? -1 : 1));

@@ -10,7 +10,7 @@ const Request = z.object({
 });
 
 /** Returns the used bytes by volume name. A volume whose data is missing is left out. */
-export const volumeSizes: Operation<z.infer<typeof Request>, Record<string, number>> = {
+export const volumeSizesOperation: Operation<z.infer<typeof Request>, Record<string, number>> = {
   name: "volume-sizes",
   allowed: "admins",
   request: Request,
@@ -22,7 +22,7 @@ export function serveVolumeSizes(
   diskStats: Pick<DiskStats, "usedBytes">,
   pool: Pick<Pool, "hasData" | "usage"> | undefined,
 ): void {
-  handlers.handle(volumeSizes, async ({ volumes }) => {
+  handlers.handle(volumeSizesOperation, async ({ volumes }) => {
     const usedBytesByPath = await diskStats.usedBytes(volumes.flatMap(({ path }) => path ?? []));
     const sizes: Record<string, number> = {};
     for (const { name, path } of volumes) {

@@ -12,7 +12,7 @@ import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import { localPathLocation } from "../../wherry_api/storage/local_path.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { whyNotPlaceable } from "../groups/placement.ts";
-import { checkStoppable, heldError, holdVolume, releaseHold } from "../hold/hold.ts";
+import { checkStoppable, holdVolumeAndStopPods, releaseHold, volumeHeldError } from "../hold/hold.ts";
 import { pinnedNodeOf, readGroup, rejectionError, requireNode, volumeArguments } from "./move_checks.ts";
 import { locationOf } from "./move_record.ts";
 import { inspectDirectory } from "./operations.ts";
@@ -56,7 +56,7 @@ export async function adoptDirectory(
     );
   // A hold is an annotation that keeps pods from using the volume during an operation.
   const hold = holdOf(volume);
-  if (hold !== undefined && hold.operation !== "adopt") throw heldError(volumeName, hold);
+  if (hold !== undefined && hold.operation !== "adopt") throw volumeHeldError(volumeName, hold);
   await requireNode(client, nodeName);
   const path = await chooseDirectory(cluster, volume, oldPath, options);
   if (hold === undefined && oldNode === nodeName && oldPath === path) return path;
@@ -79,13 +79,13 @@ export async function adoptDirectory(
     cancel: `${command} --cancel`,
     data: { nodeName, path },
   };
-  await holdVolume(cluster, volumeName, holdRequest, { ...options, nodeName: oldNodeObject?.metadata.name });
+  await holdVolumeAndStopPods(cluster, volumeName, holdRequest, { ...options, nodeName: oldNodeObject?.metadata.name });
   await relocate(client, volumeName, { nodeName, path }, (current) => {
     const { operation, data } = holdOf(current) ?? {};
     return operation === "adopt" && data?.nodeName === nodeName && data.path === path;
   });
   // Stop the pods again, because a pod that was scheduled to the old node in the meantime could never start there.
-  await holdVolume(cluster, volumeName, holdRequest, { ...options, nodeName: undefined });
+  await holdVolumeAndStopPods(cluster, volumeName, holdRequest, { ...options, nodeName: undefined });
   await releaseHold(cluster, volumeName, "adopt");
   if (localPathLocation(volume) !== undefined && lastSegment(path) !== lastSegment(oldPath))
     report("the volume's reclaim policy is now Retain, because Wherry did not create this directory");
@@ -134,16 +134,16 @@ async function checkGroup(cluster: VolumeCluster, volume: Volume, nodeName: stri
   return warnings;
 }
 
-async function hasDirectory({ caller }: VolumeCluster, volume: Volume): Promise<boolean> {
+async function hasDirectory({ nodeRpc }: VolumeCluster, volume: Volume): Promise<boolean> {
   const { nodeName = "", path } = locationOf(volume) ?? {};
-  const { state } = await caller.call(nodeName, inspectDirectory, { volumeName: volume.metadata.name, path });
+  const { state } = await nodeRpc.call(nodeName, inspectDirectory, { volumeName: volume.metadata.name, path });
   return state === "data" || state === "empty";
 }
 
 const shellQuote = (text: string) => (/^[\w./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
 
 async function chooseDirectory(
-  { caller }: VolumeCluster,
+  { nodeRpc }: VolumeCluster,
   volume: Volume,
   oldPath: string,
   { nodeName, path: requestedPath, allowEmpty }: AdoptOptions,
@@ -154,7 +154,9 @@ async function chooseDirectory(
   // For an undefined path, the node inspects the volume's default location in its storage directory.
   const candidates = path !== undefined ? [path] : localPathLocation(volume) ? [oldPath, undefined] : [oldPath];
   const inspections = await Promise.all(
-    candidates.map((each) => caller.call(nodeName, inspectDirectory, { volumeName: volume.metadata.name, path: each })),
+    candidates.map((each) =>
+      nodeRpc.call(nodeName, inspectDirectory, { volumeName: volume.metadata.name, path: each }),
+    ),
   );
   if (inspections.some(({ containsStorage }) => containsStorage))
     throw rejectionError(

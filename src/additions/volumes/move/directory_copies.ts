@@ -3,7 +3,7 @@
  * stopped. The source node calls the first three methods of `DirectoryCopier`, and the target node calls the others.
  */
 
-export type Bytes = AsyncIterable<Uint8Array>;
+export type ByteStream = AsyncIterable<Uint8Array>;
 
 /**
  * A checksum of a directory's metadata. Equal digests mean equal names, types, sizes, owners, modes, times and link
@@ -20,25 +20,25 @@ export interface Baseline {
    * Streams a list of all subdirectories and all unchanged entries. Stop all writes to the directory before calling
    * this.
    */
-  listUnchanged(signal: AbortSignal): Bytes;
+  listUnchanged(signal: AbortSignal): ByteStream;
   /** Streams an archive of all subdirectories and all changed entries. Call it after `listUnchanged`. */
-  archiveChanges(signal: AbortSignal): Bytes;
+  archiveChanges(signal: AbortSignal): ByteStream;
 }
 
 /**
  * File system operations for the copy. No method follows a symbolic link inside the directory, and streams throw on any
  * failure.
  */
-export interface DirectoryCopies {
+export interface DirectoryCopier {
   /** Records the directory's state before the first pass. */
   recordBaseline(path: string, signal: AbortSignal): Promise<Baseline>;
   /** Streams an archive of the directory. With `isLive`, files may change or disappear while they are read. */
-  archive(path: string, isLive: boolean, signal: AbortSignal): Bytes;
+  archive(path: string, isLive: boolean, signal: AbortSignal): ByteStream;
   summarize(path: string, signal: AbortSignal): Promise<DirectorySummary>;
 
-  extract(path: string, archive: Bytes, signal: AbortSignal): Promise<void>;
+  extract(path: string, archive: ByteStream, signal: AbortSignal): Promise<void>;
   /** Deletes everything that is not in the stream from `Baseline.listUnchanged`. */
-  prune(path: string, unchanged: Bytes, signal: AbortSignal): Promise<void>;
+  prune(path: string, unchanged: ByteStream, signal: AbortSignal): Promise<void>;
   /** Writes the directory's data to the disk. */
   sync(path: string, signal: AbortSignal): Promise<void>;
   /** Renames the directory, durably. */

@@ -2,7 +2,7 @@ import { expect, setDefaultTimeout, test } from "bun:test";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
-import { editable } from "../../../kinds/kind.ts";
+import { mutableCopy } from "../../../kinds/kind.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
 import { simulationTimeoutMs } from "../../../sim/limits.test_support.ts";
 import { simulate } from "../../../sim/simulation.ts";
@@ -17,7 +17,7 @@ setDefaultTimeout(simulationTimeoutMs);
 
 /** A simulated two-node cluster with one volume and one database pod that uses it. */
 type MoveFixture = Awaited<ReturnType<typeof startMoveFixture>>;
-const noReports = { report: () => {} };
+const quietOptions = { report: () => {} };
 const withMoveFixture = (body: (fixture: MoveFixture) => Promise<void>, restartPolicy?: string) =>
   simulate(1, async (sim) => body(await startMoveFixture(sim, restartPolicy)));
 const errorOf = ({ run }: MoveFixture, work: Promise<unknown>) => run(work.then(() => "no error", String));
@@ -40,10 +40,10 @@ test("moves a volume with its latest writes, and re-creates its pod on the targe
     const report = (line: string) => {
       if (line.startsWith("stopping pod")) fixture.disks.n1.directories.set(fixture.path, "ledger and more");
     };
-    expect(await fixture.run(moveVolume(fixture.cluster, fixture.name, "n2", { report }))).toBe(true);
+    expect(await fixture.run(moveVolume(fixture.cluster, fixture.volumeName, "n2", { report }))).toBe(true);
     await expectVolumeOnlyOn(fixture, "n2", "ledger and more");
     expect(fixture.disks.n1.trash).toEqual(["ledger and more"]);
-    expect(await fixture.run(moveVolume(fixture.cluster, fixture.name, "n2", noReports))).toBe(false);
+    expect(await fixture.run(moveVolume(fixture.cluster, fixture.volumeName, "n2", quietOptions))).toBe(false);
     const { volumes } = await fixture.run(listVolumes(fixture.cluster, "default"));
     expect(volumes).toMatchObject([{ claim: "data", node: "n2", usedBytes: 15 }]);
     fixture.nodes.stop("n2");
@@ -55,11 +55,11 @@ test("moves a volume with its latest writes, and re-creates its pod on the targe
 test("a move re-creates a pod even if its spec fails a newer validation rule", async () => {
   await withMoveFixture(async (fixture) => {
     const { client } = fixture.cluster;
-    const { spec } = editable(await fixture.run(client.get(podKind, dbPod)));
+    const { spec } = mutableCopy(await fixture.run(client.get(podKind, dbPod)));
     await fixture.run(client.delete(podKind, dbPod, { gracePeriodSeconds: 0 }));
     spec.hostAliases = [{ ip: "::ffff:192.0.2.1", hostnames: ["a"] }];
     await fixture.run(client.create(podKind, { metadata: dbPod, spec }, { restored: true }));
-    expect(await fixture.run(moveVolume(fixture.cluster, fixture.name, "n2", noReports))).toBe(true);
+    expect(await fixture.run(moveVolume(fixture.cluster, fixture.volumeName, "n2", quietOptions))).toBe(true);
     await expectVolumeOnlyOn(fixture, "n2");
   });
 });
@@ -70,19 +70,21 @@ test.each(["finished", "cancelled"])("after a power cut at any step, a move can 
     for (let step = 1; ; step++) {
       const to: "n1" | "n2" = from === "n1" ? "n2" : "n1";
       const { cluster, died } = fixture.crashingClient(step);
-      if ((await fixture.run(Promise.race([died, moveVolume(cluster, fixture.name, to, noReports)]))) !== "died")
+      if (
+        (await fixture.run(Promise.race([died, moveVolume(cluster, fixture.volumeName, to, quietOptions)]))) !== "died"
+      )
         return expect(step).toBeGreaterThan(10);
       await fixture.restartNode("n1");
       await fixture.restartNode("n2");
       const hasSwitched = localPathLocation(await fixture.volume())?.nodeName === to;
       if (recovery === "cancelled" && !hasSwitched)
-        await fixture.run(cancelMove(fixture.cluster, fixture.name, noReports));
+        await fixture.run(cancelMove(fixture.cluster, fixture.volumeName, quietOptions));
       else {
         if (hasSwitched && holdOf(await fixture.volume()))
-          expect(await errorOf(fixture, cancelMove(fixture.cluster, fixture.name, noReports))).toContain(
+          expect(await errorOf(fixture, cancelMove(fixture.cluster, fixture.volumeName, quietOptions))).toContain(
             "finish the move with",
           );
-        await fixture.run(moveVolume(fixture.cluster, fixture.name, to, noReports));
+        await fixture.run(moveVolume(fixture.cluster, fixture.volumeName, to, quietOptions));
         from = to;
       }
       await expectVolumeOnlyOn(fixture, from);
@@ -93,13 +95,13 @@ test.each(["finished", "cancelled"])("after a power cut at any step, a move can 
 test("rolls back the move if the data stream is interrupted", async () => {
   await withMoveFixture(async (fixture) => {
     fixture.nodes.truncateNextResponse("move-read", 20);
-    expect(await errorOf(fixture, moveVolume(fixture.cluster, fixture.name, "n2", noReports))).toContain(
+    expect(await errorOf(fixture, moveVolume(fixture.cluster, fixture.volumeName, "n2", quietOptions))).toContain(
       "the stream was cut",
     );
     await expectVolumeOnlyOn(fixture, "n1");
     const report = (line: string) =>
       line.startsWith("stopping pod") && fixture.nodes.truncateNextResponse("move-read", 7);
-    expect(await errorOf(fixture, moveVolume(fixture.cluster, fixture.name, "n2", { report }))).toContain(
+    expect(await errorOf(fixture, moveVolume(fixture.cluster, fixture.volumeName, "n2", { report }))).toContain(
       "was cancelled",
     );
     await expectVolumeOnlyOn(fixture, "n1");
@@ -108,9 +110,9 @@ test("rolls back the move if the data stream is interrupted", async () => {
 
 test("rejects an impossible move before stopping any pod", async () => {
   await withMoveFixture(async (fixture) => {
-    const { cluster, client, name, disks, run } = fixture;
+    const { cluster, client, volumeName, disks, run } = fixture;
     const { uid } = (await run(client.get(podKind, dbPod))).metadata;
-    const move = (to = "n2") => errorOf(fixture, moveVolume(cluster, name, to, noReports));
+    const move = (to = "n2") => errorOf(fixture, moveVolume(cluster, volumeName, to, quietOptions));
     expect(await move("n3")).toContain('there is no node "n3"');
     disks.n2.freeBytes = 1000;
     expect(await move()).toContain("1.0 kB free");
@@ -118,9 +120,11 @@ test("rejects an impossible move before stopping any pod", async () => {
     expect(await move()).toContain("already exists");
     disks.n1.directories.clear();
     expect(await move()).toContain("is missing");
-    await run(takeHold(cluster, name, { operation: "rollback", reason: "it is rolled back", finish: "roll it back" }));
+    await run(
+      takeHold(cluster, volumeName, { operation: "rollback", reason: "it is rolled back", finish: "roll it back" }),
+    );
     expect(await move()).toContain('finish it with "roll it back"');
-    const changed = editable(await fixture.volume());
+    const changed = mutableCopy(await fixture.volume());
     changed.spec.local = { path: "/elsewhere" };
     expect(await errorOf(fixture, client.update(persistentVolumeKind, changed))).toContain("immutable");
     expect((await run(client.get(podKind, dbPod))).metadata).toMatchObject({ uid });
@@ -133,18 +137,18 @@ test("a running pod with restartPolicy Never is stopped only with force", async 
     await fixture.run(
       fixture.client.patch(podKind, dbPod, "application/merge-patch+json", { status }, { subresource: "status" }),
     );
-    expect(await errorOf(fixture, moveVolume(fixture.cluster, fixture.name, "n2", noReports))).toContain(
+    expect(await errorOf(fixture, moveVolume(fixture.cluster, fixture.volumeName, "n2", quietOptions))).toContain(
       "must not run twice",
     );
-    await fixture.run(moveVolume(fixture.cluster, fixture.name, "n2", { ...noReports, force: true }));
+    await fixture.run(moveVolume(fixture.cluster, fixture.volumeName, "n2", { ...quietOptions, force: true }));
     await expectVolumeOnlyOn(fixture, "n2");
   }, "Never");
 });
 
 test("a renamed node can adopt a volume's directory after the old node is deleted", async () => {
   await withMoveFixture(async (fixture) => {
-    const { cluster, client, name, disks, run } = fixture;
-    const adopt = (path?: string) => adoptDirectory(cluster, name, { ...noReports, nodeName: "n2", path });
+    const { cluster, client, volumeName, disks, run } = fixture;
+    const adopt = (path?: string) => adoptDirectory(cluster, volumeName, { ...quietOptions, nodeName: "n2", path });
     fixture.stopN1();
     fixture.nodes.stop("n1");
     disks.n1.directories.clear();

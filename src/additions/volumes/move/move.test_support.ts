@@ -10,9 +10,9 @@ import type { Simulation } from "../../../sim/simulation.ts";
 import { FakeNodes } from "../../rpc/nodes.test_support.ts";
 import { localPathClass, localPathVolume } from "../../wherry_api/storage/local_path.ts";
 import type { VolumeCluster } from "../cluster.ts";
-import { volumeUse } from "../hold/volume_use.ts";
+import { volumeInUseOperation } from "../hold/volume_use.ts";
 import { serveVolumeSizes } from "../listing/volume_sizes.ts";
-import type { Bytes, DirectoryCopies } from "./directory_copies.ts";
+import type { ByteStream, DirectoryCopier } from "./directory_copies.ts";
 import { NodeMoves } from "./node_moves.ts";
 
 /** A node's disk, on which each directory's contents are a single string. */
@@ -22,8 +22,8 @@ export class MemoryDisk {
   freeBytes = 1e12;
 }
 
-function memoryCopies({ directories }: MemoryDisk): DirectoryCopies {
-  async function* archive(path: string): Bytes {
+function inMemoryCopier({ directories }: MemoryDisk): DirectoryCopier {
+  async function* archive(path: string): ByteStream {
     for (const character of directories.get(path) ?? "") yield new TextEncoder().encode(character);
   }
   return {
@@ -52,13 +52,13 @@ export const dbPod = { namespace: "default", name: "db" };
  * the string "ledger".
  */
 export async function startMoveFixture(sim: Simulation, restartPolicy = "Always") {
-  const plane = await startControlPlane(sim);
-  const { client, clock } = plane;
+  const controlPlane = await startControlPlane(sim);
+  const { client, clock } = controlPlane;
   const run = <T>(work: Promise<T>) => clock.complete(work, 600_000);
   const nodes = new FakeNodes(clock);
   const disks = { n1: new MemoryDisk(), n2: new MemoryDisk() };
-  const stopN1 = await plane.addNode("n1");
-  await plane.addNode("n2");
+  const stopN1 = await controlPlane.addNode("n1");
+  await controlPlane.addNode("n2");
 
   const restartNode = (nodeName: "n1" | "n2") => {
     nodes.stop(nodeName);
@@ -69,10 +69,10 @@ export async function startMoveFixture(sim: Simulation, restartPolicy = "Always"
       client,
       clock,
       log: sim.log,
-      caller: nodes.caller,
+      nodeRpc: nodes.nodeRpc,
       baseDirectory: `/${nodeName}`,
       files: { kindOf: async (path) => (directories.has(path) ? "directory" : undefined) },
-      loadCopier: async () => memoryCopies(disk),
+      loadCopier: async () => inMemoryCopier(disk),
       directories: {
         create: async (path) => void directories.set(path, ""),
         remove: async (path) => void directories.delete(path),
@@ -97,10 +97,10 @@ export async function startMoveFixture(sim: Simulation, restartPolicy = "Always"
     });
     const handlers = nodes.node(nodeName);
     moves.serve(handlers);
-    handlers.handle(volumeUse, async () => ({ isInUse: false }));
+    handlers.handle(volumeInUseOperation, async () => ({ isInUse: false }));
     const usedBytes = async () => new Map([...directories].map(([path, data]) => [path, data.length]));
     serveVolumeSizes(handlers, { usedBytes }, undefined);
-    return run(moves.removeStaging());
+    return run(moves.removeStaleStaging());
   };
   await restartNode("n1");
   await restartNode("n2");
@@ -147,7 +147,7 @@ export async function startMoveFixture(sim: Simulation, restartPolicy = "Always"
       resolve("died");
       return new Promise(() => {});
     };
-    const transport = inProcessTransport(plane.core, componentIdentity("cli", "system:masters"), "cli");
+    const transport = inProcessTransport(controlPlane.core, componentIdentity("cli", "system:masters"), "cli");
     const cluster: VolumeCluster = {
       clock,
       client: new Client({
@@ -156,14 +156,14 @@ export async function startMoveFixture(sim: Simulation, restartPolicy = "Always"
         send: (call) =>
           call.verb === "get" || call.verb === "list" ? transport.send(call) : countRequest(transport.send(call)),
       }),
-      caller: { ...nodes.adminCaller, call: (...call) => countRequest(nodes.adminCaller.call(...call)) },
+      nodeRpc: { ...nodes.adminRpc, call: (...call) => countRequest(nodes.adminRpc.call(...call)) },
     };
     return { cluster, died };
   };
 
   return {
-    cluster: { client, clock, caller: nodes.adminCaller },
-    name: metadata.name,
+    cluster: { client, clock, nodeRpc: nodes.adminRpc },
+    volumeName: metadata.name,
     volume: () => run(client.get(persistentVolumeKind, metadata)),
     podNode: () => run(podNode()),
     ...{ client, clock, nodes, disks, path, run, restartNode, crashingClient, stopN1 },

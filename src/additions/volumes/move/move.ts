@@ -24,7 +24,7 @@ import {
 } from "../../wherry_api/storage/image_volumes.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { releaseGroup, takeGroupHold } from "../hold/group_hold.ts";
-import { checkStoppable, heldError, stopGroupPods, updateHold } from "../hold/hold.ts";
+import { checkStoppable, stopGroupPods, updateHold, volumeHeldError } from "../hold/hold.ts";
 import { cancelSwitchover, prepareStandby, switchOver } from "../replication/switchover.ts";
 import { checkDirectories, checkGroupFits, readGroup, rejectionError, volumeArguments } from "./move_checks.ts";
 import { locationOf, type MoveRecord, moveRecordOf } from "./move_record.ts";
@@ -67,7 +67,7 @@ export async function moveVolume(
     const [hold, move] = [holdOf(member), moveRecordOf(member)];
     // Skip replicated volumes here, because the switchover checks their holds itself.
     if (hold !== undefined && !isReplicated(member) && (move?.to !== to || move.cancelled))
-      throw heldError(member.metadata.name, hold);
+      throw volumeHeldError(member.metadata.name, hold);
   }
   const alreadyHeld = movingVolumesIn(members);
   const notOnTarget = members.filter((member) => (nodeOfVolume(member) ?? to) !== to);
@@ -93,7 +93,7 @@ export async function moveVolume(
     const { name, deletionTimestamp } = member.metadata;
     if (deletionTimestamp !== undefined) throw rejectionError(`volume "${name}" is being deleted`);
     const hold = holdOf(member);
-    if (hold !== undefined) throw heldError(name, hold);
+    if (hold !== undefined) throw volumeHeldError(name, hold);
     await checkStoppable(client, name, force);
   }
   const transfers = await checkDirectories(cluster, unheldLocalVolumes, to);
@@ -109,7 +109,7 @@ export async function moveVolume(
   for (const { volumeName, from, usedBytes } of transfers) {
     report(`copying ${formatBytes(usedBytes)} from ${from} to ${to} while the pods run`);
     const onProgress = ({ bytes }: { readonly bytes: number }) => options.onProgress?.(bytes, usedBytes);
-    await cluster.caller.call(to, copyLive, { volumeName, id: attemptId }, { onProgress });
+    await cluster.nodeRpc.call(to, copyLive, { volumeName, id: attemptId }, { onProgress });
   }
 
   const sharedMoveFields = {
@@ -121,10 +121,12 @@ export async function moveVolume(
   await holdForMove(cluster, newlyHeld, `wherry volume move ${volumeArguments(volume)}`);
   const moving = [...alreadyHeld, ...newlyHeld];
   try {
-    const switched = members.filter((member) => !notOnTarget.includes(member)).map(({ metadata }) => metadata.name);
+    const namesOnTarget = members
+      .filter((member) => !notOnTarget.includes(member))
+      .map(({ metadata }) => metadata.name);
     await switchDirectories(
       cluster,
-      moving.filter((each) => !switched.includes(each.volumeName)),
+      moving.filter((each) => !namesOnTarget.includes(each.volumeName)),
       attemptId,
       options,
     );
@@ -195,7 +197,7 @@ async function holdForMove(
 async function switchDirectories(
   cluster: VolumeCluster,
   moving: readonly MovingVolume[],
-  id: string,
+  attemptId: string,
   options: MoveOptions,
 ) {
   await stopGroupPods(
@@ -204,7 +206,7 @@ async function switchDirectories(
     options,
   );
   for (const { volumeName, to } of moving) {
-    const { bytes } = await cluster.caller.call(to, copyRemainder, { volumeName, id });
+    const { bytes } = await cluster.nodeRpc.call(to, copyRemainder, { volumeName, id: attemptId });
     options.report(`copied the remaining ${formatBytes(bytes)} and verified the copy`);
   }
   for (const { volumeName, to, toPath } of moving)
@@ -220,7 +222,8 @@ async function finishMove(
   options: MoveOptions,
 ): Promise<void> {
   await stopMisplacedPods(cluster, moving, options);
-  for (const { volumeName, from, fromPath } of moving) await discard(cluster, volumeName, from, fromPath, options);
+  for (const { volumeName, from, fromPath } of moving)
+    await discardUnusedCopy(cluster, volumeName, from, fromPath, options);
   await releaseGroup(cluster, namesOf(moving), "move");
 }
 
@@ -257,16 +260,16 @@ async function stopMisplacedPods(cluster: VolumeCluster, moving: readonly Moving
  */
 export async function cancelMove(cluster: VolumeCluster, volumeName: string, options: MoveOptions): Promise<boolean> {
   const { client } = cluster;
-  let wasSwitching = false;
+  let hasCancelledSwitchover = false;
   for (const { metadata } of (await readMembers(client, volumeName)).members.filter(isReplicated))
-    if (await cancelSwitchover(cluster, metadata.name)) wasSwitching = true;
+    if (await cancelSwitchover(cluster, metadata.name)) hasCancelledSwitchover = true;
   const { volume, members } = await readMembers(client, volumeName);
   const moving = movingVolumesIn(members);
   const [first] = moving;
   if (first === undefined) {
     const otherHold = holdOf(volume);
-    if (otherHold !== undefined && !wasSwitching) throw heldError(volumeName, otherHold);
-    return wasSwitching;
+    if (otherHold !== undefined && !hasCancelledSwitchover) throw volumeHeldError(volumeName, otherHold);
+    return hasCancelledSwitchover;
   }
   const isSwitched = (name: string) =>
     members.some((member) => member.metadata.name === name && (nodeOfVolume(member) ?? first.to) === first.to);
@@ -303,20 +306,20 @@ export async function cancelMove(cluster: VolumeCluster, volumeName: string, opt
     switched.push(each);
   }
   if (switched.length > 0) await stopMisplacedPods(cluster, switched, options);
-  for (const { volumeName: name, to, toPath } of moving) await discard(cluster, name, to, toPath, options);
+  for (const { volumeName: name, to, toPath } of moving) await discardUnusedCopy(cluster, name, to, toPath, options);
   await releaseGroup(cluster, namesOf(moving), "move");
   return true;
 }
 
 /** Discards the unused copy on a node. A failure is only a warning, so that it does not keep the pods stopped. */
-async function discard(
-  { caller }: VolumeCluster,
+async function discardUnusedCopy(
+  { nodeRpc }: VolumeCluster,
   volumeName: string,
   nodeName: string,
   path: string,
   { report }: MoveOptions,
 ): Promise<void> {
-  await caller.call(nodeName, discardCopy, { volumeName }).catch((error: unknown) => {
+  await nodeRpc.call(nodeName, discardCopy, { volumeName }).catch((error: unknown) => {
     report(`Warning: an unused copy may remain at ${path} on ${nodeName}: ${describeError(error)}`);
   });
 }

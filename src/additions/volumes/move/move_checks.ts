@@ -12,7 +12,7 @@ import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { whyNotPlaceable } from "../groups/placement.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
-import { volumeSizes } from "../listing/volume_sizes.ts";
+import { volumeSizesOperation } from "../listing/volume_sizes.ts";
 import { parentOf } from "../paths.ts";
 import { locationOf } from "./move_record.ts";
 import { inspectDirectory } from "./operations.ts";
@@ -100,7 +100,7 @@ export interface Transfer {
  * not exist yet.
  */
 export async function checkDirectories(
-  { caller }: VolumeCluster,
+  { nodeRpc }: VolumeCluster,
   volumes: readonly Volume[],
   to: string,
 ): Promise<Transfer[]> {
@@ -111,8 +111,8 @@ export async function checkDirectories(
     const { name: volumeName } = volume.metadata;
     const { nodeName: from = "", path: fromPath = "" } = locationOf(volume) ?? {};
     const [sizes, target] = await Promise.all([
-      caller.call(from, volumeSizes, { volumes: [{ name: volumeName, path: fromPath }] }),
-      caller.call(to, inspectDirectory, { volumeName }),
+      nodeRpc.call(from, volumeSizesOperation, { volumes: [{ name: volumeName, path: fromPath }] }),
+      nodeRpc.call(to, inspectDirectory, { volumeName }),
     ]);
     const usedBytes = sizes[volumeName];
     if (usedBytes === undefined)

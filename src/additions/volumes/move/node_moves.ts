@@ -17,19 +17,19 @@ import { KeyedMutex } from "../../../node/csi/keyed_mutex.ts";
 import type { PodFiles } from "../../../node/host.ts";
 import type { DockerVolumes } from "../../../node/image_volumes/docker_volumes.ts";
 import type { StorageDirectories } from "../../../node/local_path/storage_directories.ts";
-import type { NodeCaller, OperationContext, OperationHandlers } from "../../rpc/operation.ts";
+import type { NodeRpcClient, OperationContext, OperationHandlers } from "../../rpc/operation.ts";
 import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import { parentOf } from "../paths.ts";
 import type { Trash } from "../trash/trash.ts";
-import type { Baseline, Bytes, DirectoryCopies } from "./directory_copies.ts";
+import type { Baseline, ByteStream, DirectoryCopier } from "./directory_copies.ts";
 import { locationOf, moveRecordOf } from "./move_record.ts";
 import {
   type CopyProgress,
   copyLive,
   copyRemainder,
+  type DirectoryInspection,
   type DownloadPart,
   discardCopy,
-  type Inspection,
   inspectDirectory,
   readVolume,
   summarizeVolume,
@@ -41,13 +41,13 @@ export interface NodeMovesOptions {
   /** The directory in which this node provisions volumes, unless their StorageClass sets the `nodePath` parameter. */
   readonly baseDirectory: string;
   readonly client: Client;
-  readonly caller: NodeCaller;
+  readonly nodeRpc: NodeRpcClient;
   readonly clock: Clock;
   readonly log: Log;
   readonly files: Pick<PodFiles, "kindOf">;
   readonly directories: StorageDirectories;
   /** Loads the file copying implementation, which is imported on first use. */
-  readonly loadCopier: () => Promise<DirectoryCopies>;
+  readonly loadCopier: () => Promise<DirectoryCopier>;
   readonly trash: Pick<Trash, "put">;
   /** Absent if the container runtime does not support Docker volumes. */
   readonly docker?: Pick<DockerVolumes, "exists" | "ensure" | "remove"> | undefined;
@@ -87,7 +87,7 @@ export class NodeMoves {
    * Used on the target node: the attempts that have finished their first pass, by volume name. Their files are in the
    * staging directory.
    */
-  readonly #staged = new Map<string, { readonly id: string; readonly timer: Timer }>();
+  readonly #stagedAttempts = new Map<string, { readonly id: string; readonly timer: Timer }>();
 
   constructor(options: NodeMovesOptions) {
     this.#options = options;
@@ -112,14 +112,14 @@ export class NodeMoves {
   }
 
   /** Removes the partial copies that a crash left. They are never resumed, and the source still has the data. */
-  async removeStaging(): Promise<void> {
+  async removeStaleStaging(): Promise<void> {
     const { client, directories, baseDirectory } = this.#options;
     const classes = (await client.list(storageClassKind)).items;
     for (const base of new Set([baseDirectory, ...classes.flatMap(({ parameters }) => parameters?.nodePath ?? [])]))
       for (const name of (await directories.list(base)).filter((each) => each.startsWith(`${stagingPrefix}pvc-`))) {
         const volumeName = name.slice(stagingPrefix.length);
         await this.#mutex.run(volumeName, async () => {
-          if (!this.#staged.has(volumeName)) await directories.remove(`${base}/${name}`);
+          if (!this.#stagedAttempts.has(volumeName)) await directories.remove(`${base}/${name}`);
         });
       }
   }
@@ -161,7 +161,7 @@ export class NodeMoves {
     return path;
   }
 
-  async #inspect(path: string): Promise<Inspection> {
+  async #inspect(path: string): Promise<DirectoryInspection> {
     const { files, directories, baseDirectory } = this.#options;
     const baseFields = { path, containsStorage: `${baseDirectory}/`.startsWith(`${path}/`) };
     const kind = await files.kindOf(path);
@@ -184,7 +184,7 @@ export class NodeMoves {
    * Streams data to the target node. "live" is the first pass. The second pass is either "unchanged" (a file list)
    * followed by "changes", or "all" (a new full copy).
    */
-  async *#read({ volumeName, id, part }: Attempt & { readonly part: DownloadPart }, signal: AbortSignal): Bytes {
+  async *#read({ volumeName, id, part }: Attempt & { readonly part: DownloadPart }, signal: AbortSignal): ByteStream {
     const copier = await this.#options.loadCopier();
     const path = await this.#sourcePath(volumeName);
     const dropBaseline = () => {
@@ -217,11 +217,11 @@ export class NodeMoves {
    * the bytes downloaded so far.
    */
   #downloader(source: string, attempt: Attempt, { signal, report }: OperationContext<CopyProgress>) {
-    const { caller, clock } = this.#options;
+    const { nodeRpc, clock } = this.#options;
     const copied = { bytes: 0 };
     let reportedMs = clock.monotonicMs();
-    async function* download(part: DownloadPart): Bytes {
-      for await (const chunk of await caller.stream(source, readVolume, { ...attempt, part }, signal)) {
+    async function* download(part: DownloadPart): ByteStream {
+      for await (const chunk of await nodeRpc.stream(source, readVolume, { ...attempt, part }, signal)) {
         yield chunk;
         copied.bytes += chunk.length;
         if (clock.monotonicMs() - reportedMs < reportEveryMs) continue;
@@ -233,8 +233,8 @@ export class NodeMoves {
   }
 
   async #clearStaging(volumeName: string, staging: string): Promise<void> {
-    this.#staged.get(volumeName)?.timer.cancel();
-    this.#staged.delete(volumeName);
+    this.#stagedAttempts.get(volumeName)?.timer.cancel();
+    this.#stagedAttempts.delete(volumeName);
     await this.#options.directories.remove(staging);
   }
 
@@ -266,17 +266,17 @@ export class NodeMoves {
     const abandon = () =>
       this.#mutex
         .run(volumeName, async () => {
-          if (this.#staged.get(volumeName)?.id === id) await this.#clearStaging(volumeName, staging);
+          if (this.#stagedAttempts.get(volumeName)?.id === id) await this.#clearStaging(volumeName, staging);
         })
         .catch((error: unknown) => log.warn("cannot remove a partial copy", { staging, error: describeError(error) }));
-    this.#staged.set(volumeName, { id, timer: clock.schedule(abandonAfterMs, abandon) });
+    this.#stagedAttempts.set(volumeName, { id, timer: clock.schedule(abandonAfterMs, abandon) });
     return copied;
   }
 
   async #copyRemainder(attempt: Attempt, context: OperationContext<CopyProgress>): Promise<CopyProgress> {
     const { volumeName, id } = attempt;
     const { signal } = context;
-    const { nodeName, caller, directories, docker, log } = this.#options;
+    const { nodeName, nodeRpc, directories, docker, log } = this.#options;
     const copier = await this.#options.loadCopier();
     const volume = await this.#getVolume(volumeName);
     const move = moveRecordOf(volume);
@@ -286,7 +286,7 @@ export class NodeMoves {
     const { download, copied } = this.#downloader(move.from, attempt, context);
     const verify = async (path: string) => {
       const [sourceSummary, targetSummary] = await Promise.all([
-        caller.call(move.from, summarizeVolume, { volumeName }, { signal }),
+        nodeRpc.call(move.from, summarizeVolume, { volumeName }, { signal }),
         copier.summarize(path, signal),
       ]);
       if (sourceSummary.digest === targetSummary.digest) return;
@@ -317,7 +317,7 @@ export class NodeMoves {
       const { state } = await this.#inspect(move.toPath);
       if (state !== "missing" && (state !== "empty" || dockerVolume === undefined)) await verify(move.toPath);
       else {
-        if (this.#staged.get(volumeName)?.id !== id || !(await copyChanges())) {
+        if (this.#stagedAttempts.get(volumeName)?.id !== id || !(await copyChanges())) {
           await this.#recreateStaging(volume, staging);
           await copier.extract(staging, download("all"), signal);
           await verify(staging);
@@ -336,7 +336,7 @@ export class NodeMoves {
   }
 
   async #discard(volumeName: string): Promise<object> {
-    const { nodeName, caller, trash, docker } = this.#options;
+    const { nodeName, nodeRpc, trash, docker } = this.#options;
     const volume = await this.#getVolume(volumeName);
     const move = moveRecordOf(volume);
     const current = this.#requireLocation(volume);
@@ -346,7 +346,7 @@ export class NodeMoves {
     if (!isSource && !(move.to === nodeName && move.cancelled)) return {};
     // Confirm that the other node has the data before discarding this copy. The copy normally goes to the trash, but is
     // deleted permanently if the trash is turned off.
-    const { state } = await caller.call(current.nodeName, inspectDirectory, { volumeName, path: current.path });
+    const { state } = await nodeRpc.call(current.nodeName, inspectDirectory, { volumeName, path: current.path });
     if (state !== "data" && state !== "empty")
       throw moveRejectedError(
         `the directory ${current.path} is missing on node "${current.nodeName}", so this copy is kept`,

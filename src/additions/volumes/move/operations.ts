@@ -10,24 +10,24 @@ const VolumeRequest = z.object({ volumeName: nonEmptyString });
 type VolumeRequest = z.infer<typeof VolumeRequest>;
 const Empty = z.object({});
 
-const Inspection = z.object({
+const DirectoryInspection = z.object({
   path: z.string(),
   state: z.enum(["missing", "empty", "data", "notDirectory"]),
   freeBytes: z.number(),
   /** True if the path is or contains the directory in which the node provisions its volumes. */
   containsStorage: z.boolean(),
 });
-export type Inspection = z.infer<typeof Inspection>;
+export type DirectoryInspection = z.infer<typeof DirectoryInspection>;
 
 /**
  * Reports the state and free space of a directory. `path` defaults to the directory that the node would provision for
  * the volume.
  */
-export const inspectDirectory: Operation<VolumeRequest & { path?: string | undefined }, Inspection> = {
+export const inspectDirectory: Operation<VolumeRequest & { path?: string | undefined }, DirectoryInspection> = {
   name: "directory-inspect",
   allowed: "admins",
   request: VolumeRequest.extend({ path: z.string().startsWith("/").optional() }),
-  result: Inspection,
+  result: DirectoryInspection,
 };
 
 const CopyProgress = z.object({ bytes: z.number() });

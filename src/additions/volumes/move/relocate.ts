@@ -6,7 +6,7 @@ import type { Client } from "../../../client/client.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
-import { editable, type Observed } from "../../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../../kinds/kind.ts";
 import { isConflict, isNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
 import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
 import { imageVolumeKey, imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
@@ -25,7 +25,7 @@ interface Location {
 
 /** Returns a copy of the PersistentVolume that points at the given node and directory. */
 export function withLocation(volume: Volume, { nodeName, path }: Location) {
-  const copy = editable(volume);
+  const copy = mutableCopy(volume);
   const requirement = { key: "kubernetes.io/hostname", operator: "In", values: [nodeName] };
   copy.spec.nodeAffinity = { required: { nodeSelectorTerms: [{ matchExpressions: [requirement] }] } };
   copy.spec.local = { ...copy.spec.local, path };

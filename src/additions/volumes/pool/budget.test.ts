@@ -11,16 +11,16 @@ const gibibyte = 2 ** 30;
  * in an image file on a 100 GiB disk. `isImageFs` means that this disk is also the kubelet's imagefs.
  */
 function budgetInput(
-  total: number,
-  free: number,
-  available: number,
+  poolTotalGiB: number,
+  poolFreeGiB: number,
+  diskFreeGiB: number,
   flags: Partial<ThresholdFlags> = {},
   isImageFs = false,
 ) {
   const thresholds = parseThresholds({ ...defaultThresholdFlags, ...flags });
   return {
-    space: { totalBytes: total * gibibyte, freeBytes: free * gibibyte },
-    disk: { sizeBytes: 100 * gibibyte, availableBytes: available * gibibyte, thresholds, isImageFs },
+    space: { totalBytes: poolTotalGiB * gibibyte, freeBytes: poolFreeGiB * gibibyte },
+    disk: { sizeBytes: 100 * gibibyte, availableBytes: diskFreeGiB * gibibyte, thresholds, isImageFs },
     volumes: [{ name: "own", sizeBytes: 50 * gibibyte, usedBytes: 0 }],
     headroomBytes: gibibyte,
   } satisfies BudgetInput;
@@ -48,11 +48,12 @@ test("the image file shrinks when the pool is empty or its disk is nearly full",
 });
 
 test("the pool does not oscillate between growing and shrinking", () => {
-  for (const total of [0.5, 2, 3, 10, 60])
+  for (const poolTotalGiB of [0.5, 2, 3, 10, 60])
     for (const freeShare of [0, 0.05, 0.2, 0.5, 0.9, 1])
-      for (const available of [0, 10, 11.5, 12.6, 15, 16, 39]) {
-        const free = total * freeShare;
-        const inputAfterResize = (delta: number) => budgetInput(total + delta, free + delta, available - delta);
+      for (const diskFreeGiB of [0, 10, 11.5, 12.6, 15, 16, 39]) {
+        const poolFreeGiB = poolTotalGiB * freeShare;
+        const inputAfterResize = (delta: number) =>
+          budgetInput(poolTotalGiB + delta, poolFreeGiB + delta, diskFreeGiB - delta);
         const [growth, shrink] = [planGrowth(inputAfterResize(0)), planShrink(inputAfterResize(0))?.bytes ?? 0];
         if (growth > 0) expect([shrink, planShrink(inputAfterResize(growth / gibibyte))]).toEqual([0, undefined]);
         if (shrink > 0) expect(planGrowth(inputAfterResize(-shrink / gibibyte))).toBe(0);
@@ -70,12 +71,12 @@ test("replication continues when disk space is low, but stops just before pods w
 // The columns are the case, the usage that btrfs counts, the size of the files, and the expected quota. btrfs counts
 // more than the file size after overwrites, so the quota allows for this overhead.
 test.each([
-  ["a volume below half of its size", 40, 40, 100],
-  ["a file that may be overwritten", 64, 64, 132],
-  ["a file that has been overwritten", 127, 64, 195],
-  ["a full volume", 100, 100, 100],
-  ["files that have outgrown the size", 120, 120, 120],
-  ["overhead beyond its limit", 290, 10, 305],
-])("computes the quota of a 100-byte volume for %s", (_, referencedBytes, fileBytes, quotaBytes) => {
+  ["it is less than half full", 40, 40, 100],
+  ["its files need room for future overwrites", 64, 64, 132],
+  ["its files have been overwritten", 127, 64, 195],
+  ["it is full", 100, 100, 100],
+  ["its files exceed 100 bytes", 120, 120, 120],
+  ["the btrfs overhead exceeds the allowed maximum", 290, 10, 305],
+])("computes the quota of a 100-byte volume when %s", (_, referencedBytes, fileBytes, quotaBytes) => {
   expect(planQuota({ sizeBytes: 100, referencedBytes, fileBytes }).quotaBytes).toBe(quotaBytes);
 });

@@ -10,8 +10,8 @@
  * These functions do no I/O, and both the real and the simulated pool use them. DESIGN.md explains the rules.
  */
 import { formatBytes } from "../../../lib/byte_size.ts";
-import { amountOf, type Threshold } from "../../../node/eviction/thresholds.ts";
-import { type Budget, type LiveVolume, PoolError, type PoolSpace } from "./pool.ts";
+import { absoluteAmount, type Threshold } from "../../../node/eviction/thresholds.ts";
+import { type Budget, type LocalVolumeUsage, PoolError, type PoolSpace } from "./pool.ts";
 
 const mebibyte = 2 ** 20;
 const gibibyte = 2 ** 30;
@@ -19,7 +19,7 @@ const gibibyte = 2 ** 30;
 export const defaultHeadroomBytes = gibibyte;
 
 /** The disk that contains a pool's image file (not a container image). */
-export interface ImageDisk {
+export interface BackingDisk {
   readonly sizeBytes: number;
   readonly availableBytes: number;
   readonly thresholds: readonly Threshold[];
@@ -29,9 +29,9 @@ export interface ImageDisk {
 
 export interface BudgetInput {
   readonly space: PoolSpace;
-  readonly volumes: readonly LiveVolume[];
+  readonly volumes: readonly LocalVolumeUsage[];
   /** Undefined if the pool has a fixed size and no image file. */
-  readonly disk?: ImageDisk | undefined;
+  readonly disk?: BackingDisk | undefined;
   /** The minimum free space that the pool keeps inside its image file. Several other amounts scale with it. */
   readonly headroomBytes: number;
   /**
@@ -45,22 +45,23 @@ export interface BudgetInput {
  * Returns two amounts. The kubelet evicts pods if the disk's free space falls below `evictionBytes`. The image file
  * leaves a further `marginBytes` free as a safety margin.
  */
-function evictionLimitsOf({ sizeBytes, thresholds, isImageFs }: ImageDisk) {
+function evictionLimitsOf({ sizeBytes, thresholds, isImageFs }: BackingDisk) {
   const amounts = thresholds
     .filter(({ signal }) => signal === "nodefs.available" || (isImageFs && signal === "imagefs.available"))
     .map(
-      ({ minAvailable, reclaim }) => amountOf(minAvailable, sizeBytes) + (reclaim ? amountOf(reclaim, sizeBytes) : 0),
+      ({ minAvailable, minimumReclaim }) =>
+        absoluteAmount(minAvailable, sizeBytes) + (minimumReclaim ? absoluteAmount(minimumReclaim, sizeBytes) : 0),
     );
   return { evictionBytes: Math.max(0, ...amounts), marginBytes: Math.min(sizeBytes / 20, 10 * gibibyte) };
 }
 
 /** The space that the image file always leaves free on its disk. */
-export function minDiskFreeBytes(disk: ImageDisk): number {
+export function minDiskFreeBytes(disk: BackingDisk): number {
   const { evictionBytes, marginBytes } = evictionLimitsOf(disk);
   return evictionBytes + marginBytes;
 }
 
-export function growableBytes(disk: ImageDisk): number {
+export function growableBytes(disk: BackingDisk): number {
   return Math.max(0, Math.floor((disk.availableBytes - minDiskFreeBytes(disk)) / mebibyte) * mebibyte);
 }
 
@@ -68,7 +69,7 @@ export function growableBytes(disk: ImageDisk): number {
  * Returns how many bytes the disk's free space is below a target. The target is the eviction threshold plus
  * `marginFraction` of the safety margin.
  */
-function diskDeficitBytes(disk: ImageDisk, marginFraction: number): number {
+function diskDeficitBytes(disk: BackingDisk, marginFraction: number): number {
   const { evictionBytes, marginBytes } = evictionLimitsOf(disk);
   return Math.max(0, evictionBytes + marginFraction * marginBytes - disk.availableBytes);
 }
@@ -156,9 +157,9 @@ function describeSpace(input: BudgetInput): string {
   const { space, disk } = input;
   const free = `${formatBytes(space.freeBytes)} of ${formatBytes(space.totalBytes)} is free`;
   if (disk === undefined) return free;
-  const floor = `it leaves ${formatBytes(minDiskFreeBytes(disk))} of its disk free to prevent evictions`;
+  const limitReason = `it leaves ${formatBytes(minDiskFreeBytes(disk))} of its disk free to prevent evictions`;
   const growable = growableBytes(disk);
-  return `${free}, and the image ${growable > 0 ? `can grow by only ${formatBytes(growable)}` : "cannot grow"} because ${floor}`;
+  return `${free}, and the image ${growable > 0 ? `can grow by only ${formatBytes(growable)}` : "cannot grow"} because ${limitReason}`;
 }
 
 const freeSpaceAdvice = "Delete snapshots or kept data on that node, or give it more disk space";
@@ -168,12 +169,12 @@ export function checkNotNearlyFull(input: BudgetInput): void {
     throw new PoolError("NoSpace", `the pool is short of space: ${describeSpace(input)}. ${freeSpaceAdvice}`);
 }
 
-function noSpaceError(what: string, input: BudgetInput): PoolError {
+function noSpaceError(purpose: string, input: BudgetInput): PoolError {
   const { reserveBytes } = planBudget(input);
   const reserve = reserveBytes > 0 ? `; ${formatBytes(reserveBytes)} is reserved for the node's own volumes` : "";
   return new PoolError(
     "NoSpace",
-    `not enough space in the pool for ${what}: ${describeSpace(input)}${reserve}. ${freeSpaceAdvice}`,
+    `not enough space in the pool for ${purpose}: ${describeSpace(input)}${reserve}. ${freeSpaceAdvice}`,
   );
 }
 

@@ -142,27 +142,27 @@ export class PoolMaintenance {
   async #adjustQuotas(): Promise<number> {
     const { pool, volumes, events, log } = this.#options;
     // Ignore an unavailable pool, because `#checkSpace` reports it.
-    for (const liveVolume of (await pool.budget().catch(() => undefined))?.volumes ?? []) {
-      const volume = volumes.byKey(liveVolume.name);
+    for (const poolVolume of (await pool.budget().catch(() => undefined))?.volumes ?? []) {
+      const volume = volumes.byKey(poolVolume.name);
       if (volume === undefined) continue;
       try {
-        await pool.adjustQuota(liveVolume.name, capacityBytesOf(volume));
-        if (!isVolumeNearlyFull(liveVolume)) continue;
+        await pool.adjustQuota(poolVolume.name, capacityBytesOf(volume));
+        if (!isVolumeNearlyFull(poolVolume)) continue;
         // Read the usage again, because `adjustQuota` may have found that much of it is btrfs overhead and not file
         // data.
-        const remeasured = (await pool.budget()).volumes.find(({ name }) => name === liveVolume.name);
+        const remeasured = (await pool.budget()).volumes.find(({ name }) => name === poolVolume.name);
         if (
           remeasured === undefined ||
           !isVolumeNearlyFull(remeasured) ||
-          !this.#isWarningDue(`full ${liveVolume.name}`)
+          !this.#isWarningDue(`full ${poolVolume.name}`)
         )
           continue;
         const usage = `the volume uses ${formatBytes(remeasured.usedBytes)} of ${formatBytes(remeasured.sizeBytes)}`;
         events.report(volume, "Warning", "VolumeNearlyFull", `${usage}. Raise its claim's request, or delete files`);
       } catch (error) {
         const isGone = error instanceof PoolError && error.code === "NotFound";
-        if (!isGone && this.#isWarningDue(`quota ${liveVolume.name}`))
-          log.warn("cannot adjust a volume's quota", { volume: liveVolume.name, error: describeError(error) });
+        if (!isGone && this.#isWarningDue(`quota ${poolVolume.name}`))
+          log.warn("cannot adjust a volume's quota", { volume: poolVolume.name, error: describeError(error) });
       }
     }
     return checkEveryMs;

@@ -41,7 +41,7 @@ export interface PoolSpace {
 }
 
 /** A volume whose data is in this pool. */
-export interface LiveVolume {
+export interface LocalVolumeUsage {
   readonly name: string;
   readonly sizeBytes: number;
   readonly usedBytes: number;
@@ -52,7 +52,7 @@ export interface LiveVolume {
  * it.
  */
 export interface Budget {
-  readonly volumes: readonly LiveVolume[];
+  readonly volumes: readonly LocalVolumeUsage[];
   /** The free space, plus the amount by which the image file can still grow. */
   readonly availableBytes: number;
   /** The part of `availableBytes` that is reserved for `volumes`. */
@@ -251,7 +251,7 @@ export class PoolError extends Error {
  * Returns `name` if it is a valid volume or snapshot name, and throws otherwise. These names become file names and
  * command arguments, so only the characters of Kubernetes object names are allowed.
  */
-export function checkPoolName(name: string): string {
+export function checkVolumeOrSnapshotName(name: string): string {
   if (/^[a-z0-9][a-z0-9.-]{0,252}$/.test(name)) return name;
   const rule = "use lower-case letters, digits, dots and dashes, and start with a letter or digit";
   throw new PoolError("InvalidName", `${JSON.stringify(name)} is not a valid volume or snapshot name: ${rule}`);

@@ -9,17 +9,17 @@ export interface PoolUnderTest {
   readonly pool: Pool;
   /** Writes a file to the volume without syncing it, as a pod would. */
   write(volume: string, name: string, text: string): Promise<void>;
-  writeAt(directory: string, name: string, text: string): Promise<void>;
+  writeInDirectory(directory: string, name: string, text: string): Promise<void>;
   /** Returns the contents of the files in the volume or in one of its snapshots, by file name. */
   read(volume: string, snapshot?: string): Promise<Readonly<Record<string, string>> | undefined>;
-  createNested(volume: string, name: string): Promise<void>;
+  createNestedSubvolume(volume: string, name: string): Promise<void>;
 }
 
 const mebibyte = 2 ** 20;
 const limitBytes = 8 * mebibyte;
 const { signal } = new AbortController();
 
-export async function expectCode(promise: Promise<unknown>, code: PoolErrorCode): Promise<void> {
+export async function expectErrorCode(promise: Promise<unknown>, code: PoolErrorCode): Promise<void> {
   expect(await promise.catch((error: unknown) => error)).toMatchObject({ code });
 }
 
@@ -48,7 +48,7 @@ export function poolContract(
     const [{ pool }] = nodes();
     expect([await pool.volumes(), await pool.snapshots("v"), await pool.hasData("v")]).toEqual([[], [], false]);
     expect(await pool.readEpoch("v")).toBeUndefined();
-    await expectCode(pool.snapshot("v", "s"), "NoPool");
+    await expectErrorCode(pool.snapshot("v", "s"), "NoPool");
     expect(await pool.isInitialized()).toBe(false);
   });
 
@@ -59,9 +59,9 @@ export function poolContract(
     await a.pool.snapshot("basic", "earlier-name");
     expect([await a.read("basic", "first"), await a.read("basic")]).toEqual([{ file: "one" }, { file: "two" }]);
     expect(await snapshotNames(a.pool, "basic")).toEqual(["first", "earlier-name"]);
-    await expectCode(a.pool.snapshot("basic", "first"), "Exists");
-    await expectCode(a.pool.snapshot("absent", "first"), "NotFound");
-    for (const name of ["../x", "-r", "", "a/b"]) await expectCode(a.pool.snapshot("basic", name), "InvalidName");
+    await expectErrorCode(a.pool.snapshot("basic", "first"), "Exists");
+    await expectErrorCode(a.pool.snapshot("absent", "first"), "NotFound");
+    for (const name of ["../x", "-r", "", "a/b"]) await expectErrorCode(a.pool.snapshot("basic", name), "InvalidName");
     await a.pool.deleteSnapshot("basic", "first");
     await a.pool.deleteSnapshot("basic", "first");
     expect(await snapshotNames(a.pool, "basic")).toEqual(["earlier-name"]);
@@ -117,11 +117,11 @@ export function poolContract(
     const bytes = Buffer.concat(await Array.fromAsync(a.pool.send("cut", "first", undefined, signal)));
     // The last case cuts off only the stream's final command, which is 10 bytes long.
     for (const length of [0, bytes.length >> 1, bytes.length - 10])
-      await expectCode(b.pool.receive("cut", "first", streamOf(bytes.subarray(0, length)), signal), "BadStream");
+      await expectErrorCode(b.pool.receive("cut", "first", streamOf(bytes.subarray(0, length)), signal), "BadStream");
     const failingStream = streamOf(bytes, new Error("connection reset"));
     await expect(b.pool.receive("cut", "first", failingStream, signal)).rejects.toThrow("connection reset");
     await a.pool.snapshot("cut", "second");
-    await expectCode(
+    await expectErrorCode(
       b.pool.receive("cut", "second", a.pool.send("cut", "second", "first", signal), signal),
       "BadStream",
     );
@@ -133,12 +133,12 @@ export function poolContract(
   test("a clone fails if the existing data cannot be kept as a snapshot", async () => {
     const { a } = await volumeWithSnapshot("guarded");
     await a.write("guarded", "file", "two");
-    await expectCode(a.pool.clone("guarded", "first", { keepAs: "first", limitBytes }), "Exists");
+    await expectErrorCode(a.pool.clone("guarded", "first", { keepAs: "first", limitBytes }), "Exists");
     expect(await a.read("guarded")).toEqual({ file: "two" });
-    await a.createNested("guarded", "inner");
+    await a.createNestedSubvolume("guarded", "inner");
     expect(await a.pool.nestedSubvolumes("guarded")).toEqual(["inner"]);
-    await expectCode(a.pool.clone("guarded", "first", { keepAs: "kept", limitBytes }), "Nested");
-    await expectCode(a.pool.convertDataToSnapshot("guarded", "kept"), "Nested");
+    await expectErrorCode(a.pool.clone("guarded", "first", { keepAs: "kept", limitBytes }), "Nested");
+    await expectErrorCode(a.pool.convertDataToSnapshot("guarded", "kept"), "Nested");
     await a.pool.remove("guarded");
     expect(await a.pool.volumes()).not.toContain("guarded");
   });
@@ -146,8 +146,8 @@ export function poolContract(
   test("restored data replaces the volume's data only when it is committed", async () => {
     const { a, b } = await volumeWithSnapshot("staged");
     await b.pool.receive("staged", "first", a.pool.send("staged", "first", undefined, signal), signal);
-    await a.writeAt(await a.pool.stage("staged", 1000), "abandoned", "zero");
-    await a.writeAt(await a.pool.stage("staged", 1000), "restored", "two");
+    await a.writeInDirectory(await a.pool.stage("staged", 1000), "abandoned", "zero");
+    await a.writeInDirectory(await a.pool.stage("staged", 1000), "restored", "two");
     expect(await a.read("staged")).toEqual({ file: "one" });
     await a.pool.commitStage("staged", { keepAs: "kept", limitBytes });
     expect([await a.read("staged"), await a.read("staged", "kept")]).toEqual([{ restored: "two" }, { file: "one" }]);
@@ -169,15 +169,15 @@ export function poolContract(
   });
 
   test("incoming copies and restores never use the space reserved for the node's own volumes", async () => {
-    const [[a], smallNodePool] = [nodes(), await smallNode()];
-    await smallNodePool.pool.create("own", limitBytes);
-    const onePercentBytes = Math.floor((await smallNodePool.pool.budget()).availableBytes / 100);
-    await smallNodePool.pool.setLimit("own", 35 * onePercentBytes);
+    const [[a], smallNodeFixture] = [nodes(), await smallNode()];
+    await smallNodeFixture.pool.create("own", limitBytes);
+    const onePercentBytes = Math.floor((await smallNodeFixture.pool.budget()).availableBytes / 100);
+    await smallNodeFixture.pool.setLimit("own", 35 * onePercentBytes);
     await a.pool.create("large", 256 * mebibyte);
     await a.write("large", "file", "x".repeat(45 * onePercentBytes));
     await a.pool.snapshot("large", "first");
     const copy = (volume: string) =>
-      smallNodePool.pool.receive(volume, "first", a.pool.send("large", "first", undefined, signal), signal);
+      smallNodeFixture.pool.receive(volume, "first", a.pool.send("large", "first", undefined, signal), signal);
     const results = await Promise.allSettled(["one", "two", "three"].map(copy));
     const failures = results.flatMap((result) => (result.status === "rejected" ? [result.reason] : []));
     expect(failures.length).toBeGreaterThanOrEqual(2);
@@ -186,11 +186,11 @@ export function poolContract(
         code: "NoSpace",
         message: expect.stringContaining("reserved for the node's own"),
       });
-    const { availableBytes, isLowOnSpace } = await smallNodePool.pool.budget();
+    const { availableBytes, isLowOnSpace } = await smallNodeFixture.pool.budget();
     expect(isLowOnSpace).toBe(false);
-    await expectCode(smallNodePool.pool.stage("restored", availableBytes - onePercentBytes), "NoSpace");
-    await smallNodePool.write("own", "file", "x".repeat(32 * onePercentBytes));
-    await smallNodePool.pool.snapshot("own", "synced");
+    await expectErrorCode(smallNodeFixture.pool.stage("restored", availableBytes - onePercentBytes), "NoSpace");
+    await smallNodeFixture.write("own", "file", "x".repeat(32 * onePercentBytes));
+    await smallNodeFixture.pool.snapshot("own", "synced");
     await a.pool.remove("large");
   });
 

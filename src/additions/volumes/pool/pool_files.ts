@@ -16,6 +16,6 @@ export function poolFiles({ dataDir, poolPath }: PoolLocation) {
     root: poolPath ?? `${dataDir}/pool`,
     image: `${dataDir}/${poolImageName}`,
     // The file that stores the pool's ID outside the pool, so that a missing or swapped pool is detected.
-    expectedId: `${dataDir}/pool-id`,
+    expectedIdFile: `${dataDir}/pool-id`,
   };
 }

@@ -20,7 +20,7 @@ import {
   persistentVolumeClaimKind,
   storageClassAnnotation,
 } from "../../../kinds/core/persistent_volume_claim.ts";
-import { editable, type Observed } from "../../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../../kinds/kind.ts";
 import { isAlreadyExists, isNotFound } from "../../../kinds/meta/status_error.ts";
 import {
   isReplicated,
@@ -52,7 +52,7 @@ export interface ProvisionerOptions {
   readonly trash: Pick<Trash, "put">;
   readonly nodeName: string;
   /** Throws if a node of the cluster runs a Wherry release that is too old for replicated volumes. */
-  readonly checkCluster?: (() => Promise<void>) | undefined;
+  readonly checkClusterVersion?: (() => Promise<void>) | undefined;
   /** Whether a container on this node may still use the volume, even if its pod is gone from the API. */
   readonly isInUse: (volumeName: string) => Promise<boolean>;
 }
@@ -107,7 +107,7 @@ export function runProvisioner(options: ProvisionerOptions, signal: AbortSignal)
 }
 
 async function provision(
-  { client, clock, events, pool, nodeName, checkCluster }: ProvisionerOptions,
+  { client, clock, events, pool, nodeName, checkClusterVersion }: ProvisionerOptions,
   cached: Claim,
 ): Promise<void> {
   const claim = await client.get(persistentVolumeClaimKind, cached.metadata);
@@ -126,7 +126,7 @@ async function provision(
     );
   const unsupported = whyUnsupported(claim, storageClass.parameters ?? {});
   if (unsupported !== undefined) return reportFailure(unsupported);
-  await checkCluster?.().catch((error: unknown) => {
+  await checkClusterVersion?.().catch((error: unknown) => {
     reportFailure(describeError(error));
     throw error;
   });
@@ -139,7 +139,7 @@ async function provision(
   } catch (error) {
     reportFailure(`on node ${nodeName}, ${describeError(error)}`);
     // Remove the selected-node annotation, so that the scheduler chooses a node again.
-    const copy = editable(claim);
+    const copy = mutableCopy(claim);
     delete copy.metadata.annotations?.[volumeAnnotations.selectedNode];
     await client.update(persistentVolumeClaimKind, copy);
     return;
@@ -167,12 +167,12 @@ async function expand({ client, events, volumes, pool, nodeName }: ProvisionerOp
       events.report(claim, "Warning", "VolumeResizeFailed", message);
       throw error;
     });
-    const copy = editable(volume);
+    const copy = mutableCopy(volume);
     copy.spec.capacity = { storage };
     await client.update(persistentVolumeKind, copy);
   }
   if (bytesOf(storage) <= bytesOf(claim.status.capacity?.storage)) return;
-  const copy = editable(claim);
+  const copy = mutableCopy(claim);
   copy.status.capacity = { storage };
   await client.updateStatus(persistentVolumeClaimKind, copy);
   events.report(claim, "Normal", "VolumeResizeSuccessful", "Resize volume succeeded");
@@ -192,7 +192,7 @@ async function reclaim(options: ProvisionerOptions, cached: Volume): Promise<voi
   } else if (deletionTimestamp === undefined) return;
   const latest = await findVolume(client, name);
   if (latest?.metadata.uid !== uid) return;
-  const copy = editable(latest);
+  const copy = mutableCopy(latest);
   copy.metadata.finalizers = copy.metadata.finalizers?.filter((each) => each !== replicatedFinalizer);
   await client.update(persistentVolumeKind, copy);
 }

@@ -35,7 +35,7 @@ export interface SnapshotGroup {
    * The display names of the group's unreplicated volumes, host paths, and volumes on other nodes. A snapshot cannot
    * include them.
    */
-  readonly excludedTitles: readonly string[];
+  readonly excludedDisplayNames: readonly string[];
   /** All replicated volumes in the namespace, including those outside the group. */
   readonly namespaceVolumes: readonly SnapshotMember[];
 }
@@ -57,18 +57,18 @@ export async function readSnapshotGroup(client: Client, claim: ClaimName): Promi
   }
   // This finds the group even after its workload was deleted, for example by "compose down", because each volume also
   // records which group it belongs to.
-  const members = replicaGroupOf(items, target.volumeName).items;
+  const groupItems = replicaGroupOf(items, target.volumeName).items;
   const included = namespaceVolumes.filter(
     ({ volumeName, record }) =>
-      record.holder === target.record.holder && members.some(({ volume }) => volume?.metadata.name === volumeName),
+      record.holder === target.record.holder && groupItems.some(({ volume }) => volume?.metadata.name === volumeName),
   );
-  const excluded = members.filter(
+  const excluded = groupItems.filter(
     ({ volume }) => !included.some(({ volumeName }) => volumeName === volume?.metadata.name),
   );
   return {
     target,
     otherMembers: included.filter((member) => member !== target),
-    excludedTitles: excluded.map(({ title }) => title),
+    excludedDisplayNames: excluded.map(({ title }) => title),
     namespaceVolumes,
   };
 }

@@ -7,7 +7,7 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { replicaRecordOf, whyNotMountable } from "../../../kinds/storage/replicated.ts";
 import { describeHold, holdOf } from "../../../kinds/storage/volume_hold.ts";
 import type { Operation, OperationHandlers } from "../../rpc/operation.ts";
-import { type GroupSnapshotEffects, snapshotTogether } from "../replication/group_snapshot.ts";
+import { type GroupSnapshotDependencies, snapshotTogether } from "../replication/group_snapshot.ts";
 import { capacityBytesOf } from "./claim_checks.ts";
 import { PoolError, type Snapshot, snapshotPrefixes } from "./pool.ts";
 
@@ -93,7 +93,7 @@ export function unusedName(base: string, taken: readonly string[]): string {
 const setSuffix = /\.set-(\d{13})-(\d+)$/;
 const conflictError = (message: string) => new StatusError(409, "Conflict", message);
 
-export interface SnapshotHandlerOptions extends GroupSnapshotEffects {
+export interface SnapshotHandlerOptions extends GroupSnapshotDependencies {
   readonly client: Client;
   readonly clock: Clock;
   readonly nodeName: string;
@@ -119,7 +119,7 @@ export function serveSnapshots(handlers: OperationHandlers, options: SnapshotHan
   });
   const visibleSnapshotsOf = async (volumeName: string) =>
     (await pool.snapshots(volumeName)).filter(({ name }) => name.startsWith(userPrefix) || name.startsWith(keptPrefix));
-  const storedName = async (volumeName: string, name: string) =>
+  const findNameInPool = async (volumeName: string, name: string) =>
     (await visibleSnapshotsOf(volumeName)).find((snapshot) => toVisible(volumeName, snapshot).name === name)?.name;
   const requireMountableHere = async (name: string) => {
     const volume = await client.get(persistentVolumeKind, { name });
@@ -138,7 +138,7 @@ export function serveSnapshots(handlers: OperationHandlers, options: SnapshotHan
       const hold = volumeNames.length > 1 ? holdOf(volume) : undefined;
       if (hold !== undefined) throw conflictError(`the volumes may be from different times: ${describeHold(hold)}`);
       const claimPhrase = volumeNames.length > 1 ? ` of claim "${volume.spec.claimRef?.name}"` : "";
-      if ((await storedName(volumeName, name)) !== undefined)
+      if ((await findNameInPool(volumeName, name)) !== undefined)
         throw conflictError(`snapshot "${name}"${claimPhrase} already exists: choose another name, or delete it first`);
       const nested = await pool.nestedSubvolumes(volumeName);
       if (nested.length > 0)
@@ -161,7 +161,7 @@ export function serveSnapshots(handlers: OperationHandlers, options: SnapshotHan
   handle(createSnapshotSetOperation, ({ volumeNames, name }) => create(volumeNames, name));
 
   handle(deleteSnapshotOperation, async ({ volumeName, name }) => {
-    const nameInPool = await storedName(volumeName, name);
+    const nameInPool = await findNameInPool(volumeName, name);
     if (nameInPool !== undefined) await pool.deleteSnapshot(volumeName, nameInPool);
     return {};
   });
@@ -170,7 +170,7 @@ export function serveSnapshots(handlers: OperationHandlers, options: SnapshotHan
     const volume = await requireMountableHere(volumeName);
     if (holdOf(volume)?.operation !== rollbackOperation.name || (await options.isInUse(volumeName)))
       throw conflictError(`cannot roll back volume ${volumeName}, because pods may be using it: run the command again`);
-    const nameInPool = await storedName(volumeName, name);
+    const nameInPool = await findNameInPool(volumeName, name);
     if (nameInPool === undefined)
       throw conflictError(`node ${nodeName} has no snapshot "${name}" of volume ${volumeName}`);
     // An older Wherry CLI omits `keepAs`. Reject its request, because that CLI would not roll back the other volumes in

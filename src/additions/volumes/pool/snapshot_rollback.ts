@@ -10,9 +10,9 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { whyNotMountable } from "../../../kinds/storage/replicated.ts";
 import type { VolumeHold } from "../../../kinds/storage/volume_hold.ts";
 import type { VolumeCluster } from "../cluster.ts";
-import { holdGroup, releaseGroup } from "../hold/group_hold.ts";
+import { holdGroupAndStopPods, releaseGroup } from "../hold/group_hold.ts";
 import type { HoldRequest, StopOptions } from "../hold/hold.ts";
-import { waitForReplacement } from "../replication/wait_for_round.ts";
+import { waitForReplacedDataOnStandby } from "../replication/wait_for_round.ts";
 import { snapshotPrefixes } from "./pool.ts";
 import { type ClaimName, readSnapshotGroup, type SnapshotGroup, type SnapshotMember } from "./snapshot_group.ts";
 import { rollbackOperation, timestampForName, unusedName, type VisibleSnapshot } from "./snapshot_operations.ts";
@@ -23,7 +23,7 @@ export interface RollbackOptions extends Pick<StopOptions, "force" | "report"> {
   readonly allowMixed?: boolean | undefined;
 }
 
-export interface Rollback {
+export interface RollbackResult {
   readonly claims: readonly string[];
   /** The name of the snapshot that preserves the data from before the rollback. */
   readonly keptAs: string;
@@ -41,16 +41,16 @@ const namesOf = (members: readonly SnapshotMember[]) => members.map(({ volumeNam
 /** Finds the volumes that still have the hold of an interrupted rollback, even if the workloads have changed since. */
 function findInterruptedRollback({ target, otherMembers, namespaceVolumes }: SnapshotGroup): {
   hold?: VolumeHold;
-  held: SnapshotMember[];
+  heldMembers: SnapshotMember[];
 } {
   const hold = [target, ...otherMembers].find((member) => member.hold?.operation === operation)?.hold;
-  if (hold === undefined) return { held: [] };
+  if (hold === undefined) return { heldMembers: [] };
   const hasRollbackHold = (member: SnapshotMember) =>
     member.hold?.operation === operation &&
     (member === target ||
       otherMembers.includes(member) ||
       (hold.data !== undefined && member.hold.data?.keepAs === hold.data.keepAs));
-  return { hold, held: namespaceVolumes.filter(hasRollbackHold) };
+  return { hold, heldMembers: namespaceVolumes.filter(hasRollbackHold) };
 }
 
 /** Stops the group's pods, replaces the data with the snapshot, and lets the pods start again. */
@@ -59,13 +59,13 @@ export async function rollBack(
   claim: ClaimName,
   name: string,
   options: RollbackOptions = {},
-): Promise<Rollback> {
+): Promise<RollbackResult> {
   const group = await readSnapshotGroup(cluster.client, claim);
-  const { hold, held } = findInterruptedRollback(group);
+  const { hold, heldMembers } = findInterruptedRollback(group);
   const members = await chooseMembers(cluster, claim, group, name, options);
   const cancelCommand = `wherry volume rollback ${claim.name} --cancel -n ${claim.namespace}`;
   const { holder } = group.target.record;
-  if (held.some((member) => !members.includes(member)))
+  if (heldMembers.some((member) => !members.includes(member)))
     throw conflictError(
       `an interrupted rollback holds other volumes too: finish it with "${hold?.finish}", or run "${cancelCommand}"`,
     );
@@ -86,7 +86,7 @@ export async function rollBack(
     cancel: cancelCommand,
     data: { keepAs },
   };
-  await holdGroup(
+  await holdGroupAndStopPods(
     cluster,
     members.map(({ volumeName }) => ({ volumeName, nodeName: holder, request })),
     options,
@@ -95,7 +95,7 @@ export async function rollBack(
   let keptAs = keepAs;
   try {
     for (const { volumeName } of members) {
-      const result = await cluster.caller.call(holder, rollbackOperation, { volumeName, name, keepAs });
+      const result = await cluster.nodeRpc.call(holder, rollbackOperation, { volumeName, name, keepAs });
       // A node that runs an older Wherry release ignores `keepAs` and chooses the name itself.
       if (!result.keptAs.startsWith(keepAs)) keptAs = result.keptAs;
     }
@@ -111,7 +111,7 @@ export async function rollBack(
     throw error;
   }
   await releaseGroup(cluster, namesOf(members), operation);
-  const replicationProblem = await waitForReplacement(cluster, "rollback", {
+  const replicationProblem = await waitForReplacedDataOnStandby(cluster, "rollback", {
     volumeName: group.target.volumeName,
     holder,
   });
@@ -121,7 +121,7 @@ export async function rollBack(
 async function chooseMembers(
   cluster: VolumeCluster,
   claim: ClaimName,
-  { target, otherMembers, excludedTitles, namespaceVolumes }: SnapshotGroup,
+  { target, otherMembers, excludedDisplayNames, namespaceVolumes }: SnapshotGroup,
   name: string,
   { allowMixed = false }: RollbackOptions,
 ): Promise<SnapshotMember[]> {
@@ -141,15 +141,15 @@ async function chooseMembers(
   const problem = [target, ...otherMembers].map(({ record }) => whyNotMountable(record, holder)).find(Boolean);
   if (problem !== undefined) throw cannotRollBackError(problem);
   const membersInSet = await membersWithSnapshot(cluster, otherMembers, snapshot);
-  const leftOutTitles = [
+  const leftOutDisplayNames = [
     ...otherMembers
       .filter((member) => !membersInSet.includes(member))
       .map(({ claimName }) => `volume ${claim.namespace}/${claimName}`),
-    ...excludedTitles,
+    ...excludedDisplayNames,
   ];
-  if (leftOutTitles.length > 0 && !allowMixed)
+  if (leftOutDisplayNames.length > 0 && !allowMixed)
     throw cannotRollBackError(
-      `its pods also use ${leftOutTitles.join(" and ")}, without a snapshot of the same instant. They would start on data from different times, which can corrupt a database. Restore a backup instead, or add --allow-mixed`,
+      `its pods also use ${leftOutDisplayNames.join(" and ")}, without a snapshot of the same instant. They would start on data from different times, which can corrupt a database. Restore a backup instead, or add --allow-mixed`,
     );
   const volumesOutsideGroup = namespaceVolumes.filter((member) => member !== target && !otherMembers.includes(member));
   const [formerGroupMember] = allowMixed ? [] : await membersInSameSet(cluster, holder, volumesOutsideGroup, snapshot);
@@ -184,7 +184,7 @@ async function undo(
   for (const { volumeName, record } of members) {
     const snapshots = await snapshotsOn(cluster, record.holder, volumeName);
     if (keepAs !== undefined && snapshots.some(({ name }) => name === keepAs))
-      await cluster.caller.call(record.holder, rollbackOperation, { volumeName, name: keepAs, keepAs });
+      await cluster.nodeRpc.call(record.holder, rollbackOperation, { volumeName, name: keepAs, keepAs });
   }
   await releaseGroup(cluster, namesOf(members), operation);
 }
@@ -192,16 +192,16 @@ async function undo(
 /** Undoes an interrupted rollback, and lets the pods start. Returns false if there is none. */
 export async function cancelRollback(cluster: VolumeCluster, claim: ClaimName): Promise<boolean> {
   const group = await readSnapshotGroup(cluster.client, claim);
-  const { hold, held } = findInterruptedRollback(group);
+  const { hold, heldMembers } = findInterruptedRollback(group);
   if (hold === undefined) return false;
   const keepAs = hold.data?.keepAs;
   // Holds are released only after all volumes have been rolled back. So if any hold has been released, it is too late
   // to cancel.
-  const releasedMembers = [group.target, ...group.otherMembers].filter((member) => !held.includes(member));
+  const releasedMembers = [group.target, ...group.otherMembers].filter((member) => !heldMembers.includes(member));
   const rolledBackMembers =
     keepAs === undefined ? [] : await membersWithSnapshot(cluster, releasedMembers, { name: keepAs });
   if (rolledBackMembers.length > 0)
     throw conflictError(`the rollback has replaced all volumes, so it cannot be cancelled: run "${hold.finish}"`);
-  await undo(cluster, held, keepAs);
+  await undo(cluster, heldMembers, keepAs);
   return true;
 }

@@ -8,7 +8,7 @@ import { describeError } from "../../../env/log.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { VolumeCluster } from "../cluster.ts";
-import { heldError } from "../hold/hold.ts";
+import { volumeHeldError } from "../hold/hold.ts";
 import { type ClaimName, readSnapshotGroup, type SnapshotMember } from "./snapshot_group.ts";
 import {
   createSnapshotOperation,
@@ -31,7 +31,7 @@ export interface CreatedSnapshot extends VisibleSnapshot {
   /** The other PVCs that were snapshotted at the same instant. */
   readonly otherClaims: readonly string[];
   /** The workload's volumes and host paths that the snapshot could not include. */
-  readonly excludedTitles: readonly string[];
+  readonly excludedDisplayNames: readonly string[];
   /**
    * True if this request took the snapshot. False if a recent request for another claim of the group already took it.
    */
@@ -46,13 +46,13 @@ const listTimeoutMs = 15_000;
 const repeatedRequestWindowMs = 60_000;
 
 export async function snapshotsOn(
-  { caller, clock }: VolumeCluster,
+  { nodeRpc, clock }: VolumeCluster,
   nodeName: string,
   volumeName: string,
 ): Promise<VisibleSnapshot[]> {
   const { signal, cancel } = abortAfter(clock, listTimeoutMs);
   try {
-    return (await caller.call(nodeName, listSnapshotsOperation, { volumeName }, { signal })).snapshots;
+    return (await nodeRpc.call(nodeName, listSnapshotsOperation, { volumeName }, { signal })).snapshots;
   } catch (error) {
     if (!signal.aborted) throw error;
     throw new StatusError(504, "Timeout", `node ${nodeName} did not respond within ${listTimeoutMs / 1000} s`);
@@ -67,7 +67,7 @@ export async function createSnapshot(
   claim: ClaimName,
   name = timestampForName(cluster.clock.now()),
 ): Promise<CreatedSnapshot> {
-  const { target, otherMembers, excludedTitles } = await readSnapshotGroup(cluster.client, claim);
+  const { target, otherMembers, excludedDisplayNames } = await readSnapshotGroup(cluster.client, claim);
   const {
     volumeName,
     record: { holder: nodeName },
@@ -75,11 +75,11 @@ export async function createSnapshot(
   const result = {
     nodeName,
     otherClaims: otherMembers.map(({ claimName }) => claimName),
-    excludedTitles,
+    excludedDisplayNames,
     isNew: true,
   };
   if (otherMembers.length === 0)
-    return { ...(await cluster.caller.call(nodeName, createSnapshotOperation, { volumeName, name })), ...result };
+    return { ...(await cluster.nodeRpc.call(nodeName, createSnapshotOperation, { volumeName, name })), ...result };
   const existing = (await snapshotsOn(cluster, nodeName, volumeName)).find((snapshot) => snapshot.name === name);
   const isRecent = existing !== undefined && cluster.clock.now() - existing.createdAtMs < repeatedRequestWindowMs;
   // `wasTakenAlong` means that a request for another PVC of the group created this snapshot.
@@ -90,7 +90,7 @@ export async function createSnapshot(
   )
     return { ...existing, ...result, isNew: false };
   const volumeNames = [target, ...otherMembers].map((member) => member.volumeName);
-  return { ...(await cluster.caller.call(nodeName, createSnapshotSetOperation, { volumeNames, name })), ...result };
+  return { ...(await cluster.nodeRpc.call(nodeName, createSnapshotSetOperation, { volumeNames, name })), ...result };
 }
 
 /** Returns the members (volumes of the group) that have a snapshot from the same instant as the given snapshot. */
@@ -160,7 +160,7 @@ export async function deleteSnapshot(
   }
   // Refuse if an interrupted rollback saved the volume's previous data in this snapshot, because cancelling that
   // rollback needs the snapshot. The rollback records the name in its "hold" annotation on the volume.
-  if (target.hold?.data?.keepAs === name) throw heldError(target.volumeName, target.hold);
-  await cluster.caller.call(chosen.nodeName, deleteSnapshotOperation, { volumeName: target.volumeName, name });
+  if (target.hold?.data?.keepAs === name) throw volumeHeldError(target.volumeName, target.hold);
+  await cluster.nodeRpc.call(chosen.nodeName, deleteSnapshotOperation, { volumeName: target.volumeName, name });
   return (await membersWithSnapshot(cluster, otherMembers, chosen).catch(() => [])).map(({ claimName }) => claimName);
 }

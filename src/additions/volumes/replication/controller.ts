@@ -18,10 +18,10 @@ import { podKind } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { isConflict, isNotFound } from "../../../kinds/meta/status_error.ts";
 import { isReplicated, type ReplicaRecord } from "../../../kinds/storage/replicated.ts";
-import type { NodeCaller } from "../../rpc/operation.ts";
+import type { NodeRpcClient } from "../../rpc/operation.ts";
 import { compareAndSwapRecord } from "./change_record.ts";
 import { readCopyStatus } from "./copy_status.ts";
-import type { Member } from "./groups.ts";
+import type { GroupMember } from "./groups.ts";
 import { Observer, type ObserverOptions } from "./observer.ts";
 import type { CopyStatus } from "./operations.ts";
 import { planGroup, planPod } from "./plan.ts";
@@ -30,7 +30,7 @@ import type { VolumeRecord } from "./promotion.ts";
 export interface ReplicaControllerOptions extends Omit<ObserverOptions, "informers"> {
   /** An API client whose writes succeed only while this server is the leader. */
   readonly client: Client;
-  readonly caller: NodeCaller;
+  readonly nodeRpc: NodeRpcClient;
   readonly random: Random;
   readonly log: Log;
 }
@@ -55,7 +55,7 @@ export async function runReplicaController(options: ReplicaControllerOptions, si
   /** Created only when the first replicated volume appears, so that nodes and workloads are not watched before then. */
   let observer: Observer | undefined;
 
-  const deletePods = async (clusterObserver: Observer, member: Member) => {
+  const deletePods = async (clusterObserver: Observer, member: GroupMember) => {
     for (const { metadata, spec } of clusterObserver.podsOf(member)) {
       const nodeName = spec.nodeName || undefined;
       const isTerminating = metadata.deletionTimestamp !== undefined;
@@ -74,7 +74,7 @@ export async function runReplicaController(options: ReplicaControllerOptions, si
   };
 
   const reportTransition = (
-    { volume, record: old }: Member,
+    { volume, record: old }: GroupMember,
     { state, holder, standby, epoch, promotion }: ReplicaRecord,
   ) => {
     if (state === "Fencing" && old.state !== "Fencing")
@@ -89,7 +89,7 @@ export async function runReplicaController(options: ReplicaControllerOptions, si
     }
   };
 
-  const queryCopyStatuses = (node: string, members: readonly Member[]) =>
+  const queryCopyStatuses = (node: string, members: readonly GroupMember[]) =>
     Promise.all(members.map(async ({ name }) => [name, await readCopyStatus(options, node, name)] as const)).then(
       (entries) => new Map(entries),
       () => "unreachable" as const,
@@ -99,14 +99,14 @@ export async function runReplicaController(options: ReplicaControllerOptions, si
    * Whether the informer cache has the latest version of every volume in the group. This check is needed because the
    * plan depends on all of the group's replica records, but a compare-and-swap checks only the record that it writes.
    */
-  const areCurrent = async (members: readonly Member[]) => {
+  const isCacheCurrent = async (members: readonly GroupMember[]) => {
     const latest = await Promise.all(members.map(({ name }) => client.get(persistentVolumeKind, { name })));
     return latest.every(
       ({ metadata }, index) => metadata.resourceVersion === members[index]?.volume.metadata.resourceVersion,
     );
   };
 
-  const write = async (members: readonly Member[], changes: readonly VolumeRecord[]) => {
+  const writeRecords = async (members: readonly GroupMember[], changes: readonly VolumeRecord[]) => {
     for (const { name, record } of changes) {
       const member = members.find((each) => each.name === name);
       if (member === undefined) continue;
@@ -135,8 +135,8 @@ export async function runReplicaController(options: ReplicaControllerOptions, si
       plan = planGroup({ ...observed, nowMs: clock.now() });
     }
     if (plan.action === "wait") return { requeueAfterMs: Math.min(Math.ceil(plan.forMs ?? resyncMs), resyncMs) };
-    if (members.length > 1 && !(await areCurrent(members))) return { requeueAfterMs: retryMs };
-    await write(members, plan.changes);
+    if (members.length > 1 && !(await isCacheCurrent(members))) return { requeueAfterMs: retryMs };
+    await writeRecords(members, plan.changes);
     return undefined;
   };
 

@@ -4,7 +4,7 @@ import { describeError } from "../../../env/log.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { readCopyStatus } from "./copy_status.ts";
-import { poolVolumes } from "./operations.ts";
+import { listPoolVolumesOperation } from "./operations.ts";
 
 export interface CopyRow {
   readonly volume: string;
@@ -30,12 +30,12 @@ export async function listCopies(
   cluster: VolumeCluster,
   onlyVolume: string | undefined,
 ): Promise<{ readonly copies: CopyRow[]; readonly unreachable: ReadonlyMap<string, string> }> {
-  const { client, caller, clock } = cluster;
+  const { client, nodeRpc, clock } = cluster;
   const unreachable = new Map<string, string>();
   const volumesOn = async (node: string) => {
     if (onlyVolume !== undefined) return [onlyVolume];
     const timeout = abortAfter(clock, timeoutMs);
-    return caller.call(node, poolVolumes, {}, { signal: timeout.signal }).finally(() => timeout.cancel());
+    return nodeRpc.call(node, listPoolVolumesOperation, {}, { signal: timeout.signal }).finally(() => timeout.cancel());
   };
   const rowsOn = async (node: string) => {
     const rows: CopyRow[] = [];

@@ -1,25 +1,25 @@
 /** Asks nodes what they store of a replicated volume: its live data, or copies of it. */
 import { abortAfter, type Clock } from "../../../env/clock.ts";
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
-import type { NodeCaller } from "../../rpc/operation.ts";
-import { type CopyStatus, copyStatus } from "./operations.ts";
+import type { NodeRpcClient } from "../../rpc/operation.ts";
+import { type CopyStatus, copyStatusOperation } from "./operations.ts";
 
 export interface StatusReader {
-  readonly caller: NodeCaller;
+  readonly nodeRpc: NodeRpcClient;
   readonly clock: Clock;
 }
 
 const defaultTimeoutMs = 5000;
 
 export async function readCopyStatus(
-  { caller, clock }: StatusReader,
+  { nodeRpc, clock }: StatusReader,
   nodeName: string,
   volume: string,
   timeoutMs = defaultTimeoutMs,
 ): Promise<CopyStatus> {
   const timeout = abortAfter(clock, timeoutMs);
   try {
-    return await caller.call(nodeName, copyStatus, { volume }, { signal: timeout.signal });
+    return await nodeRpc.call(nodeName, copyStatusOperation, { volume }, { signal: timeout.signal });
   } catch (error) {
     if (!timeout.signal.aborted) throw error;
     throw new Error(`node ${nodeName} did not respond within ${timeoutMs / 1000} s`, { cause: error });
@@ -50,7 +50,7 @@ export function whyCannotBeStandby(node: string, statuses: readonly CopyStatus[]
 }
 
 /** Queries the node, and returns why it cannot be the standby of these volumes. Undefined if it can. */
-export async function checkStandby(
+export async function queryStandbyProblem(
   reader: StatusReader,
   node: string,
   volumes: readonly string[],
@@ -63,7 +63,7 @@ export async function checkStandby(
 }
 
 /** The volume's status on each node, by node name. Nodes that do not respond are left out. */
-export async function readCopyStatuses(
+export async function readCopyStatusByNode(
   reader: StatusReader,
   nodeNames: readonly string[],
   volume: string,

@@ -49,13 +49,13 @@ export async function recoverUndeletedVolume(
 ): Promise<void> {
   const { pool, trash, log } = context;
   // An undeleted volume has an annotation with the keys that identify its data in the trash.
-  const keys = volume && originOf(volume)?.keys;
-  if (volume === undefined || keys === undefined) return;
+  const trashKeys = volume && originOf(volume)?.keys;
+  if (volume === undefined || trashKeys === undefined) return;
   const { name } = volume.metadata;
   try {
     if ((await pool.volumes()).includes(name)) return;
     const entry = (await trash.list()).findLast(
-      (each) => each.storage === poolStorage && keys.includes(dataKeyOf(each)),
+      (each) => each.storage === poolStorage && trashKeys.includes(dataKeyOf(each)),
     );
     if (entry !== undefined) await trash.recover(entry.id, pool.directoryOf(name));
   } catch (error) {

@@ -8,7 +8,7 @@ import { markersDir } from "../../../node/volumes/local_storage.ts";
 import type { Freezer } from "../backup/freezer.ts";
 import type { Pool, Snapshot } from "../pool/pool.ts";
 
-export interface GroupSnapshotEffects {
+export interface GroupSnapshotDependencies {
   readonly pool: Pool;
   readonly runtime: Pick<ContainerRuntime, "list">;
   readonly freezer: Pick<Freezer, "whileFrozen"> | undefined;
@@ -34,10 +34,10 @@ const freezeLimitMs = 10_000;
  * throws.
  */
 export async function snapshotTogether(
-  effects: GroupSnapshotEffects,
+  dependencies: GroupSnapshotDependencies,
   specs: readonly SnapshotSpec[],
 ): Promise<Snapshot[]> {
-  const { pool, freezer } = effects;
+  const { pool, freezer } = dependencies;
   const taken: SnapshotSpec[] = [];
   const take = async ({ volume, name }: SnapshotSpec) => {
     const snapshot = await pool.snapshot(volume, name);
@@ -53,16 +53,16 @@ export async function snapshotTogether(
   if (specs.length <= 1) return takeAll();
   try {
     await pool.sync();
-    const containersBefore = await containersOf(effects, specs);
+    const containersBefore = await containersOf(dependencies, specs);
     // If pausing is unnecessary or unavailable, take the snapshots directly, and then verify that nothing was written.
-    if (containersBefore.isAtRest || freezer === undefined) {
+    if (containersBefore.areAllStoppedOrFenced || freezer === undefined) {
       const snapshots = await takeAll();
       for (const { volume, name } of specs)
         if (await pool.hasChangedSince(volume, name)) throw new Error(`volume ${volume} changed during the snapshots`);
       return snapshots;
     }
     const snapshots = await freezer.whileFrozen(containersBefore.running, freezeLimitMs, takeAll);
-    if ((await containersOf(effects, specs)).started.some((id) => !containersBefore.started.includes(id)))
+    if ((await containersOf(dependencies, specs)).started.some((id) => !containersBefore.started.includes(id)))
       throw new Error("a container started during the snapshots");
     return snapshots;
   } catch (error) {
@@ -76,7 +76,7 @@ export async function snapshotTogether(
  * it also finds the containers of force-deleted pods.
  */
 async function containersOf(
-  { runtime, files, podsDir, isFenced }: GroupSnapshotEffects,
+  { runtime, files, podsDir, isFenced }: GroupSnapshotDependencies,
   specs: readonly SnapshotSpec[],
 ) {
   const { containers: allContainers } = await runtime.list();
@@ -90,6 +90,6 @@ async function containersOf(
   return {
     started: started.map(({ id }) => id),
     running: running.map(({ id }) => id),
-    isAtRest: running.every(({ pod }) => isFenced?.(pod.uid)),
+    areAllStoppedOrFenced: running.every(({ pod }) => isFenced?.(pod.uid)),
   };
 }

@@ -15,21 +15,21 @@ import { isBeingDeleted } from "./volume_pods.ts";
 type Volume = Observed<PersistentVolume>;
 
 /** A replicated volume of a group. */
-export interface Member {
+export interface GroupMember {
   readonly name: string;
   readonly volume: Volume;
   /** The replica record: the volume's replication state, which is stored in an annotation. */
   readonly record: ReplicaRecord;
 }
 
-export function memberOf(volume: Volume | undefined): Member | undefined {
+export function toGroupMember(volume: Volume | undefined): GroupMember | undefined {
   const record = volume && replicaRecordOf(volume);
   if (volume === undefined || record === undefined || isBeingDeleted(volume)) return undefined;
   return { name: volume.metadata.name, volume, record };
 }
 
 /** Returns the name to show for a volume: its claim's name, or its own if it has no claim. */
-export const titleOf = ({ name, volume }: Member): string => volume.spec.claimRef?.name ?? name;
+export const displayNameOf = ({ name, volume }: GroupMember): string => volume.spec.claimRef?.name ?? name;
 
 /** Returns the value to store in a replica record's `group` field: the sorted names, or undefined for one volume. */
 export const groupField = (names: readonly string[]): string[] | undefined =>
@@ -40,7 +40,7 @@ export const isSameGroup = (group: readonly string[] | undefined, other: readonl
 
 export interface ReplicaGroup extends Pick<Group, "items" | "workloads"> {
   /** Sorted by name. */
-  readonly members: readonly Member[];
+  readonly members: readonly GroupMember[];
 }
 
 /**
@@ -50,7 +50,7 @@ export interface ReplicaGroup extends Pick<Group, "items" | "workloads"> {
  */
 export function replicaGroupOf(inventory: readonly Item[], volumeName: string): ReplicaGroup {
   const groups = groupsOf(inventory).map((group) => {
-    const members = group.items.flatMap(({ volume }) => memberOf(volume) ?? []);
+    const members = group.items.flatMap(({ volume }) => toGroupMember(volume) ?? []);
     return { ...group, members, names: members.flatMap(({ name, record }) => [name, ...(record.group ?? [])]) };
   });
   const names = new Set([volumeName]);
@@ -72,7 +72,7 @@ export function replicaGroupOf(inventory: readonly Item[], volumeName: string): 
  * Returns a message if the group's workloads also use unreplicated data on another node, and so cannot run on
  * `nodeName`.
  */
-export function whyPinned({ items }: Pick<Group, "items">, nodeName: string): string | undefined {
+export function whyPinnedElsewhere({ items }: Pick<Group, "items">, nodeName: string): string | undefined {
   const pinnedItem = items.find(({ volume, node, path }) => {
     if (node === undefined || node === nodeName) return false;
     if (volume === undefined) return true;
@@ -89,13 +89,16 @@ export function whyPinned({ items }: Pick<Group, "items">, nodeName: string): st
  * if any volume is not ready: its group or standby differs, or its state is Promoting or Conflict. Nothing may be
  * copied then, because copying only some volumes would overwrite the standby's last consistent set of copies.
  */
-export function volumesCopiedWith(subject: Member, find: (name: string) => Volume | undefined): Member[] | undefined {
+export function volumesCopiedWith(
+  subject: GroupMember,
+  find: (name: string) => Volume | undefined,
+): GroupMember[] | undefined {
   const { group, holder, standby } = subject.record;
   // An older Wherry release drops `group` from the records that it writes. Such volumes are copied alone.
   const members = (group ?? [subject.name])
-    .flatMap((name) => (name === subject.name ? subject : (memberOf(find(name)) ?? [])))
+    .flatMap((name) => (name === subject.name ? subject : (toGroupMember(find(name)) ?? [])))
     .filter((member) => member === subject || (member.record.holder === holder && member.record.group !== undefined));
-  const isReady = ({ record }: Member) =>
+  const isReady = ({ record }: GroupMember) =>
     isSameGroup(record.group, group) && record.standby === standby && !["Promoting", "Conflict"].includes(record.state);
   return members.every(isReady) ? members : undefined;
 }

@@ -2,7 +2,7 @@ import type { Client } from "../../../client/client.ts";
 import type { EventRecorder } from "../../../client/events.ts";
 import type { Clock } from "../../../env/clock.ts";
 import type { Log } from "../../../env/log.ts";
-import type { NodeCaller } from "../../rpc/operation.ts";
+import type { NodeRpcClient } from "../../rpc/operation.ts";
 import type { Pool, Snapshot } from "../pool/pool.ts";
 import type { Trash } from "../trash/trash.ts";
 import type { SnapshotSpec } from "./group_snapshot.ts";
@@ -11,7 +11,7 @@ import type { SnapshotSpec } from "./group_snapshot.ts";
 export interface NodeContext {
   readonly nodeName: string;
   readonly client: Client;
-  readonly caller: NodeCaller;
+  readonly nodeRpc: NodeRpcClient;
   readonly pool: Pool;
   readonly trash: Pick<Trash, "put" | "list" | "recover">;
   readonly clock: Clock;

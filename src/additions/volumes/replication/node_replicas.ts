@@ -16,25 +16,25 @@ import type { Observed } from "../../../kinds/kind.ts";
 import { badRequest, isNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
 import { isReplicated, type ReplicaRecord, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
-import { abortedWith } from "../../../lib/abort.ts";
+import { childAbortController } from "../../../lib/abort.ts";
 import type { OperationHandlers } from "../../rpc/operation.ts";
 import { PoolError, snapshotPrefixes } from "../pool/pool.ts";
 import { changeRecord } from "./change_record.ts";
-import { readCopyStatuses } from "./copy_status.ts";
+import { readCopyStatusByNode } from "./copy_status.ts";
 import { recoverUndeletedVolume, trashIfDeleted } from "./deleted_volumes.ts";
-import { type Member, memberOf, volumesCopiedWith } from "./groups.ts";
+import { type GroupMember, toGroupMember, volumesCopiedWith } from "./groups.ts";
 import { readLineage } from "./lineage.ts";
 import type { NodeContext } from "./node_context.ts";
 import { describeDisagreement, describeNewerCopy, type PoolState, planNode, withConflict } from "./node_plan.ts";
 import {
   type CopyStatus,
-  copyStatus,
-  copyStream,
-  deleteCopy,
-  poolVolumes,
+  copyStatusOperation,
+  deleteCopyOperation,
+  listPoolVolumesOperation,
   type SyncRequest,
-  startRound,
-  syncCopy,
+  snapshotDownload,
+  startRoundOperation,
+  syncCopyOperation,
 } from "./operations.ts";
 import { isAddressedTo, Receiver } from "./receiver.ts";
 import { ensureEpochMarker, removeFormerStandbyCopy, removeIfEmpty, stepDown, takeOver } from "./role_changes.ts";
@@ -50,7 +50,7 @@ const strandedPollMs = 30_000;
 const deletedVolumePollMs = 10 * 60_000;
 const copyStatusTimeoutMs = 2000;
 
-const rolesOf = (record: ReplicaRecord | undefined) => `${record?.epoch} ${record?.holder} ${record?.standby}`;
+const rolesKeyOf = (record: ReplicaRecord | undefined) => `${record?.epoch} ${record?.holder} ${record?.standby}`;
 
 export class NodeReplicas {
   readonly #context: NodeContext;
@@ -85,7 +85,7 @@ export class NodeReplicas {
     const onVolumeChange = (volume: Volume, old?: Volume) => {
       if (!isReplicated(volume)) return;
       const { name } = volume.metadata;
-      if (old && rolesOf(replicaRecordOf(volume)) !== rolesOf(replicaRecordOf(old)))
+      if (old && rolesKeyOf(replicaRecordOf(volume)) !== rolesKeyOf(replicaRecordOf(old)))
         this.#taskAborts.get(name)?.abort();
       for (const other of [name, ...(replicaRecordOf(old ?? volume)?.group ?? [])]) this.#queue.add(other);
     };
@@ -99,16 +99,16 @@ export class NodeReplicas {
       },
     });
     const { pool } = context;
-    handlers.handle(copyStatus, ({ volume }) => this.#status(volume));
-    handlers.handle(startRound, async ({ volume }) => {
+    handlers.handle(copyStatusOperation, ({ volume }) => this.#status(volume));
+    handlers.handle(startRoundOperation, async ({ volume }) => {
       this.#senders.get(volume)?.startRoundSoon();
       if (this.#senders.has(volume)) this.#queue.add(volume);
       return null;
     });
-    handlers.handle(poolVolumes, () => pool.volumes());
-    handlers.handle(syncCopy, (request, { signal }) => this.#receiveCopy(request, signal));
-    handlers.handle(deleteCopy, ({ volume, snapshot }) => this.#deleteCopy(volume, snapshot));
-    handlers.serve(copyStream, async ({ volume, snapshot, parent }, signal) =>
+    handlers.handle(listPoolVolumesOperation, () => pool.volumes());
+    handlers.handle(syncCopyOperation, (request, { signal }) => this.#receiveCopy(request, signal));
+    handlers.handle(deleteCopyOperation, ({ volume, snapshot }) => this.#deleteCopy(volume, snapshot));
+    handlers.serve(snapshotDownload, async ({ volume, snapshot, parent }, signal) =>
       pool.send(volume, snapshot, parent, signal),
     );
   }
@@ -145,7 +145,7 @@ export class NodeReplicas {
    * says that the standby is up to date. The lease then expires and the volume's pods are frozen, which limits the
    * writes that a failover can lose.
    */
-  mayRenew(name: string): boolean {
+  mayRenewLease(name: string): boolean {
     const volume = this.#volumes.get(undefined, name);
     const record = volume && replicaRecordOf(volume);
     return record === undefined || this.#senders.get(name)?.isOverdue(record) !== true;
@@ -155,8 +155,8 @@ export class NodeReplicas {
    * Whether automatic failover may be enabled for the volume. True only after this process has delivered a fresh copy.
    * An older copy may be far behind, because pods keep writing while Wherry is stopped.
    */
-  mayArm(name: string): boolean {
-    return this.#senders.get(name)?.isFresh === true;
+  mayEnableFailover(name: string): boolean {
+    return this.#senders.get(name)?.hasFreshCopy === true;
   }
 
   /**
@@ -170,7 +170,7 @@ export class NodeReplicas {
     if (record === undefined || this.#verifiedEpochs.get(name) === record.epoch) return;
     const nodes = (await client.list(nodeKind)).items.map(({ metadata }) => metadata.name);
     const otherNodes = nodes.filter((other) => other !== nodeName);
-    const statuses = await readCopyStatuses(this.#context, otherNodes, name, copyStatusTimeoutMs);
+    const statuses = await readCopyStatusByNode(this.#context, otherNodes, name, copyStatusTimeoutMs);
     for (const [node, state] of [...statuses, [nodeName, await this.#poolState(name)] as const]) {
       const disagreement = describeDisagreement(record, node, state);
       if (disagreement === undefined) continue;
@@ -194,9 +194,9 @@ export class NodeReplicas {
    * Returns the group of volumes that this node snapshots and copies together with the volume `name`. Returns undefined
    * if this node is not the holder, or if the group is not ready to be copied.
    */
-  #volumesCopiedWith(name: string): Member[] | undefined {
+  #volumesCopiedWith(name: string): GroupMember[] | undefined {
     const find = (each: string) => this.#volumes.get(undefined, each);
-    const member = memberOf(find(name));
+    const member = toGroupMember(find(name));
     return member?.record.holder === this.#context.nodeName ? volumesCopiedWith(member, find) : undefined;
   }
 
@@ -207,7 +207,7 @@ export class NodeReplicas {
     task: (signal: AbortSignal) => Promise<T>,
   ): Promise<T> {
     const run = async () => {
-      const taskAbort = abortedWith(signal);
+      const taskAbort = childAbortController(signal);
       for (const name of names) this.#taskAborts.set(name, taskAbort);
       try {
         return await task(taskAbort.signal);
@@ -227,7 +227,7 @@ export class NodeReplicas {
   async #status(name: string): Promise<CopyStatus> {
     const { pool, nodeName } = this.#context;
     const status = await this.#receiver.status(name);
-    const holder = memberOf(this.#volumes.get(undefined, name))?.record.holder ?? nodeName;
+    const holder = toGroupMember(this.#volumes.get(undefined, name))?.record.holder ?? nodeName;
     if (!status.hasData || holder === nodeName) return status;
     // Ignore errors, because the data subvolume may have been removed since its status was read.
     const nested = await pool.nestedSubvolumes(name).catch(() => []);
@@ -271,7 +271,7 @@ export class NodeReplicas {
       if ((await this.#getVolume(name)) !== undefined) return undefined;
       return (await trashIfDeleted(context, name)) ? undefined : deletedVolumePollMs;
     }
-    const cachedRecord = memberOf(cached)?.record;
+    const cachedRecord = toGroupMember(cached)?.record;
     if (cachedRecord === undefined) return undefined;
     await recoverUndeletedVolume(context, cached);
     const members = this.#volumesCopiedWith(name);
@@ -284,7 +284,7 @@ export class NodeReplicas {
     return planned === "nothing" || planned === "send" ? undefined : this.#changeRole(name, state);
   }
 
-  async #send(members: readonly Member[], signal: AbortSignal): Promise<number | undefined> {
+  async #send(members: readonly GroupMember[], signal: AbortSignal): Promise<number | undefined> {
     const context = this.#context;
     const { name: first = "", record: { standby } = {} } = members[0] ?? {};
     const existingSender = this.#senders.get(first);
@@ -314,7 +314,7 @@ export class NodeReplicas {
    */
   async #changeRole(name: string, state: PoolState): Promise<number | undefined> {
     const context = this.#context;
-    const member = memberOf(await this.#getVolume(name));
+    const member = toGroupMember(await this.#getVolume(name));
     if (member === undefined) return undefined;
     switch (planNode(member.record, context.nodeName, state)) {
       case "conflict":
@@ -334,7 +334,7 @@ export class NodeReplicas {
     }
   }
 
-  async #stepDown(member: Member): Promise<number> {
+  async #stepDown(member: GroupMember): Promise<number> {
     const { name, volume } = member;
     try {
       const isDone = await stepDown(this.#context, member);
@@ -361,7 +361,7 @@ export class NodeReplicas {
       }
       const volume = this.#volumes.get(undefined, request.volume) ?? (await this.#getVolume(request.volume));
       await recoverUndeletedVolume(this.#context, volume);
-      await this.#receiver.sync(request, memberOf(volume)?.record.state === "Fencing", taskSignal);
+      await this.#receiver.sync(request, toGroupMember(volume)?.record.state === "Fencing", taskSignal);
       return null;
     });
   }

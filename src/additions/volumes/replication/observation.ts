@@ -34,7 +34,7 @@ export interface NodeState {
 
 export interface MemberState extends VolumeRecord {
   /** The name that is shown in messages. */
-  readonly title: string;
+  readonly displayName: string;
   readonly parameters: ReplicationParameters;
   /** How long this leader has seen the record unchanged, by its monotonic clock. */
   readonly unchangedForMs: number;
@@ -89,7 +89,8 @@ export type Plan =
 export const retryMs = 2000;
 export const nodeOf = ({ nodes }: Observation, name: string | undefined) => nodes.find((node) => node.name === name);
 export const isAvailable = (node: NodeState | undefined) => node?.isReady === true && !node.isCordoned;
-export const titlesOf = (members: readonly MemberState[]) => members.map(({ title }) => title).join(", ");
+export const displayNamesOf = (members: readonly MemberState[]) =>
+  members.map(({ displayName }) => displayName).join(", ");
 
 /**
  * Returns a plan that sets fields in each volume's record, or undefined if that would change nothing. `fieldsOf`

@@ -6,7 +6,7 @@
 import type { Client } from "../../../client/client.ts";
 import type { Informer } from "../../../client/informer.ts";
 import type { Informers } from "../../../client/informers.ts";
-import { anyObserved } from "../../../client/object.ts";
+import { asAnyObserved } from "../../../client/object.ts";
 import type { Clock } from "../../../env/clock.ts";
 import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
 import { deploymentKind } from "../../../kinds/apps/deployment.ts";
@@ -23,7 +23,15 @@ import { isReplicated, replicationParameters } from "../../../kinds/storage/repl
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
 import { groupOfVolume, takeInventory } from "../../inventory/inventory.ts";
 import { Placement } from "../groups/placement.ts";
-import { groupField, type Member, memberOf, type ReplicaGroup, replicaGroupOf, titleOf, whyPinned } from "./groups.ts";
+import {
+  displayNameOf,
+  type GroupMember,
+  groupField,
+  type ReplicaGroup,
+  replicaGroupOf,
+  toGroupMember,
+  whyPinnedElsewhere,
+} from "./groups.ts";
 import type { MemberState, NodeState, Observation } from "./observation.ts";
 import { claimKeyOf, claimKeysOf } from "./volume_pods.ts";
 
@@ -58,7 +66,7 @@ interface History {
 
 const claimIndex = "replica claim";
 const namespaceIndex = "replica namespace";
-const readyOf = ({ status }: Observed<Node>) => status.conditions?.find(({ type }) => type === "Ready");
+const readyConditionOf = ({ status }: Observed<Node>) => status.conditions?.find(({ type }) => type === "Ready");
 
 export class Observer {
   hasSynced = false;
@@ -82,20 +90,20 @@ export class Observer {
     const volumes = informers.of(persistentVolumeKind);
     this.#volumes = volumes;
     volumes.addIndex(namespaceIndex, ({ spec }) => [spec.claimRef?.namespace ?? ""]);
-    const enqueueIn = (namespace = "") => {
+    const enqueueNamespace = (namespace = "") => {
       for (const volume of volumes.byIndex(namespaceIndex, namespace)) enqueue(volume);
     };
     volumes.on({
       update: (volume) => {
-        if (!isReplicated(volume)) enqueueIn(volume.spec.claimRef?.namespace);
+        if (!isReplicated(volume)) enqueueNamespace(volume.spec.claimRef?.namespace);
       },
       delete: ({ metadata, spec }) => {
         this.#histories.delete(metadata.name);
-        enqueueIn(spec.claimRef?.namespace);
+        enqueueNamespace(spec.claimRef?.namespace);
       },
     });
     const watch = <T extends KubeObject>(kind: Kind<T>) => {
-      const onChange = (object: Observed<T>) => enqueueIn(anyObserved<T>(object).metadata.namespace);
+      const onChange = (object: Observed<T>) => enqueueNamespace(asAnyObserved<T>(object).metadata.namespace);
       informers.of(kind).on({ add: onChange, update: onChange, delete: onChange });
     };
     watch(persistentVolumeClaimKind);
@@ -106,8 +114,8 @@ export class Observer {
     watch(cronJobKind);
     informers.of(namespaceKind);
     informers.of(podKind).addIndex(claimIndex, claimKeysOf);
-    const nodeChanged = (node: Observed<Node>) => {
-      const readyStatus = readyOf(node)?.status;
+    const onNodeChange = (node: Observed<Node>) => {
+      const readyStatus = readyConditionOf(node)?.status;
       this.#trackSince(this.#readyUnknownSinceMs, node.metadata.name, readyStatus === "Unknown");
       this.#trackSince(
         this.#unavailableSinceMs,
@@ -119,12 +127,12 @@ export class Observer {
     informers.of(nodeKind).on({
       add: (node) => {
         this.#deletedNodeLostAtMs.delete(node.metadata.name);
-        nodeChanged(node);
+        onNodeChange(node);
       },
-      update: nodeChanged,
+      update: onNodeChange,
       delete: (node) => {
         this.#deletedNodeLostAtMs.set(node.metadata.name, options.clock.monotonicMs() - this.#lostForMs(node));
-        nodeChanged(node);
+        onNodeChange(node);
       },
     });
     void informers.synced().then(() => {
@@ -134,7 +142,7 @@ export class Observer {
 
   groupOf(volumeName: string): ReplicaGroup {
     const { informers } = this.#options;
-    const requestedMember = memberOf(this.#volumes.get(undefined, volumeName));
+    const requestedMember = toGroupMember(this.#volumes.get(undefined, volumeName));
     if (requestedMember === undefined) return { items: [], workloads: [], members: [] };
     const namespace = requestedMember.volume.spec.claimRef?.namespace ?? "";
     const list = <T extends KubeObject>(kind: Kind<T>) => informers.of(kind).list(namespace);
@@ -155,7 +163,7 @@ export class Observer {
       : { items: [], workloads: [], members: [requestedMember] };
   }
 
-  podsOf({ volume }: Member): readonly Observed<Pod>[] {
+  podsOf({ volume }: GroupMember): readonly Observed<Pod>[] {
     return this.#options.informers.of(podKind).byIndex(claimIndex, claimKeyOf(volume) ?? "");
   }
 
@@ -193,18 +201,18 @@ export class Observer {
     };
   }
 
-  #memberState(member: Member, { items, workloads, members }: ReplicaGroup): MemberState {
+  #memberState(member: GroupMember, { items, workloads, members }: ReplicaGroup): MemberState {
     const { name, volume, record } = member;
     // Keep the group as it is in two cases:
     // - No workload uses the volumes. They were written together, so they still belong together.
     // - All pods are terminating. They stop in any order, so the last pod must not redefine the group.
     const wantedMembers = workloads.every(({ pod }) => pod?.metadata.deletionTimestamp !== undefined)
       ? members
-      : (groupOfVolume(items, name)?.items ?? []).flatMap((item) => memberOf(item.volume) ?? []);
+      : (groupOfVolume(items, name)?.items ?? []).flatMap((item) => toGroupMember(item.volume) ?? []);
     return {
       name,
       record,
-      title: titleOf(member),
+      displayName: displayNameOf(member),
       parameters: replicationParameters(volume),
       unchangedForMs: this.#elapsed(this.#historyOf(member).changedAtMs) ?? 0,
       isInUse: this.podsOf(member).some(
@@ -217,11 +225,11 @@ export class Observer {
 
   #nodeState(node: Observed<Node>, group: ReplicaGroup): NodeState {
     const { name } = node.metadata;
-    const ready = readyOf(node);
+    const ready = readyConditionOf(node);
     const [isServer, isReady] = [this.#options.isServer(name), ready?.status === "True"];
     const unschedulableReason =
       isServer && isReady
-        ? (whyPinned(group, name) ?? this.#placement.whyUnschedulable(group, name, { ignoreCordon: true }))
+        ? (whyPinnedElsewhere(group, name) ?? this.#placement.whyUnschedulable(group, name, { ignoreCordon: true }))
         : undefined;
     const histories = group.members.map((member) => this.#historyOf(member));
     for (const { unschedulableSinceMs } of histories)
@@ -246,7 +254,7 @@ export class Observer {
     if (observedForMs === undefined) return 0;
     // Also use the condition's timestamp, because this leader may have been elected after the node was lost.
     const nowMs = this.#options.clock.now();
-    return Math.max(observedForMs, nowMs - (timeMs(readyOf(node)?.lastTransitionTime) ?? nowMs));
+    return Math.max(observedForMs, nowMs - (timeMs(readyConditionOf(node)?.lastTransitionTime) ?? nowMs));
   }
 
   #sinceFailureMs(nodeName: string, lostForMs: number, { members }: ReplicaGroup): number {
@@ -254,7 +262,7 @@ export class Observer {
     return Math.min(lostForMs + this.#options.failureDetectionMs(nodeName), ...armedForMs);
   }
 
-  #historyOf({ name, volume, record }: Member): History {
+  #historyOf({ name, volume, record }: GroupMember): History {
     const version = `${volume.metadata.uid}/${record.sequence}`;
     const oldHistory = this.#histories.get(name);
     if (oldHistory?.version === version) return oldHistory;

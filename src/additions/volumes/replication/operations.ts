@@ -39,7 +39,7 @@ export const CopyStatus = z.object({
 export type CopyStatus = z.infer<typeof CopyStatus>;
 
 /** Returns the status of a volume on a node. It writes nothing. */
-export const copyStatus: Operation<{ volume: string }, CopyStatus> = {
+export const copyStatusOperation: Operation<{ volume: string }, CopyStatus> = {
   name: "replica-status",
   allowed: "admins",
   request: z.object({ volume: Name }),
@@ -47,7 +47,7 @@ export const copyStatus: Operation<{ volume: string }, CopyStatus> = {
 };
 
 /** Lists the volumes that have any data or snapshots in the node's pool, including deleted volumes. */
-export const poolVolumes: Operation<Record<string, never>, string[]> = {
+export const listPoolVolumesOperation: Operation<Record<string, never>, string[]> = {
   name: "replica-volumes",
   allowed: "admins",
   request: z.strictObject({}),
@@ -77,7 +77,7 @@ export type SyncRequest = z.infer<typeof SyncRequest>;
  * once the snapshot is on disk. It responds with 409 if the sender is not the holder, 422 if the stream could not be
  * applied, and 507 if there is no space.
  */
-export const syncCopy: Operation<SyncRequest, null> = {
+export const syncCopyOperation: Operation<SyncRequest, null> = {
   name: "replica-sync",
   allowed: "servers",
   request: SyncRequest,
@@ -88,21 +88,21 @@ export const syncCopy: Operation<SyncRequest, null> = {
  * Asks the holder to start a "round" now: to snapshot all volumes of the group and copy the snapshots to the standby.
  * The holder responds without waiting for the round.
  */
-export const startRound: Operation<{ volume: string }, null> = {
+export const startRoundOperation: Operation<{ volume: string }, null> = {
   name: "replica-round",
   allowed: "admins",
   request: z.object({ volume: Name }),
   result: z.null(),
 };
 
-export const copyStream: Download<{ volume: string; snapshot: string; parent?: string | undefined }> = {
+export const snapshotDownload: Download<{ volume: string; snapshot: string; parent?: string | undefined }> = {
   name: "replica-stream",
   allowed: "servers",
   request: z.object({ volume: Name, snapshot: Name, parent: Name.optional() }),
 };
 
 /** Permanently deletes a snapshot of replaced data, or the standby copy of a volume that no longer exists. */
-export const deleteCopy: Operation<{ volume: string; snapshot: string }, null> = {
+export const deleteCopyOperation: Operation<{ volume: string; snapshot: string }, null> = {
   name: "replica-delete",
   allowed: "admins",
   request: z.object({ volume: Name, snapshot: Name }),

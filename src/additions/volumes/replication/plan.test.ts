@@ -50,7 +50,7 @@ function plannedRecords(records: Record<string, Partial<ReplicaRecord>>, nodes: 
   const plan = planGroup({
     members: Object.entries(records).map(([name, record]) => ({
       name,
-      title: name,
+      displayName: name,
       record: { ...baseRecord, ...(group && { group, copiedTogether: true }), ...record },
       parameters: { failoverAfterMs: 30_000, maxLossMs: 60_000 },
       unchangedForMs: 0,
@@ -74,7 +74,7 @@ function plannedRecords(records: Record<string, Partial<ReplicaRecord>>, nodes: 
 const nextRecord = (record: Partial<ReplicaRecord>, nodes: Nodes, overrides: Overrides = {}) =>
   plannedRecords({ data: record }, nodes, overrides).data;
 
-test("fencing starts 30 s before failoverAfter, and the standby is promoted 30 s later", () => {
+test("fencing starts 30 s before the failoverAfter delay ends, and the standby is promoted when it ends", () => {
   const parameters = { failoverAfterMs: 60_000, maxLossMs: 60_000 };
   expect(nextRecord({ copiedAt }, { a: { ...lostNode, readyUnknownForMs: 29_999 } }, { parameters })).toBeUndefined();
   expect(nextRecord({ copiedAt }, { a: { ...lostNode, readyUnknownForMs: 30_000 } }, { parameters })?.state).toBe(
@@ -97,7 +97,7 @@ test("failover requires an armed, Protected volume and a ready standby with a co
   expect(nextRecord({ state: "Fencing" }, { a: lostNode }, { unchangedForMs: 30_000, status })?.state).toBe("Behind");
 });
 
-test("reports why failover is blocked by too few voting members or an unusable standby", () => {
+test("reports that failover is blocked if there are too few voting members or the standby is unusable", () => {
   const cases: [Nodes, Partial<Observation>, string][] = [
     [{}, { toleratesServerFailure: false }, "witness"],
     [{ b: { unschedulableReason: "a taint" } }, {}, "a taint"],
@@ -147,7 +147,7 @@ test("deletes old pods after a promotion, and force-deletes them on a lost node"
   expect(planPod(record, { ...pod, createdAtMs: Date.parse(copiedAt) + 1000 }, true)).toBeUndefined();
 });
 
-test("a node detects conflicts with the record, and removes its copy only once it is replaced", () => {
+test("a node detects conflicts with the record, and a former standby keeps its copy until the new standby is current", () => {
   expect(planNode(baseRecord, "a", { epoch: 2, hasData: true, copies: [] })).toBe("conflict");
   expect(planNode(baseRecord, "b", { epoch: 1, hasData: true, copies: [] })).toBe("conflict");
   expect(planNode({ ...baseRecord, epoch: 2 }, "b", { epoch: 1, hasData: true, copies: [] })).toBe("step down");
@@ -187,7 +187,7 @@ test("does not fail over to a copy that is missing more than maxLoss of writes",
   }
 });
 
-test("the copy's full age counts against maxLoss if the failure time of a deleted holder is unknown", () => {
+test("if a deleted holder's failure time is unknown, the expected data loss is the copy's full age", () => {
   const nodes = [{ name: "b", ...healthyNode }];
   const stateAt = (ageMs: number) =>
     nextRecord({ copiedAt }, {}, { nodes, status: { ...standbyStatus, ageMs } })?.state;
@@ -224,7 +224,7 @@ test("a group does not fail over unless all its volumes are copied together from
   expect(dataRecordWhenHolderLost({ state: "Behind" })).toBeUndefined();
 });
 
-test("moves a group's volumes to one holder and one standby, unless data may have been lost", () => {
+test("moves a split group to one holder and one standby, except after a manual promotion, which may have lost data", () => {
   expect(plannedRecords({ data: {}, wal: { standby: "c" } }, { c: {} })).toMatchObject({
     wal: { standby: "b", state: "Copying" },
   });

@@ -84,9 +84,9 @@ function planForHolder(observation: HolderObservation): Plan {
  * Updates the `group` field in the records. Volumes are removed from the group only if `mayRemoveVolumes` is set. It
  * must not be set during a switchover or failover, because those operations delete the pods that define the group.
  */
-function planGroupUpdate({ members, holderVolumes }: HolderObservation, isStable: boolean): Plan | undefined {
+function planGroupUpdate({ members, holderVolumes }: HolderObservation, mayRemoveVolumes: boolean): Plan | undefined {
   const allNames = groupField(members.map(({ name }) => name));
-  const groupOf = ({ wantedGroup }: MemberState) => (isStable ? wantedGroup : allNames);
+  const groupOf = ({ wantedGroup }: MemberState) => (mayRemoveVolumes ? wantedGroup : allNames);
   if (holderVolumes.every((member) => isSameGroup(member.record.group, groupOf(member)))) return undefined;
   return planRecordUpdate(holderVolumes, (record, member) => ({
     state: withoutSwitching(record.state),
@@ -117,17 +117,17 @@ function planLiveHolder(observation: HolderObservation, holder: NodeState): Plan
   const requested = records.find((record) => record.requested !== undefined)?.requested;
   const isSwitching = records.some(({ state }) => state === "Switching");
   const isInUse = holderVolumes.some((member) => member.isInUse);
-  const isDrained = holder.isCordoned && !isInUse;
+  const isHolderDrained = holder.isCordoned && !isInUse;
   const groupUpdate = planGroupUpdate(observation, isAvailable(holder) && requested === undefined && !isSwitching);
   if (groupUpdate !== undefined) return groupUpdate;
 
-  const reject = (reason: string) =>
+  const planMoveRejection = (reason: string) =>
     planRecordUpdate(holderVolumes, ({ state }) => ({ state: withoutSwitching(state), requested: undefined, reason }));
   if (requested !== undefined) {
     const target = nodeOf(observation, requested.node);
     const isUsable = isAvailable(target) && target?.isServer && target !== holder;
     const reason = isUsable ? target.unschedulableReason : `node ${requested.node} is not a ready, uncordoned server`;
-    if (reason !== undefined) return reject(reason) ?? wait;
+    if (reason !== undefined) return planMoveRejection(reason) ?? wait;
   }
   const consolidationNode =
     holderVolumes.length < members.length && !isInUse ? consolidationNodeOf(observation) : undefined;
@@ -137,14 +137,14 @@ function planLiveHolder(observation: HolderObservation, holder: NodeState): Plan
     const statuses = statusesOn(observation, target);
     if (statuses === undefined) return { action: "query", node: target };
     const problem = whyCannotBeStandby(target, statuses);
-    if (problem !== undefined) return reject(problem) ?? wait;
+    if (problem !== undefined) return planMoveRejection(problem) ?? wait;
   }
   const standbys = records.flatMap(({ standby }) => standby ?? []);
   const standbyName = target ?? standbys.find((name) => canRunWorkloads(nodeOf(observation, name))) ?? standbys[0];
   const standby = nodeOf(observation, standbyName);
 
   const shouldSwitch =
-    (target !== undefined || isDrained) &&
+    (target !== undefined || isHolderDrained) &&
     canRunWorkloads(standby) &&
     !holderVolumes.some(({ isOnHold }) => isOnHold) &&
     records.every((record) => record.standby === standbyName && withoutSwitching(record.state) === "Protected");
@@ -157,26 +157,26 @@ function planLiveHolder(observation: HolderObservation, holder: NodeState): Plan
     standbyName !== undefined && planRecordUpdate(holderVolumes, (record) => withStandby(record, standbyName));
   const next = standbyUpdate || planFailoverBlockedUpdate(observation);
   if (next !== undefined) return next;
-  return target !== undefined || !holder.isReady ? wait : planStandby(observation, standby, isDrained);
+  return target !== undefined || !holder.isReady ? wait : planStandby(observation, standby, isHolderDrained);
 }
 
 export function withStandby(record: ReplicaRecord, standby: string): ReplicaRecord {
   if (record.standby === standby) return record;
-  const noCopy = { copiedAt: undefined, copiedTogether: undefined, idleCopy: undefined };
-  return { ...record, ...noCopy, standby, state: "Copying", reason: undefined };
+  const clearedCopyFields = { copiedAt: undefined, copiedTogether: undefined, idleCopy: undefined };
+  return { ...record, ...clearedCopyFields, standby, state: "Copying", reason: undefined };
 }
 
 /** The time until the standby is replaced, or undefined if there is no reason to replace it. */
 function msUntilReplacement(
   { holderVolumes, nowMs }: HolderObservation,
   standby: NodeState,
-  isDrained: boolean,
+  isHolderDrained: boolean,
 ): number | undefined {
   const memberWithoutSpace = holderVolumes.find(
     ({ record }) => record.state === "Behind" && record.noSpaceOn?.includes(standby.name),
   );
   if (canRunWorkloads(standby) && memberWithoutSpace === undefined) return undefined;
-  if (isDrained) return 0;
+  if (isHolderDrained) return 0;
   if (!isAvailable(standby)) return replaceStandbyAfterMs - standby.unavailableForMs;
   return (
     replaceUnusableAfterMs -
@@ -186,7 +186,7 @@ function msUntilReplacement(
   );
 }
 
-function planStandby(observation: HolderObservation, standby: NodeState | undefined, isDrained: boolean): Plan {
+function planStandby(observation: HolderObservation, standby: NodeState | undefined, isHolderDrained: boolean): Plan {
   const { holderVolumes, holder, nodes, nowMs } = observation;
   const hasStandby = standby?.isServer === true;
   const laggingMember = holderVolumes.find(({ record }) => record.state === "Behind");
@@ -202,7 +202,7 @@ function planStandby(observation: HolderObservation, standby: NodeState | undefi
     // Do not replace a standby that is only slow to respond, because it may be receiving a copy.
     isUsable = statuses === "unreachable" || whyCannotBeStandby(standby.name, statuses) === undefined;
   }
-  const forMs = hasStandby && isUsable ? msUntilReplacement(observation, standby, isDrained) : 0;
+  const forMs = hasStandby && isUsable ? msUntilReplacement(observation, standby, isHolderDrained) : 0;
   if (forMs === undefined) return wait;
   if (forMs > 0) return { action: "wait", forMs };
 

@@ -11,15 +11,15 @@ import { formatTime } from "../../../kinds/meta/timestamp.ts";
 import { fencingMs, type ReplicaRecord } from "../../../kinds/storage/replicated.ts";
 import { humanDuration } from "../../../lib/duration.ts";
 import {
+  displayNamesOf,
   type HolderObservation,
   nodeOf,
   type Plan,
   planRecordUpdate,
   retryMs,
   statusesOn,
-  titlesOf,
 } from "./observation.ts";
-import { promotionRecords, sourcesOn } from "./promotion.ts";
+import { choosePromotionSources, promotionRecords } from "./promotion.ts";
 import { newestRound } from "./rounds.ts";
 
 const wait: Plan = { action: "wait" };
@@ -33,15 +33,15 @@ function whyCannotFailOver(observation: HolderObservation): string | undefined {
   if (!toleratesServerFailure) return "the cluster has fewer than three votes; add a server or a witness";
   const withoutAutoFailover = members.filter(({ parameters }) => parameters.failoverAfterMs === undefined);
   if (withoutAutoFailover.length > 0)
-    return `the same workload also uses ${titlesOf(withoutAutoFailover)}, whose class has no failoverAfter; its volumes fail over only together`;
+    return `the same workload also uses ${displayNamesOf(withoutAutoFailover)}, whose class has no failoverAfter; its volumes fail over only together`;
   const onOtherHolders = members.filter(({ record }) => record.holder !== holder);
   if (onOtherHolders.length > 0)
-    return `the same workload also uses ${titlesOf(onOtherHolders)}, which another node holds; bring them together with "wherry volume move"`;
+    return `the same workload also uses ${displayNamesOf(onOtherHolders)}, which another node holds; bring them together with "wherry volume move"`;
   if (
     holderVolumes.length > 1 &&
     holderVolumes.some(({ record }) => record.state === "Protected" && record.copiedTogether !== true)
   )
-    return `${titlesOf(holderVolumes)} have not been copied at one instant yet; if this persists, upgrade the holder and the standby`;
+    return `${displayNamesOf(holderVolumes)} have not been copied at one instant yet; if this persists, upgrade the holder and the standby`;
   const standby = nodeOf(observation, holderVolumes[0]?.record.standby);
   if (standby?.isCordoned) return `the standby is cordoned; run "wherry uncordon ${standby.name}"`;
   return standby?.unschedulableReason;
@@ -87,13 +87,13 @@ export function planLostHolder(observation: HolderObservation): Plan {
   if (standby === undefined || !holderVolumes.every(({ record }) => isEligible(record)))
     return planFailoverBlockedUpdate(observation) ?? wait;
   if (!isFencing) {
-    const leftMs =
+    const msUntilFencing =
       Math.max(...holderVolumes.map(({ parameters }) => parameters.failoverAfterMs ?? 0)) -
       fencingMs -
       readyUnknownForMs;
     const clearBlockedReasonPlan = planFailoverBlockedUpdate(observation);
-    if (clearBlockedReasonPlan !== undefined || leftMs > 0)
-      return clearBlockedReasonPlan ?? { action: "wait", forMs: leftMs };
+    if (clearBlockedReasonPlan !== undefined || msUntilFencing > 0)
+      return clearBlockedReasonPlan ?? { action: "wait", forMs: msUntilFencing };
   }
   return nodeOf(observation, standby)?.isReady ? planFailover(observation, standby, sinceFailureMs, isFencing) : wait;
 }
@@ -141,7 +141,7 @@ function planFailover(
   // A round is a set of copies of all the group's volumes that were taken at one instant.
   const round = newestRound(statuses);
   if (round === undefined)
-    return markBehind(`node ${standby} has no copies of ${titlesOf(holderVolumes)} from one instant`);
+    return markBehind(`node ${standby} has no copies of ${displayNamesOf(holderVolumes)} from one instant`);
 
   // `idleCopy` names a snapshot after which the holder wrote nothing. A failover to that snapshot loses no data,
   // however old the snapshot is.
@@ -177,10 +177,10 @@ export function planRequestedPromotion(
   const statuses = statusesOn(observation, node);
   if (statuses === undefined) return { action: "query", node };
   if (statuses === "unreachable") return { action: "wait", forMs: retryMs };
-  const { sources, isOneInstant } = sourcesOn(statuses, snapshot);
+  const { sources, areFromSameInstant } = choosePromotionSources(statuses, snapshot);
   const movingVolumes = holderVolumes.filter((_, index) => sources[index] !== undefined);
-  if (movingVolumes.length === 0 || !(allowMixed || (isOneInstant && holderVolumes.length === members.length))) {
-    const reason = `node ${node} has no copy of ${titlesOf(members)}${members.length > 1 ? " from one instant" : ""}`;
+  if (movingVolumes.length === 0 || !(allowMixed || (areFromSameInstant && holderVolumes.length === members.length))) {
+    const reason = `node ${node} has no copy of ${displayNamesOf(members)}${members.length > 1 ? " from one instant" : ""}`;
     const stateAfterCancel = ({ state }: ReplicaRecord) => (state === "Fencing" ? "Behind" : state);
     return (
       planRecordUpdate(holderVolumes, (record) => ({
@@ -198,8 +198,8 @@ export function planRequestedPromotion(
     (armedVolumes.length > 0 || movingVolumes.length > 1) &&
     planRecordUpdate(movingVolumes, () => ({ state: "Fencing", requested: request }));
   if (fencingPlan) return fencingPlan;
-  const leftMs = fencingMs - Math.min(...armedVolumes.map(({ unchangedForMs }) => unchangedForMs));
-  if (leftMs > 0) return { action: "wait", forMs: leftMs };
+  const fencingLeftMs = fencingMs - Math.min(...armedVolumes.map(({ unchangedForMs }) => unchangedForMs));
+  if (fencingLeftMs > 0) return { action: "wait", forMs: fencingLeftMs };
   const isPlainStandbyPromotion =
     snapshot === undefined &&
     movingVolumes.every(({ record }) => record.standby === node) &&

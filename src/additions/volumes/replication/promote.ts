@@ -10,9 +10,9 @@ import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts"
 import type { Observed } from "../../../kinds/kind.ts";
 import { type ReplicaRecord, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import { changeRecord } from "./change_record.ts";
-import { readCopyStatuses, type StatusReader } from "./copy_status.ts";
-import { type Member, titleOf, whyPinned } from "./groups.ts";
-import { type Source, sourcesOn } from "./promotion.ts";
+import { readCopyStatusByNode, type StatusReader } from "./copy_status.ts";
+import { displayNameOf, type GroupMember, whyPinnedElsewhere } from "./groups.ts";
+import { choosePromotionSources, type PromotionSource } from "./promotion.ts";
 import { readReplicaGroup, whyCannotRunOn } from "./read_group.ts";
 import { type RecordReader, type WaitOptions, waitForNextEpoch } from "./switchover.ts";
 
@@ -23,7 +23,7 @@ export interface PromotionChoice {
   readonly allowMixed?: boolean | undefined;
 }
 
-export interface Promotion {
+export interface PreparedPromotion {
   readonly volume: string;
   readonly record: ReplicaRecord;
   readonly node: string;
@@ -31,7 +31,7 @@ export interface Promotion {
    * The volumes that change their holder, each with the data that it will use. The volume that the user specified is
    * first.
    */
-  readonly members: readonly (Member & { readonly source: Source })[];
+  readonly members: readonly (GroupMember & { readonly source: PromotionSource })[];
   /** Describes the risk that the user accepted with `allowMixed`. Undefined if there is none. */
   readonly mixingRisk: string | undefined;
   readonly holderResponds: boolean;
@@ -47,7 +47,7 @@ export async function preparePromotion(
   reader: RecordReader & StatusReader,
   volume: Observed<PersistentVolume>,
   choice: PromotionChoice,
-): Promise<Promotion> {
+): Promise<PreparedPromotion> {
   const { name } = volume.metadata;
   const group = await readReplicaGroup(reader.client, volume);
   const requestedMember = group.members.find((member) => member.name === name);
@@ -67,12 +67,12 @@ export async function preparePromotion(
     ...group.members.filter((member) => member !== requestedMember && member.record.holder === record.holder),
   ];
   const statusesByVolume = await Promise.all(
-    membersOnHolder.map((member) => readCopyStatuses(reader, nodes, member.name)),
+    membersOnHolder.map((member) => readCopyStatusByNode(reader, nodes, member.name)),
   );
   const statuses = statusesByVolume.flatMap((byNode) => byNode.get(node) ?? []);
   if (statuses.length < membersOnHolder.length)
     throw new Error(`node ${node} does not respond, so it cannot take over; start it first`);
-  const { sources, isOneInstant } = sourcesOn(statuses, choice.snapshot);
+  const { sources, areFromSameInstant } = choosePromotionSources(statuses, choice.snapshot);
   // A user can select only a "kept" snapshot, which preserves data that an earlier failover or rollback replaced.
   if (choice.snapshot !== undefined && sources[0]?.kind !== "kept")
     throw new Error(`node ${node} has no kept data named ${JSON.stringify(choice.snapshot)}; ${copiesHint}`);
@@ -92,22 +92,24 @@ export async function preparePromotion(
     );
   if (sources[0] === undefined) throw new Error(`node ${node} has no complete copy of volume ${name}; ${copiesHint}`);
 
-  const otherTitles = group.members.filter((member) => member !== requestedMember).map(titleOf);
+  const otherTitles = group.members.filter((member) => member !== requestedMember).map(displayNameOf);
   const mixingRisk =
-    isOneInstant && membersOnHolder.length === group.members.length
-      ? whyPinned(group, node)
+    areFromSameInstant && membersOnHolder.length === group.members.length
+      ? whyPinnedElsewhere(group, node)
       : `the same workload also uses ${otherTitles.join(", ")}, and node ${node} does not have all of these volumes from one instant`;
   if (mixingRisk !== undefined && choice.allowMixed !== true)
     throw new Error(
-      `cannot promote ${titleOf(requestedMember)}: ${mixingRisk}. A database whose files are from different instants can be corrupt. Start node ${record.holder} or restore a backup if you can. To go on anyway, add --allow-mixed`,
+      `cannot promote ${displayNameOf(requestedMember)}: ${mixingRisk}. A database whose files are from different instants can be corrupt. Start node ${record.holder} or restore a backup if you can. To go on anyway, add --allow-mixed`,
     );
   // Skip the scheduling check if unreplicated data pins the workload to the lost node. The user has accepted that with
   // `allowMixed`.
   const placementProblem =
-    whyPinned(group, node) === undefined && node !== record.holder && (await whyCannotRunOn(reader, group, node));
+    whyPinnedElsewhere(group, node) === undefined &&
+    node !== record.holder &&
+    (await whyCannotRunOn(reader, group, node));
   if (placementProblem)
     throw new Error(
-      `cannot promote ${titleOf(requestedMember)}: ${placementProblem}. Change the node, or change the workload and force-delete its old pods`,
+      `cannot promote ${displayNameOf(requestedMember)}: ${placementProblem}. Change the node, or change the workload and force-delete its old pods`,
     );
   const epochs = statusesByVolume.flatMap((byNode) => [...byNode.values()].map(({ epoch = 0 }) => epoch));
   return {
@@ -143,18 +145,22 @@ export async function alreadyPromotedTo(
   const isRecent = reader.clock.now() - Date.parse(promotion.at) < repeatedRequestWindowMs;
   const isSameChoice = (to ?? holder) === holder && (snapshot ?? promotion.snapshot) === promotion.snapshot;
   if (!isRecent || !isSameChoice || state === "Conflict" || state === "Promoting") return undefined;
-  return (await readCopyStatuses(reader, [holder], volume.metadata.name)).get(holder)?.hasData ? holder : undefined;
+  return (await readCopyStatusByNode(reader, [holder], volume.metadata.name)).get(holder)?.hasData ? holder : undefined;
 }
 
 /**
  * Requests the promotion and waits until the node serves the volumes. Throws if the holder has changed since
  * `preparePromotion`.
  */
-export async function promote(reader: RecordReader, promotion: Promotion, options: WaitOptions = {}): Promise<void> {
+export async function promote(
+  reader: RecordReader,
+  promotion: PreparedPromotion,
+  options: WaitOptions = {},
+): Promise<void> {
   const { node, members, mixingRisk, highestEpoch: afterEpoch } = promotion;
   // The first request promotes all volumes of the group. The other volumes get a request too, because a leader that
   // runs an older Wherry release promotes only one volume per request.
-  for (const [index, { name, source, record: before }] of members.entries()) {
+  for (const [index, { name, source, record: preparedRecord }] of members.entries()) {
     const snapshot = source.kind === "kept" ? source.snapshot : undefined;
     const request = {
       node,
@@ -164,13 +170,14 @@ export async function promote(reader: RecordReader, promotion: Promotion, option
       allowMixed: mixingRisk ? true : undefined,
     } as const;
     const updatedRecord = await changeRecord(reader.client, name, reader.clock.now(), (record) => {
-      if (record.epoch === before.epoch && record.holder === before.holder) return { ...record, requested: request };
-      return index > 0 && record.epoch > before.epoch ? record : undefined;
+      if (record.epoch === preparedRecord.epoch && record.holder === preparedRecord.holder)
+        return { ...record, requested: request };
+      return index > 0 && record.epoch > preparedRecord.epoch ? record : undefined;
     });
     if (updatedRecord === undefined)
       throw new Error(`the holder of volume ${name} has changed meanwhile; check "wherry volume list"`);
     const failureReason = (record: ReplicaRecord) =>
       record.requested?.node === node ? undefined : (record.reason ?? "the promotion was cancelled");
-    await waitForNextEpoch(reader, name, before.epoch, failureReason, options);
+    await waitForNextEpoch(reader, name, preparedRecord.epoch, failureReason, options);
   }
 }

@@ -74,29 +74,32 @@ export function remainingPromotionRecords(committed: ReplicaRecord, members: rea
  * The data that a promoted volume starts from: a replication snapshot ("copy"), the node's writable volume ("data"), or
  * a snapshot of data that was replaced earlier ("kept").
  */
-export type Source =
+export type PromotionSource =
   | { readonly kind: "copy"; readonly snapshot: string; readonly ageMs: number }
   | { readonly kind: "data"; readonly epoch: number | undefined }
   | { readonly kind: "kept"; readonly snapshot: string; readonly createdAtMs: number };
 
-export interface Sources {
+export interface PromotionSources {
   /**
    * The data that each volume would use, in the order of the statuses. An entry is undefined if the node has no data or
    * snapshot of that volume.
    */
-  readonly sources: readonly (Source | undefined)[];
+  readonly sources: readonly (PromotionSource | undefined)[];
   /** Whether all sources are from the same instant, and therefore consistent with each other. */
-  readonly isOneInstant: boolean;
+  readonly areFromSameInstant: boolean;
 }
 
 /**
  * Returns the data that each volume would use if it were promoted on a node. `statuses` are from that node, and
  * `chosenSnapshot` is the name of a preserved ("kept") snapshot that the user selected, if any.
  */
-export function sourcesOn(statuses: readonly CopyStatus[], chosenSnapshot: string | undefined): Sources {
+export function choosePromotionSources(
+  statuses: readonly CopyStatus[],
+  chosenSnapshot: string | undefined,
+): PromotionSources {
   // A round is a set of copies that were taken at the same instant.
   const commonRound = newestRound(statuses);
-  const sources = statuses.map((status, index): Source | undefined => {
+  const sources = statuses.map((status, index): PromotionSource | undefined => {
     const kept = status.kept.find(({ name }) => name === chosenSnapshot);
     if (kept !== undefined) return { kind: "kept", snapshot: kept.name, createdAtMs: kept.createdAtMs };
     if (status.hasData) return { kind: "data", epoch: status.epoch };
@@ -106,8 +109,8 @@ export function sourcesOn(statuses: readonly CopyStatus[], chosenSnapshot: strin
       ? undefined
       : { kind: "copy", snapshot, ageMs: volumeRound.ageMs };
   });
-  const areAll = (kind: Source["kind"]) => sources.every((source) => source?.kind === kind);
-  const isOneInstant =
+  const areAll = (kind: PromotionSource["kind"]) => sources.every((source) => source?.kind === kind);
+  const areFromSameInstant =
     chosenSnapshot === undefined ? areAll("data") || (areAll("copy") && commonRound !== undefined) : areAll("kept");
-  return { sources, isOneInstant };
+  return { sources, areFromSameInstant };
 }

@@ -9,12 +9,12 @@ import type { Observed } from "../../../kinds/kind.ts";
 import { takeInventory } from "../../inventory/inventory.ts";
 import { whyNotPlaceable } from "../groups/placement.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
-import { memberOf, type ReplicaGroup, replicaGroupOf, whyPinned } from "./groups.ts";
+import { type ReplicaGroup, replicaGroupOf, toGroupMember, whyPinnedElsewhere } from "./groups.ts";
 
 export async function readReplicaGroup(client: Client, volume: Observed<PersistentVolume>): Promise<ReplicaGroup> {
   const inventory = takeInventory(await readInventoryInput(client, volume.spec.claimRef?.namespace));
   const group = replicaGroupOf(inventory, volume.metadata.name);
-  const member = memberOf(volume);
+  const member = toGroupMember(volume);
   // A volume in the Released phase is not in the inventory, so it forms a group by itself.
   return group.members.length > 0 || member === undefined ? group : { ...group, members: [member] };
 }
@@ -25,5 +25,7 @@ export async function whyCannotRunOn(
   group: ReplicaGroup,
   node: string,
 ): Promise<string | undefined> {
-  return whyPinned(group, node) ?? (await whyNotPlaceable(cluster, group, [node], { ignoreCordon: true })).get(node);
+  return (
+    whyPinnedElsewhere(group, node) ?? (await whyNotPlaceable(cluster, group, [node], { ignoreCordon: true })).get(node)
+  );
 }

@@ -10,7 +10,7 @@ import type { ReplicaRecord } from "../../../kinds/storage/replicated.ts";
 import { PoolError, snapshotPrefixes } from "../pool/pool.ts";
 import { descendsFrom, readLineage, writeLineage } from "./lineage.ts";
 import type { NodeContext } from "./node_context.ts";
-import { type CopyStatus, copyStream, type SyncRequest } from "./operations.ts";
+import { type CopyStatus, type SyncRequest, snapshotDownload } from "./operations.ts";
 import { pruneCopies } from "./prune.ts";
 import { type Copy, copiesOf, parseCopyName } from "./snapshot_names.ts";
 
@@ -23,9 +23,9 @@ export function isAddressedTo(nodeName: string, request: SyncRequest, record: Re
  * Whether the new snapshot descends from `copy`. An older Wherry release sends no lineage (list of ancestors). In that
  * case, the ancestors are the incremental stream's parent snapshot and all older copies.
  */
-function isAncestor(copy: Copy, { lineage, parent, snapshot }: SyncRequest, wasPresent: boolean): boolean {
+function isAncestor(copy: Copy, { lineage, parent, snapshot }: SyncRequest, hadSnapshot: boolean): boolean {
   if (lineage !== undefined) return descendsFrom(lineage, copy);
-  const base = parseCopyName(wasPresent ? snapshot.name : (parent ?? ""));
+  const base = parseCopyName(hadSnapshot ? snapshot.name : (parent ?? ""));
   return base !== undefined && (copy.epoch - base.epoch || copy.takenAtMs - base.takenAtMs) <= 0;
 }
 
@@ -49,7 +49,7 @@ export class Receiver {
   async sync(request: SyncRequest, isFencing: boolean, signal: AbortSignal): Promise<void> {
     const { pool, clock, nodeName } = this.#context;
     const { volume, epoch, snapshot } = request;
-    const atMs = clock.monotonicMs() - request.ageMs;
+    const confirmedAtMs = clock.monotonicMs() - request.ageMs;
     const conflictError = (why: string) => new StatusError(409, "Conflict", `node ${nodeName} ${why}`);
     const localEpoch = (await pool.isInitialized()) ? await pool.readEpoch(volume) : undefined;
     if (localEpoch !== undefined && localEpoch > epoch)
@@ -58,26 +58,31 @@ export class Receiver {
     const copies = await copiesOf(pool, volume);
     if (localEpoch !== undefined && localEpoch < epoch && copies.length > 0)
       throw conflictError(`has not yet entered epoch ${epoch}`);
-    const wasPresent = copies.some(({ id, isDamaged }) => id === snapshot.id && !isDamaged);
-    if (!wasPresent) await this.#download(request, signal);
-    if (!wasPresent && request.lineage !== undefined) await writeLineage(pool, volume, request.lineage);
+    const hadSnapshot = copies.some(({ id, isDamaged }) => id === snapshot.id && !isDamaged);
+    if (!hadSnapshot) await this.#download(request, signal);
+    if (!hadSnapshot && request.lineage !== undefined) await writeLineage(pool, volume, request.lineage);
     if (localEpoch !== epoch) await pool.writeEpoch(volume, epoch);
     const earlierConfirmations = [...(this.#confirmedAtMs.get(volume) ?? [])].filter(([id]) =>
       copies.some((copy) => copy.id === id),
     );
-    this.#confirmedAtMs.set(volume, new Map([...earlierConfirmations, [snapshot.id, atMs]]));
+    this.#confirmedAtMs.set(volume, new Map([...earlierConfirmations, [snapshot.id, confirmedAtMs]]));
     if (isFencing || copies.every(({ name }) => name === snapshot.name)) return;
     await pruneCopies(this.#context, volume, {
       namesToKeep: [snapshot.name, request.retain],
       replacedAtMs: clock.now() - request.ageMs,
-      descendsFrom: (copy) => isAncestor(copy, request, wasPresent),
+      descendsFrom: (copy) => isAncestor(copy, request, hadSnapshot),
     });
   }
 
   async #download({ volume, holder, snapshot, parent }: SyncRequest, signal: AbortSignal): Promise<void> {
-    const { pool, caller } = this.#context;
+    const { pool, nodeRpc } = this.#context;
     try {
-      const stream = await caller.stream(holder, copyStream, { volume, snapshot: snapshot.name, parent }, signal);
+      const stream = await nodeRpc.stream(
+        holder,
+        snapshotDownload,
+        { volume, snapshot: snapshot.name, parent },
+        signal,
+      );
       await pool.receive(volume, snapshot.name, stream, signal);
     } catch (error) {
       if (!(error instanceof PoolError)) throw error;
@@ -97,11 +102,14 @@ export class Receiver {
     const copies = allCopies
       .filter(({ isDamaged }) => !isDamaged)
       .map(({ name, id, takenAtMs }) => {
-        const atMs = this.#confirmedAtMs.get(volume)?.get(id);
+        const confirmedAtMs = this.#confirmedAtMs.get(volume)?.get(id);
         return {
           name,
           id,
-          ageMs: Math.max(0, atMs === undefined ? clock.now() - takenAtMs : clock.monotonicMs() - atMs),
+          ageMs: Math.max(
+            0,
+            confirmedAtMs === undefined ? clock.now() - takenAtMs : clock.monotonicMs() - confirmedAtMs,
+          ),
         };
       });
     const damage = (await pool.damage())?.volumes.find((each) => each.volume === volume);

@@ -16,7 +16,7 @@ import { capacityBytesOf } from "../pool/claim_checks.ts";
 import { snapshotPrefixes } from "../pool/pool.ts";
 import { changeRecord } from "./change_record.ts";
 import { readCopyStatus } from "./copy_status.ts";
-import { type Member, memberOf } from "./groups.ts";
+import { type GroupMember, toGroupMember } from "./groups.ts";
 import { descendsFrom, lineageAt, readLineage, writeLineage } from "./lineage.ts";
 import type { NodeContext } from "./node_context.ts";
 import { remainingPromotionRecords } from "./promotion.ts";
@@ -27,7 +27,7 @@ import { copiesOf, copyName, keptName, parseCopyName } from "./snapshot_names.ts
  * Returns the snapshot name for preserving the data that a promotion replaces. All volumes of a group (the volumes that
  * the same pods use) get the same name.
  */
-async function keptSnapshotName({ pool, clock }: NodeContext, { name, record }: Member): Promise<string> {
+async function keptSnapshotName({ pool, clock }: NodeContext, { name, record }: GroupMember): Promise<string> {
   const epoch = record.group === undefined ? ((await pool.readEpoch(name)) ?? 0) : record.epoch - 1;
   const sharedName = record.promotion && keptName(epoch, Date.parse(record.promotion.at));
   const isFree =
@@ -49,10 +49,10 @@ async function pruneAncestorCopies(context: NodeContext, name: string, nameToKee
  * Turns this node's copy into the volume's live data, and ends the Promoting state. Returns false if it has to be
  * called again.
  */
-export async function takeOver(context: NodeContext, member: Member): Promise<boolean> {
+export async function takeOver(context: NodeContext, member: GroupMember): Promise<boolean> {
   const { pool, client, clock } = context;
   const { name, record } = member;
-  const changeWhilePromoting = (next: (current: ReplicaRecord) => ReplicaRecord) =>
+  const updateRecordIfPromoting = (next: (current: ReplicaRecord) => ReplicaRecord) =>
     changeRecord(client, name, clock.now(), (current) =>
       current.epoch === record.epoch && current.state === "Promoting" ? next(current) : undefined,
     );
@@ -62,14 +62,14 @@ export async function takeOver(context: NodeContext, member: Member): Promise<bo
       await pool.writeEpoch(name, record.epoch);
     }
   } catch (error) {
-    await changeWhilePromoting((current) => ({ ...current, reason: current.reason ?? describeError(error) }));
+    await updateRecordIfPromoting((current) => ({ ...current, reason: current.reason ?? describeError(error) }));
     throw error;
   }
   // The leader updates the records of the group's other volumes only while this record is Promoting. Stay in that state
   // until they are all updated.
-  if (remainingPromotionRecords(record, await readFollowers(context, record)).length > 0) return false;
+  if (remainingPromotionRecords(record, await readCoPromotedMembers(context, record)).length > 0) return false;
   await cancelInterruptedRollback(context, member);
-  await changeWhilePromoting((current) => ({
+  await updateRecordIfPromoting((current) => ({
     ...current,
     state: current.standby === undefined ? "Alone" : "Copying",
     reason: undefined,
@@ -78,7 +78,7 @@ export async function takeOver(context: NodeContext, member: Member): Promise<bo
 }
 
 /** Creates the volume's live data from the snapshot that was promoted. Returns false if a pod has to stop first. */
-async function installData(context: NodeContext, member: Member): Promise<boolean> {
+async function installData(context: NodeContext, member: GroupMember): Promise<boolean> {
   const { pool } = context;
   const { name, volume, record } = member;
   const { kind, snapshot } = record.promotion ?? {};
@@ -105,9 +105,9 @@ async function installData(context: NodeContext, member: Member): Promise<boolea
 }
 
 /** Reads the other volumes of the group that are promoted together with this one. */
-async function readFollowers({ client }: NodeContext, { promotion }: ReplicaRecord): Promise<Member[]> {
+async function readCoPromotedMembers({ client }: NodeContext, { promotion }: ReplicaRecord): Promise<GroupMember[]> {
   const read = (name: string) =>
-    client.get(persistentVolumeKind, { name }).then(memberOf, (error: unknown) => {
+    client.get(persistentVolumeKind, { name }).then(toGroupMember, (error: unknown) => {
       if (!isNotFound(error)) throw error;
       return undefined;
     });
@@ -119,7 +119,7 @@ async function readFollowers({ client }: NodeContext, { promotion }: ReplicaReco
  * Cancels an interrupted rollback, because its snapshot is on the former holder. An interrupted restore is not
  * cancelled: it can continue on this node, and pods must not use the volume until it has finished.
  */
-async function cancelInterruptedRollback(context: NodeContext, { name, volume, record }: Member): Promise<void> {
+async function cancelInterruptedRollback(context: NodeContext, { name, volume, record }: GroupMember): Promise<void> {
   const { events, log, nodeName } = context;
   // A "hold" is an annotation that blocks pods from using the volume during an operation. It is unrelated to the
   // holder.
@@ -136,7 +136,7 @@ async function cancelInterruptedRollback(context: NodeContext, { name, volume, r
  * Gives up this node's role from an earlier epoch. Data that the new holder may lack is preserved as a "kept-"
  * snapshot. Returns false if a pod has to stop first.
  */
-export async function stepDown(context: NodeContext, member: Member): Promise<boolean> {
+export async function stepDown(context: NodeContext, member: GroupMember): Promise<boolean> {
   const { pool, clock, log, nodeName } = context;
   const { name, record } = member;
   const { kind, from, snapshot } = record.promotion ?? {};
@@ -177,18 +177,18 @@ export async function ensureEpochMarker({ pool, clock }: NodeContext, name: stri
 }
 
 /** Removes this former standby's copy. Returns false if the current holder or standby does not have the volume yet. */
-export async function removeFormerStandbyCopy(context: NodeContext, { name, record }: Member): Promise<boolean> {
-  const [holder, standby] = await Promise.all(
+export async function removeFormerStandbyCopy(context: NodeContext, { name, record }: GroupMember): Promise<boolean> {
+  const [holderStatus, standbyStatus] = await Promise.all(
     [record.holder, record.standby].map((node) => node && readCopyStatus(context, node, name).catch(() => undefined)),
   );
-  if (!holder || !standby || !holder.hasData || standby.ageMs === undefined) return false;
+  if (!holderStatus || !standbyStatus || !holderStatus.hasData || standbyStatus.ageMs === undefined) return false;
   await pruneCopies(context, name, {
     namesToKeep: [],
-    replacedAtMs: context.clock.now() - standby.ageMs,
+    replacedAtMs: context.clock.now() - standbyStatus.ageMs,
     descendsFrom: (copy) =>
-      holder.lineage === undefined
-        ? holder.copies.some(({ id }) => id === copy.id)
-        : descendsFrom(holder.lineage, copy),
+      holderStatus.lineage === undefined
+        ? holderStatus.copies.some(({ id }) => id === copy.id)
+        : descendsFrom(holderStatus.lineage, copy),
   });
   await removeIfEmpty(context, name);
   return true;

@@ -8,7 +8,7 @@ import { readGroupStatus } from "./copy_status.ts";
 import { descendsFrom, type Lineage, readLineage, withSnapshot, writeLineage } from "./lineage.ts";
 import type { NodeContext } from "./node_context.ts";
 import { describeNewerCopy } from "./node_plan.ts";
-import { type CopyStatus, syncCopy } from "./operations.ts";
+import { type CopyStatus, syncCopyOperation } from "./operations.ts";
 import { pruneCopies } from "./prune.ts";
 import { ensureEpochMarker } from "./role_changes.ts";
 import { newestRound } from "./rounds.ts";
@@ -39,7 +39,7 @@ interface VolumeState {
   /** The time of the last snapshot that this process added to the lineage. */
   lastLineageSnapshotMs?: number;
   /** The number of consecutive incremental transfers that the standby has rejected. After two, a full copy is sent. */
-  rejectedIncrements: number;
+  rejectedIncrementalSends: number;
 }
 
 export class RoundCopier {
@@ -62,7 +62,7 @@ export class RoundCopier {
       ...each,
       localCopies: [],
       lineage: { spans: [] },
-      rejectedIncrements: 0,
+      rejectedIncrementalSends: 0,
     }));
   }
 
@@ -171,9 +171,9 @@ export class RoundCopier {
 
   async #send(state: VolumeState, copy: Copy | undefined, atMs: number, signal: AbortSignal): Promise<void> {
     if (copy === undefined) return;
-    const { caller, clock, nodeName } = this.#context;
+    const { nodeRpc, clock, nodeName } = this.#context;
     const { volume, epoch, parent, lineage } = state;
-    const isIncremental = parent !== undefined && parent.id !== copy.id && state.rejectedIncrements < 2;
+    const isIncremental = parent !== undefined && parent.id !== copy.id && state.rejectedIncrementalSends < 2;
     const request = {
       volume,
       epoch,
@@ -187,12 +187,12 @@ export class RoundCopier {
       retain: state === this.#volumeStates.at(-1) ? undefined : state.copyToRetain,
     };
     try {
-      await caller.call(this.#standby, syncCopy, request, { signal });
+      await nodeRpc.call(this.#standby, syncCopyOperation, request, { signal });
     } catch (error) {
-      if (error instanceof StatusError && error.code === 422 && isIncremental) state.rejectedIncrements++;
+      if (error instanceof StatusError && error.code === 422 && isIncremental) state.rejectedIncrementalSends++;
       throw error;
     }
-    state.rejectedIncrements = 0;
+    state.rejectedIncrementalSends = 0;
   }
 
   #prune({ volume, lineage }: VolumeState, namesToKeep: readonly (string | undefined)[]): Promise<void> {

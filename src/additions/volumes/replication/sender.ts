@@ -16,7 +16,7 @@ import {
   stallMs,
 } from "../../../kinds/storage/replicated.ts";
 import { changeRecord } from "./change_record.ts";
-import type { Member } from "./groups.ts";
+import type { GroupMember } from "./groups.ts";
 import type { NodeContext } from "./node_context.ts";
 import { withConflict } from "./node_plan.ts";
 import { promotionRecords, type VolumeRecord } from "./promotion.ts";
@@ -37,14 +37,14 @@ const reasonIntervalMs = 60_000;
 const tooSlowReason = "the copy takes too long";
 
 const isProtected = ({ state }: ReplicaRecord) => state === "Protected" || state === "Switching";
-const anyProtected = (members: readonly Member[]) => members.some(({ record }) => isProtected(record));
-const rolesOf = (members: readonly Member[]) =>
+const anyProtected = (members: readonly GroupMember[]) => members.some(({ record }) => isProtected(record));
+const rolesKeyOf = (members: readonly GroupMember[]) =>
   members.map(({ name, record }) => `${name} ${record.epoch} ${record.standby}`).join();
 
 export class Sender {
   readonly #context: NodeContext;
   /** The group's volumes at the time the sender was created. */
-  readonly #members: readonly Member[];
+  readonly #members: readonly GroupMember[];
   readonly #standby: string;
   readonly #isBlockedByRestore: () => boolean;
   readonly #copier: RoundCopier;
@@ -63,7 +63,12 @@ export class Sender {
   /**
    * `members` must be sorted by name. `isBlockedByRestore` returns whether any member is being restored or rolled back.
    */
-  constructor(context: NodeContext, members: readonly Member[], standby: string, isBlockedByRestore: () => boolean) {
+  constructor(
+    context: NodeContext,
+    members: readonly GroupMember[],
+    standby: string,
+    isBlockedByRestore: () => boolean,
+  ) {
     this.#context = context;
     this.#members = members;
     this.#standby = standby;
@@ -74,12 +79,12 @@ export class Sender {
     this.#startedAtMs = context.clock.monotonicMs();
   }
 
-  hasSameRoles(members: readonly Member[]): boolean {
-    return rolesOf(members) === rolesOf(this.#members);
+  hasSameRoles(members: readonly GroupMember[]): boolean {
+    return rolesKeyOf(members) === rolesKeyOf(this.#members);
   }
 
   /** Whether this process has delivered a round that is younger than `maxLoss`. */
-  get isFresh(): boolean {
+  get hasFreshCopy(): boolean {
     return this.#copier.confirmedRound !== undefined && this.#msUntilBehind() > 0;
   }
 
@@ -94,7 +99,7 @@ export class Sender {
   }
 
   /** Sends a round or updates the records if either is due. Returns the delay until the next call. */
-  async step(members: readonly Member[], signal: AbortSignal): Promise<number> {
+  async step(members: readonly GroupMember[], signal: AbortSignal): Promise<number> {
     const { clock } = this.#context;
     const isSwitching = members.every(({ record }) => record.state === "Switching");
     const isFinalRound = isSwitching && (await this.#isUnused());
@@ -137,7 +142,7 @@ export class Sender {
     return true;
   }
 
-  async #attemptRound(members: readonly Member[], isFinalRound: boolean, signal: AbortSignal): Promise<void> {
+  async #attemptRound(members: readonly GroupMember[], isFinalRound: boolean, signal: AbortSignal): Promise<void> {
     const { clock } = this.#context;
     this.#nextRoundAtMs = clock.monotonicMs() + copyIntervalMs;
     const scheduleStatusWrite = (delayMs: number, write: () => Promise<void>) =>
@@ -177,7 +182,7 @@ export class Sender {
     return undefined;
   }
 
-  async #handleFailure(error: unknown, members: readonly Member[], isFinalRound: boolean): Promise<void> {
+  async #handleFailure(error: unknown, members: readonly GroupMember[], isFinalRound: boolean): Promise<void> {
     const { clock, log } = this.#context;
     const volume = members.map(({ name }) => name).join(", ");
     this.#lastError = `cannot copy to node ${this.#standby}: ${describeError(error)}`;
@@ -198,9 +203,9 @@ export class Sender {
     if (isFinalRound || (!anyProtected(members) && !retriesQuickly)) await this.#markBehind(this.#lastError, members);
   }
 
-  async #markProtected(members: readonly Member[], { copies }: ConfirmedRound): Promise<void> {
+  async #markProtected(members: readonly GroupMember[], { copies }: ConfirmedRound): Promise<void> {
     const nowMs = this.#context.clock.now();
-    const fieldsOf = ({ group }: ReplicaRecord, { volume }: Member, index: number) => {
+    const fieldsOf = ({ group }: ReplicaRecord, { volume }: GroupMember, index: number) => {
       const copy = copies[index];
       // `idleCopy` names a snapshot after which nothing was written, so that the leader may fail over to it despite its
       // age. The field is needed only once the snapshot is almost `maxLoss` old.
@@ -262,12 +267,12 @@ export class Sender {
     );
   }
 
-  async #markBehind(reason: string, cachedMembers?: readonly Member[]): Promise<void> {
+  async #markBehind(reason: string, cachedMembers?: readonly GroupMember[]): Promise<void> {
     const { clock, pool } = this.#context;
     const isRecent = clock.monotonicMs() - this.#reasonWrittenAtMs < reasonIntervalMs;
     const isNewlyFull = ({ noSpaceOn = [] }: ReplicaRecord) =>
       this.#isStandbyFull && !noSpaceOn.includes(this.#standby);
-    const isMarkedBehind = ({ record }: Member) =>
+    const isMarkedBehind = ({ record }: GroupMember) =>
       record.state === "Behind" && !record.requested && !isNewlyFull(record) && (record.reason === reason || isRecent);
     if (cachedMembers?.every(isMarkedBehind)) return;
     // If the time of the standby's copy is unknown, fall back to the time of the oldest local snapshot. That is a safe
@@ -292,7 +297,7 @@ export class Sender {
    * Applies `change` to each volume's record in order. Stops and returns undefined if a volume's holder or standby has
    * changed, or if the volume is in conflict or about to fail over.
    */
-  async #updateRecords(change: (record: ReplicaRecord, member: Member, index: number) => ReplicaRecord) {
+  async #updateRecords(change: (record: ReplicaRecord, member: GroupMember, index: number) => ReplicaRecord) {
     const { client, clock, nodeName } = this.#context;
     const stored: VolumeRecord[] = [];
     for (const [index, member] of this.#members.entries()) {

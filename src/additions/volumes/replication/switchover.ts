@@ -16,8 +16,8 @@ import { type ReplicaRecord, replicaRecordOf } from "../../../kinds/storage/repl
 import { describeHold, holdOf } from "../../../kinds/storage/volume_hold.ts";
 import { needsRecreating, podsOfVolume, whyNotStoppable } from "../hold/volume_pods.ts";
 import { changeRecord } from "./change_record.ts";
-import { checkStandby, type StatusReader } from "./copy_status.ts";
-import { type Member, memberOf, titleOf } from "./groups.ts";
+import { queryStandbyProblem, type StatusReader } from "./copy_status.ts";
+import { displayNameOf, type GroupMember, toGroupMember } from "./groups.ts";
 import { withStandby } from "./plan.ts";
 import { readReplicaGroup, whyCannotRunOn } from "./read_group.ts";
 
@@ -119,7 +119,7 @@ export async function switchOver(
   if (group.members.length === 0) throw new Error(`volume ${volumeName} is not a replicated volume`);
   const membersToMove = group.members.filter(({ record }) => record.holder !== toNode || record.state === "Conflict");
   if (membersToMove.length === 0) return false;
-  await checkServer(client, volumeName, toNode);
+  await checkNodeIsServer(client, volumeName, toNode);
   for (const { name, volume, record } of membersToMove) {
     checkMovable(name, record);
     const problem = await whyCannotMove(client, volume, options);
@@ -127,7 +127,7 @@ export async function switchOver(
   }
   const placementProblem = await whyCannotRunOn(reader, group, toNode);
   if (placementProblem !== undefined) throw new Error(`cannot move volume ${volumeName}: ${placementProblem}`);
-  const otherTitles = membersToMove.filter(({ name }) => name !== volumeName).map(titleOf);
+  const otherTitles = membersToMove.filter(({ name }) => name !== volumeName).map(displayNameOf);
   if (otherTitles.length > 0)
     options.onProgress?.(`Also moving ${otherTitles.join(", ")}, which the same workload uses`);
   // The first request moves all of the group's volumes that are on the same holder. Later iterations only wait for that
@@ -136,7 +136,7 @@ export async function switchOver(
   return true;
 }
 
-async function checkServer(client: Client, volumeName: string, nodeName: string): Promise<void> {
+async function checkNodeIsServer(client: Client, volumeName: string, nodeName: string): Promise<void> {
   const { metadata } = await client.get(nodeKind, { name: nodeName });
   if (metadata.labels?.[controlPlaneLabel] === undefined)
     throw new Error(
@@ -149,7 +149,12 @@ function checkMovable(name: string, { state, reason, requested }: ReplicaRecord)
     throw new Error(`cannot move volume ${name} while it is ${state}${reason ? `: ${reason}` : ""}`);
 }
 
-async function moveMember(reader: RecordReader, member: Member, toNode: string, options: WaitOptions): Promise<void> {
+async function moveMember(
+  reader: RecordReader,
+  member: GroupMember,
+  toNode: string,
+  options: WaitOptions,
+): Promise<void> {
   const { name } = member;
   const updatedRecord = await changeRecord(reader.client, name, reader.clock.now(), (record) => {
     if (record.holder === toNode && record.state !== "Conflict") return record;
@@ -176,8 +181,8 @@ export async function prepareStandby(
   const { client, clock } = reader;
   const group = await readReplicaGroup(client, await client.get(persistentVolumeKind, { name: volumeName }));
   const names = group.members.filter(({ record }) => record.holder !== toNode).map(({ name }) => name);
-  if (names.length > 0) await checkServer(client, volumeName, toNode);
-  const problem = await checkStandby(reader, toNode, names);
+  if (names.length > 0) await checkNodeIsServer(client, volumeName, toNode);
+  const problem = await queryStandbyProblem(reader, toNode, names);
   if (problem !== undefined) throw new Error(`cannot copy volume ${volumeName}: ${problem}`);
   for (const name of names)
     await changeRecord(client, name, clock.now(), (record) => {
@@ -205,7 +210,7 @@ export async function prepareStandby(
  * the current node.
  */
 export async function cancelSwitchover({ client, clock }: RecordReader, volumeName: string): Promise<boolean> {
-  const group = memberOf(await client.get(persistentVolumeKind, { name: volumeName }))?.record.group;
+  const group = toGroupMember(await client.get(persistentVolumeKind, { name: volumeName }))?.record.group;
   let wasRequested = false;
   for (const name of group ?? [volumeName]) {
     const withdrawn = await changeRecord(client, name, clock.now(), (record) =>

@@ -9,7 +9,7 @@ import { isNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
 import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { readGroupStatus } from "./copy_status.ts";
-import { startRound } from "./operations.ts";
+import { startRoundOperation } from "./operations.ts";
 import { newestRound } from "./rounds.ts";
 
 const pollMs = 250;
@@ -21,12 +21,12 @@ const pollMs = 250;
  * A restore or rollback locks its volumes with an annotation, called a hold. The caller must release those holds first,
  * because a group is not copied while any of its volumes is locked.
  */
-export async function waitForRound(
-  cluster: Pick<VolumeCluster, "client" | "caller" | "clock">,
+export async function waitForReplicationRound(
+  cluster: Pick<VolumeCluster, "client" | "nodeRpc" | "clock">,
   volumes: readonly string[],
   timeoutMs = 60_000,
 ): Promise<string | undefined> {
-  const { client, caller, clock } = cluster;
+  const { client, nodeRpc, clock } = cluster;
   const startedMs = clock.monotonicMs();
   const [volume = ""] = volumes;
   for (let attempt = 0; ; attempt++) {
@@ -35,7 +35,7 @@ export async function waitForRound(
     const { holder, standby, state, reason } = record;
     // Ask the holder (the node that serves the volumes) to send a round now. A failure, for example on an older Wherry
     // release, is harmless, because the holder also sends rounds periodically.
-    if (attempt === 0) await caller.call(holder, startRound, { volume }).catch(() => undefined);
+    if (attempt === 0) await nodeRpc.call(holder, startRoundOperation, { volume }).catch(() => undefined);
     const elapsedMs = clock.monotonicMs() - startedMs;
     let problem = reason ?? `the volume is ${state}, and the copy is still in progress`;
     try {
@@ -59,11 +59,11 @@ export interface ReplacedVolume {
  * Waits until the standby has the data that a restore or rollback has just written. Until then, a failover would bring
  * the old data back. `operation` is the name to use in messages.
  *
- * Throws if a failover has already happened. Otherwise behaves like `waitForRound`, so the caller must release its
- * holds first.
+ * Throws if a failover has already happened. Otherwise behaves like `waitForReplicationRound`, so the caller must
+ * release its holds first.
  */
-export async function waitForReplacement(
-  cluster: Pick<VolumeCluster, "client" | "caller" | "clock">,
+export async function waitForReplacedDataOnStandby(
+  cluster: Pick<VolumeCluster, "client" | "nodeRpc" | "clock">,
   operation: string,
   { volumeName, holder }: ReplacedVolume,
 ): Promise<string | undefined> {
@@ -77,20 +77,20 @@ export async function waitForReplacement(
   const names = [volumeName];
   for (const name of record.group ?? [])
     if (name !== volumeName && (await readRecord(name))?.holder === record.holder) names.push(name);
-  const copyProblem = await waitForRound(cluster, names);
+  const copyProblem = await waitForReplicationRound(cluster, names);
   const latestRecord = (await readRecord(volumeName)) ?? record;
   if (latestRecord.holder === holder || latestRecord.promotion?.kind === "switchover") return copyProblem;
   const message = `node ${latestRecord.holder} took over during the ${operation}, and may have the data from before it: check the data`;
   throw new StatusError(409, "Conflict", message);
 }
 
-/** Calls `waitForReplacement` for several volumes, and returns the warnings to show to the user. */
+/** Calls `waitForReplacedDataOnStandby` for several volumes, and returns the warnings to show to the user. */
 export async function waitForReplacements(
-  cluster: Pick<VolumeCluster, "client" | "caller" | "clock">,
+  cluster: Pick<VolumeCluster, "client" | "nodeRpc" | "clock">,
   operation: string,
   volumes: readonly ReplacedVolume[],
 ): Promise<string[]> {
-  const results = await Promise.all(volumes.map((volume) => waitForReplacement(cluster, operation, volume)));
+  const results = await Promise.all(volumes.map((volume) => waitForReplacedDataOnStandby(cluster, operation, volume)));
   return [...new Set(results)].flatMap((copyProblem) =>
     copyProblem === undefined
       ? []

@@ -4,7 +4,7 @@ import { chooseBackup } from "./choose.ts";
 import { parseNodeMap } from "./node_map.ts";
 import { describeProgress } from "./progress.ts";
 
-const backupOnDay = (day: number, owner = "") => `wherry-2026110${day}T030000Z${owner}.tar.gz.age`;
+const backupOnDay = (day: number, ownerSuffix = "") => `wherry-2026110${day}T030000Z${ownerSuffix}.tar.gz.age`;
 
 /**
  * Runs `chooseBackup`. The name of a manual backup does not identify its cluster, so `clusters` maps such names to

@@ -49,13 +49,13 @@ export async function chooseBackup(query: BackupQuery, reader: ArchiveReader): P
     });
   if (backups.length === 0) throw new BackupError(`there are no backups in ${source}`);
   const isEarlyEnough = ({ created }: BackupName) => atMs === undefined || Date.parse(created) <= atMs;
-  const noEarlyBackupError = (oldest: BackupName | undefined) =>
+  const allBackupsTooNewError = (oldest: BackupName | undefined) =>
     new BackupError(
       `${source} has no backup from ${rfc3339(atMs ?? 0)} or earlier: the oldest is from ${oldest?.created}`,
     );
   const candidates = backups.filter(isEarlyEnough);
   const [newest] = candidates;
-  if (newest === undefined) throw noEarlyBackupError(backups.at(-1));
+  if (newest === undefined) throw allBackupsTooNewError(backups.at(-1));
   // A tag identifies the cluster that wrote an archive. If the file name has no tag, `tagOf` reads the archive.
   const tags = new Map(backups.flatMap(({ name, owner }) => (owner ? [[name, owner.cluster] as const] : [])));
   const undecryptableNames = new Set<string>();
@@ -79,7 +79,7 @@ export async function chooseBackup(query: BackupQuery, reader: ArchiveReader): P
       };
     }
     for (const laterBackup of backups.filter((each) => !isEarlyEnough(each)).reverse())
-      if ((await tagOf(laterBackup.name)) === ownTag) throw noEarlyBackupError(laterBackup);
+      if ((await tagOf(laterBackup.name)) === ownTag) throw allBackupsTooNewError(laterBackup);
   } else if (backups.length > 1) for (const { name } of candidates.slice(0, maxArchivesToCompare)) await tagOf(name);
   if (new Set(tags.values()).size > 1)
     throw new BackupError(

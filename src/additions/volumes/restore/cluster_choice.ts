@@ -21,7 +21,7 @@ export interface UnsavedPath {
   readonly description: string;
 }
 
-const isPath = ({ kind }: Item) => kind === "bind-mount" || kind === "host-path";
+const isHostPath = ({ kind }: Item) => kind === "bind-mount" || kind === "host-path";
 const isNodeLocalVolume = ({ volume }: Item) =>
   volume !== undefined &&
   (isReplicated(volume) || volume.spec.local !== undefined) &&
@@ -31,7 +31,7 @@ const isNodeLocalVolume = ({ volume }: Item) =>
  * should be saved but is misconfigured.
  */
 const isBackedUpPath = (item: Item) =>
-  isPath(item) && (item.coverage.action === "save" || item.coverage.action === "invalid");
+  isHostPath(item) && (item.coverage.action === "save" || item.coverage.action === "invalid");
 
 export function chooseClusterData(input: InventoryInput, contents: BackupContents) {
   const items = takeInventory(input);
@@ -49,7 +49,7 @@ export function chooseClusterData(input: InventoryInput, contents: BackupContent
       if (volume !== undefined) volumes.push({ ...common, volume });
       else if (path !== undefined) {
         const pathsOnNode = items
-          .filter((other) => isPath(other) && other.node === node)
+          .filter((other) => isHostPath(other) && other.node === node)
           .flatMap((other) => other.path ?? []);
         // `keep` lists the other host paths that are nested in this path. Restoring this path must not change them.
         const keep = pathsOnNode.filter((other) => other !== path && isWithin(other, path));
@@ -70,7 +70,7 @@ function unsavedPaths(
     for (const { hostPath } of spec.volumes ?? []) {
       const path = hostPath?.path.replace(/(?<=.)\/+$/, "");
       if (path === undefined || isSystemPath(path)) continue;
-      const item = items.find((each) => isPath(each) && each.path === path && each.namespace === namespace);
+      const item = items.find((each) => isHostPath(each) && each.path === path && each.namespace === namespace);
       const isCovered = plannedPaths.some((each) =>
         item === undefined ? each.snapshot !== undefined && isWithin(path, each.path) : each.id === item.id,
       );
@@ -96,7 +96,10 @@ export function describeSourceBackups({ volumes, paths }: Pick<ClusterPlan, "vol
  * have the same path, and `successorOf` maps both to one target node. If one of the two is the target node itself, its
  * data wins. Otherwise the first entry wins.
  */
-export function collidingPaths(paths: readonly PendingPath[], successorOf: (node: string) => string): PendingPath[] {
+export function findConflictingPaths(
+  paths: readonly PendingPath[],
+  successorOf: (node: string) => string,
+): PendingPath[] {
   return [...Map.groupBy(paths, ({ oldNode, path }) => `${successorOf(oldNode)}:${path}`).values()].flatMap(
     (colliding) => {
       const winner = colliding.find(({ oldNode }) => successorOf(oldNode) === oldNode) ?? colliding[0];

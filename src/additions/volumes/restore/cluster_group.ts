@@ -27,10 +27,10 @@ import { noNodeFitsMessage } from "./group_node.ts";
 import { findMovedData, findNewerData, findTrashedData } from "./moved_data.ts";
 import { mappedNode } from "./node_map.ts";
 import { inspectTarget, type RestoreProgress } from "./operations.ts";
-import { hostPathUse, inspectHostPath } from "./paths/operations.ts";
+import { findHostPathUsers, inspectHostPath } from "./paths/operations.ts";
 import { pathHoldOf, releaseCommand, releasePathHold, updatePathHold } from "./paths/path_hold.ts";
 import { stagePath } from "./paths/restore_path.ts";
-import { nodeOfVolume, targetOf, type Volume } from "./placement.ts";
+import { nodeOfVolume, restoreTargetOf, type Volume } from "./placement.ts";
 import { describeProgress } from "./progress.ts";
 import { applyRepin, planRepins } from "./repin.ts";
 import { restoreGroup, type StagedMember } from "./restore_group.ts";
@@ -40,11 +40,18 @@ import {
   getIfExists,
   nextEpoch,
   type RestoreListener,
-  restoreOperation,
+  restoreOperationName,
   stageVolume,
   withDirectoryOnNode,
 } from "./restore_volume.ts";
-import { clusterHoldData, holdPath, mountsPath, needsHold, pathCommand, volumeCommand } from "./takeover.ts";
+import {
+  clusterHoldData,
+  holdPath,
+  mountsPath,
+  needsHold,
+  restorePathCommand,
+  restoreVolumeCommand,
+} from "./takeover.ts";
 
 export interface PendingGroup {
   readonly volumes: readonly PendingVolume[];
@@ -142,9 +149,9 @@ export async function restorePendingGroup(context: GroupContext, group: PendingG
   if (!(await takeOverPaths(context, group, paths, { successor, nodeName: defaultNode })))
     return [...group.volumes, ...group.paths].map(titleOf);
   for (const { pending } of volumes)
-    await context.caller
+    await context.nodeRpc
       .call(defaultNode, locateTrash, { volume: pending.volume }, { signal: context.signal })
-      .catch(ignoreOlderRelease);
+      .catch(ignoreNotImplemented);
   const mayHaveMoved = group.paths.length === 0 && !group.volumes.some((each) => context.hasCommitStarted(keyOf(each)));
   const movedTo = mayHaveMoved
     ? await findMovedData(
@@ -176,13 +183,13 @@ export async function restorePendingGroup(context: GroupContext, group: PendingG
   // the host's identity, but keeps its volume data.
   await checkNewerData(context, members, nodeName);
   for (const member of kept) await member.adopt();
-  rejectIfMixed(kept, toRestore, nodeName);
+  checkNotPartlyRestored(kept, toRestore, nodeName);
   if (nodeName !== defaultNode) {
     // Delete the pods from the backup, because they are assigned to a node that no longer has the data.
     const held = volumes.map(({ current }) => ({ volumeName: current.metadata.name, nodeName: undefined }));
     await stopGroupPods(context, held, { force: true, signal: context.signal });
   }
-  if (kept.length > 0) await checkNoOrphans(context, nodeName);
+  if (kept.length > 0) await checkNoOrphanedPods(context, nodeName);
   for (const member of members) if (!kept.includes(member)) await protectTrashedData(context, member.pending);
   if (toRestore.length > 0) await restoreMembers(context, toRestore, nodeName);
   for (const member of members) {
@@ -235,7 +242,7 @@ async function chooseNode(context: GroupContext, group: PendingGroup, members: r
   }
   const oldNode = oldNodeOf(group);
   if (oldNode !== defaultNode && mappedNode(plan.nodeMap, oldNode) === defaultNode) {
-    const command = volumeCommand(plan.source, members[0]?.volume);
+    const command = restoreVolumeCommand(plan.source, members[0]?.volume);
     throw new NeedsDecisionError(
       `${reason}. Fix that, or use a node that fits: ${command} --map-node ${oldNode}=${alternativeNode}`,
     );
@@ -263,7 +270,7 @@ async function checkNewerData(context: GroupContext, members: readonly Member[],
       context.log.warn("another directory of this claim may be newer, and is not used", { item, directories });
     else if (hasManagedDirectory)
       problems.push(
-        `${item} may have been re-created after the backup, with newer data in ${directories}. To use the backup, run: ${volumeCommand(context.plan.source, volume)}. To use that data, scale the workload to zero, run the same command, and replace the volume's files with it`,
+        `${item} may have been re-created after the backup, with newer data in ${directories}. To use the backup, run: ${restoreVolumeCommand(context.plan.source, volume)}. To use that data, scale the workload to zero, run the same command, and replace the volume's files with it`,
       );
     else
       problems.push(
@@ -278,13 +285,13 @@ async function checkNewerData(context: GroupContext, members: readonly Member[],
  * stops deleted data from expiring. The restore continues, because the user chose to delete, replace or move that data.
  */
 async function protectTrashedData(context: GroupContext, pending: Member["pending"]): Promise<void> {
-  const { caller, log, signal } = context;
+  const { nodeRpc, log, signal } = context;
   const entries = "volume" in pending ? await findTrashedData(context, pending) : [];
   if (entries.length === 0) return;
   for (const { nodeName, reason, volume } of entries) {
     const claimUid = volume.spec.claimRef?.uid;
     if (reason === "deleted" && claimUid)
-      await caller.call(nodeName, markRestoredInTrash, { claimUid }, { signal }).catch(ignoreOlderRelease);
+      await nodeRpc.call(nodeName, markRestoredInTrash, { claimUid }, { signal }).catch(ignoreNotImplemented);
   }
   log.warn(`the trash has later data of this claim than the backup; see "wherry undelete --list"`, {
     item: titleOf(pending),
@@ -293,7 +300,7 @@ async function protectTrashedData(context: GroupContext, pending: Member["pendin
 }
 
 /** Rethrows the error, unless it means that the node runs an older Wherry release, which lacks the operation. */
-function ignoreOlderRelease(error: unknown): undefined {
+function ignoreNotImplemented(error: unknown): undefined {
   if (!(error instanceof StatusError && error.code === 501)) throw error;
 }
 
@@ -308,10 +315,12 @@ const isUnsavedOnOriginalHost = (
  * Throws while a pod that was created after the backup is still running. Such a pod is not in the API, but writes to
  * its data until the kubelet has stopped it.
  */
-async function checkNoOrphans({ caller, signal }: GroupContext, nodeName: string): Promise<void> {
+async function checkNoOrphanedPods({ nodeRpc, signal }: GroupContext, nodeName: string): Promise<void> {
   // The path is arbitrary, because the RPC reports orphaned pods for any path. A node that runs an older Wherry release
   // responds with 501.
-  const use = await caller.call(nodeName, hostPathUse, { path: "/dev/null" }, { signal }).catch(ignoreOlderRelease);
+  const use = await nodeRpc
+    .call(nodeName, findHostPathUsers, { path: "/dev/null" }, { signal })
+    .catch(ignoreNotImplemented);
   if (use?.orphaned !== undefined)
     throw new NotReadyError(
       `pod ${use.orphaned}, which is newer than the backup, has not yet stopped on node ${nodeName}`,
@@ -393,17 +402,17 @@ async function takeOverPaths(
   paths: readonly PendingPath[],
   { successor, nodeName }: { readonly successor: string; readonly nodeName: string },
 ): Promise<boolean> {
-  const { client, caller, plan, takeover, log, signal } = context;
+  const { client, nodeRpc, plan, takeover, log, signal } = context;
   const isMoved = nodeName !== successor;
   for (const pending of paths) {
     const { id, path, oldNode } = pending;
     const hold = await pathHoldOf(client, { nodeName, path });
-    const isTaken = async () =>
+    const isUsedForOtherData = async () =>
       hold === undefined
-        ? (await caller.call(nodeName, inspectHostPath, { path }, { signal })).contains === "data"
+        ? (await nodeRpc.call(nodeName, inspectHostPath, { path }, { signal })).contains === "data"
         : hold.data?.from !== oldNode;
-    if (!takeover.collisions.includes(id) && !(isMoved && (await isTaken()))) continue;
-    const command = `${pathCommand(plan.source, pending)} --map-node ${oldNode}=NODE`;
+    if (!takeover.collisions.includes(id) && !(isMoved && (await isUsedForOtherData()))) continue;
+    const command = `${restorePathCommand(plan.source, pending)} --map-node ${oldNode}=NODE`;
     const problem = `${path} on node ${nodeName} is in use for other data than that of node ${oldNode}. Add a node, and run: ${command}`;
     log.error("a workload is NOT RESTORED, because two nodes had the same path", { item: pending.title, problem });
     await recordProblemInHolds(context, { ...group, paths: [] }, problem);
@@ -423,7 +432,7 @@ async function takeOverPaths(
  * Throws if some members would keep their current data while others are restored from the backup. A member whose
  * snapshot is empty does not count as restored, because its directory may be intact and simply empty.
  */
-function rejectIfMixed(kept: readonly Member[], toRestore: readonly Member[], nodeName: string): void {
+function checkNotPartlyRestored(kept: readonly Member[], toRestore: readonly Member[], nodeName: string): void {
   const present = kept.filter(({ pending }) => pending.snapshot !== undefined);
   const absent = toRestore.filter(({ pending }) => pending.bytes !== 0);
   if (present.length === 0 || absent.length === 0) return;
@@ -465,12 +474,12 @@ async function restoreMembers(context: GroupContext, members: readonly Member[],
 }
 
 async function pathMember(context: GroupContext, pending: PendingPath, nodeName: string): Promise<Member> {
-  const { client, caller, plan, takeover, signal } = context;
+  const { client, nodeRpc, plan, takeover, signal } = context;
   const { id: itemId, namespace, path, excludes, keep, oldNode } = pending;
   const target = { nodeName, path };
   const scope = { path, excludes, keep: [...keep, ...(plan.repository ? [plan.repository.to] : [])] };
   const isUnsavedOriginal = isUnsavedOnOriginalHost(pending, takeover, nodeName);
-  const { contains, exists } = await caller
+  const { contains, exists } = await nodeRpc
     .call(nodeName, inspectHostPath, scope, { signal })
     .catch((error: unknown) => {
       // Ignore a rejected path (403) or an older Wherry release (501) if nothing would be written to the path anyway.
@@ -487,7 +496,7 @@ async function pathMember(context: GroupContext, pending: PendingPath, nodeName:
     hasData: contains === "data" || (isUnsavedOriginal && exists),
     adopt: async () => undefined,
     async stage(source, listener) {
-      const finishCommand = pathCommand(plan.source, pending);
+      const finishCommand = restorePathCommand(plan.source, pending);
       const request = { ...target, ...scope, ...source, namespace, itemId, finishCommand, force: true };
       const staged = await stagePath(context, request, listener);
       return {
@@ -508,17 +517,17 @@ async function pathMember(context: GroupContext, pending: PendingPath, nodeName:
 }
 
 async function volumeMember(context: GroupContext, pending: PendingVolume, current: Volume, nodeName: string) {
-  const { client, caller, takeover, signal } = context;
+  const { client, nodeRpc, takeover, signal } = context;
   const { name } = current.metadata;
   const isDockerfileVolume = imageVolumeOf(pending.volume) !== undefined;
   const isUnsavedOriginal = isUnsavedOnOriginalHost(pending, takeover, nodeName);
   const keepsLocation = isUnsavedOriginal || (nodeName === pending.oldNode && !isDockerfileVolume);
   const volume = keepsLocation ? pending.volume : await withDirectoryOnNode(context, pending.volume, nodeName);
   // The pool is the node's storage for replicated volumes, and the epoch counts how often a volume has changed nodes.
-  const { contains, epoch: poolEpoch } = await caller.call(
+  const { contains, epoch: poolEpoch } = await nodeRpc.call(
     nodeName,
     inspectTarget,
-    { target: targetOf(volume) },
+    { target: restoreTargetOf(volume) },
     { signal },
   );
   const record = replicaRecordOf(current);
@@ -527,7 +536,7 @@ async function volumeMember(context: GroupContext, pending: PendingVolume, curre
   const isEmptyOriginal =
     isUnsavedOriginal &&
     path !== undefined &&
-    (await caller.call(nodeName, inspectDirectory, { volumeName: name, path }, { signal })).state === "empty";
+    (await nodeRpc.call(nodeName, inspectDirectory, { volumeName: name, path }, { signal })).state === "empty";
   const member: Member = {
     pending,
     volume,
@@ -535,7 +544,11 @@ async function volumeMember(context: GroupContext, pending: PendingVolume, curre
     // node may therefore be incomplete, and does not count.
     hasData: isEmptyOriginal || (contains !== "nothing" && hold?.data?.pool !== nodeName),
     async adopt() {
-      const request = { operation: restoreOperation, reason: "its directory is being adopted", finish: "wherry up" };
+      const request = {
+        operation: restoreOperationName,
+        reason: "its directory is being adopted",
+        finish: "wherry up",
+      };
       await takeHold(context, name, { ...request, data: hold?.data ?? clusterHoldData });
       if (record === undefined) await createOrUpdateVolume(context, volume);
       else if (contains === "copies" || record.holder !== nodeName) await markConflict(context, name, nodeName);
@@ -557,7 +570,7 @@ async function volumeMember(context: GroupContext, pending: PendingVolume, curre
       const finishCommand = `wherry delete pvc ${claim} --namespace ${namespace}`;
       await updateHold(client, name, (held) => held && { ...held, reason, finish: finishCommand });
     },
-    releaseHold: () => releaseHold(context, name, restoreOperation),
+    releaseHold: () => releaseHold(context, name, restoreOperationName),
     releaseCommand: `wherry annotate pv ${name} wherry.io/hold-`,
   };
   return member;

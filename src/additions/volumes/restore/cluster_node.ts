@@ -25,7 +25,7 @@ export interface PlacementProblem {
   readonly alternativeNode: string | undefined;
 }
 
-const startupTaint = /^node\.kubernetes\.io\/(not-ready|unreachable)$/;
+const notReadyTaintPattern = /^node\.kubernetes\.io\/(not-ready|unreachable)$/;
 /**
  * How long to wait for surviving nodes to rejoin. The wait is needed because the server marks all other nodes as
  * unreachable when it first starts after a restore.
@@ -62,11 +62,11 @@ export async function findPlacementProblem(
   const reason = reasons.get(intendedNode);
   if (reason === undefined) return undefined;
   const alternativeNode = otherNodes.find((name) => !reasons.has(name));
-  const isRecentStartupTaint = ({ key, timeAdded }: DeepReadonly<Taint>) =>
-    startupTaint.test(key) && cluster.clock.now() - (timeMs(timeAdded) ?? 0) < rejoinTimeoutMs;
+  const isRecentNotReadyTaint = ({ key, timeAdded }: DeepReadonly<Taint>) =>
+    notReadyTaintPattern.test(key) && cluster.clock.now() - (timeMs(timeAdded) ?? 0) < rejoinTimeoutMs;
   const awaitedNode = nodes.find(
     ({ metadata, spec }) =>
-      (alternativeNode === undefined || metadata.name === intendedNode) && spec.taints?.some(isRecentStartupTaint),
+      (alternativeNode === undefined || metadata.name === intendedNode) && spec.taints?.some(isRecentNotReadyTaint),
   );
   return { reason, awaitedNode: awaitedNode?.metadata.name, alternativeNode };
 }

@@ -30,12 +30,12 @@ export interface ClusterRestoreOptions extends VolumeCluster {
 }
 
 const firstRetryMs = 1000;
-const longestRetryMs = 60_000;
+const maxPollIntervalMs = 60_000;
 /**
  * The maximum backoff for a failed step. It is much longer than `maxPollIntervalMs`, because a retry is expensive: a
  * step may download data for hours before it fails.
  */
-const longestFailureRetryMs = 900_000;
+const maxFailureBackoffMs = 900_000;
 
 interface Step {
   /** The log fields that identify the step. */
@@ -89,7 +89,7 @@ export async function completeClusterRestore(
     },
   };
   const steps = new Set(stepsOf(context));
-  for (let waitMs = firstRetryMs; ; waitMs = Math.min(waitMs * 1.5, longestRetryMs)) {
+  for (let waitMs = firstRetryMs; ; waitMs = Math.min(waitMs * 1.5, maxPollIntervalMs)) {
     unreadyNodes.clear();
     for (const step of steps) {
       if (signal.aborted) return undefined;
@@ -108,7 +108,7 @@ export async function completeClusterRestore(
         const isWaiting = isUnavailable || error instanceof NotReadyError || error instanceof NeedsDecisionError;
         if (!isWaiting) {
           step.failures = (step.failures ?? 0) + 1;
-          step.notBeforeMs = clock.monotonicMs() + Math.min(firstRetryMs * 2 ** step.failures, longestFailureRetryMs);
+          step.notBeforeMs = clock.monotonicMs() + Math.min(firstRetryMs * 2 ** step.failures, maxFailureBackoffMs);
         }
         if (problem === step.lastProblem) continue;
         step.lastProblem = problem;
@@ -136,7 +136,7 @@ interface Context extends GroupContext {
  * usable.
  */
 function stepsOf(context: Context): Step[] {
-  const { plan, takeover, client, caller, log, signal } = context;
+  const { plan, takeover, client, nodeRpc, log, signal } = context;
   const labelSteps = Object.entries(takeover.labels).map(
     ([node, nodeLabels]): Step => ({
       logFields: { node },
@@ -158,7 +158,7 @@ function stepsOf(context: Context): Step[] {
         if (repository === undefined) return;
         const { snapshot, image } = pending;
         const node = await context.resolveReadyNode(successorOf(takeover, pending.node));
-        const { isLoaded } = await caller.call(node, loadImage, { repository, snapshot, image }, { signal });
+        const { isLoaded } = await nodeRpc.call(node, loadImage, { repository, snapshot, image }, { signal });
         if (isLoaded) log.info("restored an image", { image, node });
       },
       removeFrom: (currentPlan) => ({ ...currentPlan, images: currentPlan.images.filter((each) => each !== pending) }),

@@ -5,7 +5,7 @@ import { claim, pod, podSpec, volume } from "../../inventory/objects.test_suppor
 import { imageVolumeKey } from "../../wherry_api/storage/image_volumes.ts";
 import type { Snapshot } from "../backup/restic.ts";
 import { type Consistency, type SnapshotLabel, tagsOf } from "../backup/tags.ts";
-import { BackupContents, imageFilter, type Manifests } from "./contents.ts";
+import { BackupContents, type DataManifests, imageUsagePredicate } from "./contents.ts";
 import { joinGroups, matchMembers, slotFor } from "./members.ts";
 
 const backupOnDay = (day: number) => `wherry-2026110${day}T030000Z.tar.gz.age`;
@@ -30,7 +30,7 @@ const volumeSnapshot = (name: string, day: number, consistency: Consistency = "f
 function contentsOf(
   day: number,
   snapshots: readonly Snapshot[],
-  manifests?: Manifests,
+  manifests?: DataManifests,
   namespaceCreatedAt = "2026-10-01",
 ) {
   const namespaces = [{ metadata: { name: "shop", creationTimestamp: namespaceCreatedAt } }] as never;
@@ -45,7 +45,7 @@ const itemsOf = (names: readonly string[], overrides = {}) =>
     pods: [pod("db", podSpec(names))],
   });
 const [oneVolume, twoVolumes] = [itemsOf(["data"]), itemsOf(["data", "wal"])];
-const idsOf = (contents: BackupContents, items = twoVolumes) =>
+const chosenSnapshotIds = (contents: BackupContents, items = twoVolumes) =>
   [...contents.chooseForGroup(items).chosen.values()].map(({ snapshot }) => snapshot.id);
 
 test("warns if the chosen snapshot is older than the backup or is inconsistent", () => {
@@ -75,29 +75,33 @@ test("restores volumes that are used together from a backup that saved them at t
     volumeSnapshot("wal", 2, "inconsistent"),
     volumeSnapshot("wal", 3),
   ];
-  for (const day of [1, 2, 3, 4]) expect(idsOf(contentsOf(day, snapshots))).toEqual(["data1f", "wal1f"]);
+  for (const day of [1, 2, 3, 4]) expect(chosenSnapshotIds(contentsOf(day, snapshots))).toEqual(["data1f", "wal1f"]);
   const savedSeparately = contentsOf(2, [volumeSnapshot("data", 1), volumeSnapshot("wal", 2)]);
-  expect(idsOf(savedSeparately)).toEqual(["wal2f"]);
+  expect(chosenSnapshotIds(savedSeparately)).toEqual(["wal2f"]);
   expect(savedSeparately.chooseForGroup(twoVolumes).missing.get("claim/shop/data")?.reason).toContain(backupOnDay(1));
 });
 
-test("a backup's manifest takes precedence over snapshot tags, and is checked only if needed", () => {
+test("trusts a backup's manifest over snapshot tags, and fails on a damaged manifest only if that backup is chosen", () => {
   const snapshots = [volumeSnapshot("data", 1), volumeSnapshot("data", 2)];
   // A `gap` records why an item was not saved correctly.
   const failedManifest = { items: [{ id: "claim/shop/data", gap: { cause: "failed", reason: "full" } }] } as never;
-  expect(idsOf(contentsOf(2, snapshots, new Map([[backupOnDay(2), failedManifest]])), oneVolume)).toEqual(["data1f"]);
+  expect(chosenSnapshotIds(contentsOf(2, snapshots, new Map([[backupOnDay(2), failedManifest]])), oneVolume)).toEqual([
+    "data1f",
+  ]);
   const damagedManifests = new Map([[backupOnDay(1), new BackupError("damaged")]]);
-  expect(idsOf(contentsOf(2, snapshots, damagedManifests), oneVolume)).toEqual(["data2f"]);
-  expect(() => idsOf(contentsOf(2, snapshots.slice(0, 1), damagedManifests), oneVolume)).toThrow("damaged");
+  expect(chosenSnapshotIds(contentsOf(2, snapshots, damagedManifests), oneVolume)).toEqual(["data2f"]);
+  expect(() => chosenSnapshotIds(contentsOf(2, snapshots.slice(0, 1), damagedManifests), oneVolume)).toThrow("damaged");
 });
 
-test("ignores snapshots of another PVC, of an earlier namespace of the same name, or of a PVC that is now excluded", () => {
-  expect(idsOf(contentsOf(2, [volumeSnapshot("data", 1, "frozen", { claim: "bank/data" })]), oneVolume)).toEqual([]);
+test("ignores a snapshot if it belongs to another PVC, predates the namespace, or its PVC is now excluded from backups", () => {
+  expect(
+    chosenSnapshotIds(contentsOf(2, [volumeSnapshot("data", 1, "frozen", { claim: "bank/data" })]), oneVolume),
+  ).toEqual([]);
   const earlier = [volumeSnapshot("data", 1, "frozen", { volume: "pv-deleted" })];
-  expect(idsOf(contentsOf(2, earlier), oneVolume)).toEqual(["data1f"]);
-  expect(idsOf(contentsOf(2, earlier, undefined, "2026-11-02"), oneVolume)).toEqual([]);
+  expect(chosenSnapshotIds(contentsOf(2, earlier), oneVolume)).toEqual(["data1f"]);
+  expect(chosenSnapshotIds(contentsOf(2, earlier, undefined, "2026-11-02"), oneVolume)).toEqual([]);
   const excluded = itemsOf(["data"], { annotations: { "wherry.io/backup": "false" } });
-  expect(idsOf(contentsOf(2, [volumeSnapshot("data", 1)]), excluded)).toEqual([]);
+  expect(chosenSnapshotIds(contentsOf(2, [volumeSnapshot("data", 1)]), excluded)).toEqual([]);
 });
 
 test("falls back to earlier backups for images that are in use and for dumps of the same workload", () => {
@@ -116,13 +120,13 @@ test("falls back to earlier backups for images that are in use and for dumps of 
     image("c", 2, "tool:1"),
     dump,
   ]);
-  const isUsed = imageFilter(() => [{ spec: { containers: [{ image: "docker.io/library/shop" }] } }]);
+  const isUsed = imageUsagePredicate(() => [{ spec: { containers: [{ image: "docker.io/library/shop" }] } }]);
   expect(contents.images(isUsed).map((each) => each.snapshot.id)).toEqual(["c", "a"]);
   expect(contents.findDump("shop/db-b", "dump/shop/db")?.warnings).toEqual([expect.stringContaining(backupOnDay(1))]);
   expect(contents.findDump("shop/db-b")).toBeUndefined();
 });
 
-test("the volume of an image's VOLUME path is matched by service and path, and does not displace a live volume", () => {
+test("matches a Dockerfile VOLUME's PVC by service and path, and gives an extra replica a new slot", () => {
   // A slot is the ID that ties a volume to one replica of a Compose service. `slots` maps PVC names to slots.
   const imageVolumes = (slots: Readonly<Record<string, string>>) => {
     const record = { namespace: "shop", project: "p", service: "db", path: "/state", node: "n1", dockerVolume: "v" };

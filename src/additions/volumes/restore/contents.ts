@@ -15,7 +15,7 @@ import type { Snapshot } from "../backup/restic.ts";
 import { isConsistent, type LabelledSnapshot, labelSnapshots, snapshotsOfBackup } from "../backup/tags.ts";
 
 /** The manifests by archive name. A manifest that cannot be read is represented by its error. */
-export type Manifests = ReadonlyMap<string, DataManifest | BackupError>;
+export type DataManifests = ReadonlyMap<string, DataManifest | BackupError>;
 
 /** The backup that a snapshot belongs to. `time` is RFC 3339. */
 export interface SourceBackup {
@@ -72,7 +72,7 @@ export interface ContentsSource {
    * each backup saved.
    */
   readonly backup: { readonly manifest: { readonly created: string } };
-  readonly manifests?: Manifests | undefined;
+  readonly manifests?: DataManifests | undefined;
   readonly lacksKeyFile?: boolean | undefined;
 }
 
@@ -84,7 +84,7 @@ interface SavedSnapshot extends SourceBackup {
 
 const fileNameOf = (path: string): string => path.slice(path.lastIndexOf("/") + 1);
 /** Whether the snapshot is consistent, and the manifest records no problem (`gap`) for it. */
-const isGood = ({ snapshot, entry }: SavedSnapshot): boolean => isConsistent(snapshot) && entry?.gap === undefined;
+const isReliable = ({ snapshot, entry }: SavedSnapshot): boolean => isConsistent(snapshot) && entry?.gap === undefined;
 
 export const lostKeyFileError = (path: string): BackupError =>
   new BackupError(
@@ -94,7 +94,7 @@ export const lostKeyFileError = (path: string): BackupError =>
 /** The contents of a cluster's repository, as seen from one backup. Later backups are never used. */
 export class BackupContents {
   readonly #backup: string;
-  readonly #manifests: Manifests;
+  readonly #manifests: DataManifests;
   /** The snapshots of this backup and of earlier backups, newest first. */
   readonly #snapshots: readonly SavedSnapshot[];
   readonly #namespaces: InventoryInput["namespaces"];
@@ -142,7 +142,7 @@ export class BackupContents {
     // Prefer the backup that has the most items. If there are several items, break ties by consistency. If there is
     // only one, the newest backup wins, because a recent inconsistent copy is more useful than an old consistent copy.
     const score = (members: readonly SavedSnapshot[]) =>
-      members.length * 2 + Number(members.length > 1 && members.every(isGood));
+      members.length * 2 + Number(members.length > 1 && members.every(isReliable));
     const backups = [...new Set(this.#snapshots.map(({ backup }) => backup))];
     const scores = backups.map((backup) => score(copiesInBackup(backup)));
     const bestBackup = backups[scores.indexOf(Math.max(...scores))] ?? this.#backup;
@@ -312,10 +312,12 @@ export class BackupContents {
       );
     if (item.volume !== undefined && !isSameVolume(item, saved))
       warnings.push("that data is of an earlier volume of the same name");
-    if (!isGood(saved)) {
-      const good = usable.find(isGood)?.backup;
+    if (!isReliable(saved)) {
+      const lastReliableBackup = usable.find(isReliable)?.backup;
       const alternative =
-        good === undefined ? "There is no earlier consistent backup" : `The last consistent backup is ${good}`;
+        lastReliableBackup === undefined
+          ? "There is no earlier consistent backup"
+          : `The last consistent backup is ${lastReliableBackup}`;
       const cause = isConsistent(snapshot)
         ? entry?.gap?.reason
         : "pods wrote to the files while they were saved, so a database in it may be corrupt";
@@ -355,7 +357,7 @@ function hasSameId({ id, kind }: Item, { snapshot: { label } }: SavedSnapshot): 
  * Returns a predicate that tests whether the objects refer to a given image, in an `image` field or in an application's
  * release history. The objects are read on the first call.
  */
-export function imageFilter(objects: () => unknown): (image: string) => boolean {
+export function imageUsagePredicate(objects: () => unknown): (image: string) => boolean {
   let names: Set<string> | undefined;
   return (image) => {
     names ??= new Set(imagesIn(objects()).map(fullName));
@@ -367,8 +369,8 @@ const fullName = (image: string) => `${repositoryOf(image)}:${/:([^/:@]+)(@|$)/.
 
 function imagesIn(value: unknown): string[] {
   if (typeof value !== "object" || value === null) return [];
-  const named = Object.entries(value).flatMap(([key, each]) =>
+  const referencedImages = Object.entries(value).flatMap(([key, each]) =>
     key === "image" && typeof each === "string" ? [each] : imagesIn(each),
   );
-  return [...named, ...builtImagesOfReleases(value)];
+  return [...referencedImages, ...builtImagesOfReleases(value)];
 }

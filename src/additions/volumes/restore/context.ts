@@ -2,7 +2,7 @@ import type { Random } from "../../../env/random.ts";
 import type { Backup } from "../../backup/archive.ts";
 import type { Repository } from "../backup/repository.ts";
 import type { VolumeCluster } from "../cluster.ts";
-import type { Manifests } from "./contents.ts";
+import type { DataManifests } from "./contents.ts";
 import type { RestoreProgress } from "./operations.ts";
 
 /** The dependencies of a restore into a running cluster. Output goes to a terminal, or to the web console. */
@@ -28,7 +28,7 @@ export interface RestoreSource {
   /**
    * The lists of saved volume data, for this backup and for earlier backups. Older Wherry releases wrote no such lists.
    */
-  readonly manifests?: Manifests | undefined;
+  readonly manifests?: DataManifests | undefined;
   /**
    * True if the backup has no key file (the encrypted repository password). This is an error if the backup has volume
    * data.

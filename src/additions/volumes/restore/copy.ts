@@ -30,7 +30,7 @@ export function inNamespace({ plural, object }: RestorableObject, from: string, 
  * The volume types that are private to a pod or its namespace. PVCs count as private, because a copied PVC never binds
  * to the original's volume. "name" is listed only to skip that field when looking for a volume's type.
  */
-const privateSources = new Set([
+const privateVolumeKeys = new Set([
   ...["name", "configMap", "secret", "downwardAPI", "projected", "image", "gitRepo"],
   ...["emptyDir", "ephemeral", "persistentVolumeClaim"],
 ]);
@@ -45,7 +45,7 @@ function sharedStorage({ volumes, containers, initContainers }: PodSpec): string
   const mounts = [...containers, ...(initContainers ?? [])].flatMap((container) => container?.volumeMounts ?? []);
   return (Array.isArray(volumes) ? volumes : []).flatMap((volume) => {
     const [kind, source]: [string?, unknown?] =
-      Object.entries(volume).find(([key, value]) => value && !privateSources.has(key)) ?? [];
+      Object.entries(volume).find(([key, value]) => value && !privateVolumeKeys.has(key)) ?? [];
     const isWritable = mounts.some(({ name, readOnly }) => name === volume.name && readOnly !== true);
     if (!isRecord(source) || source.readOnly === true || !isWritable) return [];
     const { hostPath, nfs } = volume;

@@ -11,7 +11,7 @@ import { BackupError } from "../../backup/backup_error.ts";
 import { pinnedNodeOf, type Workload } from "../../inventory/workloads.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { whyNotPlaceable } from "../groups/placement.ts";
-import { labelOf } from "./members.ts";
+import { memberDisplayName } from "./members.ts";
 import { mappedNode, type NodeMap } from "./node_map.ts";
 import type { ChosenMember } from "./plan.ts";
 import { hostNameLabel } from "./pod_specs.ts";
@@ -108,7 +108,7 @@ export class NodeChooser {
       requestedNode !== fixedNode
     )
       throw new BackupError(
-        `${labelOf(memberWithoutNode)} cannot go to node ${requestedNode}, because its workload also uses ${labelOf(fixedMember)} on node ${fixedNode}. Restore without --map-node, and then use "wherry volume move"`,
+        `${memberDisplayName(memberWithoutNode)} cannot go to node ${requestedNode}, because its workload also uses ${memberDisplayName(fixedMember)} on node ${fixedNode}. Restore without --map-node, and then use "wherry volume move"`,
       );
     const requiredNode = fixedNode ?? mappedOldNode;
     const preferredNode = requiredNode ?? oldNode;

@@ -9,7 +9,7 @@ import { findExcluded } from "./paths/kept.ts";
 import { planSwap } from "./paths/swap.ts";
 import { unsafePathReason } from "./replace_path.ts";
 
-export interface ExcludedFiles {
+export interface KeepExcludedOptions {
   /** The root directory of the live volume. */
   readonly liveRoot: string;
   /** The root directory of the staged data. */
@@ -23,7 +23,7 @@ export interface ExcludedFiles {
  * Finds the excluded files to preserve, without changing anything. Throws if the parent directory of an excluded file
  * is a regular file or a link in the backup.
  */
-export async function planExcluded(files: RestoreFiles, { liveRoot, stagedRoot, excludes, path }: ExcludedFiles) {
+export async function planExcluded(files: RestoreFiles, { liveRoot, stagedRoot, excludes, path }: KeepExcludedOptions) {
   const kept: string[] = [];
   for (const entry of await findExcluded(files, liveRoot, excludes)) {
     // Skip an empty excluded directory if the backup has that path. The backup may hold files from before the exclusion
@@ -41,15 +41,15 @@ export async function planExcluded(files: RestoreFiles, { liveRoot, stagedRoot, 
 /**
  * Adds the excluded files to the staged data, and leaves the volume itself unchanged. No pod may be using the volume.
  */
-export async function keepExcluded(files: RestoreFiles, request: ExcludedFiles): Promise<void> {
+export async function keepExcluded(files: RestoreFiles, request: KeepExcludedOptions): Promise<void> {
   const { liveRoot, stagedRoot } = request;
   const { kept, parents } = await planExcluded(files, request);
   if (kept.length === 0) return;
   try {
-    // Create the parent directories that the staged data lacks. `suffix` is a directory's path below the root.
-    for (const { suffix } of parents.filter(({ isStaged }) => !isStaged)) {
-      await files.makeDirectory(stagedRoot + suffix);
-      await files.copyAttributes(liveRoot + suffix, stagedRoot + suffix);
+    // Create the parent directories that the staged data lacks. `subpath` is a directory's path below the root.
+    for (const { subpath } of parents.filter(({ existsInStagedData }) => !existsInStagedData)) {
+      await files.makeDirectory(stagedRoot + subpath);
+      await files.copyAttributes(liveRoot + subpath, stagedRoot + subpath);
     }
     for (const entry of kept) {
       if ((await files.kindOf(`${stagedRoot}/${entry}`)) !== undefined) await files.remove(`${stagedRoot}/${entry}`);

@@ -26,17 +26,17 @@ export interface LiveState {
   readonly claims: readonly Claim[];
 }
 
-export const isPath = ({ kind }: Item): boolean => kind === "bind-mount" || kind === "host-path";
+export const isHostPath = ({ kind }: Item): boolean => kind === "bind-mount" || kind === "host-path";
 
 /** Whether the item can be restored into a namespace. Volumes without a PVC and system paths cannot. */
-export const isMember = (item: Item): boolean =>
-  item.claim !== undefined || (isPath(item) && item.coverage.action !== "system");
+export const isRestorableItem = (item: Item): boolean =>
+  item.claim !== undefined || (isHostPath(item) && item.coverage.action !== "system");
 
 /** The ID that the item has in another namespace. */
-export const idIn = ({ id }: Item, namespace: string): string => id.replace(/\/[^/]+\//, `/${namespace}/`);
+export const idInNamespace = ({ id }: Item, namespace: string): string => id.replace(/\/[^/]+\//, `/${namespace}/`);
 
 /** Pairs a saved item with the live PVC that has the given name. */
-export function memberNamed(saved: Item, claimName: string, { items, claims }: LiveState): Member {
+export function pairWithClaim(saved: Item, claimName: string, { items, claims }: LiveState): Member {
   const claim = claims.find(({ metadata }) => metadata.name === claimName);
   return { saved, claimName, claim, live: items.find((item) => item.claim?.metadata.name === claimName) };
 }
@@ -48,16 +48,16 @@ export function memberNamed(saved: Item, claimName: string, { items, claims }: L
 export function matchMembers(saved: readonly Item[], state: LiveState): Member[] {
   const names = new Set(saved.map(({ claim }) => claim?.metadata.name));
   return saved.map((item) => {
-    const id = idIn(item, state.namespace);
+    const id = idInNamespace(item, state.namespace);
     if (item.claim === undefined) {
       const paths = state.items.filter(({ path, claim }) => claim === undefined && path === item.path);
       const sameNodePath = paths.find(({ node }) => node === item.node || node === undefined);
       return { saved: item, live: paths.find((each) => each.id === id) ?? sameNodePath };
     }
-    const memberByName = memberNamed(item, item.claim.metadata.name, state);
+    const memberByName = pairWithClaim(item, item.claim.metadata.name, state);
     const live = state.items.find((each) => each.id === id && !names.has(each.claim?.metadata.name));
     return memberByName.live === undefined && live?.claim
-      ? memberNamed(item, live.claim.metadata.name, state)
+      ? pairWithClaim(item, live.claim.metadata.name, state)
       : memberByName;
   });
 }
@@ -84,7 +84,7 @@ export function joinGroups(members: readonly Member[], state: LiveState): Member
 }
 
 /** Returns the member's display name, such as "persistentvolumeclaims/data" or "bind mount /srv/shop/pgdata". */
-export function labelOf({ saved, live, claimName }: Member): string {
+export function memberDisplayName({ saved, live, claimName }: Member): string {
   const item = saved ?? live;
   return claimName === undefined
     ? `${item?.kind.replace("-", " ")} ${item?.path}`
@@ -103,7 +103,7 @@ export function labelOf({ saved, live, claimName }: Member): string {
  */
 export function slotFor(saved: Item, { namespace, items }: LiveState): string | undefined {
   const replicaOf = (id: string) => id.split("/").slice(0, 4).join("/");
-  const replica = replicaOf(idIn(saved, namespace));
+  const replica = replicaOf(idInNamespace(saved, namespace));
   const [service, replicaIndex = "0"] = replica.split("#");
   const slots = items
     .filter(({ id }) => replicaOf(id).split("#")[0] === service)

@@ -15,8 +15,8 @@ import { locationOf } from "../move/move_record.ts";
 import { inspectDirectory } from "../move/operations.ts";
 import { lastSegment } from "../move/relocate.ts";
 import { parentOf } from "../paths.ts";
-import { poolVolumes } from "../replication/operations.ts";
-import { listDeletions, type NodeEntry } from "../trash/deletions.ts";
+import { listPoolVolumesOperation } from "../replication/operations.ts";
+import { listDeletions, type NodeTrashEntry } from "../trash/deletions.ts";
 import type { PendingVolume, Takeover } from "./cluster_plan.ts";
 import { findClaimDirectories, findServiceDirectories, inspectTarget } from "./operations.ts";
 import type { Volume } from "./placement.ts";
@@ -57,13 +57,13 @@ export async function findNewerData(
 
 const describePoolPath = (volumeName: string) => `the pool's volumes/${volumeName}/data`;
 
-async function candidatesOn({ caller, signal }: Context, node: string, volume: Volume): Promise<string[]> {
+async function candidatesOn({ nodeRpc, signal }: Context, node: string, volume: Volume): Promise<string[]> {
   const { namespace, name: claim } = volume.spec.claimRef ?? {};
   if (!namespace || !claim) return [];
   if (isReplicated(volume)) {
     const found: string[] = [];
-    for (const name of await caller.call(node, poolVolumes, {}, { signal })) {
-      const { contains } = await caller.call(node, inspectTarget, { target: { volume: name } }, { signal });
+    for (const name of await nodeRpc.call(node, listPoolVolumesOperation, {}, { signal })) {
+      const { contains } = await nodeRpc.call(node, inspectTarget, { target: { volume: name } }, { signal });
       if (contains === "data") found.push(describePoolPath(name));
     }
     return found;
@@ -72,19 +72,22 @@ async function candidatesOn({ caller, signal }: Context, node: string, volume: V
   if (imageVolume !== undefined && volume.spec.local !== undefined) {
     const { project, service } = imageVolume;
     const directory = parentOf(parentOf(volume.spec.local.path));
-    return caller.call(node, findServiceDirectories, { directory, namespace, project, service }, { signal });
+    return nodeRpc.call(node, findServiceDirectories, { directory, namespace, project, service }, { signal });
   }
   const path = localPathLocation(volume)?.path;
   if (path === undefined) return [];
   const request = { directory: parentOf(path), namespace, claim };
-  const paths = await caller.call(node, findClaimDirectories, request, { signal });
+  const paths = await nodeRpc.call(node, findClaimDirectories, request, { signal });
   return paths.filter((each) => lastSegment(each) !== lastSegment(path));
 }
 
 const trashTimeoutMs = 5000;
 
 /** Finds the PVC's data that was moved to the trash after the backup. Nodes that do not respond are skipped. */
-export async function findTrashedData(context: Context, { volume, snapshot }: PendingVolume): Promise<NodeEntry[]> {
+export async function findTrashedData(
+  context: Context,
+  { volume, snapshot }: PendingVolume,
+): Promise<NodeTrashEntry[]> {
   if (!volume.spec.claimRef?.name) return [];
   const savedMs = Date.parse(snapshot?.time ?? volume.metadata.creationTimestamp ?? "") || 0;
   const { signal, cancel } = abortAfter(context.clock, trashTimeoutMs);
@@ -120,14 +123,14 @@ export async function findMovedData(
   group: readonly PendingVolume[],
   targetNode: string,
 ): Promise<string | undefined> {
-  const { client, caller, signal } = context;
+  const { client, nodeRpc, signal } = context;
   const movable = group.filter(({ volume }) => locationOf(volume) !== undefined);
   const statesOn = (node: string) =>
     Promise.all(
       movable.map(async ({ volume, oldNode }) => {
         const path = node === oldNode ? volume.spec.local?.path : undefined;
         const request = { volumeName: volume.metadata.name, path };
-        return (await caller.call(node, inspectDirectory, request, { signal })).state;
+        return (await nodeRpc.call(node, inspectDirectory, request, { signal })).state;
       }),
     );
   if (movable.length === 0 || (await statesOn(targetNode)).some((state) => state !== "missing")) return undefined;

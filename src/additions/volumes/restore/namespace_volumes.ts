@@ -12,7 +12,7 @@ import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
-import { editable } from "../../../kinds/kind.ts";
+import { mutableCopy } from "../../../kinds/kind.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
 import { isRecord } from "../../../lib/record.ts";
@@ -64,7 +64,7 @@ function waitInsteadOfProvisioning(claim: Claim, plan: ClaimPlan): ClaimPlan {
   };
 }
 
-export class VolumeRestore {
+export class NamespaceVolumeRestorer {
   readonly #context: RestoreContext;
   readonly #namespace: string;
   /** The plan for each PVC, by name. PVCs that are left unchanged have no entry. */
@@ -123,7 +123,7 @@ export class VolumeRestore {
   }
 
   async #recreate(volume: Volume, claim: string): Promise<void> {
-    const { metadata: old, spec } = editable(volume);
+    const { metadata: old, spec } = mutableCopy(volume);
     const { name, labels, annotations, finalizers } = old;
     const metadata = { name, labels, annotations, finalizers };
     const claimRef = this.#claimRef(claim);

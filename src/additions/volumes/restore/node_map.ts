@@ -3,8 +3,8 @@ import { BackupError } from "../../backup/backup_error.ts";
 
 export type NodeMap = Readonly<Record<string, string>>;
 
-const nodeName = "[a-z0-9](?:[-a-z0-9.]*[a-z0-9])?";
-const entryPattern = new RegExp(`^(${nodeName})=(${nodeName})$`);
+const nodeNamePattern = "[a-z0-9](?:[-a-z0-9.]*[a-z0-9])?";
+const entryPattern = new RegExp(`^(${nodeNamePattern})=(${nodeNamePattern})$`);
 
 /**
  * Parses `--map-node`. `backupNodes` are the nodes in the backup. An unknown name is an error, because a typo would

@@ -55,11 +55,11 @@ const copyingRepository: Partial<ResticRepository> = {
 };
 const copyingRestic: Restic = { version: async () => "0.14.0", open: () => copyingRepository as ResticRepository };
 
-function createHost(changes: Partial<NodeRestoreOptions> = {}) {
+function createHost(overrides: Partial<NodeRestoreOptions> = {}) {
   const root = fs.mkdtempSync(join(testRoot, "host-"));
   const directory = write(join(root, "storage/pv"), liveFiles);
   const trashed: Tree[] = [];
-  const claims: (string | undefined)[] = [];
+  const trashedClaimNames: (string | undefined)[] = [];
   const options: NodeRestoreOptions = {
     ...{ nodeName: "n1", clock: realClock, random: realRandom, log: silentLog, restic: copyingRestic },
     // Skip syncing, because it takes seconds on a busy test host.
@@ -72,12 +72,12 @@ function createHost(changes: Partial<NodeRestoreOptions> = {}) {
       async put({ path, volume }) {
         if (!fs.existsSync(path)) return undefined;
         if (Object.keys(read(path)).length > 0) trashed.push(read(path));
-        claims.push(volume?.spec.claimRef?.name);
+        trashedClaimNames.push(volume?.spec.claimRef?.name);
         fs.rmSync(path, { recursive: true });
         return { path: "in the trash" } as TrashEntry;
       },
     },
-    ...changes,
+    ...overrides,
   };
   const target = { volume: "pv", directory };
   const defaults = { repository: { to: "/", password: "p" }, snapshot: { id: "a", time: "", tags: [], root: "data" } };
@@ -89,7 +89,7 @@ function createHost(changes: Partial<NodeRestoreOptions> = {}) {
   };
   const expectUntouched = () =>
     expect([read(directory), fs.readdirSync(dirname(directory))]).toEqual([liveFiles, ["pv"]]);
-  return { root, directory, trashed, claims, options, target, stage, restore, expectUntouched };
+  return { root, directory, trashed, trashedClaimNames, options, target, stage, restore, expectUntouched };
 }
 
 test.each([
@@ -101,12 +101,12 @@ test.each([
     { "orders/1": "live 1", "orders/3": "live 3" },
   ],
 ])("restoring %s loses no data after a crash at any step, and can be repeated", async (_, path, after, replaced) => {
-  for (let steps = 0, hasCrashed = true; hasCrashed; steps++) {
+  for (let stepsBeforeCrash = 0, hasCrashed = true; hasCrashed; stepsBeforeCrash++) {
     const { directory, trashed, options, restore } = createHost();
-    let stepsLeft = steps;
+    let stepsLeft = stepsBeforeCrash;
     hasCrashed = false;
-    const withCrashes = <T extends object>(effects: T) =>
-      new Proxy(effects, {
+    const withCrashes = <T extends object>(dependency: T) =>
+      new Proxy(dependency, {
         get:
           (real, name) =>
           async (...args: unknown[]) => {
@@ -126,10 +126,10 @@ test.each([
 test("preserves files that backups exclude, even if the restore crashes at any step", async () => {
   const excludes = ["/videos", "*.log"];
   const excludedFiles = { "videos/a": "film", "orders/x.log": "log", "new/deep/y.log": "log" };
-  for (let steps = 0, hasCrashed = true; hasCrashed; steps++) {
+  for (let stepsBeforeCrash = 0, hasCrashed = true; hasCrashed; stepsBeforeCrash++) {
     const { directory, trashed, options, restore } = createHost();
     write(directory, excludedFiles);
-    let stepsLeft = steps;
+    let stepsLeft = stepsBeforeCrash;
     const crash = async () => {
       if (stepsLeft-- <= 0) throw new Error("power cut");
     };
@@ -166,14 +166,14 @@ test("preserves files that backups exclude, even if the restore crashes at any s
 });
 
 test("restoring a path does not follow a symbolic link that a pod created", async () => {
-  const { root, directory, claims, restore } = createHost();
+  const { root, directory, trashedClaimNames, restore } = createHost();
   const outside = write(join(root, "outside"), { "big/a.png": "secret", "1": "secret" });
   for (const name of ["logo", ".wherry-restore"]) fs.symlinkSync(outside, join(directory, name));
   await expect(restore({ path: "logo/big/a.png" })).rejects.toThrow("logo is a symbolic link");
   await restore({ path: "logo" });
   expect(read(directory)).toEqual({ ...liveFiles, "logo/big/a.png": "saved logo" });
   expect(read(outside)).toEqual({ "big/a.png": "secret", "1": "secret" });
-  expect(claims).toEqual([undefined]);
+  expect(trashedClaimNames).toEqual([undefined]);
 });
 
 test("a request for a path outside the volume is invalid", () => {
@@ -187,9 +187,11 @@ test("a request for a path outside the volume is invalid", () => {
 });
 
 test("leaves the volume unchanged if space is low, the volume is in use, or the node restarted", async () => {
-  const full = createHost({ files: { ...realRestoreFiles, freeBytes: async () => 1e6 } });
-  await expect(full.restore()).rejects.toThrow(/node n1 has 1.0 MB free in .*, and the restore needs 64 MB/);
-  full.expectUntouched();
+  const hostWithFullDisk = createHost({ files: { ...realRestoreFiles, freeBytes: async () => 1e6 } });
+  await expect(hostWithFullDisk.restore()).rejects.toThrow(
+    /node n1 has 1.0 MB free in .*, and the restore needs 64 MB/,
+  );
+  hostWithFullDisk.expectUntouched();
 
   const { options, target, stage, expectUntouched } = createHost({ isInUse: async () => true });
   const node = new NodeRestore(options);

@@ -175,7 +175,7 @@ export class NodeRestore {
     const trashFields = { reason: "restored", replacement: timeMs === undefined ? undefined : { timeMs } } as const;
     // If only one path is restored, its old content is trashed under another volume name and without a claim. This
     // keeps `wherry undelete` from mistaking it for the entire volume.
-    const pathTrashVolume = {
+    const volumeWithoutClaim = {
       ...volume,
       metadata: { ...volume.metadata, name: `${volume.metadata.name}-path` },
       spec: { ...volume.spec, claimRef: { namespace: volume.spec.claimRef?.namespace } },
@@ -191,7 +191,7 @@ export class NodeRestore {
       if (source !== stage.root) await files.rename(stage.root, source);
       // If an earlier commit was interrupted, the workload's original data is already in the trash, and this directory
       // has only restored data. Trash it without a claim, so that `wherry undelete` finds the original.
-      const trashIdentity = hadInterruptedSwap ? { volume: pathTrashVolume } : { volume, group };
+      const trashIdentity = hadInterruptedSwap ? { volume: volumeWithoutClaim } : { volume, group };
       const trashPath = isEmpty
         ? undefined
         : (await trash.put({ path: directory, ...trashFields, ...trashIdentity }))?.path;
@@ -199,7 +199,7 @@ export class NodeRestore {
       return { trashPath };
     }
     const moveToTrash = async (old: string) =>
-      (await trash.put({ path: old, ...trashFields, volume: pathTrashVolume }))?.path;
+      (await trash.put({ path: old, ...trashFields, volume: volumeWithoutClaim }))?.path;
     // Keep the replaced files outside the staging directory, so that cleaning up after a crash cannot delete them.
     const replacedPath = `${parentOf(directory)}/.replaced-${stage.target.volume}`;
     await moveToTrash(replacedPath);

@@ -18,7 +18,7 @@ export const Snapshot = z.object({
 const isNormalizedRelativePath = (path: string) =>
   path.split("/").every((part) => !["", ".", ".."].includes(part) && !part.includes("\0"));
 /** A path relative to a volume's root. */
-export const InnerPath = z.string().refine(isNormalizedRelativePath, 'must be a relative path without "." or ".."');
+export const RelativePath = z.string().refine(isNormalizedRelativePath, 'must be a relative path without "." or ".."');
 
 const DockerVolumeName = z.string().regex(/^[a-zA-Z0-9][\w.-]*$/);
 
@@ -62,7 +62,7 @@ export const maxListedFiles = 2000;
  */
 export const listFiles = operation(
   "restore-files",
-  z.object({ repository: Repository, snapshot: Snapshot, path: InnerPath.optional() }),
+  z.object({ repository: Repository, snapshot: Snapshot, path: RelativePath.optional() }),
   z.object({
     entries: z.array(z.object({ path: z.string(), type: z.string(), bytes: z.number() })),
     omitted: z.number(),
@@ -117,7 +117,7 @@ const StageRequest = z.object({
   repository: Repository,
   snapshot: Snapshot,
   target: Target,
-  path: InnerPath.optional(),
+  path: RelativePath.optional(),
   /** The exclude patterns. Matching files in the target are preserved by the commit. */
   excludes: z.array(z.string()).readonly().optional(),
 });
@@ -142,7 +142,7 @@ const CommitRequest = z.object({
   target: Target,
   stageId: z.string(),
   /** Replace only this path, and leave the rest of the target as it is. */
-  path: InnerPath.optional(),
+  path: RelativePath.optional(),
   /** The PersistentVolume to record in the trash entry of the replaced data. */
   volume: TrashEntry.shape.volume,
   backupTimeMs: z.number().optional(),

@@ -5,7 +5,7 @@
  * An "image volume" is the Docker volume behind a VOLUME path of a Compose service's image.
  */
 import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
-import { editable, type Observed } from "../../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../../kinds/kind.ts";
 import { integerValue, parseQuantity } from "../../../kinds/machinery/quantity.ts";
 import { isReplicated, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
@@ -32,7 +32,7 @@ export function nodeOfVolume(volume: Volume): string | undefined {
   return nodes.length === 1 ? nodes[0] : undefined;
 }
 
-export function targetOf(volume: Volume): Target {
+export function restoreTargetOf(volume: Volume): Target {
   const { local, capacity, storageClassName } = volume.spec;
   const hasSizeLimit = isReplicated(volume) || (localPathLocation(volume) !== undefined && Boolean(storageClassName));
   const limitBytes = hasSizeLimit ? integerValue(parseQuantity(capacity?.storage ?? "0")) : 0;
@@ -110,7 +110,7 @@ export function withIdentity(old: Volume, identity: NewIdentity): Volume {
 
 /** The volume without the fields that the API server assigns. */
 export function manifestOfVolume(volume: Volume): PersistentVolume {
-  const { metadata, spec } = editable(volume);
+  const { metadata, spec } = mutableCopy(volume);
   const { name, labels, annotations, finalizers } = metadata;
   const { apiVersion, kind } = persistentVolumeKind;
   return { apiVersion, kind, metadata: { name, labels, annotations, finalizers }, spec };

@@ -6,7 +6,7 @@
  */
 import { BackupError } from "../../backup/backup_error.ts";
 import type { BackupContents, ChosenSnapshot, MissingData } from "./contents.ts";
-import { labelOf, type Member } from "./members.ts";
+import { type Member, memberDisplayName } from "./members.ts";
 
 export interface DataOptions {
   /** Replace data that exists. */
@@ -49,7 +49,7 @@ export interface PlannedMember extends ChosenMember {
   readonly warnings: readonly string[];
 }
 
-export const isWritten = ({ action }: PlannedMember): boolean => action === "create" || action === "replace";
+export const willBeWritten = ({ action }: PlannedMember): boolean => action === "create" || action === "replace";
 
 export function chooseData(members: readonly Member[], contents: BackupContents): ChosenMember[] {
   const { chosen, missing } = contents.chooseForGroup(members.flatMap(({ saved }) => saved ?? []));
@@ -66,7 +66,7 @@ export function chooseData(members: readonly Member[], contents: BackupContents)
 export function planGroup<T extends ChosenMember & { readonly presence: Presence }>(
   members: readonly T[],
   options: DataOptions,
-  otherCluster: string | undefined,
+  otherClusterUid: string | undefined,
 ): (T & PlannedMember)[] {
   const { inPlace = false, allowMixed = false, fromOtherCluster = false, path } = options;
   // Only host paths have no `claimName`. Treat an empty host path as intact if it was also empty in the backup.
@@ -80,7 +80,7 @@ export function planGroup<T extends ChosenMember & { readonly presence: Presence
     return inPlace ? "replace" : "keep";
   };
   const planned = members.map((member) => ({ ...member, action: actionOf(member), warnings: [] as string[] }));
-  const membersToWrite = planned.filter(isWritten);
+  const membersToWrite = planned.filter(willBeWritten);
   // Reject the restore if a host path has no data, because its pod would start on an empty directory. A PVC without
   // data is safe, because its pod waits.
   const pathWithoutData = planned.find(
@@ -92,16 +92,16 @@ export function planGroup<T extends ChosenMember & { readonly presence: Presence
   );
   if (pathWithoutData !== undefined && !options.allowEmpty && !allowMixed)
     throw new BackupError(
-      `the ${labelOf(pathWithoutData)} is missing or empty, and has NO DATA in the backup, because ${pathWithoutData.missing?.reason}. Nothing was restored. Put its files back, or use another backup. To start its workload without them, restore the namespace with --allow-empty`,
+      `the ${memberDisplayName(pathWithoutData)} is missing or empty, and has NO DATA in the backup, because ${pathWithoutData.missing?.reason}. Nothing was restored. Put its files back, or use another backup. To start its workload without them, restore the namespace with --allow-empty`,
     );
   if (membersToWrite.length === 0) return planned;
   const replaced = planned.filter(({ action }) => action === "replace");
-  if (otherCluster !== undefined && replaced.length > 0 && !fromOtherCluster)
+  if (otherClusterUid !== undefined && replaced.length > 0 && !fromOtherCluster)
     throw new BackupError(
-      `this backup is of ANOTHER CLUSTER (${otherCluster}), and would replace the data of ${listOf(replaced)}, so nothing was restored. Use a backup of this cluster, or restore with --new-name. If you mean to replace the data, add --from-other-cluster`,
+      `this backup is of ANOTHER CLUSTER (${otherClusterUid}), and would replace the data of ${listOf(replaced)}, so nothing was restored. Use a backup of this cluster, or restore with --new-name. If you mean to replace the data, add --from-other-cluster`,
     );
 
-  const keptMembers = planned.filter((member) => member.presence === "present" && !isWritten(member));
+  const keptMembers = planned.filter((member) => member.presence === "present" && !willBeWritten(member));
   const blockingMembers =
     allowMixed || path !== undefined ? [] : keptMembers.filter((member) => !isLeftOutOnPurpose(member));
   if (blockingMembers.length > 0) throw mixedDataError(membersToWrite, blockingMembers);
@@ -119,7 +119,7 @@ function isLeftOutOnPurpose({ saved, live, missing }: ChosenMember): boolean {
   return live === undefined || live.coverage.action === "excluded" || live.coverage.action === "on-request";
 }
 
-const listOf = (members: readonly Member[]): string => members.map(labelOf).join(", ");
+const listOf = (members: readonly Member[]): string => members.map(memberDisplayName).join(", ");
 
 function mixedDataError(
   membersToWrite: readonly PlannedMember[],
@@ -128,7 +128,7 @@ function mixedDataError(
   const withoutBackup = blockingMembers.filter(({ action }) => action === "none");
   const causes = withoutBackup.map(
     (member) =>
-      `${labelOf(member)} has no data in the backup, because ${member.missing?.reason ?? "it was not in use then"}. `,
+      `${memberDisplayName(member)} has no data in the backup, because ${member.missing?.reason ?? "it was not in use then"}. `,
   );
   const nextStep =
     withoutBackup.length === 0

@@ -18,19 +18,19 @@ import { isWithin } from "../../wherry_api/storage/host_paths.ts";
 import { composeServiceOf, imageVolumeOf, isSameService } from "../../wherry_api/storage/image_volumes.ts";
 import { describePathHold } from "../../wherry_api/storage/path_hold.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
-import { heldError } from "../hold/hold.ts";
+import { volumeHeldError } from "../hold/hold.ts";
 import type { ChosenSnapshot } from "./contents.ts";
 import type { RestoreContext } from "./context.ts";
 import { type GroupNode, NodeChooser } from "./group_node.ts";
 import {
-  idIn,
-  isMember,
-  isPath,
+  idInNamespace,
+  isHostPath,
+  isRestorableItem,
   joinGroups,
   type LiveState,
-  labelOf,
   matchMembers,
-  memberNamed,
+  memberDisplayName,
+  pairWithClaim,
   slotFor,
 } from "./members.ts";
 import { placeholderNames } from "./paths/node_paths.ts";
@@ -41,13 +41,13 @@ import {
   type ChosenMember,
   chooseData,
   type DataOptions,
-  isWritten,
   type PlannedMember,
   type Presence,
   planGroup,
+  willBeWritten,
 } from "./plan.ts";
 import { prepareClaim } from "./restore_claim.ts";
-import { chooseSnapshotFor, type DataRestore, type SavedNamespace } from "./restore_data.ts";
+import { type BackupDataReader, chooseSnapshotFor, type SavedNamespace } from "./restore_data.ts";
 import type { StagedMember } from "./restore_group.ts";
 import { getIfExists, type RestoreListener, restoreHoldOf } from "./restore_volume.ts";
 import { formerConsumerOf } from "./unused_data.ts";
@@ -83,7 +83,7 @@ export interface DataPlan {
   /** The namespace that is restored into. */
   readonly namespace: string;
   readonly groups: readonly (readonly ReadyMember[])[];
-  readonly nodes: NodeChooser;
+  readonly nodeChooser: NodeChooser;
 }
 
 /** The state of the backup's claims during a namespace restore, by name. */
@@ -95,13 +95,13 @@ export interface SavedClaims {
 
 interface PlanningContext {
   readonly context: RestoreContext;
-  readonly data: DataRestore;
+  readonly backupReader: BackupDataReader;
   readonly request: DataRequest;
   readonly live: LiveState & { readonly input: InventoryInput };
   /** The bind mounts and host paths of all namespaces. */
   readonly paths: readonly Item[];
   readonly saved: SavedNamespace;
-  readonly nodes: NodeChooser;
+  readonly nodeChooser: NodeChooser;
   readonly claims: SavedClaims | undefined;
 }
 
@@ -111,17 +111,17 @@ interface PlanningContext {
  */
 export async function planData(
   context: RestoreContext,
-  data: DataRestore,
+  backupReader: BackupDataReader,
   request: DataRequest,
-  otherCluster: string | undefined,
+  otherClusterUid: string | undefined,
   claims?: SavedClaims,
 ): Promise<DataPlan> {
   const namespace = (request.claim === undefined ? request.newName : undefined) ?? request.namespace;
   const isCopy = namespace !== request.namespace;
-  const saved = data.readNamespace(request.namespace, request.revision);
+  const saved = backupReader.readNamespace(request.namespace, request.revision);
   const input = await readInventoryInput(context.client, namespace);
   // When restoring under a new namespace name, skip host paths, because they still belong to the original.
-  const isRestored = (item: Item) => isMember(item) && !(isCopy && isPath(item));
+  const isRestored = (item: Item) => isRestorableItem(item) && !(isCopy && isHostPath(item));
   const live = { namespace, input, items: takeInventory(input).filter(isRestored), claims: input.claims ?? [] };
   const items = saved.items.filter(
     (item) => isRestored(item) && (!item.claim || (claims?.restorable.has(item.claim.metadata.name) ?? true)),
@@ -129,20 +129,24 @@ export async function planData(
   const chosen =
     request.claim === undefined
       ? joinGroups(matchMembers(items, live), live).map((members) => chooseData(members, saved.contents))
-      : [await chooseForClaim(context, data, request, { ...saved, items }, live)];
+      : [await chooseForClaim(context, backupReader, request, { ...saved, items }, live)];
   const hasPaths = chosen.flat().some(({ claimName, data }) => claimName === undefined && data !== undefined);
-  const paths = hasPaths ? takeInventory(await readInventoryInput(context.client)).filter(isPath) : [];
-  const nodes = await NodeChooser.open(context, data.nodeMap);
+  const paths = hasPaths ? takeInventory(await readInventoryInput(context.client)).filter(isHostPath) : [];
+  const nodeChooser = await NodeChooser.open(context, backupReader.nodeMap);
   const groups: ReadyMember[][] = [];
   for (const members of chosen)
     groups.push(
-      await prepareGroup({ context, data, request, live, paths, saved, nodes, claims }, members, otherCluster),
+      await prepareGroup(
+        { context, backupReader, request, live, paths, saved, nodeChooser, claims },
+        members,
+        otherClusterUid,
+      ),
     );
   const memberWithData =
     request.claim === undefined ? undefined : groups.flat().find(({ action }) => action === "keep");
   if (memberWithData !== undefined)
-    throw new BackupError(`${labelOf(memberWithData)} has data. Add --in-place to replace it`);
-  return { request, namespace, groups, nodes };
+    throw new BackupError(`${memberDisplayName(memberWithData)} has data. Add --in-place to replace it`);
+  return { request, namespace, groups, nodeChooser };
 }
 
 /**
@@ -151,7 +155,7 @@ export async function planData(
  */
 async function chooseForClaim(
   { client }: RestoreContext,
-  data: DataRestore,
+  backupReader: BackupDataReader,
   request: DataRequest,
   saved: SavedNamespace,
   live: LiveState,
@@ -163,7 +167,7 @@ async function chooseForClaim(
   );
   const subject = name?.startsWith("/") ? `${name} of ${namespace}` : `the claim ${namespace}/${name}`;
   const noDataError = (reason = "it was not bound to a volume") =>
-    new BackupError(`${data.source.path} has no data for ${subject}, because ${reason}. Nothing was changed`);
+    new BackupError(`${backupReader.source.path} has no data for ${subject}, because ${reason}. Nothing was changed`);
   if (requestedMember?.saved === undefined) {
     const names = (saved.input.claims ?? []).map(({ metadata }) => metadata.name);
     throw names.includes(name ?? "") ? noDataError() : new UnknownClaimError(namespace, name ?? "", names);
@@ -172,10 +176,10 @@ async function chooseForClaim(
     throw new BackupError(`the namespace ${namespace} does not exist. Restore the namespace instead`);
   if (requestedMember.claimName === undefined && (newName !== undefined || path !== undefined))
     throw new BackupError(
-      `the ${labelOf(requestedMember)} can only be restored entirely, without --new-name and --path`,
+      `the ${memberDisplayName(requestedMember)} can only be restored entirely, without --new-name and --path`,
     );
   const isRenamed = newName !== undefined && newName !== requestedMember.claimName;
-  const target = isRenamed ? memberNamed(requestedMember.saved, newName, live) : requestedMember;
+  const target = isRenamed ? pairWithClaim(requestedMember.saved, newName, live) : requestedMember;
   const label = `${namespace}/${target.claimName}`;
   const isUnfinished = target.live?.volume !== undefined && restoreHoldOf(target.live.volume)?.isNew === true;
   if (target.claim !== undefined && !inPlace && !isUnfinished)
@@ -199,7 +203,7 @@ async function chooseForClaim(
       ];
   const result = members.find(({ saved: item }) => item === requestedMember.saved);
   if (result?.data === undefined) throw noDataError(result?.missing?.reason);
-  if (path !== undefined) await data.listSnapshotFiles(result.data.snapshot, path);
+  if (path !== undefined) await backupReader.listSnapshotFiles(result.data.snapshot, path);
   return members;
 }
 
@@ -214,16 +218,16 @@ export class UnknownClaimError extends BackupError {
 async function prepareGroup(
   planning: PlanningContext,
   members: readonly ChosenMember[],
-  otherCluster: string | undefined,
+  otherClusterUid: string | undefined,
 ): Promise<ReadyMember[]> {
-  const { request, live, nodes } = planning;
+  const { request, live, nodeChooser } = planning;
   const backupHasData = members.some(({ data }) => data !== undefined);
   const { node, warning, rejection }: GroupNode = backupHasData
-    ? await nodes.chooseForGroup(members, live.namespace)
+    ? await nodeChooser.chooseForGroup(members, live.namespace)
     : { node: "" };
   const inspectedMembers: (ChosenMember & { readonly nodeName: string; readonly presence: Presence })[] = [];
   for (const chosen of members) {
-    const nodeName = nodes.fixedNodeOf(chosen) ?? node;
+    const nodeName = nodeChooser.fixedNodeOf(chosen) ?? node;
     const member = await withEmptinessChecked(planning, chosen, nodeName);
     inspectedMembers.push({
       ...member,
@@ -233,9 +237,9 @@ async function prepareGroup(
   }
   const readyMembers: ReadyMember[] = [];
   let placementWarning = warning;
-  for (const member of planGroup(inspectedMembers, request, otherCluster)) {
+  for (const member of planGroup(inspectedMembers, request, otherClusterUid)) {
     const { data, nodeName } = member;
-    if (!isWritten(member) || data === undefined) {
+    if (!willBeWritten(member) || data === undefined) {
       readyMembers.push(member);
       continue;
     }
@@ -269,7 +273,7 @@ async function withEmptinessChecked(
   const { claimName, data } = member;
   if (claimName !== undefined || !data?.isEmpty || planning.request.inPlace) return member;
   const { path, keep = [] } = pathTarget(planning, member, nodeName);
-  const { entries } = await planning.data.listSnapshotFiles(data.snapshot, "");
+  const { entries } = await planning.backupReader.listSnapshotFiles(data.snapshot, "");
   const isEmpty = entries.every(({ path: name, type }) =>
     name === ""
       ? type === "dir"
@@ -286,9 +290,9 @@ function checkStillMounted({ request, live }: PlanningContext, member: PlannedMe
   const usedBy = formerConsumerOf(member, workloadsOf(live.input));
   if (usedBy === undefined) return [];
   const advice = `To run it on that data, delete ${usedBy.name} and restore the namespace again`;
-  if (usedBy.hasReplacedPath && request.inPlace && request.claim === undefined && !request.allowMixed)
+  if (usedBy.mountsOtherStorage && request.inPlace && request.claim === undefined && !request.allowMixed)
     throw new BackupError(
-      `${usedBy.name} now mounts other storage in place of the ${labelOf(member)}, and would not use the restored data, so nothing was restored. ${advice}. To restore the files anyway and copy them yourself, add --allow-mixed`,
+      `${usedBy.name} now mounts other storage in place of the ${memberDisplayName(member)}, and would not use the restored data, so nothing was restored. ${advice}. To restore the files anyway and copy them yourself, add --allow-mixed`,
     );
   return [`${usedBy.name} no longer mounts it, and keeps the data that it has. ${advice}`];
 }
@@ -308,7 +312,7 @@ function checkFormerPaths({ request, saved, live }: PlanningContext, member: Pla
   const problem = `was last used together with ${paths.join(", ")}, which this backup does not have`;
   if (member.action === "replace" && !request.allowMixed)
     throw new BackupError(
-      `${labelOf(member)} ${problem}, so nothing was restored. To restore all of them, use ${formerGroup?.backup}. If they need not match, add --allow-mixed`,
+      `${memberDisplayName(member)} ${problem}, so nothing was restored. To restore all of them, use ${formerGroup?.backup}. If they need not match, add --allow-mixed`,
     );
   return [`it ${problem}. ${formerGroup?.backup} has all of them`];
 }
@@ -328,10 +332,10 @@ async function presenceOf(
   if (claimName === undefined) {
     if (data === undefined && (missing?.isIntentional !== false || saved?.node === undefined)) return "present";
     if (!backupHasData && member.live !== undefined) return "present";
-    if (!backupHasData && planning.nodes.fixedNodeOf(member) === undefined) return "absent";
+    if (!backupHasData && planning.nodeChooser.fixedNodeOf(member) === undefined) return "absent";
     const target = pathTarget(planning, member, nodeName);
     const { path, excludes, keep } = target;
-    const { contains } = await context.caller.call(nodeName, inspectHostPath, { path, excludes, keep });
+    const { contains } = await context.nodeRpc.call(nodeName, inspectHostPath, { path, excludes, keep });
     if (contains === "nothing")
       return data?.isEmpty && (await pathHoldOf(context.client, target)) ? "unfinished" : "absent";
     const hold = request.inPlace ? undefined : await pathHoldOf(context.client, target);
@@ -346,7 +350,7 @@ async function presenceOf(
   const hold = volume && holdOf(volume);
   const restoreHold = volume && restoreHoldOf(volume);
   if (restoreHold?.isNew) return "unfinished";
-  if (volume && hold && restoreHold && !request.inPlace) throw heldError(volume.metadata.name, hold);
+  if (volume && hold && restoreHold && !request.inPlace) throw volumeHeldError(volume.metadata.name, hold);
   if (volume !== undefined) return "present";
   const survives = claims?.surviving.has(saved?.claim?.metadata.name ?? "") ?? false;
   if (survives && (data === undefined || !request.inPlace)) return "present";
@@ -365,9 +369,15 @@ const excludesOf = ({ saved, live, data }: ChosenMember): string[] => [
   ...new Set([...(data?.excludes ?? []), ...(saved?.excludes ?? []), ...(live?.excludes ?? [])]),
 ];
 
-const prepareVolume: Prepare = async ({ context, data: { repository }, request, live }, member, data, nodeName) => {
+const prepareVolume: Prepare = async (
+  { context, backupReader: { repository }, request, live },
+  member,
+  data,
+  nodeName,
+) => {
   const { saved, claimName = "" } = member;
-  if (saved?.claim === undefined || saved.volume === undefined) throw new Error(`${labelOf(member)} is not saved`);
+  if (saved?.claim === undefined || saved.volume === undefined)
+    throw new Error(`${memberDisplayName(member)} is not saved`);
   const isStandaloneCopy =
     request.claim !== undefined && claimName === request.newName && claimName !== saved.claim.metadata.name;
   if (member.live === undefined && !isStandaloneCopy) checkServiceStopped(saved, live);
@@ -391,7 +401,7 @@ const prepareVolume: Prepare = async ({ context, data: { repository }, request, 
  */
 function checkServiceStopped(saved: Item, { namespace, input }: PlanningContext["live"]): void {
   const imageVolume = saved.volume && imageVolumeOf(saved.volume);
-  if (imageVolume === undefined || idIn(saved, namespace).includes(`/${imageVolume.service}#`)) return;
+  if (imageVolume === undefined || idInNamespace(saved, namespace).includes(`/${imageVolume.service}#`)) return;
   const isRunning = input.pods?.some(
     (pod) => pod.status.phase === "Running" && isSameService(composeServiceOf(pod), { ...imageVolume, namespace }),
   );
@@ -406,14 +416,14 @@ function pathTarget({ live, paths, saved }: PlanningContext, member: ChosenMembe
   const path = member.saved?.path ?? "";
   const otherPaths = [
     ...paths.filter(({ node }) => node === nodeName),
-    ...saved.items.filter((item) => isPath(item) && item.node === member.saved?.node),
+    ...saved.items.filter((item) => isHostPath(item) && item.node === member.saved?.node),
   ];
   const keep = [...new Set(otherPaths.flatMap((item) => (item.path?.startsWith(`${path}/`) ? [item.path] : [])))];
   return { nodeName, path, namespace: live.namespace, excludes: excludesOf(member), keep };
 }
 
 const preparePath: Prepare = async (planning, member, { snapshot, time }, nodeName) => {
-  const { context, data, request, paths } = planning;
+  const { context, backupReader, request, paths } = planning;
   const target = pathTarget(planning, member, nodeName);
   const { namespace, path } = target;
   const conflictingItem = paths.find(
@@ -432,7 +442,7 @@ const preparePath: Prepare = async (planning, member, { snapshot, time }, nodeNa
   const restore = {
     ...target,
     itemId,
-    repository: data.repository,
+    repository: backupReader.repository,
     snapshot,
     replacement: { timeMs: Date.parse(time) },
     isNew: member.action === "create",

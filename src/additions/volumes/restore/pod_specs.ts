@@ -34,6 +34,6 @@ export function podSpecsOf(object: AnyRecord): PodSpec[] {
  * Rewrites the node names in the object's pod specs according to `nodeMap`, so that its pods run where their data is
  * restored.
  */
-export function withNodesRemapped({ plural, object }: RestorableObject, moves: NodeMap): RestorableObject {
-  return { plural, object: withPodSpecs(object, (spec) => ({ ...spec, ...repinnedFields(spec, moves) }) as PodSpec) };
+export function withNodesRemapped({ plural, object }: RestorableObject, nodeMap: NodeMap): RestorableObject {
+  return { plural, object: withPodSpecs(object, (spec) => ({ ...spec, ...repinnedFields(spec, nodeMap) }) as PodSpec) };
 }

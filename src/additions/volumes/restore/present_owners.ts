@@ -14,7 +14,7 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { ingressKind } from "../../../kinds/networking/ingress.ts";
 import { type RoleBinding, roleBindingKind } from "../../../kinds/rbac/role_binding.ts";
 import type { RestorableObject } from "../../backup/restored_objects.ts";
-import { heldPortsOf, portName } from "../../wherry_api/networking/held_ports.ts";
+import { formatPort, heldPortsOf } from "../../wherry_api/networking/held_ports.ts";
 import { recordedHosts, shareHostsAnnotation } from "../../wherry_api/networking/host_record.ts";
 import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import { metadataOf } from "../trash/undeleted_objects.ts";
@@ -144,7 +144,7 @@ async function describePortConflicts(client: Client, namespace: string): Promise
     .filter(({ metadata, spec }) => metadata.namespace === namespace && spec.type === "LoadBalancer")
     .filter(({ spec }) => spec.loadBalancerClass === undefined)
     .flatMap(({ metadata, spec }) =>
-      (spec.ports ?? []).map(portName).flatMap((port) => {
+      (spec.ports ?? []).map(formatPort).flatMap((port) => {
         const owningNamespace = others.find((other) => heldPortsOf(other)?.has(port))?.metadata.namespace;
         if (owningNamespace === undefined) return [];
         return `the port ${port} of services/${metadata.name} is held by a Service in namespace "${owningNamespace}", which gets the connections to that port of the nodes until it releases the port`;

@@ -61,10 +61,10 @@ export type Repin = z.infer<typeof Repin>;
 export function planRepins(objects: WorkloadObjects, nodeMapFor: (spec: Spec, namespace: string) => NodeMap): Repin[] {
   return Repin.shape.resource.options.flatMap((resource) =>
     (objects[resource] ?? []).flatMap(({ metadata: { namespace = "", name }, spec }) => {
-      const pod = (
+      const podSpec = (
         "template" in spec ? spec.template : "jobTemplate" in spec ? spec.jobTemplate?.spec?.template : undefined
       )?.spec;
-      const fields = pod === undefined ? {} : repinnedFields(pod, nodeMapFor(pod, namespace));
+      const fields = podSpec === undefined ? {} : repinnedFields(podSpec, nodeMapFor(podSpec, namespace));
       return Object.keys(fields).length === 0 ? [] : [{ resource, namespace, name, fields }];
     }),
   );

@@ -5,7 +5,7 @@ import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { type PersistentVolumeClaim, persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
-import { editable, type Observed } from "../../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../../kinds/kind.ts";
 import { isAlreadyExists } from "../../../kinds/meta/status_error.ts";
 import { isReplicated, replicaRecordOf, whyNotMountable } from "../../../kinds/storage/replicated.ts";
 import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
@@ -17,7 +17,7 @@ import type { VolumeCluster } from "../cluster.ts";
 import { listTrash } from "../trash/operations.ts";
 import { readyNodes } from "./group_node.ts";
 import { inspectTarget } from "./operations.ts";
-import { nodeOfVolume, targetOf, type Volume, withIdentity } from "./placement.ts";
+import { nodeOfVolume, restoreTargetOf, type Volume, withIdentity } from "./placement.ts";
 import type { StagedMember } from "./restore_group.ts";
 import {
   checkRestorable,
@@ -26,13 +26,13 @@ import {
   type RestoreListener,
   restoreHoldOf,
   stageVolume,
-  type VolumeRestore,
+  type VolumeRestoreRequest,
   withDirectoryOnNode,
 } from "./restore_volume.ts";
 
 type Claim = Observed<PersistentVolumeClaim>;
 
-export interface ClaimRestore {
+export interface ClaimRestoreRequest {
   readonly snapshot: Snapshot;
   /** The claim and its volume as they are in the backup. */
   readonly claim: Claim;
@@ -56,18 +56,18 @@ export interface ClaimRestore {
 export interface PreparedClaim {
   readonly nodeName: string;
   stage(
-    settings: Omit<VolumeRestore, keyof Placement | "snapshot" | "path">,
+    settings: Omit<VolumeRestoreRequest, keyof Placement | "snapshot" | "path">,
     listener: RestoreListener,
   ): Promise<StagedMember>;
 }
 
-interface Placement extends Pick<VolumeRestore, "volume" | "nodeName" | "epoch"> {
+interface Placement extends Pick<VolumeRestoreRequest, "volume" | "nodeName" | "epoch"> {
   /** Whether the volume still needs a directory on the node. */
   readonly needsDirectory?: boolean;
 }
 
 /** Runs every check that does not need the backup's data, and changes nothing. */
-export async function prepareClaim(cluster: VolumeCluster, request: ClaimRestore): Promise<PreparedClaim> {
+export async function prepareClaim(cluster: VolumeCluster, request: ClaimRestoreRequest): Promise<PreparedClaim> {
   const { client } = cluster;
   const { targetClaim, snapshot, path } = request;
   const label = `${targetClaim.namespace}/${targetClaim.name}`;
@@ -92,7 +92,8 @@ export async function prepareClaim(cluster: VolumeCluster, request: ClaimRestore
     nodeName: existingPlacement?.nodeName ?? request.nodeName,
     async stage(settings, listener) {
       const { needsDirectory, ...placement } =
-        existingPlacement ?? newVolumePlacement(request, claim, volumeName || (await findVolumeName(cluster, request)));
+        existingPlacement ??
+        newVolumePlacement(request, claim, volumeName || (await generateVolumeName(cluster, request)));
       const volume = needsDirectory
         ? await withDirectoryOnNode(cluster, placement.volume, placement.nodeName)
         : placement.volume;
@@ -114,7 +115,7 @@ export async function prepareClaim(cluster: VolumeCluster, request: ClaimRestore
  */
 async function findLeftoverVolume(
   client: Client,
-  targetClaim: ClaimRestore["targetClaim"],
+  targetClaim: ClaimRestoreRequest["targetClaim"],
 ): Promise<Volume | undefined> {
   const { items } = await client.listAll(persistentVolumeKind);
   return items.find((volume) => isReservedFor(volume, targetClaim) && restoreHoldOf(volume)?.isNew);
@@ -122,7 +123,7 @@ async function findLeftoverVolume(
 
 async function existingVolumePlacement(
   cluster: VolumeCluster,
-  request: ClaimRestore,
+  request: ClaimRestoreRequest,
   volume: Volume,
 ): Promise<Placement> {
   const { name } = volume.metadata;
@@ -142,11 +143,11 @@ async function existingVolumePlacement(
   const record = replicaRecordOf(volume);
   // A replicated volume's epoch is a generation counter. Increasing it makes the restored data supersede other nodes'
   // copies.
-  const needsEpoch = isReplicated(volume) && (isMoved || record?.state === "Conflict");
-  if (request.path !== undefined && (isMoved || needsEpoch))
+  const needsNewEpoch = isReplicated(volume) && (isMoved || record?.state === "Conflict");
+  if (request.path !== undefined && (isMoved || needsNewEpoch))
     throw new BackupError(`volume ${name} has no usable data to restore one path into. Restore the entire volume`);
-  if (needsEpoch) {
-    const { epoch } = await cluster.caller.call(nodeName, inspectTarget, { target: targetOf(volume) });
+  if (needsNewEpoch) {
+    const { epoch } = await cluster.nodeRpc.call(nodeName, inspectTarget, { target: restoreTargetOf(volume) });
     return { volume, nodeName, epoch: nextEpoch(volume, epoch) };
   }
   const problem = record && whyNotMountable(record, nodeName);
@@ -154,7 +155,7 @@ async function existingVolumePlacement(
   return { volume, nodeName, needsDirectory: isMoved || imageVolumeOf(volume) !== undefined };
 }
 
-function newVolumePlacement(request: ClaimRestore, claim: Claim | undefined, volumeName: string): Placement {
+function newVolumePlacement(request: ClaimRestoreRequest, claim: Claim | undefined, volumeName: string): Placement {
   const { targetClaim, volume: old, nodeName, isDetached, slot } = request;
   const identity = {
     volumeName,
@@ -170,10 +171,13 @@ function newVolumePlacement(request: ClaimRestore, claim: Claim | undefined, vol
  * Returns a name that no volume in the cluster or the trash has. The name is deterministic, so that a repeated restore
  * finds and removes the temporary files of an interrupted one.
  */
-async function findVolumeName(cluster: VolumeCluster, { snapshot, targetClaim }: ClaimRestore): Promise<string> {
-  const { client, caller } = cluster;
+async function generateVolumeName(
+  cluster: VolumeCluster,
+  { snapshot, targetClaim }: ClaimRestoreRequest,
+): Promise<string> {
+  const { client, nodeRpc } = cluster;
   const { uid } = (await client.get(namespaceKind, { name: targetClaim.namespace })).metadata;
-  const listings = (await readyNodes(cluster)).map((node) => caller.call(node, listTrash, { sizes: false }));
+  const listings = (await readyNodes(cluster)).map((node) => nodeRpc.call(node, listTrash, { sizes: false }));
   const entries = (await Promise.allSettled(listings)).flatMap((each) => ("value" in each ? each.value.entries : []));
   const trashedNames = new Set(entries.map(({ volume }) => volume.metadata.name));
   for (let attempt = 0; ; attempt++) {
@@ -187,7 +191,12 @@ async function findVolumeName(cluster: VolumeCluster, { snapshot, targetClaim }:
 /**
  * Creates or binds the claim. Call this after the volume exists, so that no empty volume is provisioned for the claim.
  */
-async function bindClaim({ client }: VolumeCluster, request: ClaimRestore, claim: Claim | undefined, volume: Volume) {
+async function bindClaim(
+  { client }: VolumeCluster,
+  request: ClaimRestoreRequest,
+  claim: Claim | undefined,
+  volume: Volume,
+) {
   const { targetClaim } = request;
   const volumeName = volume.metadata.name;
   const boundAnnotation = { [volumeAnnotations.boundByController]: "yes" };
@@ -198,10 +207,10 @@ async function bindClaim({ client }: VolumeCluster, request: ClaimRestore, claim
     });
     return;
   }
-  const { metadata, spec } = editable(request.claim);
+  const { metadata, spec } = mutableCopy(request.claim);
   const { dataSource: _source, dataSourceRef: _reference, ...specWithoutSource } = spec;
   const keptAnnotations = Object.entries(metadata.annotations ?? {}).filter(
-    ([key]) => key !== imageVolumeKey && !bindingAnnotation.test(key),
+    ([key]) => key !== imageVolumeKey && !bindingAnnotationPattern.test(key),
   );
   const imageVolumeRecord = volume.metadata.annotations?.[imageVolumeKey];
   const annotations = {
@@ -223,4 +232,4 @@ async function bindClaim({ client }: VolumeCluster, request: ClaimRestore, claim
   }
 }
 
-const bindingAnnotation = /^(pv\.kubernetes\.io|volume\.(beta\.)?kubernetes\.io)\//;
+const bindingAnnotationPattern = /^(pv\.kubernetes\.io|volume\.(beta\.)?kubernetes\.io)\//;

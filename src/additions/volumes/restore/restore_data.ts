@@ -10,7 +10,7 @@ import type { Snapshot } from "../backup/restic.ts";
 import { BackupContents, type ChosenSnapshot } from "./contents.ts";
 import type { RestoreContext, RestoreSource } from "./context.ts";
 import { readyNodes } from "./group_node.ts";
-import { isMember } from "./members.ts";
+import { isRestorableItem } from "./members.ts";
 import type { NodeMap } from "./node_map.ts";
 import { downloadDump, listFiles, listSnapshots } from "./operations.ts";
 import { savedInventoryInput } from "./saved_inventory.ts";
@@ -29,7 +29,7 @@ interface OpenRepository {
   readonly readerNode: string;
 }
 
-export class DataRestore {
+export class BackupDataReader {
   readonly source: RestoreSource;
   readonly repository: Repository;
   readonly nodeMap: NodeMap;
@@ -59,16 +59,16 @@ export class DataRestore {
     context: RestoreContext,
     source: RestoreSource,
     nodeMap: NodeMap,
-  ): Promise<DataRestore | undefined> {
+  ): Promise<BackupDataReader | undefined> {
     const { repository } = source;
     if (repository === undefined) return undefined;
     const problems: string[] = [];
     for (const readerNode of await readyNodes(context)) {
-      const snapshots = await context.caller
+      const snapshots = await context.nodeRpc
         .call(readerNode, listSnapshots, { repository })
         .catch((error: unknown) => void problems.push(`node ${readerNode}: ${describeError(error)}`));
       if (snapshots !== undefined)
-        return new DataRestore(context, source, nodeMap, { repository, snapshots, readerNode });
+        return new BackupDataReader(context, source, nodeMap, { repository, snapshots, readerNode });
     }
     throw new BackupError(
       `the backup's volume data cannot be read, so nothing was restored: ${problems.join("; ")}. To restore only objects, run wherry restore with --no-volumes`,
@@ -90,7 +90,7 @@ export class DataRestore {
   earlierBackupFor(namespace: string, claim: string | undefined, revision?: number): string | undefined {
     const hasNamespace = namesIn(this.source.backup, "namespaces", revision).includes(namespace);
     if (hasNamespace && claim?.startsWith("/"))
-      return this.earlierPaths(namespace, revision).find(({ path }) => path === claim)?.backup;
+      return this.pathsOnlyInEarlierBackups(namespace, revision).find(({ path }) => path === claim)?.backup;
     const claims = hasNamespace && claim !== undefined ? this.readNamespace(namespace, revision).input.claims : [];
     const isInBackup = claim === undefined ? hasNamespace : claims?.some(({ metadata }) => metadata.name === claim);
     return isInBackup ? undefined : this.contents.earlierBackupWith(namespace, claim);
@@ -99,7 +99,10 @@ export class DataRestore {
   /**
    * Lists the namespace's host paths that only earlier backups have, for example because its Compose project was down.
    */
-  earlierPaths(namespace: string, revision?: number): { readonly path: string; readonly backup: string }[] {
+  pathsOnlyInEarlierBackups(
+    namespace: string,
+    revision?: number,
+  ): { readonly path: string; readonly backup: string }[] {
     const { items, contents } = this.readNamespace(namespace, revision);
     return contents.savedPaths(namespace).filter(({ path }) => !items.some((item) => item.path === path));
   }
@@ -117,7 +120,7 @@ export class DataRestore {
 
   listSnapshotFiles(snapshot: Snapshot, path: string) {
     const { repository, readerNode } = this.#openRepository;
-    return this.#context.caller.call(readerNode, listFiles, { repository, snapshot, path: path || undefined });
+    return this.#context.nodeRpc.call(readerNode, listFiles, { repository, snapshot, path: path || undefined });
   }
 
   /**
@@ -138,7 +141,7 @@ export class DataRestore {
 
   readDump({ snapshot }: ChosenSnapshot): Promise<AsyncIterable<Uint8Array>> {
     const { repository, readerNode } = this.#openRepository;
-    return this.#context.caller.stream(
+    return this.#context.nodeRpc.stream(
       readerNode,
       downloadDump,
       { repository, snapshot },
@@ -152,6 +155,6 @@ export class DataRestore {
  * (all data that the same pods use). Items of one group then match even if they are restored one at a time.
  */
 export function chooseSnapshotFor({ items, contents }: SavedNamespace, item: Item): ChosenSnapshot | undefined {
-  const group = items.filter((each) => each.group === item.group && isMember(each));
+  const group = items.filter((each) => each.group === item.group && isRestorableItem(each));
   return contents.chooseForGroup(group).chosen.get(item.id) ?? contents.chooseForGroup([item]).chosen.get(item.id);
 }

@@ -49,8 +49,9 @@ export async function restoreGroup(
     for (const member of staged.slice(restored.length)) await member.discard().catch(() => undefined);
     // If the first commit fails with `unsafePathReason`, the holds can still be released. A node reports that reason
     // (for example, for a symbolic link) only before it has changed any data.
-    const wasRejected = restored.length === 0 && error instanceof StatusError && error.reason === unsafePathReason;
-    if (isCommitting && !wasRejected) await onLeftOnHold?.();
+    const wasRejectedWithoutChanges =
+      restored.length === 0 && error instanceof StatusError && error.reason === unsafePathReason;
+    if (isCommitting && !wasRejectedWithoutChanges) await onLeftOnHold?.();
     else for (const member of newlyHeld) await member.releaseHold().catch(() => undefined);
     throw error;
   }

@@ -12,16 +12,16 @@ import { hasGeneratedData, type RestorableObject, restorableObjects } from "../.
 import { isSameWriter, secondWriterProblem, writersIn } from "../groups/second_writers.ts";
 import { createIfMissing, kindOf } from "../trash/create_objects.ts";
 import { keyOf, metadataOf } from "../trash/undeleted_objects.ts";
-import { imageFilter, type SavedImage, type SourceBackup } from "./contents.ts";
+import { imageUsagePredicate, type SavedImage, type SourceBackup } from "./contents.ts";
 import type { RestoreContext } from "./context.ts";
 import { inNamespace, withoutSharedWrites } from "./copy.ts";
-import { type BackedUpStorage, readVolumeState, VolumeRestore } from "./namespace_volumes.ts";
+import { type BackedUpStorage, NamespaceVolumeRestorer, readVolumeState } from "./namespace_volumes.ts";
 import { loadImage } from "./operations.ts";
-import { type DataOptions, isWritten } from "./plan.ts";
+import { type DataOptions, willBeWritten } from "./plan.ts";
 import { type DataPlan, planData } from "./plan_data.ts";
 import { withNodesRemapped } from "./pod_specs.ts";
 import { describeHostAndPortConflicts, describeUserConflict } from "./present_owners.ts";
-import type { DataRestore } from "./restore_data.ts";
+import type { BackupDataReader } from "./restore_data.ts";
 import { getIfExists } from "./restore_volume.ts";
 import { planRestoredClaim } from "./restored_claims.ts";
 import { type BackupOrigin, describePlan, readOrigin, runPlan } from "./run_plan.ts";
@@ -29,7 +29,7 @@ import { inventoryInputOf, objectsOfKind, savedInventoryInput } from "./saved_in
 
 export interface NamespaceRestoreOptions extends Omit<DataOptions, "path"> {
   /** The reader for the backup's volume data. Absent if only API objects are restored. */
-  readonly data?: DataRestore | undefined;
+  readonly data?: BackupDataReader | undefined;
   readonly newName?: string | undefined;
 }
 
@@ -75,7 +75,7 @@ export async function planNamespaceRestore(
     throw new BackupError(
       `nothing was restored: ${otherUsersProblem}. To restore beside it, use --new-name with an unused name`,
     );
-  if (!isCopy && !options.allowSecondWriter) await checkOnlyWriter(context, backup, revision, namespace, originals);
+  if (!isCopy && !options.allowSecondWriter) await checkNoSecondWriter(context, backup, revision, namespace, originals);
   const origin = await readOrigin(client, backup);
   const request = { ...options, namespace: sourceNamespace, revision, newName: isCopy ? namespace : undefined };
   const dataPlan =
@@ -91,9 +91,9 @@ export async function planNamespaceRestore(
   );
   const copies = restorableInTarget
     .filter((each) => !(isClaim(each) && supersededClaimNames.includes(nameOf(each))))
-    .map((each) => withNodesRemapped(each, dataPlan?.nodes.replacementNodes ?? {}))
-    .map((each) => ({ label: labelOf(each), ...(isCopy ? withoutSharedWrites(each) : { copy: each }) }));
-  const isUsed = imageFilter(() => originals);
+    .map((each) => withNodesRemapped(each, dataPlan?.nodeChooser.replacementNodes ?? {}))
+    .map((each) => ({ label: objectDisplayName(each), ...(isCopy ? withoutSharedWrites(each) : { copy: each }) }));
+  const isUsed = imageUsagePredicate(() => originals);
   return {
     ...{ namespace, origin, originals, dataPlan },
     restorable: copies.flatMap(({ copy }) => copy ?? []),
@@ -104,7 +104,7 @@ export async function planNamespaceRestore(
     images: data?.contents.images(isUsed).filter(({ image }) => isUsed(image)) ?? [],
     warnings: [
       ...copies.flatMap(({ label, warning }) => (warning === undefined ? [] : [`${label} ${warning}`])),
-      ...(isCopy ? [] : (data?.earlierPaths(sourceNamespace, revision) ?? [])).map(
+      ...(isCopy ? [] : (data?.pathsOnlyInEarlierBackups(sourceNamespace, revision) ?? [])).map(
         ({ path, backup }) =>
           `no workload in this backup uses ${path}, so it is not restored. Its last data is in ${backup}. To restore it, add --volume ${path}`,
       ),
@@ -113,7 +113,7 @@ export async function planNamespaceRestore(
 }
 
 /** Throws if a restored workload would write to data that another workload has started to write to since the backup. */
-async function checkOnlyWriter(
+async function checkNoSecondWriter(
   { client, random }: RestoreContext,
   backup: Backup,
   revision: number | undefined,
@@ -159,7 +159,7 @@ export async function previewObjects(client: Client, { namespace, restorable }: 
   const [created, unchanged]: [string[], string[]] = [[], []];
   for (const each of restorable) {
     const present = await getIfExists(client, kindOf(each), { namespace, name: nameOf(each) });
-    (present === undefined ? created : unchanged).push(labelOf(each));
+    (present === undefined ? created : unchanged).push(objectDisplayName(each));
   }
   return { created, unchanged };
 }
@@ -176,13 +176,13 @@ export async function restoreNamespace(
   const plan = await planNamespaceRestore(context, backup, sourceNamespace, revision, options);
   const { namespace, restorable, dataPlan } = plan;
   for (const line of describeNamespacePlan(plan)) await context.warn(line);
-  const restoredMembers = dataPlan?.groups.flat().filter(isWritten) ?? [];
+  const restoredMembers = dataPlan?.groups.flat().filter(willBeWritten) ?? [];
   const isRestored = (name: string) => restoredMembers.some(({ claimName }) => claimName === name);
   const creator = new ObjectCreator(context, restoredMembers.length > 0);
 
   // Restore the data before any workload, because a StatefulSet would create its missing PVC with an empty volume.
-  const [first, ...remainingObjects] = restorable;
-  if (first !== undefined && !(await creator.create(first)) && data !== undefined) return false;
+  const [namespaceObject, ...remainingObjects] = restorable;
+  if (namespaceObject !== undefined && !(await creator.create(namespaceObject)) && data !== undefined) return false;
   let hasImageFailed = false;
   if (data !== undefined && dataPlan !== undefined) {
     await runPlan(context, data, dataPlan);
@@ -192,7 +192,7 @@ export async function restoreNamespace(
   const claims = plan.storage.claims
     .filter(({ metadata }) => !isRestored(metadata.name))
     .map((claim) => ({ ...claim, metadata: { ...claim.metadata, namespace } }));
-  const volumeRestore = new VolumeRestore(context, namespace);
+  const volumeRestore = new NamespaceVolumeRestorer(context, namespace);
   await volumeRestore.reserve({ ...plan.storage, claims }, allowEmpty);
   for (const each of remainingObjects) {
     if (isClaim(each) && isRestored(nameOf(each))) continue;
@@ -209,15 +209,15 @@ export async function restoreNamespace(
 /** Loads the saved images into the nodes. Resolves to true if no load failed. */
 async function restoreImages(
   context: RestoreContext,
-  { repository }: DataRestore,
+  { repository }: BackupDataReader,
   images: readonly SavedImage[],
-  { nodes }: DataPlan,
+  { nodeChooser }: DataPlan,
 ): Promise<boolean> {
   let isComplete = true;
   for (const { snapshot, image, node } of images)
     try {
-      const nodeName = nodes.chooseForImage(node);
-      const { isLoaded } = await context.caller.call(nodeName, loadImage, { repository, snapshot, image });
+      const nodeName = nodeChooser.chooseForImage(node);
+      const { isLoaded } = await context.nodeRpc.call(nodeName, loadImage, { repository, snapshot, image });
       if (isLoaded) await context.print(`image ${image} restored on node ${nodeName}`);
     } catch (error) {
       isComplete = false;
@@ -240,7 +240,7 @@ class ObjectCreator {
   /** Creates the object unless it already exists. Returns false if that fails. */
   async create(each: RestorableObject): Promise<boolean> {
     const { client, print, warn, formatError } = this.#context;
-    const label = labelOf(each);
+    const label = objectDisplayName(each);
     try {
       const isCreated = (await createIfMissing(client, each)) !== undefined;
       await print(isCreated ? `${label} restored` : `${label} already exists, unchanged`);
@@ -281,7 +281,7 @@ class ObjectCreator {
         const patch = { metadata: { ownerReferences } };
         await client.patch(kindOf(each), metadataOf(each.object), "application/merge-patch+json", patch);
       } catch (error) {
-        await warn(formatError(error, `the owner of ${labelOf(each)} could not be set`));
+        await warn(formatError(error, `the owner of ${objectDisplayName(each)} could not be set`));
         this.isComplete = false;
       }
   }
@@ -289,7 +289,7 @@ class ObjectCreator {
 
 const isClaim = ({ plural }: RestorableObject) => plural === "persistentvolumeclaims";
 const nameOf = ({ object }: RestorableObject) => metadataOf(object).name;
-export const labelOf = (each: RestorableObject): string => `${each.plural}/${nameOf(each)}`;
+export const objectDisplayName = (each: RestorableObject): string => `${each.plural}/${nameOf(each)}`;
 
 /**
  * Throws if the namespace or one of the claims is being deleted. The restore would skip such a claim because it still

@@ -24,11 +24,11 @@ import type { VolumeCluster } from "../cluster.ts";
 import {
   checkStoppable,
   type HoldRequest,
-  heldError,
   holdAnnotations,
   releaseHold,
   stopPods,
   updateHold,
+  volumeHeldError,
 } from "../hold/hold.ts";
 import {
   commitData,
@@ -43,13 +43,13 @@ import {
   displayName,
   manifestOfVolume,
   nodeOfVolume,
-  targetOf,
+  restoreTargetOf,
   type Volume,
   withLocation,
 } from "./placement.ts";
 import type { StagedMember } from "./restore_group.ts";
 
-export const restoreOperation = "restore";
+export const restoreOperationName = "restore";
 
 export interface RestoreListener {
   readonly signal?: AbortSignal | undefined;
@@ -58,7 +58,7 @@ export interface RestoreListener {
   readonly report?: ((line: string) => void) | undefined;
 }
 
-export interface VolumeRestore {
+export interface VolumeRestoreRequest {
   readonly repository: Repository;
   readonly snapshot: Snapshot;
   /** The PersistentVolume as it will be after the restore. It need not exist yet. */
@@ -101,14 +101,14 @@ export async function checkRestorable(client: Client, volume: Volume, path: stri
 /** Writes the data to a staging location next to the volume, unless an interrupted restore has already committed it. */
 export async function stageVolume(
   cluster: VolumeCluster,
-  request: VolumeRestore,
+  request: VolumeRestoreRequest,
   listener: RestoreListener,
 ): Promise<StagedMember> {
-  const { client, caller, clock } = cluster;
+  const { client, nodeRpc, clock } = cluster;
   const { repository, snapshot, volume, nodeName, path, epoch, backupTimeMs, runId } = request;
   const { name } = volume.metadata;
   const { signal, onProgress, report } = listener;
-  const target = targetOf(volume);
+  const target = restoreTargetOf(volume);
   const existing = await getIfExists(client, persistentVolumeKind, { name });
   if (existing !== undefined) await checkRestorable(client, existing, path);
   const earlierHoldData = existing && holdOf(existing)?.data;
@@ -118,9 +118,9 @@ export async function stageVolume(
   const options = { ...(signal && { signal }), ...(onProgress && { onProgress }) };
   const stage = isCommitted
     ? undefined
-    : await caller.call(nodeName, stageData, { repository, snapshot, target, path, excludes }, options);
+    : await nodeRpc.call(nodeName, stageData, { repository, snapshot, target, path, excludes }, options);
   const discard = async () => {
-    if (stage !== undefined) await caller.call(nodeName, discardStage, { target, stageId: stage.stageId });
+    if (stage !== undefined) await nodeRpc.call(nodeName, discardStage, { target, stageId: stage.stageId });
   };
   if (stage !== undefined && excludes !== undefined && stage.keepsExcluded !== true) {
     await discard().catch(() => undefined);
@@ -131,11 +131,11 @@ export async function stageVolume(
     );
   }
   const bytes = stage?.bytes ?? Number(earlierHoldData?.bytes ?? 0);
-  const committedData = { committed: `${snapshot.id}@${nodeName}`, bytes: String(bytes) };
+  const commitMarker = { committed: `${snapshot.id}@${nodeName}`, bytes: String(bytes) };
   return {
     bytes,
     discard,
-    takeHold: async () => existing !== undefined && putHold(cluster, request, isCommitted ? committedData : undefined),
+    takeHold: async () => existing !== undefined && putHold(cluster, request, isCommitted ? commitMarker : undefined),
     async stopPods() {
       if (existing === undefined) return;
       await checkUnmoved(client, existing);
@@ -152,12 +152,12 @@ export async function stageVolume(
         backupTimeMs,
         runId,
       };
-      const committed = await caller.call(nodeName, commitData, commitRequest);
+      const committed = await nodeRpc.call(nodeName, commitData, commitRequest);
       const replica = epoch === undefined ? undefined : { holder: nodeName, epoch };
       if (existing === undefined) {
         // Put a hold on a new volume too, so that its pods wait until their other volumes are restored.
         const annotationsOfHold = holdAnnotations(
-          holdRequest(request, { ...committedData, isNew: "true" }),
+          holdRequest(request, { ...commitMarker, isNew: "true" }),
           clock.now(),
         );
         const metadata = { ...volume.metadata, annotations: { ...volume.metadata.annotations, ...annotationsOfHold } };
@@ -167,12 +167,12 @@ export async function stageVolume(
         await updateHold(
           client,
           name,
-          (existingHold) => existingHold && { ...existingHold, data: { ...existingHold.data, ...committedData } },
+          (existingHold) => existingHold && { ...existingHold, data: { ...existingHold.data, ...commitMarker } },
         );
       }
       return committed;
     },
-    releaseHold: () => releaseHold(cluster, name, restoreOperation),
+    releaseHold: () => releaseHold(cluster, name, restoreOperationName),
   };
 }
 
@@ -182,7 +182,7 @@ export async function stageVolume(
  */
 export function restoreHoldOf(volume: Volume): { readonly isNew: boolean; readonly runId?: string } | undefined {
   const { operation, data: { isNew, runId } = {} } = holdOf(volume) ?? {};
-  return operation === restoreOperation ? { isNew: isNew !== undefined, ...(runId && { runId }) } : undefined;
+  return operation === restoreOperationName ? { isNew: isNew !== undefined, ...(runId && { runId }) } : undefined;
 }
 
 /**
@@ -191,17 +191,17 @@ export function restoreHoldOf(volume: Volume): { readonly isNew: boolean; readon
  */
 function checkHold(name: string, existingHold: VolumeHold | undefined, path: string | undefined): void {
   if (existingHold === undefined) return;
-  if (existingHold.operation !== restoreOperation || (path !== undefined && existingHold.data?.path !== path))
-    throw heldError(name, existingHold);
+  if (existingHold.operation !== restoreOperationName || (path !== undefined && existingHold.data?.path !== path))
+    throw volumeHeldError(name, existingHold);
 }
 
 function holdRequest(
-  { path, finishCommand, runId }: VolumeRestore,
+  { path, finishCommand, runId }: VolumeRestoreRequest,
   data: Readonly<Record<string, string>>,
 ): HoldRequest {
   const reason = `${path ?? "its data"} is being restored from a backup`;
   return {
-    operation: restoreOperation,
+    operation: restoreOperationName,
     reason,
     finish: finishCommand,
     data: { ...data, ...(path && { path }), ...(runId && { runId }) },
@@ -214,8 +214,8 @@ function holdRequest(
  */
 async function putHold(
   { client, clock }: VolumeCluster,
-  request: VolumeRestore,
-  committedData: { readonly committed: string } | undefined,
+  request: VolumeRestoreRequest,
+  commitMarker: { readonly committed: string } | undefined,
 ): Promise<boolean> {
   const { name } = request.volume.metadata;
   let isNewHold = false;
@@ -223,9 +223,9 @@ async function putHold(
     isNewHold = existingHold === undefined;
     checkHold(name, existingHold, request.path);
     const { committed, path: _path, ...data } = existingHold?.data ?? {};
-    if (committedData !== undefined && committed !== committedData.committed)
+    if (commitMarker !== undefined && committed !== commitMarker.committed)
       throw new StatusError(409, "RestoreFailed", `another restore has changed volume ${name}. Run the restore again`);
-    const newHold = holdRequest(request, { ...data, ...committedData });
+    const newHold = holdRequest(request, { ...data, ...commitMarker });
     return { version: 1, ...newHold, since: existingHold?.since ?? rfc3339(clock.now()), pods: existingHold?.pods };
   });
   return isNewHold;
@@ -244,19 +244,19 @@ async function checkUnmoved(client: Client, before: Volume): Promise<void> {
  * directory, because its old path may contain unrelated data on that node.
  */
 export async function withDirectoryOnNode(
-  { client, caller }: VolumeCluster,
+  { client, nodeRpc }: VolumeCluster,
   volume: Volume,
   nodeName: string,
 ): Promise<Volume> {
   if (isReplicated(volume)) return volume;
   const record = imageVolumeOf(volume);
   if (record !== undefined) {
-    const { directory } = await caller.call(nodeName, ensureDockerVolume, { name: record.dockerVolume });
+    const { directory } = await nodeRpc.call(nodeName, ensureDockerVolume, { name: record.dockerVolume });
     return withLocation(volume, nodeName, directory);
   }
   const name = volume.spec.storageClassName;
   const storageClass = name ? await getIfExists(client, storageClassKind, { name }) : undefined;
-  const base = storageClass?.parameters?.nodePath ?? (await caller.call(nodeName, describeStorage, {})).baseDirectory;
+  const base = storageClass?.parameters?.nodePath ?? (await nodeRpc.call(nodeName, describeStorage, {})).baseDirectory;
   return withLocation(volume, nodeName, `${base.replace(/\/+$/, "")}/${directoryName(volume)}`);
 }
 

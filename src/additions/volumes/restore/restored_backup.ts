@@ -7,7 +7,7 @@ import type { Client } from "../../../client/client.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { parseBackupName } from "../../backup/names.ts";
-import { scheduleObject } from "../../backup/schedule.ts";
+import { scheduleObjectRef } from "../../backup/schedule.ts";
 import {
   backupStatusAnnotation,
   backupStatusOf,
@@ -26,7 +26,7 @@ export async function recordRestoredBackup(client: Client, plan: ClusterPlan): P
   for (const pending of plan.volumes) {
     const { name } = pending.volume.metadata;
     const volume = await getIfExists(client, persistentVolumeKind, { name });
-    const status = volume && statusOf(plan, pending, backupStatusOf(volume));
+    const status = volume && updatedBackupStatus(plan, pending, backupStatusOf(volume));
     if (status === undefined) continue;
     const annotations = { [backupStatusAnnotation]: JSON.stringify(status) };
     await client.patch(persistentVolumeKind, { name }, mergePatch, { metadata: { annotations } });
@@ -34,7 +34,7 @@ export async function recordRestoredBackup(client: Client, plan: ClusterPlan): P
   if (plan.paths.length > 0)
     await updateItemStatuses(client, (statuses) => {
       const changed = plan.paths.flatMap((pending) => {
-        const status = statusOf(plan, pending, statuses[pending.id]);
+        const status = updatedBackupStatus(plan, pending, statuses[pending.id]);
         return status === undefined ? [] : [[pending.id, { ...status, title: pending.title }] as const];
       });
       return { ...statuses, ...Object.fromEntries(changed) };
@@ -50,7 +50,7 @@ export async function recordRestoredBackup(client: Client, plan: ClusterPlan): P
  * - The snapshot is inconsistent, so it is not a good backup.
  * - The snapshot comes from an older backup, which the current status already records.
  */
-function statusOf(
+function updatedBackupStatus(
   { repository }: ClusterPlan,
   { backup, time, bytes = 0, warnings }: PendingVolume | PendingPath,
   currentStatus: VolumeBackupStatus | undefined,
@@ -72,5 +72,5 @@ async function recordInSchedule(client: Client, { source, repository }: ClusterP
   // - `restored`: makes the next backup due at once.
   // - `problem`, `tried`: the error and time of a failed attempt. Setting them to null removes them.
   const data = { last: name.created, file, restored: "true", problem: null, tried: null };
-  await client.patch(configMapKind, scheduleObject, mergePatch, { data });
+  await client.patch(configMapKind, scheduleObjectRef, mergePatch, { data });
 }

@@ -27,8 +27,8 @@ test("does not bind a PVC to a volume whose claimRef has a different UID", () =>
   const state = { backedUpVolumes: [volume], existingVolumes: [volume], nodes: [], isSameCluster: true };
   expect(planRestoredClaim(claimOf(boundClaimRef), state)).toMatchObject({ volume });
   expect(volumeOfClaim(claimOf(boundClaimRef), [volume])).toBe(volume);
-  for (const other of [{}, { name: "other" }, { namespace: "other" }]) {
-    const claim = claimOf({ ...boundClaimRef, ...other, uid: "2" });
+  for (const overrides of [{}, { name: "other" }, { namespace: "other" }]) {
+    const claim = claimOf({ ...boundClaimRef, ...overrides, uid: "2" });
     // The action "keep" restores the PVC unchanged, without binding it.
     expect([planRestoredClaim(claim, state), volumeOfClaim(claim, [volume])]).toEqual([{ action: "keep" }, undefined]);
   }

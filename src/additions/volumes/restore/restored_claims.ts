@@ -29,7 +29,7 @@ export type ClaimPlan =
    */
   | { readonly action: "hold"; readonly why: string; readonly volumeName?: string };
 
-export interface VolumeState {
+export interface ClaimPlanInput {
   /** The volumes in the backup. */
   readonly backedUpVolumes: readonly Volume[];
   /** The volumes in the cluster. Undefined if the user may not list volumes. */
@@ -44,7 +44,7 @@ const hasAnnotation = ({ metadata }: Claim | Volume, annotation: string) =>
 const classOf = ({ metadata, spec }: Claim | Volume) =>
   metadata.annotations?.[storageClassAnnotation] ?? spec.storageClassName ?? "";
 
-export function planRestoredClaim(claim: Claim, state: VolumeState): ClaimPlan {
+export function planRestoredClaim(claim: Claim, state: ClaimPlanInput): ClaimPlan {
   const { backedUpVolumes, existingVolumes } = state;
   // The claim may have been bound after the backup was taken.
   const laterBoundVolume = existingVolumes?.find(({ spec }) => spec.claimRef?.uid === claim.metadata.uid);
@@ -94,7 +94,7 @@ function planWithoutVolume(
   claim: Claim,
   volumeName: string,
   backedUpVolume: Volume | undefined,
-  { existingVolumes, nodes, isSameCluster }: VolumeState & { readonly existingVolumes: readonly Volume[] },
+  { existingVolumes, nodes, isSameCluster }: ClaimPlanInput & { readonly existingVolumes: readonly Volume[] },
 ): ClaimPlan {
   const goneMessage = `its volume ${volumeName} no longer exists`;
   if (backedUpVolume === undefined) return { action: "hold", volumeName, why: goneMessage };
@@ -119,14 +119,14 @@ function planWithoutVolume(
  */
 function planNewVolume(
   claim: Claim,
-  old: Volume,
+  oldVolume: Volume,
   why: string,
   existingVolumes: readonly Volume[],
 ): ClaimPlan | undefined {
   // Wherry always provisions the volume behind a Dockerfile's VOLUME path (an "image volume").
   if (imageVolumeOf(claim) !== undefined) return { action: "provision", why };
   if (
-    !hasAnnotation(old, volumeAnnotations.provisionedBy) ||
+    !hasAnnotation(oldVolume, volumeAnnotations.provisionedBy) ||
     !hasAnnotation(claim, volumeAnnotations.boundByController)
   )
     return undefined;

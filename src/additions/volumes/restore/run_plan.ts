@@ -14,13 +14,13 @@ import type { Backup } from "../../backup/archive.ts";
 import { isWithin } from "../../wherry_api/storage/host_paths.ts";
 import { waitForReplacements } from "../replication/wait_for_round.ts";
 import type { RestoreContext } from "./context.ts";
-import { labelOf } from "./members.ts";
+import { memberDisplayName } from "./members.ts";
 import { pathHoldOf } from "./paths/path_hold.ts";
-import { isWritten } from "./plan.ts";
+import { willBeWritten } from "./plan.ts";
 import type { DataPlan, ReadyMember } from "./plan_data.ts";
-import type { DataRestore } from "./restore_data.ts";
+import type { BackupDataReader } from "./restore_data.ts";
 import { type RestoredMember, restoreGroup, type StagedMember } from "./restore_group.ts";
-import { restoreHoldOf, restoreOperation } from "./restore_volume.ts";
+import { restoreHoldOf, restoreOperationName } from "./restore_volume.ts";
 
 /** Returns the cluster's UID, or undefined if the user may not read it. */
 export function readClusterUid(client: Client): Promise<string | undefined> {
@@ -56,7 +56,7 @@ export function shownMembers({ groups, request }: DataPlan): ReadyMember[] {
   return groups
     .flat()
     .filter(({ saved, data }) => saved !== undefined && (data !== undefined || saved.coverage.action !== "on-request"))
-    .filter((member) => request.claim === undefined || isWritten(member));
+    .filter((member) => request.claim === undefined || willBeWritten(member));
 }
 
 export function describePlan(plan: DataPlan): string[] {
@@ -64,7 +64,7 @@ export function describePlan(plan: DataPlan): string[] {
   const members = shownMembers(plan);
   const lines = members.flatMap((member) => {
     const { action, data, missing, write, warnings, claimName } = member;
-    const label = labelOf(member);
+    const label = memberDisplayName(member);
     if (action === "keep") return [`${label} keeps the data that it has. To replace it, add --in-place`];
     if (data === undefined) {
       // The outcome for a claim without data is reported when the claim is bound.
@@ -92,7 +92,7 @@ const shellQuote = (text: string) => (/^[\w./:=@-]+$/.test(text) ? text : `'${te
  * names one volume of that group, so that finished groups are not restored again.
  */
 function finishCommandOf(
-  { source, nodeMap }: DataRestore,
+  { source, nodeMap }: BackupDataReader,
   plan: DataPlan,
   restoredMembers: readonly ReadyMember[],
 ): string {
@@ -151,20 +151,25 @@ async function interruptedRunId({ client }: RestoreContext, group: readonly Read
  * Prepares a group's restore. In the result, `writes` lists the members whose data will be written. `stages` has one
  * function per member, which stages the data on its first call and caches the result in `staged`.
  */
-async function prepareRun(context: RestoreContext, data: DataRestore, plan: DataPlan, group: readonly ReadyMember[]) {
+async function prepareRun(
+  context: RestoreContext,
+  data: BackupDataReader,
+  plan: DataPlan,
+  group: readonly ReadyMember[],
+) {
   const writes = group.flatMap((member) => (member.write === undefined ? [] : [{ ...member, ...member.write }]));
   const finishCommand = finishCommandOf(data, plan, writes);
   const runId = (await interruptedRunId(context, group)) ?? newRunId(context);
   const staged: StagedMember[] = [];
   const stages = writes.map((member, index) => async () => {
-    const progress = context.progress(labelOf(member));
+    const progress = context.progress(memberDisplayName(member));
     const listener = { onProgress: progress.show, report: (line: string) => void context.warn(line) };
     const result = staged[index] ?? (await member.stage({ finishCommand, runId }, listener).finally(progress.clear));
     staged[index] = result;
     return result;
   });
   const paths = writes.flatMap(({ claimName, saved }) => (claimName === undefined ? (saved?.path ?? []) : []));
-  return { group, writes, finishCommand, stages, staged, paths, labels: writes.map(labelOf).join(", ") };
+  return { group, writes, finishCommand, stages, staged, paths, labels: writes.map(memberDisplayName).join(", ") };
 }
 
 type GroupRun = Awaited<ReturnType<typeof prepareRun>>;
@@ -180,7 +185,7 @@ const haveOverlappingPaths = (first: GroupRun, second: GroupRun) =>
  * Executes the plan. Groups are staged before any group is committed, so that a damaged backup or a full disk stops the
  * restore before it changes any data.
  */
-export async function runPlan(context: RestoreContext, data: DataRestore, plan: DataPlan): Promise<void> {
+export async function runPlan(context: RestoreContext, data: BackupDataReader, plan: DataPlan): Promise<void> {
   const runs: GroupRun[] = [];
   for (const group of plan.groups.filter((members) => members.some(({ write }) => write !== undefined)))
     runs.push(await prepareRun(context, data, plan, group));
@@ -225,7 +230,7 @@ export async function runPlan(context: RestoreContext, data: DataRestore, plan: 
     .flatMap(({ live, write }) =>
       live?.volume && write ? { volumeName: live.volume.metadata.name, holder: write.nodeName } : [],
     );
-  for (const warning of await waitForReplacements(context, restoreOperation, replacedVolumes))
+  for (const warning of await waitForReplacements(context, restoreOperationName, replacedVolumes))
     await context.warn(warning);
 }
 
@@ -234,17 +239,17 @@ export async function runPlan(context: RestoreContext, data: DataRestore, plan: 
  * volume rollback` only snapshots, so all replaced data must be of one kind. True if nothing was replaced.
  */
 function canUndoWithOneCommand(group: readonly ReadyMember[], restored: readonly RestoredMember[]): boolean {
-  const inTrash = restored.filter(({ trashPath }) => trashPath !== undefined).length;
-  const inPool = restored.filter(({ keptSnapshot }) => keptSnapshot !== undefined).length;
-  const members = group.filter((member) => isWritten(member) || member.live?.coverage.action === "save");
-  return inTrash + inPool === 0 || Math.max(inTrash, inPool) === members.length;
+  const trashEntryCount = restored.filter(({ trashPath }) => trashPath !== undefined).length;
+  const snapshotCount = restored.filter(({ keptSnapshot }) => keptSnapshot !== undefined).length;
+  const members = group.filter((member) => willBeWritten(member) || member.live?.coverage.action === "save");
+  return trashEntryCount + snapshotCount === 0 || Math.max(trashEntryCount, snapshotCount) === members.length;
 }
 
 function describeResult({ namespace, request }: DataPlan, member: ReadyMember, restored: RestoredMember): string[] {
   const { bytes, trashPath, keptSnapshot } = restored;
   const { claimName, saved, write } = member;
   const what = request.path ?? `its data (${formatBytes(bytes)})`;
-  const lines = [`${labelOf(member)} restored with ${what} on node ${write?.nodeName}`];
+  const lines = [`${memberDisplayName(member)} restored with ${what} on node ${write?.nodeName}`];
   if (trashPath !== undefined) {
     const subject = claimName === undefined ? `path ${shellQuote(saved?.path ?? "")}` : `pvc ${claimName}`;
     lines.push(`The replaced data is in the trash of node ${write?.nodeName} until you purge it: ${trashPath}`);

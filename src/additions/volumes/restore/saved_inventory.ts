@@ -31,9 +31,12 @@ export function savedInventoryInput(
   revision: number | undefined,
   random: Random,
 ): InventoryInput {
-  const found = namespaces.map((namespace) => objectsOf(backup, namespace, revision, random));
+  const contentsPerNamespace = namespaces.map((namespace) => objectsOf(backup, namespace, revision, random));
   // Every result has the same list of PersistentVolumes, so take that list from the first.
-  return inventoryInputOf([...(found[0]?.volumes ?? []), ...found.flatMap(({ objects }) => objects)]);
+  return inventoryInputOf([
+    ...(contentsPerNamespace[0]?.volumes ?? []),
+    ...contentsPerNamespace.flatMap(({ objects }) => objects),
+  ]);
 }
 
 export function inventoryInputOf(objects: readonly BackedUpObject[]): InventoryInput {

@@ -28,7 +28,7 @@ export interface ServeRestoreOptions extends NodeRestoreOptions {
 
 export function serveRestore(handlers: OperationHandlers, options: ServeRestoreOptions): void {
   const { restic, runtime, docker, files, baseDirectory } = options;
-  const node = new NodeRestore(options);
+  const nodeRestore = new NodeRestore(options);
   handlers.handle(listSnapshots, ({ repository }, { signal }) => restic.open(repository, signal).snapshots());
   handlers.handle(listFiles, async ({ repository, snapshot, path = "" }, { signal }) => {
     const all = await restic.open(repository, signal).ls(snapshot, path);
@@ -40,7 +40,7 @@ export function serveRestore(handlers: OperationHandlers, options: ServeRestoreO
     if (docker === undefined) throw new StatusError(501, "NotImplemented", "this node has no Docker volumes");
     return { directory: await docker.ensure(name) };
   });
-  handlers.handle(inspectTarget, ({ target }) => node.inspect(target));
+  handlers.handle(inspectTarget, ({ target }) => nodeRestore.inspect(target));
   handlers.handle(findClaimDirectories, async ({ directory, namespace, claim }) => {
     const found: string[] = [];
     for (const base of new Set([directory, baseDirectory]))
@@ -59,12 +59,12 @@ export function serveRestore(handlers: OperationHandlers, options: ServeRestoreO
     }
     return found;
   });
-  handlers.handle(stageData, (request, context) => node.stage(request, context));
+  handlers.handle(stageData, (request, context) => nodeRestore.stage(request, context));
   // A commit moves the staged data into place. The commit continues even if the client disconnects, because stopping
   // halfway would leave the volume unusable, and finishing takes little time.
-  handlers.handle(commitData, (request) => node.commit(request));
+  handlers.handle(commitData, (request) => nodeRestore.commit(request));
   handlers.handle(discardStage, async ({ target, stageId }) => {
-    await node.discard(target, stageId);
+    await nodeRestore.discard(target, stageId);
     return {};
   });
   handlers.handle(loadImage, async ({ repository, snapshot, image }, { signal }) => {

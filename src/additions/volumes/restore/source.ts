@@ -15,7 +15,7 @@ import { objectsOf } from "../../backup/objects.ts";
 import { type DataManifest, readManifest } from "../backup/manifest.ts";
 import { passwordSecret } from "../backup/password.ts";
 import { type Repository, readKeyFile, repositoryName } from "../backup/repository.ts";
-import { lostKeyFileError, type Manifests } from "./contents.ts";
+import { type DataManifests, lostKeyFileError } from "./contents.ts";
 import type { RestoreSource } from "./context.ts";
 import { objectsOfKind } from "./saved_inventory.ts";
 
@@ -35,7 +35,7 @@ export interface SourceOptions extends Pick<Repository, "to" | "s3"> {
 const parallelReads = 8;
 
 /** Returns the restic password stored in the backup, or undefined if the cluster had never saved volume data. */
-export function passwordIn(backup: Backup, random: Random): string | undefined {
+export function resticPasswordIn(backup: Backup, random: Random): string | undefined {
   const secrets = objectsOfKind(objectsOf(backup, passwordSecret.namespace, undefined, random).objects, secretKind);
   const encoded = secrets.find(({ metadata }) => metadata.name === passwordSecret.name)?.data?.password;
   return encoded ? Buffer.from(encoded, "base64").toString() : undefined;
@@ -52,7 +52,7 @@ export async function readSource(options: SourceOptions): Promise<RestoreSource>
   const keyFilePassword = await readKeyFile(destination, name, decryption);
   // A backup without volume data has no key file. Fall back to the password inside the archive, so that the volume data
   // of earlier backups can still be read.
-  const password = keyFilePassword ?? passwordIn(backup, random);
+  const password = keyFilePassword ?? resticPasswordIn(backup, random);
   if (password === undefined) return { path, backup, repository: undefined };
   const dataManifest = await readManifest(destination, name, password);
   if (dataManifest !== undefined && dataManifest.clusterUid !== backup.manifest.clusterUid)
@@ -88,7 +88,7 @@ export function tryReadManifest(
   destination: Destination,
   backup: string,
   password: string,
-): Promise<ReturnType<Manifests["get"]>> {
+): Promise<ReturnType<DataManifests["get"]>> {
   return readManifest(destination, backup, password).catch((error: unknown) => {
     if (error instanceof BackupError) return error;
     throw error;

@@ -4,7 +4,7 @@
  */
 import { type Clock, sleep } from "../../../env/clock.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
-import { abortedWith } from "../../../lib/abort.ts";
+import { childAbortController } from "../../../lib/abort.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
 import type { OperationContext } from "../../rpc/operation.ts";
 import type { RestoreFiles } from "./files.ts";
@@ -37,12 +37,12 @@ export async function withProgress(
   work: (onProgress: (doneBytes: number) => void) => Promise<void>,
 ): Promise<void> {
   const [startedMs, freeBefore] = [clock.monotonicMs(), await files.freeBytes(directory)];
-  const done = abortedWith(signal);
+  const stopReporting = childAbortController(signal);
   let reportedBytes: number | undefined;
   const reporting = (async () => {
     for (let doneBytes = 0; ; ) {
-      await sleep(clock, progressEveryMs, done.signal);
-      if (done.signal.aborted) return;
+      await sleep(clock, progressEveryMs, stopReporting.signal);
+      if (stopReporting.signal.aborted) return;
       const estimate = reportedBytes ?? freeBefore - (await files.freeBytes(directory).catch(() => freeBefore));
       doneBytes = Math.min(totalBytes, Math.max(doneBytes, estimate));
       report({ doneBytes, totalBytes, elapsedMs: clock.monotonicMs() - startedMs });
@@ -53,7 +53,7 @@ export async function withProgress(
       reportedBytes = doneBytes;
     });
   } finally {
-    done.abort();
+    stopReporting.abort();
     await reporting;
   }
 }

@@ -21,12 +21,12 @@ import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
 import { updateHold } from "../hold/hold.ts";
 import { manifestOf, needsRecreating } from "../hold/volume_pods.ts";
-import { collidingPaths } from "./cluster_choice.ts";
+import { findConflictingPaths } from "./cluster_choice.ts";
 import { type ClusterPlan, type PendingPath, type PendingVolume, successorOf, type Takeover } from "./cluster_plan.ts";
 import { mappedNode, type NodeMap } from "./node_map.ts";
 import { pathHoldOf, releaseCommand, updatePathHold } from "./paths/path_hold.ts";
 import { applyRepin, planRepins, type Repin, repinnedFields } from "./repin.ts";
-import { changeVolume, getIfExists, restoreOperation } from "./restore_volume.ts";
+import { changeVolume, getIfExists, restoreOperationName } from "./restore_volume.ts";
 import { recordRestoredBackup } from "./restored_backup.ts";
 
 export interface TakeoverOptions {
@@ -63,13 +63,13 @@ export function planTakeover(
 ): Takeover {
   const names = nodes.map(({ metadata }) => metadata.name);
   const isSameHost = wasNode && names.includes(nodeName);
-  const isExpected = (name: string) => isSameHost || Object.values(userNodeMap).includes(name);
+  const isExpectedToRejoin = (name: string) => isSameHost || Object.values(userNodeMap).includes(name);
   const nodeMap = Object.fromEntries(
-    names.map((name) => [name, mappedNode(userNodeMap, name) ?? (isExpected(name) ? name : nodeName)]),
+    names.map((name) => [name, mappedNode(userNodeMap, name) ?? (isExpectedToRejoin(name) ? name : nodeName)]),
   );
   const replacedNames = replacedNodes({ nodeName, nodeMap });
   // Host paths from different nodes conflict if they would end up in the same place on one node.
-  const conflictingPaths = collidingPaths(paths, (node) => successorOf({ nodeName, nodeMap }, node));
+  const conflictingPaths = findConflictingPaths(paths, (node) => successorOf({ nodeName, nodeMap }, node));
   const nodeMapFor = nodeMapExceptPaths(nodeMap, conflictingPaths);
   const labels: Takeover["labels"] = {};
   // For each node that is expected to rejoin, what this server inherits if the user deletes that node instead.
@@ -156,11 +156,11 @@ export const needsHold = ({ snapshot, volume, oldNode }: PendingVolume, { isSame
 /**
  * Returns the command that restores the host path in a running cluster, along with the other data that its pods use.
  */
-export const pathCommand = (source: string, { namespace, path }: PendingPath): string =>
+export const restorePathCommand = (source: string, { namespace, path }: PendingPath): string =>
   `wherry restore ${source} --namespace ${namespace} --volume ${path} --in-place`;
 
 /** Returns the command that restores the volume in a running cluster, along with the other data that its pods use. */
-export function volumeCommand(source: string, volume: PendingVolume["volume"] | undefined): string {
+export function restoreVolumeCommand(source: string, volume: PendingVolume["volume"] | undefined): string {
   const { namespace, name: claim } = volume?.spec.claimRef ?? {};
   return claim ? `wherry restore ${source} --namespace ${namespace} --volume ${claim} --in-place` : "wherry up";
 }
@@ -174,10 +174,10 @@ export function holdPath(
   const target = { nodeName, path: pending.path };
   return updatePathHold(client, target, (existingHold) => ({
     version: 1,
-    operation: restoreOperation,
+    operation: restoreOperationName,
     path: pending.path,
     reason: "the cluster was restored, and its data is not back yet",
-    finish: pathCommand(source, pending),
+    finish: restorePathCommand(source, pending),
     cancel: releaseCommand(target),
     since: rfc3339(clock.now()),
     data: { ...clusterHoldData, from: pending.oldNode },
@@ -313,9 +313,9 @@ async function holdUntilRestored(
   if (!needsHold(pending, takeover) || (takeover.isSameHost && holdOf(current) !== undefined)) return;
   await updateHold(client, name, (existingHold) => ({
     version: 1,
-    operation: restoreOperation,
+    operation: restoreOperationName,
     reason: "the cluster was restored, and its data is not back yet",
-    finish: volumeCommand(source, volume),
+    finish: restoreVolumeCommand(source, volume),
     since: rfc3339(clock.now()),
     data: clusterHoldData,
     pods: existingHold?.pods,

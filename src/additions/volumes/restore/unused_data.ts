@@ -11,7 +11,7 @@ export interface FormerConsumer {
   /** The workload's name. */
   readonly name: string;
   /** Whether the workload now mounts other storage where it used to mount the restored host path. */
-  readonly hasReplacedPath: boolean;
+  readonly mountsOtherStorage: boolean;
 }
 
 /**
@@ -33,9 +33,12 @@ export function formerConsumerOf(
     const current = liveWorkloads.filter(({ name }) => name === savedWorkload.name);
     if (current.length === 0 || current.some(usesData)) continue;
     // A mount's `names` include its mount paths in the containers.
-    const targets = mountsOf(savedWorkload).flatMap(({ names }) => names);
+    const formerMountNames = mountsOf(savedWorkload).flatMap(({ names }) => names);
     const mounts = current.flatMap(({ spec }) => spec.containers.flatMap(({ volumeMounts = [] }) => volumeMounts));
-    return { name: savedWorkload.name, hasReplacedPath: mounts.some(({ mountPath }) => targets.includes(mountPath)) };
+    return {
+      name: savedWorkload.name,
+      mountsOtherStorage: mounts.some(({ mountPath }) => formerMountNames.includes(mountPath)),
+    };
   }
   return undefined;
 }

@@ -11,7 +11,7 @@
  */
 
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
-import { editable, type Observed } from "../../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../../kinds/kind.ts";
 import { compareQuantities, parseQuantity } from "../../../kinds/machinery/quantity.ts";
 import { formatTime } from "../../../kinds/meta/timestamp.ts";
 import { type ReplicaRecord, replicaAnnotation, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
@@ -22,7 +22,7 @@ import { composeProjectLabel, imageVolumeKey, imageVolumeOf } from "../../wherry
 import { localPathLocation } from "../../wherry_api/storage/local_path.ts";
 import { parentOf } from "../paths.ts";
 import { parseCopyName, roundIdOf } from "../replication/snapshot_names.ts";
-import type { Deletion, NodeEntry, TrashContents } from "./deletions.ts";
+import type { Deletion, NodeTrashEntry, TrashContents } from "./deletions.ts";
 import { dataKeyOf, isSecondaryCopy } from "./keep.ts";
 import {
   type Origin,
@@ -60,7 +60,7 @@ export interface FallbackCopy {
   /**
    * The copy's trash entry. Absent if the node was down during the deletion, and has not moved the copy to its trash.
    */
-  readonly entry?: NodeEntry | undefined;
+  readonly entry?: NodeTrashEntry | undefined;
 }
 
 export interface ClaimState extends DeletedClaim {
@@ -79,7 +79,7 @@ export interface PlanContext {
   readonly allowPartial: boolean;
 }
 
-export type DataPlan =
+export type ClaimDataPlan =
   /** Create `volume`, and move its data out of the trash. */
   | {
       readonly action: "recover";
@@ -95,7 +95,7 @@ export type DataPlan =
   /**
    * Keep the current claim and volume, and swap in the old data. `entry` is undefined if that has already been done.
    */
-  | { readonly action: "swap"; readonly volume: Volume; readonly entry: NodeEntry | undefined }
+  | { readonly action: "swap"; readonly volume: Volume; readonly entry: NodeTrashEntry | undefined }
   /** Wait, because the volume's data is still being moved to the trash. */
   | { readonly action: "wait"; readonly why: string }
   | { readonly action: "missing"; readonly why: string };
@@ -103,7 +103,7 @@ export type DataPlan =
 /**
  * Returns the node whose trash receives the volume's data on deletion, or undefined if the volume type has no trash.
  */
-export const nodeOf = (volume: Volume) =>
+export const trashNodeOf = (volume: Volume) =>
   localPathLocation(volume)?.nodeName ?? replicaRecordOf(volume)?.holder ?? imageVolumeOf(volume)?.node;
 
 export const createdAtMsOf = (volume: Volume | undefined): number =>
@@ -131,10 +131,10 @@ export function hasDataOf(volume: Volume, { key, claim, oldVolume }: DeletedClai
   return (wasRetained && !volume.spec.claimRef?.uid) || recoveryOf(volume) !== undefined;
 }
 
-const missingBecause = (why: string): DataPlan => ({ action: "missing", why });
+const missingBecause = (why: string): ClaimDataPlan => ({ action: "missing", why });
 const unreachablePlan = (nodeName: string) => missingBecause(`its data is on node ${nodeName}, which is unreachable`);
 
-export function planData(state: ClaimState, context: PlanContext): DataPlan {
+export function planData(state: ClaimState, context: PlanContext): ClaimDataPlan {
   const { trash, volumes } = context;
   const { key, currentVolume } = state;
   const entries = trash.deletions.flatMap((each) => each.entries).filter((each) => dataKeyOf(each) === key);
@@ -161,19 +161,19 @@ export function planData(state: ClaimState, context: PlanContext): DataPlan {
 const isDeletionStuck = (volume: Volume, { retentionMsByNode }: TrashContents) =>
   volume.metadata.deletionTimestamp !== undefined &&
   replicaRecordOf(volume) !== undefined &&
-  !retentionMsByNode.has(nodeOf(volume) ?? "");
+  !retentionMsByNode.has(trashNodeOf(volume) ?? "");
 
 function planForExistingVolume(
   state: ClaimState,
   existingVolume: Volume,
-  entry: NodeEntry | undefined,
+  entry: NodeTrashEntry | undefined,
   trash: TrashContents,
-): DataPlan {
+): ClaimDataPlan {
   const { claim, currentClaim, currentVolume, deletion } = state;
   const { name, uid, deletionTimestamp } = existingVolume.metadata;
   const { claimRef, persistentVolumeReclaimPolicy: policy } = existingVolume.spec;
   const recovery = recoveryOf(existingVolume);
-  const nodeName = recovery?.nodeName ?? nodeOf(existingVolume) ?? nodeOfVolume(existingVolume) ?? "";
+  const nodeName = recovery?.nodeName ?? trashNodeOf(existingVolume) ?? nodeOfVolume(existingVolume) ?? "";
   // A later restore may have replaced the requested data and moved it to the trash. Look for such a trash entry. Its
   // `volume` is the PersistentVolume as it was before that restore.
   const replacedEntry = trash.deletions
@@ -186,7 +186,7 @@ function planForExistingVolume(
     );
   const isSwapping = holdOf(existingVolume)?.data?.swap !== undefined;
   if (uid === currentVolume?.metadata.uid && (isSwapping || currentClaim?.metadata.name !== claim.metadata.name))
-    return trash.unreachable.has(nodeName)
+    return trash.unreachableNodes.has(nodeName)
       ? unreachablePlan(nodeName)
       : { action: "swap", volume: existingVolume, entry };
   if (
@@ -199,17 +199,19 @@ function planForExistingVolume(
   // the user can promote its standby. This is safe, because a holder that returns reads the volume again before it
   // deletes anything.
   const hasLostHolder = replicaRecordOf(existingVolume) !== undefined && !trash.retentionMsByNode.has(nodeName);
-  const isDeleted = isReleased && policy === "Delete" && existingVolume.status.phase !== "Failed" && !hasLostHolder;
-  if ((isDeleted || recovery !== undefined) && trash.unreachable.has(nodeName)) return unreachablePlan(nodeName);
-  if (isDeleted || deletionTimestamp !== undefined)
+  const isBeingReclaimed =
+    isReleased && policy === "Delete" && existingVolume.status.phase !== "Failed" && !hasLostHolder;
+  if ((isBeingReclaimed || recovery !== undefined) && trash.unreachableNodes.has(nodeName))
+    return unreachablePlan(nodeName);
+  if (isBeingReclaimed || deletionTimestamp !== undefined)
     return { action: "wait", why: `its volume ${name} is still being deleted` };
   if (currentClaim?.spec.volumeName === name && currentClaim.metadata.deletionTimestamp !== undefined)
     return { action: "wait", why: "it is still being deleted, which finishes when no pod uses it" };
   // Detect a claim that a cluster restore has re-created with other data. Only a cluster restore reuses the claim's old
   // UID. The deleted data may still be in the trash under that UID, because the restore does not update every trash
   // entry (for example, those on other nodes).
-  const isRestored = currentClaim?.metadata.uid === state.key;
-  const leftoverEntry = entry ?? deletion.entries.find((each) => isRestored && dataKeyOf(each) === state.key);
+  const isFromClusterRestore = currentClaim?.metadata.uid === state.key;
+  const leftoverEntry = entry ?? deletion.entries.find((each) => isFromClusterRestore && dataKeyOf(each) === state.key);
   if (leftoverEntry !== undefined && leftoverEntry.id !== recovery?.id)
     return missingBecause(
       `a cluster restore has given it other data. To use the deleted data, stop its pods, and copy the files from ${leftoverEntry.path} on node ${leftoverEntry.nodeName}`,
@@ -217,18 +219,18 @@ function planForExistingVolume(
   return { action: "rebind", volume: existingVolume, recovery };
 }
 
-function planMissing({ claim, oldVolume }: ClaimState, trash: TrashContents): DataPlan {
+function planMissing({ claim, oldVolume }: ClaimState, trash: TrashContents): ClaimDataPlan {
   const volume = `its volume ${claim.spec.volumeName}`;
-  const nodeName = oldVolume && nodeOf(oldVolume);
+  const nodeName = oldVolume && trashNodeOf(oldVolume);
   if (oldVolume?.spec.persistentVolumeReclaimPolicy === "Retain")
     return missingBecause(`${volume} was retained, but the PersistentVolume was deleted; create it again`);
   if (nodeName === undefined) {
-    const unreachableNodes = [...trash.unreachable.keys()].join(", ");
+    const unreachableNames = [...trash.unreachableNodes.keys()].join(", ");
     return missingBecause(
-      `${volume} is not in the trash${unreachableNodes === "" ? "" : ` of a reachable node (unreachable: ${unreachableNodes})`}`,
+      `${volume} is not in the trash${unreachableNames === "" ? "" : ` of a reachable node (unreachable: ${unreachableNames})`}`,
     );
   }
-  if (trash.unreachable.has(nodeName)) return unreachablePlan(nodeName);
+  if (trash.unreachableNodes.has(nodeName)) return unreachablePlan(nodeName);
   if (!trash.retentionMsByNode.has(nodeName))
     return missingBecause(`its data was on node ${nodeName}, which was removed`);
   return missingBecause(
@@ -236,7 +238,7 @@ function planMissing({ claim, oldVolume }: ClaimState, trash: TrashContents): Da
   );
 }
 
-function planSwap(volume: Volume, entry: NodeEntry, { outdatedNodes }: TrashContents): DataPlan {
+function planSwap(volume: Volume, entry: NodeTrashEntry, { outdatedNodes }: TrashContents): ClaimDataPlan {
   const { nodeName } = entry;
   const [node, claim] = [nodeOfVolume(volume), volume.spec.claimRef];
   if (node !== nodeName)
@@ -250,14 +252,14 @@ function planSwap(volume: Volume, entry: NodeEntry, { outdatedNodes }: TrashCont
 
 function planRecovery(
   state: ClaimState,
-  entry: NodeEntry,
-  secondaryCopies: readonly NodeEntry[],
+  entry: NodeTrashEntry,
+  secondaryCopies: readonly NodeTrashEntry[],
   context: PlanContext,
-): DataPlan {
+): ClaimDataPlan {
   const { id, nodeName, originalPath } = entry;
   const { namespace = "", name } = state.claim.metadata;
-  const volumeName = nameFor(entry, context.volumes);
-  const { spec } = editable(entry.volume);
+  const volumeName = chooseVolumeName(entry, context.volumes);
+  const { spec } = mutableCopy(entry.volume);
   const record = replicaRecordOf(entry.volume);
   if (record !== undefined) {
     // Reset the replication state to "Copying", or to "Alone" if there is no standby. The standby's copy cannot be
@@ -265,7 +267,7 @@ function planRecovery(
     const canResetState = record.state !== "Conflict" && record.state !== "Promoting";
     const next = canResetState ? ({ state: record.standby ? "Copying" : "Alone", reason: undefined } as const) : {};
     const volume = volumeFor(state, entry.volume, volumeName, { ...record, ...next }, context.nowMs);
-    return withRecovery(volume, entry, secondaryCopies);
+    return buildRecoverPlan(volume, entry, secondaryCopies);
   }
   let path = originalPath;
   if (localPathLocation(entry.volume) !== undefined) {
@@ -282,27 +284,28 @@ function planRecovery(
 /** Recovers a replicated volume from a copy on a node other than its holder. Undefined if there is no copy. */
 function planFromFallback(
   state: ClaimState,
-  secondaryCopies: readonly NodeEntry[],
+  secondaryCopies: readonly NodeTrashEntry[],
   context: PlanContext,
-): DataPlan | undefined {
+): ClaimDataPlan | undefined {
   const { trash, nowMs, allowPartial } = context;
-  const old = secondaryCopies[0]?.volume ?? state.oldVolume;
-  const record = old && replicaRecordOf(old);
+  const oldVolume = secondaryCopies[0]?.volume ?? state.oldVolume;
+  const record = oldVolume && replicaRecordOf(oldVolume);
   const fallbacks = secondaryCopies.flatMap((entry): FallbackCopy[] => {
     const { nodeName, trashedAtMs, pool } = entry;
     // An entry without `pool` comes from an older Wherry release. Such an entry always contains the standby's copy.
     if (pool === undefined) return [{ nodeName, entry, timeMs: trashedAtMs }];
-    const copy = newestOfGroup(entry, trash);
+    const copy = newestConsistentCopy(entry, trash);
     if (copy !== undefined) return [{ nodeName, entry, copy, timeMs: parseCopyName(copy)?.takenAtMs ?? 0 }];
     return pool.snapshot ? [{ nodeName, entry, timeMs: pool.snapshot.createdAtMs, snapshot: pool.snapshot.name }] : [];
   });
   const [fallbackCopy] = [...fallbacks, ...state.poolCopies].sort((a, b) => b.timeMs - a.timeMs);
-  if (old === undefined || record === undefined || fallbackCopy === undefined) return undefined;
+  if (oldVolume === undefined || record === undefined || fallbackCopy === undefined) return undefined;
   const { holder } = record;
   const isProtected = record.state === "Protected" && record.copiedAt === undefined;
-  const isCurrent = fallbackCopy.snapshot === undefined && fallbackCopy.nodeName === record.standby && isProtected;
-  if (!allowPartial && (trash.unreachable.has(holder) || !isCurrent)) {
-    const problem = trash.unreachable.has(holder)
+  const isFallbackUpToDate =
+    fallbackCopy.snapshot === undefined && fallbackCopy.nodeName === record.standby && isProtected;
+  if (!allowPartial && (trash.unreachableNodes.has(holder) || !isFallbackUpToDate)) {
+    const problem = trash.unreachableNodes.has(holder)
       ? `its data is on node ${holder}, which is unreachable. Start that node, or`
       : `node ${holder} no longer has its data;`;
     return missingBecause(
@@ -322,10 +325,10 @@ function planFromFallback(
       snapshot: snapshot ?? copy,
     },
   };
-  const name = entry === undefined ? old.metadata.name : nameFor(entry, context.volumes);
+  const name = entry === undefined ? oldVolume.metadata.name : chooseVolumeName(entry, context.volumes);
   const otherSecondaryCopies = secondaryCopies.filter((part) => part !== entry);
   return {
-    ...withRecovery(volumeFor(state, old, name, promotedRecord, nowMs), entry, otherSecondaryCopies),
+    ...buildRecoverPlan(volumeFor(state, oldVolume, name, promotedRecord, nowMs), entry, otherSecondaryCopies),
     fallbackCopy,
   };
 }
@@ -335,29 +338,32 @@ function planFromFallback(
  * same instant in "rounds". This returns the copy from the newest complete round. A round is complete if this node has
  * its copy for every deleted volume of the group. If no round is complete, it returns the entry's newest copy.
  */
-function newestOfGroup({ nodeName, volume, pool }: NodeEntry, { deletions }: TrashContents): string | undefined {
+function newestConsistentCopy(
+  { nodeName, volume, pool }: NodeTrashEntry,
+  { deletions }: TrashContents,
+): string | undefined {
   const group = replicaRecordOf(volume)?.group ?? [];
   const members = deletions
     .flatMap(({ entries }) => entries)
     .filter((each) => isSecondaryCopy(each) && each.nodeName === nodeName && group.includes(each.volume.metadata.name));
-  const isComplete = (name: string) =>
+  const isFromCompleteRound = (name: string) =>
     roundIdOf(name) !== undefined &&
     members.every((each) => each.pool?.copies.some((copy) => roundIdOf(copy) === roundIdOf(name)));
-  return pool?.copies.findLast(isComplete) ?? pool?.copies.at(-1);
+  return pool?.copies.findLast(isFromCompleteRound) ?? pool?.copies.at(-1);
 }
 
 export const describeFallback = ({ nodeName, timeMs, snapshot }: FallbackCopy): string =>
   `${snapshot === undefined ? "the copy" : `the snapshot ${snapshot}`} of ${formatTime(timeMs)} on node ${nodeName}`;
 
-type RecoverPlan = Extract<DataPlan, { action: "recover" }>;
+type RecoverPlan = Extract<ClaimDataPlan, { action: "recover" }>;
 
 /** Builds a "recover" plan. Each entry is recovered to a directory that is named after the new volume. */
-function withRecovery(
+function buildRecoverPlan(
   volume: RecoverPlan["volume"],
-  entry: NodeEntry | undefined,
-  secondaryCopies: readonly NodeEntry[],
+  entry: NodeTrashEntry | undefined,
+  secondaryCopies: readonly NodeTrashEntry[],
 ): RecoverPlan {
-  const recoveryFor = ({ nodeName, id, originalPath }: NodeEntry) => ({
+  const recoveryFor = ({ nodeName, id, originalPath }: NodeTrashEntry) => ({
     nodeName,
     id,
     path: `${parentOf(originalPath)}/${volume.metadata.name}`,
@@ -374,7 +380,7 @@ function withRecovery(
  * Chooses the restored volume's name. It reuses the old name if that is free, because nodes that missed the deletion
  * still store the volume under that name.
  */
-function nameFor(entry: NodeEntry, volumes: readonly Volume[]): string {
+function chooseVolumeName(entry: NodeTrashEntry, volumes: readonly Volume[]): string {
   const { name } = entry.volume.metadata;
   const wasDeleted = entry.reason === "deleted" || isSecondaryCopy(entry);
   return wasDeleted && !volumes.some(({ metadata }) => metadata.name === name) ? name : `pvc-${entry.id}`;
@@ -389,7 +395,7 @@ function volumeFor(
   nowMs: number,
 ): RecoverPlan["volume"] {
   const { namespace = "", name } = deletedClaim.claim.metadata;
-  const { metadata, spec } = editable(old);
+  const { metadata, spec } = mutableCopy(old);
   const staleAnnotations = [
     holdAnnotation,
     recoveryAnnotation,
@@ -416,7 +422,7 @@ function volumeFor(
 }
 
 /** Reconstructs the claim from its volume, for a deletion whose API objects were not saved. */
-export function claimFor({ volume }: NodeEntry): Claim {
+export function claimFor({ volume }: NodeTrashEntry): Claim {
   const { claimRef, accessModes, capacity, storageClassName = "", volumeMode } = volume.spec;
   const image = imageVolumeOf(volume);
   const imageVolumeMetadata = image && {

@@ -6,7 +6,7 @@ import type { AnyKind, KubeObject } from "../../../kinds/kind.ts";
 import { isAlreadyExists, StatusError } from "../../../kinds/meta/status_error.ts";
 import { parseJson, stringifyJson } from "../../../lib/json/text.ts";
 import { withoutAllocatedAddresses } from "../../backup/restored_objects.ts";
-import { type KeptObject, keyOf, metadataOf } from "./undeleted_objects.ts";
+import { keyOf, metadataOf, type SavedObject } from "./undeleted_objects.ts";
 
 interface Context {
   readonly client: Client;
@@ -14,7 +14,7 @@ interface Context {
   warn(line: string): Promise<void>;
 }
 
-export function kindOf({ plural, object: { apiVersion, kind } }: KeptObject): AnyKind {
+export function kindOf({ plural, object: { apiVersion, kind } }: SavedObject): AnyKind {
   const [version, group = ""] = String(apiVersion).split("/").reverse();
   const namespaced = !(plural === "namespaces" && group === "");
   // Safe cast: the client needs only these fields, and custom resources have no definition here.
@@ -28,14 +28,14 @@ export function kindOf({ plural, object: { apiVersion, kind } }: KeptObject): An
  */
 export async function createObjects(
   context: Context,
-  objects: readonly KeptObject[],
-  originals: readonly KeptObject[],
+  objects: readonly SavedObject[],
+  originals: readonly SavedObject[],
 ): Promise<boolean> {
   const { client } = context;
   const originalMetadata = new Map(originals.map((each) => [keyOf(each), metadataOf(each.object)]));
   /** Maps each object's old UID to its current UID. */
   const uids = new Map<string, string>();
-  const objectsWithoutOwners: KeptObject[] = [];
+  const objectsWithoutOwners: SavedObject[] = [];
   let isComplete = true;
   for (const each of objects) {
     const name = `${each.plural}/${metadataOf(each.object).name}`;
@@ -72,10 +72,10 @@ export async function createObjects(
 /** Creates the object and returns it, or returns undefined if it already exists. */
 export async function createIfMissing(
   client: Client,
-  keptObject: KeptObject,
-): Promise<KeptObject["object"] | undefined> {
-  const kind = kindOf(keptObject);
-  const send = async (object: KeptObject["object"]) => {
+  savedObject: SavedObject,
+): Promise<SavedObject["object"] | undefined> {
+  const kind = kindOf(savedObject);
+  const send = async (object: SavedObject["object"]) => {
     try {
       // Serialize and parse the object to drop undefined fields, as an HTTP request would.
       return { ...(await client.create(kind, parseJson(stringifyJson(object)) as KubeObject, { restored: true })) };
@@ -85,11 +85,11 @@ export async function createIfMissing(
     }
   };
   try {
-    return await send(keptObject.object);
+    return await send(savedObject.object);
   } catch (error) {
     // Another Service may have taken the cluster IP or node port since. If so, retry with newly allocated ones.
     const isTaken = error instanceof StatusError && error.reason === "Invalid" && /allocated/.test(error.message);
-    if (keptObject.plural !== "services" || !isTaken) throw error;
-    return send({ ...keptObject.object, spec: withoutAllocatedAddresses(keptObject.object.spec) });
+    if (savedObject.plural !== "services" || !isTaken) throw error;
+    return send({ ...savedObject.object, spec: withoutAllocatedAddresses(savedObject.object.spec) });
   }
 }

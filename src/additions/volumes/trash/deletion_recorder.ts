@@ -16,16 +16,16 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { stringifyJson } from "../../../lib/json/text.ts";
 import { KeyedMutex } from "../../../node/csi/keyed_mutex.ts";
 import { volumeOfClaim } from "../../inventory/volume_items.ts";
-import { Expiry } from "./expiry.ts";
+import { ExpiryTracker } from "./expiry.ts";
 import {
-  type KeptContents,
-  type KeptSummary,
-  listKeptRecords,
+  type DeletionContents,
+  type DeletionSummary,
+  listDeletionRecords,
   packContents,
-  removeKeptRecord,
-  saveKeptRecord,
+  removeDeletionRecord,
+  saveDeletionRecord,
 } from "./kept_objects.ts";
-import { claimsIn, type KeptObject, metadataOf, objectsToSave } from "./undeleted_objects.ts";
+import { claimsIn, metadataOf, objectsToSave, type SavedObject } from "./undeleted_objects.ts";
 
 export interface DeletionRecorderOptions {
   /** An API client whose writes succeed only while this server is the leader. */
@@ -43,7 +43,7 @@ const maxDeletions = 200;
 /** If saving the objects keeps failing for this long, the deletion proceeds without them. */
 const retryForMs = 30_000;
 const expireEveryMs = 3_600_000;
-const unsavedResources = new Set([
+const skippedResources = new Set([
   "events",
   "endpointslices",
   "leases",
@@ -54,19 +54,19 @@ const unsavedResources = new Set([
 const idOf = (uid: string) => createHash("sha256").update(uid).digest("hex").slice(0, 10);
 const hasCode = (error: unknown, ...codes: number[]) => error instanceof StatusError && codes.includes(error.code);
 
-type DeletedObjectRef = Pick<KeptSummary, "kind" | "namespace" | "name"> & { readonly uid: string };
-type CollectedObjects = { readonly objects: readonly KeptObject[]; readonly omitted: readonly string[] };
+type DeletedObjectRef = Pick<DeletionSummary, "kind" | "namespace" | "name"> & { readonly uid: string };
+type CollectedObjects = { readonly objects: readonly SavedObject[]; readonly omitted: readonly string[] };
 
 export class DeletionRecorder {
   readonly #options: DeletionRecorderOptions;
-  readonly #expiry: Expiry;
+  readonly #expiry: ExpiryTracker;
   readonly #mutex = new KeyedMutex();
   /** The monotonic time at which saving first failed, by the UID of the namespace or claim. */
   readonly #failingSince = new Map<string, number>();
 
   constructor(options: DeletionRecorderOptions) {
     this.#options = options;
-    this.#expiry = new Expiry(options.clock, options.retentionMs);
+    this.#expiry = new ExpiryTracker(options.clock, options.retentionMs);
   }
 
   /**
@@ -78,7 +78,7 @@ export class DeletionRecorder {
     await this.#save({ kind: "namespace", namespace: name, name, uid }, async (isLastTry) => {
       const omitted: string[] = [];
       const lists = kinds
-        .filter(({ plural }) => !unsavedResources.has(plural))
+        .filter(({ plural }) => !skippedResources.has(plural))
         .map((kind) =>
           this.#listAt(kind, name, resourceVersion).catch((error: unknown) => {
             if (hasCode(error, 404, 405)) return [];
@@ -98,9 +98,9 @@ export class DeletionRecorder {
     if (claim.status.phase !== "Bound") return;
     await this.#save({ kind: "pvc", namespace, name, uid }, async () => {
       const { metadata } = await this.#options.client.get(namespaceKind, { name: namespace });
-      const isKeptWithNamespace = metadata.deletionTimestamp !== undefined;
+      const isSavedWithNamespace = metadata.deletionTimestamp !== undefined;
       const object = { plural: persistentVolumeClaimKind.plural, object: { ...claim } };
-      return { objects: isKeptWithNamespace ? [] : [object], omitted: [] };
+      return { objects: isSavedWithNamespace ? [] : [object], omitted: [] };
     });
   }
 
@@ -110,12 +110,12 @@ export class DeletionRecorder {
     await sleep(clock, 60_000, signal);
     while (!signal.aborted) {
       try {
-        const { summaries, incomplete } = await listKeptRecords(client);
+        const { summaries, incomplete } = await listDeletionRecords(client);
         this.#expiry.retainOnly([...summaries, ...incomplete].map(({ id }) => id));
         for (const { id, deletedAtMs } of summaries)
-          if (this.#expiry.isExpired(id, deletedAtMs)) await removeKeptRecord(client, id);
+          if (this.#expiry.isExpired(id, deletedAtMs)) await removeDeletionRecord(client, id);
         for (const { id, createdAtMs } of incomplete)
-          if (this.#expiry.isExpired(id, createdAtMs)) await removeKeptRecord(client, id);
+          if (this.#expiry.isExpired(id, createdAtMs)) await removeDeletionRecord(client, id);
       } catch (error) {
         log.warn("cannot remove expired objects from the trash", { error: describeError(error) });
       }
@@ -144,14 +144,14 @@ export class DeletionRecorder {
         const deletedAtMs = clock.now();
         const summary = { id, ...subject, deletedAtMs, retentionMs, objectCount: objects.length, claims };
         await this.#mutex.run("save", async () => {
-          const { summaries } = await listKeptRecords(client);
+          const { summaries } = await listDeletionRecords(client);
           // If a previous leader already saved this record, do not overwrite it. That leader still saw all the objects.
           if (summaries.some((each) => each.id === id)) return;
           for (const dropped of recordsToDrop(summaries, packed.length)) {
             log.warn("dropping deleted objects early because too many are kept", { namespace: dropped.namespace });
-            await removeKeptRecord(client, dropped.id);
+            await removeDeletionRecord(client, dropped.id);
           }
-          await saveKeptRecord(client, { ...summary, omitted: [...omitted] }, packed);
+          await saveDeletionRecord(client, { ...summary, omitted: [...omitted] }, packed);
           // `isExpired` is called only for its side effect: the first call for an ID starts the retention timer.
           this.#expiry.isExpired(id, deletedAtMs);
         });
@@ -170,7 +170,7 @@ export class DeletionRecorder {
    * Lists the objects as they were when the namespace was deleted. Some may be gone by now, because `kubectl delete -f`
    * deletes the namespace first and then each object. If that revision was compacted, lists the current objects.
    */
-  async #listAt(kind: AnyKind, namespace: string, resourceVersion: string): Promise<KeptObject[]> {
+  async #listAt(kind: AnyKind, namespace: string, resourceVersion: string): Promise<SavedObject[]> {
     const { client } = this.#options;
     const { items } = await client
       .list(kind, { namespace, resourceVersion, resourceVersionMatch: "Exact" })
@@ -181,7 +181,7 @@ export class DeletionRecorder {
     return items.map((object) => ({ plural: kind.plural, object: { ...object } }));
   }
 
-  async #volumesOf(claims: ReturnType<typeof claimsIn>): Promise<KeptContents["volumes"]> {
+  async #volumesOf(claims: ReturnType<typeof claimsIn>): Promise<DeletionContents["volumes"]> {
     if (claims.length === 0) return [];
     const { items } = await this.#options.client.listAll(persistentVolumeKind);
     return claims.flatMap((claim) => volumeOfClaim(claim, items) ?? []).map((volume) => ({ ...volume }));
@@ -192,7 +192,7 @@ export class DeletionRecorder {
 function trimToSizeLimit({ objects, omitted }: CollectedObjects): CollectedObjects {
   const sized = objects.map((each) => ({ each, bytes: stringifyJson(each.object).length }));
   let total = sized.reduce((sum, { bytes }) => sum + bytes, 0);
-  const dropped = new Set<KeptObject>();
+  const dropped = new Set<SavedObject>();
   for (const { each, bytes } of sized.sort((a, b) => b.bytes - a.bytes)) {
     if (total <= maxDeletionBytes) break;
     if (each.plural === "persistentvolumeclaims" || each.plural === "namespaces") continue;
@@ -214,11 +214,11 @@ function trimToSizeLimit({ objects, omitted }: CollectedObjects): CollectedObjec
  * 2. Records of namespaces without volumes.
  * 3. Records of namespaces with volumes.
  */
-function recordsToDrop(summaries: readonly KeptSummary[], newBytes: number): KeptSummary[] {
-  const rank = ({ kind, claims }: KeptSummary) => (kind === "pvc" ? 0 : claims.length === 0 ? 1 : 2);
+function recordsToDrop(summaries: readonly DeletionSummary[], newBytes: number): DeletionSummary[] {
+  const rank = ({ kind, claims }: DeletionSummary) => (kind === "pvc" ? 0 : claims.length === 0 ? 1 : 2);
   const remaining = summaries.toSorted((a, b) => rank(a) - rank(b));
   const totalBytes = () => remaining.reduce((sum, { bytes }) => sum + bytes, newBytes);
-  const dropped: KeptSummary[] = [];
+  const dropped: DeletionSummary[] = [];
   while (remaining.length >= maxDeletions) dropped.push(...remaining.splice(0, 1));
   while (remaining.length > 0 && totalBytes() > maxTotalBytes) {
     // Small records free almost nothing, so they are not dropped to make space for a large one.

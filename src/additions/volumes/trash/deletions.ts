@@ -10,11 +10,11 @@ import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import type { KeepReason } from "../../inventory/gate.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { dataKeyOf, holderStateOf, isSecondaryCopy, replacementInfoOf, whyKeepEntry } from "./keep.ts";
-import { type KeptSummary, listKeptRecords, removeKeptRecord } from "./kept_objects.ts";
+import { type DeletionSummary, listDeletionRecords, removeDeletionRecord } from "./kept_objects.ts";
 import { listTrash, purgeFromTrash, type TrashListing } from "./operations.ts";
 import { separateDeletions } from "./repeated_deletions.ts";
 
-export type NodeEntry = TrashListing["entries"][number] & {
+export type NodeTrashEntry = TrashListing["entries"][number] & {
   readonly nodeName: string;
   /**
    * Replaces the claim's UID as the key that groups this entry with the others of its deletion. A cluster restore can
@@ -40,12 +40,12 @@ export interface Deletion {
   /** An ID shared by the volumes and paths that one operation, such as a restore, replaced together. */
   readonly group: string | undefined;
   /** A summary of the saved API objects. Undefined if the trash has only data. */
-  readonly kept: KeptSummary | undefined;
+  readonly recordSummary: DeletionSummary | undefined;
   /**
    * The trash entries that contain the data. A replicated volume has an entry on its primary node (the "holder"), and
    * one on each other node that had copies or snapshots of it.
    */
-  readonly entries: readonly NodeEntry[];
+  readonly entries: readonly NodeTrashEntry[];
 }
 
 export interface TrashContents {
@@ -56,22 +56,22 @@ export interface TrashContents {
   /** The nodes that run an older Wherry release. On these nodes, no trash entry is exempt from expiry. */
   readonly outdatedNodes: ReadonlySet<string>;
   /** The error of each node that did not respond. */
-  readonly unreachable: ReadonlyMap<string, string>;
+  readonly unreachableNodes: ReadonlyMap<string, string>;
 }
 
 /** Lists the deletions. A node that has not responded when `signal` is aborted counts as unreachable. */
 export async function listDeletions(
-  { client, caller }: VolumeCluster,
+  { client, nodeRpc }: VolumeCluster,
   withSizes = false,
   signal?: AbortSignal,
 ): Promise<TrashContents> {
-  const [{ summaries }, nodes] = await Promise.all([listKeptRecords(client), client.listAll(nodeKind)]);
+  const [{ summaries }, nodes] = await Promise.all([listDeletionRecords(client), client.listAll(nodeKind)]);
   const retentionMsByNode = new Map<string, number>();
-  const unreachable = new Map<string, string>();
+  const unreachableNodes = new Map<string, string>();
   const outdatedNodes = new Set<string>();
   const listings = nodes.items.map(async ({ metadata: { name: nodeName } }) => {
     try {
-      const listing = await caller.call(nodeName, listTrash, { sizes: withSizes }, signal && { signal });
+      const listing = await nodeRpc.call(nodeName, listTrash, { sizes: withSizes }, signal && { signal });
       retentionMsByNode.set(nodeName, listing.retentionMs);
       if (!listing.keepsData) outdatedNodes.add(nodeName);
       return listing.entries.map((entry) => ({ ...entry, nodeName }));
@@ -81,12 +81,12 @@ export async function listDeletions(
       if (error instanceof StatusError && error.code === 501) {
         retentionMsByNode.set(nodeName, 0);
         outdatedNodes.add(nodeName);
-      } else unreachable.set(nodeName, describeError(error));
+      } else unreachableNodes.set(nodeName, describeError(error));
       return [];
     }
   });
   const listedEntries = separateDeletions((await Promise.all(listings)).flat(), summaries);
-  const entries = listedEntries.map((entry): NodeEntry => {
+  const entries = listedEntries.map((entry): NodeTrashEntry => {
     const holder = replicaRecordOf(entry.volume)?.holder ?? "";
     const holderEntries = retentionMsByNode.has(holder)
       ? listedEntries.filter(({ nodeName }) => nodeName === holder)
@@ -98,23 +98,23 @@ export async function listDeletions(
     entries.toSorted((a, b) => Number(isSecondaryCopy(a)) - Number(isSecondaryCopy(b))),
     dataKeyOf,
   );
-  const expiryOf = ({ trashedAtMs, nodeName }: NodeEntry) => trashedAtMs + (retentionMsByNode.get(nodeName) ?? 0);
-  const entryFields = (ownEntries: readonly NodeEntry[]) => ({
+  const expiryOf = ({ trashedAtMs, nodeName }: NodeTrashEntry) => trashedAtMs + (retentionMsByNode.get(nodeName) ?? 0);
+  const entryFields = (ownEntries: readonly NodeTrashEntry[]) => ({
     entries: ownEntries,
     keptBecause: ownEntries.find(({ keptBecause }) => keptBecause)?.keptBecause,
     group: ownEntries.map((entry) => replacementInfoOf(entry).group).find((group) => group !== undefined),
   });
-  const deletionsWithObjects = summaries.map((kept): Deletion => {
-    const { id, kind, namespace, name, deletedAtMs, claims } = kept;
+  const deletionsWithObjects = summaries.map((recordSummary): Deletion => {
+    const { id, kind, namespace, name, deletedAtMs, claims } = recordSummary;
     const ownEntries = [
       ...new Set([...claims.flatMap(({ uid }) => byKey.get(uid) ?? []), ...entries.filter((each) => each.id === id)]),
     ];
     const expiresAtMs = Math.min(
-      deletedAtMs + kept.retentionMs,
+      deletedAtMs + recordSummary.retentionMs,
       ...ownEntries.filter((each) => !isSecondaryCopy(each)).map(expiryOf),
     );
-    const { group = kept.group, ...data } = entryFields(ownEntries);
-    return { id, kind, namespace, name, reason: "deleted", deletedAtMs, expiresAtMs, kept, group, ...data };
+    const { group = recordSummary.group, ...data } = entryFields(ownEntries);
+    return { id, kind, namespace, name, reason: "deleted", deletedAtMs, expiresAtMs, recordSummary, group, ...data };
   });
   const entriesWithObjects = new Set(deletionsWithObjects.flatMap((deletion) => deletion.entries));
   const dataOnlyDeletions = [...byKey.values()].flatMap((all): Deletion[] => {
@@ -123,10 +123,19 @@ export async function listDeletions(
     if (entry === undefined) return [];
     const times = { deletedAtMs: entry.trashedAtMs, expiresAtMs: expiryOf(entry) };
     const reason = isSecondaryCopy(entry) ? "deleted" : entry.reason;
-    return [{ id: entry.id, ...subjectOf(entry), reason, ...times, kept: undefined, ...entryFields(dataOnlyEntries) }];
+    return [
+      {
+        id: entry.id,
+        ...subjectOf(entry),
+        reason,
+        ...times,
+        recordSummary: undefined,
+        ...entryFields(dataOnlyEntries),
+      },
+    ];
   });
   const deletions = [...deletionsWithObjects, ...dataOnlyDeletions].sort((a, b) => b.deletedAtMs - a.deletedAtMs);
-  return { deletions: deletions.map(ungroupIfRepeated), retentionMsByNode, outdatedNodes, unreachable };
+  return { deletions: deletions.map(ungroupIfRepeated), retentionMsByNode, outdatedNodes, unreachableNodes };
 }
 
 /**
@@ -141,7 +150,7 @@ function ungroupIfRepeated(deletion: Deletion, index: number, all: readonly Dele
   return group !== undefined && all.findLastIndex(isSameMember) > index ? { ...deletion, group: undefined } : deletion;
 }
 
-function subjectOf({ volume, hostPath, originalPath }: NodeEntry): Pick<Deletion, "kind" | "namespace" | "name"> {
+function subjectOf({ volume, hostPath, originalPath }: NodeTrashEntry): Pick<Deletion, "kind" | "namespace" | "name"> {
   if (hostPath !== undefined)
     return { kind: "path", namespace: hostPath.namespace, name: hostPath.path ?? originalPath };
   const { namespace = "", name = volume.metadata.name } = volume.spec.claimRef ?? {};
@@ -149,20 +158,23 @@ function subjectOf({ volume, hostPath, originalPath }: NodeEntry): Pick<Deletion
 }
 
 /** Returns one trash entry for each volume. For a replicated volume, it prefers the node that served the volume. */
-export function volumesIn({ entries }: Pick<Deletion, "entries">): NodeEntry[] {
+export function oneEntryPerVolume({ entries }: Pick<Deletion, "entries">): NodeTrashEntry[] {
   return [...Map.groupBy(entries, dataKeyOf).values()].flatMap((ownEntries) => ownEntries.slice(0, 1));
 }
 
 /** Whether the primary data (as opposed to a replica) of any deleted claim is missing from the trash entries. */
-export const lacksData = ({ kept, entries }: Deletion): boolean =>
-  entries.filter((entry) => !isSecondaryCopy(entry)).length < (kept?.claims.length ?? 1);
+export const lacksData = ({ recordSummary, entries }: Deletion): boolean =>
+  entries.filter((entry) => !isSecondaryCopy(entry)).length < (recordSummary?.claims.length ?? 1);
 
 /** Returns the command that undoes the deletion. */
 export const undeleteCommand = ({ kind, namespace, name, id }: Deletion): string =>
   `wherry undelete ${kind} ${name}${kind === "namespace" ? "" : ` -n ${namespace}`} --id ${id}`;
 
 /** Permanently removes a deletion's data, and then its objects, so that an interrupted purge can be repeated. */
-export async function purgeDeletion({ client, caller }: VolumeCluster, { entries, kept }: Deletion): Promise<void> {
-  for (const { nodeName, id } of entries) await caller.call(nodeName, purgeFromTrash, { id });
-  if (kept !== undefined) await removeKeptRecord(client, kept.id);
+export async function purgeDeletion(
+  { client, nodeRpc }: VolumeCluster,
+  { entries, recordSummary }: Deletion,
+): Promise<void> {
+  for (const { nodeName, id } of entries) await nodeRpc.call(nodeName, purgeFromTrash, { id });
+  if (recordSummary !== undefined) await removeDeletionRecord(client, recordSummary.id);
 }

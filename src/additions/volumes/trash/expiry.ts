@@ -7,7 +7,7 @@ import type { Clock } from "../../../env/clock.ts";
  */
 const graceMs = 12 * 3_600_000;
 
-export class Expiry {
+export class ExpiryTracker {
   readonly #clock: Clock;
   readonly #retentionMs: number;
   readonly #firstSeen = new Map<string, { readonly monotonicMs: number; readonly remainingMs: number }>();

@@ -50,7 +50,7 @@ describe.skipIf(!canRun)("the trash on a full ext4 disk (needs root)", () => {
     rmSync(directory, { recursive: true });
   });
 
-  function volume(name: string, reason: TrashItem["reason"] = "deleted"): TrashItem {
+  function createVolume(name: string, reason: TrashItem["reason"] = "deleted"): TrashItem {
     const path = join(dataDir, "storage", name);
     mkdirSync(path, { recursive: true });
     writeFileSync(join(path, "file"), name.repeat(200_000));
@@ -66,29 +66,29 @@ describe.skipIf(!canRun)("the trash on a full ext4 disk (needs root)", () => {
     expect(() => mkdirSync(join(dataDir, "another"))).toThrow("ENOSPC");
   }
 
-  const names = async () => (await trash.list()).map((entry) => entry.volume.metadata.name);
+  const namesInTrash = async () => (await trash.list()).map((entry) => entry.volume.metadata.name);
 
   test("purges only its oldest entry to make room for a deleted volume", async () => {
-    const [old, recent, last] = [volume("old"), volume("recent"), volume("last")];
+    const [old, recent, last] = [createVolume("old"), createVolume("recent"), createVolume("last")];
     await trash.put(old);
     await trash.put(recent);
     fillDisk();
     const entry = await trash.put(last);
-    expect(await names()).toEqual(["recent", "last"]);
+    expect(await namesInTrash()).toEqual(["recent", "last"]);
     await trash.recover(entry?.id ?? "", last.path);
     expect(readFileSync(join(last.path, "file"), "utf8")).toBe("last".repeat(200_000));
   });
 
   test("deletes a volume permanently, with a warning, if there is nothing to purge", async () => {
-    const onlyVolume = volume("only");
+    const onlyVolume = createVolume("only");
     fillDisk();
     expect(await trash.put(onlyVolume)).toBeUndefined();
     expect(existsSync(onlyVolume.path)).toBe(false);
     expect(warnings).toEqual([expect.stringContaining("too full")]);
   });
 
-  test("refuses to trash data that a restore would replace, but can still undelete", async () => {
-    const [deleted, replaced] = [volume("deleted"), volume("replaced", "restored")];
+  test("fails with ENOSPC instead of deleting data that a restore replaces, and can still recover an entry", async () => {
+    const [deleted, replaced] = [createVolume("deleted"), createVolume("replaced", "restored")];
     const entry = await trash.put(deleted);
     fillDisk();
     await expect(trash.put(replaced)).rejects.toMatchObject({ code: "ENOSPC" });

@@ -9,8 +9,8 @@ import { isBoundTo } from "../../inventory/volume_items.ts";
 import { type Workload, workloadsOf } from "../../inventory/workloads.ts";
 import { type ImageVolume, imageVolumeOf, isSameService } from "../../wherry_api/storage/image_volumes.ts";
 import { type ClaimState, createdAtMsOf, type DeletedClaim, hasDataOf, type Volume } from "./claim_plan.ts";
-import { type Deletion, volumesIn } from "./deletions.ts";
-import { originOf, usedWithOf } from "./marks.ts";
+import { type Deletion, oneEntryPerVolume } from "./deletions.ts";
+import { claimsUsedWith, originOf } from "./marks.ts";
 
 /** The current state of one namespace. */
 export interface NamespaceState {
@@ -84,7 +84,9 @@ function successorsOf({ oldVolume, deletion }: DeletedClaim, { items, workloads 
   const samePathVolumes = items.filter(
     ({ kind, volume }) => kind === "image-volume" && isSamePath(imageVolumeInfoOf(volume), image),
   );
-  const podCount = workloads.filter(({ service, pod }) => pod !== undefined && isSameService(service, image)).length;
+  const podCount = workloads.filter(
+    ({ composeService, pod }) => pod !== undefined && isSameService(composeService, image),
+  ).length;
   /** Whether the volume belongs to another replica, and was in use at the same time as the deleted volume. */
   const isOfConcurrentReplica = ({ volume }: Item) =>
     volume !== undefined &&
@@ -139,12 +141,12 @@ export function planGroup(
   const trashed = deletions
     .filter(({ kind }) => kind !== "path")
     .flatMap((deletion) =>
-      [...volumesIn(deletion).map(({ volume }) => volume), ...retainedVolumes(deletion, input)].map(
+      [...oneEntryPerVolume(deletion).map(({ volume }) => volume), ...retainedVolumes(deletion, input)].map(
         (volume): TrashedVolume => ({ deletion, name: volume.spec.claimRef?.name ?? "", volume }),
       ),
     )
     .filter(({ name }) => name !== "" && !states.some(({ claim }) => claim.metadata.name === name));
-  const membersUsedBy = (consumers: readonly Workload[]) => {
+  const otherItemsUsedBy = (consumers: readonly Workload[]) => {
     const names = new Set(consumers.map(({ name }) => name));
     const used = items.filter((item) => isGroupMember(item) && item.workloads.some(({ name }) => names.has(name)));
     return items.filter(
@@ -156,39 +158,44 @@ export function planGroup(
   const lostClaimNames = new Set<string>();
   const possiblyRelatedNames = new Set<string>();
   const mismatchedItems = new Set(
-    membersUsedBy(items.filter((item) => !item.volume && isBeingRestored(item)).flatMap((item) => item.workloads)),
+    otherItemsUsedBy(items.filter((item) => !item.volume && isBeingRestored(item)).flatMap((item) => item.workloads)),
   );
 
   for (const state of states) {
     const { claim, oldVolume, currentVolume, deletion } = state;
     const image = imageVolumeInfoOf(oldVolume);
     const consumers = workloads.filter(
-      ({ claims, service }) => claims.includes(claim.metadata.name) || (image && isSameService(service, image)),
+      ({ claims, composeService }) =>
+        claims.includes(claim.metadata.name) || (image && isSameService(composeService, image)),
     );
     const timeApartMs = (other: TrashedVolume) => Math.abs(other.deletion.deletedAtMs - deletion.deletedAtMs);
     const trashedNearestInTime = trashed.toSorted((a, b) => timeApartMs(a) - timeApartMs(b));
     const successor = currentVolume && !hasDataOf(currentVolume, state) ? currentVolume : undefined;
-    const isOfSameInstant = (other: TrashedVolume, otherSuccessor: Volume | undefined) => {
+    const hasDataFromSameTime = (other: TrashedVolume, otherSuccessor: Volume | undefined) => {
       if (other.deletion.reason !== deletion.reason || other.deletion.group !== deletion.group) return false;
       if (timeApartMs(other) <= sameDeletionWindowMs) return true;
       const [firstDeletionMs, lastDeletionMs] = [deletion.deletedAtMs, other.deletion.deletedAtMs].sort(
         (a, b) => a - b,
       ) as [number, number];
-      const next = deletion.deletedAtMs === firstDeletionMs ? successor : otherSuccessor;
+      const successorOfFirstDeleted = deletion.deletedAtMs === firstDeletionMs ? successor : otherSuccessor;
       // Volumes that were deleted at different times still have matching data if no pod wrote in between. That holds if
       // both existed at the first deletion, and the first volume was not re-created before the second deletion.
       const didCoexist = Math.max(createdAtMsOf(oldVolume), createdAtMsOf(other.volume)) <= firstDeletionMs;
-      return didCoexist && (next === undefined || createdAtMsOf(next) >= lastDeletionMs - sameDeletionWindowMs);
+      return (
+        didCoexist &&
+        (successorOfFirstDeleted === undefined ||
+          createdAtMsOf(successorOfFirstDeleted) >= lastDeletionMs - sameDeletionWindowMs)
+      );
     };
 
-    for (const item of membersUsedBy(consumers)) {
+    for (const item of otherItemsUsedBy(consumers)) {
       const { volume } = item;
       const itemImage = imageVolumeInfoOf(volume);
       const relatedClaim = trashedNearestInTime.find(
         (each) =>
           (itemImage
             ? isSamePath(imageVolumeInfoOf(each.volume), itemImage)
-            : each.name === item.claim?.metadata.name) && isOfSameInstant(each, volume),
+            : each.name === item.claim?.metadata.name) && hasDataFromSameTime(each, volume),
       );
       if (relatedClaim !== undefined) additionalClaims.add(relatedClaim);
       else if (successor !== undefined || (volume !== undefined && isFromAnotherTime(volume, state)))
@@ -196,12 +203,12 @@ export function planGroup(
     }
     // If no workload uses the claim any more, fall back to the annotation that lists the claims mounted together with
     // it.
-    const annotatedClaimNames = consumers.length === 0 ? oldVolume && usedWithOf(oldVolume) : undefined;
+    const annotatedClaimNames = consumers.length === 0 ? oldVolume && claimsUsedWith(oldVolume) : undefined;
     for (const name of annotatedClaimNames ?? []) {
       if (states.some((each) => each.claim.metadata.name === name)) continue;
       const item = items.find((each) => each.claim?.metadata.name === name);
       const relatedClaim = trashedNearestInTime.find(
-        (each) => each.name === name && isOfSameInstant(each, item?.volume),
+        (each) => each.name === name && hasDataFromSameTime(each, item?.volume),
       );
       if (relatedClaim !== undefined) additionalClaims.add(relatedClaim);
       else if (item?.volume === undefined) lostClaimNames.add(name);
@@ -210,7 +217,7 @@ export function planGroup(
     }
     for (const each of trashedNearestInTime) {
       const trashedImage = imageVolumeInfoOf(each.volume);
-      if (!isOfSameInstant(each, undefined) || input.claims?.some(({ metadata }) => metadata.name === each.name))
+      if (!hasDataFromSameTime(each, undefined) || input.claims?.some(({ metadata }) => metadata.name === each.name))
         continue;
       if (consumers.length === 0 && annotatedClaimNames === undefined && timeApartMs(each) <= sameDeletionWindowMs)
         possiblyRelatedNames.add(each.name);
@@ -227,7 +234,7 @@ export function planGroup(
         ...additionalClaims,
         ...states.map((deleted) => ({ volume: deleted.oldVolume })),
       ].some(({ volume }) => isSamePath(imageVolumeInfoOf(volume), trashedImage));
-      if (!pathHasVolume && consumers.some(({ service }) => isSameService(service, trashedImage)))
+      if (!pathHasVolume && consumers.some(({ composeService }) => isSameService(composeService, trashedImage)))
         additionalClaims.add(each);
     }
   }
@@ -243,12 +250,12 @@ export function planGroup(
 /**
  * Returns the deletion's volumes with the Retain policy. Their data was not moved, so the trash has only their claims.
  */
-function retainedVolumes({ kept }: Deletion, { volumes = [] }: InventoryInput): Volume[] {
+function retainedVolumes({ recordSummary }: Deletion, { volumes = [] }: InventoryInput): Volume[] {
   return volumes.filter(
     ({ spec: { claimRef, persistentVolumeReclaimPolicy }, status }) =>
       persistentVolumeReclaimPolicy === "Retain" &&
       status.phase === "Released" &&
-      kept?.claims.some(({ uid }) => uid === claimRef?.uid),
+      recordSummary?.claims.some(({ uid }) => uid === claimRef?.uid),
   );
 }
 

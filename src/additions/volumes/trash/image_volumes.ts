@@ -20,7 +20,7 @@ interface Options {
 }
 
 /** Registers Docker volumes with the trash. Returns an idempotent function that moves a volume's data to the trash. */
-export function imageVolumeTrash({ trash, docker, disk, directories }: Options) {
+export function setUpImageVolumeTrash({ trash, docker, disk, directories }: Options) {
   trash.registerStorage(dockerStorage, {
     remove: (path) => directories.remove(path),
     prepareRecovery: ({ originalPath }) => disk.makeDirectory(parentOf(originalPath)),

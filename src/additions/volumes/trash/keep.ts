@@ -6,7 +6,7 @@
  */
 import { type KeepReason, type PlannedDeletion, whyKeep } from "../../inventory/gate.ts";
 import { backupStatusOf } from "../../wherry_api/storage/volume_backup.ts";
-import { replacedOf } from "./marks.ts";
+import { replacedAnnotationOf } from "./marks.ts";
 import { poolStorage, type TrashEntry } from "./trash.ts";
 
 export interface EntryState {
@@ -49,7 +49,7 @@ export const releasedAtMsOf = ({ volume: { status } }: TrashEntry): number | und
   (status?.phase === "Released" && Date.parse(status.lastPhaseTransitionTime ?? "")) || undefined;
 
 /** Whether the entries may come from the same deletion of a claim. Returns true if either time is unknown. */
-export function mayShareDeletion(a: TrashEntry, b: TrashEntry): boolean {
+export function mayBeFromSameDeletion(a: TrashEntry, b: TrashEntry): boolean {
   const [first, second] = [releasedAtMsOf(a), releasedAtMsOf(b)];
   return first === undefined || second === undefined || Math.abs(first - second) < sameDeletionWindowMs;
 }
@@ -58,7 +58,9 @@ export function mayShareDeletion(a: TrashEntry, b: TrashEntry): boolean {
 export function holderStateOf(secondaryCopy: TrashEntry, holderTrash: readonly TrashEntry[] | undefined): HolderState {
   if (holderTrash === undefined) return "lost";
   const isPrimaryData = (each: TrashEntry) =>
-    !isSecondaryCopy(each) && dataKeyOf(each) === dataKeyOf(secondaryCopy) && mayShareDeletion(each, secondaryCopy);
+    !isSecondaryCopy(each) &&
+    dataKeyOf(each) === dataKeyOf(secondaryCopy) &&
+    mayBeFromSameDeletion(each, secondaryCopy);
   return holderTrash.some(isPrimaryData) ? "has the data" : "responds";
 }
 
@@ -68,12 +70,14 @@ export function holderStateOf(secondaryCopy: TrashEntry, holderTrash: readonly T
  * produces an ordinary "deleted" entry, so it stores the two fields in an annotation on the volume.
  */
 export function replacementInfoOf(entry: TrashEntry): Pick<TrashEntry, "replacement" | "group"> {
-  return (entry.reason === "deleted" || isSecondaryCopy(entry) ? replacedOf(entry.volume) : undefined) ?? entry;
+  return (
+    (entry.reason === "deleted" || isSecondaryCopy(entry) ? replacedAnnotationOf(entry.volume) : undefined) ?? entry
+  );
 }
 
 /**
- * Builds the input for `whyKeep`, which decides whether the entry (the `target`) may be purged. `isReleased` is
- * unrelated to the PV phase: it means that the user chose to delete the data, so even its last copy may be purged.
+ * Builds the input for `whyKeep`, which decides whether the entry (the `target`) may be purged. `isDeletionRequested`
+ * is unrelated to the PV phase: it means that the user chose to delete the data, so even its last copy may be purged.
  */
 function plannedDeletionOf(entry: TrashEntry, { isEmpty, holder }: EntryState): PlannedDeletion {
   const target = { timeMs: entry.trashedAtMs, isGood: true };
@@ -91,12 +95,12 @@ function plannedDeletionOf(entry: TrashEntry, { isEmpty, holder }: EntryState): 
   // by an older Wherry release. Keep the entry, because it may have writes that the new data lacks.
   if (entry.pool?.hasKeptData || (entry.reason !== "deleted" && !isSecondaryCopy(entry)))
     return replacedBy(target.timeMs, false);
-  if (!isSecondaryCopy(entry)) return { target, remainingCopies: [], isReleased: true };
+  if (!isSecondaryCopy(entry)) return { target, remainingCopies: [], isDeletionRequested: true };
   const hasNoSnapshots = entry.pool?.snapshot === undefined;
   return {
     target,
     remainingCopies: holder === "has the data" && hasNoSnapshots ? [target] : [],
-    isReleased: holder !== "lost",
+    isDeletionRequested: holder !== "lost",
   };
 }
 
@@ -112,6 +116,6 @@ export function whyKeepEntry(entry: TrashEntry, entryState: EntryState): KeepRea
 export function purgeRank(entry: TrashEntry, entryState: EntryState): number | undefined {
   const deletion = plannedDeletionOf(entry, entryState);
   if (whyKeep(deletion) !== undefined) return undefined;
-  if (whyKeep({ ...deletion, isReleased: false }) === undefined) return 0;
+  if (whyKeep({ ...deletion, isDeletionRequested: false }) === undefined) return 0;
   return backupStatusOf(entry.volume)?.lastGood === undefined ? 2 : 1;
 }

@@ -14,7 +14,7 @@ import { parseJson, stringifyJson } from "../../../lib/json/text.ts";
 const namespace = "kube-system";
 const secretType = "wherry.io/deleted";
 const idLabel = "wherry.io/deletion";
-const partBytes = 512 * 1024;
+const maxBytesPerSecret = 512 * 1024;
 
 const Summary = z.object({
   version: z.literal(1),
@@ -41,7 +41,7 @@ const Summary = z.object({
   parts: z.number(),
   bytes: z.number(),
 });
-export type KeptSummary = z.infer<typeof Summary>;
+export type DeletionSummary = z.infer<typeof Summary>;
 
 const AnyObject = z.record(z.string(), z.unknown());
 const Contents = z.object({
@@ -49,12 +49,12 @@ const Contents = z.object({
   /** The PersistentVolumes of the claims. */
   volumes: z.array(AnyObject),
 });
-export type KeptContents = z.infer<typeof Contents>;
+export type DeletionContents = z.infer<typeof Contents>;
 
 const secretName = (id: string, part: number) => `deleted-${id}${part === 0 ? "" : `-${part}`}`;
 const base64 = (bytes: Uint8Array | string) => Buffer.from(bytes).toString("base64");
 
-export function packContents(contents: KeptContents): Uint8Array {
+export function packContents(contents: DeletionContents): Uint8Array {
   return gzipSync(stringifyJson(contents), { level: 1 });
 }
 
@@ -62,15 +62,15 @@ export function packContents(contents: KeptContents): Uint8Array {
  * Saves a record as one or more Secrets. The first Secret contains the summary and is written last, so a record with a
  * summary is complete.
  */
-export async function saveKeptRecord(
+export async function saveDeletionRecord(
   client: Client,
-  summaryFields: Omit<KeptSummary, "version" | "parts" | "bytes">,
+  summaryFields: Omit<DeletionSummary, "version" | "parts" | "bytes">,
   packed: Uint8Array,
 ): Promise<void> {
-  const parts = Math.ceil(packed.length / partBytes);
-  const summary: KeptSummary = { version: 1, ...summaryFields, parts, bytes: packed.length };
+  const parts = Math.ceil(packed.length / maxBytesPerSecret);
+  const summary: DeletionSummary = { version: 1, ...summaryFields, parts, bytes: packed.length };
   for (let part = parts - 1; part >= 0; part--) {
-    const contents = base64(packed.subarray(part * partBytes, (part + 1) * partBytes));
+    const contents = base64(packed.subarray(part * maxBytesPerSecret, (part + 1) * maxBytesPerSecret));
     const secret: Secret = {
       metadata: { namespace, name: secretName(summaryFields.id, part), labels: { [idLabel]: summaryFields.id } },
       type: secretType,
@@ -83,7 +83,7 @@ export async function saveKeptRecord(
   }
 }
 
-function summaryOf({ data }: Observed<Secret>): KeptSummary[] {
+function summaryOf({ data }: Observed<Secret>): DeletionSummary[] {
   try {
     return [Summary.parse(JSON.parse(Buffer.from(data?.summary ?? "", "base64").toString()))];
   } catch {
@@ -91,14 +91,14 @@ function summaryOf({ data }: Observed<Secret>): KeptSummary[] {
   }
 }
 
-export interface KeptListing {
+export interface DeletionRecordListing {
   /** Oldest first. */
-  readonly summaries: readonly KeptSummary[];
+  readonly summaries: readonly DeletionSummary[];
   /** Records without a summary, which an interrupted save or removal left behind. */
   readonly incomplete: readonly { readonly id: string; readonly createdAtMs: number }[];
 }
 
-export async function listKeptRecords(client: Client): Promise<KeptListing> {
+export async function listDeletionRecords(client: Client): Promise<DeletionRecordListing> {
   const { items } = await client.listAll(secretKind, { namespace, labelSelector: idLabel }, 20);
   const records = Map.groupBy(
     items.filter(({ type }) => type === secretType),
@@ -115,7 +115,7 @@ export async function listKeptRecords(client: Client): Promise<KeptListing> {
   };
 }
 
-export async function readKeptRecord(client: Client, { id, parts }: KeptSummary): Promise<KeptContents> {
+export async function readDeletionRecord(client: Client, { id, parts }: DeletionSummary): Promise<DeletionContents> {
   const chunks: Uint8Array[] = [];
   const corruptionError = (cause: unknown) =>
     new Error(`the objects of deletion ${id} are incomplete or corrupt: restore them from a backup`, { cause });
@@ -136,6 +136,6 @@ export async function readKeptRecord(client: Client, { id, parts }: KeptSummary)
  * Deletes a record. The Secret with the summary sorts first and is deleted first, so a partly deleted record counts as
  * incomplete.
  */
-export function removeKeptRecord(client: Client, id: string): Promise<void> {
+export function removeDeletionRecord(client: Client, id: string): Promise<void> {
   return client.deleteCollection(secretKind, { namespace, labelSelector: `${idLabel}=${id}` });
 }

@@ -41,8 +41,8 @@ export type Origin = z.infer<typeof Origin>;
  */
 export const replacedAnnotation = "wherry.io/replaced";
 /** `replacement` describes the data that takes the volume's place, and `group` is the ID of the undelete. */
-const Replaced = z.object({ replacement: Replacement, group: z.string() });
-export type Replaced = z.infer<typeof Replaced>;
+const ReplacementInfo = z.object({ replacement: Replacement, group: z.string() });
+export type ReplacementInfo = z.infer<typeof ReplacementInfo>;
 
 const annotationReader =
   <T>(annotation: string, schema: z.ZodType<T>) =>
@@ -56,6 +56,6 @@ const annotationReader =
   };
 
 export const recoveryOf = annotationReader(recoveryAnnotation, Recovery);
-export const usedWithOf = annotationReader(usedWithAnnotation, z.array(z.string()));
+export const claimsUsedWith = annotationReader(usedWithAnnotation, z.array(z.string()));
 export const originOf = annotationReader(originAnnotation, Origin);
-export const replacedOf = annotationReader(replacedAnnotation, Replaced);
+export const replacedAnnotationOf = annotationReader(replacedAnnotation, ReplacementInfo);

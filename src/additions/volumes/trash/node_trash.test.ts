@@ -55,7 +55,7 @@ async function setUp({ clock, random, log, signal }: Simulation, retentionMs = 7
   return { clock, complete, files, directories, disk, diskStats, start, put, names };
 }
 
-test("data expires after the retention period, even if the clock jumps forward", () =>
+test("data is kept for the full retention period, even if the wall clock jumps forward", () =>
   simulate(1, async (sim) => {
     const { clock, files, start, put, names } = await setUp(sim, dayMs);
     const trash = start();
@@ -105,7 +105,7 @@ test("disk pressure does not purge data once the claim is restored", () =>
     expect(await names(trash)).toEqual(["a"]);
   }));
 
-test("a wrong clock at startup purges nothing if it is corrected within 12 hours", () =>
+test("nothing is purged if the clock is wrong at startup but is corrected within 12 hours", () =>
   simulate(1, async (sim) => {
     const { clock, start, put, names } = await setUp(sim);
     await put(start(), "a");
@@ -117,7 +117,7 @@ test("a wrong clock at startup purges nothing if it is corrected within 12 hours
     expect(await names(trash)).toEqual(["a"]);
   }));
 
-test("purges only as many of the oldest entries as a nearly full disk needs", () =>
+test("on a full disk, purges the oldest entries first and stops once there is enough space", () =>
   simulate(1, async (sim) => {
     const { clock, diskStats, start, put, names } = await setUp(sim);
     const trash = start();

@@ -21,7 +21,7 @@ import type { StorageDirectories } from "../../../node/local_path/storage_direct
 import type { DiskStats } from "../../../node/metrics/disk_stats.ts";
 import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import { parentOf } from "../paths.ts";
-import { Expiry } from "./expiry.ts";
+import { ExpiryTracker } from "./expiry.ts";
 import {
   dataKeyOf,
   type EntryState,
@@ -84,13 +84,13 @@ export class NodeTrash implements Trash {
   readonly #storages = new Map<string, TrashStorage>();
   /** The lock keys are entry IDs, and "index" for the index file. */
   readonly #mutex = new KeyedMutex();
-  readonly #expiry: Expiry;
+  readonly #expiry: ExpiryTracker;
   /** Aborted by `put` to wake the `run` loop, which sleeps much longer while the trash is empty. */
   #wakeUp = new AbortController();
 
   constructor(options: NodeTrashOptions) {
     this.#options = options;
-    this.#expiry = new Expiry(options.clock, options.retentionMs);
+    this.#expiry = new ExpiryTracker(options.clock, options.retentionMs);
   }
 
   get retentionMs(): number {
@@ -274,7 +274,7 @@ export class NodeTrash implements Trash {
     if (isRestored === undefined) return "unknown";
     if (!isRestored) return "unchanged";
     log.warn(`the trash has later data of a restored claim; see "wherry undelete --list"`, { path: entry.path });
-    await this.#logFailure(() => this.markRestored(dataKeyOf(entry)));
+    await this.#runAndLogErrors(() => this.markRestored(dataKeyOf(entry)));
     return "restored";
   }
 
@@ -298,13 +298,13 @@ export class NodeTrash implements Trash {
    */
   async reclaimDiskSpace(threshold: Threshold): Promise<void> {
     if (conditionOf(threshold.signal) !== "DiskPressure") return;
-    await this.#logFailure(async () => {
+    await this.#runAndLogErrors(async () => {
       const lowOnSpace: TrashEntry[] = [];
       for (const entry of await this.#records())
-        if (!(await this.#exists(entry.path))) await this.#logFailure(() => this.#purge(entry, "leftover"));
+        if (!(await this.#exists(entry.path))) await this.#runAndLogErrors(() => this.#purge(entry, "leftover"));
         else if (await this.#isLowOnSpace(entry, [threshold])) lowOnSpace.push(entry);
       for (const { entry, purge } of await this.#purgeCandidates(lowOnSpace))
-        if (await this.#isLowOnSpace(entry, [threshold])) await this.#logFailure(purge);
+        if (await this.#isLowOnSpace(entry, [threshold])) await this.#runAndLogErrors(purge);
     });
   }
 
@@ -340,7 +340,7 @@ export class NodeTrash implements Trash {
     while (!signal.aborted) {
       this.#wakeUp = new AbortController();
       let isEmpty = false;
-      await this.#logFailure(async () => {
+      await this.#runAndLogErrors(async () => {
         const records = await this.#records();
         isEmpty = records.length === 0;
         this.#expiry.retainOnly(records.map(({ id }) => id));
@@ -355,9 +355,9 @@ export class NodeTrash implements Trash {
             if (result === "restored") continue;
             isApiAvailable = result !== "unknown";
           }
-          if (!hasData) await this.#logFailure(() => this.#purge(entry, "leftover"));
+          if (!hasData) await this.#runAndLogErrors(() => this.#purge(entry, "leftover"));
           else if (isExpired && isApiAvailable && whyKeepEntry(entry, await this.#stateOf(entry)) === undefined)
-            await this.#logFailure(() => this.#purge(entry, "expired"));
+            await this.#runAndLogErrors(() => this.#purge(entry, "expired"));
           else isLowOnSpace ||= await this.#isLowOnSpace(entry, thresholds);
         }
         // Wait for a second check before purging, so that the kubelet can first free space by removing unused images.
@@ -467,7 +467,7 @@ export class NodeTrash implements Trash {
     });
   }
 
-  async #logFailure(work: () => Promise<unknown>): Promise<void> {
+  async #runAndLogErrors(work: () => Promise<unknown>): Promise<void> {
     try {
       await work();
     } catch (error) {

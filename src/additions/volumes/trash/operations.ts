@@ -7,7 +7,7 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
 import type { DiskStats } from "../../../node/metrics/disk_stats.ts";
 import { nodeOfVolume } from "../../inventory/volume_items.ts";
-import type { NodeCaller, Operation, OperationHandlers } from "../../rpc/operation.ts";
+import type { NodeRpcClient, Operation, OperationHandlers } from "../../rpc/operation.ts";
 import { parentOf } from "../paths.ts";
 import { undeleteOperation } from "./marks.ts";
 import type { NodeTrash } from "./node_trash.ts";
@@ -87,11 +87,11 @@ const listTimeoutMs = 5000;
 
 /** Lists a node's trash. Throws if the node does not respond within a few seconds. */
 export async function readTrashOf(
-  { caller, clock }: { readonly caller: NodeCaller; readonly clock: Clock },
+  { nodeRpc, clock }: { readonly nodeRpc: NodeRpcClient; readonly clock: Clock },
   nodeName: string,
 ): Promise<TrashListing["entries"]> {
   const { signal, cancel } = abortAfter(clock, listTimeoutMs);
-  return (await caller.call(nodeName, listTrash, { sizes: false }, { signal }).finally(cancel)).entries;
+  return (await nodeRpc.call(nodeName, listTrash, { sizes: false }, { signal }).finally(cancel)).entries;
 }
 
 export function serveTrash(

@@ -17,13 +17,13 @@ export async function trashPoolVolume(
   // Check the pool before calling `trash.put`. If the pool itself is missing, `pool.volumes` throws, whereas
   // `trash.put` would wrongly conclude that the volume is already gone.
   if (!(await pool.volumes()).includes(name)) return;
-  const servesVolume = replicaRecordOf(volume)?.holder === nodeName;
+  const isPrimaryNode = replicaRecordOf(volume)?.holder === nodeName;
   const snapshots = await pool.snapshots(name);
   const newest = snapshots.findLast((each) => each.name.startsWith(user) || each.name.startsWith(kept));
   await trash.put({
     path: pool.directoryOf(name),
     // Only the main copy of a volume gets the reason "deleted". Replicas on other nodes are stored as "replaced".
-    reason: servesVolume ? "deleted" : "replaced",
+    reason: isPrimaryNode ? "deleted" : "replaced",
     volume,
     storage: poolStorage,
     baseDirectory: pool.root,
@@ -33,7 +33,7 @@ export async function trashPoolVolume(
       // `hasKeptData` stops the entry from expiring. Set it if this node may have writes that no other node has. Such
       // writes are either in a "kept-" snapshot, or in the data left over from when this node was the primary.
       hasKeptData:
-        snapshots.some((each) => each.name.startsWith(kept)) || (!servesVolume && (await pool.hasData(name))),
+        snapshots.some((each) => each.name.startsWith(kept)) || (!isPrimaryNode && (await pool.hasData(name))),
     },
   });
 }

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { dataKeyOf, holderStateOf } from "./keep.ts";
-import type { KeptSummary } from "./kept_objects.ts";
+import type { DeletionSummary } from "./kept_objects.ts";
 import { separateDeletions } from "./repeated_deletions.ts";
 import { poolStorage, TrashEntry } from "./trash.ts";
 
@@ -21,7 +21,7 @@ const entry = (id: string, releasedMinute: number, trashedMinute = releasedMinut
     },
   });
 
-const deletionSummary = (deletedMinute: number): KeptSummary => ({
+const deletionSummary = (deletedMinute: number): DeletionSummary => ({
   ...{ version: 1, id: "1", kind: "pvc", namespace: "default", name: "data", deletedAtMs: deletedMinute * minuteMs },
   ...{ retentionMs: 1, objectCount: 1, omitted: [], parts: 1, bytes: 1 },
   claims: [{ name: "data", uid: "uid", volumeName: "v" }],

@@ -5,8 +5,8 @@
  * A deletion leaves a summary of its API objects, and trash entries on the nodes: one primary copy of the data and, for
  * a replicated volume, secondary copies.
  */
-import { dataKeyOf, isSecondaryCopy, mayShareDeletion, releasedAtMsOf, sameDeletionWindowMs } from "./keep.ts";
-import type { KeptSummary } from "./kept_objects.ts";
+import { dataKeyOf, isSecondaryCopy, mayBeFromSameDeletion, releasedAtMsOf, sameDeletionWindowMs } from "./keep.ts";
+import type { DeletionSummary } from "./kept_objects.ts";
 import type { TrashEntry } from "./trash.ts";
 
 const timeOf = (entry: TrashEntry) => releasedAtMsOf(entry) ?? entry.trashedAtMs;
@@ -17,7 +17,7 @@ const timeOf = (entry: TrashEntry) => releasedAtMsOf(entry) ?? entry.trashedAtMs
  */
 export function separateDeletions<Entry extends TrashEntry>(
   entries: readonly Entry[],
-  summaries: readonly KeptSummary[],
+  summaries: readonly DeletionSummary[],
 ): (Entry & { readonly ownKey?: string })[] {
   // Use only the summaries that the leader wrote. A summary with a `nodeName` was written by an undelete, and its time
   // comes from that node's clock, which may be wrong.
@@ -40,7 +40,7 @@ export function separateDeletions<Entry extends TrashEntry>(
     for (const secondaryCopy of keyEntries.filter((each) => isSecondaryCopy(each) && isEarlier(timeOf(each))))
       ownKeys.set(
         secondaryCopy,
-        (earlierCopies.find((each) => mayShareDeletion(each, secondaryCopy)) ?? secondaryCopy).id,
+        (earlierCopies.find((each) => mayBeFromSameDeletion(each, secondaryCopy)) ?? secondaryCopy).id,
       );
   }
   return entries.map((entry) => {

@@ -16,9 +16,9 @@ export async function isClaimRestored(client: Client, { volume }: TrashEntry): P
   if (!namespace || !name) return false;
   try {
     const { metadata } = await client.get(persistentVolumeClaimKind, { namespace, name });
-    const isEarlier =
+    const isOlderThanVolume =
       Date.parse(metadata.creationTimestamp ?? "") < Date.parse(volume.metadata.creationTimestamp ?? "");
-    return metadata.deletionTimestamp === undefined && (metadata.uid === uid || isEarlier);
+    return metadata.deletionTimestamp === undefined && (metadata.uid === uid || isOlderThanVolume);
   } catch (error) {
     if (isNotFound(error)) return false;
     throw error;

@@ -3,7 +3,7 @@
  * other data that the same pods used. Nothing changes until all checks pass, and every step is safe to repeat. While
  * data is replaced, a hold (an annotation on the volume) keeps pods from using it.
  */
-import { useFormat } from "../../../client/stored_formats.ts";
+import { markFormatInUse } from "../../../client/stored_formats.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
@@ -23,21 +23,27 @@ import { describeHostAndPortConflicts, describeUserConflict } from "../restore/p
 import { inventoryInputOf } from "../restore/saved_inventory.ts";
 import { createObjects } from "./create_objects.ts";
 import { undeleteCommand } from "./deletions.ts";
-import { packContents, removeKeptRecord, saveKeptRecord } from "./kept_objects.ts";
-import { type Replaced, replacedOf, undeleteOperation } from "./marks.ts";
+import { packContents, removeDeletionRecord, saveDeletionRecord } from "./kept_objects.ts";
+import { type ReplacementInfo, replacedAnnotationOf, undeleteOperation } from "./marks.ts";
 import { purgeFromTrash } from "./operations.ts";
-import { checkPlan, isConflict, problemsOf } from "./undelete_checks.ts";
+import { checkPlan, hasConflictingClaim, problemsOf } from "./undelete_checks.ts";
 import { type UndeleteContext, type UndeleteRequest, undefinedIfNotFound, waitOrThrow } from "./undelete_context.ts";
-import { NotInTrashError, type PlannedClaim, planUndelete, type Source, type UndeletePlan } from "./undelete_plan.ts";
+import {
+  NotInTrashError,
+  type PlannedClaim,
+  planUndelete,
+  type UndeletePlan,
+  type UndeleteSource,
+} from "./undelete_plan.ts";
 import {
   awaitBinding,
-  awaitHolder,
   removeCurrentClaims,
   restoreVolume,
   swapData,
   volumeNameOf,
+  waitUntilVolumeUsable,
 } from "./undelete_steps.ts";
-import { isClaim, type KeptObject, metadataOf, objectsToCreate } from "./undeleted_objects.ts";
+import { isClaim, metadataOf, objectsToCreate, type SavedObject } from "./undeleted_objects.ts";
 import { markUndeletedTogether, reportIfUndeletedTogether } from "./undeleted_together.ts";
 
 export type { UndeleteRequest };
@@ -55,12 +61,12 @@ export async function undelete(context: UndeleteContext, request: UndeleteReques
   });
   if (plan === undefined) return true;
   if (request.kind === "namespace" && !request.allowNewUsers) {
-    const otherUsers = await describeUserConflict(client, request.namespace, plan.sources[0].objects);
-    if (otherUsers !== undefined) throw new Error(`nothing was undeleted: ${otherUsers}`);
+    const userConflict = await describeUserConflict(client, request.namespace, plan.sources[0].objects);
+    if (userConflict !== undefined) throw new Error(`nothing was undeleted: ${userConflict}`);
   }
   const warnings = checkPlan(plan, request);
   const { sources, claims } = plan;
-  if (request.kind === "namespace" && !request.allowSecondWriter) await checkOnlyWriter(context, sources[0]);
+  if (request.kind === "namespace" && !request.allowSecondWriter) await checkNoSecondWriter(context, sources[0]);
   const claimsWithData = claims.filter((each) => "volume" in each.plan);
   for (const each of claimsWithData) if (each.plan.action === "swap") await checkStoppable(client, volumeNameOf(each));
   for (const { deletion, deletedClaims } of sources.slice(1)) {
@@ -69,10 +75,11 @@ export async function undelete(context: UndeleteContext, request: UndeleteReques
   }
   for (const warning of warnings) await context.warn(`warning: ${warning}`);
 
-  // A deletion without `kept` has only data in the trash, and no record of its API objects yet.
-  for (const source of sources) if (source.deletion.kept === undefined) await saveResumeRecord(context, source);
+  // A deletion without `recordSummary` has only data in the trash, and no record of its API objects yet.
+  for (const source of sources)
+    if (source.deletion.recordSummary === undefined) await saveResumeRecord(context, source);
   const areObjectsCreated = await executePlan(context, plan, request);
-  for (const each of claimsWithData) await awaitHolder(context, each, plan.trash.retentionMsByNode);
+  for (const each of claimsWithData) await waitUntilVolumeUsable(context, each, plan.trash.retentionMsByNode);
   // Wait until the new data of each replicated volume has been copied from its primary node (`holder`) to its standby.
   const swappedVolumes = claimsWithData.flatMap(({ plan }) =>
     plan.action === "swap" ? { volumeName: plan.volume.metadata.name, holder: nodeOfVolume(plan.volume) } : [],
@@ -92,7 +99,7 @@ export async function undelete(context: UndeleteContext, request: UndeleteReques
   if (!areObjectsCreated || problems.length > 0) return false;
   await markUndeletedTogether(context, claimsWithData, request);
   for (const { deletion, isEntireDeletion } of sources.toReversed())
-    if (isEntireDeletion) await removeKeptRecord(client, deletion.id);
+    if (isEntireDeletion) await removeDeletionRecord(client, deletion.id);
   return true;
 }
 
@@ -111,7 +118,7 @@ async function hasPendingClaim({ client }: UndeleteContext, claims: readonly Pla
 }
 
 /** Throws if a re-created workload would write to data that another workload now uses. */
-async function checkOnlyWriter({ client }: UndeleteContext, { deletion, objects }: Source): Promise<void> {
+async function checkNoSecondWriter({ client }: UndeleteContext, { deletion, objects }: UndeleteSource): Promise<void> {
   const problem = await secondWriterProblem(client, {
     namespace: deletion.namespace,
     savedObjects: inventoryInputOf(objects),
@@ -139,7 +146,7 @@ async function executePlan(context: UndeleteContext, plan: UndeletePlan, request
   const swaps = claimsWithData.filter(
     (each) => each.plan.action === "swap" && (each.plan.entry || holdOf(each.plan.volume)),
   );
-  const conflicts = claimsWithData.filter(isConflict);
+  const conflicts = claimsWithData.filter(hasConflictingClaim);
   const { replace, partial, allowMixed, allowSecondWriter, allowNewUsers } = request;
   const flags = [
     replace && " --replace",
@@ -162,7 +169,7 @@ async function executePlan(context: UndeleteContext, plan: UndeletePlan, request
   });
   const group = `undelete-${sources.map((source) => source.deletion.id).sort()[0]}`;
   const requestedName = sources.length > 1 || claims.length > 1 ? request.name : undefined;
-  const replacedAnnotationFor = (source: Pick<Source, "deletion">): Replaced => ({
+  const replacedAnnotationFor = (source: Pick<UndeleteSource, "deletion">): ReplacementInfo => ({
     group,
     replacement: {
       timeMs: source.deletion.deletedAtMs,
@@ -174,8 +181,8 @@ async function executePlan(context: UndeleteContext, plan: UndeletePlan, request
   const paths = await stagePaths(context, sources, finishCommand, replacedAnnotationFor);
   // If existing data is replaced, hold all volumes, so that no pod starts on a mix of replaced and unreplaced data.
   const mustHold = claimsWithData.length + paths.length > 1 && swaps.length + conflicts.length + paths.length > 0;
-  // `useFormat` records that the cluster uses holds, and throws if a node is too old to support them.
-  if (mustHold) await useFormat(context.client, "volume-holds");
+  // `markFormatInUse` records that the cluster uses holds, and throws if a node is too old to support them.
+  if (mustHold) await markFormatInUse(context.client, "volume-holds");
 
   const swapHolds = swaps.map((each) => ({
     volumeName: volumeNameOf(each),
@@ -193,12 +200,12 @@ async function executePlan(context: UndeleteContext, plan: UndeletePlan, request
   for (const { staged, nodeName, id, path } of paths) {
     await staged?.commit();
     // Purge the entry, because its files are now only hard links to the restored files.
-    await context.caller.call(nodeName, purgeFromTrash, { id });
+    await context.nodeRpc.call(nodeName, purgeFromTrash, { id });
     await context.print(`${path} on node ${nodeName} has its old data`);
   }
 
   const objects = sources.flatMap((source) => source.objects);
-  const areObjectsCreated = await createObjects(context, objectsFor(objects, claims), objects);
+  const areObjectsCreated = await createObjects(context, prepareObjects(objects, claims), objects);
   for (const each of claimsWithData) await awaitBinding(context, each);
   const hasUndeleteHold = (each: PlannedClaim) =>
     (mustHold && each.plan.action === "recover") ||
@@ -216,16 +223,16 @@ async function executePlan(context: UndeleteContext, plan: UndeletePlan, request
  */
 async function stagePaths(
   context: UndeleteContext,
-  sources: readonly Source[],
+  sources: readonly UndeleteSource[],
   finishCommand: string,
-  replacedAnnotationFor: (source: Source) => Replaced,
+  replacedAnnotationFor: (source: UndeleteSource) => ReplacementInfo,
 ) {
   const paths = sources.filter(({ deletion }) => deletion.kind === "path");
   const targets = [];
   for (const source of paths.sort((a, b) => b.deletion.name.length - a.deletion.name.length)) {
-    const { id, namespace, name: path, entries, kept } = source.deletion;
+    const { id, namespace, name: path, entries, recordSummary } = source.deletion;
     const [entry] = entries;
-    const nodeName = entry?.nodeName ?? kept?.nodeName ?? "";
+    const nodeName = entry?.nodeName ?? recordSummary?.nodeName ?? "";
     const { id: itemId = "", excludes, keep } = entry?.hostPath ?? {};
     const request = {
       nodeName,
@@ -266,7 +273,7 @@ async function waitForPendingDeletion(
     const volume = volumeName
       ? await undefinedIfNotFound(client.get(persistentVolumeKind, { name: volumeName }))
       : undefined;
-    if (volume !== undefined && replacedOf(volume) !== undefined) return undefined;
+    if (volume !== undefined && replacedAnnotationOf(volume) !== undefined) return undefined;
     return `the claim ${name} is still being deleted, which finishes when you delete the pods that use it`;
   });
 }
@@ -275,14 +282,17 @@ async function waitForPendingDeletion(
  * Saves a record that keeps the deletion listed until the undelete has finished, even after its data has left the
  * trash.
  */
-function saveResumeRecord({ client }: UndeleteContext, { deletion, objects, deletedClaims }: Source): Promise<void> {
+function saveResumeRecord(
+  { client }: UndeleteContext,
+  { deletion, objects, deletedClaims }: UndeleteSource,
+): Promise<void> {
   const { id, kind, namespace, name, deletedAtMs, expiresAtMs, group, entries } = deletion;
   const claims = deletedClaims.map(({ claim, key }) => ({ name, uid: key, volumeName: claim.spec.volumeName ?? "" }));
   const times = { deletedAtMs, retentionMs: expiresAtMs - deletedAtMs };
   const summary = { id, kind, namespace, name, ...times, objectCount: objects.length, claims, omitted: [] };
   const volumes = deletedClaims.map(({ oldVolume }) => ({ ...oldVolume }));
   const packedContents = packContents({ objects: [...objects], volumes });
-  return saveKeptRecord(client, { ...summary, group, nodeName: entries[0]?.nodeName }, packedContents).catch(
+  return saveDeletionRecord(client, { ...summary, group, nodeName: entries[0]?.nodeName }, packedContents).catch(
     (error: unknown) => {
       // Continue the undelete even if a quota or an admission policy rejects the record.
       if (!(error instanceof StatusError && error.code < 500)) throw error;
@@ -290,7 +300,7 @@ function saveResumeRecord({ client }: UndeleteContext, { deletion, objects, dele
   );
 }
 
-function objectsFor(objects: readonly KeptObject[], claims: readonly PlannedClaim[]): KeptObject[] {
+function prepareObjects(objects: readonly SavedObject[], claims: readonly PlannedClaim[]): SavedObject[] {
   return objectsToCreate(objects).flatMap((each) => {
     const name = isClaim(each) ? metadataOf(each.object).name : undefined;
     const plannedClaim = claims.find(({ claim }) => claim.metadata.name === name);
@@ -305,7 +315,7 @@ function objectsFor(objects: readonly KeptObject[], claims: readonly PlannedClai
  * Sets the claim's volumeName. If that volume is missing, the claim then stays Pending instead of getting a new, empty
  * volume.
  */
-function withVolume({ plural, object }: KeptObject, plannedClaim: PlannedClaim): KeptObject {
+function withVolume({ plural, object }: SavedObject, plannedClaim: PlannedClaim): SavedObject {
   const { boundByController } = volumeAnnotations;
   const metadata = metadataOf(object);
   const boundByControllerValue = plannedClaim.claim.metadata.annotations?.[boundByController];

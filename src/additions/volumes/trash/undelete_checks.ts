@@ -2,15 +2,15 @@
 
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
 import { workloadsOf } from "../../inventory/workloads.ts";
-import { heldError } from "../hold/hold.ts";
-import { describeFallback, nodeOf, wouldBind } from "./claim_plan.ts";
+import { volumeHeldError } from "../hold/hold.ts";
+import { describeFallback, trashNodeOf, wouldBind } from "./claim_plan.ts";
 import { undeleteCommand } from "./deletions.ts";
 import { undeleteOperation } from "./marks.ts";
 import type { UndeleteRequest } from "./undelete_context.ts";
 import type { PlannedClaim, UndeletePlan } from "./undelete_plan.ts";
 
 /** Whether a new claim has taken the deleted claim's place, and is not bound to the volume that is being restored. */
-export const isConflict = ({ currentClaim, plan }: PlannedClaim): boolean =>
+export const hasConflictingClaim = ({ currentClaim, plan }: PlannedClaim): boolean =>
   currentClaim !== undefined &&
   (plan.action === "recover" || plan.action === "rebind") &&
   currentClaim.spec.volumeName !== plan.volume.metadata.name;
@@ -19,7 +19,7 @@ export const isConflict = ({ currentClaim, plan }: PlannedClaim): boolean =>
 export function problemsOf({ claims, sources: [{ deletion, isEntireDeletion }] }: UndeletePlan): string[] {
   return [
     ...claims.flatMap(({ claim, plan }) => ("why" in plan ? [`claim ${claim.metadata.name}: ${plan.why}`] : [])),
-    ...(isEntireDeletion ? (deletion.kept?.omitted ?? []) : []).map((what) => `not kept: ${what}`),
+    ...(isEntireDeletion ? (deletion.recordSummary?.omitted ?? []) : []).map((what) => `not kept: ${what}`),
   ];
 }
 
@@ -52,16 +52,16 @@ export function checkPlan(plan: UndeletePlan, request: UndeleteRequest): string[
   // Missing claims are safe when undeleting a namespace, because its re-created pods wait for them.
   const lostVolumeTitles =
     request.kind === "namespace" ? [] : plan.lostClaimNames.map((name) => `volume ${request.namespace}/${name}`);
-  const mixedTitles = [
-    ...new Set([...blockingItems.map(({ title }) => title), ...lostVolumeTitles, ...mixedWithFallbackCopies(plan)]),
+  const mismatchedTitles = [
+    ...new Set([...blockingItems.map(({ title }) => title), ...lostVolumeTitles, ...volumesMismatchingFallback(plan)]),
   ];
-  if (mixedTitles.length > 0 && !request.allowMixed)
+  if (mismatchedTitles.length > 0 && !request.allowMixed)
     throw new Error(
-      `nothing was undeleted: the same pods also use ${mixedTitles.join(" and ")}, and the trash has no data of it from the same instant. A database may not start on such a mix. Restore all of them from one backup with "wherry restore", or add --allow-mixed`,
+      `nothing was undeleted: the same pods also use ${mismatchedTitles.join(" and ")}, and the trash has no data of it from the same instant. A database may not start on such a mix. Restore all of them from one backup with "wherry restore", or add --allow-mixed`,
     );
   return [
     ...warnings,
-    ...[...mixedTitles, ...warningOnlyItems.map(({ title }) => title)].map(
+    ...[...mismatchedTitles, ...warningOnlyItems.map(({ title }) => title)].map(
       (title) => `the same pods also use ${title}, whose data is from another instant`,
     ),
     ...plan.claims.flatMap(({ claim, plan }) =>
@@ -91,7 +91,7 @@ function describePossiblyRelated(names: readonly string[]): string[] {
  * A claim whose latest data is lost is restored from a fallback copy (an older replica). This returns the display names
  * of the workload's other volumes whose data is from a different time than that copy.
  */
-function mixedWithFallbackCopies({ claims, namespaceState, sources }: UndeletePlan): string[] {
+function volumesMismatchingFallback({ claims, namespaceState, sources }: UndeletePlan): string[] {
   const objects = sources.flatMap((source) => source.objects);
   // Safe cast: the objects came from the API.
   const objectsOfPlural = (plural: string) =>
@@ -115,9 +115,9 @@ function mixedWithFallbackCopies({ claims, namespaceState, sources }: UndeletePl
     },
   });
   return [...namespaceState.workloads, ...deletedWorkloads].flatMap(({ namespace, claims: names }) => {
-    const replicaTimeMs = names.map(timeOf).find((time) => typeof time === "number");
+    const fallbackTimeMs = names.map(timeOf).find((time) => typeof time === "number");
     const mismatched =
-      replicaTimeMs === undefined ? [] : names.filter((name) => (timeOf(name) ?? replicaTimeMs) !== replicaTimeMs);
+      fallbackTimeMs === undefined ? [] : names.filter((name) => (timeOf(name) ?? fallbackTimeMs) !== fallbackTimeMs);
     return mismatched.map((name) => `volume ${namespace}/${name}`);
   });
 }
@@ -134,7 +134,7 @@ function checkReplaceable(
   const { claim, currentClaim, currentVolume, plan } = planned;
   // A swap keeps the current claim and volume, and exchanges only their data with the trash entry.
   const isSwap = plan.action === "swap" && plan.entry !== undefined;
-  if (currentClaim === undefined || !("volume" in plan) || !(isSwap || isConflict(planned))) return [];
+  if (currentClaim === undefined || !("volume" in plan) || !(isSwap || hasConflictingClaim(planned))) return [];
   const { name } = currentClaim.metadata;
   const subject =
     name === claim.metadata.name
@@ -148,7 +148,7 @@ function checkReplaceable(
   // A hold is an annotation that reserves the volume for an operation, such as a restore.
   const hold = currentVolume && holdOf(currentVolume);
   if (hold !== undefined && hold.operation !== undeleteOperation)
-    throw heldError(currentVolume?.metadata.name ?? "", hold);
+    throw volumeHeldError(currentVolume?.metadata.name ?? "", hold);
   if (isSwap) return [];
   if (!wouldBind(currentClaim, plan.volume))
     throw undeleteError(
@@ -163,7 +163,7 @@ function checkReplaceable(
       `and the pod ${barePodWorkload.pod?.metadata.name} would not be re-created. Delete that pod first`,
     );
   if (currentVolume?.spec.persistentVolumeReclaimPolicy !== "Delete") return [];
-  const nodeName = nodeOf(currentVolume) ?? "";
+  const nodeName = trashNodeOf(currentVolume) ?? "";
   const retentionMs = trash.retentionMsByNode.get(nodeName);
   const isOutdated = trash.outdatedNodes.has(nodeName);
   if (retentionMs === undefined || (isOutdated && retentionMs === 0))

@@ -8,18 +8,18 @@ import { holdOf } from "../../../kinds/storage/volume_hold.ts";
 import { humanDuration } from "../../../lib/duration.ts";
 import { volumeOfClaim } from "../../inventory/volume_items.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
-import { readCopyStatuses } from "../replication/copy_status.ts";
+import { readCopyStatusByNode } from "../replication/copy_status.ts";
 import { parseCopyName } from "../replication/snapshot_names.ts";
 import {
+  type ClaimDataPlan,
   type ClaimState,
   claimFor,
-  type DataPlan,
   type DeletedClaim,
   type FallbackCopy,
   planData,
   type Volume,
 } from "./claim_plan.ts";
-import { type Deletion, listDeletions, type TrashContents, undeleteCommand, volumesIn } from "./deletions.ts";
+import { type Deletion, listDeletions, oneEntryPerVolume, type TrashContents, undeleteCommand } from "./deletions.ts";
 import {
   type GroupPlan,
   type NamespaceState,
@@ -28,25 +28,25 @@ import {
   planGroup,
 } from "./group_plan.ts";
 import { dataKeyOf, replacementInfoOf } from "./keep.ts";
-import { readKeptRecord } from "./kept_objects.ts";
+import { readDeletionRecord } from "./kept_objects.ts";
 import { undeleteOperation } from "./marks.ts";
 import { type UndeleteContext, type UndeleteRequest, waitWhile } from "./undelete_context.ts";
-import { claimsIn, isClaim, type KeptObject, metadataOf } from "./undeleted_objects.ts";
+import { claimsIn, isClaim, metadataOf, type SavedObject } from "./undeleted_objects.ts";
 
-export type PlannedClaim = ClaimState & { readonly plan: DataPlan };
+export type PlannedClaim = ClaimState & { readonly plan: ClaimDataPlan };
 
 /** One thing to restore from the trash: an entire deletion, or one claim of a deleted namespace. */
-export interface Source {
+export interface UndeleteSource {
   readonly deletion: Deletion;
   readonly isEntireDeletion: boolean;
-  readonly objects: readonly KeptObject[];
+  readonly objects: readonly SavedObject[];
   /** The claims to restore. */
   readonly deletedClaims: readonly DeletedClaim[];
 }
 
 export interface UndeletePlan extends Omit<GroupPlan, "additionalClaims"> {
   /** The first source is the one that the user requested. The others are data that the same pods used. */
-  readonly sources: readonly [Source, ...Source[]];
+  readonly sources: readonly [UndeleteSource, ...UndeleteSource[]];
   readonly claims: readonly PlannedClaim[];
   readonly trash: TrashContents;
   /** The current state of the namespace. */
@@ -61,7 +61,7 @@ export async function planUndelete(context: UndeleteContext, request: UndeleteRe
   const initialState = await readState(context, namespace);
   const deletions = initialState.trash.deletions.filter((each) => each.namespace === namespace);
   const deletion = chooseDeletion(initialState.trash, initialState.volumes, request, context.clock.now());
-  const sources: [Source, ...Source[]] = [
+  const sources: [UndeleteSource, ...UndeleteSource[]] = [
     await readSource(context, deletion, request.kind === "pvc" ? request.name : undefined),
   ];
   for (const other of replacedTogetherWith(deletion, deletions))
@@ -102,7 +102,7 @@ export async function planUndelete(context: UndeleteContext, request: UndeleteRe
     const planContext = { trash, volumes, nowMs: context.clock.now(), allowPartial: request.partial === true };
     const claims: PlannedClaim[] = [];
     for (const each of states) {
-      const state = { ...each, poolCopies: await findPoolCopies(context, each, trash, volumes) };
+      const state = { ...each, poolCopies: await findUntrashedCopies(context, each, trash, volumes) };
       claims.push({ ...state, plan: planData(state, planContext) });
     }
     plan = {
@@ -143,14 +143,14 @@ function chooseDeletion(
   request: UndeleteRequest,
   nowMs: number,
 ): Deletion {
-  const { deletions, unreachable } = trash;
+  const { deletions, unreachableNodes } = trash;
   const { kind, namespace, name, id } = request;
   const matches = deletions.filter(
     (each) =>
       each.namespace === namespace &&
       (id === undefined || each.id === id) &&
       ((each.kind === kind && each.name === name) ||
-        (kind === "pvc" && each.kept?.claims.some((claim) => claim.name === name))),
+        (kind === "pvc" && each.recordSummary?.claims.some((claim) => claim.name === name))),
   );
   const subject =
     kind === "namespace"
@@ -161,7 +161,7 @@ function chooseDeletion(
   const [first] = matches;
   if (first === undefined) {
     const unreachableNote =
-      unreachable.size === 0 ? "" : ` These nodes are unreachable: ${[...unreachable.keys()].join(", ")}.`;
+      unreachableNodes.size === 0 ? "" : ` These nodes are unreachable: ${[...unreachableNodes.keys()].join(", ")}.`;
     throw new NotInTrashError(
       `${subject} is not in the trash${id === undefined ? "" : ` with the ID ${id}`}: it may have expired, or been purged or undeleted.${unreachableNote} To see what is there: wherry undelete --list`,
     );
@@ -199,13 +199,13 @@ async function readSource(
   { client }: UndeleteContext,
   deletion: Deletion,
   claimName: string | undefined,
-): Promise<Source> {
-  const { kept, kind } = deletion;
+): Promise<UndeleteSource> {
+  const { recordSummary, kind } = deletion;
   const isEntireDeletion = kind !== "namespace" || claimName === undefined;
   if (kind === "path") return { deletion, isEntireDeletion, objects: [], deletedClaims: [] };
-  // `kept` summarizes the saved API objects. If none were saved, reconstruct the claims from their volumes.
-  if (kept === undefined) {
-    const deletedClaims = volumesIn(deletion).map((entry) => {
+  // `recordSummary` summarizes the saved API objects. If none were saved, reconstruct the claims from their volumes.
+  if (recordSummary === undefined) {
+    const deletedClaims = oneEntryPerVolume(deletion).map((entry) => {
       if (!hasClaim(entry))
         throw new Error(
           `this data is not a claim's entire volume: copy it from ${entry.path} on node ${entry.nodeName}`,
@@ -215,7 +215,7 @@ async function readSource(
     const objects = deletedClaims.map(({ claim }) => ({ plural: "persistentvolumeclaims", object: { ...claim } }));
     return { deletion, isEntireDeletion, objects, deletedClaims };
   }
-  const contents = await readKeptRecord(client, kept);
+  const contents = await readDeletionRecord(client, recordSummary);
   const objects = contents.objects.filter(
     (each) => isEntireDeletion || (isClaim(each) && metadataOf(each.object).name === claimName),
   );
@@ -227,7 +227,8 @@ async function readSource(
       // If an older Wherry release began this undelete, it saved the deletion under the ID of its trash entry. Take the
       // data's key from that entry.
       const entry = kind === "pvc" ? deletion.entries.find(({ id }) => id === deletion.id) : undefined;
-      const recordedUid = kept.claims.find(({ name }) => name === claim.metadata.name)?.uid ?? claim.metadata.uid;
+      const recordedUid =
+        recordSummary.claims.find(({ name }) => name === claim.metadata.name)?.uid ?? claim.metadata.uid;
       const oldVolume = volumeOfClaim(claim, volumes) ?? entry?.volume;
       return { deletion, claim, key: entry === undefined ? recordedUid : dataKeyOf(entry), oldVolume };
     });
@@ -237,7 +238,7 @@ async function readSource(
 /**
  * Finds copies of a replicated volume that are not in the trash yet, because their node was down during the deletion.
  */
-async function findPoolCopies(
+async function findUntrashedCopies(
   context: UndeleteContext,
   { oldVolume, key }: DeletedClaim,
   { deletions, retentionMsByNode }: TrashContents,
@@ -250,7 +251,7 @@ async function findPoolCopies(
   const isNameReused =
     volumes.some(({ metadata }) => metadata.name === name) || entries.some((each) => dataKeyOf(each) !== key);
   if (record === undefined || isNameReused || entries.some(({ reason }) => reason === "deleted")) return [];
-  const statuses = await readCopyStatuses(context, [...retentionMsByNode.keys()], name);
+  const statuses = await readCopyStatusByNode(context, [...retentionMsByNode.keys()], name);
   return [...statuses].flatMap(([nodeName, { copies, epoch }]) => {
     const timeMs = parseCopyName(copies.at(-1)?.name ?? "")?.takenAtMs;
     return timeMs === undefined || epoch !== record.epoch ? [] : [{ nodeName, timeMs }];

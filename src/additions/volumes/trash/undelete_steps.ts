@@ -8,7 +8,7 @@ import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import { type HoldRequest, holdAnnotations, takeHold } from "../hold/hold.ts";
 import { podsOfVolume } from "../hold/volume_pods.ts";
 import { originFor } from "./claim_plan.ts";
-import { originAnnotation, originOf, type Replaced, recoveryAnnotation, replacedAnnotation } from "./marks.ts";
+import { originAnnotation, originOf, type ReplacementInfo, recoveryAnnotation, replacedAnnotation } from "./marks.ts";
 import { recoverFromTrash, swapWithTrash } from "./operations.ts";
 import { type UndeleteContext, undefinedIfNotFound, waitOrThrow } from "./undelete_context.ts";
 import type { PlannedClaim } from "./undelete_plan.ts";
@@ -27,7 +27,7 @@ export const volumeNameOf = ({ claim, plan }: PlannedClaim): string =>
  * given, the volume is annotated so that no pod can start on it.
  */
 export async function restoreVolume(context: UndeleteContext, planned: PlannedClaim, hold: HoldRequest | undefined) {
-  const { client, caller, clock } = context;
+  const { client, nodeRpc, clock } = context;
   const { claim, currentClaim, plan } = planned;
   if (plan.action !== "recover" && plan.action !== "rebind") return;
   const { name } = plan.volume.metadata;
@@ -35,7 +35,7 @@ export async function restoreVolume(context: UndeleteContext, planned: PlannedCl
     // Recover the replicas on other nodes before creating the volume. Once the volume exists, the standby node creates
     // a new replica in the same directory, which would block the recovery.
     for (const { nodeName, id, path } of plan.secondaryCopies)
-      await caller.call(nodeName, recoverFromTrash, { id, path }).catch((error: unknown) => {
+      await nodeRpc.call(nodeName, recoverFromTrash, { id, path }).catch((error: unknown) => {
         const what = `the snapshots of claim ${claim.metadata.name} on node ${nodeName}`;
         return context.warn(`warning: ${what} are still in the trash: ${describeError(error)}`);
       });
@@ -67,7 +67,7 @@ export async function restoreVolume(context: UndeleteContext, planned: PlannedCl
   if (plan.recovery === undefined) return;
   const { nodeName, id, path } = plan.recovery;
   try {
-    await caller.call(nodeName, recoverFromTrash, { id, path });
+    await nodeRpc.call(nodeName, recoverFromTrash, { id, path });
   } catch (error) {
     if (error instanceof StatusError && error.code === 410) await client.delete(persistentVolumeKind, { name });
     const failure = `cannot take the data of claim ${claim.metadata.name} out of the trash of node ${nodeName}`;
@@ -80,12 +80,20 @@ export async function restoreVolume(context: UndeleteContext, planned: PlannedCl
  * Replaces an existing volume's data with the data from the trash. The volume must have a hold (an annotation that
  * blocks new pods), and its pods must be stopped.
  */
-export async function swapData(context: UndeleteContext, planned: PlannedClaim, replaced: Replaced): Promise<void> {
+export async function swapData(
+  context: UndeleteContext,
+  planned: PlannedClaim,
+  replacementInfo: ReplacementInfo,
+): Promise<void> {
   const { plan } = planned;
   if (plan.action !== "swap") return;
   const { name: volumeName } = plan.volume.metadata;
   if (plan.entry !== undefined)
-    await context.caller.call(plan.entry.nodeName, swapWithTrash, { id: plan.entry.id, volumeName, ...replaced });
+    await context.nodeRpc.call(plan.entry.nodeName, swapWithTrash, {
+      id: plan.entry.id,
+      volumeName,
+      ...replacementInfo,
+    });
   await annotateVolume(context, volumeName, { [originAnnotation]: JSON.stringify(originFor(planned)) });
 }
 
@@ -96,7 +104,7 @@ export async function swapData(context: UndeleteContext, planned: PlannedClaim, 
 export async function removeCurrentClaims(
   context: UndeleteContext,
   conflicts: readonly PlannedClaim[],
-  replacedFor: (conflict: PlannedClaim) => Replaced,
+  replacementInfoFor: (conflict: PlannedClaim) => ReplacementInfo,
 ): Promise<void> {
   const { client } = context;
   // First wait until the PV controller has seen each restored volume. If a StatefulSet then re-creates a claim, the
@@ -114,7 +122,7 @@ export async function removeCurrentClaims(
     const { currentClaim, currentVolume } = conflict;
     if (currentVolume !== undefined)
       await annotateVolume(context, currentVolume.metadata.name, {
-        [replacedAnnotation]: JSON.stringify(replacedFor(conflict)),
+        [replacedAnnotation]: JSON.stringify(replacementInfoFor(conflict)),
       });
     const preconditions = { uid: currentClaim.metadata.uid };
     await undefinedIfNotFound(client.delete(persistentVolumeClaimKind, currentClaim.metadata, { preconditions }));
@@ -151,7 +159,7 @@ export async function awaitBinding(context: UndeleteContext, planned: PlannedCla
 }
 
 /** Waits until the node that serves a replicated volume (its holder) has made the volume usable. */
-export async function awaitHolder(
+export async function waitUntilVolumeUsable(
   context: UndeleteContext,
   planned: PlannedClaim,
   respondingNodes: ReadonlyMap<string, unknown>,

@@ -8,22 +8,22 @@ import type { Observed } from "../../../kinds/kind.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { type RestorableObject, restorableObjects } from "../../backup/restored_objects.ts";
 
-export type KeptObject = RestorableObject;
+export type SavedObject = RestorableObject;
 export type Claim = Observed<PersistentVolumeClaim>;
 
 /** Returns the object's metadata. Safe cast: the API server validated it. */
-export const metadataOf = (object: KeptObject["object"]) => object.metadata as Claim["metadata"];
+export const metadataOf = (object: SavedObject["object"]) => object.metadata as Claim["metadata"];
 
-export const isClaim = ({ plural, object }: KeptObject) =>
+export const isClaim = ({ plural, object }: SavedObject) =>
   plural === "persistentvolumeclaims" && object.apiVersion === "v1";
 
 /** Returns the PVCs among the objects. Safe cast: the API server validated them. */
-export const claimsIn = (objects: readonly KeptObject[]) =>
+export const claimsIn = (objects: readonly SavedObject[]) =>
   objects.filter(isClaim).map(({ object }) => object as unknown as Claim);
 
-export const keyOf = ({ plural, object }: KeptObject) => `${object.apiVersion}/${plural}/${metadataOf(object).name}`;
+export const keyOf = ({ plural, object }: SavedObject) => `${object.apiVersion}/${plural}/${metadataOf(object).name}`;
 
-function withoutMetadata({ plural, object }: KeptObject, ...fields: readonly string[]): KeptObject {
+function withoutMetadataFields({ plural, object }: SavedObject, ...fields: readonly string[]): SavedObject {
   const entries = Object.entries(isRecord(object.metadata) ? object.metadata : {});
   const metadata = Object.fromEntries(entries.filter(([field]) => !fields.includes(field)));
   return { plural, object: { ...object, metadata } };
@@ -34,19 +34,19 @@ function withoutMetadata({ plural, object }: KeptObject, ...fields: readonly str
  * because their controller would otherwise generate new passwords and certificates. It also includes claims that were
  * terminating, because their StatefulSet would otherwise create empty ones.
  */
-export function objectsToCreate(objects: readonly KeptObject[]): RestorableObject[] {
-  const isEphemeral = ({ object }: KeptObject) =>
+export function objectsToCreate(objects: readonly SavedObject[]): RestorableObject[] {
+  const isEphemeral = ({ object }: SavedObject) =>
     metadataOf(object).ownerReferences?.some(({ kind, controller }) => kind === "Pod" && controller === true) === true;
   return restorableObjects(
     objects.flatMap((each) => {
-      if (isClaim(each)) return isEphemeral(each) ? [] : [withoutMetadata(each, "deletionTimestamp")];
-      return [each.plural === "secrets" ? withoutMetadata(each, "ownerReferences") : each];
+      if (isClaim(each)) return isEphemeral(each) ? [] : [withoutMetadataFields(each, "deletionTimestamp")];
+      return [each.plural === "secrets" ? withoutMetadataFields(each, "ownerReferences") : each];
     }),
   );
 }
 
 /** Returns the objects that an undelete would re-create, in their original form but without managedFields. */
-export function objectsToSave(objects: readonly KeptObject[]): KeptObject[] {
+export function objectsToSave(objects: readonly SavedObject[]): SavedObject[] {
   const keys = new Set(objectsToCreate(objects).map(keyOf));
-  return objects.filter((each) => keys.has(keyOf(each))).map((each) => withoutMetadata(each, "managedFields"));
+  return objects.filter((each) => keys.has(keyOf(each))).map((each) => withoutMetadataFields(each, "managedFields"));
 }

@@ -10,12 +10,12 @@ import {
 } from "./bootstrap_token.ts";
 
 const nowMs = Date.UTC(2026, 0, 1);
-const tokenSecret = (id: string, secret: string, expiresAt: string, change: Partial<Secret> = {}): Secret => {
+const tokenSecret = (id: string, secret: string, expiresAt: string, overrides: Partial<Secret> = {}): Secret => {
   const { stringData = {}, ...rest } = bootstrapTokenSecret(id, secret, expiresAt, "a test");
   return {
     ...rest,
     data: Object.fromEntries(Object.entries(stringData).map(([key, text]) => [key, btoa(text)])),
-    ...change,
+    ...overrides,
   };
 };
 

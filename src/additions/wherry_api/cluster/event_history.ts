@@ -13,4 +13,4 @@ export const crashReason = "ContainerCrashed";
 export const lastLinesAnnotation = "wherry.io/last-lines";
 
 /** The reason of an Event that records which user changed which fields of a workload. */
-export const changeReason = "Changed";
+export const changeEventReason = "Changed";

@@ -13,7 +13,7 @@ export const imageVolumeKey = "compose.wherry.io/image-volume";
  * The label on a Secret that holds a service's environment. Its value is the service's name. Older Secrets are kept for
  * rollbacks.
  */
-export const environmentLabel = "compose.wherry.io/environment";
+export const composeEnvironmentLabel = "compose.wherry.io/environment";
 /**
  * The key that marks a stopped workload.
  * - On a Deployment, it is an annotation that records the previous replica count.

@@ -128,7 +128,7 @@ export function composeSettingsOf(pod: Annotated): ComposeSettings | undefined {
 }
 
 /** Converts a Docker health check to probes. As in Docker, a failing check does not restart the container. */
-export function healthProbes(command: readonly string[], timing: HealthTiming, mustGateStart = false) {
+export function healthProbes(command: readonly string[], timing: HealthTiming, forceStartupProbe = false) {
   const { periodSeconds = 30, startIntervalSeconds = 5, timeoutSeconds = 30, retries = 3 } = timing;
   const check = { exec: { command: [...command] }, timeoutSeconds };
   // The startup probe runs more often than the readiness probe, so that the pod becomes ready sooner. Without it,
@@ -140,7 +140,7 @@ export function healthProbes(command: readonly string[], timing: HealthTiming, m
   };
   return {
     readinessProbe: { ...check, periodSeconds, failureThreshold: retries },
-    ...(mustGateStart || startIntervalSeconds < periodSeconds ? { startupProbe } : {}),
+    ...(forceStartupProbe || startIntervalSeconds < periodSeconds ? { startupProbe } : {}),
   };
 }
 

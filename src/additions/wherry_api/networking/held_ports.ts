@@ -12,18 +12,18 @@ export const heldPortsCondition = "PortsHeld";
  * The condition that reports port conflicts. It is False while a requested port is unavailable on the nodes or on an
  * external IP.
  */
-export const portConflictCondition = "PortsAvailable";
+export const portsAvailableCondition = "PortsAvailable";
 
 /**
  * The `kubernetes` Service, whose record lists Wherry's own ports. The leader writes this record last, so its presence
  * shows that the records of all Services are complete.
  */
-export const apiService = { namespace: "default", name: "kubernetes" } as const;
-export const isApiService = ({ metadata }: Observed<Service>): boolean =>
-  metadata.namespace === apiService.namespace && metadata.name === apiService.name;
+export const kubernetesService = { namespace: "default", name: "kubernetes" } as const;
+export const isKubernetesService = ({ metadata }: Observed<Service>): boolean =>
+  metadata.namespace === kubernetesService.namespace && metadata.name === kubernetesService.name;
 
 /** Formats a port, such as "80/TCP". */
-export const portName = ({
+export const formatPort = ({
   port,
   protocol = "TCP",
 }: {
@@ -32,7 +32,7 @@ export const portName = ({
 }) => `${port}/${protocol}`;
 
 /** An entry of the record: "192.0.2.1:80/TCP", or "80/TCP" for the addresses of all nodes. */
-export const frontendName = (address: string | undefined, port: string): string =>
+export const heldPortEntry = (address: string | undefined, port: string): string =>
   address === undefined ? port : `${address}:${port}`;
 
 /** The entries of the Service's PortsHeld condition, or undefined if it has no such condition. */
@@ -48,9 +48,9 @@ export function heldPortsOf(service: Observed<Service> | undefined): ReadonlySet
 export function publishedPortsOf(service: Observed<Service>) {
   const held = heldPortsOf(service);
   const isHeld = (name: string, address: string | undefined) =>
-    held === undefined || held.has(name) || held.has(frontendName(address, name));
+    held === undefined || held.has(name) || held.has(heldPortEntry(address, name));
   return (service.spec.ports ?? []).filter((port) =>
-    service.status.loadBalancer?.ingress?.some(({ ip }) => ip === undefined || isHeld(portName(port), ip)),
+    service.status.loadBalancer?.ingress?.some(({ ip }) => ip === undefined || isHeld(formatPort(port), ip)),
   );
 }
 
@@ -72,5 +72,5 @@ export const httpPortEntry = (port: string, namespace?: string): string =>
   namespace === undefined ? `http:${port}` : `http:${port}@${namespace}`;
 
 /** Whether Ingresses or Gateways hold `port`, so that `namespace` cannot use it as a node port or a host port. */
-export const isHeldForHttp = (record: ReadonlySet<string> | undefined, port: string, namespace = ""): boolean =>
+export const isReservedForHttp = (record: ReadonlySet<string> | undefined, port: string, namespace = ""): boolean =>
   record?.has(httpPortEntry(port)) === true && !record.has(httpPortEntry(port, namespace));

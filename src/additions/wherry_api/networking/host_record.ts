@@ -19,7 +19,7 @@ export const tooManyRoutesReason = "TooManyRoutes";
 export const tooLargeReason = "ConfigurationTooLarge";
 export const rejectionReasons: readonly string[] = [hostTakenReason, tooManyRoutesReason, tooLargeReason];
 /** The Event reason for an Ingress that is accepted after a rejection. */
-export const rejectionEndedReason = "RulesAccepted";
+export const rulesAcceptedReason = "RulesAccepted";
 export const rejectionRepeatMs = 600_000;
 
 /**

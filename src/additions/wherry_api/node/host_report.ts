@@ -43,7 +43,7 @@ export const tunnelPorts = { vxlan: 4789, wireguard: 51_820 } as const;
 export const isTunnelPort = (node: Observed<Node>, port: string): boolean =>
   Object.values(tunnelPorts).some((one) => `${one}/UDP` === port) && hostReportOf(node)?.ports.includes(port) === true;
 
-export function reportAnnotations({ ports, networks, otherAddresses = [] }: HostReport): Record<string, string> {
+export function hostReportAnnotations({ ports, networks, otherAddresses = [] }: HostReport): Record<string, string> {
   return {
     [portsAnnotation]: ports.join(),
     [networksAnnotation]: networks.join(),
@@ -52,6 +52,6 @@ export function reportAnnotations({ ports, networks, otherAddresses = [] }: Host
 }
 
 /** The annotations for a merge patch that replaces an earlier report. */
-export function reportPatch(report: HostReport): Record<string, string | null> {
-  return { [addressesAnnotation]: null, ...reportAnnotations(report) };
+export function hostReportPatch(report: HostReport): Record<string, string | null> {
+  return { [addressesAnnotation]: null, ...hostReportAnnotations(report) };
 }

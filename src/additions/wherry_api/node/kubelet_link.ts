@@ -17,7 +17,7 @@ export interface KubeletLink {
 }
 
 /** Looks up a kubelet by node name. Returns undefined if the node is unknown or unreachable. */
-export type KubeletDirectory = (nodeName: string) => KubeletLink | undefined;
+export type KubeletLookup = (nodeName: string) => KubeletLink | undefined;
 
 export interface PodRef {
   readonly namespace: string;

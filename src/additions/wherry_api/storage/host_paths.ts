@@ -18,4 +18,4 @@ export const isWithin = (path: string, directory: string): boolean =>
 export const isBelow = (path: string, directory: string): boolean => path !== directory && isWithin(path, directory);
 
 /** Returns an exclude pattern that matches exactly this path. `path` is relative to the directory being backed up. */
-export const exactPattern = (path: string): string => `/${path.replace(/[\\*?[\]]/g, "\\$&")}`;
+export const exactExcludePattern = (path: string): string => `/${path.replace(/[\\*?[\]]/g, "\\$&")}`;

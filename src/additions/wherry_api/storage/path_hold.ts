@@ -8,7 +8,7 @@
 import * as z from "zod/mini";
 import { VolumeHold } from "../../../kinds/storage/volume_hold.ts";
 
-export const pathHoldsObject = (nodeName: string) => ({
+export const pathHoldsConfigMapRef = (nodeName: string) => ({
   namespace: "kube-system",
   name: `wherry-path-holds-${nodeName}`,
 });

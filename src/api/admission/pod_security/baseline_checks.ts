@@ -3,9 +3,9 @@ import {
   containersOf,
   describeContainers,
   describeViolators,
-  plural,
+  pluralize,
   quoteNames,
-  unique,
+  sortedUnique,
 } from "./checked_pod.ts";
 
 /** The checks of the baseline Pod Security Standard. The `reason` and `detail` texts are the same as in Kubernetes. */
@@ -47,7 +47,7 @@ export const capabilities: Check = ({ spec }) => {
     (container.securityContext?.capabilities?.add ?? []).filter((name) => !defaultCapabilities.includes(name));
   const violators = containersOf(spec).filter((container) => nonDefaultCapabilitiesOf(container).length > 0);
   if (violators.length === 0) return undefined;
-  const added = quoteNames(unique(violators.flatMap(nonDefaultCapabilitiesOf)));
+  const added = quoteNames(sortedUnique(violators.flatMap(nonDefaultCapabilitiesOf)));
   return {
     reason: "non-default capabilities",
     detail: `${describeContainers(violators)} must not include ${added} in securityContext.capabilities.add`,
@@ -59,7 +59,7 @@ export const hostPathVolumes: Check = ({ spec }) => {
   if (violators.length === 0) return undefined;
   return {
     reason: "hostPath volumes",
-    detail: `${plural(violators.length, "volume", "volumes")} ${quoteNames(violators)}`,
+    detail: `${pluralize(violators.length, "volume", "volumes")} ${quoteNames(violators)}`,
   };
 };
 
@@ -68,9 +68,9 @@ export const hostPorts: Check = ({ spec }) => {
     (container.ports ?? []).flatMap(({ hostPort }) => (hostPort ? [String(hostPort)] : []));
   const violators = containersOf(spec).filter((container) => portsOf(container).length > 0);
   if (violators.length === 0) return undefined;
-  const ports = unique(violators.flatMap(portsOf));
-  const [uses, noun] = [plural(violators.length, "uses", "use"), plural(ports.length, "hostPort", "hostPorts")];
-  return { reason: "hostPort", detail: `${describeContainers(violators)} ${uses} ${noun} ${ports.join(", ")}` };
+  const ports = sortedUnique(violators.flatMap(portsOf));
+  const [verb, noun] = [pluralize(violators.length, "uses", "use"), pluralize(ports.length, "hostPort", "hostPorts")];
+  return { reason: "hostPort", detail: `${describeContainers(violators)} ${verb} ${noun} ${ports.join(", ")}` };
 };
 
 export const hostProbes: Check = ({ spec }) => {
@@ -84,11 +84,11 @@ export const hostProbes: Check = ({ spec }) => {
     ].flatMap((action) => [action?.httpGet?.host, action?.tcpSocket?.host].flatMap((host) => (host ? [host] : [])));
   const violators = containersOf(spec).filter((container) => hostsOf(container).length > 0);
   if (violators.length === 0) return undefined;
-  const hosts = unique(violators.flatMap(hostsOf));
-  const noun = plural(hosts.length, "probe or lifecycle host", "probe or lifecycle hosts");
+  const hosts = sortedUnique(violators.flatMap(hostsOf));
+  const noun = pluralize(hosts.length, "probe or lifecycle host", "probe or lifecycle hosts");
   return {
     reason: "probe or lifecycle host",
-    detail: `${describeContainers(violators)} ${plural(violators.length, "uses", "use")} ${noun} ${quoteNames(hosts)}`,
+    detail: `${describeContainers(violators)} ${pluralize(violators.length, "uses", "use")} ${noun} ${quoteNames(hosts)}`,
   };
 };
 
@@ -111,15 +111,15 @@ export const appArmorProfile: Check = ({ annotations, spec }) => {
       ([key, value]) => key.startsWith(appArmorAnnotationPrefix) && !/^$|^runtime\/default$|^localhost\//.test(value),
     )
     .map(([key, value]) => `${key}=${JSON.stringify(value)}`);
-  const violatorsText = [
+  const violatorDescriptions = [
     describeViolators(podProfileType !== undefined, violators),
-    forbiddenAnnotations.length === 0 ? undefined : plural(forbiddenAnnotations.length, "annotation", "annotations"),
+    forbiddenAnnotations.length === 0 ? undefined : pluralize(forbiddenAnnotations.length, "annotation", "annotations"),
   ].filter((each) => each !== undefined);
-  if (violatorsText.length === 0) return undefined;
-  const values = [...unique(types), ...forbiddenAnnotations.sort()];
+  if (violatorDescriptions.length === 0) return undefined;
+  const values = [...sortedUnique(types), ...forbiddenAnnotations.sort()];
   return {
-    reason: plural(values.length, "forbidden AppArmor profile", "forbidden AppArmor profiles"),
-    detail: `${violatorsText.join(" and ")} must not set AppArmor profile type to ${quoteNames(values)}`,
+    reason: pluralize(values.length, "forbidden AppArmor profile", "forbidden AppArmor profiles"),
+    detail: `${violatorDescriptions.join(" and ")} must not set AppArmor profile type to ${quoteNames(values)}`,
   };
 };
 
@@ -143,11 +143,11 @@ export function seLinuxOptions(...allowedTypes: readonly string[]): Check {
       isPodViolating ? podOptions : undefined,
       ...violators.map(({ securityContext }) => securityContext?.seLinuxOptions),
     ];
-    const types = unique(options.flatMap((each) => each?.type ?? [])).filter(
+    const types = sortedUnique(options.flatMap((each) => each?.type ?? [])).filter(
       (type) => !["", ...allowedTypes].includes(type),
     );
     const problems = [
-      ...(types.length > 0 ? [`${plural(types.length, "type", "types")} ${quoteNames(types)}`] : []),
+      ...(types.length > 0 ? [`${pluralize(types.length, "type", "types")} ${quoteNames(types)}`] : []),
       ...(options.some((each) => each?.user) ? ["user may not be set"] : []),
       ...(options.some((each) => each?.role) ? ["role may not be set"] : []),
     ];
@@ -163,37 +163,39 @@ export const procMount: Check = ({ spec }) => {
     ({ securityContext }) => (securityContext?.procMount ?? "Default") !== "Default",
   );
   if (violators.length === 0) return undefined;
-  const types = quoteNames(unique(violators.map(({ securityContext }) => securityContext?.procMount ?? "")));
+  const types = quoteNames(sortedUnique(violators.map(({ securityContext }) => securityContext?.procMount ?? "")));
   return {
     reason: "procMount",
     detail: `${describeContainers(violators)} must not set securityContext.procMount to ${types}`,
   };
 };
 
-const seccompAnnotations = /^(seccomp|container\.seccomp)\.security\.alpha\.kubernetes\.io\//;
+const seccompAnnotationPattern = /^(seccomp|container\.seccomp)\.security\.alpha\.kubernetes\.io\//;
 
 /** Checks the seccomp annotations, which configured seccomp before Kubernetes 1.19. */
 export const seccompAnnotation: Check = ({ annotations }) => {
   const violators = Object.entries(annotations)
-    .filter(([key, value]) => seccompAnnotations.test(key) && !/^(runtime|docker)\/default$|^localhost\//.test(value))
+    .filter(
+      ([key, value]) => seccompAnnotationPattern.test(key) && !/^(runtime|docker)\/default$|^localhost\//.test(value),
+    )
     .map(([key, value]) => `${key}=${JSON.stringify(value)}`)
     .sort();
   if (violators.length === 0) return undefined;
-  const noun = plural(violators.length, "annotation", "annotations");
+  const noun = pluralize(violators.length, "annotation", "annotations");
   return { reason: "seccompProfile", detail: `forbidden ${noun} ${violators.join(", ")}` };
 };
 
 export const seccompProfile: Check = ({ spec }) => {
   const isForbiddenType = (type: string | undefined) =>
     type !== undefined && type !== "RuntimeDefault" && type !== "Localhost";
-  const podType = spec.securityContext?.seccompProfile?.type;
+  const podProfileType = spec.securityContext?.seccompProfile?.type;
   const violators = containersOf(spec).filter(({ securityContext }) =>
     isForbiddenType(securityContext?.seccompProfile?.type),
   );
-  const violatorsText = describeViolators(isForbiddenType(podType), violators);
+  const violatorsText = describeViolators(isForbiddenType(podProfileType), violators);
   if (violatorsText === undefined) return undefined;
-  const types = [podType, ...violators.map(({ securityContext }) => securityContext?.seccompProfile?.type)];
-  const forbidden = quoteNames(unique(types.flatMap((type) => (isForbiddenType(type) ? (type ?? []) : []))));
+  const types = [podProfileType, ...violators.map(({ securityContext }) => securityContext?.seccompProfile?.type)];
+  const forbidden = quoteNames(sortedUnique(types.flatMap((type) => (isForbiddenType(type) ? (type ?? []) : []))));
   return {
     reason: "seccompProfile",
     detail: `${violatorsText} must not set securityContext.seccompProfile.type to ${forbidden}`,

@@ -20,7 +20,7 @@ export function containersOf({ initContainers = [], containers, ephemeralContain
   return [...initContainers, ...containers, ...ephemeralContainers];
 }
 
-export function plural(count: number, one: string, many: string): string {
+export function pluralize(count: number, one: string, many: string): string {
   return count === 1 ? one : many;
 }
 
@@ -29,21 +29,24 @@ export function quoteNames(names: readonly string[]): string {
   return names.map((name) => JSON.stringify(name)).join(", ");
 }
 
-export function unique(values: Iterable<string>): string[] {
+export function sortedUnique(values: Iterable<string>): string[] {
   return [...new Set(values)].sort();
 }
 
 /** Formats containers as `container "a"` or `containers "a", "b"`. */
 export function describeContainers(containers: readonly AnyContainer[]): string {
-  return `${plural(containers.length, "container", "containers")} ${quoteNames(containers.map(({ name }) => name))}`;
+  return `${pluralize(containers.length, "container", "containers")} ${quoteNames(containers.map(({ name }) => name))}`;
 }
 
 /**
  * Describes where a forbidden value is set, such as `pod and container "a"`. Returns undefined if it is set nowhere.
  */
 export function describeViolators(isSetByPod: boolean, containers: readonly AnyContainer[]): string | undefined {
-  const setters = [...(isSetByPod ? ["pod"] : []), ...(containers.length > 0 ? [describeContainers(containers)] : [])];
-  return setters.length === 0 ? undefined : setters.join(" and ");
+  const locations = [
+    ...(isSetByPod ? ["pod"] : []),
+    ...(containers.length > 0 ? [describeContainers(containers)] : []),
+  ];
+  return locations.length === 0 ? undefined : locations.join(" and ");
 }
 
 /** Skips a check for pods in a user namespace, where root is not privileged on the host. */

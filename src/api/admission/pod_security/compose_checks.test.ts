@@ -20,7 +20,7 @@ function violationReasons(level: Level, settings: ContainerSettings, securityOve
   return violationsOf({ level, minor: "latest" }, { annotations, spec }).map(({ reason }) => reason);
 }
 
-test("the restricted level rejects any Compose user that means root, unless runAsUser overrides it", () => {
+test("the restricted level rejects every spelling of root in Compose's user setting, unless runAsUser overrides it", () => {
   for (const user of ["0", "00", "000:1000", "root", "root:staff", "", ":5"]) {
     expect([user, violationReasons("restricted", { user })]).toEqual([user, ["root user"]]);
     expect([

@@ -5,7 +5,7 @@ import { policyOf } from "./policy.ts";
 import { type Standard, violationsOf } from "./standards.ts";
 
 const label = (mode: string) => `pod-security.kubernetes.io/${mode}`;
-const container = (change: object = {}) => ({ name: "a", image: "a", ...change });
+const container = (overrides: object = {}) => ({ name: "a", image: "a", ...overrides });
 const hardenedContext = {
   allowPrivilegeEscalation: false,
   capabilities: { drop: ["ALL"] },
@@ -152,8 +152,11 @@ test("namespace labels define the policy, with warn and audit defaulting to the 
     audit: { level: "baseline", minor: "latest" },
     errors: [],
   });
-  const misspelt = policyOf({ [label("enforce")]: "strict" });
-  expect([misspelt.enforce.level, misspelt.warn.level]).toEqual(["restricted", "privileged"]);
+  const policyWithInvalidLevel = policyOf({ [label("enforce")]: "strict" });
+  expect([policyWithInvalidLevel.enforce.level, policyWithInvalidLevel.warn.level]).toEqual([
+    "restricted",
+    "privileged",
+  ]);
 });
 
 describe("in a namespace that enforces a level", () => {
@@ -161,15 +164,15 @@ describe("in a namespace that enforces a level", () => {
     metadata: { name },
     spec: { containers: [container(securityContext ? { securityContext } : {})] },
   });
-  const relabel = async (cluster: TestCluster, labels: Record<string, string>) => {
+  const setNamespaceLabels = async (cluster: TestCluster, labels: Record<string, string>) => {
     const namespace = await cluster.get("namespaces", "default", { namespace: undefined });
     const metadata = { ...Object(namespace.metadata), labels };
     return cluster.send("update", "namespaces", { name: "default", namespace: undefined }, { ...namespace, metadata });
   };
 
-  test("a pod is rejected, and a workload gets a warning", async () => {
+  test("a violating pod is rejected, but a violating Deployment only gets a warning", async () => {
     const cluster = await TestCluster.started();
-    await relabel(cluster, { [label("enforce")]: "baseline" });
+    await setNamespaceLabels(cluster, { [label("enforce")]: "baseline" });
     const detail = 'privileged (container "a" must not set securityContext.privileged=true)';
     const privilegedPod = pod("bad", { privileged: true });
     expect((await rejectionOf(cluster.create("pods", privilegedPod))).message).toBe(
@@ -183,23 +186,27 @@ describe("in a namespace that enforces a level", () => {
 
   test("an ephemeral container is also checked", async () => {
     const cluster = await TestCluster.started();
-    await relabel(cluster, { [label("enforce")]: "baseline" });
+    await setNamespaceLabels(cluster, { [label("enforce")]: "baseline" });
     const created = await cluster.create("pods", pod("web"));
     const ephemeralContainers = [container({ name: "debug", securityContext: { privileged: true } })];
-    const debugged = { ...created, spec: { ...Object(created.spec), ephemeralContainers } };
-    const error = await rejectionOf(cluster.update("pods", "web", debugged, { subresource: "ephemeralcontainers" }));
+    const podWithDebugContainer = { ...created, spec: { ...Object(created.spec), ephemeralContainers } };
+    const error = await rejectionOf(
+      cluster.update("pods", "web", podWithDebugContainer, { subresource: "ephemeralcontainers" }),
+    );
     expect(error.message).toContain('privileged (container "debug"');
   });
 
-  test("a stricter level warns about existing pods, and invalid labels are rejected", async () => {
+  test("raising the level returns warnings about existing pods, and invalid labels are rejected", async () => {
     const cluster = await TestCluster.started();
     for (const name of ["b", "a", "c"]) await cluster.create("pods", pod(name, { privileged: true }));
-    const { warnings } = await relabel(cluster, { [label("enforce")]: "baseline" });
+    const { warnings } = await setNamespaceLabels(cluster, { [label("enforce")]: "baseline" });
     expect(warnings).toEqual([
       'existing pods in namespace "default" violate the new PodSecurity enforce level "baseline:latest"',
       "a (and 2 other pods): privileged",
     ]);
-    const error = await rejectionOf(relabel(cluster, { [label("warn")]: "high", [label("warn-version")]: "1.30" }));
+    const error = await rejectionOf(
+      setNamespaceLabels(cluster, { [label("warn")]: "high", [label("warn-version")]: "1.30" }),
+    );
     expect([error.code, valueAt(error.details, "causes.1.message")]).toEqual([
       422,
       'Invalid value: "1.30": must be "latest" or "v1.x"',

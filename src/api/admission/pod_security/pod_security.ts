@@ -11,7 +11,7 @@ import type { WatchedObjects } from "../../registry/watch/watched_objects.ts";
 import { type AdmissionPlugin, type AdmissionRequest, admissionForbidden } from "../admission.ts";
 import type { CheckedPod, Violation } from "./checked_pod.ts";
 import { type Policy, policyOf } from "./policy.ts";
-import { levels, type Standard, standardText, violationsOf } from "./standards.ts";
+import { formatStandard, levels, type Standard, violationsOf } from "./standards.ts";
 
 const annotationPrefix = "pod-security.kubernetes.io/";
 /** The path of the pod template in each workload resource, keyed by "PLURAL.GROUP". */
@@ -91,17 +91,18 @@ export class PodSecurity implements AdmissionPlugin {
       if (reasons !== "") podsByReasons.set(reasons, [...(podsByReasons.get(reasons) ?? []), object.metadata.name]);
     }
     const summaries = [...podsByReasons].map(([reasons, [first = "", ...others]]) => {
-      const more = others.length === 0 ? "" : ` (and ${others.length} other pod${others.length === 1 ? "" : "s"})`;
-      return `${first}${more}: ${reasons}`;
+      const otherPodsSuffix =
+        others.length === 0 ? "" : ` (and ${others.length} other pod${others.length === 1 ? "" : "s"})`;
+      return `${first}${otherPodsSuffix}: ${reasons}`;
     });
-    const text = standardText(enforce);
+    const standardName = formatStandard(enforce);
     return [
       ...(count > entries.length
         ? [`new PodSecurity enforce level only checked against the first ${entries.length} of ${count} existing pods`]
         : []),
       ...(summaries.length > 0
         ? [
-            `existing pods in namespace ${JSON.stringify(namespace)} violate the new PodSecurity enforce level ${JSON.stringify(text)}`,
+            `existing pods in namespace ${JSON.stringify(namespace)} violate the new PodSecurity enforce level ${JSON.stringify(standardName)}`,
           ]
         : []),
       ...summaries.sort(),
@@ -125,12 +126,12 @@ function checkPod(request: AdmissionRequest, policy: Policy): void {
   if (old !== undefined && equalJson(securityRelevantFieldsOf(pod), securityRelevantFieldsOf(podOf(old)))) return;
   const { enforce } = policy;
   const violations = violationsOf(enforce, pod);
-  auditAnnotations.set(`${annotationPrefix}enforce-policy`, standardText(enforce));
+  auditAnnotations.set(`${annotationPrefix}enforce-policy`, formatStandard(enforce));
   if (violations.length > 0) {
-    annotateAudit(request, policy, pod);
+    addAuditAnnotations(request, policy, pod);
     throw admissionForbidden(
       request,
-      `violates PodSecurity ${JSON.stringify(standardText(enforce))}: ${detailsOf(violations)}`,
+      `violates PodSecurity ${JSON.stringify(formatStandard(enforce))}: ${detailsOf(violations)}`,
     );
   }
   warnAndAudit(request, policy, pod);
@@ -138,19 +139,19 @@ function checkPod(request: AdmissionRequest, policy: Policy): void {
 
 function checkTemplate(request: AdmissionRequest, policy: Policy, path: readonly string[]): void {
   let template: unknown = request.object;
-  for (const step of path) template = isRecord(template) ? template[step] : undefined;
+  for (const field of path) template = isRecord(template) ? template[field] : undefined;
   if (!isRecord(template)) return;
   const { metadata, spec } = checkMessage(PodTemplateSpec, template).object;
   if (spec !== undefined) warnAndAudit(request, policy, { annotations: metadata?.annotations ?? {}, spec });
 }
 
 function warnAndAudit(request: AdmissionRequest, policy: Policy, pod: CheckedPod): void {
-  annotateAudit(request, policy, pod);
+  addAuditAnnotations(request, policy, pod);
   const violations = violationsOf(policy.warn, pod);
   if (violations.length > 0) request.warnings.push(violationMessage(policy.warn, violations));
 }
 
-function annotateAudit({ auditAnnotations }: AdmissionRequest, { audit, errors }: Policy, pod: CheckedPod): void {
+function addAuditAnnotations({ auditAnnotations }: AdmissionRequest, { audit, errors }: Policy, pod: CheckedPod): void {
   if (errors.length > 0) {
     const texts = errors.map(({ field, message }) => `${field}: ${message}`);
     auditAnnotations.set(`${annotationPrefix}error`, `Failed to parse policy: ${texts.join(", ")}`);
@@ -161,7 +162,7 @@ function annotateAudit({ auditAnnotations }: AdmissionRequest, { audit, errors }
 }
 
 function violationMessage(standard: Standard, violations: readonly Violation[]): string {
-  return `would violate PodSecurity ${JSON.stringify(standardText(standard))}: ${detailsOf(violations)}`;
+  return `would violate PodSecurity ${JSON.stringify(formatStandard(standard))}: ${detailsOf(violations)}`;
 }
 
 function detailsOf(violations: readonly Violation[]): string {

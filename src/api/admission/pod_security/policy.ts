@@ -33,7 +33,7 @@ export function policyOf(labels: Labels): Policy {
     if (level === undefined) errors.push(invalidLabel(mode, text, `must be one of ${levels.join(", ")}`));
     return level ?? (mode === "enforce" ? "restricted" : "privileged");
   };
-  const minorOf = (mode: Mode): Standard["minor"] | undefined => {
+  const minorVersionOf = (mode: Mode): Standard["minor"] | undefined => {
     const text = labels[`${labelPrefix}${mode}-version`];
     if (text === undefined) return undefined;
     const minor = /^v1\.(0|[1-9]\d{0,8})$/.exec(text)?.[1];
@@ -41,12 +41,12 @@ export function policyOf(labels: Labels): Policy {
       errors.push(invalidLabel(`${mode}-version`, text, 'must be "latest" or "v1.x"'));
     return minor === undefined ? "latest" : Number(minor);
   };
-  const enforce: Standard = { level: levelOf("enforce") ?? "privileged", minor: minorOf("enforce") ?? "latest" };
+  const enforce: Standard = { level: levelOf("enforce") ?? "privileged", minor: minorVersionOf("enforce") ?? "latest" };
   const isEnforceInvalid = errors.some(({ field }) => field.includes("enforce]"));
   // The audit and warn modes default to the enforce level. A workload thus gets a warning if its pods would be
   // rejected.
   const standardFor = (mode: Mode): Standard => {
-    const [level, minor] = [levelOf(mode), minorOf(mode)];
+    const [level, minor] = [levelOf(mode), minorVersionOf(mode)];
     const inheritsFromEnforce = level === undefined && !isEnforceInvalid;
     return {
       level: inheritsFromEnforce ? enforce.level : (level ?? "privileged"),

@@ -6,9 +6,9 @@ import {
   containersOf,
   describeContainers,
   describeViolators,
-  plural,
+  pluralize,
   quoteNames,
-  unique,
+  sortedUnique,
 } from "./checked_pod.ts";
 
 /**
@@ -39,7 +39,7 @@ export const droppedCapabilities: Check = ({ spec }) => {
   if (containersNotDroppingAll.length > 0)
     details.push(`${describeContainers(containersNotDroppingAll)} must set securityContext.capabilities.drop=["ALL"]`);
   if (containersAddingCapabilities.length > 0) {
-    const names = quoteNames(unique(containersAddingCapabilities.flatMap(forbiddenCapabilitiesOf)));
+    const names = quoteNames(sortedUnique(containersAddingCapabilities.flatMap(forbiddenCapabilitiesOf)));
     details.push(
       `${describeContainers(containersAddingCapabilities)} must not include ${names} in securityContext.capabilities.add`,
     );
@@ -47,7 +47,7 @@ export const droppedCapabilities: Check = ({ spec }) => {
   return details.length === 0 ? undefined : { reason: "unrestricted capabilities", detail: details.join("; ") };
 };
 
-const allowedVolumes = [
+const allowedVolumeTypes = [
   "configMap",
   "csi",
   "downwardAPI",
@@ -62,14 +62,14 @@ const allowedVolumes = [
 export const restrictedVolumes: Check = ({ spec }) => {
   const typeOf = ({ name: _, ...source }: NonNullable<CheckedPod["spec"]["volumes"]>[number]) =>
     Object.entries(source).find(([, value]) => value !== undefined)?.[0] ?? "unknown";
-  const violators = (spec.volumes ?? []).filter((volume) => !allowedVolumes.includes(typeOf(volume)));
+  const violators = (spec.volumes ?? []).filter((volume) => !allowedVolumeTypes.includes(typeOf(volume)));
   if (violators.length === 0) return undefined;
-  const names = `${plural(violators.length, "volume", "volumes")} ${quoteNames(violators.map(({ name }) => name))}`;
-  const types = unique(violators.map(typeOf));
-  const noun = plural(types.length, "restricted volume type", "restricted volume types");
+  const names = `${pluralize(violators.length, "volume", "volumes")} ${quoteNames(violators.map(({ name }) => name))}`;
+  const types = sortedUnique(violators.map(typeOf));
+  const noun = pluralize(types.length, "restricted volume type", "restricted volume types");
   return {
     reason: "restricted volume types",
-    detail: `${names} ${plural(violators.length, "uses", "use")} ${noun} ${quoteNames(types)}`,
+    detail: `${names} ${pluralize(violators.length, "uses", "use")} ${noun} ${quoteNames(types)}`,
   };
 };
 

@@ -13,7 +13,7 @@ export interface Standard {
 }
 
 /** Formats a standard as `restricted:latest` or `baseline:v1.30`. */
-export function standardText({ level, minor }: Standard): string {
+export function formatStandard({ level, minor }: Standard): string {
   return `${level}:${minor === "latest" ? minor : `v1.${minor}`}`;
 }
 
@@ -32,23 +32,23 @@ interface VersionedCheck {
 }
 
 /** The sysctls that the baseline level allows. "Since27" means since Kubernetes 1.27. */
-const firstSysctls = [
+const safeSysctls = [
   "kernel.shm_rmid_forced",
   "net.ipv4.ip_local_port_range",
   "net.ipv4.ip_unprivileged_port_start",
   "net.ipv4.tcp_syncookies",
   "net.ipv4.ping_group_range",
 ];
-const sysctls27 = [...firstSysctls, "net.ipv4.ip_local_reserved_ports"];
-const sysctls29 = [
-  ...sysctls27,
+const safeSysctlsSince27 = [...safeSysctls, "net.ipv4.ip_local_reserved_ports"];
+const safeSysctlsSince29 = [
+  ...safeSysctlsSince27,
   "net.ipv4.tcp_keepalive_time",
   "net.ipv4.tcp_fin_timeout",
   "net.ipv4.tcp_keepalive_intvl",
   "net.ipv4.tcp_keepalive_probes",
 ];
-const sysctls32 = [...sysctls29, "net.ipv4.tcp_rmem", "net.ipv4.tcp_wmem"];
-const sysctls37 = [...sysctls32, "net.ipv4.tcp_slow_start_after_idle", "net.ipv4.tcp_notsent_lowat"];
+const safeSysctlsSince32 = [...safeSysctlsSince29, "net.ipv4.tcp_rmem", "net.ipv4.tcp_wmem"];
+const safeSysctlsSince37 = [...safeSysctlsSince32, "net.ipv4.tcp_slow_start_after_idle", "net.ipv4.tcp_notsent_lowat"];
 const seLinuxTypes = ["container_t", "container_init_t", "container_kvm_t"];
 
 /**
@@ -89,11 +89,11 @@ const allChecks: readonly VersionedCheck[] = [
   {
     level: "baseline",
     versions: [
-      [0, baseline.sysctls(...firstSysctls)],
-      [27, baseline.sysctls(...sysctls27)],
-      [29, baseline.sysctls(...sysctls29)],
-      [32, baseline.sysctls(...sysctls32)],
-      [37, baseline.sysctls(...sysctls37)],
+      [0, baseline.sysctls(...safeSysctls)],
+      [27, baseline.sysctls(...safeSysctlsSince27)],
+      [29, baseline.sysctls(...safeSysctlsSince29)],
+      [32, baseline.sysctls(...safeSysctlsSince32)],
+      [37, baseline.sysctls(...safeSysctlsSince37)],
     ],
   },
   { level: "baseline", versions: [[0, baseline.hostProcess]] },

@@ -39,7 +39,7 @@ export function compileConditions(
   return conditions.map(({ expression }) => compileExpression(environment, expression, ["bool"]));
 }
 
-function compileSharedParts(spec: DeepReadonly<PolicySpec>, options: EnvironmentOptions) {
+function compileConditionsAndVariables(spec: DeepReadonly<PolicySpec>, options: EnvironmentOptions) {
   const conditions = compileConditions(spec.matchConditions, { hasParams: options.hasParams });
   const variables = compileVariables(spec.variables ?? [], options);
   return { conditions, variables, environment: admissionEnvironment({ ...options, variables: variables.type }) };
@@ -54,7 +54,10 @@ export function compileValidatingPolicy(
   types?: EnvironmentOptions["types"],
 ): CompiledValidatingPolicy {
   const hasParams = spec.paramKind !== undefined;
-  const { environment, ...shared } = compileSharedParts(spec, { hasParams, ...(types === undefined ? {} : { types }) });
+  const { environment, ...shared } = compileConditionsAndVariables(spec, {
+    hasParams,
+    ...(types === undefined ? {} : { types }),
+  });
   return {
     ...shared,
     validations: (spec.validations ?? []).map((validation) => {
@@ -77,12 +80,12 @@ const resultTypeByPatchType: Readonly<Record<string, string>> = {
   JSONPatch: "list(JSONPatch)",
 };
 
-function mutationSource({ applyConfiguration, jsonPatch }: DeepReadonly<Mutation>): string {
+function mutationExpression({ applyConfiguration, jsonPatch }: DeepReadonly<Mutation>): string {
   return (applyConfiguration ?? jsonPatch)?.expression ?? "";
 }
 
 export function compileMutatingPolicy(spec: DeepReadonly<MutatingAdmissionPolicySpec>): CompiledMutatingPolicy {
-  const { environment, ...shared } = compileSharedParts(spec, {
+  const { environment, ...shared } = compileConditionsAndVariables(spec, {
     hasParams: spec.paramKind !== undefined,
     allowsPatchTypes: true,
   });
@@ -90,7 +93,7 @@ export function compileMutatingPolicy(spec: DeepReadonly<MutatingAdmissionPolicy
     ...shared,
     mutations: (spec.mutations ?? []).map((mutation) => ({
       patchType: mutation.patchType,
-      expression: compileExpression(environment, mutationSource(mutation), [
+      expression: compileExpression(environment, mutationExpression(mutation), [
         resultTypeByPatchType[mutation.patchType] ?? "",
       ]),
     })),

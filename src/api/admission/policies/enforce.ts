@@ -8,9 +8,9 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
 import { type AdmissionRequest, admissionForbidden } from "../admission.ts";
 import { type CompiledValidatingPolicy, compileValidatingPolicy } from "./compiled.ts";
-import { Budget, BudgetExceeded, type Expression, type RequestValues } from "./expressions.ts";
+import { BudgetExceeded, CostBudget, type Expression, type RequestValues } from "./expressions.ts";
 import { type Invocation, invocationsFor, type PolicyOptions } from "./invocations.ts";
-import { allConditionsMatch, valuesFor } from "./match.ts";
+import { allConditionsMatch, celValuesFor } from "./match.ts";
 import type { BoundPolicy } from "./policy_source.ts";
 import { PolicyVariables } from "./policy_variables.ts";
 
@@ -72,26 +72,28 @@ class Enforcement {
       if (!failsOpen) this.#deny(invocation, { message: configurationError ?? "", index: 0 });
       return;
     }
-    const values = await valuesFor(this.#request, invocation.matchedKind, this.#requestValues, this.#options);
+    const values = await celValuesFor(this.#request, invocation.matchedKind, this.#requestValues, this.#options);
     this.#requestValues = values;
-    const { decisions } = values;
+    const { authorizerCache } = values;
     const compiledPolicy = compiledPolicies.get(policy.spec) ?? compileValidatingPolicy(policy.spec);
     compiledPolicies.set(policy.spec, compiledPolicy);
-    const baseScope = values.variables(params);
+    const requestScope = values.variables(params);
     try {
-      if (!(await allConditionsMatch(compiledPolicy.conditions, baseScope, decisions))) return;
-      const budget = new Budget(decisions);
-      const scope = { ...baseScope, variables: new PolicyVariables(compiledPolicy.variables, baseScope, budget) };
-      for (const [index, each] of compiledPolicy.validations.entries()) {
-        const result = await budget.evaluate(each.expression, scope);
+      if (!(await allConditionsMatch(compiledPolicy.conditions, requestScope, authorizerCache))) return;
+      const budget = new CostBudget(authorizerCache);
+      const scope = { ...requestScope, variables: new PolicyVariables(compiledPolicy.variables, requestScope, budget) };
+      for (const [index, compiledValidation] of compiledPolicy.validations.entries()) {
+        const result = await budget.evaluate(compiledValidation.expression, scope);
         if ("error" in result) {
           if (!failsOpen) this.#applyValidationActions(invocation, { message: result.error, index });
         } else if (result.value !== true) {
-          const message = (await evaluateMessage(each.message, scope, budget)) || defaultMessage(each.validation);
-          this.#applyValidationActions(invocation, { message, reason: each.validation.reason, index });
+          const message =
+            (await evaluateMessage(compiledValidation.message, scope, budget)) ||
+            defaultMessage(compiledValidation.validation);
+          this.#applyValidationActions(invocation, { message, reason: compiledValidation.validation.reason, index });
         }
       }
-      await this.#annotate(invocation, compiledPolicy, baseScope);
+      await this.#evaluateAuditAnnotations(invocation, compiledPolicy, requestScope);
     } catch (error) {
       // If a match condition fails to evaluate or the cost budget runs out, report a single failure for the whole
       // policy.
@@ -129,13 +131,13 @@ class Enforcement {
     });
   }
 
-  async #annotate(
+  async #evaluateAuditAnnotations(
     invocation: PolicyInvocation,
     { annotations, variables }: CompiledValidatingPolicy,
     requestScope: Record<string, Value | undefined>,
   ) {
     if (annotations.length === 0 || this.#requestValues === undefined) return;
-    const budget = new Budget(this.#requestValues.decisions);
+    const budget = new CostBudget(this.#requestValues.authorizerCache);
     const scope = { ...requestScope, variables: new PolicyVariables(variables, requestScope, budget) };
     for (const { annotation, value } of annotations) {
       const result = await budget.evaluate(value, scope);
@@ -160,10 +162,10 @@ class Enforcement {
         "validation.policy.admission.k8s.io/validation_failure",
         JSON.stringify(this.#auditedFailures.slice(0, maxAuditedFailures)),
       );
-    const [first] = this.#denials;
-    if (first === undefined) return;
-    const { message, details } = admissionForbidden(this.#request, first.text, [{ message: first.text }]);
-    throw new StatusError(statusCodeByReason[first.reason] ?? 422, first.reason, message, details);
+    const [firstDenial] = this.#denials;
+    if (firstDenial === undefined) return;
+    const { message, details } = admissionForbidden(this.#request, firstDenial.text, [{ message: firstDenial.text }]);
+    throw new StatusError(statusCodeByReason[firstDenial.reason] ?? 422, firstDenial.reason, message, details);
   }
 }
 
@@ -175,10 +177,10 @@ const maxMessageLength = 5 * 1024;
 async function evaluateMessage(
   expression: Expression | undefined,
   scope: Record<string, Value | undefined>,
-  budget: Budget,
+  budget: CostBudget,
 ) {
   if (expression === undefined) return "";
-  let result: Awaited<ReturnType<Budget["evaluate"]>>;
+  let result: Awaited<ReturnType<CostBudget["evaluate"]>>;
   try {
     result = await budget.evaluate(expression, scope);
   } catch (error) {

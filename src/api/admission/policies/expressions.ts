@@ -21,8 +21,8 @@ import type { Authorizer } from "../../authorization.ts";
 import type { Identity } from "../../core.ts";
 import type { StoredObject } from "../../registry/object.ts";
 import type { AdmissionRequest } from "../admission.ts";
-import { requestOf } from "../webhook_review.ts";
-import { patchLibrary, patchStruct } from "./patch_types.ts";
+import { reviewRequestFields } from "../webhook_review.ts";
+import { findPatchStructType, patchLibrary } from "./patch_types.ts";
 
 /** The variables of admission expressions: their types for compilation, and their values for each request. */
 
@@ -106,7 +106,7 @@ export function admissionEnvironment({
   if (variables) declarations.push(["variables", variables]);
   return new Environment({
     variables: new Map(declarations),
-    ...(allowsPatchTypes ? { libraries: [patchLibrary], struct: patchStruct } : {}),
+    ...(allowsPatchTypes ? { libraries: [patchLibrary], struct: findPatchStructType } : {}),
   });
 }
 
@@ -143,7 +143,7 @@ export function compileExpression(
 /** The values that all expressions share for one request. */
 export class RequestValues {
   /** Caches the results of `authorizer` checks in expressions. */
-  readonly decisions = new AccessDecisionCache();
+  readonly authorizerCache = new AccessDecisionCache();
   /** The request, converted to the API version that the policy or webhook matches. */
   readonly request: AdmissionRequest;
   readonly #namespace: StoredObject | undefined;
@@ -172,7 +172,7 @@ export class RequestValues {
     return {
       object: fromJson(request.object),
       oldObject: fromJson(request.old),
-      request: fromJson(requestOf(request), requestType),
+      request: fromJson(reviewRequestFields(request), requestType),
       namespaceObject: fromJson(this.#namespace, namespaceType),
       params: fromJson(params),
       authorizer: new AuthorizerValue("Authorizer", this.#authorizer, {}),
@@ -183,20 +183,20 @@ export class RequestValues {
 
 function authorizerFor(identity: Identity, authorizer: Authorizer): CelAuthorizer {
   return ({ verb, group = "", resource = "", subresource, namespace, name, path, serviceAccount }) => {
-    const user = serviceAccount === undefined ? identity : accountIdentity(serviceAccount);
+    const user = serviceAccount === undefined ? identity : serviceAccountIdentity(serviceAccount);
     if (path !== undefined) return authorizer.decide({ identity: user, verb, path });
     return authorizer.decide({ identity: user, verb, group, resource, subresource, namespace, name });
   };
 }
 
 /** The identity of the ServiceAccount "NAMESPACE:NAME". */
-function accountIdentity(account: string): Identity {
+function serviceAccountIdentity(account: string): Identity {
   const [namespace = ""] = account.split(":");
   const groups = ["system:serviceaccounts", `system:serviceaccounts:${namespace}`, "system:authenticated"];
   return { name: `system:serviceaccount:${account}`, groups };
 }
 
-export type Result = { readonly value: Value } | { readonly error: string };
+export type EvaluationResult = { readonly value: Value } | { readonly error: string };
 
 /** The cost budget is exhausted, so no further expressions are evaluated. */
 export class BudgetExceeded extends Error {
@@ -207,17 +207,17 @@ export class BudgetExceeded extends Error {
 }
 
 /** Evaluates expressions against a shared cost budget. */
-export class Budget {
+export class CostBudget {
   #remainingCost: number;
-  readonly #decisions: AccessDecisionCache;
+  readonly #authorizerCache: AccessDecisionCache;
 
-  constructor(decisions: AccessDecisionCache, cost = maxRequestCost) {
-    this.#decisions = decisions;
+  constructor(authorizerCache: AccessDecisionCache, cost = maxRequestCost) {
+    this.#authorizerCache = authorizerCache;
     this.#remainingCost = cost;
   }
 
-  get decisions(): AccessDecisionCache {
-    return this.#decisions;
+  get authorizerCache(): AccessDecisionCache {
+    return this.#authorizerCache;
   }
 
   /** Subtracts `cost` from the budget. Throws BudgetExceeded if the budget runs out. */
@@ -227,10 +227,10 @@ export class Budget {
   }
 
   /** Evaluates an expression and charges its cost. Throws BudgetExceeded if the budget runs out. */
-  async evaluate({ source, program, compileError }: Expression, variables: Variables): Promise<Result> {
+  async evaluate({ source, program, compileError }: Expression, variables: Variables): Promise<EvaluationResult> {
     if (program === undefined) return { error: `compilation error: ${compileError}` };
-    const outcome = await program.runAsync(variables, { decisions: this.#decisions });
-    this.spend(outcome.cost);
-    return "error" in outcome ? { error: `expression '${source}' resulted in error: ${outcome.error}` } : outcome;
+    const result = await program.runAsync(variables, { decisions: this.#authorizerCache });
+    this.spend(result.cost);
+    return "error" in result ? { error: `expression '${source}' resulted in error: ${result.error}` } : result;
   }
 }

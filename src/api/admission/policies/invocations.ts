@@ -9,7 +9,7 @@ import { collectionPrefix, objectKey } from "../../registry/storage/keys.ts";
 import type { ObjectStorage } from "../../registry/storage/object_storage.ts";
 import { convertObjects } from "../../registry/versions.ts";
 import type { AdmissionRequest } from "../admission.ts";
-import { matchesResources } from "../matching.ts";
+import { kindMatchedByPolicy } from "../matching.ts";
 import type { BoundPolicy, NamedSpec } from "./policy_source.ts";
 
 export interface PolicyOptions {
@@ -37,18 +37,23 @@ export async function* invocationsFor<Policy extends PolicySpec, Binding extends
   options: PolicyOptions,
 ): AsyncGenerator<Invocation<Policy, Binding>> {
   for (const { policy, bindings } of boundPolicies) {
-    const matchedKind = await matchesResources(policy.spec.matchConstraints, request, options);
+    const matchedKind = await kindMatchedByPolicy(policy.spec.matchConstraints, request, options);
     if (matchedKind === undefined) continue;
     const { paramKind } = policy.spec;
-    const kind = paramKind && options.kinds.byKind(paramKind.apiVersion ?? "", paramKind.kind ?? "");
-    if (paramKind !== undefined && kind === undefined) {
-      const configurationError = `failed to configure policy: failed to find resource referenced by paramKind: '${kindText(paramKind)}'`;
+    const resolvedParamKind = paramKind && options.kinds.byKind(paramKind.apiVersion ?? "", paramKind.kind ?? "");
+    if (paramKind !== undefined && resolvedParamKind === undefined) {
+      const configurationError = `failed to configure policy: failed to find resource referenced by paramKind: '${formatKind(paramKind)}'`;
       yield { policy, matchedKind, configurationError };
       continue;
     }
     for (const binding of bindings) {
-      if ((await matchesResources(binding.spec.matchResources, request, options)) === undefined) continue;
-      const paramsOrError = await paramsOf(kind, binding.spec.paramRef, request.namespace, options.storage);
+      if ((await kindMatchedByPolicy(binding.spec.matchResources, request, options)) === undefined) continue;
+      const paramsOrError = await paramsOf(
+        resolvedParamKind,
+        binding.spec.paramRef,
+        request.namespace,
+        options.storage,
+      );
       if (typeof paramsOrError === "string")
         yield { policy, matchedKind, binding, configurationError: `failed to configure binding: ${paramsOrError}` };
       else for (const params of paramsOrError) yield { policy, matchedKind, binding, params };
@@ -57,7 +62,7 @@ export async function* invocationsFor<Policy extends PolicySpec, Binding extends
 }
 
 /** Formats a kind as Go does: "apps/v1, Kind=Deployment" or "/v1, Kind=ConfigMap". */
-export function kindText({ apiVersion = "", kind = "" }: ParamKind): string {
+export function formatKind({ apiVersion = "", kind = "" }: ParamKind): string {
   return `${apiVersion.includes("/") ? apiVersion : `/${apiVersion}`}, Kind=${kind}`;
 }
 

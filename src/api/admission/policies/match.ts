@@ -10,7 +10,7 @@ import type { AdmissionRequest } from "../admission.ts";
 import type { MatchConditions } from "../match_conditions.ts";
 import { convertRequest } from "../request_versions.ts";
 import { compileConditions } from "./compiled.ts";
-import { Budget, type Expression, RequestValues } from "./expressions.ts";
+import { CostBudget, type Expression, RequestValues } from "./expressions.ts";
 import type { PolicyOptions } from "./invocations.ts";
 
 /** The total cost limit for the match conditions of one policy or webhook, per request. */
@@ -23,9 +23,9 @@ const maxConditionsCost = 2_500_000;
 export async function allConditionsMatch(
   conditions: readonly Expression[],
   variables: Variables,
-  decisions: RequestValues["decisions"],
+  authorizerCache: RequestValues["authorizerCache"],
 ): Promise<boolean> {
-  const budget = new Budget(decisions, maxConditionsCost);
+  const budget = new CostBudget(authorizerCache, maxConditionsCost);
   const problems: string[] = [];
   for (const condition of conditions) {
     const result = await budget.evaluate(condition, variables);
@@ -48,7 +48,7 @@ async function namespaceOf(request: AdmissionRequest, storage: ObjectStorage): P
  * Returns the CEL variable values for the request, converted to the API version of `kind`. If `previousValues` is
  * already in that API version, it is returned unchanged.
  */
-export async function valuesFor(
+export async function celValuesFor(
   request: AdmissionRequest,
   kind: AnyKind,
   previousValues: RequestValues | undefined,
@@ -77,6 +77,6 @@ export class MatchConditionEvaluator implements MatchConditions {
     const compiled = this.#compiled.get(conditions) ?? compileConditions(conditions);
     this.#compiled.set(conditions, compiled);
     const values = new RequestValues(request, await namespaceOf(request, this.#storage), this.#authorizer);
-    return allConditionsMatch(compiled, values.variables(undefined), values.decisions);
+    return allConditionsMatch(compiled, values.variables(undefined), values.authorizerCache);
   }
 }

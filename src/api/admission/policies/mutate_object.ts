@@ -12,11 +12,11 @@ import { mergeConfiguration } from "../../fields/configuration.ts";
 import { copyJson } from "../../registry/object.ts";
 import { type AdmissionRequest, admissionForbidden } from "../admission.ts";
 import type { ReinvocationState } from "../reinvocation.ts";
-import { replaceConverted } from "../request_versions.ts";
+import { replaceAndConvertBack } from "../request_versions.ts";
 import { type CompiledMutatingPolicy, compileMutatingPolicy } from "./compiled.ts";
-import { Budget, type RequestValues } from "./expressions.ts";
+import { CostBudget, type RequestValues } from "./expressions.ts";
 import { type Invocation, invocationsFor, type PolicyOptions } from "./invocations.ts";
-import { allConditionsMatch, valuesFor } from "./match.ts";
+import { allConditionsMatch, celValuesFor } from "./match.ts";
 import { checkTypeNames } from "./patch_types.ts";
 import type { BoundPolicy } from "./policy_source.ts";
 import { PolicyVariables } from "./policy_variables.ts";
@@ -41,7 +41,7 @@ export async function mutateObject(
   options: PolicyOptions,
   reinvocation: ReinvocationState<string>,
 ): Promise<void> {
-  const round = reinvocation.begin(request);
+  const passTracker = reinvocation.beginPass(request);
   const problems: string[] = [];
   let values: RequestValues | undefined;
   for await (const invocation of invocationsFor(boundPolicies, request, options)) {
@@ -52,23 +52,23 @@ export async function mutateObject(
       params?.metadata.namespace,
       params?.metadata.name,
     ]);
-    if (!round.shouldRun(invocationKey)) continue;
-    values = await valuesFor(request, matchedKind, values, options);
+    if (!passTracker.shouldRun(invocationKey)) continue;
+    values = await celValuesFor(request, matchedKind, values, options);
     const earlierProblemCount = problems.length;
     const changed = await applyPolicy(invocation, request, values, (text) => problems.push(text));
     // With failurePolicy Ignore, drop the errors that this policy has just added.
     if (policy.spec.failurePolicy === "Ignore") problems.length = earlierProblemCount;
-    round.recordCall(invocationKey, changed, policy.spec.reinvocationPolicy);
+    passTracker.recordCall(invocationKey, changed, policy.spec.reinvocationPolicy);
   }
-  round.end();
-  const [first] = problems;
-  if (first === undefined) return;
+  passTracker.endPass();
+  const [firstProblem] = problems;
+  if (firstProblem === undefined) return;
   const { details } = admissionForbidden(
     request,
-    first,
+    firstProblem,
     problems.map((message) => ({ message })),
   );
-  throw new StatusError(403, "Invalid", first, details);
+  throw new StatusError(403, "Invalid", firstProblem, details);
 }
 
 /** Resolves to true if the policy changed the object. */
@@ -76,13 +76,13 @@ async function applyPolicy(
   { policy, binding, params, configurationError }: PolicyInvocation,
   request: AdmissionRequest,
   values: RequestValues,
-  fail: (text: string) => void,
+  reportError: (text: string) => void,
 ): Promise<boolean> {
-  const deny = (why: string) =>
-    fail(
+  const deny = (reason: string) =>
+    reportError(
       binding === undefined
-        ? `policy ${JSON.stringify(policy.name)} denied request: ${why}`
-        : `policy '${policy.name}' with binding '${binding.name}' denied request: ${why}`,
+        ? `policy ${JSON.stringify(policy.name)} denied request: ${reason}`
+        : `policy '${policy.name}' with binding '${binding.name}' denied request: ${reason}`,
     );
   if (configurationError !== undefined) {
     deny(configurationError);
@@ -92,16 +92,18 @@ async function applyPolicy(
   compiledPolicies.set(policy.spec, compiledPolicy);
   let changed = false;
   try {
-    if (!(await allConditionsMatch(compiledPolicy.conditions, values.variables(params), values.decisions)))
+    if (!(await allConditionsMatch(compiledPolicy.conditions, values.variables(params), values.authorizerCache)))
       return false;
     for (const { patchType, expression } of compiledPolicy.mutations) {
       if (values.request.object === undefined) break;
-      const budget = new Budget(values.decisions);
-      const baseScope = values.variables(params);
-      const scope = { ...baseScope, variables: new PolicyVariables(compiledPolicy.variables, baseScope, budget) };
+      const budget = new CostBudget(values.authorizerCache);
+      const requestScope = values.variables(params);
+      const scope = { ...requestScope, variables: new PolicyVariables(compiledPolicy.variables, requestScope, budget) };
       const result = await budget.evaluate(expression, scope);
       if ("error" in result) deny(result.error);
-      else if (await replaceConverted(request, values.request, applyPatch(values.request, patchType, result.value)))
+      else if (
+        await replaceAndConvertBack(request, values.request, applyPatch(values.request, patchType, result.value))
+      )
         changed = true;
     }
   } catch (error) {
@@ -153,8 +155,8 @@ function findAtomicPaths(kind: AnyKind, config: unknown): string[] {
     } else if (isRecord(value)) {
       if (mapType === "atomic" || (type.type === "message" && type.mapType === "atomic")) atomicPaths.push(path);
       for (const [name, member] of Object.entries(value)) {
-        const inner = type.type === "message" ? type.fields[name] : undefined;
-        if (inner !== undefined) visit(fieldType(inner), member, `${path}.${name}`, inner);
+        const childField = type.type === "message" ? type.fields[name] : undefined;
+        if (childField !== undefined) visit(fieldType(childField), member, `${path}.${name}`, childField);
       }
     }
   };

@@ -16,7 +16,7 @@ class StructValue extends PlainMap {
 const patchFields: Readonly<Record<string, Type>> = { op: string, path: string, from: string, value: dyn };
 const operations = ["add", "copy", "move", "remove", "replace", "test"];
 
-const jsonPatch: StructType = {
+const jsonPatchType: StructType = {
   type: objectOf("JSONPatch", patchFields),
   field: (name) => patchFields[name],
   build(fields) {
@@ -31,8 +31,8 @@ const jsonPatch: StructType = {
  * Returns the CEL struct type for `JSONPatch`, `Object` or `Object.<path>`. Object fields are not type-checked at
  * compile time, because one policy may match many kinds.
  */
-export function patchStruct(name: string): StructType | undefined {
-  if (name === "JSONPatch") return jsonPatch;
+export function findPatchStructType(name: string): StructType | undefined {
+  if (name === "JSONPatch") return jsonPatchType;
   if (!/^Object(\.\w+)*$/.test(name)) return undefined;
   return { type: objectOf(name, {}), field: () => dyn, build: (fields) => new StructValue(name, fields) };
 }
@@ -44,8 +44,8 @@ export function patchStruct(name: string): StructType | undefined {
  */
 export function checkTypeNames(value: Value, path = "Object"): string | undefined {
   if (value instanceof ListValue) {
-    for (let at = 0; at < value.size; at++) {
-      const problem = checkTypeNames(value.at(at), path);
+    for (let index = 0; index < value.size; index++) {
+      const problem = checkTypeNames(value.at(index), path);
       if (problem !== undefined) return problem;
     }
     return undefined;

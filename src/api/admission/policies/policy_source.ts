@@ -17,7 +17,7 @@ export interface BoundPolicy<Policy, Binding> {
   readonly bindings: readonly NamedSpec<Binding>[];
 }
 
-type KindWith<Spec> = Kind<KubeObject & { spec?: Spec | undefined }>;
+type KindWithSpec<Spec> = Kind<KubeObject & { spec?: Spec | undefined }>;
 
 /**
  * Watches either the validating or the mutating admission policies, and their bindings. Policies without a binding and
@@ -30,15 +30,20 @@ export class PolicySource<Policy extends PolicySpec, Binding extends BindingSpec
   /** The change counters of both watches when `#boundPolicies` was built, or "" before it is first built. */
   #cachedVersion = "";
 
-  constructor(storage: ObjectStorage, hub: WatchHub, policies: KindWith<Policy>, bindings: KindWith<Binding>) {
-    this.#policies = new SpecCache(new WatchedObjects(storage, hub, policies), policies);
-    this.#bindings = new SpecCache(new WatchedObjects(storage, hub, bindings), bindings);
+  constructor(
+    storage: ObjectStorage,
+    hub: WatchHub,
+    policyKind: KindWithSpec<Policy>,
+    bindingKind: KindWithSpec<Binding>,
+  ) {
+    this.#policies = new SpecCache(new WatchedObjects(storage, hub, policyKind), policyKind);
+    this.#bindings = new SpecCache(new WatchedObjects(storage, hub, bindingKind), bindingKind);
   }
 
   /** Returns a promise that resolves once the policies and bindings are loaded, or undefined if they already are. */
   ensureLoaded(): Promise<unknown> | undefined {
-    const waiting = [this.#policies.objects.ensureLoaded(), this.#bindings.objects.ensureLoaded()];
-    return waiting.every((each) => each === undefined) ? undefined : Promise.all(waiting);
+    const pendingLoads = [this.#policies.objects.ensureLoaded(), this.#bindings.objects.ensureLoaded()];
+    return pendingLoads.every((each) => each === undefined) ? undefined : Promise.all(pendingLoads);
   }
 
   /**
@@ -64,10 +69,10 @@ export class PolicySource<Policy extends PolicySpec, Binding extends BindingSpec
  */
 class SpecCache<Spec extends object> {
   readonly objects: WatchedObjects;
-  readonly #kind: KindWith<Spec>;
+  readonly #kind: KindWithSpec<Spec>;
   readonly #parsedSpecs = new WeakMap<StoredObject, NamedSpec<Spec>>();
 
-  constructor(objects: WatchedObjects, kind: KindWith<Spec>) {
+  constructor(objects: WatchedObjects, kind: KindWithSpec<Spec>) {
     this.objects = objects;
     this.#kind = kind;
   }
@@ -83,8 +88,8 @@ class SpecCache<Spec extends object> {
     if (cached !== undefined) return cached;
     const { spec } = checkObject(this.#kind, object).object;
     if (spec === undefined) return undefined;
-    const named = { name: object.metadata.name, spec };
-    this.#parsedSpecs.set(object, named);
-    return named;
+    const namedSpec = { name: object.metadata.name, spec };
+    this.#parsedSpecs.set(object, namedSpec);
+    return namedSpec;
   }
 }

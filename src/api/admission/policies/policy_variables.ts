@@ -5,7 +5,7 @@ import type { Variable } from "../../../kinds/admissionregistration/policy_messa
 import type { DeepReadonly } from "../../../kinds/schema.ts";
 import {
   admissionEnvironment,
-  type Budget,
+  type CostBudget,
   compileExpression,
   type EnvironmentOptions,
   type Expression,
@@ -42,13 +42,13 @@ const maxDepth = 100;
  */
 export class PolicyVariables extends MapValue {
   readonly #compiled: CompiledVariables;
-  readonly #budget: Budget;
+  readonly #budget: CostBudget;
   readonly #scope: Variables;
   readonly #values = new Map<string, Value>();
   #depth = 0;
 
   /** `requestScope` holds the built-in CEL variables, such as `object` and `request`. */
-  constructor(compiled: CompiledVariables, requestScope: Variables, budget: Budget) {
+  constructor(compiled: CompiledVariables, requestScope: Variables, budget: CostBudget) {
     super();
     this.#compiled = compiled;
     this.#budget = budget;
@@ -85,9 +85,9 @@ export class PolicyVariables extends MapValue {
       return variableError("evaluate", `variable references are nested more than ${maxDepth} levels deep`);
     this.#depth++;
     try {
-      const outcome = program.run(this.#scope, { decisions: this.#budget.decisions });
-      this.#budget.spend(outcome.cost);
-      return "error" in outcome ? variableError("evaluate", outcome.error) : outcome.value;
+      const result = program.run(this.#scope, { decisions: this.#budget.authorizerCache });
+      this.#budget.spend(result.cost);
+      return "error" in result ? variableError("evaluate", result.error) : result.value;
     } finally {
       this.#depth--;
     }

@@ -18,7 +18,7 @@ import {
   compileValidatingPolicy,
 } from "./compiled.ts";
 import type { Expression } from "./expressions.ts";
-import { kindText } from "./invocations.ts";
+import { formatKind } from "./invocations.ts";
 
 /**
  * Reports CEL compilation errors when a policy or webhook configuration is written. Empty expressions are skipped,
@@ -101,7 +101,7 @@ export function typeWarnings(
       // it.
       const errors = /^compilation failed: ([\s\S]*)$/.exec(expression?.compileError ?? "")?.[1];
       if (errors !== undefined)
-        warningsByPath.set(path, [...(warningsByPath.get(path) ?? []), `${kindText(matchedKind)}: ${errors}\n`]);
+        warningsByPath.set(path, [...(warningsByPath.get(path) ?? []), `${formatKind(matchedKind)}: ${errors}\n`]);
     }
   }
   return [...warningsByPath].map(([fieldRef, warnings]) => ({ fieldRef, warning: warnings.join("\n") }));

@@ -6,7 +6,7 @@
  */
 
 /** Resolves a plain scalar to a string, a number, a boolean or null. */
-type Resolve = (token: string) => unknown;
+type ScalarResolver = (token: string) => unknown;
 
 export interface BlockYaml {
   readonly value: unknown;
@@ -14,7 +14,7 @@ export interface BlockYaml {
   readonly duplicates: readonly { readonly key: string; readonly offset: number }[];
 }
 
-interface Limits {
+interface ParserLimits {
   readonly depth: number;
   readonly objects: number;
   readonly duplicates: number;
@@ -24,7 +24,7 @@ interface Limits {
  * Parses YAML with the fast parser. Returns undefined if the text needs the full parser. That includes invalid text and
  * text that exceeds the limits, so that only the full parser reports errors.
  */
-export function readBlockYaml(text: string, resolve: Resolve, limits: Limits): BlockYaml | undefined {
+export function readBlockYaml(text: string, resolve: ScalarResolver, limits: ParserLimits): BlockYaml | undefined {
   if (controlCharacters.test(text)) return undefined;
   const reader = new BlockReader(text, resolve, limits);
   try {
@@ -52,8 +52,8 @@ const blockHeader = /([|>])([1-9]?)([+-]?) *\n/y;
 
 class BlockReader {
   readonly #text: string;
-  readonly #resolve: Resolve;
-  readonly #limits: Limits;
+  readonly #resolve: ScalarResolver;
+  readonly #limits: ParserLimits;
   readonly duplicates: { key: string; offset: number }[] = [];
   /**
    * The offset of the next character. After `#skipToNextToken`, that character is never a space, a comment or a line
@@ -64,7 +64,7 @@ class BlockReader {
   #column = 0;
   #collectionCount = 0;
 
-  constructor(text: string, resolve: Resolve, limits: Limits) {
+  constructor(text: string, resolve: ScalarResolver, limits: ParserLimits) {
     this.#text = text;
     this.#resolve = resolve;
     this.#limits = limits;
@@ -293,8 +293,11 @@ class BlockReader {
       if (at >= this.#text.length) throw new UnsupportedYaml();
       if (isDoubleQuoted && code === 0x5c && this.#text.charCodeAt(at + 1) !== lineEnd) at++;
       else if (code === lineEnd) {
-        const token = this.#skipSpaces(at + 1);
-        if (parentColumn === undefined || (token - at - 1 <= parentColumn && this.#text.charCodeAt(token) !== lineEnd))
+        const contentStart = this.#skipSpaces(at + 1);
+        if (
+          parentColumn === undefined ||
+          (contentStart - at - 1 <= parentColumn && this.#text.charCodeAt(contentStart) !== lineEnd)
+        )
           throw new UnsupportedYaml();
       } else if (code === quote) {
         if (isDoubleQuoted || this.#text.charCodeAt(at + 1) !== quote) return at + 1;
@@ -329,9 +332,9 @@ class BlockReader {
     let at = start + header.length;
     while (at < text.length) {
       const end = this.#endOfLine(at);
-      const token = this.#skipSpaces(at);
-      const column = token - at;
-      if (token >= end) {
+      const contentStart = this.#skipSpaces(at);
+      const column = contentStart - at;
+      if (contentStart >= end) {
         // The line is blank. If it has more spaces than the block's indentation, use the full parser. YAML treats the
         // extra spaces as content, or as an error before the first non-blank line.
         if (column > indent && (indent === 0 ? column > parentColumn + 1 : true)) throw new UnsupportedYaml();

@@ -164,8 +164,8 @@ function decodeProtobuf(body: Uint8Array, context: BodyContext): DecodedBody {
     const { apiVersion, kind, raw } = readEnvelope(body);
     const schema = schemaOf(context.kinds, apiVersion, kind);
     if (!schema) {
-      const what = `no kind ${JSON.stringify(kind)} is registered for version ${JSON.stringify(apiVersion)}`;
-      throw unrecognizedObjectError(context, what, body);
+      const problem = `no kind ${JSON.stringify(kind)} is registered for version ${JSON.stringify(apiVersion)}`;
+      throw unrecognizedObjectError(context, problem, body);
     }
     return { value: { apiVersion, kind, ...decodeMessage(schema, raw) }, problems: [] };
   } catch (error) {

@@ -5,10 +5,10 @@ export interface JsonScan {
   /** The message of Go's encoding/json, such as `invalid character 'x' looking for beginning of value`. */
   readonly error?: string;
   /** Duplicate keys, in document order. */
-  readonly duplicates: readonly RepeatedKey[];
+  readonly duplicates: readonly DuplicateKey[];
 }
 
-export interface RepeatedKey {
+export interface DuplicateKey {
   readonly key: string;
   /** For example, `spec.containers[0].name`. */
   readonly path: string;
@@ -29,7 +29,7 @@ export const tooManyObjectsMessage = `more than ${maxJsonObjects} objects and li
 class JsonSyntaxError extends Error {}
 
 export function scanJson(text: string): JsonScan {
-  const duplicates: RepeatedKey[] = [];
+  const duplicates: DuplicateKey[] = [];
   let offset = 0;
   let objectCount = 0;
 

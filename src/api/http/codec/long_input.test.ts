@@ -32,12 +32,12 @@ const inputs: Readonly<Record<string, () => unknown>> = {
   "a quantity of many digits": () => parseQuantity(`0.${"0".repeat(50_000)}x`),
   "a duration that causes regex backtracking": () => durationMs(`${"11h".repeat(5000)}!`),
   "a number of many digits": () => parseDouble(`${"9".repeat(200_000)}!`),
-  "a path of a role with many stars": () =>
+  "an RBAC nonResourceURL with many wildcards": () =>
     ruleAllows(
       { verbs: ["get"], nonResourceURLs: [`/${"*".repeat(200_000)}x*`] },
       { identity: admin, verb: "get", path: "/a" },
     ),
-  "a server's frame that declares 100 million elements": () =>
+  "a Raft peer message that declares 100 million elements": () =>
     expect(() => decodeFrame(Uint8Array.of(1, 8, 1, 0x80, 0xc2, 0xd7, 0x2f))).toThrow("unexpected end of data"),
   "a binding that names one user many times": () => {
     const index = new RoleIndex();
@@ -45,12 +45,13 @@ const inputs: Readonly<Record<string, () => unknown>> = {
     const roleRef = { kind: "ClusterRole", name: "view", apiGroup: "rbac.authorization.k8s.io" };
     for (const name of ["a", "a"]) index.setBinding({ metadata: { name }, roleRef, subjects });
   },
-  "JSON with repeated keys below a long one": () =>
+  "JSON with duplicate keys nested under a very long key": () =>
     scanJson(`{"${"k".repeat(1_000_000)}":{${arrayOf(50_000, () => '"a":1').join()}}}`),
-  "YAML with repeated keys below a long one": () => parseYaml(`${"k".repeat(100_000)}:\n${" a: 1\n".repeat(10_000)}`),
+  "YAML with duplicate keys nested under a very long key": () =>
+    parseYaml(`${"k".repeat(100_000)}:\n${" a: 1\n".repeat(10_000)}`),
   "YAML with an anchor and an alias in each line": () =>
     parseYaml(arrayOf(20_000, (at) => `a${at}: &a${at} x\nb${at}: *a${at}`).join("\n")),
-  "YAML whose keys are keys of keys": () => parseYaml(`${"? ".repeat(900)}${"[a, b]"}`),
+  "YAML with deeply nested complex keys": () => parseYaml(`${"? ".repeat(900)}${"[a, b]"}`),
   "YAML of many short items": () => parseYaml("- 1\n".repeat(750_000)),
   "a strategic merge patch of a long list of strings": () =>
     merge({}, { finalizers: arrayOf(50_000, (at) => `a/${at}`) }),
@@ -82,10 +83,10 @@ const inputs: Readonly<Record<string, () => unknown>> = {
   "a field selector of many terms": () => parseFieldSelector(arrayOf(100_000, (at) => `metadata.name!=a${at}`).join()),
 };
 
-test.each(Object.keys(inputs))("parses or rejects quickly: %s", (what) => {
+test.each(Object.keys(inputs))("parses or rejects quickly: %s", (caseName) => {
   const start = process.cpuUsage();
   try {
-    inputs[what]?.();
+    inputs[caseName]?.();
   } catch (error) {
     expect(error).toBeInstanceOf(Error);
     expect(error).not.toBeInstanceOf(RangeError);
@@ -133,10 +134,10 @@ test("a body with many empty objects is rejected before defaulting", () => {
       size.push((left % 128) + (left >= 128 ? 128 : 0));
     return Uint8Array.from([0x12, ...size, ...bytes]);
   };
-  const type = new TextEncoder().encode("\n\r\n\x02v1\x12\x03Pod");
+  const typeMeta = new TextEncoder().encode("\n\r\n\x02v1\x12\x03Pod");
   const spec = new Uint8Array(400_000).map((_, at) => (at % 2 === 0 ? 0x12 : 0));
-  type[1] = type.length - 2;
-  const body = Uint8Array.from([0x6b, 0x38, 0x73, 0, ...type, ...wrapInField2(wrapInField2(spec))]);
+  typeMeta[1] = typeMeta.length - 2;
+  const body = Uint8Array.from([0x6b, 0x38, 0x73, 0, ...typeMeta, ...wrapInField2(wrapInField2(spec))]);
   expect(() => decodeObject(body, { ...context, contentType: "application/vnd.kubernetes.protobuf" })).toThrow(
     "more than 100000 objects and lists",
   );

@@ -26,7 +26,7 @@ test("a resource without columns falls back from Table to the next accepted type
   expect(negotiate(table, false)).toBeUndefined();
 });
 
-test("unsupported media types select nothing", () => {
+test("returns undefined if no accepted media type is supported", () => {
   expect(negotiate("text/html")).toBeUndefined();
   expect(negotiate("application/json;as=Table;v=v9;g=meta.k8s.io")).toBeUndefined();
 });

@@ -4,9 +4,9 @@ import { jsonResponse, streamResponse } from "../respond.ts";
 import { JsonIndenter, prettyPrinted } from "./pretty_json.ts";
 
 test("chunked JSON is indented as Go indents it", () => {
-  const pieces = fc.array(fc.nat(40), { minLength: 1 });
+  const chunkLengths = fc.array(fc.nat(40), { minLength: 1 });
   fc.assert(
-    fc.property(fc.jsonValue(), pieces, (value, lengths) => {
+    fc.property(fc.jsonValue(), chunkLengths, (value, lengths) => {
       const bytes = new TextEncoder().encode(`${JSON.stringify(value)}\n`);
       const indenter = new JsonIndenter();
       const decoder = new TextDecoder();
@@ -34,10 +34,10 @@ test("JSON is indented only if the client requests it", async () => {
     expect(await render(query)).toBe('{\n  "a": [\n    1\n  ]\n}');
 });
 
-test("other media types are unchanged, and streams are indented", async () => {
+test("a response that is not application/json is unchanged, and a streamed JSON response is indented", async () => {
   const url = new URL("http://x/?pretty=true");
-  const key = jsonResponse(200, { a: 1 }, "application/jwk-set+json");
-  expect(await prettyPrinted(url, key)).toBe(key);
+  const jwksResponse = jsonResponse(200, { a: 1 }, "application/jwk-set+json");
+  expect(await prettyPrinted(url, jwksResponse)).toBe(jwksResponse);
   const stream = streamResponse(new Response('{"a":1}\n').body ?? new ReadableStream());
   expect(await (await prettyPrinted(url, stream)).text()).toBe('{\n  "a": 1\n}');
 });

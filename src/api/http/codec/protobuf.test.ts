@@ -11,10 +11,10 @@ import { schemaOf } from "./wire_kinds.ts";
 const kinds = new KindRegistry(allKinds);
 
 /** Request bodies captured from kubectl 1.35.2. */
-const createDeployment =
+const deploymentBody =
   "azhzAAoVCgdhcHBzL3YxEgpEZXBsb3ltZW50EsABCiMKBW5naW54EgAaACIAKgAyADgAQgBaDAoDYXBwEgVuZ2lueBKKAQgBEg4KDAoDYXBwEgVuZ2lueBpuCh4KABIAGgAiACoAMgA4AEIAWgwKA2FwcBIFbmdpbngSTBIuCgVuZ2lueBIFbmdpbngqADIKCgAQABhQIgAqAEIAagByAIABAIgBAJABAKIBABoAMgBCAEoAUgBYAGAAaACCAQCKAQCaAQDCAQAiAgoAKAA4ABoMCAAQABgAIAAoADgAGgAiAA==";
-const createSecret = "azhzAAoMCgJ2MRIGU2VjcmV0Eh0KEQoBcxIAGgAiACoAMgA4AEIAEgYKAWESAWIaABoAIgA=";
-const createService =
+const secretBody = "azhzAAoMCgJ2MRIGU2VjcmV0Eh0KEQoBcxIAGgAiACoAMgA4AEIAEgYKAWESAWIaABoAIgA=";
+const serviceBody =
   "azhzAAoNCgJ2MRIHU2VydmljZRJnCh0KAm5wEgAaACIAKgAyADgAQgBaCQoDYXBwEgJucBJCCh0KBzgwLTgwODASA1RDUBhQIgcIABCQPxoAKIDrARIJCgNhcHASAm5wGgAiCE5vZGVQb3J0OgBCAFIAWgBgAGgAGgIKABoAIgA=";
 
 function decode(base64: string): unknown {
@@ -24,8 +24,8 @@ function decode(base64: string): unknown {
   return { apiVersion, kind, ...decodeMessage(schema, raw) };
 }
 
-test("kubectl's create deployment decodes to the equivalent JSON, without empty fields", () => {
-  expect(decode(createDeployment)).toEqual({
+test("the body from `kubectl create deployment` decodes to the equivalent JSON, without empty fields", () => {
+  expect(decode(deploymentBody)).toEqual({
     apiVersion: "apps/v1",
     kind: "Deployment",
     metadata: { name: "nginx", labels: { app: "nginx" } },
@@ -52,14 +52,14 @@ test("kubectl's create deployment decodes to the equivalent JSON, without empty 
 });
 
 test("bytes decode to base64, and a numeric IntOrString stays a number", () => {
-  expect(decode(createSecret)).toMatchObject({ kind: "Secret", metadata: { name: "s" }, data: { a: "Yg==" } });
-  expect(decode(createService)).toMatchObject({
+  expect(decode(secretBody)).toMatchObject({ kind: "Secret", metadata: { name: "s" }, data: { a: "Yg==" } });
+  expect(decode(serviceBody)).toMatchObject({
     spec: { type: "NodePort", ports: [{ name: "80-8080", port: 80, targetPort: 8080, nodePort: 30080 }] },
   });
 });
 
 test("truncated or corrupted bodies throw only MalformedMessage", () => {
-  const body = Buffer.from(createDeployment, "base64");
+  const body = Buffer.from(deploymentBody, "base64");
   const attempt = (bytes: Uint8Array) => {
     try {
       const { raw } = readEnvelope(bytes);
@@ -97,10 +97,10 @@ test("scalars with custom encodings decode to Kubernetes' JSON form", () => {
     inlined: optional([6, 1], string),
     deep: optional([6, 2, 1], string),
   });
-  const seconds = [0x08, 0x80, 0x95, 0xdc, 0xca, 0x06, 0x10, 0xc0, 0x84, 0x3d];
+  const timestampBytes = [0x08, 0x80, 0x95, 0xdc, 0xca, 0x06, 0x10, 0xc0, 0x84, 0x3d];
   const body = [
     ...field(1, field(1, text("100m"))),
-    ...field(2, seconds),
+    ...field(2, timestampBytes),
     ...field(3, [0x08, 0x80, 0x88, 0xac, 0xa3, 0xcf, 0x02]),
     ...field(4, field(1, text('{"x":[1]}'))),
     ...field(5, [...field(1, text("k")), ...field(2, [...field(1, text("a")), ...field(1, text("b"))])]),

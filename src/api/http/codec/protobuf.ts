@@ -8,7 +8,7 @@ import { narrowInteger } from "../../../lib/json/text.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { MalformedMessage, WireReader, type WireType } from "../../../protocols/protobuf/wire.ts";
 import { maxJsonObjects, scanJson, tooManyObjectsMessage } from "./json_scan.ts";
-import { alternativeOf, wireFields } from "./protobuf_alternatives.ts";
+import { unwrapUnion, wireFields } from "./protobuf_alternatives.ts";
 
 const magic = [0x6b, 0x38, 0x73, 0x00];
 const maxDepth = 100;
@@ -105,7 +105,7 @@ class Decoder {
       const entry = table.entries.get(number);
       if (!entry) reader.skip(wire);
       else if ("inlined" in entry) {
-        expectWire(wire, 2, table.schema);
+        expectWireType(wire, 2, table.schema);
         this.message(entry.inlined, new WireReader(reader.lengthDelimited()), target, depth + 1);
       } else this.#field(table, entry.name, entry.field, wire, reader, target, depth);
     }
@@ -131,7 +131,7 @@ class Decoder {
       } else items.push(this.#value(type.item, wire, reader, depth));
       target[name] = items;
     } else if (type.type === "map") {
-      expectWire(wire, 2, `${table.schema}.${name}`);
+      expectWireType(wire, 2, `${table.schema}.${name}`);
       const entries = isRecord(previousValue) ? previousValue : {};
       this.#mapEntry(type.value, new WireReader(reader.lengthDelimited()), entries, depth);
       target[name] = entries;
@@ -160,15 +160,15 @@ class Decoder {
     if ((type.type === "message" || type.type === "list") && ++this.#objectCount > maxJsonObjects)
       throw new MalformedMessage(tooManyObjectsMessage);
     if (type.type === "message") {
-      expectWire(wire, 2, type.name);
-      return alternativeOf(
+      expectWireType(wire, 2, type.name);
+      return unwrapUnion(
         type,
         this.message(decodingTableOf(type), new WireReader(reader.lengthDelimited()), {}, depth + 1),
       );
     }
     // A list inside a list or a map is wrapped in a message whose field 1 is "items".
     if (type.type === "list") {
-      expectWire(wire, 2, "items");
+      expectWireType(wire, 2, "items");
       const inner = new WireReader(reader.lengthDelimited());
       const items: unknown[] = [];
       while (!inner.done) {
@@ -179,13 +179,13 @@ class Decoder {
       return items;
     }
     if (type.type === "map") throw new MalformedMessage("a map is not allowed here");
-    return scalar(type, wire, reader);
+    return decodeScalar(type, wire, reader);
   }
 }
 
-function scalar(type: Scalar, wire: WireType, reader: WireReader): unknown {
+function decodeScalar(type: Scalar, wire: WireType, reader: WireReader): unknown {
   const expectedWire = isVarint(type) ? 0 : type.type === "double" ? 1 : 2;
-  expectWire(wire, expectedWire, type.type);
+  expectWireType(wire, expectedWire, type.type);
   switch (type.type) {
     case "string":
       return reader.strictText();
@@ -223,7 +223,7 @@ function isVarint(type: Type): boolean {
   return type.type === "int32" || type.type === "int64" || type.type === "boolean";
 }
 
-function expectWire(wire: WireType, want: WireType, where: string): void {
+function expectWireType(wire: WireType, want: WireType, where: string): void {
   if (wire !== want) throw new MalformedMessage(`wrong wireType = ${wire} for field ${where}`);
 }
 

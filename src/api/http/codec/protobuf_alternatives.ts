@@ -18,7 +18,7 @@ const schemaOrStrings = message("JSONSchemaPropsOrStringArray", {
   schema: optional(1, JsonSchemaProps),
   other: optional(2, list(string)),
 });
-const alternatives: readonly Message[] = [schemaOrArray, schemaOrBoolean, schemaOrStrings];
+const unionMessages: readonly Message[] = [schemaOrArray, schemaOrBoolean, schemaOrStrings];
 
 /** A message's fields in their protobuf form. */
 export function wireFields({ name, fields }: Message): FieldMap {
@@ -38,13 +38,13 @@ export function wireFields({ name, fields }: Message): FieldMap {
  * If `type` is a union message, returns the value of the alternative that is set. Other messages are returned
  * unchanged.
  */
-export function alternativeOf(type: Message, decoded: Record<string, unknown>): unknown {
-  return alternatives.includes(type) ? (decoded.schema ?? decoded.other) : decoded;
+export function unwrapUnion(type: Message, decoded: Record<string, unknown>): unknown {
+  return unionMessages.includes(type) ? (decoded.schema ?? decoded.other) : decoded;
 }
 
 /** The inverse of `unwrapUnion`: wraps a JSON value in the fields of its protobuf message. */
-export function alternativeFields(type: Message, value: unknown): Record<string, unknown> {
-  if (!alternatives.includes(type)) return isRecord(value) ? value : {};
+export function wrapUnion(type: Message, value: unknown): Record<string, unknown> {
+  if (!unionMessages.includes(type)) return isRecord(value) ? value : {};
   if (!isRecord(value)) return { other: value };
   return type === schemaOrBoolean ? { other: true, schema: value } : { schema: value };
 }

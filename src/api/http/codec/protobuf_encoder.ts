@@ -7,7 +7,7 @@ import { concatBytes } from "../../../lib/bytes.ts";
 import { stringifyJson } from "../../../lib/json/text.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { stringAt } from "./json_value.ts";
-import { alternativeFields, wireFields } from "./protobuf_alternatives.ts";
+import { wireFields, wrapUnion } from "./protobuf_alternatives.ts";
 import { doubleField, field, integerField } from "./protobuf_writer.ts";
 import { schemaOf } from "./wire_kinds.ts";
 
@@ -41,7 +41,7 @@ function schemaFor(kinds: KindRegistry, apiVersion: string, kind: string): Messa
 export function encodeMessage(schema: Message, value: unknown): Uint8Array {
   const fields = wireFields(schema);
   const parts: Uint8Array[] = [];
-  for (const [name, fieldValue] of Object.entries(alternativeFields(schema, value))) {
+  for (const [name, fieldValue] of Object.entries(wrapUnion(schema, value))) {
     const descriptor = Object.hasOwn(fields, name) ? fields[name] : undefined;
     const number = descriptor?.number.at(-1);
     if (descriptor === undefined || number === undefined || fieldValue === undefined || fieldValue === null) continue;

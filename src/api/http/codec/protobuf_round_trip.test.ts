@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { allKinds } from "../../../kinds/all.ts";
-import { valuesOf } from "../../../kinds/machinery/arbitrary.test_support.ts";
+import { arbitraryValueOf } from "../../../kinds/machinery/arbitrary.test_support.ts";
 import { checkMessage } from "../../../kinds/machinery/check.ts";
 import { omitsZero } from "../../../kinds/machinery/omitted_zeroes.ts";
 import { durationMs } from "../../../kinds/meta/timestamp.ts";
@@ -118,7 +118,7 @@ describe("protobuf round trip:", () => {
   for (const { schema, apiVersion, kind } of allKinds.filter(({ kind }) => kind !== "CustomResourceDefinition"))
     test(`${apiVersion} ${kind}`, () => {
       fc.assert(
-        fc.property(valuesOf(schema, 7), (value) => {
+        fc.property(arbitraryValueOf(schema, 7), (value) => {
           const { object } = checkMessage(schema, value);
           const { apiVersion, kind, ...before } = Object(object);
           const after = checkMessage(schema, decodeMessage(schema, encodeMessage(schema, before))).object;

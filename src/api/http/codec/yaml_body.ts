@@ -40,14 +40,14 @@ interface ParsedYaml {
  * The text length above which the fast parser is tried first. At this length, the full parser blocks the event loop for
  * about 15 ms.
  */
-const longTextLength = 16 * 1024;
+const fastParserThreshold = 16 * 1024;
 
 /**
  * Parses YAML as Kubernetes does: YAML 1.1 booleans such as `yes`, merge keys and no timestamps. Reports duplicate
  * keys.
  */
 export function parseYaml(text: string): ParsedYaml {
-  return readYaml(withLineFeeds(text), text.length > longTextLength);
+  return readYaml(withLineFeeds(text), text.length > fastParserThreshold);
 }
 
 /** If `isLong`, tries the fast block parser before the full parser. */
@@ -74,17 +74,17 @@ function tryParseJson(text: string): ParsedYaml | undefined {
 
 /** Tries the fast parser for block-style YAML, which handles almost all long documents. */
 function tryFastParser(text: string): ParsedYaml | undefined {
-  const read = readBlockYaml(text, scalarResolver(), {
+  const parsed = readBlockYaml(text, scalarResolver(), {
     depth: maxDepth,
     objects: maxJsonObjects,
     duplicates: maxProblems,
   });
-  return read && { value: read.value, problems: describeDuplicates(text, read.duplicates) };
+  return parsed && { value: parsed.value, problems: describeDuplicates(text, parsed.duplicates) };
 }
 
 /** Resolves plain scalars for the fast parser with the full parser's rules. */
 function scalarResolver(): (scalar: string) => unknown {
-  const { schema, options: resolved } = new Document(null, options);
+  const { schema, options: resolvedOptions } = new Document(null, options);
   const tags = schema.tags.flatMap((tag) => (tag.collection || tag.default !== true || !tag.test ? [] : [tag]));
   return (scalar) => {
     // Fast path: a scalar that starts with a letter or "/" is a string, unless it is a boolean or null. Those have at
@@ -92,7 +92,7 @@ function scalarResolver(): (scalar: string) => unknown {
     if (scalar.length > 5 && /^[A-Za-z/]/.test(scalar)) return scalar;
     const tag = tags.find(({ test }) => test?.test(scalar));
     if (!tag) return scalar;
-    const value = tag.resolve(scalar, () => {}, resolved);
+    const value = tag.resolve(scalar, () => {}, resolvedOptions);
     return isScalar(value) ? value.value : value;
   };
 }
@@ -132,8 +132,8 @@ export function parseWithFullParser(text: string): ParsedYaml {
   const [problem] = document.errors;
   if (problem !== undefined || secondDocument !== undefined) {
     const { line } = lines.linePos(problem?.pos[0] ?? secondDocument?.range[0] ?? 0);
-    const what = problem ? firstLineWithoutPosition(problem.message) : "Source contains multiple documents";
-    throw yamlError(`${line === 0 ? "" : `line ${line}: `}${what}`);
+    const message = problem ? firstLineWithoutPosition(problem.message) : "Source contains multiple documents";
+    throw yamlError(`${line === 0 ? "" : `line ${line}: `}${message}`);
   }
   const problems: string[] = [];
   const lineOf = ({ key, value }: Pair) => {
@@ -192,7 +192,7 @@ function firstLineWithoutPosition(message: string): string {
 class DocumentChecker {
   readonly #onDuplicate: (pair: Pair, key: unknown) => void;
   /** For each anchor name, whether the anchored node is a scalar. Only an alias of a scalar can be a map key. */
-  readonly #anchors = new Map<string, boolean>();
+  readonly #isScalarByAnchor = new Map<string, boolean>();
   #objects = 0;
 
   constructor(onDuplicate: (pair: Pair, key: unknown) => void) {
@@ -216,7 +216,8 @@ class DocumentChecker {
   }
 
   #recordAnchor(node: unknown): void {
-    if (isNode(node) && !isAlias(node) && node.anchor !== undefined) this.#anchors.set(node.anchor, isScalar(node));
+    if (isNode(node) && !isAlias(node) && node.anchor !== undefined)
+      this.#isScalarByAnchor.set(node.anchor, isScalar(node));
   }
 
   /**
@@ -226,7 +227,7 @@ class DocumentChecker {
   #keyOf(key: unknown): unknown {
     this.#recordAnchor(key);
     if (isScalar(key)) return key.value;
-    if (key === null || (isAlias(key) && this.#anchors.get(key.source) !== false)) return String(key);
+    if (key === null || (isAlias(key) && this.#isScalarByAnchor.get(key.source) !== false)) return String(key);
     throw yamlError("unsupported map key: must be a string, a number or a boolean");
   }
 }

@@ -34,7 +34,7 @@ interface GroupVersion {
 export class OpenApiRoutes {
   readonly #kinds: KindRegistry;
   readonly #discovery: Discovery;
-  readonly #version: string;
+  readonly #productVersion: string;
   /**
    * The hash of each v3 document, keyed by the document's path. A hash stays valid while the document's kinds are
    * unchanged.
@@ -46,7 +46,7 @@ export class OpenApiRoutes {
     this.#v2 = new OpenApiV2Documents(kinds, clock, version);
     this.#kinds = kinds;
     this.#discovery = discovery;
-    this.#version = version;
+    this.#productVersion = version;
   }
 
   index(): Response {
@@ -72,7 +72,7 @@ export class OpenApiRoutes {
       group,
       version,
       kinds,
-      this.#version,
+      this.#productVersion,
       await loadDescriptions(),
     );
     return buildResponse({
@@ -114,7 +114,7 @@ export class OpenApiRoutes {
    * once, so this must be cheap. Omitting the descriptions is safe because they change only between releases.
    */
   #computeHash({ group, version, kinds, path }: GroupVersion) {
-    const document = openApiDocument(this.#kinds, group, version, kinds, this.#version);
+    const document = openApiDocument(this.#kinds, group, version, kinds, this.#productVersion);
     const bytes = encoder.encode(stringifyJson(document));
     const hash = hashOf(bytes);
     this.#hashes.set(path, { kinds, hash });

@@ -34,7 +34,7 @@ export interface OpenApiDialect {
   customResourceSchema(resource: CustomResource, objectFields: JsonSchema): JsonSchema;
 }
 
-export const openApiDialect: OpenApiDialect = {
+export const openApiV3Dialect: OpenApiDialect = {
   referencePrefix: "#/components/schemas/",
   wrapsReferences: true,
   quantity: { oneOf: [{ type: "string" }, { type: "number" }] },
@@ -47,7 +47,7 @@ export const openApiDialect: OpenApiDialect = {
  * OpenAPI v2 has no oneOf, so Quantity and IntOrString are declared as strings. That works because v2 clients also
  * accept a number for a string. A schema without a type accepts any value.
  */
-export const swaggerDialect: OpenApiDialect = {
+export const openApiV2Dialect: OpenApiDialect = {
   referencePrefix: "#/definitions/",
   wrapsReferences: false,
   quantity: { type: "string" },
@@ -101,7 +101,7 @@ function withEnum(schema: JsonSchema, values: readonly string[]): JsonSchema {
  * Returns a message's required fields according to Wherry's own schema. This is the fallback for types that are not in
  * Kubernetes' OpenAPI, such as the types of the metrics API.
  */
-function requiredFromDescriptors({ name, fields }: Message): string[] {
+function requiredFieldsFromSchema({ name, fields }: Message): string[] {
   if (name.startsWith("io.k8s.api.")) return [];
   return Object.entries(fields).flatMap(([field, { required }]) => (required ? [field] : []));
 }
@@ -146,7 +146,7 @@ export class SchemaCollection {
       // Register the name before visiting the fields, because a type may refer to itself.
       this.#schemas[message.name] = {};
       const properties: Record<string, JsonSchema> = {};
-      const required = requiredFields[message.name] ?? requiredFromDescriptors(message);
+      const required = requiredFields[message.name] ?? requiredFieldsFromSchema(message);
       for (const [name, field] of Object.entries(message.fields)) {
         const property = this.#property(field, this.#descriptions[message.name]?.[name]);
         const values = enumValues[message.name]?.[name];
@@ -172,7 +172,7 @@ export class SchemaCollection {
     if (custom === undefined) return this.add(schema, gvk);
     const name = definitionName(kind);
     this.#schemas[name] ??= {
-      ...this.#dialect.customResourceSchema(custom, this.#objectFields()),
+      ...this.#dialect.customResourceSchema(custom, this.#commonFields()),
       "x-kubernetes-group-version-kind": gvk,
     };
     return this.#reference(name);
@@ -200,7 +200,7 @@ export class SchemaCollection {
   }
 
   /** Returns the schemas of apiVersion, kind and metadata, with Kubernetes' descriptions. */
-  #objectFields(): JsonSchema {
+  #commonFields(): JsonSchema {
     const field = (name: string, schema: JsonSchema) =>
       this.#withKeywords(schema, this.#descriptionOf(commonFieldsDefinition, name));
     return {

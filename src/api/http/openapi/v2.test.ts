@@ -74,7 +74,7 @@ test("the protobuf document matches the JSON document for every kind and list", 
   expect(decoded["io.k8s.api.apps.v1.DeploymentList"]).toMatchObject({ required: ["items"] });
 });
 
-test("all references resolve, and scalars with several types are described as strings", async () => {
+test("all references resolve, and IntOrString and Quantity are declared as strings", async () => {
   const text = await (await testServer().fetch("/openapi/v2")).text();
   const { definitions } = JSON.parse(text);
   for (const [, name] of text.matchAll(/"\$ref":"#\/definitions\/([^"]+)"/g))
@@ -84,7 +84,7 @@ test("all references resolve, and scalars with several types are described as st
   expect(definitions["io.k8s.apimachinery.pkg.api.resource.Quantity"]).toMatchObject({ type: "string" });
 });
 
-test("a matching ETag for the same format gets 304, and an unsupported format gets 406", async () => {
+test("an ETag gets 304 only in the format that it was issued for, and an unsupported format gets 406", async () => {
   const server = testServer();
   const etag = (await server.fetch("/openapi/v2", { headers: { accept } })).headers.get("etag") ?? "";
   const get = (headers: Record<string, string>) => server.fetch("/openapi/v2", { headers });

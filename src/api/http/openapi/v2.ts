@@ -5,7 +5,7 @@ import { isRecord } from "../../../lib/record.ts";
 import { verbsOf } from "../api_resources.ts";
 import { field } from "../codec/protobuf_writer.ts";
 import type { Descriptions } from "./descriptions.ts";
-import { type JsonSchema, SchemaCollection, swaggerDialect } from "./schemas.ts";
+import { type JsonSchema, openApiV2Dialect, SchemaCollection } from "./schemas.ts";
 
 /**
  * The definitions of an OpenAPI v2 document. Wherry's v2 document defines all kinds, but has no paths. kubectl still
@@ -16,7 +16,7 @@ import { type JsonSchema, SchemaCollection, swaggerDialect } from "./schemas.ts"
 export type Definitions = Readonly<Record<string, JsonSchema>>;
 
 export function definitionsOf(kinds: readonly AnyKind[], descriptions: Descriptions): Definitions {
-  const schemas = new SchemaCollection(swaggerDialect, descriptions);
+  const schemas = new SchemaCollection(openApiV2Dialect, descriptions);
   for (const kind of kinds) {
     schemas.addKind(kind);
     if (verbsOf(kind).includes("list")) schemas.addList(kind);
@@ -57,7 +57,7 @@ export const jsonEncoding: DocumentEncoding = {
  */
 export const protobufEncoding: DocumentEncoding = {
   contentType: "application/com.github.proto-openapi.spec.v2.v1.0+protobuf",
-  encodeDefinitions: namedSchemas,
+  encodeDefinitions: encodeNamedSchemas,
   assembleDocument: (version, encodedDefinitions) =>
     concatBytes([
       field(1, swagger),
@@ -68,7 +68,7 @@ export const protobufEncoding: DocumentEncoding = {
 };
 
 /** Encodes the protobuf message Definitions or Properties. Each of them is a list of NamedSchema messages. */
-function namedSchemas(schemas: Readonly<Record<string, unknown>>): Uint8Array {
+function encodeNamedSchemas(schemas: Readonly<Record<string, unknown>>): Uint8Array {
   return concatBytes(
     Object.entries(schemas).map(([name, schema]) =>
       field(1, concatBytes([field(1, name), field(2, encodeSchema(schema))])),
@@ -93,9 +93,9 @@ function encodeKeyword(keyword: string, value: unknown): Uint8Array[] {
     case "description":
       return [field(4, String(value))];
     case "default":
-      return [field(5, anyValue(value))];
+      return [field(5, encodeAny(value))];
     case "enum":
-      return Array.isArray(value) ? value.map((one) => field(20, anyValue(one))) : [];
+      return Array.isArray(value) ? value.map((one) => field(20, encodeAny(one))) : [];
     case "required":
       return Array.isArray(value) ? value.map((name) => field(19, String(name))) : [];
     case "additionalProperties":
@@ -107,10 +107,10 @@ function encodeKeyword(keyword: string, value: unknown): Uint8Array[] {
     case "properties":
       // Omit an empty `properties`. Clients would read it as "no field is allowed", whereas without it any field is
       // allowed.
-      return isRecord(value) && Object.keys(value).length > 0 ? [field(25, namedSchemas(value))] : [];
+      return isRecord(value) && Object.keys(value).length > 0 ? [field(25, encodeNamedSchemas(value))] : [];
     default:
       if (validationKeywords.has(keyword)) return [];
-      if (keyword.startsWith("x-")) return [field(31, concatBytes([field(1, keyword), field(2, anyValue(value))]))];
+      if (keyword.startsWith("x-")) return [field(31, concatBytes([field(1, keyword), field(2, encodeAny(value))]))];
       throw new Error(`Cannot write the keyword "${keyword}" of an OpenAPI v2 schema: add its field number here`);
   }
 }
@@ -135,6 +135,6 @@ export function isEncodable(keyword: string): boolean {
 }
 
 /** Encodes openapi.v2.Any. It holds YAML text, and JSON is valid YAML. */
-function anyValue(value: unknown): Uint8Array {
+function encodeAny(value: unknown): Uint8Array {
   return field(2, stringifyJson(value));
 }

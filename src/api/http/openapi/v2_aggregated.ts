@@ -5,8 +5,8 @@ import { arrayAt, recordAt } from "../codec/json_value.ts";
 import type { JsonSchema } from "./schemas.ts";
 import { type Definitions, isEncodable } from "./v2.ts";
 
-const prefix = "#/definitions/";
-const kindsKey = "x-kubernetes-group-version-kind";
+const referencePrefix = "#/definitions/";
+const gvkKey = "x-kubernetes-group-version-kind";
 /** Limits recursion into an extension server's schemas. */
 const maxDepth = 100;
 
@@ -28,11 +28,11 @@ export function definitionsOfVersion(document: unknown, group: string, version: 
     if (found.has(name) || !isRecord(definition)) continue;
     // Keep only the GVKs in this group version. Otherwise, a client that looks up a built-in kind could get the
     // extension server's definition.
-    const kinds = arrayAt(definition, kindsKey).filter(
+    const kinds = arrayAt(definition, gvkKey).filter(
       (kind) => isRecord(kind) && kind.group === group && kind.version === version,
     );
-    const { [kindsKey]: _, ...schema } = definition;
-    found.set(name, kinds.length === 0 ? schema : { ...schema, [kindsKey]: kinds });
+    const { [gvkKey]: _, ...schema } = definition;
+    found.set(name, kinds.length === 0 ? schema : { ...schema, [gvkKey]: kinds });
     namesToVisit.push(...referencesOf(definition));
   }
   return Object.fromEntries([...found].sort(([a], [b]) => (a < b ? -1 : 1)));
@@ -41,19 +41,19 @@ export function definitionsOfVersion(document: unknown, group: string, version: 
 function referencesOf(value: unknown, depth = 0): string[] {
   if (typeof value !== "object" || value === null || depth > maxDepth) return [];
   return Object.entries(value).flatMap(([key, member]) =>
-    key === "$ref" && typeof member === "string" && member.startsWith(prefix)
-      ? [member.slice(prefix.length)]
+    key === "$ref" && typeof member === "string" && member.startsWith(referencePrefix)
+      ? [member.slice(referencePrefix.length)]
       : referencesOf(member, depth + 1),
   );
 }
 
 /** Merges the servers' definitions. As in Kubernetes, a name that is already taken becomes `NAME_v2`. */
-export function withUniqueNames(
+export function mergeWithUniqueNames(
   takenNames: ReadonlySet<string>,
-  servers: readonly AggregatedDefinitions[],
+  definitionsPerServer: readonly AggregatedDefinitions[],
 ): Definitions {
   const merged: Record<string, JsonSchema> = {};
-  for (const definitions of servers) {
+  for (const definitions of definitionsPerServer) {
     const names = new Map<string, string>();
     for (const name of Object.keys(definitions)) {
       let uniqueName = name;
@@ -76,8 +76,8 @@ function withRenamedReferences(schema: unknown, names: ReadonlyMap<string, strin
       .filter(([keyword, value]) => isEncodable(keyword) && (keyword !== "additionalProperties" || isRecord(value)))
       .map(([keyword, value]) => {
         if (keyword === "$ref") {
-          const name = String(value).slice(prefix.length);
-          return [keyword, prefix + (names.get(name) ?? name)];
+          const name = String(value).slice(referencePrefix.length);
+          return [keyword, referencePrefix + (names.get(name) ?? name)];
         }
         if (keyword === "items" || keyword === "additionalProperties") return [keyword, renameChild(value)];
         if (keyword === "properties" && isRecord(value))

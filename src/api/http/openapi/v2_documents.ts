@@ -4,7 +4,7 @@ import { hashOf } from "../etag.ts";
 import { type Descriptions, loadDescriptions } from "./descriptions.ts";
 import { commonFieldsDefinition } from "./schemas.ts";
 import { type DocumentEncoding, definitionsOf } from "./v2.ts";
-import { type AggregatedDefinitions, withUniqueNames } from "./v2_aggregated.ts";
+import { type AggregatedDefinitions, mergeWithUniqueNames } from "./v2_aggregated.ts";
 
 /**
  * The built-in part of the document. `names` and `descriptions` are needed later, to add the definitions of custom
@@ -61,7 +61,7 @@ export class OpenApiV2Documents {
     const fromExtensions =
       extensionDefinitions.length === 0
         ? {}
-        : withUniqueNames(new Set([...names, ...Object.keys(custom)]), extensionDefinitions);
+        : mergeWithUniqueNames(new Set([...names, ...Object.keys(custom)]), extensionDefinitions);
     const encodedExtras = encoding.encodeDefinitions({ ...custom, ...fromExtensions });
     // To avoid hashing the large built-in part again, hash a smaller document that contains `builtInHash` instead.
     const hash = hashOf(encoding.assembleDocument(`${this.#version} ${builtInHash}`, [encodedExtras]));

@@ -57,14 +57,14 @@ test("a document is cacheable as immutable if its URL has the current hash, and 
   expect((await server.fetch("/openapi/v3/apis/none/v1")).status).toBe(404);
 });
 
-test("empty parameter lists are omitted, so that a typed client's round trip is lossless", async () => {
+test("empty parameter lists are omitted, so that the document is unchanged if a Go client parses and re-encodes it", async () => {
   const server = testServer();
   const { paths } = await (await fetchDocument(server, "apis/admissionregistration.k8s.io/v1")).json();
   for (const [path, { parameters }] of Object.entries<{ parameters?: unknown[] }>(paths))
     expect([path, parameters?.length]).not.toEqual([path, 0]);
 });
 
-test("an enum field lists its values, and a list field lists the values of its items", async () => {
+test("enum values are published for a scalar field, and for the items of a list field", async () => {
   const { components } = await (await fetchDocument(testServer(), "api/v1")).json();
   const fieldsOf = (name: string) => components.schemas[`io.k8s.api.core.v1.${name}`].properties;
   expect(fieldsOf("Container").imagePullPolicy.enum).toEqual(["Always", "IfNotPresent", "Never"]);
@@ -72,19 +72,19 @@ test("an enum field lists its values, and a list field lists the values of its i
   expect(fieldsOf("Container").image.enum).toBeUndefined();
 });
 
-test("a kind has the same group, version and kind in every document that contains it", async () => {
+test("a schema has the same x-kubernetes-group-version-kind in every document that contains it", async () => {
   const server = testServer();
   const { paths } = await (await server.fetch("/openapi/v3")).json();
-  const identities = new Map<string, unknown>();
+  const gvkBySchema = new Map<string, unknown>();
   for (const path of Object.keys(paths)) {
     const { components } = await (await fetchDocument(server, path)).json();
     for (const name of Object.keys(components.schemas)) {
-      const identity = components.schemas[name]["x-kubernetes-group-version-kind"];
-      if (!identities.has(name)) identities.set(name, identity);
-      expect([path, name, identity]).toEqual([path, name, identities.get(name)]);
+      const gvk = components.schemas[name]["x-kubernetes-group-version-kind"];
+      if (!gvkBySchema.has(name)) gvkBySchema.set(name, gvk);
+      expect([path, name, gvk]).toEqual([path, name, gvkBySchema.get(name)]);
     }
   }
-  expect(identities.get("io.k8s.api.core.v1.PersistentVolumeClaim")).toEqual([
+  expect(gvkBySchema.get("io.k8s.api.core.v1.PersistentVolumeClaim")).toEqual([
     { group: "", version: "v1", kind: "PersistentVolumeClaim" },
   ]);
 });

@@ -5,7 +5,7 @@ import type { KindRegistry } from "../../../kinds/registry.ts";
 import { type ApiSubresource, subresourcesOf, verbsOf } from "../api_resources.ts";
 import { schemaOf } from "../codec/wire_kinds.ts";
 import type { Descriptions } from "./descriptions.ts";
-import { type JsonSchema, openApiDialect, SchemaCollection } from "./schemas.ts";
+import { type JsonSchema, openApiV3Dialect, SchemaCollection } from "./schemas.ts";
 
 const bodyTypes = ["application/json", "application/yaml", "application/vnd.kubernetes.protobuf"];
 const patchTypes = [
@@ -14,36 +14,36 @@ const patchTypes = [
   "application/strategic-merge-patch+json",
   "application/apply-patch+yaml",
 ];
-const customPatchTypes = patchTypes.filter((type) => type !== "application/strategic-merge-patch+json");
+const customResourcePatchTypes = patchTypes.filter((type) => type !== "application/strategic-merge-patch+json");
 
-function parameter(name: string, type = "string"): JsonSchema {
+function queryParameter(name: string, type = "string"): JsonSchema {
   return { name, in: "query", schema: { type, uniqueItems: true } };
 }
 function pathParameter(name: string): JsonSchema {
   return { name, in: "path", required: true, schema: { type: "string", uniqueItems: true } };
 }
 const listParameters = [
-  parameter("allowWatchBookmarks", "boolean"),
-  parameter("continue"),
-  parameter("fieldSelector"),
-  parameter("labelSelector"),
-  parameter("limit", "integer"),
-  parameter("resourceVersion"),
-  parameter("resourceVersionMatch"),
-  parameter("sendInitialEvents", "boolean"),
-  parameter("timeoutSeconds", "integer"),
-  parameter("watch", "boolean"),
+  queryParameter("allowWatchBookmarks", "boolean"),
+  queryParameter("continue"),
+  queryParameter("fieldSelector"),
+  queryParameter("labelSelector"),
+  queryParameter("limit", "integer"),
+  queryParameter("resourceVersion"),
+  queryParameter("resourceVersionMatch"),
+  queryParameter("sendInitialEvents", "boolean"),
+  queryParameter("timeoutSeconds", "integer"),
+  queryParameter("watch", "boolean"),
 ];
 /**
  * The query parameters of write operations. kubectl looks for dryRun and fieldValidation on the patch operation to
  * detect whether the server supports them.
  */
-const writeParameters = [parameter("dryRun"), parameter("fieldManager"), parameter("fieldValidation")];
+const writeParameters = [queryParameter("dryRun"), queryParameter("fieldManager"), queryParameter("fieldValidation")];
 const deleteParameters = [
-  parameter("dryRun"),
-  parameter("gracePeriodSeconds", "integer"),
-  parameter("orphanDependents", "boolean"),
-  parameter("propagationPolicy"),
+  queryParameter("dryRun"),
+  queryParameter("gracePeriodSeconds", "integer"),
+  queryParameter("orphanDependents", "boolean"),
+  queryParameter("propagationPolicy"),
 ];
 
 const actionsByVerb: Readonly<Record<string, string>> = {
@@ -56,7 +56,7 @@ const actionsByVerb: Readonly<Record<string, string>> = {
   deletecollection: "deletecollection",
 };
 
-function content(types: readonly string[], schema: JsonSchema): JsonSchema {
+function contentByMediaType(types: readonly string[], schema: JsonSchema): JsonSchema {
   return Object.fromEntries(types.map((type) => [type, { schema }]));
 }
 
@@ -69,7 +69,7 @@ interface OperationOptions {
 
 function operation({ verb, kind, schemas, schema }: OperationOptions): JsonSchema {
   const groupVersionKind = { group: kind.group, kind: kind.kind, version: kind.version };
-  const okResponse = { 200: { description: "OK", content: content(bodyTypes, schema) } };
+  const okResponse = { 200: { description: "OK", content: contentByMediaType(bodyTypes, schema) } };
   const base = {
     "x-kubernetes-action": actionsByVerb[verb] ?? verb,
     "x-kubernetes-group-version-kind": groupVersionKind,
@@ -82,23 +82,23 @@ function operation({ verb, kind, schemas, schema }: OperationOptions): JsonSchem
       return {
         ...base,
         parameters: writeParameters,
-        requestBody: { required: true, content: content(["*/*"], schema) },
-        responses: { ...okResponse, 201: { description: "Created", content: content(bodyTypes, schema) } },
+        requestBody: { required: true, content: contentByMediaType(["*/*"], schema) },
+        responses: { ...okResponse, 201: { description: "Created", content: contentByMediaType(bodyTypes, schema) } },
       };
     case "update":
       return {
         ...base,
         parameters: writeParameters,
-        requestBody: { required: true, content: content(["*/*"], schema) },
+        requestBody: { required: true, content: contentByMediaType(["*/*"], schema) },
       };
     case "patch":
       return {
         ...base,
-        parameters: [...writeParameters, parameter("force", "boolean")],
+        parameters: [...writeParameters, queryParameter("force", "boolean")],
         // kubectl apply sends a strategic merge patch if that type is listed here.
         requestBody: {
           required: true,
-          content: content(kind.custom ? customPatchTypes : patchTypes, { type: "object" }),
+          content: contentByMediaType(kind.custom ? customResourcePatchTypes : patchTypes, { type: "object" }),
         },
       };
     case "delete":
@@ -107,9 +107,12 @@ function operation({ verb, kind, schemas, schema }: OperationOptions): JsonSchem
       return {
         ...base,
         parameters: verb === "delete" ? deleteParameters : [...deleteParameters, ...listParameters],
-        requestBody: { content: content(["*/*"], schemas.add(DeleteOptions)) },
+        requestBody: { content: contentByMediaType(["*/*"], schemas.add(DeleteOptions)) },
         responses: {
-          200: { description: "OK", content: content(bodyTypes, returnsObject ? schema : schemas.add(Status)) },
+          200: {
+            description: "OK",
+            content: contentByMediaType(bodyTypes, returnsObject ? schema : schemas.add(Status)),
+          },
         },
       };
     }
@@ -127,7 +130,7 @@ export function openApiDocument(
   productVersion: string,
   descriptions?: Descriptions,
 ): JsonSchema {
-  const schemas = new SchemaCollection(openApiDialect, descriptions);
+  const schemas = new SchemaCollection(openApiV3Dialect, descriptions);
   const paths: Record<string, JsonSchema> = {};
   const root = group === "" ? `/api/${version}` : `/apis/${group}/${version}`;
   for (const kind of kindsInVersion) {
@@ -145,11 +148,11 @@ export function openApiDocument(
       ...operationFor("list"),
       ...operationFor("create"),
       ...operationFor("deletecollection"),
-      parameters: [...scopeParameters, parameter("pretty")],
+      parameters: [...scopeParameters, queryParameter("pretty")],
     };
     if (kind.namespaced && verbs.includes("list")) paths[`${root}/${kind.plural}`] = operationFor("list");
     Object.assign(paths, watchPaths(kind, root, schemas));
-    const objectParameters = [pathParameter("name"), ...scopeParameters, parameter("pretty")];
+    const objectParameters = [pathParameter("name"), ...scopeParameters, queryParameter("pretty")];
     const objectOperations = {
       ...operationFor("get"),
       ...operationFor("update"),

@@ -31,12 +31,12 @@ const slice = {
   endpoints: [endpoint("192.0.2.1", undefined), endpoint(ip, { kind: "Pod", name: "web" })],
 };
 
-function proxyServer(result: Partial<RelayedResponse> = {}) {
+function proxyServer(upstreamResponse: Partial<RelayedResponse> = {}) {
   const sent: RelayedRequest[] = [];
   const relay = {
     send: async (request: RelayedRequest): Promise<RelayedResponse> => {
       sent.push(request);
-      return { status: 200, headers: new Headers(), body: null, ...result };
+      return { status: 200, headers: new Headers(), body: null, ...upstreamResponse };
     },
   };
   const server = testServer({ relay });
@@ -52,9 +52,9 @@ function proxyServer(result: Partial<RelayedResponse> = {}) {
   };
   return { ...server, sent };
 }
-const namespace = "/api/v1/namespaces/default";
+const namespacePath = "/api/v1/namespaces/default";
 
-test("a name may include a scheme and a port", () => {
+test("the target name in a proxy URL may include a scheme and a port", () => {
   expect(parseProxyName("web")).toEqual({ scheme: "http", name: "web", port: "" });
   expect(parseProxyName("web:http")).toEqual({ scheme: "http", name: "web", port: "http" });
   expect(parseProxyName("https:web:")).toEqual({ scheme: "https", name: "web", port: "" });
@@ -62,10 +62,10 @@ test("a name may include a scheme and a port", () => {
 });
 
 test.each([
-  [`${namespace}/pods/web/proxy/a%2Fb/?c=d`, `http://${ip}:8080/a%2Fb/?c=d`],
-  [`${namespace}/pods/https:web:9443/proxy/`, `https://${ip}:9443/`],
-  [`${namespace}/services/web:http/proxy/x`, `http://${ip}:8080/x`],
-  [`${namespace}/services/https:web:443/proxy/x`, `https://${ip}:8443/x`],
+  [`${namespacePath}/pods/web/proxy/a%2Fb/?c=d`, `http://${ip}:8080/a%2Fb/?c=d`],
+  [`${namespacePath}/pods/https:web:9443/proxy/`, `https://${ip}:9443/`],
+  [`${namespacePath}/services/web:http/proxy/x`, `http://${ip}:8080/x`],
+  [`${namespacePath}/services/https:web:443/proxy/x`, `https://${ip}:8443/x`],
 ])("%s is forwarded to %s", async (path, url) => {
   const { fetch, sent } = proxyServer();
   const response = await fetch(path, {
@@ -80,21 +80,21 @@ test.each([
   for (const name of ["authorization", "x-hop", "connection"]) expect(headers[name]).toBeUndefined();
 });
 
-test("a GET or HEAD for the bare proxy path redirects to add a trailing slash", async () => {
+test("a GET or HEAD for a path that ends in /proxy is redirected to /proxy/", async () => {
   const { fetch, sent } = proxyServer();
   for (const method of ["GET", "HEAD"]) {
-    const response = await fetch(`${namespace}/pods/web/proxy?a=b`, { method });
-    expect([response.status, response.headers.get("location")]).toEqual([301, `${namespace}/pods/web/proxy/?a=b`]);
+    const response = await fetch(`${namespacePath}/pods/web/proxy?a=b`, { method });
+    expect([response.status, response.headers.get("location")]).toEqual([301, `${namespacePath}/pods/web/proxy/?a=b`]);
   }
-  expect((await fetch(`${namespace}/pods/web/proxy?a=b`, { method: "POST" })).status).toBe(200);
+  expect((await fetch(`${namespacePath}/pods/web/proxy?a=b`, { method: "POST" })).status).toBe(200);
   expect(sent).toMatchObject([{ url: `http://${ip}:8080/?a=b`, method: "POST" }]);
 });
 
 test.each([
-  [`${namespace}/pods/ftp:web:1/proxy/`, 400, 'invalid pod request "ftp:web:1"'],
-  [`${namespace}/pods/gone/proxy/`, 404, 'pods "gone" not found'],
-  [`${namespace}/services/web:81/proxy/`, 503, 'no service port 81 found for service "web"'],
-  [`${namespace}/services/web:other/proxy/`, 503, 'no endpoints available for service "web"'],
+  [`${namespacePath}/pods/ftp:web:1/proxy/`, 400, 'invalid pod request "ftp:web:1"'],
+  [`${namespacePath}/pods/gone/proxy/`, 404, 'pods "gone" not found'],
+  [`${namespacePath}/services/web:81/proxy/`, 503, 'no service port 81 found for service "web"'],
+  [`${namespacePath}/services/web:other/proxy/`, 503, 'no endpoints available for service "web"'],
 ])("%s is rejected with %i", async (path, code, message) => {
   const response = await proxyServer().fetch(path);
   expect(response.status).toBe(code);
@@ -112,12 +112,12 @@ test.each([
 ])("a pod with the host-local or invalid address %s is not proxied", async (podIP) => {
   const server = proxyServer();
   server.core.respond = () => ({ code: 200, object: pod("web", { status: { podIP } }), warnings: [] });
-  const response = await server.fetch(`${namespace}/pods/web:6444/proxy/`);
+  const response = await server.fetch(`${namespacePath}/pods/web:6444/proxy/`);
   expect([response.status, (await response.json()).message]).toEqual([400, "address not allowed"]);
 });
 
 test("absolute redirects and links are rewritten to stay under the proxy path", async () => {
-  const prefix = `${namespace}/pods/web/proxy`;
+  const prefix = `${namespacePath}/pods/web/proxy`;
   const context = { prefix, upstreamHost: `${ip}:8080`, requestHost: "localhost:6443" };
   expect(rewriteLink("/a/?b=c#d", context)).toBe(`${prefix}/a/?b=c#d`);
   expect(rewriteLink(`http://${ip}:8080/a`, context)).toBe(`${prefix}/a`);
@@ -138,11 +138,11 @@ test("absolute redirects and links are rewritten to stay under the proxy path", 
   );
 });
 
-test("a protocol switch is passed through to the client", async () => {
-  const switched = { input: (async function* () {})(), write: async () => {}, end() {}, close() {} };
+test("the pod's 101 Switching Protocols response is passed through to the client", async () => {
+  const upgradedConnection = { input: (async function* () {})(), write: async () => {}, end() {}, close() {} };
   const headers = new Headers({ upgrade: "websocket", connection: "Upgrade", "sec-websocket-accept": "x" });
-  const { upgrade, sent } = proxyServer({ status: 101, headers, switched });
-  const result = await upgrade(`${namespace}/pods/web/proxy/ws`, {
+  const { upgrade, sent } = proxyServer({ status: 101, headers, upgradedConnection });
+  const result = await upgrade(`${namespacePath}/pods/web/proxy/ws`, {
     connection: "Upgrade",
     "sec-websocket-protocol": "base64url.bearer.authorization.k8s.io.YWRtaW4, chat",
   });
@@ -170,7 +170,7 @@ test("nodes/proxy forwards to the node's kubelet", async () => {
 test("a GET with a body is rejected", async () => {
   const { fetch, sent } = proxyServer();
   for (const headers of [{ "content-length": "5" }, { "transfer-encoding": "chunked" }]) {
-    const response = await fetch(`${namespace}/pods/web/proxy/x`, { headers });
+    const response = await fetch(`${namespacePath}/pods/web/proxy/x`, { headers });
     expect([response.status, (await response.json()).message]).toEqual([
       400,
       "a GET request with a body cannot be proxied: send it as a POST",

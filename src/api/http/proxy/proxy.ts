@@ -11,7 +11,7 @@ import { reverseProxy } from "./reverse_proxy.ts";
 import { rewriteResponse } from "./rewrite.ts";
 import { proxyTarget } from "./target.ts";
 
-const verbs: Readonly<Record<string, string>> = {
+const verbsByMethod: Readonly<Record<string, string>> = {
   GET: "get",
   HEAD: "get",
   OPTIONS: "get",
@@ -32,7 +32,7 @@ export async function serveProxy(
 ): Promise<Response | ProtocolSwitch> {
   const { request, url, path, identity } = resource;
   const { plural, namespace, name, subresource } = path;
-  const verb = verbs[request.method];
+  const verb = verbsByMethod[request.method];
   if (verb === undefined) throw methodNotAllowed();
   await authorize(options.authorizer, { identity, verb, group: "", resource: plural, subresource, namespace, name });
   const target = await proxyTarget(options, resource, options.random.fraction());

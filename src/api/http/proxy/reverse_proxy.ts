@@ -48,12 +48,12 @@ export async function reverseProxy(
     const { method, signal } = request;
     const body = isGetOrHead ? null : request.body;
     const { url, tls, identityHeaders } = upstream;
-    const connectionOptions = {
+    const optionalFields = {
       ...(tls === undefined ? {} : { tls }),
       // The relay sends `repeated` headers as one line per value, instead of joining the values with commas.
-      ...(identityHeaders === undefined ? {} : { repeated: identityHeaders }),
+      ...(identityHeaders === undefined ? {} : { repeatedHeaders: identityHeaders }),
     };
-    response = await relay.send({ url, method, headers, body, signal, ...connectionOptions });
+    response = await relay.send({ url, method, headers, body, signal, ...optionalFields });
   } catch (error) {
     throw new StatusError(
       503,
@@ -63,9 +63,10 @@ export async function reverseProxy(
       error,
     );
   }
-  const { switched } = response;
+  const { upgradedConnection } = response;
   // `switchTo` holds the headers of the 101 response. After that response, bytes are copied in both directions.
-  if (switched) return { switchTo: response.headers, serveRaw: (connection) => splice(connection, switched) };
+  if (upgradedConnection)
+    return { switchTo: response.headers, serveRaw: (connection) => splice(connection, upgradedConnection) };
   const { status, headers: responseHeaders, body } = upstream.rewrite ? await upstream.rewrite(response) : response;
   removeHopByHopHeaders(responseHeaders);
   // A 1xx status cannot be a final response.
@@ -91,8 +92,11 @@ function forwardedHeaders(original: Headers, { headers = [], clientAddress }: Up
     if (protocolsWithoutToken.length === 0) forwarded.delete("sec-websocket-protocol");
     else forwarded.set("sec-websocket-protocol", protocolsWithoutToken.join(","));
   }
-  const before = forwarded.get("x-forwarded-for");
-  forwarded.set("x-forwarded-for", before === null ? clientAddress : `${before}, ${clientAddress}`);
+  const existingForwardedFor = forwarded.get("x-forwarded-for");
+  forwarded.set(
+    "x-forwarded-for",
+    existingForwardedFor === null ? clientAddress : `${existingForwardedFor}, ${clientAddress}`,
+  );
   for (const [name] of headers) forwarded.delete(name);
   for (const [name, value] of headers) forwarded.append(name, value);
   return forwarded;

@@ -27,14 +27,14 @@ export class ObjectReader {
     verb: "get" | "list",
     group: string,
     plural: string,
-    where: { readonly name?: string; readonly query: Readonly<Record<string, string>> },
+    nameAndQuery: { readonly name?: string; readonly query: Readonly<Record<string, string>> },
   ): Promise<unknown> {
     const { object } = await this.#core.call({
       identity: { name: "system:apiserver", groups: ["system:masters"] },
       verb,
       resource: { group, version: "v1", plural },
       ...(plural === "nodes" ? {} : { namespace: this.#namespace }),
-      ...where,
+      ...nameAndQuery,
     });
     return object;
   }
@@ -61,7 +61,7 @@ export async function serviceEndpoints(
   const service = await reader.get("", "services", name);
   let portName = port;
   if (/^\d+$/.test(port)) {
-    const servicePort = arrayAt(recordAt(service, "spec"), "ports").find((each) => portOf(each) === port);
+    const servicePort = arrayAt(recordAt(service, "spec"), "ports").find((each) => portNumberOf(each) === port);
     if (!servicePort) throw unavailableError(`no service port ${port} found for service ${JSON.stringify(name)}`);
     portName = stringAt(servicePort, "name");
   }
@@ -74,14 +74,14 @@ export async function serviceEndpoints(
       if (recordAt(endpoint, "conditions").ready === false || typeof address !== "string") return [];
       const targetRef = recordAt(endpoint, "targetRef");
       const podName = stringAt(targetRef, "kind") === "Pod" ? stringAt(targetRef, "name") : undefined;
-      return [{ address, port: portOf(slicePort), podName }];
+      return [{ address, port: portNumberOf(slicePort), podName }];
     });
   });
   const from = Math.floor(randomFraction * ready.length);
   return [...ready.slice(from), ...ready.slice(0, from)];
 }
 
-function portOf(port: unknown): string {
+function portNumberOf(port: unknown): string {
   const number = recordAt({ port }, "port").port;
   return typeof number === "number" ? String(number) : "";
 }

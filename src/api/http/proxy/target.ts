@@ -70,11 +70,11 @@ async function serviceOrigin(
   { name, scheme, port }: ProxyName,
   randomFraction: number,
 ): Promise<ProxyTarget> {
-  for (const { address, port: target, podName } of await serviceEndpoints(reader, name, port, randomFraction)) {
+  for (const { address, port: targetPort, podName } of await serviceEndpoints(reader, name, port, randomFraction)) {
     if (podName === undefined) continue;
     const pod = await reader.get("", "pods", podName).catch(() => undefined);
     const ips = arrayAt(recordAt(pod, "status"), "podIPs").map((each) => stringAt(each, "ip"));
-    if (ips.includes(address)) return { origin: originOf(scheme, address, target) };
+    if (ips.includes(address)) return { origin: originOf(scheme, address, targetPort) };
   }
   throw noEndpointsError(name);
 }

@@ -14,8 +14,8 @@ import type { StatusError } from "../../../kinds/meta/status_error.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { stringAt } from "../codec/json_value.ts";
 
-export const channelProtocols: readonly string[] = ["v5.channel.k8s.io", "v4.channel.k8s.io"];
-export const webSocketChannelProtocols: readonly string[] = [...channelProtocols, "channel.k8s.io", ""];
+export const jsonStatusProtocols: readonly string[] = ["v5.channel.k8s.io", "v4.channel.k8s.io"];
+export const webSocketChannelProtocols: readonly string[] = [...jsonStatusProtocols, "channel.k8s.io", ""];
 
 const channel = { stdin: 0, stdout: 1, stderr: 2, error: 3, resize: 4, close: 255 } as const;
 const encoder = new TextEncoder();
@@ -52,13 +52,13 @@ export async function serveChannels(
 }
 
 /** Sends an error on the error channel, and closes the connection. Used if the container stream could not be opened. */
-export async function failChannels(connection: WebSocketConnection, rejection: StatusError): Promise<void> {
+export async function closeWithError(connection: WebSocketConnection, rejection: StatusError): Promise<void> {
   await sendStatus(connection, rejection.toStatus());
   connection.close(1000);
 }
 
 async function sendStatus(connection: WebSocketConnection, status: unknown): Promise<void> {
-  const isPlainTextProtocol = !channelProtocols.includes(connection.protocol);
+  const isPlainTextProtocol = !jsonStatusProtocols.includes(connection.protocol);
   const text = isPlainTextProtocol ? stringAt(status, "message") : JSON.stringify(status);
   if (text !== "") await connection.send(frame(channel.error, encoder.encode(text)));
 }
@@ -76,7 +76,7 @@ async function copyInput(
         if (isStdinOpen && payload.length > 0) await stream.writeStdin(payload);
         break;
       case channel.resize: {
-        const size = terminalSize(payload);
+        const size = parseTerminalSize(payload);
         if (size) await stream.resize(size.columns, size.rows).catch(() => undefined);
         break;
       }
@@ -90,7 +90,9 @@ async function copyInput(
   }
 }
 
-export function terminalSize(payload: Uint8Array): { readonly columns: number; readonly rows: number } | undefined {
+export function parseTerminalSize(
+  payload: Uint8Array,
+): { readonly columns: number; readonly rows: number } | undefined {
   try {
     const size: unknown = JSON.parse(new TextDecoder().decode(payload));
     if (!isRecord(size)) return undefined;
@@ -101,9 +103,9 @@ export function terminalSize(payload: Uint8Array): { readonly columns: number; r
   }
 }
 
-function frame(number: number, bytes: Uint8Array): Uint8Array {
+function frame(channelNumber: number, bytes: Uint8Array): Uint8Array {
   const result = new Uint8Array(bytes.length + 1);
-  result[0] = number;
+  result[0] = channelNumber;
   result.set(bytes, 1);
   return result;
 }

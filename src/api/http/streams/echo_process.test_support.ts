@@ -10,7 +10,7 @@ const text = (frame: Uint8Array) => new TextDecoder().decode(frame);
 export class EchoProcess implements ContainerStream {
   readonly output: AsyncIterable<{ stream: "stdout" | "stderr"; bytes: Uint8Array }>;
   readonly exitCode: Promise<number | undefined>;
-  readonly sizes: [number, number][] = [];
+  readonly terminalSizes: [number, number][] = [];
   closed = false;
   #input: string[] = [];
   #ended = Promise.withResolvers<void>();
@@ -31,7 +31,7 @@ export class EchoProcess implements ContainerStream {
     this.#ended.resolve();
   }
   async resize(columns: number, rows: number): Promise<void> {
-    this.sizes.push([columns, rows]);
+    this.terminalSizes.push([columns, rows]);
   }
   close(): void {
     this.closed = true;

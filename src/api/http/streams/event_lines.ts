@@ -1,5 +1,5 @@
 import { concatBytes } from "../../../lib/bytes.ts";
-import type { CoreEvent, JsonBytes } from "../../core.ts";
+import type { CoreEvent, JsonSerializer } from "../../core.ts";
 
 const encoder = new TextEncoder();
 const lineEnd = encoder.encode("}\n");
@@ -20,17 +20,17 @@ interface Line extends CoreEvent {
 }
 
 /** The recently encoded lines for each serializer, oldest first. */
-const linesBySerializer = new WeakMap<JsonBytes, Line[]>();
+const linesBySerializer = new WeakMap<JsonSerializer, Line[]>();
 
 /** Encodes a watch event as a JSON line. The bytes are shared by all watchers and must not be modified. */
-export function eventLine({ type, object }: CoreEvent, jsonBytes: JsonBytes): Uint8Array {
-  const lines = linesBySerializer.get(jsonBytes) ?? [];
-  if (lines.length === 0) linesBySerializer.set(jsonBytes, lines);
+export function encodeEventLine({ type, object }: CoreEvent, serialize: JsonSerializer): Uint8Array {
+  const lines = linesBySerializer.get(serialize) ?? [];
+  if (lines.length === 0) linesBySerializer.set(serialize, lines);
   for (let at = lines.length - 1; at >= 0; at--) {
     const line = lines[at];
     if (line !== undefined && line.object === object && line.type === type) return line.bytes;
   }
-  const bytes = concatBytes([linePrefixes[type], jsonBytes(object), lineEnd]);
+  const bytes = concatBytes([linePrefixes[type], serialize(object), lineEnd]);
   lines.push({ type, object, bytes });
   if (lines.length > maxCachedLines) lines.shift();
   return bytes;

@@ -1,6 +1,6 @@
 import { stringifyJson } from "../../../lib/json/text.ts";
 import { isRecord } from "../../../lib/record.ts";
-import type { JsonBytes } from "../../core.ts";
+import type { JsonSerializer } from "../../core.ts";
 import { isList } from "../codec/json_value.ts";
 import { pullStream } from "./pull_stream.ts";
 
@@ -30,17 +30,17 @@ export function isLongList(object: unknown, hasMore = false): object is ItemList
 
 export interface ListEncodingOptions {
   /** Whether each item includes kind and apiVersion. Items of built-in kinds omit them. */
-  readonly includesKinds: boolean;
+  readonly includesTypeMeta: boolean;
 }
 
 /** Encodes a short list in one piece. */
 export function encodeList(
   { items, ...rest }: ItemList,
-  jsonBytes: JsonBytes,
+  serialize: JsonSerializer,
   options: ListEncodingOptions,
 ): Uint8Array<ArrayBuffer> {
   const writer = new ListWriter(rest, options);
-  for (const object of items) writer.add(jsonBytes(object));
+  for (const object of items) writer.add(serialize(object));
   return writer.takeChunk(listSuffix);
 }
 
@@ -82,9 +82,9 @@ class ListWriter {
       if (!this.#isFirst) chunk[at++] = comma;
       this.#isFirst = false;
       chunk.set(item, at);
-      const omitted = this.#options.includesKinds ? 0 : this.#kindFieldsLength(item);
-      if (omitted > 0) chunk.copyWithin(at + 1, at + 1 + omitted, at + item.length);
-      at += item.length - omitted;
+      const omittedBytes = this.#options.includesTypeMeta ? 0 : this.#kindFieldsLength(item);
+      if (omittedBytes > 0) chunk.copyWithin(at + 1, at + 1 + omittedBytes, at + item.length);
+      at += item.length - omittedBytes;
     }
     chunk.set(tail, at);
     this.#head = noBytes;
@@ -99,7 +99,7 @@ class ListWriter {
    */
   #kindFieldsLength(item: Uint8Array): number {
     if (this.#kindPrefix === undefined || !startsWith(item, this.#kindPrefix)) {
-      const prefix = kindAtStart.exec(decoder.decode(item.subarray(0, maxPrefixBytes)))?.[0];
+      const prefix = kindPrefixPattern.exec(decoder.decode(item.subarray(0, maxPrefixBytes)))?.[0];
       if (prefix === undefined) return 0;
       this.#kindPrefix = item.subarray(0, prefix.length);
     }
@@ -114,7 +114,7 @@ function startsWith(bytes: Uint8Array, prefix: Uint8Array): boolean {
 
 const decoder = new TextDecoder();
 const maxPrefixBytes = 200;
-const kindAtStart = /^\{"kind":"[\w.-]*","apiVersion":"[\w./-]*",/;
+const kindPrefixPattern = /^\{"kind":"[\w.-]*","apiVersion":"[\w./-]*",/;
 
 /**
  * Streams a list as JSON. Each chunk is assembled from the items' cached bytes when the client is ready for it. So only
@@ -122,12 +122,12 @@ const kindAtStart = /^\{"kind":"[\w.-]*","apiVersion":"[\w./-]*",/;
  */
 export function listStream(
   list: ItemList,
-  jsonBytes: JsonBytes,
+  serialize: JsonSerializer,
   options: ListEncodingOptions,
   remainingPages: AsyncIterable<readonly unknown[]> = noPages(),
 ): ReadableStream<Uint8Array> {
   return pullStream<Uint8Array>({
-    source: chunksOf(list, jsonBytes, options, remainingPages),
+    source: chunksOf(list, serialize, options, remainingPages),
     encode: (chunk) => chunk,
     release: () => undefined,
   });
@@ -137,14 +137,14 @@ async function* noPages(): AsyncGenerator<readonly unknown[]> {}
 
 async function* chunksOf(
   { items, ...rest }: ItemList,
-  jsonBytes: JsonBytes,
+  serialize: JsonSerializer,
   options: ListEncodingOptions,
   remainingPages: AsyncIterable<readonly unknown[]>,
 ): AsyncGenerator<Uint8Array, undefined> {
   const writer = new ListWriter(rest, options);
   for await (const page of pagesOf(items, remainingPages))
     for (const object of page) {
-      const item = jsonBytes(object);
+      const item = serialize(object);
       if (!writer.fitsInChunk(item)) yield writer.takeChunk();
       writer.add(item);
     }

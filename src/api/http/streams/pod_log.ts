@@ -1,5 +1,5 @@
 import type { LogRequest } from "../../../additions/wherry_api/node/kubelet_link.ts";
-import { waitingText } from "../../../kinds/core/pod/waiting_container.ts";
+import { containerWaitingMessage } from "../../../kinds/core/pod/waiting_container.ts";
 import { badRequest, invalid, isNotFound, type StatusError } from "../../../kinds/meta/status_error.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { arrayAt, recordAt, stringAt } from "../codec/json_value.ts";
@@ -40,7 +40,7 @@ export async function serveLog(options: HttpOptions, resource: ResourceRequest):
 type LogOptions = Omit<LogRequest, "pod" | "container">;
 
 function logOptions(pod: string, parameters: URLSearchParams): LogOptions {
-  const integer = (name: string, min: number): number | undefined => {
+  const integerParameter = (name: string, min: number): number | undefined => {
     const text = parameters.get(name);
     if (text === null || text === "") return undefined;
     const value = Number(text);
@@ -56,9 +56,9 @@ function logOptions(pod: string, parameters: URLSearchParams): LogOptions {
       ]);
     return value;
   };
-  const tailLines = integer("tailLines", 0);
-  const limitBytes = integer("limitBytes", 1);
-  const sinceSeconds = integer("sinceSeconds", 1);
+  const tailLines = integerParameter("tailLines", 0);
+  const limitBytes = integerParameter("limitBytes", 1);
+  const sinceSeconds = integerParameter("sinceSeconds", 1);
   const sinceTime = parameters.get("sinceTime") ?? "";
   const stream = parameters.get("stream") ?? "";
   if (sinceTime !== "" && Number.isNaN(Date.parse(sinceTime)))
@@ -80,9 +80,9 @@ function logOptions(pod: string, parameters: URLSearchParams): LogOptions {
       },
     ]);
   return {
-    follow: flag(parameters, "follow"),
-    previous: flag(parameters, "previous"),
-    timestamps: flag(parameters, "timestamps"),
+    follow: booleanParameter(parameters, "follow"),
+    previous: booleanParameter(parameters, "previous"),
+    timestamps: booleanParameter(parameters, "timestamps"),
     ...(tailLines === undefined ? {} : { tailLines }),
     ...(limitBytes === undefined ? {} : { limitBytes }),
     ...(sinceSeconds === undefined ? {} : { sinceSeconds }),
@@ -91,7 +91,7 @@ function logOptions(pod: string, parameters: URLSearchParams): LogOptions {
   };
 }
 
-function flag(parameters: URLSearchParams, name: string): boolean {
+function booleanParameter(parameters: URLSearchParams, name: string): boolean {
   const value = parameters.get(name);
   return value !== null && isTrue(value);
 }
@@ -108,5 +108,7 @@ function missingLogError(target: PodTarget, container: string, previous: boolean
   const pod = target.ref.name;
   if (previous) return badRequest(`previous terminated container "${container}" in pod "${pod}" not found`);
   const waiting = recordAt(containerStatus, "state").waiting;
-  return isRecord(waiting) ? badRequest(waitingText(container, pod, stringAt(waiting, "reason"))) : undefined;
+  return isRecord(waiting)
+    ? badRequest(containerWaitingMessage(container, pod, stringAt(waiting, "reason")))
+    : undefined;
 }

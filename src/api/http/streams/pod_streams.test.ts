@@ -21,14 +21,14 @@ const frameOf = (channel: number, payload: string) => new Uint8Array([channel, .
  * A connection from a fake client that sends `frames`. If `disconnects` is true, the client then disconnects.
  * Otherwise, it waits for the server to close the connection. `sent` collects the server's frames.
  */
-function connectionOf(protocol: string, frames: readonly Uint8Array[], hangUp = false) {
+function fakeConnection(protocol: string, frames: readonly Uint8Array[], disconnects = false) {
   const sent: Uint8Array[] = [];
   const closing = Promise.withResolvers<number>();
   const connection: WebSocketConnection = {
     protocol,
     messages: (async function* () {
       yield* frames;
-      if (!hangUp) await closing.promise;
+      if (!disconnects) await closing.promise;
     })(),
     async send(frame) {
       sent.push(frame);
@@ -47,7 +47,7 @@ describe("channels", () => {
       frameOf(0, "b"),
       new Uint8Array([255, 0]),
     ];
-    const { connection, sent, closed } = connectionOf("v5.channel.k8s.io", frames);
+    const { connection, sent, closed } = fakeConnection("v5.channel.k8s.io", frames);
     await serveChannels(connection, process, { stdin: true, stdout: true, stderr: true });
     expect(sent.slice(0, 2).map((frame) => [frame[0], text(frame.subarray(1))])).toEqual([
       [1, "ab"],
@@ -60,23 +60,23 @@ describe("channels", () => {
       details: { causes: [{ reason: "ExitCode", message: "3" }] },
     });
     expect(await closed).toBe(1000);
-    expect(process.sizes).toEqual([[80, 24]]);
+    expect(process.terminalSizes).toEqual([[80, 24]]);
   });
 
   test.each([
     [0, undefined],
     [3, "command terminated with non-zero exit code: exit status 3"],
   ])("channel.k8s.io reports exit code %d on the error channel as %p", async (code, expectedError) => {
-    const { connection, sent, closed } = connectionOf("channel.k8s.io", [frameOf(0, "x")], true);
+    const { connection, sent, closed } = fakeConnection("channel.k8s.io", [frameOf(0, "x")], /* disconnects */ true);
     await serveChannels(connection, new EchoProcess(code), { stdin: true, stdout: true, stderr: false });
     const failure = sent.find((frame) => frame[0] === 3);
     expect(failure && text(failure.subarray(1))).toBe(expectedError);
     expect(await closed).toBe(1000);
   });
 
-  test("success is also a Status, and a client disconnect closes the process stream", async () => {
+  test("exit code 0 is sent as a Success Status, and a client disconnect closes the process stream", async () => {
     const process = new EchoProcess(0);
-    const { connection, sent } = connectionOf("v4.channel.k8s.io", [frameOf(0, "x")], true);
+    const { connection, sent } = fakeConnection("v4.channel.k8s.io", [frameOf(0, "x")], /* disconnects */ true);
     await serveChannels(connection, process, { stdin: true, stdout: true, stderr: false });
     expect(process.closed).toBe(true);
     expect(sent.map((frame) => frame[0])).toEqual([1, 3]);
@@ -84,7 +84,7 @@ describe("channels", () => {
   });
 });
 
-function podServer(link: Partial<KubeletLink>, extra: Record<string, unknown> = {}) {
+function podServer(link: Partial<KubeletLink>, podFields: Record<string, unknown> = {}) {
   const unused = () => Promise.reject(new Error("not used here"));
   const kubelet: KubeletLink = {
     logs: unused,
@@ -97,7 +97,7 @@ function podServer(link: Partial<KubeletLink>, extra: Record<string, unknown> = 
   const server = testServer({ kubelets: (node) => (node === "n1" ? kubelet : undefined) });
   server.core.respond = ({ name }) => {
     if (name !== "web") throw notFound({ group: "", plural: "pods" }, name ?? "");
-    return { code: 200, object: pod("web", extra), warnings: [] };
+    return { code: 200, object: pod("web", podFields), warnings: [] };
   };
   return server;
 }
@@ -151,7 +151,7 @@ describe("exec and attach", () => {
     const rejectingServer = podServer({ exec: () => Promise.reject(badRequest('container "main" is not running')) });
     const result = await rejectingServer.upgrade(`${path}/exec?command=ls&stdout=1`);
     if (!("protocol" in result)) throw new Error("the upgrade was rejected");
-    const { connection, sent, closed } = connectionOf("v5.channel.k8s.io", []);
+    const { connection, sent, closed } = fakeConnection("v5.channel.k8s.io", []);
     await result.serve(connection);
     expect(sent).toHaveLength(1);
     expect(sent[0]?.[0]).toBe(3);
@@ -164,7 +164,7 @@ describe("exec and attach", () => {
   });
 
   test.each(["exec?command=ls&stdout=1", "portforward"])(
-    "SPDY to %s reports that the pod is not scheduled",
+    "a SPDY request for %s is rejected if the pod is not scheduled",
     async (query) => {
       const unscheduled = podServer({}, { spec: { containers: [{ name: "main" }] } });
       const result = await unscheduled.upgrade(`${path}/${query}`, { upgrade: "SPDY/3.1" });
@@ -183,13 +183,13 @@ describe("exec and attach", () => {
       });
       if (!("protocol" in result)) throw new Error("the upgrade was rejected");
       const frames = [bytes(`0${btoa("hello")}`), bytes(`4${btoa('{"Width":80,"Height":24}')}`)];
-      const { connection, sent } = connectionOf(result.protocol, frames, true);
+      const { connection, sent } = fakeConnection(result.protocol, frames, /* disconnects */ true);
       await result.serve(connection);
       const status = protocol.startsWith("v4") ? [`3${btoa('{"metadata":{},"status":"Success"}')}`] : [];
       expect([result.protocol, result.sendsText]).toEqual([protocol, true]);
       expect(sent.map(text)).toEqual([`1${btoa("hello")}`, ...status]);
-      expect(process.sizes).toEqual([[80, 24]]);
-      const broken = connectionOf(result.protocol, [bytes("0%")]);
+      expect(process.terminalSizes).toEqual([[80, 24]]);
+      const broken = fakeConnection(result.protocol, [bytes("0%")]);
       await result.serve(broken.connection);
       expect(await broken.closed).toBe(1007);
     },
@@ -252,7 +252,7 @@ describe("logs", () => {
     ] as const) {
       const result = await server.upgrade(`${path}/log?container=main`, { "sec-websocket-protocol": protocol });
       if (!("protocol" in result)) throw new Error("the upgrade was rejected");
-      const { connection, sent, closed } = connectionOf(result.protocol, []);
+      const { connection, sent, closed } = fakeConnection(result.protocol, []);
       await result.serve(connection);
       expect([result.protocol, result.sendsText ?? false, sent.map(text)]).toEqual([protocol, sendsText, [...frames]]);
       expect(await closed).toBe(1000);
@@ -268,7 +268,7 @@ describe("logs", () => {
       yield bytes("hello?");
       messageConsumed.resolve();
     })();
-    await result.serve({ ...connectionOf(result.protocol, []).connection, messages });
+    await result.serve({ ...fakeConnection(result.protocol, []).connection, messages });
     await messageConsumed.promise;
   });
 
@@ -278,19 +278,19 @@ describe("logs", () => {
     ["?tailLines=-1", {}, 422, "tailLines: Invalid value: -1: must be greater than or equal to 0"],
     ["?sinceSeconds=1&sinceTime=2026-01-01T00:00:00Z", {}, 422, "at most one of `sinceTime` or `sinceSeconds`"],
     ["?sinceTime=yesterday", {}, 400, "not an RFC 3339 time"],
-  ])("rejects the log query '%s' for pod fields %p with %d: %s", async (query, extra, code, message) => {
-    const response = await podServer({}, extra).fetch(`${path}/log${query}`);
+  ])("rejects the log query '%s' for pod fields %p with %d: %s", async (query, podFields, code, message) => {
+    const response = await podServer({}, podFields).fetch(`${path}/log${query}`);
     expect(response.status).toBe(code);
     expect((await response.json()).message).toContain(message);
   });
 
-  test("the log of a container that has not started reports the reason from the pod's status", async () => {
+  test("a log request for a waiting container fails with the reason from the pod's status", async () => {
     const waiting = (reason: string) => ({
       status: { containerStatuses: [{ name: "main", state: { waiting: { reason } } }] },
     });
     const link = { logs: () => Promise.reject(notFound({ group: "", plural: "containers" }, "main")) };
-    const message = async (extra: Record<string, unknown>, query = "") =>
-      (await (await podServer(link, extra).fetch(`${path}/log${query}`)).json()).message;
+    const message = async (podFields: Record<string, unknown>, query = "") =>
+      (await (await podServer(link, podFields).fetch(`${path}/log${query}`)).json()).message;
     expect(await message(waiting("ContainerCreating"))).toBe(
       'container "main" in pod "web" is waiting to start: ContainerCreating',
     );

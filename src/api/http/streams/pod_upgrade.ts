@@ -4,7 +4,7 @@ import { webSocketTokenPrefix } from "../authentication.ts";
 import { protobufType } from "../codec/negotiate.ts";
 import type { HttpContext, HttpOptions } from "../options.ts";
 import { isTrue, type ResourceRequest, serveResource } from "../resource_routes.ts";
-import { channelProtocols, failChannels, serveChannels, webSocketChannelProtocols } from "./channel_stream.ts";
+import { closeWithError, jsonStatusProtocols, serveChannels, webSocketChannelProtocols } from "./channel_stream.ts";
 import { serveLog } from "./pod_log.ts";
 import { chooseContainer, kubeletOf, type PodTarget, podTarget } from "./pod_target.ts";
 import {
@@ -17,7 +17,7 @@ import {
   tunnelProtocol,
 } from "./port_forward.ts";
 import { isSpdy, serveSpdyStreams, switchToSpdy } from "./spdy_streams.ts";
-import { acceptChannels, bodyFrames, bodyProtocols, withBase64Forms } from "./websocket_text.ts";
+import { acceptChannels, logProtocols, streamBodyOverWebSocket, withBase64Variants } from "./websocket_text.ts";
 
 /**
  * Upgrades an exec, attach, port-forward or log request to WebSocket or SPDY.
@@ -25,7 +25,7 @@ import { acceptChannels, bodyFrames, bodyProtocols, withBase64Forms } from "./we
  * The request is validated before the subprotocol is negotiated, so that a subprotocol error cannot hide the real
  * problem. kubectl retries a rejected WebSocket handshake over SPDY, and prints only the second error.
  */
-export async function upgradePod(
+export async function upgradePodStream(
   options: HttpOptions,
   resource: ResourceRequest,
 ): Promise<WebSocketAccept | ProtocolSwitch | Response> {
@@ -65,7 +65,9 @@ export async function upgradePod(
   const streamRequest = { pod: target.ref, container, ...requestedStreams };
   const command = url.searchParams.getAll("command");
   if (subresource === "exec" && command.length === 0) throw badRequest("you must specify a command to execute");
-  const protocol = isSpdy(request) ? undefined : negotiateProtocol(request, withBase64Forms(webSocketChannelProtocols));
+  const protocol = isSpdy(request)
+    ? undefined
+    : negotiateProtocol(request, withBase64Variants(webSocketChannelProtocols));
   const kind = subresource === "exec" ? "PodExecOptions" : "PodAttachOptions";
   await options.core.connect({
     ...connectRequest,
@@ -74,7 +76,7 @@ export async function upgradePod(
   const open = () =>
     subresource === "exec" ? kubelet.exec({ ...streamRequest, command }) : kubelet.attach(streamRequest);
   if (protocol === undefined)
-    return switchToSpdy(request, channelProtocols, (connection) =>
+    return switchToSpdy(request, jsonStatusProtocols, (connection) =>
       serveSpdyStreams(connection, open(), requestedStreams),
     );
   try {
@@ -84,7 +86,7 @@ export async function upgradePod(
     // Accept the handshake, and send the error on the error channel. If the handshake failed instead, kubectl would
     // retry over SPDY and print only the error of the retry.
     if (!(error instanceof StatusError)) throw error;
-    return acceptChannels(protocol, (connection) => failChannels(connection, error));
+    return acceptChannels(protocol, (connection) => closeWithError(connection, error));
   }
 }
 
@@ -98,13 +100,15 @@ export async function upgradeWatch(
   if (!response.ok) return response;
   const isProtobuf = response.headers.get("content-type")?.startsWith(protobufType);
   // Strip the four-byte length prefix from each protobuf event, because a WebSocket message already has a length.
-  return isProtobuf ? bodyFrames(response, protocol, "bytes", 4) : bodyFrames(response, protocol, "text");
+  return isProtobuf
+    ? streamBodyOverWebSocket(response, protocol, "bytes", 4)
+    : streamBodyOverWebSocket(response, protocol, "text");
 }
 
 /** Serves a log with one frame per chunk. */
 async function upgradeLog(options: HttpOptions, resource: ResourceRequest): Promise<WebSocketAccept | Response> {
-  const protocol = negotiateProtocol(resource.request, bodyProtocols);
-  return bodyFrames(await serveLog(options, resource), protocol, "bytes");
+  const protocol = negotiateProtocol(resource.request, logProtocols);
+  return streamBodyOverWebSocket(await serveLog(options, resource), protocol, "bytes");
 }
 
 function upgradePortForward(
@@ -122,7 +126,7 @@ function upgradePortForward(
     return switchToSpdy(request, [portStreamProtocol], ({ input: messages, write: send, end: close }) =>
       serveTunnel({ messages, send, close }, dial),
     );
-  const channels = withBase64Forms([portChannelProtocol, halfClosingPortProtocol]);
+  const channels = withBase64Variants([portChannelProtocol, halfClosingPortProtocol]);
   const protocol = negotiateProtocol(request, [tunnelProtocol, ...channels]);
   if (protocol === tunnelProtocol) return { protocol, serve: (connection) => serveTunnel(connection, dial) };
   const ports = url.searchParams.getAll("ports").flatMap((text) => text.split(",").map(Number));

@@ -16,7 +16,7 @@ const Address = z.object({ port: z.int(), ca: z.string() });
 const State = z.object({ produced: z.int(), released: z.int(), isWritten: z.boolean() }).partial();
 type State = z.infer<typeof State>;
 
-test("each read of the stream reads the source exactly once, even if reads overlap", async () => {
+test("each read pulls exactly one value from the source, even if several reads are pending", async () => {
   let produced = 0;
   const source = { next: async () => ({ value: produced++ }) };
   const reader = pullStream({ source, encode: (number) => Uint8Array.of(number), release: () => {} }).getReader();
@@ -38,7 +38,7 @@ describe.each([
   let server: ChildProcessWithoutNullStreams;
   let address: z.infer<typeof Address>;
   const sessions: ClientHttp2Session[] = [];
-  let control: ClientHttp2Session;
+  let controlSession: ClientHttp2Session;
 
   function openSession(): ClientHttp2Session {
     const session = connect(`https://127.0.0.1:${address.port}`, { ca: address.ca });
@@ -50,7 +50,7 @@ describe.each([
     const env = { DENO_NO_UPDATE_CHECK: "1" };
     server = spawn(runtime, [...flags, join(import.meta.dirname, "testdata/lines_server.ts")], { env });
     address = Address.parse(JSON.parse(String(await once(server.stdout, "data"))));
-    control = openSession();
+    controlSession = openSession();
   }, 60_000);
   afterAll(() => {
     for (const session of sessions) session.destroy();
@@ -59,8 +59,8 @@ describe.each([
 
   const get = (path: string, session = openSession()): ClientHttp2Stream =>
     session.request({ ":path": path }).on("error", () => {});
-  const stateOf = async (name: string) => State.parse(JSON.parse(await text(get(`/state/${name}`, control))));
-  async function stateWhen(name: string, condition: (now: State, before: State) => boolean): Promise<State> {
+  const stateOf = async (name: string) => State.parse(JSON.parse(await text(get(`/state/${name}`, controlSession))));
+  async function pollStateUntil(name: string, condition: (now: State, before: State) => boolean): Promise<State> {
     for (let before = await stateOf(name); ; ) {
       const now = await stateOf(name);
       if (condition(now, before)) return now;
@@ -68,15 +68,15 @@ describe.each([
     }
   }
   const waitUntilStalled = (name: string) =>
-    stateWhen(name, ({ produced = 0 }, before) => produced > 0 && produced === before.produced);
+    pollStateUntil(name, ({ produced = 0 }, before) => produced > 0 && produced === before.produced);
   const waitUntilFinished = (name: string) =>
-    stateWhen(name, ({ isWritten, released }) => isWritten === true && released !== 0);
+    pollStateUntil(name, ({ isWritten, released }) => isWritten === true && released !== 0);
 
   // A "direct" body is the pullStream itself. A "piped" body passes through a TransformStream first.
-  describe.each(["direct", "piped"])("a %s body", (path) => {
+  describe.each(["direct", "piped"])("a %s body", (mode) => {
     test("pauses while the client does not read, and then arrives complete and in order", async () => {
-      const [name, count] = [`slow-${path}`, 10_000];
-      const response = get(`/lines/${name}?${path}&count=${count}&after=end`);
+      const [name, count] = [`slow-${mode}`, 10_000];
+      const response = get(`/lines/${name}?${mode}&count=${count}&after=end`);
       expect((await waitUntilStalled(name)).produced).toBeLessThan(count / 4);
       const numbers = (await text(response)).trimEnd().split("\n").map(Number);
       expect(numbers).toEqual(Array.from({ length: count }, (_, number) => number));
@@ -87,14 +87,14 @@ describe.each([
       ["an idle source", 1],
       ["a slow client", 10_000],
     ])("releases its source if the response is cancelled while waiting for %s", async (_, count) => {
-      for (const ending of ["reset", "disconnect", "abort"]) {
-        const name = `${ending}-${path}-${count}`;
+      for (const cancelMethod of ["reset", "disconnect", "abort"]) {
+        const name = `${cancelMethod}-${mode}-${count}`;
         const session = openSession();
-        const response = get(`/lines/${name}?${path}&count=${count}`, session);
+        const response = get(`/lines/${name}?${mode}&count=${count}`, session);
         await waitUntilStalled(name);
-        if (ending === "reset") response.destroy();
-        else if (ending === "disconnect") session.destroy();
-        else await text(get(`/abort/${name}`, control));
+        if (cancelMethod === "reset") response.destroy();
+        else if (cancelMethod === "disconnect") session.destroy();
+        else await text(get(`/abort/${name}`, controlSession));
         const { released, produced } = await waitUntilFinished(name);
         expect(released).toBe(1);
         expect(produced).toBeLessThan(2500);
@@ -102,9 +102,9 @@ describe.each([
     });
 
     test("resets its stream if the source fails", async () => {
-      const response = get(`/lines/failing-${path}?${path}&count=1&after=fail`).resume();
+      const response = get(`/lines/failing-${mode}?${mode}&count=1&after=fail`).resume();
       expect(String(await once(response, "error"))).toContain("INTERNAL_ERROR");
-      expect((await waitUntilFinished(`failing-${path}`)).released).toBe(1);
+      expect((await waitUntilFinished(`failing-${mode}`)).released).toBe(1);
     });
   });
 });

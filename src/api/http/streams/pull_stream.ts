@@ -1,6 +1,6 @@
 import { type BodyPump, pumpedStream } from "../../../env/body_pump.ts";
 
-export interface PullStream<T> {
+export interface PullStreamOptions<T> {
   readonly source: Pick<AsyncIterator<T>, "next" | "return">;
   encode(value: T): Uint8Array;
   /** Encodes a source error as the last chunk. If absent, an error aborts the response. */
@@ -13,7 +13,12 @@ export interface PullStream<T> {
  * Creates a response body that reads from its source only on demand. If the client disconnects during a read, the
  * result of that read is discarded. This is the usual way for a watch or a followed log to end.
  */
-export function pullStream<T>({ source, encode, encodeError, release }: PullStream<T>): ReadableStream<Uint8Array> {
+export function pullStream<T>({
+  source,
+  encode,
+  encodeError,
+  release,
+}: PullStreamOptions<T>): ReadableStream<Uint8Array> {
   let isFinished = false;
   const finish = () => {
     if (isFinished) return;

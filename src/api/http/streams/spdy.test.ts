@@ -73,7 +73,7 @@ function headerBlock(headers: Record<string, string>): Uint8Array {
 }
 const uint32 = (value: number) => [(value >>> 24) & 255, (value >>> 16) & 255, (value >>> 8) & 255, value & 255];
 
-test("zlib inflates the empty header blocks to zero headers", async () => {
+test("a block from EmptyHeaderWriter inflates to a header count of zero", async () => {
   const writer = new EmptyHeaderWriter();
   const inflate = createInflate({ dictionary: Buffer.from(dictionary) });
   const read = (block: Uint8Array) =>
@@ -100,7 +100,7 @@ const dataFrame = (id: number, payload: string, flags = 0) =>
   Uint8Array.from([...uint32(id), flags, 0, 0, payload.length, ...bytesOf(payload)]);
 
 /** Parses the server's output into frames. */
-function frames(bytes: readonly Uint8Array[]) {
+function parseFrames(bytes: readonly Uint8Array[]) {
   const all = Uint8Array.from(bytes.flatMap((part) => [...part]));
   const parsedFrames: { control: boolean; id: number; type: number; fin: boolean; payload: string }[] = [];
   for (let at = 0; at < all.length; ) {
@@ -121,7 +121,7 @@ function frames(bytes: readonly Uint8Array[]) {
   return parsedFrames;
 }
 
-function clientOf(protocol: string) {
+function fakeClient(protocol: string) {
   // The frames that the server has sent to this client.
   const sent: Uint8Array[] = [];
   const queue: Uint8Array[] = [];
@@ -196,7 +196,7 @@ function upperCaseEcho(): ByteStream & { closed: boolean } {
 
 test("a tunnelled connection forwards data in both directions, then closes its data and error streams", async () => {
   const compress = compressor(6);
-  const client = clientOf("SPDY/3.1+portforward.k8s.io");
+  const client = fakeClient("SPDY/3.1+portforward.k8s.io");
   const dialledPorts: number[] = [];
   const serving = serveTunnel(client.connection, async (port) => {
     dialledPorts.push(port);
@@ -211,9 +211,9 @@ test("a tunnelled connection forwards data in both directions, then closes its d
   ];
   // Send single bytes, because frames may be split anywhere.
   for (const byte of clientFrames.flatMap((part) => [...part])) client.send(Uint8Array.from([byte]));
-  await until(() => frames(client.sent).filter(({ fin }) => fin).length === 2, "both streams are closed");
+  await until(() => parseFrames(client.sent).filter(({ fin }) => fin).length === 2, "both streams are closed");
   expect(dialledPorts).toEqual([80]);
-  expect(frames(client.sent)).toMatchObject([
+  expect(parseFrames(client.sent)).toMatchObject([
     { control: true, type: 2, id: 1 },
     { control: true, type: 2, id: 3 },
     { control: false, id: 3, payload: "HELLO", fin: false },
@@ -227,7 +227,7 @@ test("a tunnelled connection forwards data in both directions, then closes its d
 test("a client receives the output even if it opens a stderr stream for a TTY session", async () => {
   const compress = compressor(6);
   const process = new EchoProcess(0);
-  const client = clientOf("");
+  const client = fakeClient("");
   const { connection } = client;
   const raw = { input: connection.messages, write: connection.send, end() {}, close: client.hangUp };
   const options = { stdin: false, stdout: true, stderr: false, tty: true };
@@ -236,8 +236,8 @@ test("a client receives the output even if it opens a stderr stream for a TTY se
   process.endStdin();
   for (const [at, streamtype] of ["error", "stdout", "stderr"].entries())
     client.send(synStream(2 * at + 1, await compress(headerBlock({ streamtype }))));
-  await until(() => frames(client.sent).filter(({ fin }) => fin).length === 3, "all streams are closed");
-  const output = frames(client.sent).filter(({ payload }) => payload !== "");
+  await until(() => parseFrames(client.sent).filter(({ fin }) => fin).length === 3, "all streams are closed");
+  const output = parseFrames(client.sent).filter(({ payload }) => payload !== "");
   expect(output).toMatchObject([{ id: 3, payload: "tide" }, { id: 1 }]);
   expect(JSON.parse(output[1]?.payload ?? "")).toMatchObject({ status: "Success" });
   client.hangUp();
@@ -246,13 +246,13 @@ test("a client receives the output even if it opens a stderr stream for a TTY se
 
 test("a refused connection is reported on the error stream, and the session stays open", async () => {
   const compress = compressor(6);
-  const client = clientOf("SPDY/3.1+portforward.k8s.io");
+  const client = fakeClient("SPDY/3.1+portforward.k8s.io");
   const serving = serveTunnel(client.connection, () => Promise.reject(new Error("connection refused")));
   const headers = { port: "81", requestid: "7" };
   client.send(synStream(1, await compress(headerBlock({ streamtype: "error", ...headers })), 1));
   client.send(synStream(3, await compress(headerBlock({ streamtype: "data", ...headers }))));
-  await until(() => frames(client.sent).filter(({ fin }) => fin).length === 2, "both streams are closed");
-  expect(frames(client.sent)).toContainEqual({
+  await until(() => parseFrames(client.sent).filter(({ fin }) => fin).length === 2, "both streams are closed");
+  expect(parseFrames(client.sent)).toContainEqual({
     control: false,
     id: 1,
     type: 0,
@@ -265,7 +265,7 @@ test("a refused connection is reported on the error stream, and the session stay
 
 test("a client disconnect or a stream reset closes the connection to the pod", async () => {
   const compress = compressor(6);
-  const client = clientOf("SPDY/3.1+portforward.k8s.io");
+  const client = fakeClient("SPDY/3.1+portforward.k8s.io");
   const podStreams: ReturnType<typeof upperCaseEcho>[] = [];
   const serving = serveTunnel(client.connection, async () => {
     const stream = upperCaseEcho();
@@ -284,7 +284,7 @@ test("a client disconnect or a stream reset closes the connection to the pod", a
   expect(podStreams[1]?.closed).toBe(false);
   client.hangUp();
   await serving;
-  await until(() => podStreams[1]?.closed === true, "the other is closed too");
+  await until(() => podStreams[1]?.closed === true, "the second pod connection is closed too");
 });
 
 test("pings are echoed, and a frame that is not SPDY/3.1 ends the session", async () => {
@@ -298,7 +298,7 @@ test("pings are echoed, and a frame that is not SPDY/3.1 ends the session", asyn
 });
 
 test("the channel protocol has two channels per port, each starting with the port number", async () => {
-  const client = clientOf("v4.channel.k8s.io");
+  const client = fakeClient("v4.channel.k8s.io");
   client.send(Uint8Array.from([0, ...bytesOf("early")]));
   const serving = servePortChannels(client.connection, [80, 8080], async (port) => {
     if (port === 8080) throw new Error("connection refused");
@@ -315,7 +315,7 @@ test("the channel protocol has two channels per port, each starting with the por
 });
 
 test("the v5 channel protocol lets the client half-close one port", async () => {
-  const client = clientOf("v5.channel.k8s.io");
+  const client = fakeClient("v5.channel.k8s.io");
   const halfClosedPorts: number[] = [];
   const serving = servePortChannels(client.connection, [80, 8080], async (port) => ({
     ...upperCaseEcho(),

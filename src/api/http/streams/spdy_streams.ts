@@ -8,7 +8,7 @@ import type { ProtocolSwitch, RawConnection } from "../../../env/http.ts";
 import { describeError } from "../../../env/log.ts";
 import { badRequest, StatusError } from "../../../kinds/meta/status_error.ts";
 import { SpdySession, type SpdyStream } from "../../../protocols/spdy/session.ts";
-import { type ChannelOptions, exitStatus, internalErrorStatus, terminalSize } from "./channel_stream.ts";
+import { type ChannelOptions, exitStatus, internalErrorStatus, parseTerminalSize } from "./channel_stream.ts";
 
 const encoder = new TextEncoder();
 
@@ -31,8 +31,12 @@ export function switchToSpdy(
       `unable to upgrade: unable to negotiate protocol: client supports ${JSON.stringify(offered)}, server accepts ${JSON.stringify(supportedProtocols)}`,
       {},
     );
-  const switchTo = new Headers({ connection: "Upgrade", upgrade: "SPDY/3.1", "x-stream-protocol-version": protocol });
-  return { switchTo, serveRaw };
+  const responseHeaders = new Headers({
+    connection: "Upgrade",
+    upgrade: "SPDY/3.1",
+    "x-stream-protocol-version": protocol,
+  });
+  return { switchTo: responseHeaders, serveRaw };
 }
 
 export interface ContainerStreamOptions extends ChannelOptions {
@@ -110,7 +114,7 @@ function forwardStdin(stream: SpdyStream, containerStreamPromise: Promise<Contai
 
 function forwardResizes(stream: SpdyStream, containerStreamPromise: Promise<ContainerStream>): void {
   stream.onData = (bytes) => {
-    const size = terminalSize(bytes);
+    const size = parseTerminalSize(bytes);
     return (
       size && containerStreamPromise.then((process) => process.resize(size.columns, size.rows)).catch(() => undefined)
     );

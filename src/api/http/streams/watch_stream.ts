@@ -8,7 +8,7 @@ import { pullStream } from "./pull_stream.ts";
 
 const encoder = new TextEncoder();
 /** How long the headers are delayed, so that an early error can be returned as an HTTP status. */
-const earlyErrorMs = 5;
+const headerDelayMs = 5;
 /** The maximum duration of a watch, so that clients are periodically rebalanced across servers. */
 const maxWatchMs = 60 * 60_000;
 /**
@@ -42,23 +42,23 @@ export async function watchResponse(options: WatchStreamOptions): Promise<Respon
   const { clock, log, disconnectSignal } = options;
   const abortController = new AbortController();
   let response: Response | undefined;
-  let isFinished = false;
+  let isDrainTimeoutStarted = false;
   const startDrainTimeout = () => {
-    if (isFinished) return;
-    isFinished = true;
+    if (isDrainTimeoutStarted) return;
+    isDrainTimeoutStarted = true;
     // The abort has no effect if the response has been completely written by then.
     clock.schedule(drainTimeoutMs, () => response && abortResponse(response));
   };
-  const end = () => abortController.abort();
+  const stopWatch = () => abortController.abort();
   const timer = clock.schedule(Math.min((options.timeoutSeconds ?? 3600) * 1000, maxWatchMs), () => {
     startDrainTimeout();
-    end();
+    stopWatch();
   });
-  disconnectSignal.addEventListener("abort", end, { once: true });
-  if (disconnectSignal.aborted) end();
+  disconnectSignal.addEventListener("abort", stopWatch, { once: true });
+  if (disconnectSignal.aborted) stopWatch();
   const release = () => {
     timer.cancel();
-    disconnectSignal.removeEventListener("abort", end);
+    disconnectSignal.removeEventListener("abort", stopWatch);
     abortController.abort();
   };
 
@@ -77,7 +77,7 @@ export async function watchResponse(options: WatchStreamOptions): Promise<Respon
   });
   let headerTimer = clock.schedule(0, () => {});
   const headerDelayElapsed = new Promise<"started">((resolve) => {
-    headerTimer = clock.schedule(earlyErrorMs, () => resolve("started"));
+    headerTimer = clock.schedule(headerDelayMs, () => resolve("started"));
   });
   try {
     await Promise.race([earlyFailure, headerDelayElapsed]);

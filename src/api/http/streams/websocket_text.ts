@@ -12,7 +12,7 @@ import {
 
 const base64Protocol = "base64.binary.k8s.io";
 /** The subprotocols for logs. */
-export const bodyProtocols: readonly string[] = ["binary.k8s.io", base64Protocol, ""];
+export const logProtocols: readonly string[] = ["binary.k8s.io", base64Protocol, ""];
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -22,7 +22,7 @@ const digitZero = 0x30;
  * Streams a response body over a WebSocket, with one frame per chunk. The first `skipBytes` bytes of each chunk are
  * dropped.
  */
-export function bodyFrames(
+export function streamBodyOverWebSocket(
   response: Response,
   protocol: string,
   frameType: "bytes" | "text",
@@ -55,12 +55,12 @@ async function drain(messages: WebSocketConnection["messages"]): Promise<void> {
  * Maps a base64 protocol such as "v4.base64.channel.k8s.io" to its binary variant. Returns undefined for other
  * protocols.
  */
-function binaryForm(protocol: string): string | undefined {
+function binaryVariantOf(protocol: string): string | undefined {
   return protocol.includes("base64.channel.") ? protocol.replace("base64.", "") : undefined;
 }
 
 /** Adds the base64 variant of each channel protocol. v5 has no base64 variant. */
-export function withBase64Forms(protocols: readonly string[]): readonly string[] {
+export function withBase64Variants(protocols: readonly string[]): readonly string[] {
   const forms = protocols.flatMap((protocol) =>
     protocol.endsWith("channel.k8s.io") && !protocol.startsWith("v5.")
       ? [protocol.replace("channel.k8s.io", "base64.channel.k8s.io")]
@@ -77,7 +77,7 @@ export function acceptChannels(
   protocol: string,
   serve: (connection: WebSocketConnection) => Promise<void>,
 ): WebSocketAccept {
-  const binary = binaryForm(protocol);
+  const binary = binaryVariantOf(protocol);
   if (binary === undefined) return { protocol, serve };
   return { protocol, sendsText: true, serve: (connection) => serve(wrapBase64Connection(connection, binary)) };
 }

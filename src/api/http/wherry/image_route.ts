@@ -26,10 +26,10 @@ export async function serveImage(options: HttpOptions, identity: Identity, reque
   // Without an `id`, return the image's metadata, so that the client can decide whether to download it. `content` is
   // the content digest.
   if (id === null) {
-    const offer = await images?.offer(name);
-    if (offer === undefined) return pathNotFound();
-    const { isPublic, architecture, content, digest } = offer;
-    return jsonResponse(200, { id: offer.id, isPublic, architecture, content, digest });
+    const imageMetadata = await images?.offer(name);
+    if (imageMetadata === undefined) return pathNotFound();
+    const { isPublic, architecture, content, digest } = imageMetadata;
+    return jsonResponse(200, { id: imageMetadata.id, isPublic, architecture, content, digest });
   }
   const chunks = (await images?.archive(name, id, request.signal))?.[Symbol.asyncIterator]();
   if (chunks === undefined) return pathNotFound();

@@ -11,7 +11,7 @@ import {
 import { closedRoutesPath } from "../../../additions/wherry_api/networking/closed_route.ts";
 import { imagePath } from "../../image_service.ts";
 import type { HttpContext } from "../options.ts";
-import type { AuthenticatedRoute, Bindings, Route } from "../route.ts";
+import type { AuthenticatedHandler, HonoEnv, Route } from "../route.ts";
 import {
   caCertResponse,
   serveAgents,
@@ -25,13 +25,13 @@ import {
 import { serveHistory } from "./history_route.ts";
 import { serveImage } from "./image_route.ts";
 import { serveClosedRoutes, serveForecast, serveTimeSeries } from "./stats_routes.ts";
-import { serveUpgrade } from "./upgrade_route.ts";
+import { serveReleaseUpgrade } from "./upgrade_route.ts";
 import { serveVolumeOperation } from "./volume_route.ts";
 
 export function addWherryRoutes(
-  app: Hono<Bindings>,
+  app: Hono<HonoEnv>,
   options: HttpContext,
-  authenticated: (handle: AuthenticatedRoute) => Route,
+  authenticated: (handle: AuthenticatedHandler) => Route,
 ): void {
   app.get("/cacerts", () => caCertResponse(options));
   app.post("/wherry/v1/join", (context) => serveJoin(options, context.req.raw));
@@ -67,7 +67,7 @@ export function addWherryRoutes(
       return serveVolumeOperation(options, identity, req.raw, target);
     }),
   );
-  const upgradeRoute = authenticated(({ req }, identity) => serveUpgrade(options, identity, req.raw));
+  const upgradeRoute = authenticated(({ req }, identity) => serveReleaseUpgrade(options, identity, req.raw));
   app.get(upgradePath, upgradeRoute);
   app.post(upgradePath, upgradeRoute);
   app.put(archivePath, upgradeRoute);

@@ -10,7 +10,7 @@ const identity = { name: "ada", groups: [] };
  * Builds handler options for a user with the given list permissions. Each permission is RESOURCE/NAMESPACE, such as
  * "secrets/shop". An empty namespace, as in "nodes/", means cluster-wide.
  */
-function options(...permissions: readonly string[]): HttpOptions {
+function optionsAllowing(...permissions: readonly string[]): HttpOptions {
   const authorizer: Pick<Authorizer, "decide"> = {
     decide: (attributes) => ({
       allowed:
@@ -31,14 +31,15 @@ function options(...permissions: readonly string[]): HttpOptions {
   return { authorizer, stats } as unknown as HttpOptions;
 }
 
-test("the forecast requires permission to list nodes, and includes certificates only from listable Secrets", async () => {
-  await expect(serveForecast(options("secrets/shop"), identity)).rejects.toMatchObject({ code: 403 });
-  expect(await (await serveForecast(options("nodes/"), identity)).json()).toEqual([]);
-  expect(await (await serveForecast(options("nodes/", "secrets/shop"), identity)).json()).toEqual(["shop"]);
+test("the forecast requires permission to list nodes, and covers only namespaces in which the user can list Secrets", async () => {
+  await expect(serveForecast(optionsAllowing("secrets/shop"), identity)).rejects.toMatchObject({ code: 403 });
+  expect(await (await serveForecast(optionsAllowing("nodes/"), identity)).json()).toEqual([]);
+  expect(await (await serveForecast(optionsAllowing("nodes/", "secrets/shop"), identity)).json()).toEqual(["shop"]);
 });
 
 test("a namespace's time series requires permission to list its pods", async () => {
-  const get = (query: string) => serveTimeSeries(options("pods/shop"), identity, new URL(`https://n1/?${query}`));
+  const get = (query: string) =>
+    serveTimeSeries(optionsAllowing("pods/shop"), identity, new URL(`https://n1/?${query}`));
   expect(await (await get("namespace=shop&steps=288")).json()).toEqual({
     namespace: "shop",
     minutes: 1440,
@@ -49,7 +50,7 @@ test("a namespace's time series requires permission to list its pods", async () 
     await expect(get(invalidQuery)).rejects.toMatchObject({ code: 400 });
 });
 
-test("the list of blocked Ingresses requires permission to list Ingresses in all namespaces", async () => {
-  await expect(serveClosedRoutes(options("ingresses/shop"), identity)).rejects.toMatchObject({ code: 403 });
-  expect(await (await serveClosedRoutes(options("ingresses/"), identity)).json()).toEqual({ items: [] });
+test("listing closed routes (Ingresses that are blocked with a 503) requires cluster-wide permission to list Ingresses", async () => {
+  await expect(serveClosedRoutes(optionsAllowing("ingresses/shop"), identity)).rejects.toMatchObject({ code: 403 });
+  expect(await (await serveClosedRoutes(optionsAllowing("ingresses/"), identity)).json()).toEqual({ items: [] });
 });

@@ -24,7 +24,9 @@ export async function serveForecast({ stats, authorizer }: HttpOptions, identity
  */
 export async function serveClosedRoutes({ stats, authorizer }: HttpOptions, identity: Identity): Promise<Response> {
   if (stats === undefined) return pathNotFound();
-  return jsonResponse(200, { items: await stats.closedRoutes((read) => authorize(authorizer, { identity, ...read })) });
+  return jsonResponse(200, {
+    items: await stats.closedRoutes((attributes) => authorize(authorizer, { identity, ...attributes })),
+  });
 }
 
 /** Serves a namespace's recent statistics as a time series. Requires the permission to list the namespace's pods. */

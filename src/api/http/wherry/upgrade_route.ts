@@ -15,7 +15,7 @@ const bodyOptions: JsonBodyOptions = {
  * Serves the routes for upgrading Wherry: GET shows the status, PUT uploads a release archive, and POST starts an
  * upgrade. PUT and POST require cluster-admin, because an upgrade runs code as root on every host.
  */
-export async function serveUpgrade(
+export async function serveReleaseUpgrade(
   { upgrades, authorizer }: HttpOptions,
   identity: Identity,
   request: Request,

@@ -1,6 +1,6 @@
 import { forwardedAccessHeader } from "../../../additions/wherry_api/storage/node_operations.ts";
 import { badRequest } from "../../../kinds/meta/status_error.ts";
-import { abortedWith } from "../../../lib/abort.ts";
+import { childAbortController } from "../../../lib/abort.ts";
 import { authorize } from "../../authorization.ts";
 import type { Identity } from "../../core.ts";
 import { readBody } from "../codec/body.ts";
@@ -39,7 +39,7 @@ export async function operationResponse(
   clientSignal: AbortSignal,
   open: (signal: AbortSignal) => Promise<AsyncIterable<Uint8Array>>,
 ): Promise<Response> {
-  const controller = abortedWith(clientSignal);
+  const controller = childAbortController(clientSignal);
   try {
     const chunks = await open(controller.signal);
     const source = chunks[Symbol.asyncIterator]();

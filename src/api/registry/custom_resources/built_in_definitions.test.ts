@@ -3,7 +3,7 @@ import { loadGatewayDefinitions } from "../../../kinds/gateway/definitions.ts";
 import { rejectionOf, TestCluster, valueAt } from "../cluster.test_support.ts";
 import type { Fields } from "../object.ts";
 
-const classOf = (name: string, controllerName: string) => ({ metadata: { name }, spec: { controllerName } });
+const gatewayClass = (name: string, controllerName: string) => ({ metadata: { name }, spec: { controllerName } });
 
 async function startCluster(): Promise<TestCluster> {
   const cluster = await TestCluster.started({ builtInDefinitions: loadGatewayDefinitions });
@@ -22,15 +22,15 @@ test("a built-in CRD is served with its defaults and validation, although it is 
   ]);
   const bad = { metadata: { name: "bad" }, spec: { rules: [{ matches: [{ path: { type: "Exact", value: "x" } }] }] } };
   expect((await rejectionOf(cluster.create("httproutes", bad))).message).toContain("value must be an absolute path");
-  expect((await rejectionOf(cluster.create("gatewayclasses", classOf("x", "no path")))).code).toBe(422);
+  expect((await rejectionOf(cluster.create("gatewayclasses", gatewayClass("x", "no path")))).code).toBe(422);
 });
 
 test("a stored CRD replaces the built-in CRD of the same name and serves the existing objects", async () => {
   const cluster = await startCluster();
-  await cluster.create("gatewayclasses", classOf("mine", "example.com/x"));
-  const published = (await loadGatewayDefinitions()).find(({ spec }) => spec.names.kind === "GatewayClass");
-  if (published === undefined) throw new Error("no definitions");
-  const { spec, metadata } = published;
+  await cluster.create("gatewayclasses", gatewayClass("mine", "example.com/x"));
+  const builtInDefinition = (await loadGatewayDefinitions()).find(({ spec }) => spec.names.kind === "GatewayClass");
+  if (builtInDefinition === undefined) throw new Error("no definitions");
+  const { spec, metadata } = builtInDefinition;
   const versions = spec.versions.map((version) => ({ ...version, additionalPrinterColumns: [] }));
   const annotations = { "api-approved.kubernetes.io": "https://example.com/approved" };
   const definition = { metadata: { name: metadata.name, annotations }, spec: { ...spec, versions } };

@@ -39,7 +39,7 @@ export function conversionWebhook(
     const body = await client.post(config, review, timeoutSeconds);
     const converted = convertedObjects(body, reviewVersion === "v1" ? { apiVersion, uid } : undefined);
     if (converted.length !== objects.length)
-      throw new InvalidConversion(`returned ${converted.length} objects, expected ${objects.length}`);
+      throw new InvalidConversionError(`returned ${converted.length} objects, expected ${objects.length}`);
     return objects.map((object, index) => validateConverted(object, converted[index], desiredAPIVersion, index));
   };
   return async (objects, apiVersion) => {
@@ -50,7 +50,7 @@ export function conversionWebhook(
       } catch (error) {
         const { apiVersion: sourceVersion = "", kind = "" } = batch[0] ?? {};
         const reason = error instanceof Error ? error.message : String(error);
-        const detail = error instanceof InvalidConversion ? reason : `failed: ${reason}`;
+        const detail = error instanceof InvalidConversionError ? reason : `failed: ${reason}`;
         throw new StatusError(500, "", `conversion webhook for ${sourceVersion}, Kind=${kind} ${detail}`, {}, error);
       }
     return results;
@@ -58,7 +58,7 @@ export function conversionWebhook(
 }
 
 /** The webhook responded, but the converted objects are invalid. */
-class InvalidConversion extends Error {
+class InvalidConversionError extends Error {
   override readonly name = "InvalidConversion";
 }
 
@@ -101,7 +101,7 @@ function convertedObjects(body: unknown, expected: { readonly apiVersion: string
 
 function validateConverted(before: ReadonlyObject, after: unknown, apiVersion: string, index: number): ReadonlyObject {
   const invalidObject = (why: string) =>
-    new InvalidConversion(`returned invalid converted object at index ${index}: ${why}`);
+    new InvalidConversionError(`returned invalid converted object at index ${index}: ${why}`);
   if (!isRecord(after) || !isRecord(after.metadata)) throw invalidObject("it has no metadata");
   if (after.apiVersion !== apiVersion)
     throw invalidObject(`invalid groupVersion (expected ${apiVersion}, received ${String(after.apiVersion ?? "")})`);
@@ -118,7 +118,9 @@ function validateConverted(before: ReadonlyObject, after: unknown, apiVersion: s
     const values = metadata[field];
     if (values === undefined || values === null) continue;
     if (!isRecord(values) || Object.values(values).some((value) => typeof value !== "string"))
-      throw new InvalidConversion(`returned invalid metadata in object at index ${index}: ${field} must be strings`);
+      throw new InvalidConversionError(
+        `returned invalid metadata in object at index ${index}: ${field} must be strings`,
+      );
     // Safe cast: the type was checked above.
     labelsAndAnnotations[field] = values as Record<string, string>;
   }

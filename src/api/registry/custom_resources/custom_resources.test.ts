@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { rejectionOf, TestCluster, valueAt } from "../cluster.test_support.ts";
 import type { Fields } from "../object.ts";
 
-const boatsDefinition = (version: Fields = {}): Fields => ({
+const boatsDefinition = (versionOverrides: Fields = {}): Fields => ({
   metadata: { name: "boats.example.com" },
   spec: {
     group: "example.com",
@@ -23,7 +23,7 @@ const boatsDefinition = (version: Fields = {}): Fields => ({
             },
           },
         },
-        ...version,
+        ...versionOverrides,
       },
     ],
   },
@@ -38,9 +38,9 @@ async function establish(cluster: TestCluster, name: string): Promise<void> {
   await cluster.update("customresourcedefinitions", name, { ...definition, status }, { subresource: "status" });
 }
 
-async function clusterWithBoats(version?: Fields): Promise<TestCluster> {
+async function clusterWithBoats(versionOverrides?: Fields): Promise<TestCluster> {
   const cluster = await TestCluster.started();
-  await cluster.create("customresourcedefinitions", boatsDefinition(version));
+  await cluster.create("customresourcedefinitions", boatsDefinition(versionOverrides));
   await establish(cluster, "boats.example.com");
   await cluster.core.refreshKinds();
   return cluster;
@@ -49,19 +49,19 @@ async function clusterWithBoats(version?: Fields): Promise<TestCluster> {
 describe("a custom resource", () => {
   test("is served only after its definition's names are accepted", async () => {
     const cluster = await TestCluster.started();
-    const list = {
-      ...cluster.request("list", "pods"),
+    const listRequest = {
+      ...cluster.buildRequest("list", "pods"),
       resource: { group: "example.com", version: "v1", plural: "boats" },
     };
     await cluster.create("customresourcedefinitions", boatsDefinition());
-    expect(await rejectionOf(cluster.core.call(list))).toMatchObject({ code: 404 });
+    expect(await rejectionOf(cluster.core.call(listRequest))).toMatchObject({ code: 404 });
     await establish(cluster, "boats.example.com");
-    const { object } = await cluster.core.call(list);
+    const { object } = await cluster.core.call(listRequest);
     expect(object).toMatchObject({ kind: "BoatList", apiVersion: "example.com/v1", items: [] });
   });
 
   test.each([{}, { subresource: "status" }])(
-    "gets a warning if an unchanged value breaks a new rule (%j)",
+    "can be updated with only a warning if an unchanged field violates a newly added validation rule (%j)",
     async (target) => {
       const cluster = await clusterWithBoats();
       const boat = await cluster.create("boats", { metadata: { name: "ark" }, spec: { oars: 5 } });
@@ -116,7 +116,7 @@ describe("a custom resource", () => {
     expect(await rejectionOf(strategic)).toMatchObject({ code: 415 });
   });
 
-  test("tracks list ownership by key if the schema declares a map list", async () => {
+  test("tracks field ownership per list item if the list has x-kubernetes-list-type: map", async () => {
     const port = {
       type: "object",
       properties: { name: { type: "string" }, port: { type: "integer" } },
@@ -153,9 +153,9 @@ describe("a custom resource", () => {
     const cluster = await clusterWithBoats();
     const events = cluster.watch("boats");
     await cluster.create("boats", { metadata: { name: "ark" } });
-    expect(await events.names(1)).toEqual(["ADDED ark"]);
+    expect(await events.nextSummaries(1)).toEqual(["ADDED ark"]);
     await cluster.delete("boats", "ark");
-    expect(await events.names(1)).toEqual(["DELETED ark"]);
+    expect(await events.nextSummaries(1)).toEqual(["DELETED ark"]);
     events.abort();
   });
 
@@ -177,6 +177,6 @@ describe("a custom resource", () => {
 test("a CRD created through one server is also served by another server", async () => {
   const cluster = await clusterWithBoats();
   const other = new TestCluster({ store: cluster.store });
-  const list = { ...cluster.request("list", "boats") };
-  expect((await other.core.call(list)).object).toMatchObject({ kind: "BoatList" });
+  const listRequest = { ...cluster.buildRequest("list", "boats") };
+  expect((await other.core.call(listRequest)).object).toMatchObject({ kind: "BoatList" });
 });

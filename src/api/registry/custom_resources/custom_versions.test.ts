@@ -34,13 +34,13 @@ async function clusterWith(body: Fields, httpClient?: HttpClient): Promise<TestC
 }
 
 /** Gets or creates the test's custom resource, a Boat named "ark", through the given API version. */
-async function callVersion(
+async function requestInVersion(
   cluster: TestCluster,
   version: string,
   verb: "get" | "create",
   body?: Fields,
 ): Promise<Fields> {
-  const request = cluster.request(verb, "boats", verb === "get" ? { name: "ark" } : {}, body);
+  const request = cluster.buildRequest(verb, "boats", verb === "get" ? { name: "ark" } : {}, body);
   const { object } = await cluster.core.call({ ...request, resource: { ...request.resource, version } });
   return object as Fields;
 }
@@ -63,11 +63,11 @@ describe("a custom resource in two versions", () => {
 
   test("is pruned by the schema of the version that the client requests", async () => {
     const cluster = await clusterWith(definition(versions));
-    const created = await callVersion(cluster, "v1", "create", {
+    const created = await requestInVersion(cluster, "v1", "create", {
       metadata: { name: "ark" },
       spec: { name: "Ark", oars: 4 },
     });
-    const other = await callVersion(cluster, "v2", "get");
+    const other = await requestInVersion(cluster, "v2", "get");
     expect(other).toMatchObject({ apiVersion: "example.com/v2", metadata: created.metadata, spec: { name: "Ark" } });
     expect(other.spec).not.toHaveProperty("oars");
   });
@@ -75,12 +75,12 @@ describe("a custom resource in two versions", () => {
   test("gets defaults that were added to the CRD after the object was written", async () => {
     const [v1, v2] = versions;
     const cluster = await clusterWith(definition([{ ...v1, schema: schema({ name: stringSchema }) }, v2 ?? {}]));
-    await callVersion(cluster, "v1", "create", { metadata: { name: "ark" }, spec: { name: "Ark" } });
-    expect((await callVersion(cluster, "v1", "get")).spec).toEqual({ name: "Ark" });
+    await requestInVersion(cluster, "v1", "create", { metadata: { name: "ark" }, spec: { name: "Ark" } });
+    expect((await requestInVersion(cluster, "v1", "get")).spec).toEqual({ name: "Ark" });
     const mergePatchType = "application/merge-patch+json";
     await cluster.patch("customresourcedefinitions", "boats.example.com", mergePatchType, { spec: { versions } });
     await cluster.core.refreshKinds();
-    expect((await callVersion(cluster, "v1", "get")).spec).toEqual({ name: "Ark", oars: 2 });
+    expect((await requestInVersion(cluster, "v1", "get")).spec).toEqual({ name: "Ark", oars: 2 });
   });
 });
 
@@ -88,12 +88,12 @@ test("a watch survives a change to the CRD's conditions, but ends when the CRD's
   const versions = (properties: Fields) => [{ name: "v1", served: true, storage: true, schema: schema(properties) }];
   const cluster = await clusterWith(definition(versions({ name: stringSchema })));
   const mergePatchType = "application/merge-patch+json";
-  const change = (patch: Fields, options = {}) =>
+  const patchCrd = (patch: Fields, options = {}) =>
     cluster.patch("customresourcedefinitions", "boats.example.com", mergePatchType, patch, options);
   const events = cluster.watch("boats");
   await cluster.create("boats", { metadata: { name: "ark" }, spec: { name: "a", sail: "b" } });
   expect((await events.next())?.object.spec).toEqual({ name: "a" });
-  await change(
+  await patchCrd(
     {
       status: {
         conditions: [
@@ -106,9 +106,9 @@ test("a watch survives a change to the CRD's conditions, but ends when the CRD's
   );
   await cluster.core.refreshKinds();
   await cluster.create("boats", { metadata: { name: "raft" } });
-  await change({ spec: { versions: versions({ name: stringSchema, sail: stringSchema }) } });
+  await patchCrd({ spec: { versions: versions({ name: stringSchema, sail: stringSchema }) } });
   await cluster.core.refreshKinds();
-  expect(await events.names(2)).toEqual(["ADDED raft", "end"]);
+  expect(await events.nextSummaries(2)).toEqual(["ADDED raft", "end"]);
 });
 
 describe("a conversion webhook", () => {
@@ -140,26 +140,26 @@ describe("a conversion webhook", () => {
       const response = corrupt({ uid, result: { status: "Success" }, convertedObjects });
       return Response.json({ apiVersion: "apiextensions.k8s.io/v1", kind: "ConversionReview", response });
     };
-    return { seen: reviews, httpClient: { fetch } };
+    return { reviews, httpClient: { fetch } };
   }
 
-  test("converts in both directions, once per revision", async () => {
-    const { seen, httpClient } = webhook();
+  test("converts in both directions, and is not called again for an unchanged object", async () => {
+    const { reviews, httpClient } = webhook();
     const cluster = await clusterWith(definition(versions, conversion), httpClient);
     const body = { metadata: { name: "ark" }, spec: { address: "example.com:80" } };
-    expect(await callVersion(cluster, "v2", "create", body)).toMatchObject({
+    expect(await requestInVersion(cluster, "v2", "create", body)).toMatchObject({
       apiVersion: "example.com/v2",
       spec: body.spec,
     });
-    expect((await callVersion(cluster, "v1", "get")).spec).toEqual({ host: "example.com", port: "80" });
-    const calls = seen.length;
-    await callVersion(cluster, "v2", "get");
-    await callVersion(cluster, "v2", "get");
-    expect(seen.length).toBe(calls);
+    expect((await requestInVersion(cluster, "v1", "get")).spec).toEqual({ host: "example.com", port: "80" });
+    const calls = reviews.length;
+    await requestInVersion(cluster, "v2", "get");
+    await requestInVersion(cluster, "v2", "get");
+    expect(reviews.length).toBe(calls);
   });
 
   const invalidResponses: [string, (response: Fields) => Fields, string][] = [
-    ["another uid", (response) => ({ ...response, uid: "x" }), "failed: expected response.uid="],
+    ["the wrong uid", (response) => ({ ...response, uid: "x" }), "failed: expected response.uid="],
     [
       "a failure",
       (response) => ({ ...response, result: { status: "Failure", message: "no idea" } }),
@@ -167,7 +167,7 @@ describe("a conversion webhook", () => {
     ],
     ["too few objects", (response) => ({ ...response, convertedObjects: [] }), "returned 0 objects, expected 1"],
     [
-      "another name",
+      "a renamed object",
       (response) => ({
         ...response,
         convertedObjects: [{ apiVersion: "example.com/v1", kind: "Boat", metadata: { name: "x" } }],
@@ -175,10 +175,13 @@ describe("a conversion webhook", () => {
       "must have the same name: ark != x",
     ],
   ];
-  for (const [what, corrupt, message] of invalidResponses)
-    test(`fails the request if it responds with ${what}`, async () => {
+  for (const [description, corrupt, message] of invalidResponses)
+    test(`fails the request if it responds with ${description}`, async () => {
       const cluster = await clusterWith(definition(versions, conversion), webhook(corrupt).httpClient);
-      const created = callVersion(cluster, "v2", "create", { metadata: { name: "ark" }, spec: { address: "a:1" } });
+      const created = requestInVersion(cluster, "v2", "create", {
+        metadata: { name: "ark" },
+        spec: { address: "a:1" },
+      });
       const error = await rejectionOf(created);
       expect(error.code).toBe(500);
       expect(error.message).toContain(message);

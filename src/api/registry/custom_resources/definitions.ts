@@ -26,7 +26,7 @@ interface TrackedDefinition {
   kinds?: readonly AnyKind[];
 }
 
-export interface DefinitionsOptions {
+export interface CrdTrackerOptions {
   readonly storage: ObjectStorage;
   readonly hub: WatchHub;
   readonly kinds: KindRegistry;
@@ -42,8 +42,8 @@ export interface DefinitionsOptions {
  * Keeps this server's custom kinds in sync with the stored CustomResourceDefinitions. A watch applies changes in the
  * background. Callers that cannot tolerate stale data call `refresh`.
  */
-export class Definitions {
-  readonly #options: DefinitionsOptions;
+export class CrdTracker {
+  readonly #options: CrdTrackerOptions;
   #definitions = new Map<string, TrackedDefinition>();
   /** The revision up to which `#definitions` is current. */
   #revision = 0;
@@ -53,10 +53,10 @@ export class Definitions {
   #builtInKinds: ReadonlyMap<string, readonly AnyKind[]> | undefined;
   #subscription: Subscription | undefined;
   #closed = false;
-  #currentRead: Promise<void> | undefined;
-  #nextRead: Promise<void> | undefined;
+  #currentReload: Promise<void> | undefined;
+  #nextReload: Promise<void> | undefined;
 
-  constructor(options: DefinitionsOptions) {
+  constructor(options: CrdTrackerOptions) {
     this.#options = options;
   }
 
@@ -66,14 +66,14 @@ export class Definitions {
    * unavailable.
    */
   refresh(): Promise<void> {
-    if (this.#currentRead === undefined) return this.#read();
-    this.#nextRead ??= this.#currentRead
+    if (this.#currentReload === undefined) return this.#startReload();
+    this.#nextReload ??= this.#currentReload
       .catch(() => undefined)
       .then(() => {
-        this.#nextRead = undefined;
-        return this.#read();
+        this.#nextReload = undefined;
+        return this.#startReload();
       });
-    return this.#nextRead;
+    return this.#nextReload;
   }
 
   close(): void {
@@ -81,15 +81,15 @@ export class Definitions {
     this.#subscription?.cancel();
   }
 
-  #read(): Promise<void> {
-    this.#currentRead = this.#list().finally(() => {
-      this.#currentRead = undefined;
+  #startReload(): Promise<void> {
+    this.#currentReload = this.#reload().finally(() => {
+      this.#currentReload = undefined;
     });
-    return this.#currentRead;
+    return this.#currentReload;
   }
 
-  async #list(): Promise<void> {
-    this.#options.hub.startRetaining(prefix);
+  async #reload(): Promise<void> {
+    this.#options.hub.startRetainingEvents(prefix);
     const { entries, revision } = await this.#options.storage.list(prefix);
     if (revision >= this.#revision) {
       const before = this.#definitions;

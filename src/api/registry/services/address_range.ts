@@ -25,9 +25,9 @@ export function serviceAddresses(cidr: string): NumberRange {
  * that users choose, unless the upper part is full. The lower part's size is the range's size divided by `divisor`, but
  * at least 16 and at most `maxLowerSize`.
  */
-export function dynamicBand(range: NumberRange, divisor: number, max: number): NumberRange {
+export function dynamicBand(range: NumberRange, divisor: number, maxLowerSize: number): NumberRange {
   const size = range.last - range.first + 1;
   if (size <= 16) return range;
-  const lowerSize = Math.min(Math.max(16, Math.floor(size / divisor)), max);
+  const lowerSize = Math.min(Math.max(16, Math.floor(size / divisor)), maxLowerSize);
   return lowerSize >= size ? range : { first: range.first + lowerSize, last: range.last };
 }

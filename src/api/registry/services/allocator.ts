@@ -101,13 +101,14 @@ export class ServiceAllocator implements ValueAllocator {
       object === undefined ? new Set<string>() : await this.#allocate(object, oldClaims, old, compare);
     const extraOperations: Operation[] = [];
     const { namespace = "", name = "" } = object?.metadata ?? {};
-    const portValue = new Uint8Array([claimVersion, ...keyBytes(`${namespace}/${name}`)]);
+    const portClaimValue = new Uint8Array([claimVersion, ...keyBytes(`${namespace}/${name}`)]);
     for (const claim of neededClaims) {
       if (oldClaims.has(claim)) continue;
       const key = keyBytes(claim);
       compare.push({ key, target: "create", result: "=", operand: 0 });
       const address = claim.startsWith(addressPrefix) ? claim.slice(addressPrefix.length) : undefined;
-      const value = address === undefined ? portValue : encodeStored(this.#addressObject(address, namespace, name));
+      const value =
+        address === undefined ? portClaimValue : encodeStored(this.#addressObject(address, namespace, name));
       extraOperations.push({ type: "put", key, value });
     }
     for (const claim of oldClaims)
@@ -154,9 +155,9 @@ export class ServiceAllocator implements ValueAllocator {
     for (const address of addresses) {
       // A Service keeps its address even if the ServiceCIDR that contains the address is terminating.
       if (existingClaims.has(addressPrefix + address)) continue;
-      const number = parseIpv4(address);
+      const numericAddress = parseIpv4(address);
       const containsAddress = ({ first, last }: NumberRange) =>
-        number !== undefined && number >= first && number <= last;
+        numericAddress !== undefined && numericAddress >= first && numericAddress <= last;
       const addError = (detail: string) =>
         errors.push(invalidValue("spec.clusterIPs", addresses, `failed to allocate IP ${address}: ${detail}`));
       if (!containsAddress(this.#addressRange)) {
@@ -180,21 +181,21 @@ export class ServiceAllocator implements ValueAllocator {
       (await this.#pickFree(addressPrefix, range, dynamicBand(range, 16, 256), new Set(), claimKeyOf))?.slice(
         addressPrefix.length,
       );
-    const preferred = await pickFrom(this.#addressRange);
-    if (preferred !== undefined) return preferred;
+    const defaultRangeAddress = await pickFrom(this.#addressRange);
+    if (defaultRangeAddress !== undefined) return defaultRangeAddress;
     for (const { addresses, unchangedCondition } of await additionalRanges(this.#store, this.#storage)) {
       const address = await pickFrom(addresses);
       if (address === undefined) continue;
       compare.push(unchangedCondition);
       return address;
     }
-    throw rangeIsFull("a serviceIP");
+    throw rangeFullError("a serviceIP");
   }
 
   async #allocatePorts(spec: ServiceSpec, existingClaims: ReadonlySet<string>, errors: FieldError[]): Promise<void> {
     const { first, last } = this.#nodePortRange;
-    const reserved = new Set<string>();
-    const check = async (field: string, port: number) => {
+    const claimedByThisService = new Set<string>();
+    const validateRequestedPort = async (field: string, port: number) => {
       const claim = portPrefix + String(port);
       if (port < first || port > last)
         errors.push(
@@ -204,28 +205,28 @@ export class ServiceAllocator implements ValueAllocator {
             `provided port is not in the valid range. The range of valid ports is ${first}-${last}`,
           ),
         );
-      else if (!existingClaims.has(claim) && !reserved.has(claim) && (await this.#isTaken(claim)))
+      else if (!existingClaims.has(claim) && !claimedByThisService.has(claim) && (await this.#isTaken(claim)))
         errors.push(invalidValue(field, port, "provided port is already allocated"));
-      reserved.add(claim);
+      claimedByThisService.add(claim);
     };
     for (const [at, { nodePort }] of (spec.ports ?? []).entries())
-      if (nodePort) await check(`spec.ports[${at}].nodePort`, nodePort);
-    if (spec.healthCheckNodePort) await check("spec.healthCheckNodePort", spec.healthCheckNodePort);
+      if (nodePort) await validateRequestedPort(`spec.ports[${at}].nodePort`, nodePort);
+    if (spec.healthCheckNodePort) await validateRequestedPort("spec.healthCheckNodePort", spec.healthCheckNodePort);
     if (errors.length > 0) return;
     for (const port of spec.ports ?? []) {
       if (port.nodePort) continue;
-      port.nodePort = sharedNodePort(spec, port) ?? (await this.#pickPort(reserved));
-      reserved.add(portPrefix + String(port.nodePort));
+      port.nodePort = sharedNodePort(spec, port) ?? (await this.#pickPort(claimedByThisService));
+      claimedByThisService.add(portPrefix + String(port.nodePort));
     }
     if (spec.type === "LoadBalancer" && spec.externalTrafficPolicy === "Local")
-      spec.healthCheckNodePort ||= await this.#pickPort(reserved);
+      spec.healthCheckNodePort ||= await this.#pickPort(claimedByThisService);
   }
 
-  async #pickPort(reserved: ReadonlySet<string>): Promise<number> {
+  async #pickPort(claimedByThisService: ReadonlySet<string>): Promise<number> {
     const band = dynamicBand(this.#nodePortRange, 32, 128);
     const portClaimKeyOf = (number: number) => portPrefix + String(number);
-    const claim = await this.#pickFree(portPrefix, this.#nodePortRange, band, reserved, portClaimKeyOf);
-    if (claim === undefined) throw rangeIsFull("a nodePort");
+    const claim = await this.#pickFree(portPrefix, this.#nodePortRange, band, claimedByThisService, portClaimKeyOf);
+    if (claim === undefined) throw rangeFullError("a nodePort");
     return Number(claim.slice(portPrefix.length));
   }
 
@@ -237,20 +238,20 @@ export class ServiceAllocator implements ValueAllocator {
     prefix: string,
     range: NumberRange,
     band: NumberRange,
-    reserved: ReadonlySet<string>,
+    claimedByThisService: ReadonlySet<string>,
     claimKeyFor: (number: number) => string,
   ): Promise<string | undefined> {
     const size = band.last - band.first + 1;
     for (let attempt = 0; attempt < randomAttempts; attempt++) {
       const claim = claimKeyFor(band.first + Math.floor(this.#random.fraction() * size));
-      if (!reserved.has(claim) && !(await this.#isTaken(claim))) return claim;
+      if (!claimedByThisService.has(claim) && !(await this.#isTaken(claim))) return claim;
     }
     const { kvs } = await this.#store.range({ key: keyBytes(prefix), end: prefixEnd(prefix), keysOnly: true });
     const taken = new Set(kvs.map(({ key }) => keyText(key)));
     for (const { first, last } of [band, range])
       for (let number = first; number <= last; number++) {
         const claim = claimKeyFor(number);
-        if (!reserved.has(claim) && !taken.has(claim)) return claim;
+        if (!claimedByThisService.has(claim) && !taken.has(claim)) return claim;
       }
     return undefined;
   }
@@ -260,8 +261,12 @@ export class ServiceAllocator implements ValueAllocator {
   }
 }
 
-function rangeIsFull(what: string): StatusError {
-  return new StatusError(500, "InternalError", `Internal error occurred: failed to allocate ${what}: range is full`);
+function rangeFullError(valueDescription: string): StatusError {
+  return new StatusError(
+    500,
+    "InternalError",
+    `Internal error occurred: failed to allocate ${valueDescription}: range is full`,
+  );
 }
 
 /** Returns a mutable copy of the spec. */

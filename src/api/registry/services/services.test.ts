@@ -61,7 +61,7 @@ describe("a ClusterIP", () => {
     const cluster = await TestCluster.started();
     const watch = cluster.watch("ipaddresses");
     await cluster.create("services", service("web", { clusterIP: "10.43.0.10" }));
-    expect(await watch.names(1)).toEqual(["ADDED 10.43.0.10"]);
+    expect(await watch.nextSummaries(1)).toEqual(["ADDED 10.43.0.10"]);
     expect(await cluster.get("ipaddresses", "10.43.0.10")).toMatchObject({
       kind: "IPAddress",
       spec: { parentRef: { resource: "services", namespace: "default", name: "web" } },
@@ -72,10 +72,10 @@ describe("a ClusterIP", () => {
       'ipaddresses.networking.k8s.io "10.43.0.10" is forbidden: it is the address of the Service default/web',
     ]);
     await cluster.delete("services", "web");
-    expect(await watch.names(1)).toEqual(["DELETED 10.43.0.10"]);
+    expect(await watch.nextSummaries(1)).toEqual(["DELETED 10.43.0.10"]);
   });
 
-  test("is not allocated to a Service if another IPAddress object reserves it", async () => {
+  test("cannot be requested if an IPAddress object already reserves it for another owner", async () => {
     const cluster = await TestCluster.started();
     const parentRef = { group: "gateway.networking.k8s.io", resource: "gateways", namespace: "default", name: "door" };
     await cluster.create("ipaddresses", { metadata: { name: "10.43.0.10" }, spec: { parentRef } });
@@ -123,14 +123,14 @@ describe("a ClusterIP", () => {
     expect(await cluster.list("services")).toHaveLength(1);
   });
 
-  test("is picked again if another request takes it concurrently", async () => {
+  test("is replaced by another free address if a concurrent request takes the first choice", async () => {
     const cluster = await TestCluster.started();
     cluster.store.beforeTxn = async (request) => {
       // A concurrent write takes the address that was picked.
-      const claims = request.success.filter(
+      const ipAddressWrites = request.success.filter(
         (operation) => operation.type === "put" && keyText(operation.key).includes("/ipaddresses/"),
       );
-      await cluster.store.txn({ compare: [], success: claims, failure: [] });
+      await cluster.store.txn({ compare: [], success: ipAddressWrites, failure: [] });
     };
     await cluster.create("services", service("web"));
     expect(await cluster.list("services")).toHaveLength(1);
@@ -149,17 +149,17 @@ describe("a ClusterIP", () => {
 
   test("is never allocated twice when two servers share a small range", async () => {
     const serviceCidr = "10.43.0.0/27";
-    const one = await TestCluster.started({ serviceCidr });
+    const firstServer = await TestCluster.started({ serviceCidr });
     // Both servers use the same random numbers on purpose, so they pick the same addresses.
-    const two = new TestCluster({ serviceCidr, store: one.store });
+    const secondServer = new TestCluster({ serviceCidr, store: firstServer.store });
     const creates = Array.from({ length: 30 }, (_, at) =>
-      (at % 2 === 0 ? one : two).create("services", service(`web-${at}`)),
+      (at % 2 === 0 ? firstServer : secondServer).create("services", service(`web-${at}`)),
     );
     const addresses = (await Promise.all(creates)).map((each) => valueAt(each, "spec.clusterIP"));
     expect(new Set(addresses).size).toBe(30);
   });
 
-  test("stays allocated for a server that starts later", async () => {
+  test("is still seen as allocated by a server that starts later", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("services", service("web", { clusterIP: "10.43.0.10" }));
     const laterServer = new TestCluster({ store: cluster.store });

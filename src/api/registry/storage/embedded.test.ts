@@ -8,7 +8,7 @@ import { ensureSystemObjects } from "../system_objects.ts";
 
 const clock = new VirtualClock();
 const disk = new SimulatedDisk({ random: new SeededRandom(3) });
-const open = () =>
+const openStore = () =>
   openEmbeddedStore({
     disk,
     clock,
@@ -17,33 +17,33 @@ const open = () =>
     directory: "/data",
     compaction: "off",
   });
-const system = { serviceCidr: "10.43.0.0/16", addresses: ["192.0.2.1"], port: 6443 };
+const systemObjectOptions = { serviceCidr: "10.43.0.0/16", addresses: ["192.0.2.1"], port: 6443 };
 
 test("writes, watch history and ClusterIP allocations survive a restart of the embedded store", async () => {
-  let store = await open();
+  let store = await openStore();
   let cluster = new TestCluster({ store });
-  await ensureSystemObjects(cluster.core, system);
+  await ensureSystemObjects(cluster.core, systemObjectOptions);
   const first = await cluster.create("configmaps", { metadata: { name: "a" } });
   const role = await cluster.create("clusterroles", { metadata: { name: "Prüfer" }, rules: [] });
   expect(await cluster.get("clusterroles", "Prüfer")).toBe(role);
   const watch = cluster.watch("configmaps");
-  expect(await watch.names(1)).toEqual(["ADDED a"]);
+  expect(await watch.nextSummaries(1)).toEqual(["ADDED a"]);
   await cluster.update("configmaps", "a", { metadata: { name: "a" }, data: { k: "v" } });
   await cluster.create("configmaps", { metadata: { name: "b" } });
   await cluster.delete("configmaps", "b");
-  expect(await watch.names(3)).toEqual(["MODIFIED a", "ADDED b", "DELETED b"]);
+  expect(await watch.nextSummaries(3)).toEqual(["MODIFIED a", "ADDED b", "DELETED b"]);
   const service = await cluster.create("services", { metadata: { name: "web" }, spec: { ports: [{ port: 80 }] } });
   await cluster.create("events", { metadata: { name: "e" }, involvedObject: { namespace: "default" }, reason: "R" });
   await store.close();
 
-  store = await open();
+  store = await openStore();
   cluster = new TestCluster({ store });
-  await ensureSystemObjects(cluster.core, system);
+  await ensureSystemObjects(cluster.core, systemObjectOptions);
   expect(valueAt(await cluster.get("configmaps", "a"), "data.k")).toBe("v");
   expect(await cluster.list("events")).toHaveLength(1);
   const resourceVersion = String(valueAt(first, "metadata.resourceVersion"));
   const history = cluster.watch("configmaps", { resourceVersion });
-  expect(await history.names(3)).toEqual(["MODIFIED a", "ADDED b", "DELETED b"]);
+  expect(await history.nextSummaries(3)).toEqual(["MODIFIED a", "ADDED b", "DELETED b"]);
   const spec = { clusterIP: valueAt(service, "spec.clusterIP"), ports: [{ port: 80 }] };
   expect((await rejectionOf(cluster.create("services", { metadata: { name: "shop" }, spec }))).code).toBe(422);
 
@@ -53,7 +53,7 @@ test("writes, watch history and ClusterIP allocations survive a restart of the e
   expect((await rejectionOf(cluster.get("configmaps", "a"))).code).toBe(503);
 });
 
-test("writes from a previous leader's term are rejected, and reads are allowed", async () => {
+test("a request with a previous leader's Raft term can read but not write", async () => {
   const disk = new SimulatedDisk({ random: new SeededRandom(5) });
   const random = new SeededRandom(6);
   const store = await openEmbeddedStore({ disk, clock, random, log: silentLog, directory: "/data" });

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { CountingRandom, TestCluster, valueAt } from "../cluster.test_support.ts";
+import { DeterministicRandom, TestCluster, valueAt } from "../cluster.test_support.ts";
 import { deriveClusterKey, EncryptionError, ValueCipher } from "./encryption.ts";
 import { keyBytes } from "./keys.ts";
 
@@ -8,18 +8,18 @@ const [firstKey, secondKey] = [deriveClusterKey("one"), deriveClusterKey("two")]
 const bytes = (text: string) => new TextEncoder().encode(text);
 
 test("another server can decrypt a value, unless it was modified or moved to another store key", () => {
-  const value = new ValueCipher(new CountingRandom(), [firstKey], [prefix]).encrypt(`${prefix}a`, bytes("word"));
-  const other = new ValueCipher(new CountingRandom(), [secondKey, firstKey], [prefix]);
-  expect(other.decrypt(`${prefix}a`, value)).toEqual(bytes("word"));
-  expect(() => other.decrypt(`${prefix}b`, value)).toThrow(/was copied from another store key/);
+  const value = new ValueCipher(new DeterministicRandom(), [firstKey], [prefix]).encrypt(`${prefix}a`, bytes("word"));
+  const otherServerCipher = new ValueCipher(new DeterministicRandom(), [secondKey, firstKey], [prefix]);
+  expect(otherServerCipher.decrypt(`${prefix}a`, value)).toEqual(bytes("word"));
+  expect(() => otherServerCipher.decrypt(`${prefix}b`, value)).toThrow(/was copied from another store key/);
   for (let at = 1; at < value.length; at++) {
     const changed = value.slice();
     changed[at] = (changed[at] ?? 0) ^ 1;
-    expect(() => other.decrypt(`${prefix}a`, changed)).toThrow(EncryptionError);
+    expect(() => otherServerCipher.decrypt(`${prefix}a`, changed)).toThrow(EncryptionError);
   }
   for (let length = 1; length < value.length; length++)
-    expect(() => other.decrypt(`${prefix}a`, value.slice(0, length))).toThrow(EncryptionError);
-  expect(() => new ValueCipher(new CountingRandom(), [secondKey], [prefix]).decrypt(`${prefix}a`, value)).toThrow(
+    expect(() => otherServerCipher.decrypt(`${prefix}a`, value.slice(0, length))).toThrow(EncryptionError);
+  expect(() => new ValueCipher(new DeterministicRandom(), [secondKey], [prefix]).decrypt(`${prefix}a`, value)).toThrow(
     /not in .*keys/,
   );
 });
@@ -29,7 +29,7 @@ test("reencrypt encrypts plaintext Secrets once, and leaves other kinds unchange
   const { store } = plaintextCluster;
   await plaintextCluster.create("secrets", { metadata: { name: "old" }, stringData: { word: "sesame" } });
   await plaintextCluster.create("configmaps", { metadata: { name: "old" }, data: { word: "sesame" } });
-  const cipher = new ValueCipher(new CountingRandom(), [firstKey], [prefix]);
+  const cipher = new ValueCipher(new DeterministicRandom(), [firstKey], [prefix]);
   const cluster = new TestCluster({ store, cipher });
   // The first byte of a stored value is its format version: 1 for plaintext, and 2 for an encrypted value.
   const formatVersionOf = async (key: string) => (await store.range({ key: keyBytes(key) })).kvs[0]?.value[0];
@@ -43,7 +43,7 @@ test("reencrypt encrypts plaintext Secrets once, and leaves other kinds unchange
 });
 
 test("an empty patch rewrites a Secret only if it is encrypted with an outdated key", async () => {
-  const cipher = new ValueCipher(new CountingRandom(), [firstKey], [prefix]);
+  const cipher = new ValueCipher(new DeterministicRandom(), [firstKey], [prefix]);
   const cluster = await TestCluster.started({ cipher });
   const created = await cluster.create("secrets", { metadata: { name: "a" }, stringData: { word: "sesame" } });
   const patch = () => cluster.patch("secrets", "a", "application/merge-patch+json", {});

@@ -11,12 +11,12 @@ import { createCipheriv, createDecipheriv, createHash, hkdfSync } from "node:cry
 import type { Random } from "../../../env/random.ts";
 
 export const encryptedValueVersion = 2;
-const keyBytes = 32;
-const nonceBytes = 12;
-const tagBytes = 16;
-const keyIdBytes = 4;
-const wrappedBytes = nonceBytes + keyBytes + tagBytes;
-const headerBytes = 1 + keyIdBytes;
+const keyLength = 32;
+const nonceLength = 12;
+const tagLength = 16;
+const keyIdLength = 4;
+const wrappedKeyLength = nonceLength + keyLength + tagLength;
+const headerLength = 1 + keyIdLength;
 /**
  * A data key is replaced after it has encrypted this many values. This is well below 2^32, the safe limit for
  * random 96-bit nonces (NIST SP 800-38D, 8.3).
@@ -29,7 +29,7 @@ const keyWrapContext = new TextEncoder().encode("wherry data key");
 
 /** Derives the initial cluster key from the CA's private key, which all servers have. */
 export function deriveClusterKey(caKeyPem: string): Uint8Array {
-  return new Uint8Array(hkdfSync("sha256", caKeyPem, "", "wherry encryption at rest 1", keyBytes));
+  return new Uint8Array(hkdfSync("sha256", caKeyPem, "", "wherry encryption at rest 1", keyLength));
 }
 
 export class EncryptionError extends Error {
@@ -46,9 +46,9 @@ export class ValueCipher {
   readonly #random: Random;
   /** The store key prefixes whose values are encrypted. */
   readonly prefixes: readonly string[];
-  #keys: readonly ClusterKey[] = [];
+  #clusterKeys: readonly ClusterKey[] = [];
   #dataKey: { readonly key: Uint8Array; readonly wrapped: Uint8Array } | undefined;
-  #valuesUnderDataKey = 0;
+  #dataKeyUseCount = 0;
   readonly #dataKeyCache = new Map<string, Uint8Array>();
 
   /** New values are encrypted with the first key in `keys`. Any of the keys can be used to decrypt. */
@@ -59,11 +59,11 @@ export class ValueCipher {
   }
 
   setKeys(keys: readonly Uint8Array[]): void {
-    if (keys.length === 0 || keys.some(({ length }) => length !== keyBytes))
+    if (keys.length === 0 || keys.some(({ length }) => length !== keyLength))
       throw new EncryptionError(
-        `Cannot encrypt: at least one key is required, and each key must be ${keyBytes} bytes long`,
+        `Cannot encrypt: at least one key is required, and each key must be ${keyLength} bytes long`,
       );
-    this.#keys = keys.map((key) => ({ key, id: keyIdOf(key) }));
+    this.#clusterKeys = keys.map((key) => ({ key, id: keyIdOf(key) }));
     this.#dataKey = undefined;
     this.#dataKeyCache.clear();
   }
@@ -75,24 +75,24 @@ export class ValueCipher {
 
   /** Whether the value is encrypted with the newest cluster key. */
   usesNewestKey(value: Uint8Array): boolean {
-    return value[0] === encryptedValueVersion && hex(value.subarray(1, headerBytes)) === this.#keys[0]?.id;
+    return value[0] === encryptedValueVersion && hex(value.subarray(1, headerLength)) === this.#clusterKeys[0]?.id;
   }
 
   encrypt(storeKey: string, plaintext: Uint8Array): Uint8Array {
-    const [current] = this.#keys;
+    const [current] = this.#clusterKeys;
     if (!current) throw new EncryptionError("Cannot encrypt: there is no key");
-    if (!this.#dataKey || ++this.#valuesUnderDataKey > valuesPerKey) {
-      const key = this.#random.bytes(keyBytes);
+    if (!this.#dataKey || ++this.#dataKeyUseCount > valuesPerKey) {
+      const key = this.#random.bytes(keyLength);
       this.#dataKey = { key, wrapped: this.#encrypt(current.key, key, keyWrapContext) };
-      this.#valuesUnderDataKey = 0;
+      this.#dataKeyUseCount = 0;
     }
     const { key, wrapped } = this.#dataKey;
     const encrypted = this.#encrypt(key, plaintext, new TextEncoder().encode(storeKey));
-    const value = new Uint8Array(headerBytes + wrappedBytes + encrypted.length);
+    const value = new Uint8Array(headerLength + wrappedKeyLength + encrypted.length);
     value[0] = encryptedValueVersion;
     value.set(Buffer.from(current.id, "hex"), 1);
-    value.set(wrapped, headerBytes);
-    value.set(encrypted, headerBytes + wrappedBytes);
+    value.set(wrapped, headerLength);
+    value.set(encrypted, headerLength + wrappedKeyLength);
     return value;
   }
 
@@ -101,13 +101,13 @@ export class ValueCipher {
    * another store key.
    */
   decrypt(storeKey: string, value: Uint8Array): Uint8Array {
-    const keyId = hex(value.subarray(1, headerBytes));
-    const clusterKey = this.#keys.find((each) => each.id === keyId);
+    const keyId = hex(value.subarray(1, headerLength));
+    const clusterKey = this.#clusterKeys.find((each) => each.id === keyId);
     if (!clusterKey)
       throw new EncryptionError(
         `it is encrypted with the key ${keyId}, which is not in DATA-DIR/pki/encryption.keys: restore that file from a backup, or copy it from another server`,
       );
-    const wrapped = value.subarray(headerBytes, headerBytes + wrappedBytes);
+    const wrapped = value.subarray(headerLength, headerLength + wrappedKeyLength);
     const cacheKey = hex(wrapped);
     let key = this.#dataKeyCache.get(cacheKey);
     if (!key) {
@@ -115,23 +115,23 @@ export class ValueCipher {
       if (this.#dataKeyCache.size >= maxCachedKeys) this.#dataKeyCache.clear();
       this.#dataKeyCache.set(cacheKey, key);
     }
-    return decrypt(key, value.subarray(headerBytes + wrappedBytes), new TextEncoder().encode(storeKey));
+    return decrypt(key, value.subarray(headerLength + wrappedKeyLength), new TextEncoder().encode(storeKey));
   }
 
   #encrypt(key: Uint8Array, plaintext: Uint8Array, context: Uint8Array): Uint8Array {
-    const nonce = this.#random.bytes(nonceBytes);
+    const nonce = this.#random.bytes(nonceLength);
     const cipher = createCipheriv("aes-256-gcm", key, nonce).setAAD(context);
     return Buffer.concat([nonce, cipher.update(plaintext), cipher.final(), cipher.getAuthTag()]);
   }
 }
 
 function decrypt(key: Uint8Array, encrypted: Uint8Array, context: Uint8Array): Uint8Array {
-  if (encrypted.length < nonceBytes + tagBytes) throw new EncryptionError("the encrypted value is truncated");
-  const end = encrypted.length - tagBytes;
-  const decipher = createDecipheriv("aes-256-gcm", key, encrypted.subarray(0, nonceBytes));
+  if (encrypted.length < nonceLength + tagLength) throw new EncryptionError("the encrypted value is truncated");
+  const end = encrypted.length - tagLength;
+  const decipher = createDecipheriv("aes-256-gcm", key, encrypted.subarray(0, nonceLength));
   decipher.setAAD(context).setAuthTag(encrypted.subarray(end));
   try {
-    return new Uint8Array(Buffer.concat([decipher.update(encrypted.subarray(nonceBytes, end)), decipher.final()]));
+    return new Uint8Array(Buffer.concat([decipher.update(encrypted.subarray(nonceLength, end)), decipher.final()]));
   } catch (cause) {
     throw new EncryptionError("the encrypted value is corrupt, or was copied from another store key", { cause });
   }
@@ -143,7 +143,7 @@ function keyIdOf(key: Uint8Array): string {
     .update("wherry key name")
     .update(key)
     .digest("hex")
-    .slice(0, 2 * keyIdBytes);
+    .slice(0, 2 * keyIdLength);
 }
 
 function hex(bytes: Uint8Array): string {

@@ -15,20 +15,20 @@ test("listing a large collection by field creates an index that stays up to date
   await cluster.create("events", event("e0", "u0"));
   const [first] = (await cluster.store.range({ key: keyBytes("/registry/core/events/default/e0") })).kvs;
   if (!first) throw new Error("the event is not there");
-  const eventPut = (at: number) => {
+  const putEventOperation = (at: number) => {
     const draft = draftOf(decodeStored("", first.value, 1));
     draft.metadata.name = `e${at}`;
     draft.involvedObject = event("", `u${at}`).involvedObject;
     const key = keyBytes(`/registry/core/events/default/e${at}`);
     return { type: "put", key, value: encodeStored(draft) } as const;
   };
-  const others = Array.from({ length: 1000 }, (_, at) => eventPut(at + 1));
+  const others = Array.from({ length: 1000 }, (_, at) => putEventOperation(at + 1));
   await cluster.store.txn({ compare: [], success: others, failure: [] });
-  const names = async (uid: string) => {
+  const eventNamesFor = async (uid: string) => {
     const list = await cluster.list("events", { fieldSelector: `involvedObject.uid=${uid},reason=Started` });
     return list.map((item) => valueAt(item, "metadata.name"));
   };
-  expect(await names("u7")).toEqual(["e7"]);
+  expect(await eventNamesFor("u7")).toEqual(["e7"]);
 
   const { range } = cluster.store;
   let keysRead = 0;
@@ -41,7 +41,11 @@ test("listing a large collection by field creates an index that stays up to date
   await cluster.update("events", "e7", event("e7", "u8"));
   await cluster.delete("events", "e8");
   keysRead = 0;
-  expect([await names("u7"), await names("u8"), await names("none")]).toEqual([["another"], ["e7"], []]);
+  expect([await eventNamesFor("u7"), await eventNamesFor("u8"), await eventNamesFor("none")]).toEqual([
+    ["another"],
+    ["e7"],
+    [],
+  ]);
   expect(keysRead).toBe(0);
   expect(
     await cluster.list("events", { fieldSelector: "involvedObject.uid=u7" }, { namespace: "kube-system" }),

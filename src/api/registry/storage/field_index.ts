@@ -1,4 +1,4 @@
-import { type AnyKind, isStoredVersion } from "../../../kinds/kind.ts";
+import { type AnyKind, isPrimaryVersion } from "../../../kinds/kind.ts";
 import type { StoredObject } from "../object.ts";
 import type { Subscription, WatchHub } from "../watch/hub.ts";
 import { collectionPrefix, keyBytes } from "./keys.ts";
@@ -60,17 +60,17 @@ export class FieldIndexes {
    * Called after a list request had to scan objects because there was no index. Creates the index if `scannedCount` is
    * large enough.
    */
-  async recordScan(kind: AnyKind, { field }: IndexedTerm, scanned: number): Promise<void> {
+  async recordScan(kind: AnyKind, { field }: IndexedTerm, scannedCount: number): Promise<void> {
     const prefix = collectionPrefix(kind);
     const getter = kind.selectableFields?.[field];
     if (
-      scanned < minIndexedObjects ||
+      scannedCount < minIndexedObjects ||
       getter === undefined ||
-      !isStoredVersion(kind) ||
+      !isPrimaryVersion(kind) ||
       this.#indexes.has(prefix + field)
     )
       return;
-    this.#hub.startRetaining(prefix);
+    this.#hub.startRetainingEvents(prefix);
     const { entries, revision } = await this.#storage.list(prefix);
     if (this.#indexes.has(prefix + field)) return;
     const index = new FieldIndex((object) => getter(object), entries);

@@ -1,6 +1,6 @@
 import { stringifyJson } from "../../../lib/json/text.ts";
 import { isRecord } from "../../../lib/record.ts";
-import type { JsonBytes } from "../../core.ts";
+import type { JsonSerializer } from "../../core.ts";
 
 const encoder = new TextEncoder();
 
@@ -8,7 +8,7 @@ const encoder = new TextEncoder();
  * Returns a JSON serializer that caches the bytes of frozen objects for as long as each object lives. A list is
  * assembled from the bytes of its items.
  */
-export function createJsonBytes(): JsonBytes {
+export function createCachingJsonSerializer(): JsonSerializer {
   const cache = new WeakMap<object, Uint8Array>();
   const bytesOf = (object: unknown): Uint8Array => {
     if (typeof object !== "object" || object === null) return encoder.encode(stringifyJson(object) ?? "null");
@@ -40,7 +40,7 @@ function isList(object: object): object is List {
   return isRecord(object) && Array.isArray(object.items) && String(object.kind).endsWith("List");
 }
 
-function listBytes(list: List, bytesOf: JsonBytes): Uint8Array {
+function listBytes(list: List, bytesOf: JsonSerializer): Uint8Array {
   const head = encoder.encode(`${stringifyJson({ ...list, items: undefined }).slice(0, -1)},"items":[`);
   const parts = list.items.map(bytesOf);
   const size = parts.reduce((sum, part) => sum + part.length + 1, head.length + 2);

@@ -27,7 +27,7 @@ export function storeNameOf(kv: KeyValue): string {
   return kv.name ?? nameText(kv.key);
 }
 
-export function keyOfName(name: string): string {
+export function keyFromStoreName(name: string): string {
   return isAscii(name) ? name : keyText(nameBytes(name));
 }
 

@@ -30,12 +30,12 @@ export class LeaseRenewals {
   readonly #clock: Clock;
   readonly #renewals = new Map<string, Renewal>();
 
-  readonly #isReachable: (nodeName: string) => boolean;
+  readonly #isConnectedServer: (nodeName: string) => boolean;
 
   /** `isConnectedServer` returns true if the named node is another server that is currently connected. */
-  constructor(clock: Clock, isReachable: (nodeName: string) => boolean = () => false) {
+  constructor(clock: Clock, isConnectedServer: (nodeName: string) => boolean = () => false) {
     this.#clock = clock;
-    this.#isReachable = isReachable;
+    this.#isConnectedServer = isConnectedServer;
   }
 
   /** Returns the Lease entry with its newest in-memory renewal applied. Other entries are returned unchanged. */
@@ -43,7 +43,7 @@ export class LeaseRenewals {
     if (!entry.key.startsWith(nodeLeasePrefix)) return entry;
     const renewal = this.#renewals.get(entry.key);
     if (renewal?.modRevision === entry.modRevision) return renewal.entry;
-    if (!this.#isReachable(entry.key.slice(nodeLeasePrefix.length))) return entry;
+    if (!this.#isConnectedServer(entry.key.slice(nodeLeasePrefix.length))) return entry;
     const { spec } = entry.object;
     const renewTime = rfc3339Micro(this.#clock.now());
     return { ...entry, object: deepFreeze({ ...entry.object, spec: { ...(isRecord(spec) ? spec : {}), renewTime } }) };

@@ -53,7 +53,9 @@ export class MemoryStore implements Store {
     await hook?.(request);
     const succeeded = request.compare.every((compare) => this.#isSatisfied(compare));
     const events: WatchEvent[] = [];
-    const results = (succeeded ? request.success : request.failure).map((operation) => this.#run(operation, events));
+    const results = (succeeded ? request.success : request.failure).map((operation) =>
+      this.#applyOperation(operation, events),
+    );
     if (events.length > 0) {
       this.revision++;
       this.writes++;
@@ -173,7 +175,7 @@ export class MemoryStore implements Store {
     });
   }
 
-  #run(operation: Operation, events: WatchEvent[]): OperationResult {
+  #applyOperation(operation: Operation, events: WatchEvent[]): OperationResult {
     const revision = this.revision + 1;
     if (operation.type === "range") return { type: "range", ...this.#range(operation.request) };
     if (operation.type === "txn") throw new Error("not needed by these tests");
@@ -181,7 +183,7 @@ export class MemoryStore implements Store {
       let deleted = 0;
       for (const [key, versions] of this.#versions) {
         if (!isInRange(key, operation) || versions.at(-1)?.kv === undefined) continue;
-        this.#add(key, { revision, kv: undefined }, events);
+        this.#appendVersion(key, { revision, kv: undefined }, events);
         deleted++;
       }
       return { type: "deleteRange", deleted, previous: [] };
@@ -197,11 +199,11 @@ export class MemoryStore implements Store {
       version: (before?.version ?? 0) + 1,
       lease,
     };
-    this.#add(keyText(key), { revision, kv }, events);
+    this.#appendVersion(keyText(key), { revision, kv }, events);
     return { type: "put" };
   }
 
-  #add(key: string, version: Version, events: WatchEvent[]): void {
+  #appendVersion(key: string, version: Version, events: WatchEvent[]): void {
     const versions = this.#versions.get(key) ?? [];
     this.#versions.set(key, versions);
     events.push(eventOf(key, version, versions.at(-1)));

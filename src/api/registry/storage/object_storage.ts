@@ -12,7 +12,7 @@ import {
 import { WorkThrottle } from "../../work_throttle.ts";
 import { type ApiObject, deepFreeze, type StoredObject } from "../object.ts";
 import { encryptedValueVersion, type ValueCipher } from "./encryption.ts";
-import { keyBytes, keyOfName, keyText, prefixEnd, storeName, storeNameOf } from "./keys.ts";
+import { keyBytes, keyFromStoreName, keyText, prefixEnd, storeName, storeNameOf } from "./keys.ts";
 import { decodeStored, encodeStored, StoredValueError } from "./stored_value.ts";
 
 /** An object with its store metadata. */
@@ -197,7 +197,7 @@ export class ObjectStorage {
     let spentMs = 0;
     for (let at = 0; at < kvs.length; at += objectsPerPage) {
       if (spentMs >= timeSliceMs) {
-        await this.#throttle.acquire("");
+        await this.#throttle.acquire(/* user */ "");
         spentMs = 0;
       }
       const startMs = this.#clock.monotonicMs();
@@ -231,12 +231,12 @@ export class ObjectStorage {
       const kv = result?.type === "range" ? result.kvs[0] : undefined;
       return { isCommitted: false, currentEntry: kv && this.entryOf(kv) };
     }
-    const name = storeName(change.key);
+    const cacheKey = storeName(change.key);
     if (change.put === undefined) {
-      this.#cache.delete(name);
+      this.#cache.delete(cacheKey);
       return { isCommitted: true, revision: response.revision, entry: undefined };
     }
-    const cached = this.#cache.get(name);
+    const cached = this.#cache.get(cacheKey);
     // The store watch (watch/hub.ts) may have decoded this revision already. If so, share that object.
     if (cached && cached.modRevision >= response.revision) {
       if (cached.modRevision === response.revision)
@@ -252,10 +252,10 @@ export class ObjectStorage {
 
   /** Decodes a stored value, and caches the object unless `shouldCache` is false. Throws StoredValueError. */
   entryOf(kv: KeyValue, shouldCache = true): Entry {
-    const name = storeNameOf(kv);
-    const cached = this.#cache.get(name);
+    const cacheKey = storeNameOf(kv);
+    const cached = this.#cache.get(cacheKey);
     if (cached?.modRevision === kv.modRevision) return cached;
-    const key = keyOfName(name);
+    const key = keyFromStoreName(cacheKey);
     const object = decodeStored(key, this.#decrypted(key, kv.value), kv.modRevision);
     const entry: Entry = { key, object, modRevision: kv.modRevision, size: kv.value.length };
     if (shouldCache) this.#addToCache(entry);
@@ -292,9 +292,9 @@ export class ObjectStorage {
    * because that write has already used the newest encryption key.
    */
   async #reencryptValue({ key, value, modRevision, lease }: KeyValue): Promise<boolean> {
-    const name = keyText(key);
+    const storeKey = keyText(key);
     if (!this.#cipher || this.#cipher.usesNewestKey(value)) return false;
-    const encrypted = this.#cipher.encrypt(name, this.#decrypted(name, value));
+    const encrypted = this.#cipher.encrypt(storeKey, this.#decrypted(storeKey, value));
     const { succeeded } = await this.store.txn({
       compare: [{ key, target: "mod", result: "=", operand: modRevision }],
       success: [{ type: "put", key, value: encrypted, lease }],
@@ -327,13 +327,13 @@ export class ObjectStorage {
   }
 
   #addToCache(entry: Entry): void {
-    const name = storeName(entry.key);
-    const cached = this.#cache.get(name);
+    const cacheKey = storeName(entry.key);
+    const cached = this.#cache.get(cacheKey);
     // Do not replace a cached revision with an older one. Older revisions come from watch history, or from listing at a
     // past revision.
     if (cached && cached.modRevision > entry.modRevision) return;
-    this.#cache.delete(name);
-    this.#cache.set(name, entry);
+    this.#cache.delete(cacheKey);
+    this.#cache.set(cacheKey, entry);
     if (this.#cache.size <= maxCachedObjects) return;
     for (const oldest of this.#cache.keys()) {
       this.#cache.delete(oldest);
@@ -343,9 +343,9 @@ export class ObjectStorage {
 
   /** Removes a deleted object from the cache. Called when a watch sees the deletion. */
   evictFromCache(deleted: KeyValue): void {
-    const name = storeNameOf(deleted);
-    const cached = this.#cache.get(name);
-    if (cached && cached.modRevision < deleted.modRevision) this.#cache.delete(name);
+    const cacheKey = storeNameOf(deleted);
+    const cached = this.#cache.get(cacheKey);
+    if (cached && cached.modRevision < deleted.modRevision) this.#cache.delete(cacheKey);
   }
 }
 

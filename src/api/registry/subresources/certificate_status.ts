@@ -1,4 +1,4 @@
-import { approvalTypes } from "../../../kinds/certificates/certificate_signing_request.ts";
+import { approvalConditionTypes } from "../../../kinds/certificates/certificate_signing_request.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { type ApiObject, draftOf, type Fields, type StoredObject } from "../object.ts";
 
@@ -12,15 +12,15 @@ const conditionsOf = ({ status }: Readonly<Fields>): Fields[] => {
   const list = isRecord(status) ? status.conditions : undefined;
   return Array.isArray(list) ? list.filter(isRecord) : [];
 };
-const isApproval = ({ type }: Fields) => typeof type === "string" && approvalTypes.includes(type);
+const isApproval = ({ type }: Fields) => typeof type === "string" && approvalConditionTypes.includes(type);
 
 /** Handles certificatesigningrequests/approval, which changes only the conditions. `now` is an RFC 3339 time. */
-export function withApproval(now: string): UpdateFilter {
+export function approvalUpdateFilter(now: string): UpdateFilter {
   return (old, desired) => withConditions(old, desired, conditionsOf(desired), now, draftOf(old).status);
 }
 
 /** Handles certificatesigningrequests/status, which changes the status except for the approval conditions. */
-export function withCertificate(now: string): UpdateFilter {
+export function csrStatusUpdateFilter(now: string): UpdateFilter {
   return (old, desired) => {
     const approvalConditions = conditionsOf(draftOf(old)).filter(isApproval);
     const nonApprovalConditions = conditionsOf(desired).filter((condition) => !isApproval(condition));

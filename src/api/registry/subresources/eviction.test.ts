@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import { rejectionOf, TestCluster, valueAt } from "../cluster.test_support.ts";
 
-const merge = "application/merge-patch+json";
-const ready = (status: string) => [{ type: "Ready", status }];
+const mergePatch = "application/merge-patch+json";
+const readyConditions = (status: string) => [{ type: "Ready", status }];
 
 /**
  * Creates the running and ready pods "a" and "b", and a PodDisruptionBudget named "guard" that selects both. The
@@ -15,7 +15,7 @@ async function clusterWithBudget(status: object = {}, spec: object = {}) {
       metadata: { name, labels: { app: "web" } },
       spec: { nodeName: "n", containers: [{ name: "c", image: "c" }] },
     });
-    await setPodStatus(cluster, name, { phase: "Running", conditions: ready("True") });
+    await setPodStatus(cluster, name, { phase: "Running", conditions: readyConditions("True") });
   }
   await cluster.create("poddisruptionbudgets", {
     metadata: { name: "guard" },
@@ -25,7 +25,7 @@ async function clusterWithBudget(status: object = {}, spec: object = {}) {
   return cluster;
 }
 function setPodStatus(cluster: TestCluster, name: string, status: object) {
-  return cluster.patch("pods", name, merge, { status }, { subresource: "status" });
+  return cluster.patch("pods", name, mergePatch, { status }, { subresource: "status" });
 }
 function setBudgetStatus(cluster: TestCluster, status: object) {
   const defaults = {
@@ -36,7 +36,7 @@ function setBudgetStatus(cluster: TestCluster, status: object) {
     expectedPods: 2,
   };
   const options = { subresource: "status" };
-  return cluster.patch("poddisruptionbudgets", "guard", merge, { status: { ...defaults, ...status } }, options);
+  return cluster.patch("poddisruptionbudgets", "guard", mergePatch, { status: { ...defaults, ...status } }, options);
 }
 function evict(cluster: TestCluster, name: string, deleteOptions?: object, query = {}) {
   const body = {
@@ -121,16 +121,16 @@ describe("an eviction", () => {
   test("of an unready pod succeeds if enough pods are healthy or the policy is AlwaysAllow", async () => {
     const exhaustedBudget = { disruptionsAllowed: 0, currentHealthy: 1, desiredHealthy: 1 };
     const healthyCluster = await clusterWithBudget(exhaustedBudget);
-    await setPodStatus(healthyCluster, "a", { conditions: ready("False") });
+    await setPodStatus(healthyCluster, "a", { conditions: readyConditions("False") });
     await evict(healthyCluster, "a");
     expect(valueAt(await healthyCluster.get("poddisruptionbudgets", "guard"), "status.disruptedPods")).toBeUndefined();
 
     const tooFewHealthy = { ...exhaustedBudget, desiredHealthy: 2 };
     const defaultPolicyCluster = await clusterWithBudget(tooFewHealthy);
-    await setPodStatus(defaultPolicyCluster, "a", { conditions: ready("False") });
+    await setPodStatus(defaultPolicyCluster, "a", { conditions: readyConditions("False") });
     expect((await rejectionOf(evict(defaultPolicyCluster, "a"))).code).toBe(429);
     const alwaysAllowCluster = await clusterWithBudget(tooFewHealthy, { unhealthyPodEvictionPolicy: "AlwaysAllow" });
-    await setPodStatus(alwaysAllowCluster, "a", { conditions: ready("False") });
+    await setPodStatus(alwaysAllowCluster, "a", { conditions: readyConditions("False") });
     await evict(alwaysAllowCluster, "a");
     expect((await rejectionOf(evict(alwaysAllowCluster, "b"))).code).toBe(429);
   });
@@ -179,7 +179,7 @@ describe("an eviction", () => {
     await evict(cluster, "a", { preconditions: { resourceVersion } });
   });
 
-  test("must name the pod", async () => {
+  test("is rejected if its name differs from the pod name in the URL", async () => {
     const cluster = await clusterWithBudget();
     const rejection = await rejectionOf(
       cluster.send("create", "pods", { name: "a", subresource: "eviction" }, { metadata: { name: "b" } }),

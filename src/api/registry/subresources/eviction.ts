@@ -3,7 +3,7 @@ import { disruptionTargetCondition } from "../../../kinds/core/pod/disruption_ta
 import { Pod } from "../../../kinds/core/pod.ts";
 import { checkMessage } from "../../../kinds/machinery/check.ts";
 import { badRequest, conflict, isConflict, StatusError } from "../../../kinds/meta/status_error.ts";
-import { protects, syncFailureMessage, withDisruptionAllowed } from "../../../kinds/policy/disruption.ts";
+import { budgetSelectsPod, syncFailureMessage, withDisruptionAllowed } from "../../../kinds/policy/disruption.ts";
 import {
   PodDisruptionBudget,
   type PodDisruptionBudgetStatus,
@@ -56,7 +56,8 @@ export async function evictPod(registry: Registry, scope: RequestScope, request:
   );
   for (let attempt = 1; ; attempt++) {
     const pod = await getObject(registry, scope, name, {});
-    const isBudgetDecremented = !ignoresBudgets(pod) && (await decrementBudget(registry, scope, pod, deleteRequest));
+    const isBudgetDecremented =
+      !isExemptFromBudgets(pod) && (await decrementBudget(registry, scope, pod, deleteRequest));
     // If the budget was not decremented, delete the pod only if it is unchanged. This prevents a pod that has just
     // become ready from being evicted without counting against the budget.
     const { resourceVersion = isBudgetDecremented ? undefined : pod.metadata.resourceVersion } = deleteRequest;
@@ -78,7 +79,7 @@ export async function evictPod(registry: Registry, scope: RequestScope, request:
 }
 
 /** Pending, terminating and terminated pods can be evicted regardless of budgets. */
-function ignoresBudgets(pod: StoredObject): boolean {
+function isExemptFromBudgets(pod: StoredObject): boolean {
   const { phase = "Pending" } = podOf(pod).status ?? {};
   return pod.metadata.deletionTimestamp !== undefined || ["Pending", "Succeeded", "Failed"].includes(phase);
 }
@@ -95,27 +96,27 @@ async function decrementBudget(
 ): Promise<boolean> {
   const scope: RequestScope = { kind: podDisruptionBudgetKind, namespace, identity };
   const { items } = await listObjects(registry, scope, {});
-  const [object, ...others] = items.filter((each) => protects(budgetOf(each), pod));
-  if (object === undefined) return false;
-  if (others.length > 0)
+  const [storedBudget, ...otherBudgets] = items.filter((each) => budgetSelectsPod(budgetOf(each), pod));
+  if (storedBudget === undefined) return false;
+  if (otherBudgets.length > 0)
     throw new StatusError(
       500,
       "",
       "This pod has more than one PodDisruptionBudget, which the eviction subresource does not support.",
     );
   const ready = podOf(pod).status?.conditions?.find(({ type }) => type === "Ready")?.status === "True";
-  const { spec, status } = budgetOf(object);
+  const { spec, status } = budgetOf(storedBudget);
   const hasEnoughHealthy = status.desiredHealthy > 0 && status.currentHealthy >= status.desiredHealthy;
   if (!ready && (hasEnoughHealthy || spec.unhealthyPodEvictionPolicy === "AlwaysAllow")) return false;
   await updateObject(registry, scope, {
-    name: object.metadata.name,
+    name: storedBudget.metadata.name,
     subresource: "status",
     dryRun: deleteRequest.dryRun,
     part: "status",
     skipsAdmission: true,
     warnings: [],
     desiredFrom: (old) => {
-      checkAllowed(old);
+      checkBudgetAllowsEviction(old);
       checkPreconditions(pod, deleteRequest);
       const now = rfc3339(registry.clock.now());
       const before = budgetOf(old).status;
@@ -135,7 +136,7 @@ async function decrementBudget(
   return true;
 }
 
-function checkAllowed(object: StoredObject): void {
+function checkBudgetAllowsEviction(object: StoredObject): void {
   const { name, generation = 0 } = object.metadata;
   const { status } = budgetOf(object);
   const { disruptionsAllowed, disruptedPods = {}, desiredHealthy, currentHealthy } = status;
@@ -199,20 +200,20 @@ async function markAndDelete(
       const draft = draftOf(old);
       const { status } = podOf(old);
       const now = rfc3339(registry.clock.now());
-      const target = disruptionTargetCondition(
+      const disruptionCondition = disruptionTargetCondition(
         status?.conditions,
         "EvictionByEvictionAPI",
         "Eviction API: evicting",
         now,
       );
-      const others = (status?.conditions ?? []).filter(({ type }) => type !== target.type);
-      draft.status = { ...status, conditions: [...others, target] };
+      const others = (status?.conditions ?? []).filter(({ type }) => type !== disruptionCondition.type);
+      draft.status = { ...status, conditions: [...others, disruptionCondition] };
       delete draft.metadata.resourceVersion;
       return draft;
     },
   });
   const resourceVersion = deleteRequest.resourceVersion === undefined ? undefined : object.metadata.resourceVersion;
-  await deleteObject(registry, scope, name, { ...deleteRequest, resourceVersion }, true);
+  await deleteObject(registry, scope, name, { ...deleteRequest, resourceVersion }, /* skipsAdmission */ true);
 }
 
 function podOf(object: StoredObject): Pod {

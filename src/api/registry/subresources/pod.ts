@@ -9,7 +9,7 @@ import type { CoreRequest, CoreResponse } from "../../core.ts";
 import { type ApiObject, draftOf, type StoredObject } from "../object.ts";
 import type { Registry, RequestScope } from "../registry.ts";
 import { admitSubresource } from "../verbs/admit.ts";
-import { writeOptions } from "../verbs/query.ts";
+import { parseWriteOptions } from "../verbs/query.ts";
 import { successStatus } from "../verbs/success.ts";
 import { copyPreconditions, updateObject } from "../verbs/update.ts";
 
@@ -17,7 +17,7 @@ const bindingResource = { group: "", plural: "pods/binding" };
 
 /** Assigns an unscheduled pod to a node. Handles POST to `pods/NAME/binding` and to the older `bindings` resource. */
 export async function bindPod(registry: Registry, scope: RequestScope, request: CoreRequest): Promise<CoreResponse> {
-  const options = writeOptions(request.query, "CreateOptions", request.userAgent);
+  const options = parseWriteOptions(request.query, "CreateOptions", request.userAgent);
   const { object: binding } = checkObject(bindingKind, request.body);
   const name = request.name ?? binding.metadata?.name ?? "";
   const { name: node = "" } = binding.target;

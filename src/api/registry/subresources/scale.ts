@@ -6,7 +6,7 @@ import { isRecord } from "../../../lib/record.ts";
 import { type ApiObject, deepFreeze, draftOf, type StoredObject } from "../object.ts";
 import { type AdmissionView, copyPreconditions } from "../verbs/update.ts";
 
-type ScaleAccess = NonNullable<AnyKind["scale"]>;
+type ScaleAccessor = NonNullable<AnyKind["scale"]>;
 
 /**
  * The only metadata fields that are kept when a Scale is sent by server-side apply. They are needed to identify the
@@ -21,14 +21,14 @@ const keptMetadataFields: ReadonlySet<string> = new Set([
 ]);
 
 /** The object's autoscaling/v1 Scale. */
-export function scaleOf(access: ScaleAccess, object: StoredObject): StoredObject {
+export function scaleOf(accessor: ScaleAccessor, object: StoredObject): StoredObject {
   const { name, namespace, uid, resourceVersion, creationTimestamp } = object.metadata;
   return deepFreeze({
     kind: "Scale",
     apiVersion: "autoscaling/v1",
     metadata: { name, namespace, uid, resourceVersion, creationTimestamp },
-    spec: { replicas: access.replicas(object) },
-    status: { replicas: access.statusReplicas(object), selector: access.selector(object) },
+    spec: { replicas: accessor.replicas(object) },
+    status: { replicas: accessor.statusReplicas(object), selector: accessor.selector(object) },
   });
 }
 
@@ -36,7 +36,7 @@ export function scaleOf(access: ScaleAccess, object: StoredObject): StoredObject
  * Converts a Scale's apply configuration to an apply configuration for the parent object, such as a Deployment. Only
  * the replicas and `keptMetadataFields` are copied.
  */
-export function scaleConfiguration(kind: AnyKind, access: ScaleAccess, body: unknown): ApiObject {
+export function toParentApplyConfiguration(kind: AnyKind, accessor: ScaleAccessor, body: unknown): ApiObject {
   const { apiVersion, kind: bodyKind, metadata, spec } = isRecord(body) ? body : {};
   if (apiVersion !== "autoscaling/v1" || bodyKind !== "Scale")
     throw badRequest(
@@ -59,7 +59,7 @@ export function scaleConfiguration(kind: AnyKind, access: ScaleAccess, body: unk
       invalidValue("spec.replicas", replicas, "must be greater than or equal to 0"),
     ]);
   config.spec = {};
-  access.setReplicas(config, replicas);
+  accessor.setReplicas(config, replicas);
   return config;
 }
 
@@ -71,7 +71,7 @@ export function withStoredMetadata(old: StoredObject, applied: ApiObject): ApiOb
 }
 
 /** Returns a copy of `old` with the replicas from the Scale in `body`. Throws StatusError 400 or 422. */
-export function applyScale(access: ScaleAccess, old: StoredObject, body: unknown): ApiObject {
+export function applyScale(accessor: ScaleAccessor, old: StoredObject, body: unknown): ApiObject {
   let scale: Scale;
   try {
     scale = checkMessage(Scale, body).object;
@@ -89,7 +89,7 @@ export function applyScale(access: ScaleAccess, old: StoredObject, body: unknown
       invalidValue("spec.replicas", replicas, "must be greater than or equal to 0"),
     ]);
   const draft = draftOf(old);
-  access.setReplicas(draft, replicas);
+  accessor.setReplicas(draft, replicas);
   for (const field of ["resourceVersion", "uid"] as const) {
     const value = scale.metadata?.[field];
     if (value === undefined || value === "") delete draft.metadata[field];
@@ -102,11 +102,11 @@ export function applyScale(access: ScaleAccess, old: StoredObject, body: unknown
  * Lets admission plugins see the parent object as a Scale. If a plugin changes the Scale's replicas, the change is
  * copied back to the parent.
  */
-export function scaleView(access: ScaleAccess): AdmissionView {
+export function scaleView(accessor: ScaleAccessor): AdmissionView {
   return {
     kind: { group: "autoscaling", version: "v1", kind: "Scale" },
-    toView: (object) => scaleOf(access, object),
+    toView: (object) => scaleOf(accessor, object),
     applyMutations: (object, scale) =>
-      access.setReplicas(object, checkMessage(Scale, scale).object.spec?.replicas ?? 0),
+      accessor.setReplicas(object, checkMessage(Scale, scale).object.spec?.replicas ?? 0),
   };
 }

@@ -68,19 +68,19 @@ const cases: readonly (readonly [plural: string, stored: string, owned: string, 
 ];
 
 /** Every field contains the marker "probe", so that the test can see which fields were stored. */
-const probeMetadata = {
+const metadataToWrite = {
   labels: { probe: "1" },
   annotations: { probe: "1" },
   finalizers: ["example.com/probe"],
   ownerReferences: [{ apiVersion: "v1", kind: "Namespace", name: "probe", uid: "1" }],
 };
-const initialsOf = (has: (field: string) => boolean) =>
-  Object.keys(probeMetadata)
+const initialsOfFieldsWhere = (has: (field: string) => boolean) =>
+  Object.keys(metadataToWrite)
     .filter(has)
     .map((field) => field[0])
     .join("");
 
-async function defineBoats(cluster: TestCluster): Promise<void> {
+async function createBoatCrd(cluster: TestCluster): Promise<void> {
   const [name, spec] = ["boats.example.com", definition("boats", "Boat")];
   const created = await cluster.create("customresourcedefinitions", { metadata: { name }, spec });
   const conditions = [{ type: "NamesAccepted", status: "True" }];
@@ -94,23 +94,26 @@ for (const verb of ["update", "patch", "apply"] as const)
     for (const [plural, stored, owned, spec, name = "one"] of cases) {
       const cluster = await TestCluster.started();
       await cluster.create("serviceaccounts", { metadata: { name: "default" } });
-      if (plural === "boats") await defineBoats(cluster);
+      if (plural === "boats") await createBoatCrd(cluster);
       const { apiVersion, kind } = cluster.kinds.kinds.find((each) => each.plural === plural) ?? {};
       const object = await cluster.create(plural, { apiVersion, kind, metadata: { name, labels: { a: "b" } }, spec });
       const options = { subresource: "status", query: { fieldManager: "probe" } };
-      const metadata = { ...(isRecord(object.metadata) ? object.metadata : {}), ...probeMetadata };
-      const configuration = { apiVersion, kind, metadata: { name, ...probeMetadata } };
+      const metadata = { ...(isRecord(object.metadata) ? object.metadata : {}), ...metadataToWrite };
+      const configuration = { apiVersion, kind, metadata: { name, ...metadataToWrite } };
       const result = await {
         update: () => cluster.update(plural, name, { ...object, metadata }, options),
-        patch: () => cluster.patch(plural, name, "application/merge-patch+json", { metadata: probeMetadata }, options),
+        patch: () =>
+          cluster.patch(plural, name, "application/merge-patch+json", { metadata: metadataToWrite }, options),
         apply: () => cluster.patch(plural, name, "application/apply-patch+yaml", configuration, options),
       }[verb]();
       const managers = valueAt(result, "metadata.managedFields");
       const entry: unknown = Array.isArray(managers) && managers.find(({ manager }) => manager === "probe");
       expect({
         plural,
-        stored: initialsOf((field) => JSON.stringify(valueAt(result, `metadata.${field}`) ?? "").includes("probe")),
-        owned: initialsOf((field) => valueAt(entry, `fieldsV1.f:metadata.f:${field}`) !== undefined),
+        stored: initialsOfFieldsWhere((field) =>
+          JSON.stringify(valueAt(result, `metadata.${field}`) ?? "").includes("probe"),
+        ),
+        owned: initialsOfFieldsWhere((field) => valueAt(entry, `fieldsV1.f:metadata.f:${field}`) !== undefined),
       }).toEqual({ plural, stored, owned });
       cluster.core.close();
     }

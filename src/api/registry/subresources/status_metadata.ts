@@ -15,10 +15,10 @@ interface StatusMetadataRule {
   readonly unownedFields: readonly MetadataField[];
 }
 
-const changesAll: StatusMetadataRule = { resetFields: [], unownedFields: [] };
-const changesNone: StatusMetadataRule = { resetFields: writableMetadata, unownedFields: writableMetadata };
+const allWritable: StatusMetadataRule = { resetFields: [], unownedFields: [] };
+const noneWritable: StatusMetadataRule = { resetFields: writableMetadata, unownedFields: writableMetadata };
 /** The write changes no metadata, but managedFields still attributes the fields to the writer. */
-const changesNoneButOwns: StatusMetadataRule = { resetFields: writableMetadata, unownedFields: [] };
+const noneWritableButOwned: StatusMetadataRule = { resetFields: writableMetadata, unownedFields: [] };
 
 /**
  * The kinds with special rules, by "PLURAL.GROUP". For every other built-in kind, a status write can change every field
@@ -28,18 +28,18 @@ const exceptions: ReadonlyMap<string, StatusMetadataRule> = new Map([
   ["pods.", { resetFields: ["ownerReferences"], unownedFields: ["ownerReferences"] }],
   ["deployments.apps", { resetFields: ["labels"], unownedFields: ["labels"] }],
   ["customresourcedefinitions.apiextensions.k8s.io", { resetFields: [], unownedFields: writableMetadata }],
-  ["apiservices.apiregistration.k8s.io", changesNone],
-  ["flowschemas.flowcontrol.apiserver.k8s.io", changesNone],
-  ["prioritylevelconfigurations.flowcontrol.apiserver.k8s.io", changesNone],
-  ["validatingadmissionpolicies.admissionregistration.k8s.io", changesNone],
-  ["csinodes.storage.k8s.io", changesNone],
-  ["volumeattachments.storage.k8s.io", changesNone],
-  ["resourceclaims.resource.k8s.io", changesNoneButOwns],
-  ["servicecidrs.networking.k8s.io", changesNone],
+  ["apiservices.apiregistration.k8s.io", noneWritable],
+  ["flowschemas.flowcontrol.apiserver.k8s.io", noneWritable],
+  ["prioritylevelconfigurations.flowcontrol.apiserver.k8s.io", noneWritable],
+  ["validatingadmissionpolicies.admissionregistration.k8s.io", noneWritable],
+  ["csinodes.storage.k8s.io", noneWritable],
+  ["volumeattachments.storage.k8s.io", noneWritable],
+  ["resourceclaims.resource.k8s.io", noneWritableButOwned],
+  ["servicecidrs.networking.k8s.io", noneWritable],
 ]);
 
 export function statusMetadataRule(kind: AnyKind): StatusMetadataRule {
-  return kind.custom ? changesNoneButOwns : (exceptions.get(`${kind.plural}.${kind.group}`) ?? changesAll);
+  return kind.custom ? noneWritableButOwned : (exceptions.get(`${kind.plural}.${kind.group}`) ?? allWritable);
 }
 
 /** Copies the given metadata fields from `source` to `target`. A field that `source` lacks is deleted from `target`. */

@@ -77,7 +77,7 @@ describe("a patch", () => {
     expect(valueAt(patched, "status.replicas")).toBeUndefined();
   });
 
-  test("with a wrong type, unknown fields or an unknown media type is rejected", async () => {
+  test("is rejected if it has a wrong field type, an unknown field or an unknown media type", async () => {
     const cluster = await clusterWithDeployment();
     const typeError = await rejectionOf(
       cluster.patch("deployments", "web", mergePatch, { spec: { replicas: "many" } }),
@@ -102,13 +102,13 @@ describe("a patch", () => {
     const cluster = await clusterWithDeployment();
     const { writes } = cluster.store;
     const options = { query: { dryRun: "All" } };
-    const shown = await cluster.patch("deployments", "web", mergePatch, { spec: { replicas: 5 } }, options);
-    expect(valueAt(shown, "spec.replicas")).toBe(5);
+    const dryRunResult = await cluster.patch("deployments", "web", mergePatch, { spec: { replicas: 5 } }, options);
+    expect(valueAt(dryRunResult, "spec.replicas")).toBe(5);
     expect(cluster.store.writes).toBe(writes);
   });
 });
 
-describe("status", () => {
+describe("the status subresource", () => {
   test("changes status and nothing else", async () => {
     const cluster = await clusterWithDeployment();
     const body = { metadata: { name: "web" }, spec: { ...deployment.spec, replicas: 9 }, status: { replicas: 2 } };
@@ -132,7 +132,7 @@ describe("status", () => {
   });
 });
 
-describe("scale", () => {
+describe("the scale subresource", () => {
   test("shows and sets the replicas", async () => {
     const cluster = await clusterWithDeployment();
     const options = { subresource: "scale" };
@@ -189,14 +189,19 @@ test.each([
 });
 
 describe("pods", () => {
-  const bind = (node: string) => ({ metadata: { name: "web" }, target: { kind: "Node", name: node } });
+  const bindingTo = (node: string) => ({ metadata: { name: "web" }, target: { kind: "Node", name: node } });
 
   test("are bound to a node once", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("pods", pod);
     const nomination = { status: { nominatedNodeName: "n1" } };
     await cluster.patch("pods", "web", mergePatch, nomination, { subresource: "status" });
-    const { code, object } = await cluster.send("create", "pods", { name: "web", subresource: "binding" }, bind("n1"));
+    const { code, object } = await cluster.send(
+      "create",
+      "pods",
+      { name: "web", subresource: "binding" },
+      bindingTo("n1"),
+    );
     expect([code, object.status]).toEqual([201, "Success"]);
     const bound = await cluster.get("pods", "web");
     expect(valueAt(bound, "spec.nodeName")).toBe("n1");
@@ -206,7 +211,7 @@ describe("pods", () => {
       lastTransitionTime: "2026-01-02T03:04:05Z",
     });
     expect(valueAt(await cluster.get("pods", "web"), "status.nominatedNodeName")).toBeUndefined();
-    const error = await rejectionOf(cluster.create("pods", bind("n2"), { name: "web", subresource: "binding" }));
+    const error = await rejectionOf(cluster.create("pods", bindingTo("n2"), { name: "web", subresource: "binding" }));
     expect([error.code, error.message]).toEqual([
       409,
       'Operation cannot be fulfilled on pods/binding "web": pod web is already assigned to node "n1"',
@@ -216,21 +221,21 @@ describe("pods", () => {
   test("get the labels of their Binding, which must be valid", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("pods", { ...pod, metadata: { name: "web", labels: { app: "web", zone: "a" } } });
-    const bindIn = (zone: string) =>
+    const bindWithZoneLabel = (zone: string) =>
       cluster.create(
         "pods",
-        { ...bind("n1"), metadata: { name: "web", labels: { zone } } },
+        { ...bindingTo("n1"), metadata: { name: "web", labels: { zone } } },
         { name: "web", subresource: "binding" },
       );
-    expect((await rejectionOf(bindIn("not valid"))).code).toBe(422);
-    await bindIn("b");
+    expect((await rejectionOf(bindWithZoneLabel("not valid"))).code).toBe(422);
+    await bindWithZoneLabel("b");
     expect(valueAt(await cluster.get("pods", "web"), "metadata.labels")).toEqual({ app: "web", zone: "b" });
   });
 
   test("on a node stay Terminating until they are deleted with a grace period of 0", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("pods", pod);
-    await cluster.create("pods", bind("n1"), { name: "web", subresource: "binding" });
+    await cluster.create("pods", bindingTo("n1"), { name: "web", subresource: "binding" });
     const terminating = await cluster.delete("pods", "web");
     expect(terminating).toMatchObject({
       kind: "Pod",
@@ -258,7 +263,7 @@ describe("pods", () => {
       ["db-0", [owner]],
     ] as const) {
       await cluster.create("pods", { ...pod, metadata: { ...pod.metadata, name, ownerReferences }, spec });
-      await cluster.create("pods", { ...bind("n1"), metadata: { name } }, { name, subresource: "binding" });
+      await cluster.create("pods", { ...bindingTo("n1"), metadata: { name } }, { name, subresource: "binding" });
     }
     await cluster.delete("pods", "web");
     expect((await rejectionOf(cluster.get("pods", "web"))).code).toBe(404);
@@ -272,7 +277,7 @@ describe("pods", () => {
     const maxInt64 = 2n ** 63n - 1n;
     await cluster.create("pods", { ...pod, spec: { ...pod.spec, terminationGracePeriodSeconds: maxInt64 } });
     expect(valueAt(await cluster.get("pods", "web"), "spec.terminationGracePeriodSeconds")).toBe(maxInt64);
-    await cluster.create("pods", bind("n1"), { name: "web", subresource: "binding" });
+    await cluster.create("pods", bindingTo("n1"), { name: "web", subresource: "binding" });
     const deleted = await cluster.delete("pods", "web");
     // The timestamp is capped at a date in the 22nd century instead of overflowing.
     expect(valueAt(deleted, "metadata.deletionTimestamp")).toStartWith("21");
@@ -286,7 +291,7 @@ describe("pods", () => {
     await cluster.delete("pods", "web");
     expect((await rejectionOf(cluster.get("pods", "web"))).code).toBe(404);
     await cluster.create("pods", pod);
-    await cluster.create("pods", bind("n1"), { name: "web", subresource: "binding" });
+    await cluster.create("pods", bindingTo("n1"), { name: "web", subresource: "binding" });
     await cluster.delete("pods", "web", undefined, { query: { gracePeriodSeconds: "0" } });
     expect((await rejectionOf(cluster.get("pods", "web"))).code).toBe(404);
   });
@@ -316,7 +321,7 @@ describe("pods", () => {
     const cluster = await TestCluster.started();
     await cluster.create("pods", pod);
     const debug = { name: "debug", image: "busybox" };
-    const set = (...ephemeralContainers: object[]) =>
+    const setEphemeralContainers = (...ephemeralContainers: object[]) =>
       cluster.patch(
         "pods",
         "web",
@@ -324,11 +329,12 @@ describe("pods", () => {
         { spec: { ephemeralContainers } },
         { subresource: "ephemeralcontainers" },
       );
-    const rejectionMessage = async (...containers: object[]) => (await rejectionOf(set(...containers))).message;
-    expect(valueAt(await set(debug), "metadata.generation")).toBe(2);
+    const rejectionMessage = async (...containers: object[]) =>
+      (await rejectionOf(setEphemeralContainers(...containers))).message;
+    expect(valueAt(await setEphemeralContainers(debug), "metadata.generation")).toBe(2);
     // The server added default values to the stored container. Resending the container without those values does not
     // count as a change.
-    expect(valueAt(await set(debug), "metadata.generation")).toBe(2);
+    expect(valueAt(await setEphemeralContainers(debug), "metadata.generation")).toBe(2);
 
     const forbidden = 'spec.ephemeralContainers: Forbidden: existing ephemeral containers "debug"';
     expect(await rejectionMessage()).toContain(`${forbidden} may not be removed`);

@@ -34,7 +34,7 @@ function apply(
 }
 
 describe("apply", () => {
-  test("is a no-op without repeated warnings for an unchanged configuration, even with 64-bit integers", async () => {
+  test("of an unchanged configuration writes nothing and repeats no warnings, even if it contains 64-bit integers", async () => {
     const cluster = await TestCluster.started();
     const schema = { type: "object", properties: { size: { type: "integer", maximum: 9223372036854775807n } } };
     const definition = {
@@ -156,7 +156,7 @@ describe("apply", () => {
     expect(valueAt(afterOmission.object, "spec.replicas")).toBe(2);
   });
 
-  test("keeps a field that two appliers set to the same value until both omit it", async () => {
+  test("keeps a field that two appliers share, and removes it only after both omit it", async () => {
     const cluster = await TestCluster.started();
     await apply(cluster, "configmaps", configMap({ a: "1" }), "one");
     await apply(cluster, "configmaps", configMap({ a: "1" }), "two");
@@ -196,8 +196,8 @@ describe("apply", () => {
     ).toBe(
       'error strict decoding YAML: error converting YAML to JSON: yaml: unmarshal errors:\n  line 9: key "a" already set in map',
     );
-    const old = { ...deployment(), apiVersion: "apps/v1beta1" };
-    expect((await rejectionOf(apply(cluster, "deployments", old))).message).toBe(
+    const withWrongApiVersion = { ...deployment(), apiVersion: "apps/v1beta1" };
+    expect((await rejectionOf(apply(cluster, "deployments", withWrongApiVersion))).message).toBe(
       "Incorrect version specified in apply patch. Specified patch version: apps/v1beta1, expected: apps/v1",
     );
   });
@@ -207,8 +207,8 @@ describe("apply", () => {
     await cluster.create("deployments", deployment({ replicas: 1 }), { userAgent: "kubectl-create" });
     const scale = { subresource: "scale", userAgent: "hpa" };
     await cluster.patch("deployments", "web", "application/merge-patch+json", { spec: { replicas: 3 } }, scale);
-    const paused = { replicas: 2, paused: true, revisionHistoryLimit: 1, progressDeadlineSeconds: 60 };
-    const error = await rejectionOf(apply(cluster, "deployments", deployment(paused)));
+    const conflictingSpec = { replicas: 2, paused: true, revisionHistoryLimit: 1, progressDeadlineSeconds: 60 };
+    const error = await rejectionOf(apply(cluster, "deployments", deployment(conflictingSpec)));
     expect(error.message.split("\n")).toEqual([
       'Apply failed with 3 conflicts: conflicts with "hpa" with subresource "scale" using apps/v1:',
       "- .spec.replicas",
@@ -249,7 +249,7 @@ describe("apply", () => {
     expect(JSON.parse(String(lastAppliedText))).toEqual(deployment({ replicas: 2 }));
   });
 
-  test("identifies list items by their defaulted keys, and rejects duplicate or missing keys", async () => {
+  test("applies defaults to list keys before matching items, and rejects duplicate or missing keys", async () => {
     const cluster = await TestCluster.started();
     const service = (ports: object[]) => ({ apiVersion: "v1", kind: "Service", spec: { selector: { a: "b" }, ports } });
     await apply(
@@ -286,10 +286,13 @@ describe("apply", () => {
 
   test("merges sets by value and replaces atomic lists and maps entirely", async () => {
     const cluster = await TestCluster.started();
-    const finalizers = (...names: string[]) => ({ ...configMap({}), metadata: { name: "web", finalizers: names } });
-    await apply(cluster, "configmaps", finalizers("a.b/one"), "one");
-    await apply(cluster, "configmaps", finalizers("a.b/two"), "two");
-    const afterRemoval = await apply(cluster, "configmaps", finalizers(), "one");
+    const configMapWithFinalizers = (...names: string[]) => ({
+      ...configMap({}),
+      metadata: { name: "web", finalizers: names },
+    });
+    await apply(cluster, "configmaps", configMapWithFinalizers("a.b/one"), "one");
+    await apply(cluster, "configmaps", configMapWithFinalizers("a.b/two"), "two");
+    const afterRemoval = await apply(cluster, "configmaps", configMapWithFinalizers(), "one");
     expect(valueAt(afterRemoval.object, "metadata.finalizers")).toEqual(["a.b/two"]);
 
     const service = (selector: object) => ({
@@ -320,7 +323,7 @@ describe("apply", () => {
     expect(valueAt(object, "metadata.managedFields.0.fieldsV1.f:spec.f:replicas")).toEqual({});
   });
 
-  test("owns only status through /status, and only the replicas through /scale", async () => {
+  test("to /status takes ownership only of status, and to /scale only of the replicas", async () => {
     const cluster = await TestCluster.started();
     await apply(cluster, "deployments", deployment({ replicas: 1 }));
     const requestOptions = (subresource: string, force = "false") => ({

@@ -17,15 +17,21 @@ import { ApplyConflict, type ApplyRequest, serverSideApply } from "../../fields/
 import { changesOf } from "../../fields/changes.ts";
 import { ConfigurationError } from "../../fields/configuration.ts";
 import { difference, emptySet, type FieldSet, isEmptySet, leafMember, pathsOf } from "../../fields/field_set.ts";
-import { isSameManager, type Manager, type ManagerEntry, readEntries, writeEntries } from "../../fields/managers.ts";
+import {
+  isSameManager,
+  type Manager,
+  type ManagerEntry,
+  parseManagedFields,
+  toManagedFields,
+} from "../../fields/managers.ts";
 import { type ApiObject, copyJson, type Fields, type StoredObject, setField } from "../object.ts";
 import type { Registry, RequestScope } from "../registry.ts";
 import { statusMetadataRule } from "../subresources/status_metadata.ts";
 import { createObject } from "./create.ts";
 import { checkBody } from "./incoming.ts";
 import { conflictsNotInLastApplied, updateLastApplied } from "./last_applied.ts";
-import { entriesOf, ownedByCreator, statusField, versionsOf } from "./managed_fields.ts";
-import { isTrue, writeOptions } from "./query.ts";
+import { creatorEntries, managedFieldsOf, statusField, versionsOf } from "./managed_fields.ts";
+import { isTrue, parseWriteOptions } from "./query.ts";
 import { yamlDuplicateKeyError } from "./strict_decoding.ts";
 import { type AdmissionView, updateObject } from "./update.ts";
 
@@ -33,7 +39,7 @@ interface ApplyScope {
   /** The part of the object that the request can change. "main" is everything except the status. */
   readonly part: "main" | "status";
   /** Discards the changes that the subresource does not allow. */
-  readonly restrict?: ((old: StoredObject, desired: ApiObject) => ApiObject) | undefined;
+  readonly discardDisallowedChanges?: ((old: StoredObject, desired: ApiObject) => ApiObject) | undefined;
   /** Set if admission must see a different kind of object, such as a Scale. */
   readonly view?: AdmissionView;
 }
@@ -44,11 +50,11 @@ export async function applyConfiguration(
   scope: RequestScope,
   request: CoreRequest,
   warnings: string[],
-  { part, restrict = (_, desired) => desired, view }: ApplyScope,
+  { part, discardDisallowedChanges = (_, desired) => desired, view }: ApplyScope,
 ): Promise<{ readonly object: StoredObject; readonly created: boolean }> {
   const { kind } = scope;
   const { name = "", query, subresource } = request;
-  const options = writeOptions(query, "PatchOptions", undefined);
+  const options = parseWriteOptions(query, "PatchOptions", undefined);
   const manager = query.fieldManager ?? "";
   if (manager === "")
     throw invalid({ group: "meta.k8s.io", kind: "PatchOptions" }, "", [
@@ -77,7 +83,7 @@ export async function applyConfiguration(
         warnings,
         desiredFrom: async (old) => {
           const applied = await applyToStored(kind, applyRequest, old);
-          const desired = restrict(old, applied);
+          const desired = discardDisallowedChanges(old, applied);
           if (desired !== applied)
             desired.metadata.managedFields = managedFieldsWithoutDiscarded(
               kind,
@@ -107,7 +113,7 @@ export async function applyConfiguration(
       const { object, managerEntries } = await apply(kind, applyRequest, { apiVersion: kind.apiVersion }, []);
       const body = checkBody(kind, copyJson(object), "Ignore", [], []);
       body.metadata.name = name;
-      body.metadata.managedFields = writeEntries(managerEntries);
+      body.metadata.managedFields = toManagedFields(managerEntries);
       // `true` keeps the managedFields that were set above.
       return { object: await createObject(registry, scope, body, options, warnings, true), created: true };
     } catch (error) {
@@ -124,10 +130,10 @@ export async function applyConfiguration(
  */
 function managedFieldsWithoutDiscarded(kind: AnyKind, applier: Manager, applied: ApiObject, desired: ApiObject) {
   const { changed, removed } = changesOf(kind.schema, applied, desired);
-  const managerEntries = (readEntries(applied.metadata.managedFields) ?? []).map((entry) =>
+  const managerEntries = (parseManagedFields(applied.metadata.managedFields) ?? []).map((entry) =>
     isSameManager(entry, applier) ? { ...entry, set: difference(difference(entry.set, changed), removed) } : entry,
   );
-  return writeEntries(managerEntries.filter(({ set }) => !isEmptySet(set)));
+  return toManagedFields(managerEntries.filter(({ set }) => !isEmptySet(set)));
 }
 
 interface ObjectApplyRequest extends ApplyRequest {
@@ -137,7 +143,7 @@ interface ObjectApplyRequest extends ApplyRequest {
 function parseConfiguration(
   kind: AnyKind,
   request: CoreRequest,
-  mode: "Strict" | "Warn" | "Ignore",
+  fieldValidation: "Strict" | "Warn" | "Ignore",
   warnings: string[],
 ): ApiObject {
   const { body, name, namespace = "" } = request;
@@ -159,17 +165,17 @@ function parseConfiguration(
     throw typedPatchError(kind, namespace, name, unknownFieldErrors);
   }
   const duplicateKeyProblems = request.decodeProblems ?? [];
-  if (duplicateKeyProblems.length > 0 && mode === "Strict")
+  if (duplicateKeyProblems.length > 0 && fieldValidation === "Strict")
     throw badRequest(
       `error strict decoding YAML: error converting YAML to JSON: ${yamlDuplicateKeyError(duplicateKeyProblems)}`,
     );
-  if (mode === "Warn") warnings.push(...duplicateKeyProblems);
+  if (fieldValidation === "Warn") warnings.push(...duplicateKeyProblems);
   warnings.push(...droppedFieldWarnings);
   const metadata = { ...object.metadata };
   if (metadata.name !== undefined && metadata.name !== "" && metadata.name !== name)
     throw badRequest(`the name of the object (${metadata.name}) does not match the name on the URL (${name})`);
   const config: ApiObject = { ...object, apiVersion: kind.apiVersion, kind: kind.kind, metadata };
-  keepNulls(config, body);
+  restoreNulls(config, body);
   return config;
 }
 
@@ -189,13 +195,13 @@ function typedPatchError(
  * Copies null values from the request body into `checked`, because the type check drops them. In server-side apply,
  * null takes ownership of a field and removes its value.
  */
-function keepNulls(checked: unknown, body: unknown): void {
+function restoreNulls(checked: unknown, body: unknown): void {
   if (Array.isArray(checked) && Array.isArray(body))
-    for (const [at, item] of checked.entries()) keepNulls(item, body[at]);
+    for (const [at, item] of checked.entries()) restoreNulls(item, body[at]);
   if (!isRecord(checked) || !isRecord(body)) return;
   for (const [field, value] of Object.entries(body))
     if (value === null) setField(checked, field, null);
-    else if (Object.hasOwn(checked, field)) keepNulls(checked[field], value);
+    else if (Object.hasOwn(checked, field)) restoreNulls(checked[field], value);
 }
 
 /**
@@ -213,11 +219,11 @@ function ignoredFieldsOf(kind: AnyKind, part: "main" | "status"): FieldSet {
 
 async function applyToStored(kind: AnyKind, applyRequest: ObjectApplyRequest, old: StoredObject): Promise<ApiObject> {
   const { applier, config, ignoredFields, time } = applyRequest;
-  let managerEntries: readonly ManagerEntry[] = readEntries(entriesOf(old)) ?? [];
+  let managerEntries: readonly ManagerEntry[] = parseManagedFields(managedFieldsOf(old)) ?? [];
   if (managerEntries.length === 0) {
     // No managers are recorded, so assign the existing fields to a placeholder manager.
     const placeholderManager: Manager = { ...applier, manager: "before-first-apply", operation: "Update" };
-    managerEntries = ownedByCreator(kind, old, placeholderManager, ignoredFields, time);
+    managerEntries = creatorEntries(kind, old, placeholderManager, ignoredFields, time);
   }
   const { managedFields: _, ...metadata } = old.metadata;
   const live = { ...old, metadata };
@@ -229,12 +235,12 @@ async function applyToStored(kind: AnyKind, applyRequest: ObjectApplyRequest, ol
     // If the applier is kubectl, ignore conflicts on fields that an earlier client-side `kubectl apply` set.
     const conflicts =
       applier.manager === "kubectl" ? conflictsNotInLastApplied(kind, live, error.conflicts) : error.conflicts;
-    if (conflicts.length > 0) throw conflictStatus(conflicts);
+    if (conflicts.length > 0) throw applyConflictError(conflicts);
     result = await apply(kind, { ...applyRequest, force: true }, live, managerEntries);
   }
   const object = checkBody(kind, copyJson(result.object), "Ignore", [], []);
   if (applier.manager === "kubectl") updateLastApplied(object, config);
-  object.metadata.managedFields = writeEntries(result.managerEntries);
+  object.metadata.managedFields = toManagedFields(result.managerEntries);
   // The configuration's resourceVersion, if any, is a precondition.
   object.metadata.resourceVersion = config.metadata.resourceVersion;
   return object;
@@ -256,7 +262,7 @@ async function apply(
 }
 
 /** Builds the 409 for apply conflicts, with Kubernetes' message and one cause per field. */
-function conflictStatus(conflicts: readonly ManagerEntry[]): StatusError {
+function applyConflictError(conflicts: readonly ManagerEntry[]): StatusError {
   const conflictsByOwner = conflicts.map((entry) => ({ owner: describeManager(entry), paths: pathsOf(entry.set) }));
   conflictsByOwner.sort((a, b) => (a.owner < b.owner ? -1 : 1));
   const causes = conflictsByOwner.flatMap(({ owner, paths }) =>

@@ -6,14 +6,14 @@ import { TestCluster, valueAt } from "../cluster.test_support.ts";
 setDefaultTimeout(60_000);
 
 interface Write {
-  readonly how: "apply" | "force" | "update";
+  readonly method: "apply" | "force" | "update";
   readonly manager: string;
   readonly data: Readonly<Record<string, string>>;
 }
 
-const writes = fc.array(
+const writeSequences = fc.array(
   fc.record<Write>({
-    how: fc.constantFrom("apply", "force", "update"),
+    method: fc.constantFrom("apply", "force", "update"),
     manager: fc.constantFrom("ann", "ben", "cyd"),
     data: fc.dictionary(fc.constantFrom("a", "b", "c", "d"), fc.constantFrom("1", "2")),
   }),
@@ -26,23 +26,23 @@ class Model {
   readonly owners = new Map<string, Set<string>>();
 
   /** Applies a write to the model. Returns false, and changes nothing, if there is a conflict. */
-  write({ how, manager, data }: Write): boolean {
-    const writer = `${manager} ${how === "update" ? "Update" : "Apply"}`;
+  write({ method, manager, data }: Write): boolean {
+    const writer = `${manager} ${method === "update" ? "Update" : "Apply"}`;
     const ownersOf = (key: string) => this.owners.get(key) ?? new Set<string>();
     const changed = Object.keys(data).filter((key) => this.data[key] !== data[key]);
-    if (how === "apply" && changed.some((key) => [...ownersOf(key)].some((owner) => owner !== writer))) return false;
+    if (method === "apply" && changed.some((key) => [...ownersOf(key)].some((owner) => owner !== writer))) return false;
     for (const key of changed) this.owners.set(key, new Set([writer]));
     for (const key of Object.keys(this.data)) {
       if (key in data) continue;
       const owners = ownersOf(key);
-      if (how === "update") owners.clear();
+      if (method === "update") owners.clear();
       else if (!owners.delete(writer)) continue;
       if (owners.size === 0) {
         delete this.data[key];
         this.owners.delete(key);
       }
     }
-    if (how !== "update") for (const key of Object.keys(data)) this.owners.set(key, ownersOf(key).add(writer));
+    if (method !== "update") for (const key of Object.keys(data)) this.owners.set(key, ownersOf(key).add(writer));
     Object.assign(this.data, data);
     return true;
   }
@@ -60,7 +60,7 @@ function ownersIn(object: unknown): Map<string, Set<string>> {
 
 test("values and field managers match the model after any sequence of applies and updates", async () => {
   await fc.assert(
-    fc.asyncProperty(writes, async (sequence) => {
+    fc.asyncProperty(writeSequences, async (sequence) => {
       const cluster = await TestCluster.started();
       const model = new Model();
       // Let the "base" manager own a label throughout, because the server stops tracking fields once an object has no
@@ -70,15 +70,15 @@ test("values and field managers match the model after any sequence of applies an
       const patchOptions = { name: "web", patchType: "application/apply-patch+yaml" };
       await cluster.send("patch", "configmaps", { ...patchOptions, query }, base);
       for (const write of sequence) {
-        const { how, manager, data } = write;
+        const { method, manager, data } = write;
         const body = { ...base, data: { ...data } };
         // Omit `data` if it is empty. Applying an empty map takes ownership of the map itself, which the model does not
         // cover.
         const dataField = Object.keys(data).length === 0 ? {} : { data: { ...data } };
         const config = { apiVersion: "v1", kind: "ConfigMap", ...dataField };
-        const applyOptions = { ...patchOptions, query: { fieldManager: manager, force: String(how === "force") } };
+        const applyOptions = { ...patchOptions, query: { fieldManager: manager, force: String(method === "force") } };
         const send = () =>
-          how === "update"
+          method === "update"
             ? cluster.send("update", "configmaps", { name: "web", userAgent: manager }, body)
             : cluster.send("patch", "configmaps", applyOptions, config);
         let accepted = true;

@@ -12,20 +12,22 @@ export async function findObject(registry: Registry, kind: AnyKind, key: string)
 
 /** Writes an object and updates quota usage. Throws Forbidden if a quota does not allow the write. */
 export function commitObject(registry: Registry, kind: AnyKind, change: QuotaChange): Promise<CommitResult> {
-  return registry.quotas.commit(kind, change, (chargedChange) => commitVersion(registry, kind, chargedChange));
+  return registry.quotas.commit(kind, change, (changeWithQuotaUsage) =>
+    commitInStorageVersion(registry, kind, changeWithQuotaUsage),
+  );
 }
 
 /** Writes the object in its storage version, and converts the result back to the version of `kind`. */
-async function commitVersion(registry: Registry, kind: AnyKind, change: ObjectChange): Promise<CommitResult> {
-  if (kind.versions === undefined) return commitStored(registry, kind, change);
+async function commitInStorageVersion(registry: Registry, kind: AnyKind, change: ObjectChange): Promise<CommitResult> {
+  if (kind.versions === undefined) return commitWithTtl(registry, kind, change);
   const stored = change.put && (await convertToStorageVersion(kind, change.put));
-  const outcome = await commitStored(registry, kind, { ...change, ...(stored ? { put: stored } : {}) });
-  if (outcome.isCommitted) return { ...outcome, entry: outcome.entry && (await convertEntry(kind, outcome.entry)) };
-  return { ...outcome, currentEntry: outcome.currentEntry && (await convertEntry(kind, outcome.currentEntry)) };
+  const result = await commitWithTtl(registry, kind, { ...change, ...(stored ? { put: stored } : {}) });
+  if (result.isCommitted) return { ...result, entry: result.entry && (await convertEntry(kind, result.entry)) };
+  return { ...result, currentEntry: result.currentEntry && (await convertEntry(kind, result.currentEntry)) };
 }
 
 /** Writes the change. If objects of this kind expire, as Events do, the object is attached to a store lease. */
-async function commitStored(registry: Registry, kind: AnyKind, change: ObjectChange): Promise<CommitResult> {
+async function commitWithTtl(registry: Registry, kind: AnyKind, change: ObjectChange): Promise<CommitResult> {
   const { timeToLiveSeconds } = kind;
   if (timeToLiveSeconds === undefined || change.put === undefined) return registry.storage.commit(change);
   const lease = await registry.ttlLeases.lease(timeToLiveSeconds);

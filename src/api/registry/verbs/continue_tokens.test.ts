@@ -5,7 +5,7 @@ import { continueToken } from "./list_cursor.ts";
 async function startWithFiveObjects() {
   const cluster = await TestCluster.started();
   for (const name of ["a", "b", "c", "d", "e"]) await cluster.create("configmaps", { metadata: { name } });
-  const page = async (token = "") => {
+  const listPage = async (token = "") => {
     const { object } = await cluster.send("list", "configmaps", { query: { limit: "2", continue: token } });
     const items = Array.isArray(object.items) ? object.items : [];
     return {
@@ -14,33 +14,33 @@ async function startWithFiveObjects() {
       version: Number(valueAt(object, "metadata.resourceVersion")),
     };
   };
-  return { cluster, page };
+  return { cluster, listPage };
 }
 
 test("a continue token expires after five minutes, and the 410 has a token for the rest of the list", async () => {
-  const { cluster, page } = await startWithFiveObjects();
-  const first = await page();
+  const { cluster, listPage } = await startWithFiveObjects();
+  const first = await listPage();
   cluster.clock.advance(290_000);
-  const second = await page(first.token);
+  const second = await listPage(first.token);
   expect(second).toMatchObject({ names: ["c", "d"], version: first.version });
   cluster.clock.advance(20_000);
   expect(cluster.store.status().revision).toBe(first.version);
 
-  expect(await rejectionOf(page(second.token))).toMatchObject({ code: 410, reason: "Expired" });
-  const expiredError = await rejectionOf(page(first.token));
+  expect(await rejectionOf(listPage(second.token))).toMatchObject({ code: 410, reason: "Expired" });
+  const expiredError = await rejectionOf(listPage(first.token));
   // The server advances the revision when it rejects an expired token, so the resumed list has a newer resourceVersion.
   expect(cluster.store.status().revision).toBe(first.version + 1);
 
   const inconsistentToken = String(valueAt(expiredError.toStatus(), "metadata.continue"));
   cluster.clock.advance(600_000);
-  const rest = await page(inconsistentToken);
+  const rest = await listPage(inconsistentToken);
   expect(rest).toMatchObject({ names: ["c", "d"], version: first.version + 1 });
-  expect(await page(rest.token)).toEqual({ names: ["e"], token: "", version: rest.version });
+  expect(await listPage(rest.token)).toEqual({ names: ["e"], token: "", version: rest.version });
 });
 
-test("a continue token without an issue time, as older servers create it, is accepted", async () => {
-  const { cluster, page } = await startWithFiveObjects();
-  const { version } = await page();
+test("accepts a continue token from an older server, which does not record the issue time", async () => {
+  const { cluster, listPage } = await startWithFiveObjects();
+  const { version } = await listPage();
   cluster.clock.advance(600_000);
-  expect((await page(continueToken(version, "c"))).names).toEqual(["c", "d"]);
+  expect((await listPage(continueToken(version, "c"))).names).toEqual(["c", "d"]);
 });

@@ -1,15 +1,15 @@
 import { rfc3339 } from "../../../env/clock.ts";
 import { nameSuffix, uuid } from "../../../env/random.ts";
-import { errorsOfCreate } from "../../../kinds/machinery/ratchet.ts";
+import { errorsBlockingCreate } from "../../../kinds/machinery/ratchet.ts";
 import { metadataWarnings, validateMetadata } from "../../../kinds/meta/metadata_validation.ts";
-import { alreadyExists, fieldErrors, invalid, StatusError } from "../../../kinds/meta/status_error.ts";
+import { alreadyExists, invalid, StatusError, validateWithErrorLimit } from "../../../kinds/meta/status_error.ts";
 import { admissionRequest, mutate, validate } from "../../admission/admission.ts";
 import { type ApiObject, copyJson, deepFreeze, type StoredObject } from "../object.ts";
 import { allocatorFor, type Registry, type RequestScope } from "../registry.ts";
 import { objectKey } from "../storage/keys.ts";
 import { commitObject } from "./commit.ts";
 import { ensureSpecAndStatus, resolveNamespace } from "./incoming.ts";
-import { managedFieldsOfNew } from "./managed_fields.ts";
+import { initialManagedFields } from "./managed_fields.ts";
 import { admissionOptions, type WriteOptions } from "./query.ts";
 
 /** The maximum length of a generated name, including the random suffix, as in Kubernetes. */
@@ -28,7 +28,7 @@ export async function createObject(
   body: ApiObject,
   options: WriteOptions,
   warnings: string[],
-  setsManagedFields = false,
+  keepsBodyManagedFields = false,
 ): Promise<StoredObject> {
   const { kind, namespace } = scope;
   const { metadata } = body;
@@ -45,14 +45,14 @@ export async function createObject(
   metadata.uid = uuid(registry.random);
   metadata.creationTimestamp = rfc3339(registry.clock.now());
   for (const field of ["deletionTimestamp", "deletionGracePeriodSeconds", "selfLink"] as const) delete metadata[field];
-  const presetManagedFields = setsManagedFields ? metadata.managedFields : undefined;
+  const presetManagedFields = keepsBodyManagedFields ? metadata.managedFields : undefined;
   delete metadata.managedFields;
   if (kind.status && kind.custom) delete body.status;
   else if (kind.status && !resourcesKeepingStatus.includes(kind.plural)) body.status = {};
   ensureSpecAndStatus(kind, body);
   kind.defaults?.(body);
   const manager = { name: options.fieldManager, subresource: undefined };
-  metadata.managedFields = presetManagedFields ?? managedFieldsOfNew(kind, body, manager, registry.clock.now());
+  metadata.managedFields = presetManagedFields ?? initialManagedFields(kind, body, manager, registry.clock.now());
 
   const allocator = allocatorFor(registry, kind);
   for (let attempt = 1; ; attempt++) {
@@ -74,17 +74,17 @@ export async function createObject(
     if (kind.generation) object.metadata.generation = 1;
     else delete object.metadata.generation;
     kind.prepareForCreate?.(object);
-    const allErrors = fieldErrors(() => [
+    const allErrors = validateWithErrorLimit(() => [
       ...validateMetadata(kind, object.metadata),
       ...(kind.validate?.(object, { nowMs: registry.clock.now() }) ?? []),
     ]);
-    const errors = errorsOfCreate(allErrors, kind, object, options.isRestored);
+    const errors = errorsBlockingCreate(allErrors, kind, object, options.isRestored);
     if (errors.length > 0) throw invalid(kind, object.metadata.name ?? "", errors);
     await validate(registry.admission, admission);
     if (attempt === 1) warnings.push(...metadataWarnings(object.metadata), ...(kind.warnings?.(object) ?? []));
 
     const key = objectKey(kind, namespace, object.metadata.name ?? "");
-    const plan = await allocator?.plan(object, undefined);
+    const allocation = await allocator?.plan(object, undefined);
     if (options.dryRun) {
       if (await registry.storage.get(key)) {
         if (generateName === "") throw alreadyExists(kind, object.metadata.name ?? "");
@@ -101,8 +101,8 @@ export async function createObject(
       expectedModRevision: 0,
       old: undefined,
       put: object,
-      compare: [...admission.storeComparisons, ...(plan?.compare ?? [])],
-      extraOperations: plan?.extraOperations ?? [],
+      compare: [...admission.storeComparisons, ...(allocation?.compare ?? [])],
+      extraOperations: allocation?.extraOperations ?? [],
     });
     // A successful put always returns an entry.
     if (outcome.isCommitted && outcome.entry) {

@@ -10,7 +10,7 @@ const configMap = (name: string, data: Record<string, string> = {}) => ({
 });
 
 describe("create", () => {
-  test("sets the identity fields and returns the stored object", async () => {
+  test("sets the UID, creationTimestamp and resourceVersion, and returns the stored object", async () => {
     const cluster = await TestCluster.started();
     const body = configMap("web", { a: "1" });
     const { code, object } = await cluster.send("create", "configmaps", {}, body);
@@ -77,9 +77,13 @@ describe("create", () => {
 
   test("rejects a body with a different namespace or with a resourceVersion", async () => {
     const cluster = await TestCluster.started();
-    const other = await rejectionOf(cluster.create("configmaps", { metadata: { name: "web", namespace: "other" } }));
-    expect(other.code).toBe(400);
-    expect(other.message).toBe("the namespace of the provided object does not match the namespace sent on the request");
+    const namespaceError = await rejectionOf(
+      cluster.create("configmaps", { metadata: { name: "web", namespace: "other" } }),
+    );
+    expect(namespaceError.code).toBe(400);
+    expect(namespaceError.message).toBe(
+      "the namespace of the provided object does not match the namespace sent on the request",
+    );
     const withResourceVersion = { metadata: { name: "web", resourceVersion: "5" } };
     const resourceVersionError = await rejectionOf(cluster.create("configmaps", withResourceVersion));
     expect([resourceVersionError.code, resourceVersionError.message]).toEqual([
@@ -93,7 +97,7 @@ describe("create", () => {
   test("drops the namespace from a cluster-scoped object", async () => {
     const cluster = await TestCluster.started();
     const priorityClass = (value: number) => ({ metadata: { name: "high", namespace: "shop" }, value });
-    const apply = {
+    const applyOptions = {
       patchType: "application/apply-patch+yaml",
       query: { fieldManager: "chart", force: "true" },
     } as const;
@@ -107,8 +111,8 @@ describe("create", () => {
       await cluster.create("priorityclasses", priorityClass(5)),
       await cluster.update("priorityclasses", "high", { ...priorityClass(5), description: "x" }),
       await cluster.patch("priorityclasses", "high", "application/merge-patch+json", priorityClass(5)),
-      (await cluster.send("patch", "priorityclasses", { name: "high", ...apply }, fullObject("high"))).object,
-      (await cluster.send("patch", "priorityclasses", { name: "low", ...apply }, fullObject("low"))).object,
+      (await cluster.send("patch", "priorityclasses", { name: "high", ...applyOptions }, fullObject("high"))).object,
+      (await cluster.send("patch", "priorityclasses", { name: "low", ...applyOptions }, fullObject("low"))).object,
     ];
     for (const object of responses) {
       expect(valueAt(object, "value")).toBe(5);
@@ -169,7 +173,7 @@ describe("a warning about a pod spec", () => {
     spec: { selector: { matchLabels: metadata.labels }, template: template(image) },
   });
   const job = (image: string) => ({ spec: { template: { spec: { ...podSpec(image), restartPolicy: "Never" } } } });
-  const kinds: Record<string, (image: string) => object> = {
+  const specBuildersByResource: Record<string, (image: string) => object> = {
     deployments: workload,
     replicasets: workload,
     statefulsets: workload,
@@ -181,7 +185,7 @@ describe("a warning about a pod spec", () => {
     jobs: (image) => ({ spec: { ...job("a").spec, suspend: image === "b" } }),
     pods: (image) => ({ spec: podSpec(image) }),
   };
-  for (const [plural, specWithImage] of Object.entries(kinds))
+  for (const [plural, specWithImage] of Object.entries(specBuildersByResource))
     test(`is returned for new ${plural}, ${plural === "pods" ? "and never again" : "and for a spec change, but not for a label change"}`, async () => {
       const cluster = await TestCluster.started();
       await cluster.create("serviceaccounts", { metadata: { name: "default" } });
@@ -252,7 +256,7 @@ describe("field validation", () => {
 });
 
 describe("update", () => {
-  test("changes the data and preserves the identity fields", async () => {
+  test("changes the data and preserves the UID", async () => {
     const cluster = await TestCluster.started();
     const old = await cluster.create("configmaps", configMap("web", { a: "1" }));
     const changed = await cluster.update("configmaps", "web", { ...configMap("web", { a: "2" }) });
@@ -564,7 +568,7 @@ describe("authorization", () => {
 
   test("an unknown resource is 404", async () => {
     const cluster = await TestCluster.started();
-    const request = cluster.request("get", "pods", { name: "x" });
+    const request = cluster.buildRequest("get", "pods", { name: "x" });
     const error = await rejectionOf(
       cluster.core.call({ ...request, resource: { group: "", version: "v1", plural: "pots" } }),
     );

@@ -54,7 +54,7 @@ export function parseDeleteOptions(body: unknown, query: Query): DeleteRequest {
   const options = bodyOptions(body);
   const dryRun = options.dryRun?.[0] ?? query.dryRun ?? "";
   const policy = options.propagationPolicy ?? query.propagationPolicy;
-  const requestedGrace = options.gracePeriodSeconds ?? numberOf(query.gracePeriodSeconds);
+  const requestedGrace = options.gracePeriodSeconds ?? parseGracePeriod(query.gracePeriodSeconds);
   const grace = requestedGrace === undefined ? undefined : Number(requestedGrace);
   const orphanDependents =
     options.orphanDependents ?? (query.orphanDependents ? isTrue(query.orphanDependents) : undefined);
@@ -96,7 +96,7 @@ function bodyOptions(body: unknown): DeleteOptions {
   }
 }
 
-function numberOf(text: string | undefined): number | undefined {
+function parseGracePeriod(text: string | undefined): number | undefined {
   if (text === undefined || text === "") return undefined;
   if (!/^-?\d+$/.test(text)) throw badRequest(`gracePeriodSeconds: ${JSON.stringify(text)} is not an integer`);
   return Number(text);
@@ -143,29 +143,29 @@ export async function deleteObject(
     const isRemoved = markedObject === undefined || completesDeletion(kind, markedObject);
     if (!isRemoved && equalJson(markedObject, old)) return { object: old, isRemoved: false };
     // Safe cast: the UID and the other server-assigned metadata were copied from the stored object.
-    const result = markedObject as StoredObject | undefined;
-    if (deleteRequest.dryRun) return { object: deepFreeze(result ?? old), isRemoved };
+    const terminatingObject = markedObject as StoredObject | undefined;
+    if (deleteRequest.dryRun) return { object: deepFreeze(terminatingObject ?? old), isRemoved };
 
-    const plan = await allocatorFor(registry, kind)?.plan(isRemoved ? undefined : markedObject, old);
-    const outcome = await commitObject(registry, kind, {
+    const allocation = await allocatorFor(registry, kind)?.plan(isRemoved ? undefined : markedObject, old);
+    const commitResult = await commitObject(registry, kind, {
       key,
       expectedModRevision: stored.modRevision,
       old,
       ...(isRemoved || markedObject === undefined ? {} : { put: markedObject }),
-      compare: [...admission.storeComparisons, ...(plan?.compare ?? [])],
-      extraOperations: plan?.extraOperations ?? [],
+      compare: [...admission.storeComparisons, ...(allocation?.compare ?? [])],
+      extraOperations: allocation?.extraOperations ?? [],
     });
-    if (outcome.isCommitted) {
-      if (outcome.entry) {
-        registry.leaseRenewals.recordPersisted(outcome.entry);
-        return { object: outcome.entry.object, isRemoved: false };
+    if (commitResult.isCommitted) {
+      if (commitResult.entry) {
+        registry.leaseRenewals.recordPersisted(commitResult.entry);
+        return { object: commitResult.entry.object, isRemoved: false };
       }
       registry.leaseRenewals.remove(key);
-      const last = result ?? old;
-      const metadata = { ...last.metadata, resourceVersion: String(outcome.revision) };
-      return { object: deepFreeze({ ...last, metadata }), isRemoved: true };
+      const lastState = terminatingObject ?? old;
+      const metadata = { ...lastState.metadata, resourceVersion: String(commitResult.revision) };
+      return { object: deepFreeze({ ...lastState, metadata }), isRemoved: true };
     }
-    stored = outcome.currentEntry;
+    stored = commitResult.currentEntry;
     if (attempt >= maxAttempts)
       throw conflict(kind, name, `the object was modified concurrently ${maxAttempts} times; please try again`);
   }

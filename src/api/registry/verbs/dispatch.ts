@@ -7,17 +7,23 @@ import type { CoreRequest, CoreResponse } from "../../core.ts";
 import { readComponentStatus } from "../component_status.ts";
 import { type ApiObject, copyJson, deepFreeze, draftOf, type StoredObject } from "../object.ts";
 import type { Registry, RequestScope } from "../registry.ts";
-import { isResourceUsage, readResourceUsage } from "../resource_usage.ts";
-import { withApproval, withCertificate } from "../subresources/certificate_status.ts";
+import { isMetricsKind, readResourceUsage } from "../resource_usage.ts";
+import { approvalUpdateFilter, csrStatusUpdateFilter } from "../subresources/certificate_status.ts";
 import { evictPod } from "../subresources/eviction.ts";
 import { bindPod, withEphemeralContainers, withResources } from "../subresources/pod.ts";
-import { applyScale, scaleConfiguration, scaleOf, scaleView, withStoredMetadata } from "../subresources/scale.ts";
+import {
+  applyScale,
+  scaleOf,
+  scaleView,
+  toParentApplyConfiguration,
+  withStoredMetadata,
+} from "../subresources/scale.ts";
 import { applyConfiguration } from "./apply.ts";
 import { createObject } from "./create.ts";
 import { type DeleteRequest, deleteObject, parseDeleteOptions } from "./delete.ts";
 import { checkBody } from "./incoming.ts";
 import { applyPatch, type Patch, patchedObject } from "./patch.ts";
-import { type WriteOptions, writeOptions } from "./query.ts";
+import { parseWriteOptions, type WriteOptions } from "./query.ts";
 import { getObject, listObjects, listWithStreaming } from "./read.ts";
 import { successStatus } from "./success.ts";
 import { copyPreconditions, type UpdateRequest, updateObject } from "./update.ts";
@@ -40,7 +46,7 @@ export function dispatch(registry: Registry, scope: RequestScope, request: CoreR
 
 function handleResource(registry: Registry, scope: RequestScope, request: CoreRequest): Promise<CoreResponse> {
   const { kind } = scope;
-  const call: Call = {
+  const call: CallContext = {
     registry,
     scope,
     request,
@@ -52,11 +58,11 @@ function handleResource(registry: Registry, scope: RequestScope, request: CoreRe
   return handleMainResource(call);
 }
 
-async function procedureResponse(procedure: Promise<object>): Promise<CoreResponse> {
-  return { code: 201, object: await procedure, warnings: [] };
+async function procedureResponse(pendingResult: Promise<object>): Promise<CoreResponse> {
+  return { code: 201, object: await pendingResult, warnings: [] };
 }
 
-interface Call {
+interface CallContext {
   readonly registry: Registry;
   readonly scope: RequestScope;
   readonly request: CoreRequest;
@@ -64,12 +70,12 @@ interface Call {
   readonly warnings: string[];
 }
 
-async function handleMainResource(call: Call): Promise<CoreResponse> {
+async function handleMainResource(call: CallContext): Promise<CoreResponse> {
   const { registry, scope, request, name, warnings } = call;
   const { kind } = scope;
   if (kind.group === "" && kind.plural === "componentstatuses")
     return respond(call, await readComponentStatus(registry, scope, request.name));
-  if (isResourceUsage(kind)) return respond(call, await readResourceUsage(registry, scope, request));
+  if (isMetricsKind(kind)) return respond(call, await readResourceUsage(registry, scope, request));
   switch (request.verb) {
     case "get":
       return respond(call, await getObject(registry, scope, name, request.query));
@@ -79,10 +85,11 @@ async function handleMainResource(call: Call): Promise<CoreResponse> {
       return { ...respond(call, list), ...(remainingPages ? { remainingPages } : {}) };
     }
     case "create": {
-      if (kind.group === "" && kind.plural === "bindings") return bindPod(registry, podsOf(registry, scope), request);
+      if (kind.group === "" && kind.plural === "bindings")
+        return bindPod(registry, podScopeOf(registry, scope), request);
       if (kind.namespaced && scope.namespace === undefined)
         throw badRequest("an empty namespace may not be set during creation");
-      const options = writeOptions(request.query, "CreateOptions", request.userAgent);
+      const options = parseWriteOptions(request.query, "CreateOptions", request.userAgent);
       const body = bodyOf(call, options);
       return respond(call, await createObject(registry, scope, body, options, warnings), 201);
     }
@@ -101,15 +108,17 @@ async function handleMainResource(call: Call): Promise<CoreResponse> {
   }
 }
 
-function handleSubresource(call: Call, subresource: string): Promise<CoreResponse> {
+function handleSubresource(call: CallContext, subresource: string): Promise<CoreResponse> {
   const { registry, scope, request } = call;
   const { kind } = scope;
   const { verb } = request;
   const subresourceKey = `${kind.plural}.${kind.group}/${subresource}`;
   const csrResource = "certificatesigningrequests.certificates.k8s.io";
   const now = rfc3339(registry.clock.now());
-  if (subresourceKey === `${csrResource}/approval`) return handlePartialUpdate(call, "status", withApproval(now));
-  if (subresourceKey === `${csrResource}/status`) return handlePartialUpdate(call, "status", withCertificate(now));
+  if (subresourceKey === `${csrResource}/approval`)
+    return handlePartialUpdate(call, "status", approvalUpdateFilter(now));
+  if (subresourceKey === `${csrResource}/status`)
+    return handlePartialUpdate(call, "status", csrStatusUpdateFilter(now));
   if (subresource === "status" && kind.status) return handlePartialUpdate(call, "status", (_, desired) => desired);
   if (subresource === "scale" && kind.scale) return handleScale(call, kind.scale);
   if (subresourceKey === "pods./ephemeralcontainers") return handlePartialUpdate(call, "main", withEphemeralContainers);
@@ -127,15 +136,15 @@ function handleSubresource(call: Call, subresource: string): Promise<CoreRespons
  * (everything except the status) or "exact" (the result of `discardDisallowedChanges`, stored without validation).
  */
 async function handlePartialUpdate(
-  call: Call,
+  call: CallContext,
   part: UpdateRequest["part"],
-  restrict: (old: StoredObject, desired: ApiObject) => ApiObject,
+  discardDisallowedChanges: (old: StoredObject, desired: ApiObject) => ApiObject,
 ): Promise<CoreResponse> {
   const { registry, scope, request, name } = call;
   if (request.verb === "get") return respond(call, await getObject(registry, scope, name, request.query));
   if (request.verb !== "update" && request.verb !== "patch") throw methodNotAllowed();
-  if (part !== "exact" && isApply(request)) return apply(call, part, restrict);
-  return respond(call, await updateOrPatch(call, part, restrict));
+  if (part !== "exact" && isApply(request)) return apply(call, part, discardDisallowedChanges);
+  return respond(call, await updateOrPatch(call, part, discardDisallowedChanges));
 }
 
 function isApply({ verb, patchType }: CoreRequest): boolean {
@@ -143,52 +152,55 @@ function isApply({ verb, patchType }: CoreRequest): boolean {
 }
 
 async function apply(
-  call: Call,
+  call: CallContext,
   part: "main" | "status",
-  restrict?: (old: StoredObject, desired: ApiObject) => ApiObject,
+  discardDisallowedChanges?: (old: StoredObject, desired: ApiObject) => ApiObject,
 ): Promise<CoreResponse> {
   const { registry, scope, request, warnings } = call;
-  const { object, created } = await applyConfiguration(registry, scope, request, warnings, { part, restrict });
+  const { object, created } = await applyConfiguration(registry, scope, request, warnings, {
+    part,
+    discardDisallowedChanges,
+  });
   return respond(call, object, created ? 201 : 200);
 }
 
 async function updateOrPatch(
-  call: Call,
+  call: CallContext,
   part: UpdateRequest["part"],
-  restrict: (old: StoredObject, desired: ApiObject) => ApiObject = (_, desired) => desired,
+  discardDisallowedChanges: (old: StoredObject, desired: ApiObject) => ApiObject = (_, desired) => desired,
 ): Promise<StoredObject> {
   const { registry, scope, request, name, warnings } = call;
-  const options = writeOptions(request.query, optionsKind(request), request.userAgent);
+  const options = parseWriteOptions(request.query, optionsKind(request), request.userAgent);
   const { subresource } = request;
   const manager = { name: options.fieldManager, subresource };
   const common = { name, subresource, dryRun: options.dryRun, options, part, manager, warnings };
   let desiredFrom: UpdateRequest["desiredFrom"];
   if (request.verb === "patch") {
     const patch = patchOf(request, options);
-    desiredFrom = (old) => restrict(old, patchedObject(scope.kind, old, patch, warnings));
+    desiredFrom = (old) => discardDisallowedChanges(old, patchedObject(scope.kind, old, patch, warnings));
   } else {
     const body = bodyOf(call, options);
     // Copy the body for each attempt, because the update mutates it.
-    desiredFrom = (old) => restrict(old, copyJson(body));
+    desiredFrom = (old) => discardDisallowedChanges(old, copyJson(body));
   }
   return (await updateObject(registry, scope, { ...common, desiredFrom })).object;
 }
 
-async function handleScale(call: Call, access: NonNullable<AnyKind["scale"]>): Promise<CoreResponse> {
+async function handleScale(call: CallContext, scaleAccessor: NonNullable<AnyKind["scale"]>): Promise<CoreResponse> {
   const { registry, scope, request, name, warnings } = call;
   if (request.verb === "get")
-    return respond(call, scaleOf(access, await getObject(registry, scope, name, request.query)));
+    return respond(call, scaleOf(scaleAccessor, await getObject(registry, scope, name, request.query)));
   if (request.verb !== "update" && request.verb !== "patch") throw methodNotAllowed();
   if (isApply(request)) {
-    const body = scaleConfiguration(scope.kind, access, request.body);
+    const body = toParentApplyConfiguration(scope.kind, scaleAccessor, request.body);
     const { object } = await applyConfiguration(registry, scope, { ...request, body }, warnings, {
       part: "main",
-      restrict: withStoredMetadata,
-      view: scaleView(access),
+      discardDisallowedChanges: withStoredMetadata,
+      view: scaleView(scaleAccessor),
     });
-    return respond(call, scaleOf(access, object));
+    return respond(call, scaleOf(scaleAccessor, object));
   }
-  const options = writeOptions(request.query, optionsKind(request), request.userAgent);
+  const options = parseWriteOptions(request.query, optionsKind(request), request.userAgent);
   const patch = patchOf(request, options);
   const { object } = await updateObject(registry, scope, {
     name,
@@ -197,34 +209,34 @@ async function handleScale(call: Call, access: NonNullable<AnyKind["scale"]>): P
     options,
     part: "main",
     manager: { name: options.fieldManager, subresource: "scale" },
-    view: scaleView(access),
+    view: scaleView(scaleAccessor),
     warnings,
     desiredFrom: (old) => {
-      if (request.verb === "update") return applyScale(access, old, request.body);
-      const draft = applyScale(access, old, applyPatch(Scale, copyJson(scaleOf(access, old)), patch));
+      if (request.verb === "update") return applyScale(scaleAccessor, old, request.body);
+      const draft = applyScale(scaleAccessor, old, applyPatch(Scale, copyJson(scaleOf(scaleAccessor, old)), patch));
       if (draft.metadata.resourceVersion === old.metadata.resourceVersion) delete draft.metadata.resourceVersion;
       return draft;
     },
   });
-  return respond(call, scaleOf(access, object));
+  return respond(call, scaleOf(scaleAccessor, object));
 }
 
-function deleteRequestOf({ scope, request, warnings }: Call): DeleteRequest {
+function deleteRequestOf({ scope, request, warnings }: CallContext): DeleteRequest {
   const deleteRequest = parseDeleteOptions(request.body, request.query);
   const { orphanByDefaultWarning: orphanWarning } = scope.kind;
   if (orphanWarning && deleteRequest.propagationPolicy === undefined) warnings.push(orphanWarning);
   return deleteRequest;
 }
 
-async function deleteCollection(call: Call): Promise<unknown> {
+async function deleteCollection(call: CallContext): Promise<unknown> {
   const { registry, scope, request } = call;
   const deleteRequest = deleteRequestOf(call);
   const list = await listObjects(registry, scope, request.query);
   const items: StoredObject[] = [];
   for (const { metadata } of list.items) {
-    const itemSubject = { ...scope, namespace: scope.kind.namespaced ? metadata.namespace : undefined };
+    const itemScope = { ...scope, namespace: scope.kind.namespaced ? metadata.namespace : undefined };
     try {
-      items.push((await deleteObject(registry, itemSubject, metadata.name, deleteRequest)).object);
+      items.push((await deleteObject(registry, itemScope, metadata.name, deleteRequest)).object);
     } catch (error) {
       // Another request deleted the object first.
       if (!isNotFound(error)) throw error;
@@ -233,12 +245,12 @@ async function deleteCollection(call: Call): Promise<unknown> {
   return deepFreeze({ ...list, items });
 }
 
-function respond(call: Call, object: unknown, code = 200): CoreResponse {
+function respond(call: CallContext, object: unknown, code = 200): CoreResponse {
   // Deduplicate the warnings, because a patch that is retried after a conflict adds them again.
   return { code, object, warnings: [...new Set(call.warnings)] };
 }
 
-function bodyOf({ scope, request, warnings }: Call, { fieldValidation }: WriteOptions): ApiObject {
+function bodyOf({ scope, request, warnings }: CallContext, { fieldValidation }: WriteOptions): ApiObject {
   return checkBody(scope.kind, request.body, fieldValidation, request.decodeProblems ?? [], warnings);
 }
 
@@ -263,7 +275,7 @@ function withFinalizers(old: StoredObject, desired: ApiObject): ApiObject {
   return draft;
 }
 
-function podsOf(registry: Registry, scope: RequestScope): RequestScope {
+function podScopeOf(registry: Registry, scope: RequestScope): RequestScope {
   const kind = registry.kinds.byResource("", "v1", "pods");
   if (kind === undefined) throw unknownResource();
   return { ...scope, kind };

@@ -21,7 +21,7 @@ export function conflictsNotInLastApplied(
   live: Readonly<Fields>,
   conflicts: readonly ManagerEntry[],
 ): readonly ManagerEntry[] {
-  const config = configurationIn(live);
+  const config = lastAppliedConfigOf(live);
   if (config === undefined || config.apiVersion !== kind.apiVersion) return conflicts;
   const { changed, removed } = changesOf(kind.schema, config, live);
   const kubectlFields = difference(difference(fieldsOf(kind.schema, config), changed), removed);
@@ -30,7 +30,7 @@ export function conflictsNotInLastApplied(
     .filter(({ set }) => !isEmptySet(set));
 }
 
-function configurationIn({ metadata }: Readonly<Fields>): Fields | undefined {
+function lastAppliedConfigOf({ metadata }: Readonly<Fields>): Fields | undefined {
   const annotations = isRecord(metadata) ? metadata.annotations : undefined;
   const text = isRecord(annotations) ? annotations[lastAppliedAnnotation] : undefined;
   if (typeof text !== "string" || text === "") return undefined;

@@ -10,7 +10,7 @@ import { keyBytes, objectKey } from "../storage/keys.ts";
 import { encodeStored } from "../storage/stored_value.ts";
 
 /** The number of stored objects. It exceeds the size of the decoded-object cache. */
-const count = 20_100;
+const objectCount = 20_100;
 const nameOf = (number: number) => `c-${String(number).padStart(5, "0")}`;
 let store: Store;
 beforeAll(async () => {
@@ -22,8 +22,8 @@ beforeAll(async () => {
     directory: "/data",
     compaction: "off",
   });
-  for (let from = 0; from < count; from += 2000) {
-    const success = Array.from({ length: Math.min(2000, count - from) }, (_, at) => {
+  for (let from = 0; from < objectCount; from += 2000) {
+    const puts = Array.from({ length: Math.min(2000, objectCount - from) }, (_, at) => {
       const metadata = {
         name: nameOf(from + at),
         namespace: "default",
@@ -33,13 +33,13 @@ beforeAll(async () => {
       const value = encodeStored({ apiVersion: "v1", kind: "ConfigMap", metadata });
       return { type: "put", key: keyBytes(objectKey(configMapKind, "default", metadata.name)), value } as const;
     });
-    await store.txn({ compare: [], success, failure: [] });
+    await store.txn({ compare: [], success: puts, failure: [] });
   }
 });
 
 /** A clock that advances each time it is read, so that all work appears slow. */
 class BusyClock extends ManualClock {
-  pauses = 0;
+  yieldCount = 0;
   /** The number of callbacks that will resume in the same event loop tick. */
   waiting = 0;
   maxWaiting = 0;
@@ -49,7 +49,7 @@ class BusyClock extends ManualClock {
   }
   override schedule(delayMs: number, callback: () => void) {
     if (delayMs === 0) {
-      this.pauses++;
+      this.yieldCount++;
       this.maxWaiting = Math.max(this.maxWaiting, ++this.waiting);
       queueMicrotask(() => {
         this.waiting--;
@@ -62,12 +62,12 @@ class BusyClock extends ManualClock {
 
 test("a very long list is paged at one revision, despite concurrent deletions and compaction", async () => {
   const cluster = new TestCluster({ store });
-  const list = { ...cluster.request("list", "configmaps"), allowsStreaming: true };
-  const { object, remainingPages } = await cluster.core.call(list);
+  const listRequest = { ...cluster.buildRequest("list", "configmaps"), allowsStreaming: true };
+  const { object, remainingPages } = await cluster.core.call(listRequest);
   const { core } = cluster;
-  const selected = await core.call({ ...list, query: { labelSelector: "n=1999" } });
+  const filteredResponse = await core.call({ ...listRequest, query: { labelSelector: "n=1999" } });
 
-  for (const name of [nameOf(0), nameOf(count - 1)]) await cluster.delete("configmaps", name);
+  for (const name of [nameOf(0), nameOf(objectCount - 1)]) await cluster.delete("configmaps", name);
   await store.compact(store.status().revision);
   const names: unknown[] = [];
   const collectNames = (items: unknown) => {
@@ -77,22 +77,22 @@ test("a very long list is paged at one revision, despite concurrent deletions an
   collectNames(valueAt(object, "items"));
   expect(names.length).toBeLessThan(1000);
   for await (const page of remainingPages ?? []) collectNames(page);
-  expect(names).toEqual(Array.from({ length: count }, (_, number) => nameOf(number)));
+  expect(names).toEqual(Array.from({ length: objectCount }, (_, number) => nameOf(number)));
 
   names.length = 0;
-  collectNames(valueAt(selected.object, "items"));
-  for await (const page of selected.remainingPages ?? []) collectNames(page);
+  collectNames(valueAt(filteredResponse.object, "items"));
+  for await (const page of filteredResponse.remainingPages ?? []) collectNames(page);
   expect(names).toEqual(Array.from({ length: 10 }, (_, at) => nameOf(at * 2000 + 1999)));
-  expect(await cluster.list("configmaps")).toHaveLength(count - 2);
+  expect(await cluster.list("configmaps")).toHaveLength(objectCount - 2);
 });
 
 test("a very long list yields to the event loop and does not evict cached objects", async () => {
   const clock = new BusyClock();
   const cluster = new TestCluster({ store, clock });
   const cached = await cluster.get("configmaps", nameOf(7));
-  clock.pauses = 0;
+  clock.yieldCount = 0;
   await cluster.list("configmaps");
-  expect(clock.pauses).toBeGreaterThan(20);
+  expect(clock.yieldCount).toBeGreaterThan(20);
   expect(await cluster.get("configmaps", nameOf(7))).toBe(cached);
 });
 
@@ -100,6 +100,6 @@ test("concurrent long lists resume one at a time after yielding", async () => {
   const clock = new BusyClock();
   const cluster = new TestCluster({ store, clock });
   await Promise.all(Array.from({ length: 5 }, () => cluster.list("configmaps")));
-  expect(clock.pauses).toBeGreaterThan(100);
+  expect(clock.yieldCount).toBeGreaterThan(100);
   expect(clock.maxWaiting).toBe(1);
 });

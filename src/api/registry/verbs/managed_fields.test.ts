@@ -6,7 +6,7 @@ const mergePatch = "application/merge-patch+json";
 const configMap = (data: Record<string, string>) => ({ metadata: { name: "web" }, data });
 
 /** Maps "MANAGER OPERATION[/SUBRESOURCE]" to the fields that the manager owns. */
-function owners(object: Fields): Record<string, unknown> {
+function fieldsByManager(object: Fields): Record<string, unknown> {
   const entries = valueAt(object, "metadata.managedFields");
   const found: Record<string, unknown> = {};
   for (const entry of Array.isArray(entries) ? entries : [])
@@ -76,18 +76,20 @@ describe("metadata.managedFields", () => {
     ]);
   });
 
-  test("list a struct field itself only if it is a pointer in Kubernetes' Go types", async () => {
+  test("have a '.' entry for a struct only if the struct is a pointer in Kubernetes' Go types", async () => {
     const cluster = await TestCluster.started();
     const pod = { metadata: { labels: { app: "web" } }, spec: { containers: [{ name: "nginx", image: "nginx" }] } };
     const controller = { metadata: { name: "web" }, spec: { selector: { app: "web" }, template: pod } };
     const asKubectl = { userAgent: "kubectl-create" };
     const template = { "f:template": { ".": {}, "f:metadata": { ".": {} }, "f:spec": { ".": {} } } };
-    expect(owners(await cluster.create("replicationcontrollers", controller, asKubectl))).toMatchObject({
+    expect(fieldsByManager(await cluster.create("replicationcontrollers", controller, asKubectl))).toMatchObject({
       "kubectl-create Update": { "f:spec": template },
     });
     const resources = { requests: { storage: "1Gi" } };
     const claim = { metadata: { name: "web" }, spec: { accessModes: ["ReadWriteOnce"], resources } };
-    const owned = owners(await cluster.create("persistentvolumeclaims", claim, asKubectl))["kubectl-create Update"];
+    const owned = fieldsByManager(await cluster.create("persistentvolumeclaims", claim, asKubectl))[
+      "kubectl-create Update"
+    ];
     expect((owned as Fields)["f:spec"]).toEqual({
       "f:accessModes": {},
       "f:resources": { "f:requests": { ".": {}, "f:storage": {} } },
@@ -107,7 +109,7 @@ describe("metadata.managedFields", () => {
     const status = { status: { replicas: 3, conditions: [{ type: "Available", status: "True" }] } };
     const options = { subresource: "status", query: { fieldManager: "controller" } };
     const object = await cluster.patch("deployments", "web", mergePatch, status, options);
-    const found = owners(object);
+    const found = fieldsByManager(object);
     expect(Object.keys(found).sort()).toEqual([
       "controller Update/status",
       "hpa Update/scale",
@@ -127,7 +129,9 @@ describe("metadata.managedFields", () => {
     const cluster = await TestCluster.started();
     await cluster.create("configmaps", configMap({ a: "1" }), { userAgent: "one" });
     await cluster.update("configmaps", "web", configMap({ a: "1", b: "1" }), { userAgent: "two" });
-    expect(owners(await cluster.update("configmaps", "web", configMap({ a: "1" }), { userAgent: "three" }))).toEqual({
+    expect(
+      fieldsByManager(await cluster.update("configmaps", "web", configMap({ a: "1" }), { userAgent: "three" })),
+    ).toEqual({
       "one Update": { "f:data": { ".": {}, "f:a": {} } },
     });
   });
@@ -144,7 +148,7 @@ describe("metadata.managedFields", () => {
     );
   });
 
-  test("hold at most ten updaters, and merge the oldest into ancient-changes", async () => {
+  test("have at most ten Update entries, and merge the oldest entries into 'ancient-changes'", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("configmaps", configMap({ k0: "" }), { userAgent: "m0" });
     const data: Record<string, string> = { k0: "" };
@@ -153,7 +157,7 @@ describe("metadata.managedFields", () => {
       data[`k${at}`] = "";
       await cluster.update("configmaps", "web", configMap({ ...data }), { userAgent: `m${at}` });
     }
-    const found = owners(await cluster.get("configmaps", "web"));
+    const found = fieldsByManager(await cluster.get("configmaps", "web"));
     expect(Object.keys(found)).toHaveLength(10);
     expect(found["ancient-changes Update"]).toEqual({
       "f:data": { ".": {}, "f:k0": {}, "f:k1": {}, "f:k2": {}, "f:k3": {} },
@@ -167,28 +171,32 @@ describe("metadata.managedFields", () => {
       await cluster.create("configmaps", configMap({ a: "1" }));
       const reset = await cluster.patch("configmaps", "web", mergePatch, { metadata: { managedFields } });
       expect(valueAt(reset, "metadata.managedFields")).toBeUndefined();
-      expect(owners(await cluster.patch("configmaps", "web", mergePatch, { data: { b: "1" } }))).toEqual({});
+      expect(fieldsByManager(await cluster.patch("configmaps", "web", mergePatch, { data: { b: "1" } }))).toEqual({});
       const config = { apiVersion: "v1", kind: "ConfigMap", data: { a: "1" } };
       const options = { query: { fieldManager: "kubectl" } };
-      expect(owners(await cluster.patch("configmaps", "web", "application/apply-patch+yaml", config, options))).toEqual(
-        {
-          "before-first-apply Update": { "f:data": { ".": {}, "f:a": {}, "f:b": {} } },
-          "kubectl Apply": { "f:data": { "f:a": {} } },
-        },
-      );
+      expect(
+        fieldsByManager(await cluster.patch("configmaps", "web", "application/apply-patch+yaml", config, options)),
+      ).toEqual({
+        "before-first-apply Update": { "f:data": { ".": {}, "f:a": {}, "f:b": {} } },
+        "kubectl Apply": { "f:data": { "f:a": {} } },
+      });
     },
   );
 
-  test("can be edited by a client, but omitted or invalid entries leave them unchanged", async () => {
+  test("can be edited by a client, but stay unchanged if the client omits them or sends invalid entries", async () => {
     const cluster = await TestCluster.started();
     const created = await cluster.create("configmaps", configMap({ a: "1" }), { userAgent: "one" });
-    expect(owners(await cluster.update("configmaps", "web", configMap({ a: "1" })))).toEqual(owners(created));
+    expect(fieldsByManager(await cluster.update("configmaps", "web", configMap({ a: "1" })))).toEqual(
+      fieldsByManager(created),
+    );
     const path = "/metadata/managedFields/0/manager";
-    const renamed = [{ op: "replace", path, value: "two" }];
-    const object = await cluster.patch("configmaps", "web", "application/json-patch+json", renamed);
-    expect(owners(object)).toEqual({ "two Update": { "f:data": { ".": {}, "f:a": {} } } });
+    const renamePatch = [{ op: "replace", path, value: "two" }];
+    const object = await cluster.patch("configmaps", "web", "application/json-patch+json", renamePatch);
+    expect(fieldsByManager(object)).toEqual({ "two Update": { "f:data": { ".": {}, "f:a": {} } } });
     const garbled = { managedFields: [{ manager: "x", operation: "Update", apiVersion: "v1", fieldsType: "other" }] };
-    expect(owners(await cluster.patch("configmaps", "web", mergePatch, { metadata: garbled }))).toEqual(owners(object));
+    expect(fieldsByManager(await cluster.patch("configmaps", "web", mergePatch, { metadata: garbled }))).toEqual(
+      fieldsByManager(object),
+    );
   });
 
   test("cannot be overridden with force=true in a non-apply patch", async () => {
@@ -212,6 +220,6 @@ describe("metadata.managedFields", () => {
       { name: "web", subresource: "binding", userAgent: "scheduler" },
       { target: { name: "n1" } },
     );
-    expect(Object.keys(owners(await cluster.get("pods", "web")))).toEqual(["me Update"]);
+    expect(Object.keys(fieldsByManager(await cluster.get("pods", "web")))).toEqual(["me Update"]);
   });
 });

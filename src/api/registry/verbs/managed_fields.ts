@@ -9,9 +9,9 @@ import {
   type Manager,
   type ManagerEntry,
   ownableChanges,
-  readEntries,
+  parseManagedFields,
+  toManagedFields,
   type Versions,
-  writeEntries,
 } from "../../fields/managers.ts";
 import { zeroObject } from "../../fields/zero_object.ts";
 import { type ApiObject, equalJson, type Fields, type StoredObject } from "../object.ts";
@@ -25,7 +25,7 @@ export interface FieldManager {
   readonly subresource: string | undefined;
 }
 
-type Entries = ApiObject["metadata"]["managedFields"];
+type ManagedFields = ApiObject["metadata"]["managedFields"];
 
 export const statusField: FieldSet = setOf("f:status");
 
@@ -42,16 +42,21 @@ function updaterOf(kind: AnyKind, { name, subresource }: FieldManager): Manager 
 }
 
 /** The managedFields of a new object. The creator owns all fields, including defaults. */
-export function managedFieldsOfNew(kind: AnyKind, object: ApiObject, writer: FieldManager, nowMs: number): Entries {
+export function initialManagedFields(
+  kind: AnyKind,
+  object: ApiObject,
+  writer: FieldManager,
+  nowMs: number,
+): ManagedFields {
   const ignored = kind.status ? statusField : emptySet;
-  return writeEntries(ownedByCreator(kind, object, updaterOf(kind, writer), ignored, rfc3339(nowMs)));
+  return toManagedFields(creatorEntries(kind, object, updaterOf(kind, writer), ignored, rfc3339(nowMs)));
 }
 
 /**
  * Returns entries in which `writer` owns all fields of the object, except for the `ignored` fields and their
  * descendants.
  */
-export function ownedByCreator(
+export function creatorEntries(
   kind: AnyKind,
   object: Readonly<Fields>,
   writer: Manager,
@@ -74,14 +79,18 @@ export function ownedByCreator(
 export async function managedFieldsAfterUpdate(
   registry: Registry,
   kind: AnyKind,
-  { old, desired, requested }: { readonly old: StoredObject; readonly desired: ApiObject; readonly requested: Entries },
+  {
+    old,
+    desired,
+    requested,
+  }: { readonly old: StoredObject; readonly desired: ApiObject; readonly requested: ManagedFields },
   writer: FieldManager,
-): Promise<Entries> {
-  const storedEntries = entriesOf(old);
+): Promise<ManagedFields> {
+  const storedEntries = managedFieldsOf(old);
   const isEdited = requested !== undefined && writer.subresource === undefined && !equalJson(requested, storedEntries);
   if (isEdited && isReset(requested)) return undefined;
-  const sentEntries = isEdited ? (readEntries(requested) ?? []) : [];
-  const entries = sentEntries.length > 0 ? sentEntries : (readEntries(storedEntries) ?? []);
+  const sentEntries = isEdited ? (parseManagedFields(requested) ?? []) : [];
+  const entries = sentEntries.length > 0 ? sentEntries : (parseManagedFields(storedEntries) ?? []);
   if (entries.length === 0) return undefined;
 
   const manager = updaterOf(kind, writer);
@@ -93,10 +102,10 @@ export async function managedFieldsAfterUpdate(
     isStatus ? { metadata: { ...object.metadata, ...unownedFields }, status: object.status } : object;
   const changes = ownableChanges(changesOf(kind.schema, comparedPart(old), comparedPart(desired)));
   if (isEmptySet(changes.changed) && isEmptySet(changes.removed))
-    return isEdited ? writeEntries(entries) : storedEntries;
+    return isEdited ? toManagedFields(entries) : storedEntries;
   const requestChanges = [kind.apiVersion, changes] as const;
   const allChanges = await changesByVersion(versionsOf(registry, kind), old, desired, requestChanges, entries);
-  return writeEntries(entriesAfterUpdate(entries, allChanges, manager, rfc3339(registry.clock.now())));
+  return toManagedFields(entriesAfterUpdate(entries, allChanges, manager, rfc3339(registry.clock.now())));
 }
 
 function isReset(entries: readonly ManagedFieldsEntry[]): boolean {
@@ -104,15 +113,15 @@ function isReset(entries: readonly ManagedFieldsEntry[]): boolean {
   return first === undefined || (entries.length === 1 && Object.keys(first).length === 0);
 }
 
-export function entriesOf(object: StoredObject): Entries {
+export function managedFieldsOf(object: StoredObject): ManagedFields {
   // The cast drops `readonly`. The entries are still shared with the stored object and must not be modified.
-  return object.metadata.managedFields as Entries;
+  return object.metadata.managedFields as ManagedFields;
 }
 
 /** Whether the update is a no-op. New timestamps in managedFields do not count as a change. */
 export function isUnchanged(desired: ApiObject, old: StoredObject): boolean {
   const newEntries = desired.metadata.managedFields;
-  const oldEntries = entriesOf(old);
+  const oldEntries = managedFieldsOf(old);
   if (newEntries !== oldEntries && !equalJson(newEntries?.map(withoutTime), oldEntries?.map(withoutTime))) return false;
   return equalJson({ ...desired, metadata: { ...desired.metadata, managedFields: oldEntries } }, old);
 }

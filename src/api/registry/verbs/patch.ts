@@ -52,9 +52,9 @@ export function applyPatch(schema: Message, document: unknown, { type, body }: P
       case "application/json-patch+json":
         return jsonPatch(document, body);
       case "application/merge-patch+json":
-        return mergePatch(document, objectPatch(body));
+        return mergePatch(document, requireObjectBody(body));
       case "application/strategic-merge-patch+json":
-        return strategicMerge(schema, document, objectPatch(body));
+        return strategicMerge(schema, document, requireObjectBody(body));
       default:
         throw unknownPatchType();
     }
@@ -71,7 +71,7 @@ export function applyPatch(schema: Message, document: unknown, { type, body }: P
   }
 }
 
-function objectPatch(body: unknown): Fields {
+function requireObjectBody(body: unknown): Fields {
   // `true` marks the patch as malformed, which results in a 400.
   if (!isRecord(body)) throw new PatchError("the patch must be a JSON object", true);
   return body;
@@ -82,13 +82,13 @@ function objectPatch(body: unknown): Fields {
  * patches.
  */
 function unknownPatchType(acceptsStrategicMerge = true): StatusError {
-  const merges = [
+  const mergePatchTypes = [
     "application/merge-patch+json",
     ...(acceptsStrategicMerge ? ["application/strategic-merge-patch+json"] : []),
   ];
   return new StatusError(
     415,
     "UnsupportedMediaType",
-    `the body of the request was in an unknown format - accepted media types include: ${["application/json-patch+json", ...merges, "application/apply-patch+yaml"].join(", ")}`,
+    `the body of the request was in an unknown format - accepted media types include: ${["application/json-patch+json", ...mergePatchTypes, "application/apply-patch+yaml"].join(", ")}`,
   );
 }

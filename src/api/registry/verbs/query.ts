@@ -35,7 +35,7 @@ export interface WriteOptions {
  * Parses the query of a write request. `optionsKind` is CreateOptions, UpdateOptions or PatchOptions. It appears in
  * error messages, as in Kubernetes.
  */
-export function writeOptions(query: Query, optionsKind: string, userAgent: string | undefined): WriteOptions {
+export function parseWriteOptions(query: Query, optionsKind: string, userAgent: string | undefined): WriteOptions {
   const errors: FieldError[] = [];
   const dryRun = query.dryRun ?? "";
   if (dryRun !== "" && dryRun !== "All") errors.push(notSupportedValue("dryRun", dryRun, ["All"]));

@@ -117,9 +117,13 @@ async function listAt(
   const limit = integerOf(query, "limit") ?? 0;
   if (limit < 0) throw badRequest(`limit: ${limit} is negative`);
   const prefix = collectionPrefix(kind, namespace);
-  const listOf = (items: readonly StoredObject[], revision: number, more: Partial<ObjectList["metadata"]> = {}) => {
+  const listOf = (
+    items: readonly StoredObject[],
+    revision: number,
+    pagination: Partial<ObjectList["metadata"]> = {},
+  ) => {
     if (cursor.minRevision > revision) throw resourceVersionTooLarge(cursor.minRevision, revision);
-    const metadata = { resourceVersion: String(revision), ...more };
+    const metadata = { resourceVersion: String(revision), ...pagination };
     return { kind: listKindOf(kind), apiVersion: kind.apiVersion, metadata, items };
   };
 
@@ -131,8 +135,8 @@ async function listAt(
   }
 
   if (limit > 0) {
-    const { items, revision, ...more } = await listWithLimit(registry, scope, selection, cursor, limit);
-    return { list: listOf(items, revision, more) };
+    const { items, revision, ...pagination } = await listWithLimit(registry, scope, selection, cursor, limit);
+    return { list: listOf(items, revision, pagination) };
   }
 
   const { indexedTerm } = cursor.revision === 0 && cursor.start === "" ? selection : {};
@@ -174,7 +178,7 @@ async function listWithLimit(
     const size = selection.matchesEverything ? limit : Math.max(limit, minReadSize);
     const page = await registry.storage.list(prefix, { from, revision, limit: size, serializable: cursor.allowsStale });
     revision = page.revision;
-    const examinedCount = collect(await servedObjects(registry, kind, page.entries), selection, items, limit);
+    const examinedCount = appendMatching(await servedObjects(registry, kind, page.entries), selection, items, limit);
     const last = page.entries[examinedCount - 1];
     if (last) from = `${last.key}\0`;
     if (!page.more && examinedCount === page.entries.length) return { items, revision };
@@ -210,7 +214,12 @@ async function servedObjects(
 }
 
 /** Appends matching objects to `items`, up to `limit`. Returns the number of objects examined. */
-function collect(objects: readonly StoredObject[], selection: Selection, items: StoredObject[], limit: number): number {
+function appendMatching(
+  objects: readonly StoredObject[],
+  selection: Selection,
+  items: StoredObject[],
+  limit: number,
+): number {
   let examinedCount = 0;
   for (const object of objects) {
     if (items.length >= limit) break;

@@ -1,7 +1,7 @@
 import type { AnyKind } from "../../../kinds/kind.ts";
-import { errorsOfUpdate } from "../../../kinds/machinery/ratchet.ts";
+import { errorsBlockingUpdate } from "../../../kinds/machinery/ratchet.ts";
 import { metadataWarnings, validateMetadataUpdate } from "../../../kinds/meta/metadata_validation.ts";
-import { badRequest, conflict, fieldErrors, invalid, notFound } from "../../../kinds/meta/status_error.ts";
+import { badRequest, conflict, invalid, notFound, validateWithErrorLimit } from "../../../kinds/meta/status_error.ts";
 import { isRecord } from "../../../lib/record.ts";
 import {
   type AdmissionRequest,
@@ -17,7 +17,7 @@ import type { Entry } from "../storage/object_storage.ts";
 import { copyMetadata, statusMetadataRule, writableMetadata } from "../subresources/status_metadata.ts";
 import { commitObject, findObject } from "./commit.ts";
 import { ensureSpecAndStatus, resolveNamespace } from "./incoming.ts";
-import { entriesOf, type FieldManager, isUnchanged, managedFieldsAfterUpdate } from "./managed_fields.ts";
+import { type FieldManager, isUnchanged, managedFieldsAfterUpdate, managedFieldsOf } from "./managed_fields.ts";
 import { admissionOptions, type WriteOptions } from "./query.ts";
 
 /** The maximum number of attempts for an update without a resourceVersion, which is retried after concurrent writes. */
@@ -95,33 +95,33 @@ export async function updateObject(
       );
     const desired = request.part === "status" ? withStatusOf(kind, object, old) : object;
     if (request.manager === "precomputed") desired.metadata.managedFields = object.metadata.managedFields;
-    const conditions = await prepare(registry, scope, request, desired, old, attempt === 1);
+    const storeComparisons = await admitAndValidate(registry, scope, request, desired, old, attempt === 1);
     if (isUnchanged(desired, old) && !stored.hasOldStorageVersion && !(await registry.storage.needsReencryption(key)))
       return { object: old, isRemoved: false };
 
     const isRemoved = completesDeletion(kind, desired);
     // Safe cast: the UID and the other server-assigned metadata were restored from the stored object.
-    const result = desired as StoredObject;
+    const updatedObject = desired as StoredObject;
     if (request.dryRun) {
       await registry.quotas.check(kind, { key, put: desired, old });
-      return { object: deepFreeze(result), isRemoved };
+      return { object: deepFreeze(updatedObject), isRemoved };
     }
     // The renewal of a node Lease can be kept in memory, which saves a store write.
-    const renewal = isRemoved ? undefined : registry.leaseRenewals.renewInMemory(stored, result);
+    const renewal = isRemoved ? undefined : registry.leaseRenewals.renewInMemory(stored, updatedObject);
     if (renewal) return { object: renewal.object, isRemoved: false };
 
-    const plan = await allocatorFor(registry, kind)?.plan(isRemoved ? undefined : desired, old);
+    const allocation = await allocatorFor(registry, kind)?.plan(isRemoved ? undefined : desired, old);
     const outcome = await commitObject(registry, kind, {
       key,
       expectedModRevision: stored.modRevision,
       old,
       ...(isRemoved ? {} : { put: desired }),
-      compare: [...conditions, ...(plan?.compare ?? [])],
-      extraOperations: plan?.extraOperations ?? [],
+      compare: [...storeComparisons, ...(allocation?.compare ?? [])],
+      extraOperations: allocation?.extraOperations ?? [],
     });
     if (outcome.isCommitted) {
-      registry.onUpdated?.(scope, old, result);
-      return finishUpdate(registry, key, outcome.entry, result);
+      registry.onUpdated?.(scope, old, updatedObject);
+      return finishUpdate(registry, key, outcome.entry, updatedObject);
     }
     const objectChanged = outcome.currentEntry?.modRevision !== stored.modRevision;
     stored = outcome.currentEntry;
@@ -171,7 +171,7 @@ function checkPreconditions(kind: AnyKind, name: string, object: ApiObject, old:
  * Prepares `desired` for storage. Restores immutable metadata, then runs defaulting, admission, the kind's update hooks
  * and validation. Returns the comparisons that admission adds to the store transaction.
  */
-async function prepare(
+async function admitAndValidate(
   registry: Registry,
   scope: RequestScope,
   request: UpdateRequest,
@@ -182,7 +182,7 @@ async function prepare(
   const { kind } = scope;
   const { view } = request;
   const requestedManagedFields = desired.metadata.managedFields;
-  preserveIdentity(desired, old);
+  restoreImmutableMetadata(desired, old);
   if (request.part === "main" && kind.status) desired.status = draftOf(old).status;
   ensureSpecAndStatus(kind, desired);
   kind.defaults?.(desired);
@@ -226,11 +226,11 @@ async function prepare(
     warnings: isFirstAttempt ? request.warnings : [],
   };
   const errorsOf = (object: ApiObject) =>
-    fieldErrors(() => [
+    validateWithErrorLimit(() => [
       ...validateMetadataUpdate(object.metadata, old.metadata),
       ...((request.part === "main" ? kind.validate?.(object, context) : kind.validateStatus?.(object, context)) ?? []),
     ]);
-  const errors = errorsOfUpdate(errorsOf(desired), () => errorsOf(draftOf(old)));
+  const errors = errorsBlockingUpdate(errorsOf(desired), () => errorsOf(draftOf(old)));
   if (errors.length > 0) throw invalid(kind, request.name, errors);
   await validate(registry.admission, admission);
   if (isFirstAttempt && request.part === "main") {
@@ -245,7 +245,7 @@ async function prepare(
 }
 
 /** Restores the metadata that an update cannot change. */
-function preserveIdentity(desired: ApiObject, old: StoredObject): void {
+function restoreImmutableMetadata(desired: ApiObject, old: StoredObject): void {
   const { metadata } = desired;
   metadata.uid = old.metadata.uid;
   metadata.creationTimestamp = old.metadata.creationTimestamp;
@@ -260,7 +260,7 @@ function preserveIdentity(desired: ApiObject, old: StoredObject): void {
     if (value === undefined) delete metadata[field];
     else metadata[field] = value;
   }
-  metadata.managedFields = entriesOf(old);
+  metadata.managedFields = managedFieldsOf(old);
   for (const field of ["labels", "annotations"] as const)
     if (metadata[field] && Object.keys(metadata[field]).length === 0) delete metadata[field];
   for (const field of ["finalizers", "ownerReferences"] as const)

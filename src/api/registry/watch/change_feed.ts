@@ -46,7 +46,7 @@ export class ChangeFeed implements PacedListener {
   /** Returns the revision up to which every change has been queued or filtered out. */
   revision(): number {
     const delivered = this.#subscription?.revision() ?? this.#startRevision;
-    return this.#converter?.revision(delivered) ?? delivered;
+    return this.#converter?.forwardedRevision(delivered) ?? delivered;
   }
 
   resume(): void {
@@ -64,7 +64,7 @@ export class ChangeFeed implements PacedListener {
 
   event(event: HubEvent): void {
     if (!this.#filter.isInNamespace(event)) return;
-    if (this.#converter) this.#converter.event(event);
+    if (this.#converter) this.#converter.push(event);
     else this.#enqueue(event);
   }
 
@@ -81,7 +81,7 @@ export class ChangeFeed implements PacedListener {
   }
 
   #enqueue(event: HubEvent): void {
-    const clientEvent = this.#filter.translate(event);
+    const clientEvent = this.#filter.toClientEvent(event);
     if (clientEvent) this.#queue.push(clientEvent, event.size);
   }
 }

@@ -34,26 +34,26 @@ export class WatchEventQueue {
   #events: { readonly event: CoreEvent; readonly size: number }[] = [];
   #bytes = 0;
   #pendingBookmark: (() => CoreEvent) | undefined;
-  #ended = false;
+  #isClosed = false;
   #error: StatusError | undefined;
   #isDraining = false;
   #pendingRead: PromiseWithResolvers<IteratorResult<CoreEvent, undefined>> | undefined;
   readonly #options: WatchEventQueueOptions;
   readonly #timer: Timer | undefined;
   #stallTimer: Timer | undefined;
-  readonly #onAbortOrTimeout = () => this.#end();
+  readonly #onAbortOrTimeout = () => this.#close();
 
   constructor(options: WatchEventQueueOptions) {
     const { clock, signal, timeoutMs } = options;
     this.#options = options;
-    this.#ended = signal.aborted;
-    if (this.#ended) return;
+    this.#isClosed = signal.aborted;
+    if (this.#isClosed) return;
     signal.addEventListener("abort", this.#onAbortOrTimeout, { once: true });
     if (timeoutMs > 0) this.#timer = clock.schedule(timeoutMs, this.#onAbortOrTimeout);
   }
 
   push(event: CoreEvent, size: number): void {
-    if (this.#isClosing) return;
+    if (this.#rejectsNewEvents) return;
     const reader = this.#pendingRead;
     this.#pendingRead = undefined;
     // A reader waits only while the queue is empty.
@@ -104,7 +104,7 @@ export class WatchEventQueue {
   next(): Promise<IteratorResult<CoreEvent, undefined>> {
     this.#stallTimer?.cancel();
     this.#stallTimer = undefined;
-    if (this.#events.length === 0 && !this.#ended) this.#options.onEmptied();
+    if (this.#events.length === 0 && !this.#isClosed) this.#options.onEmptied();
     const reader = Promise.withResolvers<IteratorResult<CoreEvent, undefined>>();
     this.#pendingRead = reader;
     this.#settleReader();
@@ -116,13 +116,13 @@ export class WatchEventQueue {
     const reader = this.#pendingRead;
     if (reader === undefined) return;
     const value = this.#take();
-    if (value === undefined && !this.#isClosing) return;
+    if (value === undefined && !this.#rejectsNewEvents) return;
     this.#pendingRead = undefined;
     if (value !== undefined) reader.resolve({ done: false, value });
     else {
-      if (this.#error && !this.#ended) reader.reject(this.#error);
+      if (this.#error && !this.#isClosed) reader.reject(this.#error);
       else reader.resolve({ done: true, value: undefined });
-      this.#end();
+      this.#close();
     }
   }
 
@@ -133,26 +133,26 @@ export class WatchEventQueue {
       this.#bytes -= first.size;
       return first.event;
     }
-    const bookmark = this.#isClosing ? undefined : this.#pendingBookmark;
+    const bookmark = this.#rejectsNewEvents ? undefined : this.#pendingBookmark;
     this.#pendingBookmark = undefined;
     return bookmark?.();
   }
 
-  get #isClosing(): boolean {
-    return this.#ended || this.#error !== undefined || this.#isDraining;
+  get #rejectsNewEvents(): boolean {
+    return this.#isClosed || this.#error !== undefined || this.#isDraining;
   }
 
-  get ended(): boolean {
-    return this.#ended;
+  get isClosed(): boolean {
+    return this.#isClosed;
   }
 
   close(): void {
-    this.#end();
+    this.#close();
   }
 
-  #end(): void {
-    if (this.#ended) return;
-    this.#ended = true;
+  #close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
     this.#events = [];
     this.#timer?.cancel();
     this.#stallTimer?.cancel();

@@ -74,7 +74,7 @@ export class WatchHub {
   }
 
   /** Starts retaining a resource's events. Call this before a list, so that no later event is missed. */
-  startRetaining(resourcePrefix: string): void {
+  startRetainingEvents(resourcePrefix: string): void {
     this.#getOrCreateFeed(resourcePrefix);
   }
 
@@ -84,7 +84,8 @@ export class WatchHub {
    */
   subscribe(resourcePrefix: string, fromRevision: number, listener: HubListener): Subscription {
     const feed = this.#getOrCreateFeed(resourcePrefix);
-    if (fromRevision < feed.retainedAfterRevision) return this.#readHistory(resourcePrefix, fromRevision, listener);
+    if (fromRevision < feed.retainedAfterRevision)
+      return this.#subscribeFromHistory(resourcePrefix, fromRevision, listener);
     for (const event of feed.events) if (event.revision > fromRevision) listener.event(event);
     const entry = { listener, fromRevision };
     feed.listeners.add(entry);
@@ -112,7 +113,7 @@ export class WatchHub {
 
   /** Ends every watch, so that clients reconnect. */
   close(): void {
-    this.#end(new StoreError("Unavailable", "the server is shutting down"));
+    this.#endAllWatches(new StoreError("Unavailable", "the server is shutting down"));
   }
 
   #getOrCreateFeed(resourcePrefix: string): Feed {
@@ -142,12 +143,12 @@ export class WatchHub {
       progress: (revision) => this.#advance(revision),
       ended: (reason) => {
         this.#log.warn("the store closed the shared watch that serves all client watches", { reason: reason.message });
-        this.#end(reason);
+        this.#endAllWatches(reason);
       },
     });
   }
 
-  #end(reason: StoreError): void {
+  #endAllWatches(reason: StoreError): void {
     this.#watch?.cancel();
     this.#watch = undefined;
     this.#expiryTimer?.cancel();
@@ -161,15 +162,15 @@ export class WatchHub {
 
   #deliver(revision: number, events: readonly WatchEvent[]): void {
     this.#revision = revision;
-    for (const stored of events) {
-      const feed = this.#feeds.get(resourcePrefixOf(storeNameOf(stored.kv)));
+    for (const storeEvent of events) {
+      const feed = this.#feeds.get(resourcePrefixOf(storeNameOf(storeEvent.kv)));
       if (feed === undefined) {
         // Evict a deleted object from the cache of decoded objects, even though its resource is not watched. Otherwise,
         // expired Kubernetes Events would stay cached, because the store deletes them without an API request.
-        if (stored.type === "delete") this.#storage.evictFromCache(stored.kv);
+        if (storeEvent.type === "delete") this.#storage.evictFromCache(storeEvent.kv);
         continue;
       }
-      const event = this.#decode(stored);
+      const event = this.#decode(storeEvent);
       if (event === undefined) continue;
       feed.events.push(event);
       feed.bytes += event.size;
@@ -223,13 +224,13 @@ export class WatchHub {
     }
   }
 
-  #readHistory(prefix: string, fromRevision: number, listener: HubListener): Subscription {
+  #subscribeFromHistory(prefix: string, fromRevision: number, listener: HubListener): Subscription {
     let deliveredRevision = fromRevision;
     const request = { key: keyBytes(prefix), end: prefixEnd(prefix), startRevision: fromRevision + 1, previous: true };
     const watch = this.#store.watch(request, {
       events: (revision, events) => {
-        for (const stored of events) {
-          const event = this.#decode(stored);
+        for (const storeEvent of events) {
+          const event = this.#decode(storeEvent);
           if (event) listener.event(event);
         }
         deliveredRevision = revision;

@@ -65,7 +65,7 @@ export class ObjectFollower {
     const { storage, hub, clock, log } = this.#options;
     while (!this.#stopped)
       try {
-        hub.startRetaining(prefix);
+        hub.startRetainingEvents(prefix);
         // A local read is enough, because the watch delivers later changes.
         const { entries, revision } = await storage.list(prefix, {
           serializable: true,

@@ -11,8 +11,8 @@ describe("a watch", () => {
     const cluster = await TestCluster.started();
     await cluster.create("configmaps", configMap("a", "x"));
     const watch = cluster.watch("configmaps");
-    expect(await watch.names(1)).toEqual(["ADDED a"]);
-    const pending = watch.names(3);
+    expect(await watch.nextSummaries(1)).toEqual(["ADDED a"]);
+    const pending = watch.nextSummaries(3);
     await cluster.create("configmaps", configMap("b", "x"));
     await cluster.update("configmaps", "a", configMap("a", "x", { k: "v" }));
     await cluster.delete("configmaps", "b");
@@ -29,14 +29,14 @@ describe("a watch", () => {
     await cluster.delete("configmaps", "a");
     // The resource has not been watched yet, so this watch is served from the store.
     const watchFromStore = cluster.watch("configmaps", { resourceVersion });
-    expect(await watchFromStore.names(2)).toEqual(["ADDED b", "DELETED a"]);
+    expect(await watchFromStore.nextSummaries(2)).toEqual(["ADDED b", "DELETED a"]);
     const later = await cluster.create("configmaps", configMap("c", "x"));
-    expect(await watchFromStore.names(1)).toEqual(["ADDED c"]);
+    expect(await watchFromStore.nextSummaries(1)).toEqual(["ADDED c"]);
     await cluster.create("configmaps", configMap("d", "x"));
     const watchFromMemory = cluster.watch("configmaps", {
       resourceVersion: String(valueAt(later, "metadata.resourceVersion")),
     });
-    expect(await watchFromMemory.names(1)).toEqual(["ADDED d"]);
+    expect(await watchFromMemory.nextSummaries(1)).toEqual(["ADDED d"]);
   });
 
   test("returns the same object instance as get, and reports a deletion at the deletion's revision", async () => {
@@ -56,22 +56,25 @@ describe("a watch", () => {
     const cluster = await TestCluster.started();
     await cluster.create("configmaps", configMap("a", "x"));
     const watch = cluster.watch("configmaps", { labelSelector: "app=x" });
-    expect(await watch.names(1)).toEqual(["ADDED a"]);
+    expect(await watch.nextSummaries(1)).toEqual(["ADDED a"]);
     await cluster.update("configmaps", "a", configMap("a", "y"));
     await cluster.update("configmaps", "a", configMap("a", "z"));
     await cluster.update("configmaps", "a", configMap("a", "x"));
     await cluster.update("configmaps", "a", configMap("a", "x", { k: "v" }));
-    const leaveEvent = await watch.next();
-    expect([leaveEvent?.type, valueAt(leaveEvent?.object, "metadata.labels.app")]).toEqual(["DELETED", "x"]);
-    expect(await watch.names(2)).toEqual(["ADDED a", "MODIFIED a"]);
+    const stoppedMatchingEvent = await watch.next();
+    expect([stoppedMatchingEvent?.type, valueAt(stoppedMatchingEvent?.object, "metadata.labels.app")]).toEqual([
+      "DELETED",
+      "x",
+    ]);
+    expect(await watch.nextSummaries(2)).toEqual(["ADDED a", "MODIFIED a"]);
   });
 
   test("of one namespace or one name sends no other objects", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("namespaces", { metadata: { name: "shop" } });
-    const shop = cluster.watch("configmaps", {}, { namespace: "shop" });
-    const one = cluster.watch("configmaps", { fieldSelector: "metadata.name=b" });
-    const pending = [shop.names(1), one.names(1)];
+    const namespaceWatch = cluster.watch("configmaps", {}, { namespace: "shop" });
+    const nameWatch = cluster.watch("configmaps", { fieldSelector: "metadata.name=b" });
+    const pending = [namespaceWatch.nextSummaries(1), nameWatch.nextSummaries(1)];
     await cluster.create("configmaps", configMap("a", "x"));
     await cluster.create("configmaps", configMap("b", "x"));
     await cluster.create("configmaps", configMap("c", "x"), { namespace: "shop" });
@@ -86,7 +89,7 @@ describe("a watch", () => {
       resourceVersionMatch: "NotOlderThan",
       allowWatchBookmarks: "true",
     });
-    expect(await watch.names(1)).toEqual(["ADDED a"]);
+    expect(await watch.nextSummaries(1)).toEqual(["ADDED a"]);
     const bookmark = await watch.next();
     expect(bookmark).toEqual({
       type: "BOOKMARK",
@@ -96,7 +99,7 @@ describe("a watch", () => {
         metadata: { resourceVersion: "3", annotations: { "k8s.io/initial-events-end": "true" } },
       },
     });
-    const pending = watch.names(1);
+    const pending = watch.nextSummaries(1);
     await cluster.create("configmaps", configMap("b", "x"));
     expect(await pending).toEqual(["ADDED b"]);
   });
@@ -113,7 +116,7 @@ describe("a watch", () => {
     expect((await second)?.type).toBe("BOOKMARK");
     watch.abort();
     await watch.next();
-    expect(cluster.clock.timers).toBe(0);
+    expect(cluster.clock.pendingTimerCount).toBe(0);
   });
 
   test("ends after timeoutSeconds", async () => {
@@ -130,11 +133,11 @@ describe("a watch", () => {
     const first = await cluster.create("configmaps", configMap("a", "x"));
     const resourceVersion = String(valueAt(first, "metadata.resourceVersion"));
     const live = cluster.watch("configmaps");
-    await live.names(1);
+    await live.nextSummaries(1);
     for (const name of ["b", "c"]) await cluster.create("configmaps", configMap(name, "x"));
-    await live.names(2);
+    await live.nextSummaries(2);
     await cluster.store.compact(cluster.store.revision);
-    expect(await cluster.watch("configmaps", { resourceVersion }).names(1)).toEqual(["ADDED b"]);
+    expect(await cluster.watch("configmaps", { resourceVersion }).nextSummaries(1)).toEqual(["ADDED b"]);
     // Changes stay in memory for at most two retention periods of 75 seconds.
     for (let period = 0; period < 2; period++) await cluster.clock.advance(75_000);
     expect((await rejectionOf(cluster.watch("configmaps", { resourceVersion }).next())).code).toBe(410);
@@ -148,21 +151,21 @@ describe("a watch", () => {
     expect([error.code, error.reason, error.message]).toEqual([410, "Expired", "too old resource version: 1 (3)"]);
   });
 
-  const change = async (cluster: TestCluster, times: number) => {
+  const updateRepeatedly = async (cluster: TestCluster, times: number) => {
     for (let at = 0; at < times; at++) await cluster.update("configmaps", "a", configMap("a", "x", { at: String(at) }));
   };
 
   test("receives all changes in order even if it is thousands of changes behind", async () => {
     const cluster = await TestCluster.started();
     const first = await cluster.create("configmaps", configMap("a", "x"));
-    const quick = cluster.watch("configmaps");
-    expect(await quick.names(1)).toEqual(["ADDED a"]);
-    await change(cluster, 2_500);
+    const earlyWatch = cluster.watch("configmaps");
+    expect(await earlyWatch.nextSummaries(1)).toEqual(["ADDED a"]);
+    await updateRepeatedly(cluster, 2_500);
     const resourceVersion = String(valueAt(first, "metadata.resourceVersion"));
-    const late = cluster.watch("configmaps", { resourceVersion });
-    for (const watch of [late, quick])
+    const lateWatch = cluster.watch("configmaps", { resourceVersion });
+    for (const watch of [lateWatch, earlyWatch])
       for (let at = 0; at < 2_500; at++) expect(valueAt((await watch.next())?.object, "data.at")).toBe(String(at));
-    const pending = Promise.all([late.names(1), quick.names(1)]);
+    const pending = Promise.all([lateWatch.nextSummaries(1), earlyWatch.nextSummaries(1)]);
     await cluster.delete("configmaps", "a");
     expect(await pending).toEqual([["DELETED a"], ["DELETED a"]]);
   });
@@ -171,8 +174,8 @@ describe("a watch", () => {
     const cluster = await TestCluster.started();
     await cluster.create("configmaps", configMap("a", "x"));
     const slow = cluster.watch("configmaps");
-    expect(await slow.names(1)).toEqual(["ADDED a"]);
-    await change(cluster, 2_500);
+    expect(await slow.nextSummaries(1)).toEqual(["ADDED a"]);
+    await updateRepeatedly(cluster, 2_500);
     await cluster.store.compact(cluster.store.revision);
     const error = await rejectionOf(
       (async () => {
@@ -190,12 +193,12 @@ describe("a watch", () => {
     const started = [slow.next(), quick.next()];
     await cluster.create("configmaps", configMap("a", "x"));
     await Promise.all(started);
-    await change(cluster, 600);
+    await updateRepeatedly(cluster, 600);
     for (let at = 0; at < 600; at++) await quick.next();
     expect(drops).toBe(0);
     cluster.clock.advance(30_000);
     expect(drops).toBe(1);
-    const pending = quick.names(1);
+    const pending = quick.nextSummaries(1);
     await cluster.delete("configmaps", "a");
     expect(await pending).toEqual(["DELETED a"]);
     let remainingEvents = 0;

@@ -11,9 +11,9 @@ import { ChangeFeed } from "./change_feed.ts";
 import { WatchEventQueue } from "./event_queue.ts";
 
 const bookmarkEveryMs = 60_000;
-const initialEventsEnd = "k8s.io/initial-events-end";
+const initialEventsEndAnnotation = "k8s.io/initial-events-end";
 
-export interface WatchPlan {
+export interface ParsedWatchQuery {
   readonly selectors: Query;
   /** If undefined, the watch starts at the current revision. */
   readonly startRevision: number | undefined;
@@ -29,21 +29,21 @@ export interface WatchPlan {
 }
 
 /** Reads a watch's query; throws StatusError 400 or 422. */
-export function watchPlan(scope: RequestScope, query: Query): WatchPlan {
+export function parseWatchQuery(scope: RequestScope, query: Query): ParsedWatchQuery {
   // Called only to reject invalid selectors.
   selectionOf(scope.kind, query);
   const revision = revisionOf(query.resourceVersion);
-  const sendInitialEvents = query.sendInitialEvents;
+  const initialEventsParameter = query.sendInitialEvents;
   checkWatchOptions(query);
   const fromNow = revision === undefined || revision === 0;
-  const sendsInitialEvents = sendInitialEvents === undefined ? fromNow : isTrue(sendInitialEvents);
+  const sendsInitialEvents = initialEventsParameter === undefined ? fromNow : isTrue(initialEventsParameter);
   const sendsBookmarks = isTrue(query.allowWatchBookmarks);
   const { labelSelector = "", fieldSelector = "" } = query;
   return {
     selectors: { labelSelector, fieldSelector },
     startRevision: sendsInitialEvents || fromNow ? undefined : revision,
     sendsInitialEvents,
-    sendsInitialEventsEnd: sendInitialEvents !== undefined && sendsInitialEvents && sendsBookmarks,
+    sendsInitialEventsEnd: initialEventsParameter !== undefined && sendsInitialEvents && sendsBookmarks,
     minRevision: sendsInitialEvents ? (revision ?? 0) : 0,
     sendsBookmarks,
     timeoutMs: Math.max(0, integerOf(query, "timeoutSeconds") ?? 0) * 1000,
@@ -54,7 +54,7 @@ export function watchPlan(scope: RequestScope, query: Query): WatchPlan {
 export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
   readonly #registry: Registry;
   readonly #scope: RequestScope;
-  readonly #plan: WatchPlan;
+  readonly #query: ParsedWatchQuery;
   readonly #queue: WatchEventQueue;
   #startPromise: Promise<void> | undefined;
   #hasStarted = false;
@@ -65,14 +65,20 @@ export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
   #bookmarkTimer: Timer | undefined;
   #stopWatchingKinds: (() => void) | undefined;
 
-  constructor(registry: Registry, scope: RequestScope, plan: WatchPlan, signal: AbortSignal, onDropped?: () => void) {
+  constructor(
+    registry: Registry,
+    scope: RequestScope,
+    query: ParsedWatchQuery,
+    signal: AbortSignal,
+    onDropped?: () => void,
+  ) {
     this.#registry = registry;
     this.#scope = scope;
-    this.#plan = plan;
+    this.#query = query;
     this.#queue = new WatchEventQueue({
       clock: registry.clock,
       signal,
-      timeoutMs: plan.timeoutMs,
+      timeoutMs: query.timeoutMs,
       onEmptied: () => this.#feed?.resume(),
       onClosed: () => this.#release(),
       onDropped: () => onDropped?.(),
@@ -96,7 +102,7 @@ export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
 
   async #nextInitial(): Promise<IteratorResult<CoreEvent, undefined>> {
     if (!this.#hasStarted) {
-      this.#startPromise ??= this.#begin();
+      this.#startPromise ??= this.#start();
       try {
         await this.#startPromise;
       } catch (error) {
@@ -104,7 +110,7 @@ export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
         throw error;
       }
     }
-    if (this.#initialEventsSent < this.#initialEvents.length && !this.#queue.ended) {
+    if (this.#initialEventsSent < this.#initialEvents.length && !this.#queue.isClosed) {
       const value = this.#initialEvents[this.#initialEventsSent++];
       if (this.#initialEventsSent === this.#initialEvents.length) this.#initialEvents = [];
       if (value) return { done: false, value };
@@ -117,12 +123,12 @@ export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
     return { done: true, value: undefined };
   }
 
-  async #begin(): Promise<void> {
+  async #start(): Promise<void> {
     const { kind } = this.#scope;
-    const { selectors, sendsInitialEvents, sendsInitialEventsEnd, minRevision, sendsBookmarks } = this.#plan;
+    const { selectors, sendsInitialEvents, sendsInitialEventsEnd, minRevision, sendsBookmarks } = this.#query;
     const { hub, watchFilters, clock } = this.#registry;
-    hub.startRetaining(collectionPrefix(kind));
-    let { startRevision } = this.#plan;
+    hub.startRetainingEvents(collectionPrefix(kind));
+    let { startRevision } = this.#query;
     if (startRevision === undefined) {
       const list = await listObjects(this.#registry, this.#scope, selectors);
       startRevision = Number(list.metadata.resourceVersion);
@@ -131,7 +137,7 @@ export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
       if (sendsInitialEventsEnd) this.#initialEvents.push(bookmarkOf(kind, startRevision, true));
     }
     this.#hasStarted = true;
-    if (this.#queue.ended) return;
+    if (this.#queue.isClosed) return;
     if (kind.custom) this.#endOnKindChange(kind);
     const feed = new ChangeFeed(hub, kind, startRevision, watchFilters.acquire(this.#scope, selectors), this.#queue);
     this.#feed = feed;
@@ -164,7 +170,7 @@ export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
 function bookmarkOf(kind: AnyKind, revision: number, endsInitialEvents: boolean): CoreEvent {
   const metadata = {
     resourceVersion: String(revision),
-    ...(endsInitialEvents ? { annotations: { [initialEventsEnd]: "true" } } : {}),
+    ...(endsInitialEvents ? { annotations: { [initialEventsEndAnnotation]: "true" } } : {}),
   };
   return { type: "BOOKMARK", object: deepFreeze({ kind: kind.kind, apiVersion: kind.apiVersion, metadata }) };
 }

@@ -27,7 +27,7 @@ export class WatchFilter {
   }
 
   /** Converts a change to the event that a client with these selectors receives, if any. */
-  translate({ type, object, previous, revision }: HubEvent): CoreEvent | undefined {
+  toClientEvent({ type, object, previous, revision }: HubEvent): CoreEvent | undefined {
     const selection = this.#selection;
     const matchedBefore = previous !== undefined && (selection.matchesEverything || selection.matches(previous));
     if (type === "delete") return matchedBefore ? { type: "DELETED", object } : undefined;

@@ -51,7 +51,7 @@ export class WatchedObjects {
   }
 
   async #load(): Promise<void> {
-    this.#hub.startRetaining(this.#prefix);
+    this.#hub.startRetainingEvents(this.#prefix);
     const { entries, revision } = await this.#storage.list(this.#prefix);
     const objects = new Map<string, Objects>();
     for (const { object } of entries) put(objects, object);

@@ -9,8 +9,8 @@ import { watchEvents } from "../../../client/rest/watch.ts";
 import type { ClientTls } from "../../../env/http.ts";
 import { realClock } from "../../../env/real/clock.ts";
 import { realHttpClient } from "../../../env/real/http/client.ts";
-import { commandHttpRelay } from "../../../env/real/http/relay.ts";
-import { commandWebSocketClient } from "../../../env/real/http/websocket_client.ts";
+import { cliHttpRelay } from "../../../env/real/http/relay.ts";
+import { cliWebSocketClient } from "../../../env/real/http/websocket_client.ts";
 import { realPki } from "../../../env/real/pki/pki.ts";
 import { realRandom } from "../../../env/real/random.ts";
 import { formatError } from "../../errors.ts";
@@ -25,8 +25,8 @@ async function listen(server: Server): Promise<string> {
   return `https://127.0.0.1:${typeof address === "object" ? address?.port : ""}`;
 }
 
-async function httpsServer(body: string, ageDays = 0): Promise<string> {
-  const issuer = realPki({ ...realClock, now: () => realClock.now() - ageDays * 86_400_000 }, realRandom);
+async function httpsServer(body: string, certificateAgeDays = 0): Promise<string> {
+  const issuer = realPki({ ...realClock, now: () => realClock.now() - certificateAgeDays * 86_400_000 }, realRandom);
   const pair = await issuer.issue(ca, { commonName: "api", dnsNames: ["api.test"], usages: ["server"], validDays: 1 });
   const options = { cert: pair.certificatePem, key: pair.privateKeyPem };
   return listen(createHttpsServer(options, (_, response) => response.writeHead(404).end(body)));
@@ -35,12 +35,12 @@ async function httpsServer(body: string, ageDays = 0): Promise<string> {
 const tcpServer = (respond: (socket: Socket) => void) =>
   listen(createServer((socket) => socket.on("error", () => undefined).once("data", () => respond(socket))));
 
-async function outcomes(server: string, tls: ClientTls): Promise<Record<string, string>> {
+async function tryAllTransports(server: string, tls: ClientTls): Promise<Record<string, string>> {
   const api = httpConnection({
     access: { server, tls, token: undefined, namespace: undefined },
     httpClient: realHttpClient,
-    webSocketClient: commandWebSocketClient,
-    httpRelay: commandHttpRelay,
+    webSocketClient: cliWebSocketClient,
+    httpRelay: cliHttpRelay,
     userAgent: "wherry",
     clock: realClock,
     requestTimeoutMs: 20_000,
@@ -65,20 +65,23 @@ const validUrl = await httpsServer('{"kind":"Status","message":"reached"}');
 const closedServer = createServer();
 const closedUrl = await listen(closedServer);
 const plainHttpUrl = await tcpServer((socket) => socket.end("HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\n\r\n"));
-const reset = await tcpServer((socket) => socket.destroy());
-const [expired, webPage] = [await httpsServer("", 5), await httpsServer("<!DOCTYPE html><title>Shop</title>")];
+const resettingUrl = await tcpServer((socket) => socket.destroy());
+const [expiredCertUrl, webPageUrl] = [
+  await httpsServer("", 5),
+  await httpsServer("<!DOCTYPE html><title>Shop</title>"),
+];
 await once(closedServer.close(), "close");
 console.log(
   JSON.stringify({
-    serverName: await outcomes(validUrl, tls),
-    wrongName: await outcomes(validUrl, tlsWithoutServerName),
-    wrongServerName: await outcomes(validUrl, { ...tls, serverName: "other.test" }),
-    unknownCa: await outcomes(validUrl, { ...tls, caPem: otherCa.certificatePem }),
-    expired: await outcomes(expired, tls),
-    refused: await outcomes(closedUrl, tlsWithoutServerName),
-    reset: await outcomes(reset, tlsWithoutServerName),
-    notTls: await outcomes(plainHttpUrl, tlsWithoutServerName),
-    webPage: await outcomes(webPage, tls),
+    serverName: await tryAllTransports(validUrl, tls),
+    wrongName: await tryAllTransports(validUrl, tlsWithoutServerName),
+    wrongServerName: await tryAllTransports(validUrl, { ...tls, serverName: "other.test" }),
+    unknownCa: await tryAllTransports(validUrl, { ...tls, caPem: otherCa.certificatePem }),
+    expired: await tryAllTransports(expiredCertUrl, tls),
+    refused: await tryAllTransports(closedUrl, tlsWithoutServerName),
+    reset: await tryAllTransports(resettingUrl, tlsWithoutServerName),
+    notTls: await tryAllTransports(plainHttpUrl, tlsWithoutServerName),
+    webPage: await tryAllTransports(webPageUrl, tls),
   }),
 );
 process.exit(0);

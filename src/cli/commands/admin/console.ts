@@ -2,7 +2,7 @@ import { Command, Option } from "@commander-js/extra-typings";
 import { z } from "zod";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { durationMs } from "../../flags.ts";
+import { parseDurationMs } from "../../flags.ts";
 import { publishConsole, unpublishConsole } from "../../objects/console_host.ts";
 
 /**
@@ -18,7 +18,7 @@ export function define(cli: Cli) {
       "--tls <issuer>",
       "With --host: auto (a public CA), internal (the cluster's CA), or the name of a TLS Secret in kube-system (default: auto)",
     )
-    .option("--timeout <duration>", "With --host, the time to wait for the certificate (default: 2m)", durationMs)
+    .option("--timeout <duration>", "With --host, the time to wait for the certificate (default: 2m)", parseDurationMs)
     .addOption(new Option("--remove-host", "Stop serving the console under a hostname").conflicts(["host", "direct"]))
     .option("--direct", "Print a link to the server's own address, even if the console has a hostname")
     .addHelpText(

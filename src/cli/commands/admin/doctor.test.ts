@@ -20,7 +20,7 @@ const member = (name: string, connected = true) => ({
 });
 
 /** The objects of a healthy three-server cluster, by resource name. */
-const lists: Readonly<Record<string, readonly object[]>> = {
+const healthyObjects: Readonly<Record<string, readonly object[]>> = {
   nodes: [node("a"), node("b"), node("c")],
   leases: ["a", "b", "c"].map((name) => ({ metadata: { name }, spec: { renewTime: timeMinutesAgo(0) } })),
 };
@@ -63,11 +63,11 @@ function withFault(fault: Fault, overrides: CliTestOptions = {}): CliTestOptions
       return fault.backup === "none" ? undefined : { metadata: {}, data };
     }
     const kind = /\/([a-z]+)\?/.exec(path)?.[1] ?? "";
-    return { items: fault.lists?.[kind] ?? lists[kind] ?? [] };
+    return { items: fault.lists?.[kind] ?? healthyObjects[kind] ?? [] };
   };
   return {
     respond,
-    runningNode: "/var/lib/wherry",
+    runningNodeDataDir: "/var/lib/wherry",
     files: { "/var/lib/wherry": "", "/var/lib/wherry/pki/ca.crt": "" },
     hostInspector: {
       inspect: async () => ({ ...healthyHost, ...fault.host }),
@@ -194,7 +194,7 @@ test("doctor reports a down app once in text output, but lists both the app and 
   );
 });
 
-test("doctor recognises its own node if the executable was renamed", async () => {
+test("doctor does not report Wherry's own port as taken if the executable was renamed", async () => {
   const listening = [{ protocol: "TCP", port: 6443, program: "k8s", isWherry: true }] as const;
   expect((await wherry(["doctor"], withFault({ host: { listening } }))).code).toBe(0);
 });
@@ -323,12 +323,12 @@ test("doctor reports transparent huge pages only if they are always on and memor
 
 test("doctor --before-install --fix applies the fixes, and then checks the host again", async () => {
   const memory = { totalBytes: 1e9, availableBytes: 7e8, swapBytes: 0, freeSwapBytes: 0, hugePagesAlways: true };
-  const fix = async (after: Partial<HostDiagnostics>) => {
+  const runFix = async (hostAfterFix: Partial<HostDiagnostics>) => {
     const executedCommands: string[] = [];
     const hostInspector = {
       inspect: async () => ({
         ...healthyHost,
-        ...(executedCommands.length === 0 ? { memory, missingPrograms: ["nft"] } : after),
+        ...(executedCommands.length === 0 ? { memory, missingPrograms: ["nft"] } : hostAfterFix),
       }),
       run: async (line: string) => {
         executedCommands.push(line);
@@ -338,8 +338,11 @@ test("doctor --before-install --fix applies the fixes, and then checks the host 
     const { code } = await wherry(["doctor", "--before-install", "--fix", "--yes"], withFault({}, { hostInspector }));
     return { code, ran: executedCommands };
   };
-  expect(await fix({})).toEqual({ code: 0, ran: ["apt-get install -y nftables", expect.stringContaining("madvise")] });
-  expect((await fix({ missingPrograms: ["nft"] })).code).toBe(1);
+  expect(await runFix({})).toEqual({
+    code: 0,
+    ran: ["apt-get install -y nftables", expect.stringContaining("madvise")],
+  });
+  expect((await runFix({ missingPrograms: ["nft"] })).code).toBe(1);
 });
 
 test("doctor --before-install supports -o json and --bundle", async () => {

@@ -26,7 +26,7 @@ import { ExitError, formatError, UsageError } from "../../errors.ts";
 import { textWidth, wrapText } from "../../output/word_wrap.ts";
 import { absolutePath } from "../../path.ts";
 import { visibleSources } from "../../sources/source_api.ts";
-import { agentWithoutKubeconfig } from "../../status/agents.ts";
+import { inspectAgentIfNoKubeconfig } from "../../status/agents.ts";
 import { readApps, readDiskFindings } from "../../status/apps.ts";
 
 export function define(cli: Cli) {
@@ -51,26 +51,26 @@ export function define(cli: Cli) {
       const dataDir = await dataDirectory(cli, flags.dataDir);
       if (beforeInstall === true)
         return checkBeforeInstall(cli, dataDir, flags.dockerHost, { fix, yes, bundle, output });
-      const hostInfo = await inspectLocalHost(cli, dataDir, flags.dockerHost);
+      const hostInfo = await inspectHostIfInstalled(cli, dataDir, flags.dockerHost);
       // If the cluster cannot be read, `cluster` is the error message (a string).
       const cluster = await readClusterInfo(cli).catch((error: unknown) => formatError(error));
-      const canList = typeof cluster !== "string" && cluster.servers?.hasQuorum !== false;
+      const canListObjects = typeof cluster !== "string" && cluster.servers?.hasQuorum !== false;
       // `agent` is set if this host is an agent (a worker node) and has no kubeconfig. Only local checks are possible
       // then.
-      const agent = await agentWithoutKubeconfig(cli, dataDir);
+      const agent = await inspectAgentIfNoKubeconfig(cli, dataDir);
       // A route is "closed" if the ingress proxy refuses to serve it, for example because it cannot enforce the route's
       // access control.
-      const closedRoutes = canList ? await readClosedRoutes(cli) : [];
-      const [appsResult, diskFindings] = canList
+      const closedRoutes = canListObjects ? await readClosedRoutes(cli) : [];
+      const [appsResult, diskFindings] = canListObjects
         ? await Promise.all([readApps(cli, { ...cluster, closedRoutes }), readDiskFindings(cli)])
         : [undefined, []];
-      const sources = canList ? await visibleSources(cli) : [];
+      const sources = canListObjects ? await visibleSources(cli) : [];
       const apps = appsResult instanceof StatusError ? undefined : appsResult;
       const failingPods = apps?.apps.flatMap(({ status }) => status.failingPods);
       const snapshot = typeof cluster === "string" ? cluster : { ...cluster, failingPods };
       const unfilteredFindings = sortBySeverity([
         ...(agent === undefined
-          ? allFindings(hostInfo, snapshot, await nodeCertificates(cli, dataDir))
+          ? clusterAndHostFindings(hostInfo, snapshot, await nodeCertificates(cli, dataDir))
           : [...localAgentFindings(agent), ...(hostInfo === undefined ? [] : hostFindings(hostInfo))]),
         ...(await tokenFindings(cli.env.disk, dataDir)),
         ...(apps?.findings ?? []),
@@ -124,7 +124,7 @@ async function checkBeforeInstall(
       ...(isInstalled ? [] : beforeInstallFindings(hostInfo)),
     ]);
   };
-  const hostInfo = await inspect(cli, dataDir, dockerHost);
+  const hostInfo = await inspectHost(cli, dataDir, dockerHost);
   let findings = await check(hostInfo);
   if (output === "json") await cli.print(JSON.stringify(findings.map(withLegacyFieldNames), null, 4));
   else for (const finding of findings) await cli.print(`\n${findingText(finding, textWidth(cli.env.terminal))}`);
@@ -136,7 +136,7 @@ async function checkBeforeInstall(
     });
   // Check the host again, because a fix command can succeed without solving the problem.
   if (fix === true && (await applyFixes(cli, findings, yes === true)).length < findings.length)
-    findings = await check(await inspect(cli, dataDir, dockerHost));
+    findings = await check(await inspectHost(cli, dataDir, dockerHost));
   if (findings.some(({ severity }) => severity === "high")) throw new ExitError(1);
   if (output !== "json") await cli.print(`${findings.length === 0 ? "" : "\n"}Wherry can run on this host.`);
 }
@@ -145,11 +145,19 @@ async function checkBeforeInstall(
  * Collects this host's diagnostics. Returns undefined if no node is installed here, because the host's state is then
  * irrelevant.
  */
-async function inspectLocalHost(cli: Cli, dataDir: string, dockerHost?: string): Promise<HostDiagnostics | undefined> {
-  return (await cli.env.disk.exists(dataDir)) ? inspect(cli, dataDir, dockerHost) : undefined;
+async function inspectHostIfInstalled(
+  cli: Cli,
+  dataDir: string,
+  dockerHost?: string,
+): Promise<HostDiagnostics | undefined> {
+  return (await cli.env.disk.exists(dataDir)) ? inspectHost(cli, dataDir, dockerHost) : undefined;
 }
 
-async function inspect({ env }: Cli, dataDir: string, dockerHostFlag: string | undefined): Promise<HostDiagnostics> {
+async function inspectHost(
+  { env }: Cli,
+  dataDir: string,
+  dockerHostFlag: string | undefined,
+): Promise<HostDiagnostics> {
   const { dockerHost } = await findLocalNode(env, { dataDir, dockerHost: dockerHostFlag });
   return env.hostInspector.inspect({ dataDir, dockerHost });
 }
@@ -158,7 +166,7 @@ async function dataDirectory({ env }: Cli, dataDirFlag: string | undefined): Pro
   return absolutePath(env.workingDirectory, dataDirFlag ?? (await findLocalNode(env)).dataDir);
 }
 
-function allFindings(
+function clusterAndHostFindings(
   hostInfo: HostDiagnostics | undefined,
   cluster: ClusterSnapshot | string,
   localCertificates: ClusterSnapshot["certificates"],

@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { nodeKubeconfigs } from "../../session.ts";
+import { nodeKubeconfigPaths } from "../../session.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -20,7 +20,7 @@ export function define(cli: Cli) {
           : dataDir !== undefined
             ? [`${dataDir}/kubeconfig.yaml`]
             : [
-                ...(await nodeKubeconfigs(cli.env)),
+                ...(await nodeKubeconfigPaths(cli.env)),
                 ...(cli.env.environment.KUBECONFIG ?? "").split(":").filter((file) => file !== ""),
               ];
       for (const file of candidates) {

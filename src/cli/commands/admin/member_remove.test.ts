@@ -16,7 +16,7 @@ const volume = (name: string, node: string, phase: string) => ({
   status: { phase },
 });
 
-function remove(volumes: object) {
+function runMemberRemove(volumes: object) {
   const member = { id: "b1", name: "b", role: "voter", peerAddresses: [], isLeader: false, connected: true };
   const respond: Responder = ({ method, path }) => {
     if (method === "DELETE") return {};
@@ -29,10 +29,10 @@ function remove(volumes: object) {
 }
 
 test("member remove lists the server's local volumes on standard error only", async () => {
-  const noVolumes = await remove({ items: [] });
+  const noVolumes = await runMemberRemove({ items: [] });
   expect([noVolumes.code, noVolumes.err]).toEqual([0, ""]);
   const items = [volume("db", "b", "Bound"), volume("old", "b", "Released"), volume("other", "a", "Bound")];
-  const { code, out, err } = await remove({ items });
+  const { code, out, err } = await runMemberRemove({ items });
   expect([code, out]).toEqual([0, noVolumes.out]);
   expect(err).toContain("  shop/db  2Gi  /srv/db\n  old (no claim)  2Gi  /srv/old\n");
   expect(err).not.toContain("/srv/other");
@@ -40,6 +40,6 @@ test("member remove lists the server's local volumes on standard error only", as
 
 test("member remove succeeds with a warning if the volumes cannot be listed", async () => {
   const forbidden = { kind: "Status", status: "Failure", code: 403, message: "forbidden" };
-  const { code, err } = await remove(Response.json(forbidden, { status: 403 }));
+  const { code, err } = await runMemberRemove(Response.json(forbidden, { status: 403 }));
   expect([code, err]).toEqual([0, expect.stringContaining("cannot list the local volumes on b")]);
 });

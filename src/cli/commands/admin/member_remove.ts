@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import { takeInventory } from "../../../additions/inventory/inventory.ts";
 import { readInventoryInput } from "../../../additions/volumes/groups/read_inventory.ts";
-import { readOtherCopies } from "../../../additions/volumes/listing/copy_ages.ts";
+import { readNonHolderCopies } from "../../../additions/volumes/listing/copy_ages.ts";
 import { describeError } from "../../../env/log.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
@@ -55,7 +55,7 @@ async function volumeWarning(cli: Cli, node: string): Promise<string | undefined
     // Lists the replicas on another node. `ownAgeMs` is the age of one volume's replica. `ageMs` is set only if the
     // node has all of the workload's volumes from the same instant; otherwise the replicas are "mixed".
     const copiesOn = async (other: string) =>
-      ((await readOtherCopies(cluster, other, otherNodes, volumesOnNode)) ?? []).flatMap(
+      ((await readNonHolderCopies(cluster, other, otherNodes, volumesOnNode)) ?? []).flatMap(
         ({ volume, ageMs, ownAgeMs }) =>
           ownAgeMs === undefined
             ? []

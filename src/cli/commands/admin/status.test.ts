@@ -143,7 +143,7 @@ describe("status with a volume", () => {
     spec: {},
     status: { conditions: [{ type: "Ready", status: "True" }] },
   };
-  const cluster =
+  const clusterWithVolume =
     (annotations: object, schedule?: object): Responder =>
     ({ path }) => {
       const volume = {
@@ -160,7 +160,7 @@ describe("status with a volume", () => {
     };
 
   test("exits with 0 if a volume has no backup and no schedule is set", async () => {
-    const { code, out } = await wherry(["status"], { respond: cluster({}) });
+    const { code, out } = await wherry(["status"], { respond: clusterWithVolume({}) });
     expect(out).toMatch(/^Volumes: +shop\/data +never backed up$/m);
     expect(code).toBe(0);
   });
@@ -173,7 +173,7 @@ describe("status with a volume", () => {
       lastAttempt: { time: last, result: "failed", problem: "the disk is full" },
     };
     const schedule = { set: last, to: "/b", due: "2026-11-24T03:00:00Z", last, volumes: "on" };
-    const respond = cluster({ "wherry.io/backup-status": JSON.stringify(status) }, schedule);
+    const respond = clusterWithVolume({ "wherry.io/backup-status": JSON.stringify(status) }, schedule);
     const { code, out } = await wherry(["status"], { respond });
     expect(out).toMatch(/^Volumes: +shop\/data +backup FAILED \(last good: 33h ago\)$/m);
     expect(out).toMatch(/^Problem: +.*the disk is full\n +wherry backup schedule --volumes/m);
@@ -189,7 +189,7 @@ describe("status with a volume", () => {
 describe("status with apps and disks", () => {
   const metadata = { name: "web", namespace: "shop", uid: "web", creationTimestamp: "2026-01-01T00:00:00Z" };
   const node = { metadata, spec: {}, status: { conditions: [{ type: "Ready", status: "True" }] } };
-  const cluster =
+  const clusterWithApp =
     (replicas: number, growthBytesPerDay = 0): Responder =>
     ({ path }) => {
       const disk = { path: "/", sizeBytes: 100e9, availableBytes: 50e9, inodes: 0, freeInodes: 0, growthBytesPerDay };
@@ -203,12 +203,12 @@ describe("status with apps and disks", () => {
     };
 
   test("exits with 1 if an app is down, but still reports clusterHealthy", async () => {
-    const { code, out } = await wherry(["status"], { respond: cluster(1) });
+    const { code, out } = await wherry(["status"], { respond: clusterWithApp(1) });
     expect(out).toMatch(
       /^Apps: +1 down\nProblem: +shop\/web is down: 0 of 1 pods ready\n +wherry why deployment\/web/m,
     );
     expect(code).toBe(1);
-    expect(JSON.parse((await wherry(["status", "-o", "json"], { respond: cluster(1) })).out)).toMatchObject({
+    expect(JSON.parse((await wherry(["status", "-o", "json"], { respond: clusterWithApp(1) })).out)).toMatchObject({
       healthy: false,
       clusterHealthy: true,
       apps: [{ name: "web", health: "down" }],
@@ -216,12 +216,12 @@ describe("status with apps and disks", () => {
   });
 
   test("exits with 0 if an app is scaled to zero", async () => {
-    const { code, out } = await wherry(["status"], { respond: cluster(0) });
+    const { code, out } = await wherry(["status"], { respond: clusterWithApp(0) });
     expect([code, out]).toEqual([0, expect.stringMatching(/^Apps: +1 stopped$/m)]);
   });
 
   test("exits with 1 if a disk will be full within a day", async () => {
-    const { code, out } = await wherry(["status"], { respond: cluster(0, 60e9) });
+    const { code, out } = await wherry(["status"], { respond: clusterWithApp(0, 60e9) });
     expect([code, out]).toEqual([1, expect.stringMatching(/^Problem: +boat: .* full in under a day/m)]);
   });
 });

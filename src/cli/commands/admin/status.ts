@@ -23,7 +23,7 @@ import { ExitError } from "../../errors.ts";
 import { alignTabs, describeTabStops } from "../../output/tab_writer.ts";
 import { visibleSources } from "../../sources/source_api.ts";
 import { sourceCounts } from "../../sources/source_details.ts";
-import { agentsText, agentWithoutKubeconfig, localAgentLines, readAgents } from "../../status/agents.ts";
+import { agentsText, inspectAgentIfNoKubeconfig, localAgentLines, readAgents } from "../../status/agents.ts";
 import { alertsLine } from "../../status/alerts.ts";
 import { appCounts, appStatus, findingLines, readApps, readDiskFindings } from "../../status/apps.ts";
 import { cloneReports } from "../../status/clones.ts";
@@ -54,7 +54,7 @@ function statusCommand(cli: Cli, probeCache: ProbeCache) {
         await watchStatus(cli, runOnce);
         return;
       }
-      const localAgent = await agentWithoutKubeconfig(cli);
+      const localAgent = await inspectAgentIfNoKubeconfig(cli);
       if (localAgent !== undefined) {
         await cli.print(alignTabs(localAgentLines(localAgent).join("\n"), describeTabStops));
         if (localAgent.ready?.status !== "True") throw new ExitError(1);
@@ -81,14 +81,14 @@ function statusCommand(cli: Cli, probeCache: ProbeCache) {
         );
         if (!isHealthy) throw new ExitError(1);
       };
-      const servers = await readMembers(api).catch(() => undefined);
-      if (servers !== undefined) {
-        report.cluster = servers;
-        healthy = healthy && servers.hasQuorum && servers.members.every(({ connected }) => connected);
-        lines.push(`Cluster:\t${faultToleranceText(servers)}`);
-        const unreachableText = unreachableMembersText(servers, cli.env.clock.now());
+      const membership = await readMembers(api).catch(() => undefined);
+      if (membership !== undefined) {
+        report.cluster = membership;
+        healthy = healthy && membership.hasQuorum && membership.members.every(({ connected }) => connected);
+        lines.push(`Cluster:\t${faultToleranceText(membership)}`);
+        const unreachableText = unreachableMembersText(membership, cli.env.clock.now());
         if (unreachableText !== "") lines.push(`Unreachable:\t${unreachableText}`);
-        const diskFullText = fullDisksText(servers);
+        const diskFullText = fullDisksText(membership);
         if (diskFullText !== "") lines.push(`Disk full:\t${diskFullText}`);
         healthy = healthy && diskFullText === "";
       }
@@ -96,17 +96,17 @@ function statusCommand(cli: Cli, probeCache: ProbeCache) {
       if (agents.length > 0) lines.push(`Agents:\t${agentsText(agents)}`);
       healthy = healthy && agents.every((agent) => agent.servers.length > 0);
       // A "clone" is a second host that presents an existing node's key, such as a copied VM.
-      const clones = cloneReports([...(servers?.members ?? []), ...agents], cli.env.clock.now());
+      const clones = cloneReports([...(membership?.members ?? []), ...agents], cli.env.clock.now());
       if (clones.length > 0) report.clones = clones;
       lines.push(...clones.map(({ node, message }) => `Clone of ${node}:\t${message}`));
       healthy = healthy && !clones.some(({ isProblem }) => isProblem);
-      if (servers?.hasQuorum === false) {
+      if (membership?.hasQuorum === false) {
         // Use the last known volumes instead of a consistent list, which would time out without quorum.
         const volumes = await readLastKnownVolumes(cli);
         const nowMs = cli.env.clock.now();
         const frozenVolumes = volumeProblemsOf({
           nowMs,
-          servers,
+          servers: membership,
           volumes,
           nodes: [],
           pods: [],
@@ -233,9 +233,9 @@ function statusCommand(cli: Cli, probeCache: ProbeCache) {
         readList(api, persistentVolumeKind, undefined).catch(() => []),
         readList(api, persistentVolumeClaimKind, undefined).catch(() => []),
       ]);
-      const protectionInput = {
+      const reportInput = {
         nowMs: now,
-        servers,
+        servers: membership,
         nodes,
         pods,
         volumes,
@@ -244,12 +244,12 @@ function statusCommand(cli: Cli, probeCache: ProbeCache) {
         backupObjects: await readBackupObjects(clientOf(api)),
         nodeStorage: await readNodeStorage(cli, nodes, volumes),
       };
-      const protection = await readVolumesReport(cli, protectionInput);
+      const volumesReport = await readVolumesReport(cli, reportInput);
       // "Other data" is the backed-up data that is not in a volume, such as bind mounts.
-      const otherData = otherDataReport(protectionInput);
-      Object.assign(report, protection, otherData);
-      lines.push(...volumeLines(protection, otherDataLines(otherData)), ...backupNoteLines(otherData));
-      healthy = healthy && !protection.volumeProblems.some(({ severity }) => severity === "high");
+      const otherData = otherDataReport(reportInput);
+      Object.assign(report, volumesReport, otherData);
+      lines.push(...volumeLines(volumesReport, otherDataLines(otherData)), ...backupNoteLines(otherData));
+      healthy = healthy && !volumesReport.volumeProblems.some(({ severity }) => severity === "high");
       const alerts = await alertsLine(api).catch(() => undefined);
       if (alerts !== undefined) {
         healthy = healthy && alerts.isHealthy;

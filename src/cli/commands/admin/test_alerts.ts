@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import { testAlertAnnotation } from "../../../additions/alerts/report.ts";
-import { alertsObject, readSettings } from "../../../additions/alerts/settings.ts";
+import { alertsObjectRef, readSettings } from "../../../additions/alerts/settings.ts";
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
 import { sleep } from "../../../env/clock.ts";
@@ -10,7 +10,7 @@ import type { Cli } from "../../cli.ts";
 import { ExitError } from "../../errors.ts";
 import { findAlertReport } from "../../status/alerts.ts";
 
-const { namespace, name } = alertsObject;
+const { namespace, name } = alertsObjectRef;
 const [pollIntervalMs, timeoutMs] = [500, 60_000];
 
 const toStringMap = (data: unknown) =>

@@ -7,7 +7,7 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { goJson } from "../../../lib/json/go_json.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { durationMs } from "../../flags.ts";
+import { parseDurationMs } from "../../flags.ts";
 import { absolutePath } from "../../path.ts";
 import { findArchives, type LocalArchive, uploadArchives, verifyArchive } from "../../upgrade/archive.ts";
 import { followUpgrade, readUpgrade, upgradeLines } from "../../upgrade/progress.ts";
@@ -32,12 +32,12 @@ export function define(cli: Cli) {
     .option(
       "--timeout <duration>",
       "Time that each node has to become healthy before it is rolled back (default: 3m)",
-      durationMs,
+      parseDurationMs,
     )
     .option(
       "--soak <duration>",
       "Time that a node must stay healthy before the next one is upgraded (default: 20s)",
-      durationMs,
+      parseDurationMs,
     )
     .option("--skip-backup", "Do not take a backup first")
     .addOption(new Option("--status", "Show the current or last upgrade").conflicts([...startFlags, "wait"]))

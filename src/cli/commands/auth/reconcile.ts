@@ -4,7 +4,7 @@ import { type AnyObject, anyObject, findObject } from "../../../client/rest/obje
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import type { AnyKind } from "../../../kinds/kind.ts";
 import { isAlreadyExists, isConflict, isForbidden } from "../../../kinds/meta/status_error.ts";
-import { type Reconciliation, type Removals, reconcile } from "../../auth/reconcile.ts";
+import { type Reconciliation, type RemovalFlags, reconcile } from "../../auth/reconcile.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitError, formatError, UsageError } from "../../errors.ts";
 import { collect, dryRunOption, kustomizeOption, outputOption } from "../../flags.ts";
@@ -60,7 +60,7 @@ export function define(cli: Cli) {
 async function reconcileObject(
   cli: Cli,
   { kind, namespace, name, object: desired }: Manifest,
-  removals: Removals,
+  removals: RemovalFlags,
   isDryRun: boolean,
 ): Promise<Reconciliation> {
   const { api } = await cli.session();

@@ -2,12 +2,12 @@ import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typin
 import { BackupError } from "../../../additions/backup/backup_error.ts";
 import { keyFileName } from "../../../additions/backup/names.ts";
 import { namesIn } from "../../../additions/backup/objects.ts";
-import { checkEmpty } from "../../../additions/backup/restore.ts";
+import { checkHasNoCluster } from "../../../additions/backup/restore.ts";
 import { findLocalNode } from "../../../additions/installation/local_node.ts";
 import type { RestoreContext } from "../../../additions/volumes/restore/context.ts";
 import { parseNodeMap } from "../../../additions/volumes/restore/node_map.ts";
 import { planData, UnknownClaimError } from "../../../additions/volumes/restore/plan_data.ts";
-import { DataRestore } from "../../../additions/volumes/restore/restore_data.ts";
+import { BackupDataReader } from "../../../additions/volumes/restore/restore_data.ts";
 import {
   describeNamespacePlan,
   planNamespaceRestore,
@@ -17,7 +17,7 @@ import {
 import { describePlan, readClusterUid, readOrigin, runPlan } from "../../../additions/volumes/restore/run_plan.ts";
 import { dnsLabelProblems, dnsSubdomainProblems } from "../../../kinds/machinery/names.ts";
 import { restoreCluster } from "../../backup/restore_cluster.ts";
-import { restoreContext } from "../../backup/restore_context.ts";
+import { createRestoreContext } from "../../backup/restore_context.ts";
 import { type OpenedSource, openSource, parsePointInTime } from "../../backup/restore_source.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitError, UsageError } from "../../errors.ts";
@@ -55,7 +55,7 @@ export function define(cli: Cli) {
       "--volume <claim>",
       "Restore only this claim or bind mount (its path on the host), and the volumes that its workload uses with it",
     )
-    .option("--path <path>", "Restore only this file or directory, relative to the root of --volume", parseInnerPath)
+    .option("--path <path>", "Restore only this file or directory, relative to the root of --volume", parsePathInVolume)
     .option(
       "--in-place",
       "Replace the data of existing claims and bind mounts. Their pods are restarted, and the old data goes to the trash",
@@ -92,13 +92,13 @@ export function define(cli: Cli) {
       if (scope === "cluster") {
         if (flags.dataDir === "") throw new UsageError("--data-dir is empty: specify the directory to restore into");
         const dataDir = absolutePath(env.workingDirectory, flags.dataDir ?? (await findLocalNode(env)).dataDir);
-        await checkEmpty(env.disk, dataDir);
+        await checkHasNoCluster(env.disk, dataDir);
         return restoreCluster(cli, await openSource(cli, sourceArgument, flags), { ...flags, dataDir });
       }
       // Fail on a bad kubeconfig before prompting for a passphrase.
       const { namespace } = await cli.session();
-      const context = await restoreContext(cli);
-      const { source, data } = await openData(
+      const context = await createRestoreContext(cli);
+      const { source, data } = await openVolumeData(
         context,
         await openSource(cli, sourceArgument, flags, await readClusterUid(context.client)),
         namespace,
@@ -151,14 +151,14 @@ interface DataFlags {
  * Opens the volume data of a backup. If the namespace or PVC was deleted before the backup was taken, prints a warning
  * and switches to the last backup that contains the data, if possible.
  */
-async function openData(
+async function openVolumeData(
   context: RestoreContext,
   source: OpenedSource,
   namespace: string,
   flags: DataFlags,
-): Promise<{ readonly source: OpenedSource; readonly data: DataRestore | undefined }> {
+): Promise<{ readonly source: OpenedSource; readonly data: BackupDataReader | undefined }> {
   const { mapNode = [], revision, volume, dump } = flags;
-  const data = await DataRestore.open(
+  const data = await BackupDataReader.open(
     context,
     source,
     parseNodeMap(mapNode, namesIn(source.backup, "nodes", revision)),
@@ -169,7 +169,7 @@ async function openData(
   const problem = `${baseName(source.path)} has no ${volume === undefined ? `namespace ${namespace}` : item}`;
   await context.warn(`WARNING: ${problem}. The last backup with its data is ${earlierBackup}`);
   if (source.openOther === undefined || revision !== undefined) return { source, data };
-  return openData(context, await source.openOther(earlierBackup), namespace, flags);
+  return openVolumeData(context, await source.openOther(earlierBackup), namespace, flags);
 }
 
 type Flags = Readonly<Record<string, unknown>> & { readonly newName?: string };
@@ -181,7 +181,7 @@ function scopeOf(cli: Cli, { volume, dump }: Flags): Scope {
 }
 
 /** The restore scopes in which each flag is allowed, and the explanation to print if it is used in another scope. */
-const scopesOfFlags: readonly (readonly [key: string, flag: string, scopes: readonly Scope[], rule: string])[] = [
+const flagRules: readonly (readonly [key: string, flag: string, scopes: readonly Scope[], rule: string])[] = [
   ["dataDir", "--data-dir", ["cluster"], "a namespace or volume is restored into the running cluster"],
   ["volume", "--volume", ["volume"], "a dump belongs to a pod"],
   ["path", "--path", ["volume"], "it requires --volume"],
@@ -198,7 +198,7 @@ const scopesOfFlags: readonly (readonly [key: string, flag: string, scopes: read
 ];
 
 function checkFlags(scope: Scope, flags: Flags): void {
-  for (const [key, flag, scopes, rule] of scopesOfFlags)
+  for (const [key, flag, scopes, rule] of flagRules)
     if (flags[key] !== undefined && !scopes.includes(scope))
       throw new UsageError(
         scope === "cluster"
@@ -219,7 +219,7 @@ function checkFlags(scope: Scope, flags: Flags): void {
   if (problem !== undefined) throw new UsageError(`--new-name "${newName}" is invalid: ${problem}`);
 }
 
-function parseInnerPath(text: string): string {
+function parsePathInVolume(text: string): string {
   const parts = text.split("/").filter((part) => part !== "" && part !== ".");
   if (parts.length > 0 && !parts.includes("..")) return parts.join("/");
   throw new InvalidArgumentError('It must be a file or directory inside the volume, without "..".');

@@ -55,7 +55,7 @@ test("--off warns that other flags have no effect", async () => {
   expect((await run(["schedule", "--off"])).err).toBe("");
 });
 
-test("backup adopt is tied to the current cluster ID and backup destination", async () => {
+test("adopted backups are forgotten if the cluster ID or the destination changes", async () => {
   // Adopting a backup allows the schedule to prune it. `incarnation` is the cluster ID at the time of the adoption.
   const { run, schedule } = fakeCluster({ ...legacySchedule, adopted: { incarnation: "c0", files: ["inherited"] } });
   expect((await run(["adopt", `/elsewhere/${manualBackup}`])).err).toContain("is not in the schedule's destination");
@@ -153,7 +153,7 @@ test("new S3 credentials for the same endpoint keep the stored region and CA", a
   expect<unknown>(schedule().s3).toEqual({ ...fullSchedule.s3, accessKeyId: "new", secretAccessKey: "t" });
 });
 
-test("WHERRY_BACKUP_PASSPHRASE replaces the passphrase only if both the schedule and --to are given", async () => {
+test("WHERRY_BACKUP_PASSPHRASE replaces the passphrase only if both a cron expression and --to are given", async () => {
   const { run, schedule } = fakeCluster(legacySchedule);
   await run(["schedule", "--keep", "3"]);
   expect(schedule().seal).toEqual(legacySchedule.seal);

@@ -26,7 +26,7 @@ export function define(cli: Cli) {
       const { manifest, decryption } = await readBackup(cli, file, flags, { versions: "check" });
       const volumeResult =
         volumes === false ? undefined : await verifyVolumes(cli, file, manifest, decryption, memoryLimit);
-      const verdict = volumeResult?.isUnread ? "objects intact, volume data NOT VERIFIED" : "intact";
+      const verdict = volumeResult?.wasSkipped ? "objects intact, volume data NOT VERIFIED" : "intact";
       const lines = [
         `Backup:\t${volumeResult?.isComplete === false ? "INCOMPLETE" : verdict}`,
         `Created:\t${manifest.created}, by Wherry ${manifest.wherry}`,
@@ -35,6 +35,6 @@ export function define(cli: Cli) {
       ];
       await cli.print(alignTabs(lines.join("\n"), describeTabStops));
       for (const line of volumeResult?.lines ?? []) await cli.print(printable(line));
-      if (volumeResult?.isComplete === false || (volumeResult?.isUnread && volumes === true)) throw new ExitError(1);
+      if (volumeResult?.isComplete === false || (volumeResult?.wasSkipped && volumes === true)) throw new ExitError(1);
     });
 }

@@ -26,7 +26,7 @@ const healthyDiscovery: Responder = ({ path }) =>
   path === "/api" ? { items: core } : path === "/apis" ? { items: groups.slice(0, 1) } : undefined;
 
 describe("api-resources", () => {
-  test("lists each type once, in its preferred version, by group and name", async () => {
+  test("lists each type once in its preferred version, sorted by group and name", async () => {
     const { out } = await wherry(["api-resources"], { respond: healthyDiscovery });
     expect(out.split("\n")).toEqual([
       "NAME    SHORTNAMES   APIVERSION           NAMESPACED   KIND",

@@ -8,7 +8,7 @@ import type { Cli } from "../../cli.ts";
 import type { CommandEntry } from "../../command_table/entry.ts";
 import { commandTable } from "../../command_table.ts";
 import { globalBooleanFlags, globalValueFlags } from "../../global_flags.ts";
-import { otherCommands } from "../../help/pages.ts";
+import { commandsOutsideTable } from "../../help/pages.ts";
 import { parseKubeconfig } from "../../kubeconfig/parse.ts";
 import { openSession, readKubeconfig } from "../../session.ts";
 
@@ -55,7 +55,8 @@ async function candidates(cli: Cli, precedingWords: readonly string[], prefix: s
     return [...globalFlagNames, ...(await optionsOf(cli, entry)).flatMap(({ long }) => long ?? [])];
   const subcommands = entry === undefined ? commandTable : entry.subcommands;
   const subcommandNames = args.length > 0 ? [] : (subcommands ?? []).map(({ name }) => name);
-  if (entry === undefined) return args.length > 0 ? [] : [...subcommandNames, ...otherCommands.map(({ name }) => name)];
+  if (entry === undefined)
+    return args.length > 0 ? [] : [...subcommandNames, ...commandsOutsideTable.map(({ name }) => name)];
   const slash = prefix.indexOf("/");
   const prefixKind = slash > 0 ? cli.kinds.byName(prefix.slice(0, slash)) : undefined;
   switch (entry.completes) {

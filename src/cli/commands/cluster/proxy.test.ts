@@ -28,7 +28,7 @@ async function withProxy(flags: readonly string[], check: (handler: HttpHandler)
     },
   });
   await checkResult;
-  return { relayed, listens: listenCalls };
+  return { relayed, listenCalls };
 }
 
 const peer = { address: "127.0.0.1" };
@@ -36,7 +36,7 @@ const request = (path: string, host = "localhost:8001", init: RequestInit = {}) 
   new Request(`http://${host}${path}`, { ...init, headers: { host, authorization: "Bearer mine", ...init.headers } });
 
 test("proxy forwards requests with the kubeconfig's credentials instead of the client's", async () => {
-  const { relayed, listens } = await withProxy(["--port=8080"], async (handler) => {
+  const { relayed, listenCalls } = await withProxy(["--port=8080"], async (handler) => {
     const response = await handler.fetch(request("/api/v1/pods?limit=1"), peer);
     expect([response.status, await response.text(), response.headers.has("transfer-encoding")]).toEqual([
       200,
@@ -44,9 +44,9 @@ test("proxy forwards requests with the kubeconfig's credentials instead of the c
       false,
     ]);
   });
-  expect(listens).toEqual([{ address: "127.0.0.1", port: 8080 }]);
+  expect(listenCalls).toEqual([{ address: "127.0.0.1", port: 8080 }]);
   expect(relayed[0]?.url).toBe("https://boat:6443/api/v1/pods?limit=1");
-  expect(relayed[0]?.repeated).toEqual({ authorization: ["Bearer secret-token"] });
+  expect(relayed[0]?.repeatedHeaders).toEqual({ authorization: ["Bearer secret-token"] });
   expect(relayed[0]?.headers.has("authorization")).toBe(false);
   expect(relayed[0]?.headers.has("host")).toBe(false);
 });

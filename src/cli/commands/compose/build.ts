@@ -3,9 +3,9 @@ import { buildArguments } from "../../builds/build_flags.ts";
 import type { Cli } from "../../cli.ts";
 import { buildAndRecord, builderOption } from "../../compose/builds/builder.ts";
 import { withBaseBuilds } from "../../compose/builds/selection.ts";
-import { checkOwnNamespace, planDeployment } from "../../compose/deployment.ts";
+import { checkNamespaceIsFree, planDeployment } from "../../compose/deployment.ts";
 import { composeCommand } from "../../compose/project_flags.ts";
-import { findDefinedTarget } from "../../compose/target.ts";
+import { findTargetFromFiles } from "../../compose/target.ts";
 import { collect } from "../../flags.ts";
 
 const unsupportedFlags = {
@@ -29,8 +29,8 @@ export function define(cli: Cli) {
     .addOption(builderOption)
     .addHelpText("after", "\nExample:\n  wherry compose build && wherry compose up -d")
     .action(async (serviceArguments, flags) => {
-      const target = await findDefinedTarget(cli, flags);
-      const project = await target.definition.enabled(serviceArguments);
+      const target = await findTargetFromFiles(cli, flags);
+      const project = await target.definition.enabledProject(serviceArguments);
       const requested = serviceArguments.length > 0 ? serviceArguments : Object.keys(project.services);
       const services = flags.withDependencies ? withDependencies(project, requested) : requested;
       const deployment = await planDeployment(cli, target, project, services, { isLenient: true });
@@ -44,7 +44,7 @@ export function define(cli: Cli) {
         },
       }));
       if (builds.length === 0) return cli.warn("warning: no services to build");
-      await checkOwnNamespace(cli, target);
+      await checkNamespaceIsFree(cli, target);
       for (const note of deployment.composed.notes.filter((text) => /\.build\b|^the variable /.test(text)))
         await cli.warn(`note: ${note}`);
       await buildAndRecord(cli, deployment, builds, { builder: flags.builder, quietBuild: flags.quiet });

@@ -1,7 +1,7 @@
 import { Option } from "@commander-js/extra-typings";
 import { imageOf } from "../../../additions/compose/container.ts";
 import type { LocalDirectories } from "../../../additions/compose/context.ts";
-import { composedObjects } from "../../../additions/compose/objects.ts";
+import { projectToObjects } from "../../../additions/compose/objects.ts";
 import { withDependencies } from "../../../additions/compose/selection.ts";
 import type { Cli } from "../../cli.ts";
 import { canonicalForm, serviceSpec } from "../../compose/canonical_form.ts";
@@ -28,7 +28,7 @@ const unsupportedFlags = {
  */
 const stubDirectories: LocalDirectories = {
   read: async () => ({ kind: "file", files: [{ path: "", mode: 0o644, bytes: new Uint8Array() }] }),
-  node: async () => "local",
+  nodeName: async () => "local",
 };
 
 export function define(cli: Cli) {
@@ -49,14 +49,14 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry compose --env-file prod.env config")
     .action(async (serviceArguments, flags) => {
       const definition = await requireDefinition(cli, flags);
-      const project = await definition.enabled(serviceArguments);
+      const project = await definition.enabledProject(serviceArguments);
       const files = projectFiles(cli);
       const names = withDependencies(
         project,
         serviceArguments.length > 0 ? serviceArguments : Object.keys(project.services),
       );
       if (names.length > 0)
-        await composedObjects(project, { files, directories: stubDirectories }, { isLenient: true });
+        await projectToObjects(project, { files, directories: stubDirectories }, { isLenient: true });
       for (const note of project.notes) await cli.warn(`note: ${note}`);
       if (flags.quiet) return;
       const canonical = await canonicalForm(project, files, names);

@@ -1,6 +1,6 @@
 import { objectName } from "../../../additions/compose/names.ts";
 import type { Cli } from "../../cli.ts";
-import { type Container, listOneOffs, runningContainers } from "../../compose/containers.ts";
+import { type Container, listOneOffContainers, runningContainers } from "../../compose/containers.ts";
 import { unpackDownload } from "../../compose/download.ts";
 import { isInLocalDocker } from "../../compose/node_images.ts";
 import { composeCommand, parseCount } from "../../compose/project_flags.ts";
@@ -44,7 +44,7 @@ export function define(cli: Cli) {
       const [local, remote] = isUpload ? [from.path, to.path] : [to.path, from.path];
       const target = await findTarget(cli, flags);
       // "One-off" containers are those that `compose run` started.
-      const oneOffs = (flags.all ? await listOneOffs(cli, target) : []).filter(
+      const oneOffs = (flags.all ? await listOneOffContainers(cli, target) : []).filter(
         ({ name, state }) => name === objectName(service) && state === "running",
       );
       const replicas = await runningContainers(cli, target, service, flags.index).catch((error: unknown) =>
@@ -107,6 +107,6 @@ async function copyWithTar(cli: Cli, { container, isUpload, local, remote }: Tra
   }
   // Append "/." so that tar follows a symbolic link to a directory, and fails if the path is a file.
   const source = path !== "/" && /\/\.?$/.test(remote) ? `${path}/.` : path;
-  const download = { workingDirectory, local, name: copiesContents ? "" : baseName(path) };
+  const download = { workingDirectory, destinationPath: local, name: copiesContents ? "" : baseName(path) };
   await copyOut(cli, { namespace, pod, path: source }, flags, (entries) => unpackDownload(files, entries, download));
 }

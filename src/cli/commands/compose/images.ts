@@ -2,7 +2,7 @@ import { Option } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
 import { dockerDuration } from "../../compose/container_rows.ts";
 import { type Container, findServices, listContainers, specOf } from "../../compose/containers.ts";
-import { localImageId, reachableHosts } from "../../compose/node_images.ts";
+import { localImageId, reachableDockerHosts } from "../../compose/node_images.ts";
 import { composeCommand } from "../../compose/project_flags.ts";
 import { findTarget } from "../../compose/target.ts";
 import { inspectImage } from "../../images/docker_hosts.ts";
@@ -20,23 +20,23 @@ export function define(cli: Cli) {
       const containers = (await listContainers(cli, target)).filter(
         (candidate) => selected.has(candidate.name) && candidate.imageId,
       );
-      const shortId = (id: string) => id.replace(/^.*sha256:/, "");
+      const withoutDigestPrefix = (id: string) => id.replace(/^.*sha256:/, "");
       const needsDocker = containers.some(({ imageId }) => !flags.quiet || imageId.includes("@"));
-      const hosts = needsDocker ? await reachableHosts(cli) : [];
-      const locate = async (container: Container) => {
+      const hosts = needsDocker ? await reachableDockerHosts(cli) : [];
+      const findHostAndImageId = async (container: Container) => {
         const host = hosts.find(({ name }) => name === container.pod.spec.nodeName);
         return { host, imageId: (host && (await localImageId(host, container))) ?? container.imageId };
       };
       if (flags.quiet) {
         const ids = new Set<string>();
-        for (const container of containers) ids.add(shortId((await locate(container)).imageId));
+        for (const container of containers) ids.add(withoutDigestPrefix((await findHostAndImageId(container)).imageId));
         for (const id of ids) await cli.print(id);
         return;
       }
       const rows = [];
       for (const container of containers) {
         const { pod } = container;
-        const { host, imageId } = await locate(container);
+        const { host, imageId } = await findHostAndImageId(container);
         const image = host && (await inspectImage(host, imageId));
         const [, Repository = "", tag, digest] =
           /^(.*?)(?::([^:/@]+))?(@.*)?$/.exec(specOf(container)?.image ?? "") ?? [];
@@ -52,7 +52,7 @@ export function define(cli: Cli) {
       }
       if (flags.format === "json") return cli.print(JSON.stringify(rows));
       const lines = rows.map(({ ID, ContainerName, Repository, Tag, Platform, Size, Created }) => [
-        ...[ContainerName, Repository, Tag || "<none>", Platform || "N/A", shortId(ID).slice(0, 12)],
+        ...[ContainerName, Repository, Tag || "<none>", Platform || "N/A", withoutDigestPrefix(ID).slice(0, 12)],
         Size === 0 ? "N/A" : dockerSize(Size),
         Created ? `${dockerDuration(cli.env.clock.now() - Date.parse(Created))} ago` : "N/A",
       ]);

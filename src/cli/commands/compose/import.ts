@@ -5,8 +5,8 @@ import { checkedProjectName, findDefinition, requireDefinition } from "../../com
 import { localNodeName } from "../../compose/files.ts";
 import { allowOption } from "../../compose/hazards.ts";
 import { type DockerContainer, listProjectsHint, projectContainers } from "../../compose/import/docker_project.ts";
-import { describePlan, importedServices, planImport } from "../../compose/import/plan.ts";
-import { type ImportRecord, RecordStore } from "../../compose/import/record.ts";
+import { describePlan, planImport, selectServicesToImport } from "../../compose/import/plan.ts";
+import { type ImportRecord, ImportRecordStore } from "../../compose/import/record.ts";
 import {
   containersStartedSinceCopy,
   type ImportOptions,
@@ -17,12 +17,12 @@ import {
 import { importedClaims } from "../../compose/import/volume_copy.ts";
 import { composeCommand, type ProjectFlags, parseCount } from "../../compose/project_flags.ts";
 import {
-  type DefinedTarget,
   findTarget,
   listObjects,
-  locate,
   projectExists,
-  type Target,
+  resolveTarget,
+  type TargetProject,
+  type TargetWithFiles,
   workloadKinds,
 } from "../../compose/target.ts";
 import { UsageError } from "../../errors.ts";
@@ -53,7 +53,7 @@ export function define(cli: Cli) {
     .action(async (projectArgument, flags) => {
       if (projectArgument !== undefined && (flags.projectName ?? projectArgument) !== projectArgument)
         throw new UsageError("name the project only once");
-      const [dataDir, nodeName] = [await cli.env.runningNode(), await localNodeName(cli)];
+      const [dataDir, nodeName] = [await cli.env.runningNodeDataDir(), await localNodeName(cli)];
       if (dataDir === undefined || nodeName === undefined)
         throw new Error(
           "no node runs on this host. Run the command as root on the host of the project, after installing Wherry there",
@@ -70,7 +70,7 @@ export function define(cli: Cli) {
       if (flags.cancel) return cancelImport(cli, await findTarget(cli, { projectName: name }), confirmPlan);
       const containers = await projectContainers(cli, name);
       const target = await loadProjectFiles(cli, name, flags, containers);
-      const store = new RecordStore(cli, target);
+      const store = new ImportRecordStore(cli, target);
       // The record tracks the progress of an earlier import. Its phase goes from "copying" (the volumes) to "starting"
       // (the services) to "done", or is "reverting" while the import is being undone.
       const record = await store.read();
@@ -80,7 +80,7 @@ export function define(cli: Cli) {
         stopSeconds: flags.timeout,
         waitMs: flags.waitTimeout === undefined ? undefined : (flags.waitTimeout || Number.POSITIVE_INFINITY) * 1000,
         signal: interrupt.signal,
-        earlier: record,
+        previousRecord: record,
         allow: flags.allow,
       };
       const existsInCluster = await projectExists(cli, target);
@@ -137,7 +137,7 @@ async function loadProjectFiles(
   projectName: string,
   flags: ProjectFlags,
   containers: readonly DockerContainer[],
-): Promise<DefinedTarget> {
+): Promise<TargetWithFiles> {
   // Use the newest container's labels, because `docker compose up` does not update the labels of unchanged containers.
   const newestContainer = containers
     .filter(({ isOneOff }) => !isOneOff)
@@ -155,7 +155,7 @@ async function loadProjectFiles(
       );
     },
   );
-  return locate(cli, definition);
+  return resolveTarget(cli, definition);
 }
 
 /**
@@ -164,7 +164,7 @@ async function loadProjectFiles(
  */
 async function finishImport(
   cli: Cli,
-  target: DefinedTarget,
+  target: TargetWithFiles,
   record: ImportRecord,
   containers: readonly DockerContainer[],
   options: ImportOptions,
@@ -175,7 +175,7 @@ async function finishImport(
     throw new Error(
       `${started.join(", ")} ran after the volumes were copied, so both sides may have newer data, and nothing was changed. To keep Wherry's data, stop the containers and run: wherry compose up -d. ${cancelHint}`,
     );
-  const { deployment } = await importedServices(cli, target, containers);
+  const { deployment } = await selectServicesToImport(cli, target, containers);
   await startServices(cli, deployment, record, options).catch((error: unknown) => {
     throw new Error(`${describeError(error)}. The project stays in Wherry. ${cancelHint}`);
   });
@@ -185,15 +185,19 @@ async function finishImport(
  * Throws if the import was interrupted while copying volumes, and the services have since been started in Wherry. That
  * can happen because `wherry apply` does not check for an unfinished import.
  */
-async function throwIfServicesStarted(cli: Cli, target: Target, { phase }: ImportRecord): Promise<void> {
+async function throwIfServicesStarted(cli: Cli, target: TargetProject, { phase }: ImportRecord): Promise<void> {
   if (phase === "copying" && (await listObjects(cli, target, workloadKinds)).length > 0)
     throw new Error(
       `${target.name} was started in Wherry after its import was interrupted, so its volumes may have newer data. To move them to the trash, run: wherry compose import --cancel ${target.name}`,
     );
 }
 
-async function cancelImport(cli: Cli, target: Target, confirmPlan: (lines: readonly string[]) => Promise<boolean>) {
-  const store = new RecordStore(cli, target);
+async function cancelImport(
+  cli: Cli,
+  target: TargetProject,
+  confirmPlan: (lines: readonly string[]) => Promise<boolean>,
+) {
+  const store = new ImportRecordStore(cli, target);
   const record = await store.read();
   if (record === undefined) throw new Error(`there is no import of ${target.name} to cancel`);
   const currentContainers = await projectContainers(cli, target.name);
@@ -212,7 +216,7 @@ async function cancelImport(cli: Cli, target: Target, confirmPlan: (lines: reado
 
 async function printResult(
   cli: Cli,
-  { name, namespace }: Target,
+  { name, namespace }: TargetProject,
   { containers }: { readonly containers: readonly unknown[] },
 ) {
   await cli.print(

@@ -2,7 +2,7 @@ import { Option } from "@commander-js/extra-typings";
 import { readList } from "../../../client/rest/object.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import type { Cli } from "../../cli.ts";
-import { publishersOf } from "../../compose/container_rows.ts";
+import { portMappingsOf } from "../../compose/container_rows.ts";
 import { runningContainers } from "../../compose/containers.ts";
 import { composeCommand, parseCount } from "../../compose/project_flags.ts";
 import { findTarget, projectSelector } from "../../compose/target.ts";
@@ -19,11 +19,11 @@ export function define(cli: Cli) {
       const [container] = await runningContainers(cli, target, service, flags.index);
       const { api } = await cli.session();
       const labelSelector = projectSelector(target.name);
-      const published = await readList(api, serviceKind, target.namespace, { labelSelector });
-      const publishers = publishersOf({ published }, container);
-      const found = publishers.find(({ TargetPort, Protocol }) => TargetPort === port && Protocol === flags.protocol);
+      const kubernetesServices = await readList(api, serviceKind, target.namespace, { labelSelector });
+      const portMappings = portMappingsOf({ kubernetesServices }, container);
+      const found = portMappings.find(({ TargetPort, Protocol }) => TargetPort === port && Protocol === flags.protocol);
       if (found !== undefined) return cli.print(`${found.URL}:${found.PublishedPort}`);
-      const publishedPorts = publishers.map(({ TargetPort, Protocol }) => `${TargetPort}/${Protocol}`).join(", ");
+      const publishedPorts = portMappings.map(({ TargetPort, Protocol }) => `${TargetPort}/${Protocol}`).join(", ");
       throw new Error(
         `no port ${port}/${flags.protocol} for container ${container.pod.metadata.name}: ${publishedPorts || "it publishes none"}`,
       );

@@ -4,7 +4,7 @@ import { readList } from "../../../client/rest/object.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import type { Cli } from "../../cli.ts";
 import { containerRow, type Row, rowsForServicesWithoutPods } from "../../compose/container_rows.ts";
-import { findServices, listContainers, listOneOffs } from "../../compose/containers.ts";
+import { findServices, listContainers, listOneOffContainers } from "../../compose/containers.ts";
 import { composeCommand } from "../../compose/project_flags.ts";
 import { findTarget, projectSelector } from "../../compose/target.ts";
 import { UsageError } from "../../errors.ts";
@@ -50,27 +50,30 @@ export function define(cli: Cli) {
       const kubernetesServices = await readList(api, serviceKind, target.namespace, {
         labelSelector: projectSelector(target.name),
       });
-      const view = {
+      const rowContext = {
         target,
         services,
-        published: kubernetesServices,
+        kubernetesServices,
         nowMs: cli.env.clock.now(),
         isShortened: flags.trunc,
       };
-      const containers = [...(await listContainers(cli, target)), ...(flags.all ? await listOneOffs(cli, target) : [])];
+      const containers = [
+        ...(await listContainers(cli, target)),
+        ...(flags.all ? await listOneOffContainers(cli, target) : []),
+      ];
       const isListed = ({ State, Service }: Row) =>
         (services.selected.has(objectName(Service)) || (serviceArguments.length === 0 && flags.orphans)) &&
         (filters.length > 0 ? filters.includes(State) : flags.all || State !== "exited");
       const rows = [
-        ...containers.map((container) => containerRow(view, container)),
-        ...rowsForServicesWithoutPods(view, containers),
+        ...containers.map((container) => containerRow(rowContext, container)),
+        ...rowsForServicesWithoutPods(rowContext, containers),
       ]
         .filter(isListed)
         .sort((a, b) => a.Service.localeCompare(b.Service));
       let lines: string[];
       if (flags.quiet)
         lines = containers
-          .filter((container) => container.id && isListed(containerRow(view, container)))
+          .filter((container) => container.id && isListed(containerRow(rowContext, container)))
           .map(({ id }) => id);
       else if (flags.services) lines = [...new Set(rows.map(({ Service }) => Service))];
       else if (format === "json") lines = rows.map((row) => JSON.stringify(row));

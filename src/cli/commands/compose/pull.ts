@@ -8,7 +8,7 @@ import { requireDefinition } from "../../compose/definition.ts";
 import { reportStep } from "../../compose/lifecycle.ts";
 import { pullImages } from "../../compose/node_images.ts";
 import { composeCommand } from "../../compose/project_flags.ts";
-import { locate } from "../../compose/target.ts";
+import { resolveTarget } from "../../compose/target.ts";
 import { ExitError } from "../../errors.ts";
 import { collect } from "../../flags.ts";
 import { nodeDockerHosts } from "../../images/docker_hosts.ts";
@@ -31,7 +31,7 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry compose pull && wherry compose up -d")
     .action(async (serviceArguments, flags) => {
       const definition = await requireDefinition(cli, flags);
-      const project = await definition.enabled(serviceArguments);
+      const project = await definition.enabledProject(serviceArguments);
       const serviceNames = serviceArguments.length > 0 ? serviceArguments : Object.keys(project.services);
       const images: string[] = [];
       const unbuildableImages = new Set<string>();
@@ -48,7 +48,7 @@ export function define(cli: Cli) {
       // image.
       const replaced = buildsOf(project).filter(({ image }) => images.includes(image) && !failedImages.includes(image));
       if (replaced.length > 0 && flags.to === undefined && !options.onlyMissing)
-        await recordBuilds((await cli.session()).api, await locate(cli, definition), replaced, {});
+        await recordBuilds((await cli.session()).api, await resolveTarget(cli, definition), replaced, {});
       if (!flags.ignorePullFailures && failedImages.some((image) => unbuildableImages.has(image)))
         throw new ExitError(1);
     });

@@ -3,9 +3,9 @@ import { fieldOf } from "../../../lib/record.ts";
 import type { Cli } from "../../cli.ts";
 import { findServices } from "../../compose/containers.ts";
 import { allowOption } from "../../compose/hazards.ts";
-import { noteSharedPods } from "../../compose/lifecycle.ts";
+import { warnAboutSharedPods } from "../../compose/lifecycle.ts";
 import { composeCommand, stopTimeoutOption } from "../../compose/project_flags.ts";
-import { changeServices } from "../../compose/stop_start.ts";
+import { stopOrStartServices } from "../../compose/stop_start.ts";
 import { findTarget } from "../../compose/target.ts";
 
 export function define(cli: Cli) {
@@ -20,10 +20,10 @@ export function define(cli: Cli) {
       const toRestart =
         flags.deps && target.definition ? withDependents(target.definition.fullProject, serviceNames) : serviceNames;
       const services = await findServices(cli, target, toRestart, { isLimitedToFile: true });
-      await noteSharedPods(cli, services);
+      await warnAboutSharedPods(cli, services);
       const { timeout: graceSeconds, allow } = flags;
       const workloads = services.selectedWorkloads;
-      await changeServices(cli, target, { action: "restart", workloads, graceSeconds, allow });
+      await stopOrStartServices(cli, target, { action: "restart", workloads, graceSeconds, allow });
     });
 }
 

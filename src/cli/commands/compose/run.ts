@@ -18,12 +18,12 @@ import { prepareRun } from "../../compose/run/prepare.ts";
 import {
   awaitStarted,
   createOneOff,
-  type OneOff,
+  type OneOffPod,
   removeOneOff,
   runAttached,
   StartError,
 } from "../../compose/run/session.ts";
-import { findDefinedTarget } from "../../compose/target.ts";
+import { findTargetFromFiles } from "../../compose/target.ts";
 import { pullOption } from "../../compose/up_images.ts";
 import { ExitError, UsageError } from "../../errors.ts";
 import { collect } from "../../flags.ts";
@@ -32,9 +32,9 @@ import type { StreamOptions } from "../../streams/container_stream.ts";
 const unsupportedFlags = {
   "--use-aliases": "a service's names lead only to its own pods. Use wherry compose up",
 };
-const interruptedCode = 130;
+const interruptedExitCode = 130;
 
-function runCommand() {
+function createRunCommand() {
   // Store this option as "runAs", because the global --user flag already selects a kubeconfig user.
   const userOption = new Option("-u, --user <user>", "User to run as");
   userOption.attributeName = () => "runAs";
@@ -42,7 +42,7 @@ function runCommand() {
     "Start a service's dependencies, run a command in a new container of the service, and exit with its exit code",
     unsupportedFlags,
     // Free -p for --publish. In other Compose commands, -p means --project-name.
-    { hasOwnP: true },
+    { overridesShortP: true },
   )
     .passThroughOptions()
     .argument("<service>", "Service whose image, variables, volumes and networks to use")
@@ -82,7 +82,7 @@ function runCommand() {
 }
 
 export function define(cli: Cli) {
-  const command = runCommand();
+  const command = createRunCommand();
   return command.action(async (service, commandArgs, flags) => {
     const { terminal, environment, workingDirectory, random } = cli.env;
     const args = commandArgs[0] === "--" ? commandArgs.slice(1) : commandArgs;
@@ -90,8 +90,8 @@ export function define(cli: Cli) {
     const { entrypoint, env, label: labels, volume: volumes, publish: ports } = flags;
     const serviceTree = toLongSyntax({ entrypoint, environment: env, labels, volumes, ports }, "run", resolve);
     const serviceFlags = readService(service, serviceTree, () => undefined);
-    const target = await findDefinedTarget(cli, flags);
-    const project = await target.definition.enabled([service]);
+    const target = await findTargetFromFiles(cli, flags);
+    const project = await target.definition.enabledProject([service]);
     const spec = serviceSpec(project, service);
     const variables: Record<string, string> = {};
     for (const path of flags.envFromFile ?? []) {
@@ -113,7 +113,7 @@ export function define(cli: Cli) {
       builder: flags.builder,
       quietBuild: flags.quietBuild,
       startsDependencies: flags.deps,
-      isCopy: args.length === 0 && entrypoint === undefined,
+      runsDefaultCommand: args.length === 0 && entrypoint === undefined,
       volumes: serviceFlags.volumes ?? [],
       ports: ((flags.servicePorts ? spec.ports : serviceFlags.ports) ?? []).filter(({ published }) => published),
       prunes: flags.removeOrphans,
@@ -146,7 +146,7 @@ export function define(cli: Cli) {
 /** Runs the one-off pod. The pod is deleted if a signal arrives or if its container cannot start. */
 async function supervise(
   cli: Cli,
-  oneOff: OneOff,
+  oneOff: OneOffPod,
   attach: StreamOptions | undefined,
   removeAfterExit: boolean,
 ): Promise<void> {
@@ -168,7 +168,7 @@ async function supervise(
       await cli.warn(
         `note: ${oneOff.name} may still run. To see its output, run: wherry logs -f ${oneOff.name} -n ${oneOff.namespace}`,
       );
-    throw interrupt.signal.aborted ? new ExitError(interruptedCode) : error;
+    throw interrupt.signal.aborted ? new ExitError(interruptedExitCode) : error;
   } finally {
     stopListening?.();
   }

@@ -4,7 +4,7 @@ import { findServices } from "../../compose/containers.ts";
 import { allowOption } from "../../compose/hazards.ts";
 import { composeCommand, parseCount } from "../../compose/project_flags.ts";
 import { awaitWorkloads } from "../../compose/readiness.ts";
-import { changeServices } from "../../compose/stop_start.ts";
+import { stopOrStartServices } from "../../compose/stop_start.ts";
 import { findTarget } from "../../compose/target.ts";
 
 export function define(cli: Cli) {
@@ -24,9 +24,9 @@ export function define(cli: Cli) {
       const workloadsToStart = new Set(selectedWorkloads);
       for (const workload of workloadsToStart)
         for (const other of workloads) if (other.name in dependenciesOf(workload.object)) workloadsToStart.add(other);
-      await changeServices(cli, target, { action: "start", workloads: [...workloadsToStart], allow: flags.allow });
+      await stopOrStartServices(cli, target, { action: "start", workloads: [...workloadsToStart], allow: flags.allow });
       const timeoutMs = (flags.waitTimeout || Number.POSITIVE_INFINITY) * 1000;
       const names = [...workloadsToStart].map(({ name }) => name);
-      if (flags.wait) await awaitWorkloads(cli, target, names, { level: "healthy", timeoutMs });
+      if (flags.wait) await awaitWorkloads(cli, target, names, { state: "healthy", timeoutMs });
     });
 }

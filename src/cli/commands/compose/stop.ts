@@ -1,8 +1,8 @@
 import type { Cli } from "../../cli.ts";
 import { findServices } from "../../compose/containers.ts";
-import { noteSharedPods } from "../../compose/lifecycle.ts";
+import { warnAboutSharedPods } from "../../compose/lifecycle.ts";
 import { composeCommand, stopTimeoutOption } from "../../compose/project_flags.ts";
-import { changeServices } from "../../compose/stop_start.ts";
+import { stopOrStartServices } from "../../compose/stop_start.ts";
 import { findTarget } from "../../compose/target.ts";
 
 export function define(cli: Cli) {
@@ -13,8 +13,8 @@ export function define(cli: Cli) {
     .action(async (serviceArguments, flags) => {
       const target = await findTarget(cli, flags);
       const services = await findServices(cli, target, serviceArguments, { isLimitedToFile: true });
-      await noteSharedPods(cli, services);
+      await warnAboutSharedPods(cli, services);
       const workloads = services.selectedWorkloads;
-      await changeServices(cli, target, { action: "stop", workloads, graceSeconds: flags.timeout });
+      await stopOrStartServices(cli, target, { action: "stop", workloads, graceSeconds: flags.timeout });
     });
 }

@@ -1,6 +1,6 @@
 import type { Cli } from "../../cli.ts";
-import { findServices, listContainers, listOneOffs } from "../../compose/containers.ts";
-import { dockerOutput, reachableHosts } from "../../compose/node_images.ts";
+import { findServices, listContainers, listOneOffContainers } from "../../compose/containers.ts";
+import { dockerOutput, reachableDockerHosts } from "../../compose/node_images.ts";
 import { composeCommand } from "../../compose/project_flags.ts";
 import { findTarget } from "../../compose/target.ts";
 import { alignTabs } from "../../output/tab_writer.ts";
@@ -13,11 +13,11 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry compose top web")
     .action(async (serviceArguments, flags) => {
       const target = await findTarget(cli, flags);
-      const { selected, nameOf } = await findServices(cli, target, serviceArguments);
-      const containers = [...(await listContainers(cli, target)), ...(await listOneOffs(cli, target))].filter(
+      const { selected, composeNameOf } = await findServices(cli, target, serviceArguments);
+      const containers = [...(await listContainers(cli, target)), ...(await listOneOffContainers(cli, target))].filter(
         ({ name, state }) => state === "running" && (serviceArguments.length === 0 || selected.has(name)),
       );
-      const hosts = containers.length === 0 ? [] : await reachableHosts(cli);
+      const hosts = containers.length === 0 ? [] : await reachableDockerHosts(cli);
       const lines: string[] = [];
       const unreachableNodes = new Set<string | undefined>();
       for (const { name, index, id, pod } of containers) {
@@ -30,7 +30,7 @@ export function define(cli: Cli) {
         for (const line of text.trim().split("\n").slice(1)) {
           const fields = line.split(/\s+/);
           const command = fields.splice(columns.length - 1).join(" ");
-          lines.push([nameOf(name), index || "-", ...fields, command].join("\t"));
+          lines.push([composeNameOf(name), index || "-", ...fields, command].join("\t"));
         }
       }
       const table = [["SERVICE", "#", ...columns].join("\t"), ...lines].join("\n");

@@ -10,25 +10,25 @@ import { runAttached } from "../../compose/attached.ts";
 import { builderOption } from "../../compose/builds/builder.ts";
 import { withFailureRecorded } from "../../compose/builds/cluster.ts";
 import { listContainers } from "../../compose/containers.ts";
-import { checkServices } from "../../compose/definition.ts";
+import { checkServicesExist } from "../../compose/definition.ts";
 import {
   applyDeployment,
   type ComposeDeployment,
+  checkDataNotInUseOnHost,
   checkDeployment,
-  checkHost,
   composeContext,
   planDeployment,
   withReplicas,
 } from "../../compose/deployment.ts";
 import { allowOption } from "../../compose/hazards.ts";
 import { warnOfDockerProject } from "../../compose/import/docker_project.ts";
-import { workloadOf } from "../../compose/lifecycle.ts";
-import { outdatedContainers, reachableHosts } from "../../compose/node_images.ts";
+import { workloadNameOf } from "../../compose/lifecycle.ts";
+import { outdatedContainers, reachableDockerHosts } from "../../compose/node_images.ts";
 import { composeCommand, parseCount } from "../../compose/project_flags.ts";
 import { awaitWorkloads } from "../../compose/readiness.ts";
-import { changeServices, checkServiceChange } from "../../compose/stop_start.ts";
-import { checkRemoval, isClaim, remove } from "../../compose/take_down.ts";
-import { findDefinedTarget, listObjects, projectExists, workloadKinds } from "../../compose/target.ts";
+import { checkServiceChange, stopOrStartServices } from "../../compose/stop_start.ts";
+import { checkRemoval, isClaim, performRemoval } from "../../compose/take_down.ts";
+import { findTargetFromFiles, listObjects, projectExists, workloadKinds } from "../../compose/target.ts";
 import { planImages, prepareImages, pullOption } from "../../compose/up_images.ts";
 import { serviceNamesIn } from "../../compose/workload_fields.ts";
 import { ExitError, UsageError } from "../../errors.ts";
@@ -120,8 +120,8 @@ export function define(cli: Cli) {
     const { terminal, environment } = cli.env;
     const unloggedServices = z.array(z.string()).default([]).parse(command.getOptionValue("noAttach"));
     if (flags.waitTimeout !== undefined && !flags.wait) throw new UsageError("--wait-timeout needs --wait");
-    const target = await findDefinedTarget(cli, flags);
-    const enabledProject = await target.definition.enabled(serviceArguments);
+    const target = await findTargetFromFiles(cli, flags);
+    const enabledProject = await target.definition.enabledProject(serviceArguments);
     const allServices = Object.keys(enabledProject.services);
     const requestedServices = serviceArguments.length > 0 ? serviceArguments : allServices;
     const services = flags.deps ? withDependencies(enabledProject, requestedServices) : requestedServices;
@@ -130,21 +130,28 @@ export function define(cli: Cli) {
       : flags.attachDependencies
         ? services
         : requestedServices;
-    checkServices([...(flags.scale?.keys() ?? []), ...unloggedServices], allServices);
-    checkServices([...loggedServices, ...(flags.exitCodeFrom === undefined ? [] : [flags.exitCodeFrom])], services);
+    checkServicesExist([...(flags.scale?.keys() ?? []), ...unloggedServices], allServices);
+    checkServicesExist(
+      [...loggedServices, ...(flags.exitCodeFrom === undefined ? [] : [flags.exitCodeFrom])],
+      services,
+    );
     const project = withReplicas(enabledProject, flags.scale ?? new Map());
     const plan = await planDeployment(cli, target, project, services);
     const existingWorkloads = await listObjects(cli, target, workloadKinds);
     const workloadNames = plan.workloads.map(({ name }) => name);
-    const isKept = (name: string) => !flags.recreate && existingWorkloads.some((workload) => workload.name === name);
-    const deployment: ComposeDeployment = { ...plan, workloads: plan.workloads.filter(({ name }) => !isKept(name)) };
+    const isLeftUnchanged = (name: string) =>
+      !flags.recreate && existingWorkloads.some((workload) => workload.name === name);
+    const deployment: ComposeDeployment = {
+      ...plan,
+      workloads: plan.workloads.filter(({ name }) => !isLeftUnchanged(name)),
+    };
     const declaredNames = Object.keys(target.definition.fullProject.services).map(objectName);
     const orphans = existingWorkloads.filter(({ name }) => !declaredNames.includes(name));
     const removesOrphans = flags.removeOrphans ?? /^(1|true)$/i.test(environment.COMPOSE_REMOVE_ORPHANS ?? "");
 
     const options = {
       allow: flags.allow,
-      awaited: plan.workloads.filter(({ name }) => isKept(name)),
+      awaited: plan.workloads.filter(({ name }) => isLeftUnchanged(name)),
       prunes: removesOrphans,
     };
     const workloadsOf = (chosen: readonly string[]) =>
@@ -154,7 +161,7 @@ export function define(cli: Cli) {
     const workloadsWithNewVolumes = flags.renewAnonVolumes
       ? workloadsOf(flags.alwaysRecreateDeps ? services : requestedServices)
       : [];
-    const renewal =
+    const volumeRenewal =
       workloadsWithNewVolumes.length > 0
         ? await planAnonymousVolumeRenewal(cli, deployment, workloadsWithNewVolumes, flags.allow)
         : undefined;
@@ -170,19 +177,21 @@ export function define(cli: Cli) {
           `warning: found orphan services (${orphans.map(({ name }) => name).join(", ")}) that are no longer in the Compose file. To remove them, add --remove-orphans`,
         );
     };
-    await checkHost(cli, deployment);
+    await checkDataNotInUseOnHost(cli, deployment);
     // With --no-recreate, existing workloads are left out of the apply request, so stopped workloads would stay
     // stopped. Resume them separately.
     const stopped = existingWorkloads.filter(
-      ({ name, object }) => workloadNames.includes(name) && isKept(name) && isStopped(object),
+      ({ name, object }) => workloadNames.includes(name) && isLeftUnchanged(name) && isStopped(object),
     );
-    const resumption = { action: "resume", workloads: stopped, allow: flags.allow } as const;
-    await checkServiceChange(cli, target, resumption);
-    const hosts = await reachableHosts(cli);
-    const imagePlan = await planImages(cli, hosts, deployment, { ...flags, pullsMissing: renewal !== undefined });
+    const resumeRequest = { action: "resume", workloads: stopped, allow: flags.allow } as const;
+    await checkServiceChange(cli, target, resumeRequest);
+    const hosts = await reachableDockerHosts(cli);
+    const imagePlan = await planImages(cli, hosts, deployment, { ...flags, pullsMissing: volumeRenewal !== undefined });
     if (flags.dryRun) {
       const { changes, notes } = await checkDeployment(cli, deployment, options);
-      const trashed = renewal ? (await checkRemoval(cli, renewal)).changes.filter(({ object }) => isClaim(object)) : [];
+      const trashed = volumeRenewal
+        ? (await checkRemoval(cli, volumeRenewal)).changes.filter(({ object }) => isClaim(object))
+        : [];
       await printNotes();
       for (const note of notes) await cli.warn(`note: ${note}`);
       for (const { service } of imagePlan.builds)
@@ -203,17 +212,17 @@ export function define(cli: Cli) {
     await printNotes();
     const prepared = await withFailureRecorded(cli, deployment, prepareImages(cli, deployment, imagePlan, flags));
     const start = async (signal?: AbortSignal) => {
-      if (renewal !== undefined) {
+      if (volumeRenewal !== undefined) {
         await checkDeployment(cli, prepared, options);
-        await remove(await composeContext(cli), renewal);
+        await performRemoval(await composeContext(cli), volumeRenewal);
         await cli.warn(
           `note: the earlier anonymous volumes are in the trash: see wherry undelete --list -n ${target.namespace}`,
         );
       }
       const onPreviewed = async () => {
         for (const { container } of await outdatedContainers(hosts, await listContainers(cli, target)))
-          workloadsToRecreate.add(workloadOf(container) ?? "");
-        await changeServices(cli, target, resumption, signal);
+          workloadsToRecreate.add(workloadNameOf(container) ?? "");
+        await stopOrStartServices(cli, target, resumeRequest, signal);
       };
       const mustRecreate = ({ name }: Manifest) => workloadsToRecreate.has(name);
       const { isOk } = await applyDeployment(cli, prepared, { ...options, mustRecreate, onPreviewed, signal });
@@ -222,7 +231,7 @@ export function define(cli: Cli) {
     if (flags.detach || flags.wait) {
       await start();
       const timeoutMs = (flags.waitTimeout || Number.POSITIVE_INFINITY) * 1000;
-      if (flags.wait) await awaitWorkloads(cli, target, workloadNames, { level: "healthy", timeoutMs });
+      if (flags.wait) await awaitWorkloads(cli, target, workloadNames, { state: "healthy", timeoutMs });
       return;
     }
     const abortsOnExit = flags.abortOnContainerExit || flags.exitCodeFrom !== undefined;
@@ -233,7 +242,7 @@ export function define(cli: Cli) {
       target,
       {
         services: workloadNames,
-        attached: [...loggedServices.filter(isShown), ...(flags.exitCodeFrom ? [flags.exitCodeFrom] : [])].map(
+        loggedServices: [...loggedServices.filter(isShown), ...(flags.exitCodeFrom ? [flags.exitCodeFrom] : [])].map(
           objectName,
         ),
         logs: { hasPrefix: flags.logPrefix, hasColor, hasTimestamps: flags.timestamps === true },

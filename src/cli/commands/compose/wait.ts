@@ -1,16 +1,22 @@
 import { podKind } from "../../../kinds/core/pod.ts";
 import type { Cli } from "../../cli.ts";
 import { waitForObject } from "../../client/wait_for_object.ts";
-import { type Container, containerOf, findServices, listContainers, listOneOffs } from "../../compose/containers.ts";
+import {
+  type Container,
+  containerOf,
+  findServices,
+  listContainers,
+  listOneOffContainers,
+} from "../../compose/containers.ts";
 import { composeCommand, parseCount } from "../../compose/project_flags.ts";
 import { takeDown } from "../../compose/take_down.ts";
-import { findTarget, type Target } from "../../compose/target.ts";
+import { findTarget, type TargetProject } from "../../compose/target.ts";
 import { ExitError } from "../../errors.ts";
 
 /**
  * The exit code on timeout, as in timeout(1). It is not 1, so that scripts can tell a timeout from a failed container.
  */
-const timeoutCode = 124;
+const timeoutExitCode = 124;
 
 export function define(cli: Cli) {
   return composeCommand("Wait until the containers of services exit, and exit with the last one's code")
@@ -25,7 +31,7 @@ export function define(cli: Cli) {
     .action(async (serviceArguments, flags) => {
       const target = await findTarget(cli, flags);
       const { selected } = await findServices(cli, target, serviceArguments);
-      const all = [...(await listContainers(cli, target)), ...(await listOneOffs(cli, target))].filter(
+      const all = [...(await listContainers(cli, target)), ...(await listOneOffContainers(cli, target))].filter(
         ({ name }) => serviceArguments.length === 0 || selected.has(name),
       );
       const active = all.filter(({ state }) => state !== "exited");
@@ -36,7 +42,7 @@ export function define(cli: Cli) {
       let code = 0;
       await Promise.all(
         containers.map(async (container) => {
-          const exit = await exitOf(cli, target, container, timeoutMs);
+          const exit = await waitForExit(cli, target, container, timeoutMs);
           if (exit === undefined) return void stillRunning.push(container.name);
           code = exit.code;
           await cli.print(`container "${exit.id}" exited with status code ${exit.code}`);
@@ -46,7 +52,7 @@ export function define(cli: Cli) {
         await cli.warn(
           `error: still running after ${flags.timeout} s: ${[...new Set(stillRunning)].sort().join(", ")}. Nothing was stopped`,
         );
-        throw new ExitError(timeoutCode);
+        throw new ExitError(timeoutExitCode);
       }
       if (flags.downProject) await takeDown(cli, target, { services: [], removesOrphans: true });
       if (code !== 0) throw new ExitError(code);
@@ -54,7 +60,7 @@ export function define(cli: Cli) {
 }
 
 /** Waits for the container to exit. Resolves to undefined after the timeout. */
-async function exitOf(cli: Cli, { namespace }: Target, initial: Container, timeoutMs: number) {
+async function waitForExit(cli: Cli, { namespace }: TargetProject, initial: Container, timeoutMs: number) {
   const { name, uid } = initial.pod.metadata;
   const hasExited = ({ state, restarts, exitCode }: Container) =>
     exitCode !== undefined && (state === "exited" || state === "restarting" || restarts > initial.restarts);

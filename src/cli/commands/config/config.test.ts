@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { parse } from "yaml";
-import { type Outcome, wherry } from "../../cluster.test_support.ts";
+import { type CliResult, wherry } from "../../cluster.test_support.ts";
 
 const path = "/home/me/config";
 const kubeconfig = `# mine
@@ -17,7 +17,7 @@ users:
 - {name: joe, user: {token: swordfish}}
 - {name: ann, user: {client-certificate-data: Y3J0, client-key-data: a2V5}}
 `;
-const run = (...args: string[]): Promise<Outcome> =>
+const run = (...args: string[]): Promise<CliResult> =>
   wherry(["config", ...args], { files: { [path]: kubeconfig, "/home/me/ca.crt": "the CA" } });
 const runAndReadBack = async (...args: string[]) => {
   const { saved, out } = await run(...args);

@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { type OpenKubeconfig, openKubeconfig, sortedKubeconfig } from "../../kubeconfig/edit.ts";
+import { type LoadedKubeconfig, openKubeconfig, sortedKubeconfig } from "../../kubeconfig/edit.ts";
 import type { Kubeconfig } from "../../kubeconfig/parse.ts";
 import { outputFormat } from "../../output/formats.ts";
 
@@ -40,7 +40,7 @@ function minifyKubeconfig(file: Kubeconfig): Kubeconfig {
   };
 }
 
-async function flattenKubeconfig({ file, readText }: OpenKubeconfig): Promise<Kubeconfig> {
+async function flattenKubeconfig({ file, readText }: LoadedKubeconfig): Promise<Kubeconfig> {
   const embedFiles = async <T extends object>(entry: T, ...names: string[]): Promise<T> => {
     const fields = new Map(Object.entries(entry));
     for (const name of names) {

@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import { clusterRoleBindingKind } from "../../../kinds/rbac/cluster_role_binding.ts";
-import { roleRef, subjectsOf } from "../../auth/rbac_flags.ts";
+import { roleRef, subjectsFromFlags } from "../../auth/rbac_flags.ts";
 import type { Cli } from "../../cli.ts";
 import { collect, dryRunOption, outputOption, saveConfigOption } from "../../flags.ts";
 import { createObject } from "../../objects/create.ts";
@@ -21,7 +21,7 @@ export function define(cli: Cli) {
       const object = {
         metadata: { name },
         roleRef: roleRef("ClusterRole", flags.clusterrole),
-        ...subjectsOf(flags),
+        ...subjectsFromFlags(flags),
       };
       await createObject(cli, clusterRoleBindingKind, object, flags);
     });

@@ -4,7 +4,7 @@ import { UsageError } from "../../errors.ts";
 import { collect, dryRunOption, kustomizeOption, outputOption, saveConfigOption, validateOption } from "../../flags.ts";
 import { createObject } from "../../objects/create.ts";
 import { manifestSelectorOption } from "../../objects/manifest_filter.ts";
-import { errorWhen, forEachManifest } from "../../objects/manifests.ts";
+import { errorFormatterFor, forEachManifest } from "../../objects/manifests.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -22,8 +22,13 @@ export function define(cli: Cli) {
     .action(async ({ filename, recursive, selector, fieldManager, validate = "Strict", ...flags }) => {
       if (filename === undefined)
         throw new UsageError("wherry create requires -f FILE or a subcommand: see wherry create --help");
-      await forEachManifest(cli, { filename, recursive, selector }, errorWhen("creating"), async ({ kind, object }) => {
-        await createObject(cli, kind, object, flags, { fieldManager, fieldValidation: validate, fromFile: true });
-      });
+      await forEachManifest(
+        cli,
+        { filename, recursive, selector },
+        errorFormatterFor("creating"),
+        async ({ kind, object }) => {
+          await createObject(cli, kind, object, flags, { fieldManager, fieldValidation: validate, fromFile: true });
+        },
+      );
     });
 }

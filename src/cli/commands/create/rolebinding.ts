@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import { roleBindingKind } from "../../../kinds/rbac/role_binding.ts";
-import { roleRef, subjectsOf } from "../../auth/rbac_flags.ts";
+import { roleRef, subjectsFromFlags } from "../../auth/rbac_flags.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { collect, dryRunOption, outputOption, saveConfigOption } from "../../flags.ts";
@@ -27,6 +27,11 @@ export function define(cli: Cli) {
       if ((clusterrole === undefined) === (role === undefined))
         throw new UsageError("exactly one of clusterrole or role must be specified");
       const ref = role === undefined ? roleRef("ClusterRole", clusterrole ?? "") : roleRef("Role", role);
-      await createObject(cli, roleBindingKind, { metadata: { name }, roleRef: ref, ...subjectsOf(flags) }, flags);
+      await createObject(
+        cli,
+        roleBindingKind,
+        { metadata: { name }, roleRef: ref, ...subjectsFromFlags(flags) },
+        flags,
+      );
     });
 }

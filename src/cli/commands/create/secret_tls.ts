@@ -6,7 +6,7 @@ import { dryRunOption, outputOption, saveConfigOption } from "../../flags.ts";
 import { base64 } from "../../key_value_args.ts";
 import { createObject } from "../../objects/create.ts";
 import { absolutePath } from "../../path.ts";
-import { readNamedFile } from "../../read_file.ts";
+import { readUserFile } from "../../read_file.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -20,7 +20,7 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry create secret tls harbour --cert=harbour.crt --key=harbour.key")
     .action(async (name, { cert, key, ...flags }) => {
       const readPemAsBase64 = async (file: string, header: RegExp): Promise<string> => {
-        const bytes = await readNamedFile(cli.env.disk, absolutePath(cli.env.workingDirectory, file));
+        const bytes = await readUserFile(cli.env.disk, absolutePath(cli.env.workingDirectory, file));
         if (header.test(new TextDecoder().decode(bytes))) return base64(bytes);
         throw new UsageError(`${file} is not in PEM format: no line matches ${header.source}`);
       };

@@ -4,7 +4,7 @@ import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { collect, dryRunOption, outputOption, saveConfigOption } from "../../flags.ts";
 import { createObject } from "../../objects/create.ts";
-import { tcpPort } from "../../objects/service_ports.ts";
+import { parseTcpPort } from "../../objects/service_ports.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -26,7 +26,7 @@ export function define(cli: Cli) {
       const spec = {
         type: "ClusterIP",
         selector: { app: name },
-        ...(tcp.length > 0 ? { ports: tcp.map(tcpPort) } : {}),
+        ...(tcp.length > 0 ? { ports: tcp.map(parseTcpPort) } : {}),
         ...(clusterip === undefined ? {} : { clusterIP: clusterip }),
       };
       await createObject(cli, serviceKind, { metadata: { name, labels: { app: name } }, spec }, flags);

@@ -3,7 +3,7 @@ import { serviceKind } from "../../../kinds/core/service.ts";
 import type { Cli } from "../../cli.ts";
 import { collect, dryRunOption, outputOption, saveConfigOption } from "../../flags.ts";
 import { createObject } from "../../objects/create.ts";
-import { tcpPort } from "../../objects/service_ports.ts";
+import { parseTcpPort } from "../../objects/service_ports.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -20,7 +20,7 @@ export function define(cli: Cli) {
         type: "ExternalName",
         externalName,
         selector: { app: name },
-        ...(tcp.length === 0 ? {} : { ports: tcp.map(tcpPort) }),
+        ...(tcp.length === 0 ? {} : { ports: tcp.map(parseTcpPort) }),
       };
       await createObject(cli, serviceKind, { metadata: { name, labels: { app: name } }, spec }, flags);
     });

@@ -4,7 +4,7 @@ import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { collect, dryRunOption, outputOption, saveConfigOption } from "../../flags.ts";
 import { createObject } from "../../objects/create.ts";
-import { tcpPort } from "../../objects/service_ports.ts";
+import { parseTcpPort } from "../../objects/service_ports.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -21,7 +21,7 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry create service loadbalancer web --tcp=8080:80")
     .action(async (name, { tcp = [], ...flags }) => {
       if (tcp.length === 0) throw new UsageError("at least one tcp port specifier must be provided");
-      const ports = tcp.map((port) => tcpPort(port));
+      const ports = tcp.map((port) => parseTcpPort(port));
       const spec = { type: "LoadBalancer", selector: { app: name }, ports };
       await createObject(cli, serviceKind, { metadata: { name, labels: { app: name } }, spec }, flags);
     });

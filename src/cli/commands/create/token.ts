@@ -4,14 +4,14 @@ import { anyObject } from "../../../client/rest/object.ts";
 import { serviceAccountKind } from "../../../kinds/core/service_account.ts";
 import { isRecord } from "../../../lib/record.ts";
 import type { Cli } from "../../cli.ts";
-import { collect, durationMs, outputOption } from "../../flags.ts";
+import { collect, outputOption, parseDurationMs } from "../../flags.ts";
 import { outputFormat } from "../../output/formats.ts";
 
 export function define(cli: Cli) {
   return new Command()
     .description("Create and print an authentication token for a ServiceAccount")
     .argument("<account>", "ServiceAccount name")
-    .option("--duration <duration>", "How long the token is valid (default: 1h)", durationMs)
+    .option("--duration <duration>", "How long the token is valid (default: 1h)", parseDurationMs)
     .option("--audience <audience>", "Audience of the token; may be repeated (default: this API server)", collect)
     .addOption(outputOption)
     .addHelpText("after", "\nExample:\n  wherry create token deploy --duration=24h")

@@ -4,7 +4,7 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { blobPathOf, classicFiles, digestOf, ociFiles, tarOf } from "../../../lib/images/archive.test_support.ts";
 import { readTar } from "../../../lib/tar.ts";
 import { type CliTestOptions, type Responder, wherry } from "../../cluster.test_support.ts";
-import { storedObjects } from "../../compose/stored_objects.test_support.ts";
+import { fakeApiServer } from "../../compose/stored_objects.test_support.ts";
 import { countCommonLayers } from "../../images/layers.ts";
 import { progressText } from "../../images/progress.ts";
 import { unusedImages } from "../../images/unused.ts";
@@ -62,7 +62,7 @@ function fakeDockers(overrides: readonly (readonly [RegExp, string | Uint8Array]
           await reading;
           if (output !== undefined) yield typeof output === "string" ? bytes(output) : output;
         })(),
-        ended: Promise.resolve(output === undefined ? { code: 1, errors: "No such image" } : { code: 0, errors: "" }),
+        exited: Promise.resolve(output === undefined ? { code: 1, stderr: "No such image" } : { code: 0, stderr: "" }),
       };
     },
   };
@@ -94,7 +94,11 @@ const files = { "/home/me/.kube/config": userKubeconfig };
 
 test("connect adds a context with the server's SSH address, and keeps the existing contexts", async () => {
   const { programs } = fakeDockers();
-  const { saved: savedFiles, err } = await wherry(["connect", "root@boat"], { programs, environment, files });
+  const { saved: savedFiles, err } = await wherry(["connect", "root@boat"], {
+    commandRunner: programs,
+    environment,
+    files,
+  });
   const text = savedFiles["/home/me/.kube/config"] ?? "";
   expect(text).toContain("current-context: boat\n");
   for (const line of ["server: https://work\n", "namespace: mine\n", "token: w\n"]) expect(text).toContain(line);
@@ -102,44 +106,51 @@ test("connect adds a context with the server's SSH address, and keeps the existi
   expect(text).toContain("target: root@boat\n");
   // The fake cluster returns 404 for /version, so the connection check fails.
   expect(err).toContain("cannot reach https://192.0.2.11:6443 from this host");
-  const nameConflict = await wherry(["connect", "root@boat", "--name", "work"], { programs, environment, files });
+  const nameConflict = await wherry(["connect", "root@boat", "--name", "work"], {
+    commandRunner: programs,
+    environment,
+    files,
+  });
   expect(nameConflict).toMatchObject({
     code: 2,
     err: expect.stringContaining('already has a different cluster named "work"'),
   });
-  expect((await wherry(["connect", "--", "-oProxyCommand=x"], { programs, environment })).code).toBe(2);
+  expect((await wherry(["connect", "--", "-oProxyCommand=x"], { commandRunner: programs, environment })).code).toBe(2);
 });
 
 test("push sends a node only the layers that it lacks", async () => {
   const { started, programs } = fakeDockers();
-  const { code, out } = await wherry(["push", "shop:2", "--to", "root@boat"], { programs });
+  const { code, out } = await wherry(["push", "shop:2", "--to", "root@boat"], { commandRunner: programs });
   expect([code, out]).toEqual([0, expect.stringMatching(/^shop:2 is on root@boat: 1 of 2 layers sent, 0\.0 MB in /)]);
   const load = started.find(({ line }) => line.includes("'load'"));
   expect(load?.files).toEqual(["top/layer.tar", "c.json", "manifest.json"]);
-  expect(await wherry(["push", "gone:1", "--to", "root@boat"], { programs })).toMatchObject({
+  expect(await wherry(["push", "gone:1", "--to", "root@boat"], { commandRunner: programs })).toMatchObject({
     code: 1,
     err: expect.stringContaining("image gone:1 not found"),
   });
 });
 
 test.each([
-  ["has the omitted layer", `${blobPathOf("low")}\n${blobPathOf("top")}\n`, [false]],
-  ["has it only with another compression", `${blobPathOf("top")}\n`, [false, true]],
+  ["already has that layer", `${blobPathOf("low")}\n${blobPathOf("top")}\n`, [false]],
+  ["has that layer with a different compression", `${blobPathOf("top")}\n`, [false, true]],
 ])(
-  "push resends an omitted layer only if needed: the node's containerd store %s",
-  async (_, listing, sendsLowerLayer) => {
+  "push skips a shared layer, and sends it in a second attempt only if needed (the node's containerd store %s)",
+  async (_, listing, includesBaseLayerByAttempt) => {
     const { started, programs } = fakeDockers([
       [/^docker image save/, tarOf(ociFiles("shop:2", { amd64: ["low", "top"] }))],
       [/^ssh .*'info'/, containerdInfo],
       [/^ssh .*tar -tf/, listing],
     ]);
-    expect(await wherry(["push", "shop:2", "--to", "root@boat"], { programs })).toMatchObject({ code: 0 });
+    expect(await wherry(["push", "shop:2", "--to", "root@boat"], { commandRunner: programs })).toMatchObject({
+      code: 0,
+    });
     const loads = started.filter(({ line }) => line.includes("'load'"));
-    expect(loads.map(({ files }) => files.includes(blobPathOf("low")))).toEqual(sendsLowerLayer);
+    expect(loads.map(({ files }) => files.includes(blobPathOf("low")))).toEqual(includesBaseLayerByAttempt);
   },
 );
 
-const push = (programs: CommandRunner, name = "shop:2") => wherry(["push", name, "--to", "root@boat"], { programs });
+const push = (commandRunner: CommandRunner, name = "shop:2") =>
+  wherry(["push", name, "--to", "root@boat"], { commandRunner });
 const linesWith = (started: readonly StartedCommand[], text: string) =>
   started.map(({ line }) => line).filter((line) => line.includes(text));
 
@@ -180,7 +191,7 @@ test.each([
   ["removes an image that the node can pull again", true, ["gone:1"], 0, ["'rm' '--' 'gone:1'"]],
   ["keeps an image that the node cannot pull again", false, ["gone:1"], 0, []],
   ["keeps an image that has another tag", true, ["gone:1", "mine:1"], 0, []],
-  ["keeps all images of a node of an earlier release", undefined, ["gone:1"], 1, []],
+  ["keeps all images if the node runs an older Wherry version", undefined, ["gone:1"], 1, []],
 ])("prune %s", async (_, isRemovable, RepoTags, code, removals) => {
   const { started, programs } = fakeDockers([
     [/images endpoint/, '{"dockerHost":"unix:///d.sock","nodeName":"n1"}'],
@@ -189,7 +200,9 @@ test.each([
   ]);
   const images = [{ id: "sha256:g", names: ["gone:1"], sizeBytes: 1, isRemovable }];
   const respond: Responder = ({ path }) => (path.startsWith("/api/v1/nodes/n1/proxy/") ? images : { items: [] });
-  expect(await wherry(["images", "prune", "--yes", "--to", "boat"], { programs, respond })).toMatchObject({ code });
+  expect(
+    await wherry(["images", "prune", "--yes", "--to", "boat"], { commandRunner: programs, respond }),
+  ).toMatchObject({ code });
   expect(linesWith(started, "'rm'").map((line) => line.slice(line.indexOf("'rm'")))).toEqual(removals);
 });
 
@@ -202,7 +215,7 @@ test("push copies to every ready node, using the SSH user saved by wherry connec
   const nodes = [node("a", "192.0.2.11", "True"), node("b", "192.0.2.12", "True"), node("c", "192.0.2.13", "Unknown")];
   const respond: Responder = () => ({ items: nodes });
   const { out, err } = await wherry(["push", "shop:2"], {
-    programs,
+    commandRunner: programs,
     respond,
     environment,
     files: { "/home/me/.kube/config": connectedKubeconfig },
@@ -262,11 +275,11 @@ test("apply --build builds and pushes images, and restarts outdated pods", async
       return 0;
     },
   };
-  const { respond } = storedObjects({ "/api/v1/nodes/n1": { metadata: { name: "n1" } } });
+  const { respond } = fakeApiServer({ "/api/v1/nodes/n1": { metadata: { name: "n1" } } });
   const compose = "name: shop\nservices: {web: {image: 'shop:2', build: {context: app, args: {A: b c}}}}";
   await wherry(["apply", "-f", "compose.yaml"], { respond, files: { "/home/me/compose.yaml": compose } });
   const { code, requests } = await wherry(["apply", "-f", "compose.yaml", "--build"], {
-    programs,
+    commandRunner: programs,
     hostInspector,
     respond,
     environment,
@@ -291,9 +304,9 @@ test.each([
   };
   const compose = "name: shop\nservices: {web: {image: 'shop:2', build: app}}";
   const { code } = await wherry(["apply", "-f", "compose.yaml", "--build"], {
-    programs: fakeDockers([[/^docker info/, dockerInfo("laptop", "aarch64")]]).programs,
+    commandRunner: fakeDockers([[/^docker info/, dockerInfo("laptop", "aarch64")]]).programs,
     hostInspector: { inspect: () => Promise.reject(new Error("no host in this test")), run },
-    respond: storedObjects({ "/api/v1/nodes/n1": { metadata: { name: "n1" } } }).respond,
+    respond: fakeApiServer({ "/api/v1/nodes/n1": { metadata: { name: "n1" } } }).respond,
     environment: { ...environment, ...extraEnvironment },
     files: { "/home/me/.kube/config": connectedKubeconfig, "/home/me/compose.yaml": compose },
   });
@@ -303,22 +316,27 @@ test.each([
 /** Runs `compose build` on a laptop with Docker. The cluster responds to a build request with `response`. */
 async function composeBuild(service: object, response: Response | undefined, ...flags: string[]) {
   const dockerBuilds: string[] = [];
-  const unused = () => Promise.reject(new Error("not used in this test"));
+  const rejectUnexpectedCall = () => Promise.reject(new Error("not used in this test"));
   const run = async (line: string) => {
     dockerBuilds.push(line);
     return 0;
   };
-  const { respond } = storedObjects({ "/api/v1/nodes/n1": { metadata: { name: "n1" } } });
+  const { respond } = fakeApiServer({ "/api/v1/nodes/n1": { metadata: { name: "n1" } } });
   const image = { Id: "web", RepoTags: ["shop-web:latest"], Architecture: "amd64", RootFS: { Layers: [] } };
   const web = { build: { dockerfile_inline: "FROM base" }, ...service };
   const { code, err } = await wherry(["compose", "build", ...flags], {
-    programs: fakeDockers([
+    commandRunner: fakeDockers([
       [/version'?$/, ""],
       [/inspect.*shop-web/, JSON.stringify([image])],
     ]).programs,
-    hostInspector: { inspect: unused, run },
+    hostInspector: { inspect: rejectUnexpectedCall, run },
     localFiles: {
-      ...{ write: unused, link: unused, removeLink: unused, makeDirectory: unused },
+      ...{
+        write: rejectUnexpectedCall,
+        link: rejectUnexpectedCall,
+        removeLink: rejectUnexpectedCall,
+        makeDirectory: rejectUnexpectedCall,
+      },
       kindOf: async () => "directory",
       async *walk() {},
     },
@@ -339,11 +357,11 @@ const failedBuild = (reason: string) =>
 test.each([
   ["NoNode", {}, failedBuild("NoNode")],
   ["BaseImageUnavailable", {}, failedBuild("BaseImageUnavailable")],
-  ["no right", {}, Response.json(new StatusError(403, "Forbidden", "no right").toStatus(), { status: 403 })],
+  ["access denied", {}, Response.json(new StatusError(403, "Forbidden", "access denied").toStatus(), { status: 403 })],
   ["too old", {}, undefined],
   ["only Docker can set that tag", { image: "shop:2" }, undefined],
   ["is a URL", { build: "https://git.example.com/shop.git" }, undefined],
-])("compose build uses the local Docker, and gives the reason: %s", async (reason, service, response) => {
+])("compose build falls back to the local Docker, and prints the reason: %s", async (reason, service, response) => {
   expect(await composeBuild(service, response, "--no-cache")).toEqual({
     code: 0,
     err: expect.stringMatching(new RegExp(`note: the local Docker builds.*${reason}`)),
@@ -355,7 +373,7 @@ test.each([
   ["OutOfMemory", []],
   ["StepFailed", []],
   ["NoNode", ["--builder=cluster"]],
-])("compose build does not repeat a build locally after %s with %j", async (reason, flags) => {
+])("compose build does not fall back to the local Docker after the failure %s (flags: %j)", async (reason, flags) => {
   const result = await composeBuild({}, failedBuild(reason), ...flags);
   expect(result).toEqual({ code: 1, err: expect.stringContaining(`cannot build web: ${reason}`), dockerBuilds: [] });
 });

@@ -17,12 +17,12 @@ export function define(cli: Cli) {
     .option("--to <server>", "Target server as USER@HOST; may be repeated (default: all nodes)", collect)
     .addHelpText("after", "\nExample:\n  docker save shop:2 postgres:17 > images.tar; wherry images import images.tar")
     .action(async (file, { to }) => {
-      const { files, programs, workingDirectory } = cli.env;
+      const { files, commandRunner, workingDirectory } = cli.env;
       const path = absolutePath(workingDirectory, file);
       if ((await files.kindOf(path)) !== "file") throw new UsageError(`${file} does not exist or is not a file`);
       // `path` is a regular file, so this loop runs once.
       for await (const entry of files.walk(path)) {
-        const read = () => decompress(programs, () => entry.read());
+        const read = () => decompress(commandRunner, () => entry.read());
         const contents = await scanArchive(read()).catch((error: unknown) => {
           throw new Error(`cannot import ${file}: ${describeError(error)}`);
         });

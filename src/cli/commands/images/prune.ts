@@ -44,7 +44,7 @@ export function define(cli: Cli) {
           await cli.warn(`error: all images on ${host.name} are kept: ${describeError(error)}`);
         }
       if (unusedByHost.length === 0 && !hasFailed) return cli.print("No unused images found.");
-      if (unusedByHost.length > 0 && yes !== true && !(await isConfirmed(cli)))
+      if (unusedByHost.length > 0 && yes !== true && !(await askForConfirmation(cli)))
         return cli.print("Nothing was removed.");
       for (const { host, ids } of unusedByHost) {
         // Check again which images are unused, because tags and workloads may have changed while the prompt was open.
@@ -69,7 +69,7 @@ async function remove(host: DockerHost, { id, names }: NodeImage): Promise<boole
   return true;
 }
 
-async function isConfirmed({ env: { terminal } }: Cli): Promise<boolean> {
+async function askForConfirmation({ env: { terminal } }: Cli): Promise<boolean> {
   if (!terminal.inputIsTerminal)
     throw new UsageError("cannot ask for confirmation because standard input is not a terminal: use --yes");
   await terminal.write("Remove them? (yes/no) ");
@@ -89,7 +89,7 @@ async function nodeNameOfSshTarget(cli: Cli, target: string): Promise<string> {
   throw new Error("it is not known which node this host is. Use the node's address, or run wherry images prune on it");
 }
 
-async function findUnusedImages(cli: Cli, host: DockerHost, names: readonly string[]): Promise<NodeImage[]> {
+async function findUnusedImages(cli: Cli, host: DockerHost, referencedNames: readonly string[]): Promise<NodeImage[]> {
   const { name, docker } = host;
   const images = await listNodeImages(cli, host.nodeName ?? (await nodeNameOfSshTarget(cli, name)));
   if (images.some(({ isRemovable }) => isRemovable === undefined))
@@ -102,9 +102,9 @@ async function findUnusedImages(cli: Cli, host: DockerHost, names: readonly stri
       ? []
       : await dockerOutputLines(["container", "inspect", "--format", "{{.Image}}", ...containers]),
   );
-  for (const reference of names.filter((imageName) => imageName.includes("sha256:")))
+  for (const reference of referencedNames.filter((imageName) => imageName.includes("sha256:")))
     usedIds.add((await inspectImage(host, reference))?.Id ?? reference);
-  return unusedImages(images, { ids: usedIds, names });
+  return unusedImages(images, { ids: usedIds, names: referencedNames });
 }
 
 const workloadKinds = [

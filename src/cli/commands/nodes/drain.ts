@@ -12,12 +12,12 @@ import { durationText } from "../../../kinds/meta/timestamp.ts";
 import type { Cli } from "../../cli.ts";
 import { waitForDeletion } from "../../client/wait_for_object.ts";
 import { ExitError, formatError, UsageError } from "../../errors.ts";
-import { dryRunOption, durationMs, parseInteger, selectorOption } from "../../flags.ts";
+import { dryRunOption, parseDurationMs, parseInteger, selectorOption } from "../../flags.ts";
 import { nodeTargets, setCordoned } from "../../nodes/cordon.ts";
 import { type DrainPlan, drainPlan } from "../../nodes/drain_plan.ts";
 import { selectObjects } from "../../objects/selection.ts";
-import { prepareVolumesToLeave } from "../../volumes/drain_preparation.ts";
-import { waitForVolumesToLeave } from "../../volumes/drained_volumes.ts";
+import { prepareVolumeMoves } from "../../volumes/drain_preparation.ts";
+import { waitForVolumeMoves } from "../../volumes/drained_volumes.ts";
 
 /** The delay before retrying an eviction that a PodDisruptionBudget has blocked. */
 const retryMs = 5000;
@@ -40,7 +40,7 @@ export function define(cli: Cli) {
         .default(-1, "the pod's own grace period"),
     )
     .addOption(
-      new Option("--timeout <duration>", "How long to keep trying").argParser(durationMs).default(0, "no limit"),
+      new Option("--timeout <duration>", "How long to keep trying").argParser(parseDurationMs).default(0, "no limit"),
     )
     .option("--pod-selector <query>", "Evict only pods with these labels")
     .addOption(selectorOption)
@@ -65,7 +65,7 @@ export function define(cli: Cli) {
       };
       const dryRunSuffix = { none: "", client: " (dry run)", server: " (server dry run)" }[flags.dryRun ?? "none"];
       const pendingNodes: string[] = [];
-      const failures: string[] = [];
+      const allErrors: string[] = [];
       for (const { name } of await selectObjects(cli, targets, "drain", flags)) {
         const pods = await readList(api, podKind, undefined, {
           fieldSelector: `spec.nodeName=${name}`,
@@ -80,21 +80,21 @@ export function define(cli: Cli) {
         // exists there. `stayingVolumes` lists the volumes that do not need to move.
         const shouldCheckVolumes = dryRunSuffix === "" && plan.errors.length === 0 && flags.allowDowntime !== true;
         const { errors, stayingVolumes } = shouldCheckVolumes
-          ? await prepareVolumesToLeave(cli, name, plan.toEvict, options.remainingMs)
+          ? await prepareVolumeMoves(cli, name, plan.toEvict, options.remainingMs)
           : { errors: plan.errors, stayingVolumes: [] };
-        let reasons = await drainNode(cli, name, { ...plan, errors }, options, dryRunSuffix);
-        if (reasons.length === 0 && dryRunSuffix === "") {
-          const stuckVolumeReasons = await waitForVolumesToLeave(cli, name, stayingVolumes, options.remainingMs);
-          if (flags.allowDowntime !== true) reasons = stuckVolumeReasons;
-          else for (const reason of stuckVolumeReasons) await cli.warn(`Warning: ${reason}`);
+        let nodeErrors = await drainNode(cli, name, { ...plan, errors }, options, dryRunSuffix);
+        if (nodeErrors.length === 0 && dryRunSuffix === "") {
+          const volumeErrors = await waitForVolumeMoves(cli, name, stayingVolumes, options.remainingMs);
+          if (flags.allowDowntime !== true) nodeErrors = volumeErrors;
+          else for (const reason of volumeErrors) await cli.warn(`Warning: ${reason}`);
         }
-        if (reasons.length === 0) await cli.print(`node/${name} drained${dryRunSuffix}`);
+        if (nodeErrors.length === 0) await cli.print(`node/${name} drained${dryRunSuffix}`);
         else pendingNodes.push(name);
-        failures.push(...reasons);
+        allErrors.push(...nodeErrors);
       }
       if (pendingNodes.length === 0) return;
       const nodes = pendingNodes.map((name) => ` ${name}`);
-      await cli.warn(["There are pending nodes to be drained:", ...nodes, ...failures].join("\n"));
+      await cli.warn(["There are pending nodes to be drained:", ...nodes, ...allErrors].join("\n"));
       throw new ExitError(1);
     });
 }

@@ -85,7 +85,7 @@ describe("top", () => {
   test.each([
     ["pod", "--sum"],
     ["node", "--show-capacity"],
-  ])("%s --since warns about %s", async (type, flag) => {
+  ])("top %s warns that %s has no effect with --since", async (type, flag) => {
     const { code, err } = await wherry(["top", type, "--since", "1h", flag], { respond });
     expect([code, err]).toEqual([0, expect.stringContaining(`${flag} has no effect with --since`)]);
   });

@@ -1,5 +1,5 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { type Applied, ApplyFailed, applyObject } from "../../../additions/deploy/objects.ts";
+import { ApplyFailed, type ApplyObjectResult, applyObject } from "../../../additions/deploy/objects.ts";
 import { serverSideApply } from "../../../additions/deploy/patch/apply_on_server.ts";
 import type { AnyObject } from "../../../client/rest/object.ts";
 import type { Cli } from "../../cli.ts";
@@ -56,38 +56,38 @@ export function define(cli: Cli) {
       if (filename === undefined) throw new UsageError("wherry apply requires -f FILE (or - for standard input)");
       await warnIfForceIsUnused(cli, flags);
       checkPruneFlags(flags);
-      const prunedKinds = flags.prune ? await kindsToPrune(cli, flags.pruneAllowlist) : [];
+      const prunableKinds = flags.prune ? await kindsToPrune(cli, flags.pruneAllowlist) : [];
       const writeOptions: WriteOptions = {
         dryRun,
         manager: flags.fieldManager,
         fieldValidation: flags.validate ?? "Strict",
       };
       const errorText = (error: unknown) =>
-        error instanceof ApplyFailed ? formatError(error.cause, error.doing) : formatError(error);
+        error instanceof ApplyFailed ? formatError(error.cause, error.failedStep) : formatError(error);
       const printsObjects = (await outputFormat(cli, { output })).type === "text";
       const objectsToPrint: AnyObject[] = [];
       // A Compose file is handled in one of two ways. In a client dry run, it is only converted to objects, which
-      // `onConverted` collects. Otherwise, `onLocated` receives the project's deployment plan, which is applied
+      // `onConverted` collects. Otherwise, `onPlanned` receives the project's deployment plan, which is applied
       // separately from the manifests.
       const convertedObjects = new Set<unknown>();
       const onConverted = (object: unknown) => void convertedObjects.add(object);
       let project: ComposeDeployment | undefined;
       const isOffline = dryRun === "client";
-      const onLocated = (deployment: ComposeDeployment) => {
+      const onPlanned = (deployment: ComposeDeployment) => {
         project = deployment;
       };
       // Naming a flag here makes Compose files an error, because that flag works only with plain manifests.
       const manifestOnlyFlag = flags.prune ? "--prune" : undefined;
       const { manifests, errors: manifestErrors } = await readManifestsAndErrors(cli, {
         ...{ filename, recursive, isOffline, selector: flags.selector },
-        compose: { profiles: profile, manifestOnlyFlag, isOffline, onLocated, onConverted },
+        compose: { profiles: profile, manifestOnlyFlag, isOffline, onPlanned, onConverted },
       });
       const composeFlags = { "--build": flags.build, "--profile": profile.length > 0, "--allow": flags.allow };
       if (project === undefined && convertedObjects.size === 0 && manifestErrors.length === 0)
         for (const [flag, isGiven] of Object.entries(composeFlags))
           if (isGiven) await cli.warn(`Warning: ${flag} has no effect without a Compose file`);
-      const isConverted = ({ given }: Manifest) => convertedObjects.has(given);
-      const write = async (manifest: Manifest): Promise<Applied> =>
+      const isConverted = ({ originalObject }: Manifest) => convertedObjects.has(originalObject);
+      const write = async (manifest: Manifest): Promise<ApplyObjectResult> =>
         flags.serverSide === true
           ? applyServerSide(cli, manifest, writeOptions, flags.forceConflicts === true)
           : applyObject(await deployContext(cli), manifest, {
@@ -96,7 +96,7 @@ export function define(cli: Cli) {
               // switched between `value` and `valueFrom`.
               resetsVariables: !manifests.includes(manifest),
             });
-      const show = async ({ object, operation }: Applied) => {
+      const show = async ({ object, operation }: ApplyObjectResult) => {
         if (printsObjects) objectsToPrint.push(object);
         else await printChange(cli, object, flags.serverSide ? "serverside-applied" : operation, { output, dryRun });
       };
@@ -124,11 +124,11 @@ export function define(cli: Cli) {
         const { applyProject } = await import("../../compose/apply.ts");
         const options = {
           isDry: dryRun !== "none",
-          builds: flags.build === true,
+          shouldBuild: flags.build === true,
           allow: flags.allow,
-          others: manifests,
+          plainManifests: manifests,
         };
-        if (!(await applyProject(cli, project, { ...options, applyOthers: applyManifests, write, show })))
+        if (!(await applyProject(cli, project, { ...options, applyPlainManifests: applyManifests, write, show })))
           failed = true;
       }
       for (const error of manifestErrors) await cli.warn(formatError(error));
@@ -143,9 +143,9 @@ export function define(cli: Cli) {
           { output, dryRun },
         );
       if (!flags.prune) return;
-      const deletion = { grace: flags.gracePeriod ?? -1, cascade: flags.cascade, dryRun };
-      for await (const target of objectsToPrune(cli, prunedKinds, flags.selector, applied)) {
-        await deleteObject(cli, target, { ...deletion, uid: target.object.metadata?.uid });
+      const deleteOptions = { grace: flags.gracePeriod ?? -1, cascade: flags.cascade, dryRun };
+      for await (const target of objectsToPrune(cli, prunableKinds, flags.selector, applied)) {
+        await deleteObject(cli, target, { ...deleteOptions, uid: target.object.metadata?.uid });
         await printChange(cli, target.object, "pruned", { output, dryRun });
       }
     });
@@ -199,7 +199,7 @@ async function applyServerSide(
   manifest: Manifest,
   { dryRun, manager, fieldValidation }: WriteOptions,
   force: boolean,
-): Promise<Applied> {
+): Promise<ApplyObjectResult> {
   if (dryRun === "client")
     throw new UsageError("--dry-run=client does not work with --server-side (did you mean --dry-run=server?)");
   const { api } = await cli.session();

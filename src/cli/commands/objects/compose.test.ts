@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { parse } from "yaml";
 import { type Responder, wherry } from "../../cluster.test_support.ts";
-import { storedObjects as cluster } from "../../compose/stored_objects.test_support.ts";
+import { fakeApiServer as cluster } from "../../compose/stored_objects.test_support.ts";
 
 const composeText = `
 name: shop
@@ -51,13 +51,13 @@ test("apply times out if a service's dependency does not become healthy", async 
 
 test("apply does not take over objects of another project, or objects created manually", async () => {
   const path = "/apis/apps/v1/namespaces/default/deployments/db";
-  for (const [labels, owner] of [
+  for (const [labels, expectedMessage] of [
     [{ "compose.wherry.io/project": "blog" }, "the project blog"],
     [{}, "add: --allow owner:"],
   ] as const) {
     const { respond } = cluster({ [path]: { metadata: { name: "db", labels } } });
     const { code, err, requests } = await wherry(["apply", "-f", "compose.yaml"], { files, respond });
-    expect([code, err]).toEqual([2, expect.stringContaining(owner)]);
+    expect([code, err]).toEqual([2, expect.stringContaining(expectedMessage)]);
     expect(requests.filter(({ method, path }) => method !== "GET" && !/dryRun|accessreviews/.test(path))).toEqual([]);
   }
 });
@@ -140,7 +140,7 @@ test("a bind mount pins the service to the local node", async () => {
     return wherry(argv, {
       files: { "/home/me/compose.yaml": service, "/proc/sys/kernel/random/boot_id": "2-2\n" },
       respond,
-      runningNode: "/var/lib/wherry",
+      runningNodeDataDir: "/var/lib/wherry",
     });
   };
   expect((await dryRunWithVolume("./state:/state")).out).toContain("kubernetes.io/hostname: b\n");
@@ -158,7 +158,7 @@ test("accepts hundreds of YAML aliases, and an override file without services", 
   expect([err, out.match(/kind: Deployment/g)?.length]).toEqual(["", 150]);
 });
 
-test("COMPOSE_PROJECT_NAME does not take over a project deployed under another name", async () => {
+test("commands fail if COMPOSE_PROJECT_NAME differs from the name under which the project was deployed", async () => {
   const filesWithEnv = { ...files, "/home/me/.env": "COMPOSE_PROJECT_NAME=fromenv" };
   const projectOf = ({ stored }: ReturnType<typeof cluster>) =>
     JSON.stringify(stored.get("/apis/apps/v1/namespaces/default/deployments/db")).match(/project":"(\w+)"/)?.[1];
@@ -179,7 +179,7 @@ test("COMPOSE_PROJECT_NAME does not take over a project deployed under another n
   expect(JSON.stringify([...old.stored])).toBe(before);
 });
 
-test("a service keeps the Recreate strategy while it has volumes for its image's VOLUME paths", async () => {
+test("a service keeps the Recreate strategy as long as a PVC exists for a VOLUME that its image declares", async () => {
   const record = { namespace: "default", project: "shop", service: "db", slot: "s", path: "/var/lib/db", node: "n1" };
   const annotations = { "compose.wherry.io/image-volume": JSON.stringify({ ...record, dockerVolume: "v" }) };
   const { respond } = cluster({
@@ -205,20 +205,20 @@ test("apply reports a missing namespace once, and changes nothing", async () => 
   expect([code, err.match(/does not exist/g)?.length, stored.size]).toEqual([1, 1, 0]);
 });
 
-test("a project deployed by compose or apply can be updated and removed by either command", async () => {
+test("a project deployed with `compose up` can be updated and removed with `apply` and `delete`, and vice versa", async () => {
   const commands = ["compose up -d", "apply -f compose.yaml"];
   for (const [first = "", second = ""] of [commands, commands.toReversed()])
     for (const removal of ["compose down -v", "delete -f compose.yaml --volumes"]) {
       const { respond, stored } = cluster();
       const projectFiles = { "/home/me/compose.yaml": composeText.replace("name: shop", "name: My.Shop") };
       const run = async (line: string) => (await wherry(line.split(" "), { files: projectFiles, respond })).code;
-      const databases = () => [...stored.keys()].filter((key) => /(deployments\/db|claims\/data)$/.test(key));
-      expect([await run(first), await run(second), databases().length]).toEqual([0, 0, 2]);
-      expect([await run(removal), databases()]).toEqual([0, []]);
+      const databaseObjectPaths = () => [...stored.keys()].filter((key) => /(deployments\/db|claims\/data)$/.test(key));
+      expect([await run(first), await run(second), databaseObjectPaths().length]).toEqual([0, 0, 2]);
+      expect([await run(removal), databaseObjectPaths()]).toEqual([0, []]);
     }
 });
 
-test("a project with bind-mounted data keeps its namespace after down", async () => {
+test("a project with bind-mounted data is redeployed to the same namespace after `compose down`", async () => {
   const projectFiles = {
     "/home/me/compose.yaml": 'name: shop\nservices: {db: {image: db, volumes: ["./data:/data"]}}',
   };
@@ -228,12 +228,12 @@ test("a project with bind-mounted data keeps its namespace after down", async ()
   ] as const) {
     const { respond, stored } = cluster({ "/api/v1/nodes/n1": { metadata: { name: "n1" } } });
     for (const line of [first, "compose down", second])
-      await wherry(line.split(" "), { files: projectFiles, respond, runningNode: "/var/lib/wherry" });
+      await wherry(line.split(" "), { files: projectFiles, respond, runningNodeDataDir: "/var/lib/wherry" });
     expect([...stored.keys()]).toContain(`/apis/apps/v1/namespaces/${namespace}/deployments/db`);
   }
 });
 
-test("up and apply reject a risky change until the suggested --allow flag is given", async () => {
+test("`compose up` and `apply` reject a risky change until the suggested --allow flag is given", async () => {
   const filesWithOtherVolume = { "/home/me/compose.yaml": composeText.replaceAll("data:", "other:") };
   for (const [line, exitCode] of [
     ["compose up -d", 1],
@@ -249,7 +249,7 @@ test("up and apply reject a risky change until the suggested --allow flag is giv
   }
 });
 
-test("start and restart fail for a stopped service whose volume is now used by a renamed service", async () => {
+test("`compose start` and `compose restart` fail if another service now uses the stopped service's volume", async () => {
   const filesWithService = (name: string) => ({
     "/home/me/compose.yaml": `{name: shop, services: {${name}: {image: db, volumes: ["data:/data"]}}, volumes: {data: }}`,
   });

@@ -9,9 +9,9 @@ import {
   allNamespacesOption,
   collect,
   dryRunOption,
-  durationMs,
   fieldSelectorOption,
   kustomizeOption,
+  parseDurationMs,
   parseInteger,
   selectorOption,
 } from "../../flags.ts";
@@ -46,7 +46,7 @@ export function define(cli: Cli) {
     .addOption(cascadeOption)
     .option("--no-wait", "Do not wait until the objects are deleted")
     .addOption(new Option("--wait").hideHelp())
-    .addOption(new Option("--timeout <duration>", "How long to wait").argParser(durationMs).default(0, "no limit"))
+    .addOption(new Option("--timeout <duration>", "How long to wait").argParser(parseDurationMs).default(0, "no limit"))
     .addOption(new Option("-o, --output <format>", "Output format").choices(["name"]))
     .addOption(dryRunOption)
     .addOption(kustomizeOption)
@@ -66,15 +66,15 @@ export function define(cli: Cli) {
         await cli.warn(
           "Warning: Immediate deletion does not wait for confirmation that the running resource has been terminated. The resource may continue to run on the cluster indefinitely.",
         );
-      // If -f names a Compose file, `onLocated` receives its project, which is deleted separately from `targets`.
+      // If -f names a Compose file, `onPlanned` receives its project, which is deleted separately from `targets`.
       let project: ComposeDeployment | undefined;
-      const onLocated = (deployment: ComposeDeployment) => {
+      const onPlanned = (deployment: ComposeDeployment) => {
         project = deployment;
       };
-      const compose = { profiles: ["*"], isLenient: true, onLocated };
+      const compose = { profiles: ["*"], isLenient: true, onPlanned };
       const targets = await selectObjects(cli, args, "delete", { ...flags, compose });
       const printOptions = { output: flags.output, force: force === true, dryRun };
-      let hadProject = false;
+      let projectExisted = false;
       if (project !== undefined) {
         if (flags.selector)
           throw new UsageError(
@@ -89,7 +89,7 @@ export function define(cli: Cli) {
             "note: a Compose project's pods are always waited for, because its policies must outlive them",
           );
         const { deleteProject } = await import("../../compose/delete.ts");
-        hadProject = await deleteProject(cli, project, {
+        projectExisted = await deleteProject(cli, project, {
           ...{ volumes: flags.volumes, allow: flags.allow, isDry: dryRun !== "none", timeoutMs: flags.timeout },
           graceSeconds: grace < 0 ? undefined : grace,
           show: async ({ apiVersion, kind: kindName, namespace, name }) => {
@@ -100,7 +100,7 @@ export function define(cli: Cli) {
       }
       if (project === undefined && flags.volumes === true)
         await cli.warn("Warning: --volumes has no effect without a Compose file");
-      if (targets.length === 0 && !hadProject) return cli.print("No resources found");
+      if (targets.length === 0 && !projectExisted) return cli.print("No resources found");
       let failed = false;
       const deleted: { readonly target: SelectedObject; readonly uid: string }[] = [];
       for (const target of targets) {

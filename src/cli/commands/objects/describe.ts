@@ -32,11 +32,11 @@ export function define(cli: Cli) {
       const failures: string[] = [];
       let first = true;
       for (const target of targets) {
-        for (const subject of await resolveByNamePrefix(cli, target)) {
-          const isPrefixMatch = subject.name !== target.name;
-          const describe = await describerOf(subject.kind);
+        for (const match of await resolveByNamePrefix(cli, target)) {
+          const isPrefixMatch = match.name !== target.name;
+          const describe = await describerOf(match.kind);
           try {
-            const lines = await describe({ api, ...subject, nowMs });
+            const lines = await describe({ api, ...match, nowMs });
             const text = alignTabs(lines.join("\n"), describeTabStops);
             // Match kubectl's spacing: two blank lines between objects, but one blank line after each object found by
             // name prefix.

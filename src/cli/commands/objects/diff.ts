@@ -97,15 +97,17 @@ async function dryRunApply(
   if (serverSide === true)
     return serverSideApply(api, manifest, { manager: fieldManager, force: forceConflicts === true, isDry: true });
   const { kind, namespace, name, object } = manifest;
-  const search = query({ dryRun: "All", fieldManager: fieldManager ?? "kubectl-client-side-apply" });
+  const dryRunQuery = query({ dryRun: "All", fieldManager: fieldManager ?? "kubectl-client-side-apply" });
   if (existing === undefined)
     return anyObject(
-      await api.json({ method: "POST", path: resourcePath(kind, namespace), query: search, body: object }),
+      await api.json({ method: "POST", path: resourcePath(kind, namespace), query: dryRunQuery, body: object }),
     );
   const patch = threeWayPatch(lastApplied(existing), withoutLastApplied(object), existing, kind.schema);
   if (patch === undefined) return existing;
   const path = resourcePath(kind, namespace, name);
-  return anyObject(await api.json({ method: "PATCH", path, query: search, contentType: patchType(kind), body: patch }));
+  return anyObject(
+    await api.json({ method: "PATCH", path, query: dryRunQuery, contentType: patchType(kind), body: patch }),
+  );
 }
 
 /**

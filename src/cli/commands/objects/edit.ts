@@ -13,7 +13,7 @@ import { collect, validateOption } from "../../flags.ts";
 import { type SelectedObject, selectObjects } from "../../objects/selection.ts";
 import { printChange } from "../../output/formats.ts";
 
-const introduction = `# Please edit the object below. Lines beginning with a '#' will be ignored,
+const editorHeader = `# Please edit the object below. Lines beginning with a '#' will be ignored,
 # and an empty file will abort the edit. If an error occurs while saving this file will be
 # reopened with the relevant failures.
 #
@@ -59,7 +59,7 @@ async function editObject(
   let failure: string | undefined;
   for (;;) {
     const failureComment = failure === undefined ? "" : `${failure.replace(/^/gm, "# ")}\n#\n`;
-    const editedFile = await cli.env.editor.edit(KUBE_EDITOR || EDITOR || "vi", introduction + failureComment + text);
+    const editedFile = await cli.env.editor.edit(KUBE_EDITOR || EDITOR || "vi", editorHeader + failureComment + text);
     const content = editedFile.text.replace(/^#.*\n?/gm, "");
     const abort = async (message: string): Promise<never> => {
       await cli.warn(`A copy of your changes has been stored to "${editedFile.path}"\nerror: ${message}`);

@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import { query, resourcePath } from "../../../client/rest/api_connection.ts";
-import { readAnyList, shortName } from "../../../client/rest/object.ts";
+import { kindSlashName, readAnyList } from "../../../client/rest/object.ts";
 import { watchEvents } from "../../../client/rest/watch.ts";
 import { eventKind } from "../../../kinds/core/event.ts";
 import type { Event } from "../../../kinds/core/event_versions.ts";
@@ -9,8 +9,8 @@ import type { Cli } from "../../cli.ts";
 import { readEventHistory } from "../../client/event_history.ts";
 import { eventAge, lastSeen } from "../../describe/events.ts";
 import { UsageError } from "../../errors.ts";
-import { allNamespacesOption, collect, durationMs, outputOption } from "../../flags.ts";
-import { parseOne } from "../../objects/resource_args.ts";
+import { allNamespacesOption, collect, outputOption, parseDurationMs } from "../../flags.ts";
+import { parseObjectRef } from "../../objects/resource_args.ts";
 import { asList, outputFormat } from "../../output/formats.ts";
 import { alignTabs, kubectlTableTabStops } from "../../output/tab_writer.ts";
 
@@ -24,7 +24,7 @@ export function define(cli: Cli) {
     .option(
       "--since <duration>",
       "Show the events of this period, such as 3d, 12h or 30m, including those that have expired from the API",
-      durationWithDaysMs,
+      parseDurationWithDaysMs,
     )
     .option("-w, --watch", "Keep watching for new events")
     .option("--no-headers", "Do not print column headers")
@@ -37,7 +37,7 @@ export function define(cli: Cli) {
         throw new UsageError("valid --types are Normal or Warning");
       if (flags.for !== undefined && !flags.for.includes("/"))
         throw new UsageError("--for must be in resource/name form");
-      const subject = flags.for === undefined ? undefined : parseOne(cli.kinds, [flags.for], "events --for");
+      const subject = flags.for === undefined ? undefined : parseObjectRef(cli.kinds, [flags.for], "events --for");
       if (flags.since !== undefined && flags.watch === true)
         throw new UsageError("--since and --watch cannot be used together");
       const format = await outputFormat(cli, flags);
@@ -65,7 +65,7 @@ export function define(cli: Cli) {
       const show = async (rows: readonly Observed<Event>[], isInitialList: boolean) => {
         const headers = isInitialList && flags.headers;
         if (format.type === "name")
-          for (const { metadata } of rows) await cli.print(shortName(eventKind, metadata.name));
+          for (const { metadata } of rows) await cli.print(kindSlashName(eventKind, metadata.name));
         else if (format.type === "text")
           await cli.env.terminal.write(await format.text(isInitialList ? asList(rows) : (rows[0] ?? {})));
         else
@@ -79,11 +79,11 @@ export function define(cli: Cli) {
           listNamespace === undefined ? "No events found." : `No events found in ${listNamespace} namespace.`,
         );
       if (flags.watch !== true) return;
-      const selection = query({ fieldSelector, resourceVersion });
+      const watchQuery = query({ fieldSelector, resourceVersion });
       const changes = watchEvents(api, {
         method: "GET",
         path: resourcePath(eventKind, listNamespace),
-        query: selection,
+        query: watchQuery,
       });
       for await (const { type, object } of changes) {
         // Safe cast: this is a watch on Events.
@@ -94,9 +94,9 @@ export function define(cli: Cli) {
 }
 
 /** Parses a duration. Also accepts days, which Kubernetes durations do not support. */
-function durationWithDaysMs(text: string): number {
+function parseDurationWithDaysMs(text: string): number {
   const [, days] = /^(\d+)d$/.exec(text) ?? [];
-  return days === undefined ? durationMs(text) : Number(days) * 86_400_000;
+  return days === undefined ? parseDurationMs(text) : Number(days) * 86_400_000;
 }
 
 function equalsIgnoreCase(a: string, b: string): boolean {

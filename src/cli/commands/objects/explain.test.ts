@@ -34,7 +34,7 @@ const respond: Responder = ({ path }) =>
 
 const explain = async (...args: string[]) => (await wherry(["explain", ...args], { respond })).out;
 
-test("explain lists a type's fields, and describes a field together with its type", async () => {
+test("explain lists a type's fields, and prints the descriptions of both a field and its type", async () => {
   expect(await explain("po")).toBe(`KIND:       Pod
 VERSION:    v1
 

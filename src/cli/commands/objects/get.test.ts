@@ -80,7 +80,7 @@ describe("get", () => {
     expect((await wherry(["get", "nodes"], { respond })).err).toBe("No resources found\n");
   });
 
-  test("prints the other objects and fails if one object is missing", async () => {
+  test("if one object is missing, prints the others and then fails", async () => {
     const respond: Responder = ({ path }) => (path.endsWith("/pods/web") ? table(row("web", "Running")) : undefined);
     expect(await wherry(["get", "pod", "missing"], { respond })).toMatchObject({
       code: 1,
@@ -208,7 +208,7 @@ describe("get", () => {
     expect(await watch("--show-kind", "-L", "app")).toMatch(/APP\npod\/a .* a\npod\/b .* b\npod\/c .* c\n$/);
   });
 
-  test("-l selects among the objects of -f", async () => {
+  test("-l filters the objects given with -f", async () => {
     const pod = (name: string) => ({ apiVersion: "v1", kind: "Pod", metadata: { name, labels: { app: name } } });
     const input = JSON.stringify({ apiVersion: "v1", kind: "List", items: [pod("a"), pod("b")] });
     const respond: Responder = ({ path }) => pod(path.slice(-1));

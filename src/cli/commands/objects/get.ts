@@ -1,7 +1,7 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import type { Manifest } from "../../../additions/deploy/manifest.ts";
 import { type ApiRequest, query, resourcePath } from "../../../client/rest/api_connection.ts";
-import { type AnyObject, anyObject, readAnyList, shortName } from "../../../client/rest/object.ts";
+import { type AnyObject, anyObject, kindSlashName, readAnyList } from "../../../client/rest/object.ts";
 import { watchEvents } from "../../../client/rest/watch.ts";
 import type { AnyKind } from "../../../kinds/kind.ts";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
@@ -22,7 +22,14 @@ import { filterManifests } from "../../objects/manifest_filter.ts";
 import { readManifests } from "../../objects/manifests.ts";
 import { parseTargets } from "../../objects/resource_args.ts";
 import { asList, type OutputFormat, outputFormat } from "../../output/formats.ts";
-import { readTable, rowObject, type Table, type TableOptions, tableAccept, tableText } from "../../output/table.ts";
+import {
+  readTable,
+  rowObject,
+  type Table,
+  type TableOptions,
+  tableAcceptHeader,
+  tableText,
+} from "../../output/table.ts";
 
 /** The target of one request: a list (no name) or a single object. */
 interface GetRequest {
@@ -174,19 +181,19 @@ function apiRequest({ kind, name, namespace }: GetRequest, flags: Flags): ApiReq
   return { method: "GET", path: resourcePath(kind, namespace), query: query(selectorsOf(flags)) };
 }
 
-async function readTables(cli: Cli, { api }: Session, request: GetRequest, flags: Flags): Promise<Table> {
+async function fetchTable(cli: Cli, { api }: Session, request: GetRequest, flags: Flags): Promise<Table> {
   const base = apiRequest(request, flags);
   const age = (timestamp: string | undefined) => ageOf(timestamp, cli.env.clock.now());
   const includeObjectQuery = query({ includeObject: flags.sortBy === undefined ? undefined : "Object" });
   if (request.name !== undefined)
-    return readTable(await api.json({ ...base, accept: tableAccept, query: includeObjectQuery }), age);
+    return readTable(await api.json({ ...base, accept: tableAcceptHeader, query: includeObjectQuery }), age);
   let table: Table | undefined;
   let continueToken: string | undefined;
   do {
     const pageQuery = query({ limit: flags.chunkSize, continue: continueToken });
     const response = await api.json({
       ...base,
-      accept: tableAccept,
+      accept: tableAcceptHeader,
       query: [...(base.query ?? []), ...includeObjectQuery, ...pageQuery],
     });
     const next = readTable(response, age);
@@ -228,7 +235,7 @@ async function readEach<T>(
   }
   return {
     results,
-    finish: async () => {
+    reportFailures: async () => {
       for (const failure of failures) await cli.warn(failure);
       if (failures.length > 0) throw new ExitError(1);
     },
@@ -243,8 +250,8 @@ async function printTables(
   tableOptions: TableOptions,
 ): Promise<void> {
   const kinds = new Set(requests.map(({ kind }) => kind));
-  const { results, finish } = await readEach(cli, requests, flags, (request) =>
-    readTables(cli, session, request, flags),
+  const { results, reportFailures } = await readEach(cli, requests, flags, (request) =>
+    fetchTable(cli, session, request, flags),
   );
   const tables: { kind: AnyKind; table: Table }[] = [];
   for (const { request, result } of results) {
@@ -254,7 +261,7 @@ async function printTables(
     else tables.push({ kind: request.kind, table: result });
   }
   for (const [index, { kind, table }] of tables.entries()) {
-    const prefix = kinds.size > 1 || tableOptions.prefix !== "" ? shortName(kind, "") : "";
+    const prefix = kinds.size > 1 || tableOptions.prefix !== "" ? kindSlashName(kind, "") : "";
     if (index > 0 && tableOptions.headers) await cli.print("");
     await cli.env.terminal.write(
       tableText(table, { ...tableOptions, prefix, withNamespace: tableOptions.withNamespace && kind.namespaced }),
@@ -264,7 +271,7 @@ async function printTables(
     const isClusterWide = requests.some(({ kind, namespace }) => !kind.namespaced || namespace === undefined);
     await cli.warn(isClusterWide ? "No resources found" : `No resources found in ${session.namespace} namespace.`);
   }
-  await finish();
+  await reportFailures();
 }
 
 async function readObjects({ api }: Session, request: GetRequest, flags: Flags): Promise<readonly AnyObject[]> {
@@ -281,15 +288,17 @@ async function printObjects(
   flags: Flags,
   hasList: boolean,
 ): Promise<void> {
-  const { results, finish } = await readEach(cli, requests, flags, (request) => readObjects(session, request, flags));
+  const { results, reportFailures } = await readEach(cli, requests, flags, (request) =>
+    readObjects(session, request, flags),
+  );
   const found = results.flatMap(({ request, result }) => result.map((object) => ({ kind: request.kind, object })));
   const sorted = flags.sortBy === undefined ? found : sortedBy(found, flags.sortBy, ({ object }) => object);
   const objects = sorted.map(({ object }) => object);
   if (format.type === "name") {
-    for (const { kind, object } of sorted) await cli.print(shortName(kind, object.metadata?.name ?? ""));
+    for (const { kind, object } of sorted) await cli.print(kindSlashName(kind, object.metadata?.name ?? ""));
   } else if (hasList || requests.length > 1) await cli.env.terminal.write(await format.text(asList(objects)));
   else if (objects[0] !== undefined) await cli.env.terminal.write(await format.text(objects[0]));
-  await finish();
+  await reportFailures();
 }
 
 async function watch(
@@ -305,11 +314,11 @@ async function watch(
     throw new UsageError(
       "watch is only supported on individual resources and resource collections - more than 1 resource was found",
     );
-  const table = await readTables(cli, session, request, flags);
+  const table = await fetchTable(cli, session, request, flags);
   let tableOptions: TableOptions = {
     ...baseOptions,
     withNamespace: baseOptions.withNamespace && request.kind.namespaced,
-    prefix: baseOptions.prefix === "" ? "" : shortName(request.kind, ""),
+    prefix: baseOptions.prefix === "" ? "" : kindSlashName(request.kind, ""),
   };
   const printedRows: Table["rows"] = [];
   let columns = table.columnDefinitions;
@@ -334,8 +343,8 @@ async function watch(
   };
   let isFirstObject = true;
   const showObject = async (object: AnyObject) => {
-    if (format.type !== "text") return cli.print(shortName(request.kind, object.metadata?.name ?? ""));
-    const render = isFirstObject ? format.text : (format.laterText ?? format.text);
+    if (format.type !== "text") return cli.print(kindSlashName(request.kind, object.metadata?.name ?? ""));
+    const render = isFirstObject ? format.text : (format.subsequentText ?? format.text);
     isFirstObject = false;
     await cli.env.terminal.write(await render(object));
   };
@@ -350,7 +359,7 @@ async function watch(
       for (const object of sorted) await showObject(object);
     }
   }
-  const selectors = {
+  const watchParams = {
     ...selectorsOf(flags),
     ...(request.name === undefined ? {} : { fieldSelector: `metadata.name=${request.name}` }),
     resourceVersion:
@@ -359,8 +368,8 @@ async function watch(
   const events = watchEvents(session.api, {
     method: "GET",
     path: resourcePath(request.kind, request.namespace),
-    query: query(selectors),
-    accept: format.type === "table" ? tableAccept : "application/json",
+    query: query(watchParams),
+    accept: format.type === "table" ? tableAcceptHeader : "application/json",
   });
   for await (const { type, object } of events) {
     if (type === "BOOKMARK") continue;

@@ -202,8 +202,10 @@ describe("run and expose", () => {
       metadata: { name: "web", labels: { app: "web" } },
       spec: { selector: { app: "web" }, ports: [{ port: 8080, protocol: "TCP", targetPort: 80 }] },
     });
-    const byContainer = await wherry(["expose", "deployment/web", "--name=n", "--type=NodePort"], { respond: echo });
-    expect(byContainer.requests[1]?.body).toMatchObject({
+    const withContainerPort = await wherry(["expose", "deployment/web", "--name=n", "--type=NodePort"], {
+      respond: echo,
+    });
+    expect(withContainerPort.requests[1]?.body).toMatchObject({
       metadata: { name: "n" },
       spec: { type: "NodePort", ports: [{ port: 80, protocol: "TCP", targetPort: 80 }] },
     });
@@ -398,7 +400,7 @@ describe("delete", () => {
     );
   });
 
-  test("--force deletes immediately with a warning, and --grace-period=0 requires it", async () => {
+  test("--force deletes immediately with a warning, and --grace-period=0 requires --force", async () => {
     const forced = await wherry(["delete", "pod", "web", "--force"], { respond: () => ({}) });
     expect(forced.out).toBe('pod "web" force deleted from default namespace\n');
     expect(forced.err).toStartWith("Warning: Immediate deletion does not wait");
@@ -558,12 +560,12 @@ describe("patch", () => {
       expect(requests).toEqual([]);
       return [code, out || err];
     };
-    const images = "-o=jsonpath={.metadata.namespace}{.spec.containers[*].image}";
+    const printImagesFlag = "-o=jsonpath={.metadata.namespace}{.spec.containers[*].image}";
     const sidecarPatch = '{"spec":{"containers":[{"name":"log","image":"busybox"}]}}';
-    expect(await patchLocally("strategic", sidecarPatch, images)).toEqual([0, "busybox nginx"]);
-    expect(await patchLocally("merge", sidecarPatch, images)).toEqual([0, "busybox"]);
+    expect(await patchLocally("strategic", sidecarPatch, printImagesFlag)).toEqual([0, "busybox nginx"]);
+    expect(await patchLocally("merge", sidecarPatch, printImagesFlag)).toEqual([0, "busybox"]);
     const replace = '[{"op":"replace","path":"/spec/containers/0/image","value":"nginx:2"}]';
-    expect(await patchLocally("json", replace, images)).toEqual([0, "nginx:2"]);
+    expect(await patchLocally("json", replace, printImagesFlag)).toEqual([0, "nginx:2"]);
     expect(await patchLocally("merge", '{"metadata":{"name":"web"}}')).toEqual([0, "pod/web patched (no change)\n"]);
     expect(await patchLocally("merge", "{}", "--dry-run=server")).toMatchObject([
       2,

@@ -8,7 +8,7 @@ import { readManifests } from "../../objects/manifests.ts";
 import { patchEach } from "../../objects/patch_each.ts";
 import { printChange } from "../../output/formats.ts";
 import { absolutePath } from "../../path.ts";
-import { readNamedFile } from "../../read_file.ts";
+import { readUserFile } from "../../read_file.ts";
 
 const contentTypes = {
   json: "application/json-patch+json",
@@ -70,7 +70,7 @@ async function patchOf(
   const text =
     patchFile === undefined
       ? patch
-      : new TextDecoder().decode(await readNamedFile(cli.env.disk, absolutePath(cli.env.workingDirectory, patchFile)));
+      : new TextDecoder().decode(await readUserFile(cli.env.disk, absolutePath(cli.env.workingDirectory, patchFile)));
   if (!text) throw new UsageError("must specify --patch or --patch-file containing the contents of the patch");
   const [document] = await yamlDocuments(text);
   if (document === undefined || "problem" in document)

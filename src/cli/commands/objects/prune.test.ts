@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { lastAppliedAnnotation } from "../../../additions/deploy/patch/last_applied.ts";
 import { type Responder, wherry } from "../../cluster.test_support.ts";
-import { storedObjects } from "../../compose/stored_objects.test_support.ts";
+import { fakeApiServer } from "../../compose/stored_objects.test_support.ts";
 
 const labels = { app: "web" };
 const annotations = { [lastAppliedAnnotation]: "{}" };
@@ -24,11 +24,11 @@ async function apply(
   input = yaml(configMap("kept")),
   override: Responder = () => undefined,
 ) {
-  const cluster = storedObjects(objects);
+  const cluster = fakeApiServer(objects);
   const respond: Responder = (request) => override(request) ?? cluster.respond(request);
   const outcome = await wherry(["apply", "-f", "-", ...flags.split(" ")], { respond, input });
-  const deletions = outcome.requests.filter(({ method }) => method === "DELETE");
-  return { ...outcome, deletions, deleted: deletions.map(({ path }) => path.split("/").at(-1)) };
+  const deleteRequests = outcome.requests.filter(({ method }) => method === "DELETE");
+  return { ...outcome, deleteRequests, deleted: deleteRequests.map(({ path }) => path.split("/").at(-1)) };
 }
 
 describe("apply -l", () => {
@@ -57,9 +57,9 @@ describe("apply --prune", () => {
   };
 
   test("deletes previously applied objects that match -l and are no longer in the files", async () => {
-    const { code, out, deletions } = await apply("--prune -l app=web", assortedObjects);
+    const { code, out, deleteRequests } = await apply("--prune -l app=web", assortedObjects);
     expect([code, out]).toEqual([0, "configmap/kept configured\nconfigmap/old pruned\n"]);
-    expect(deletions.map(({ body }) => body)).toEqual([
+    expect(deleteRequests.map(({ body }) => body)).toEqual([
       { propagationPolicy: "Background", preconditions: { uid: `${configMapsPath()}/old` } },
     ]);
   });
@@ -97,12 +97,12 @@ describe("apply --prune", () => {
   });
 
   test("passes on --cascade, --grace-period and -o", async () => {
-    const { out, deletions } = await apply("--prune --all --cascade=orphan --grace-period=5 -o name");
+    const { out, deleteRequests } = await apply("--prune --all --cascade=orphan --grace-period=5 -o name");
     expect(out).toBe("configmap/kept\nconfigmap/old\n");
-    expect(deletions[0]?.body).toMatchObject({ propagationPolicy: "Orphan", gracePeriodSeconds: 5 });
+    expect(deleteRequests[0]?.body).toMatchObject({ propagationPolicy: "Orphan", gracePeriodSeconds: 5 });
   });
 
-  test("deletes nothing if a document or an object fails, or if the input is empty", async () => {
+  test("deletes nothing if a document is invalid, an apply fails or the input is empty", async () => {
     for (const brokenDocument of ["a: [", yaml({ ...configMap("x"), kind: "Unknown" })])
       expect(
         await apply("--prune --all", staleObjects, `${yaml(configMap("kept"))}\n---\n${brokenDocument}`),
@@ -148,7 +148,7 @@ describe("apply --prune", () => {
     expect(err).toContain(`namespace/shop is not pruned, because it contains objects of ${owner}`);
   });
 
-  test("skips the namespace of an object that was just applied", async () => {
+  test("does not prune a namespace that contains an object that was just applied", async () => {
     const { err, deleted } = await apply("--prune --all -n shop", appliedObject("/api/v1/namespaces", "shop"));
     expect([deleted, err]).toEqual([[], expect.stringContaining("it contains objects from these files")]);
   });
@@ -183,7 +183,7 @@ test.each(["apply", "diff"])("%s warns about --force-conflicts without --server-
   const run = (...flags: string[]) =>
     wherry([verb, "-f", "-", ...flags], {
       input: yaml(configMap("kept")),
-      respond: storedObjects(staleObjects).respond,
+      respond: fakeApiServer(staleObjects).respond,
     });
   const [plain, forced] = [await run(), await run("--force-conflicts")];
   expect(plain.requests).not.toEqual([]);
@@ -196,7 +196,7 @@ test.each(["--build", "--profile=debug", "--allow=x"])(
   "apply warns about %s only without a Compose file",
   async (flag) => {
     const run = (input: string, ...flags: string[]) =>
-      wherry(["apply", "-f", "-", ...flags], { input, respond: storedObjects(staleObjects).respond });
+      wherry(["apply", "-f", "-", ...flags], { input, respond: fakeApiServer(staleObjects).respond });
     const [plain, flagged] = [await run(yaml(configMap("kept"))), await run(yaml(configMap("kept")), flag)];
     expect([flagged.code, flagged.out, flagged.requests]).toEqual([0, plain.out, plain.requests]);
     expect(flagged.err).toContain(`${flag.split("=")[0]} has no effect without a Compose file`);
@@ -205,19 +205,22 @@ test.each(["--build", "--profile=debug", "--allow=x"])(
   },
 );
 
-test.each(["-lapp=web", "--all"])("with %s, does not prune the items of a mislabelled list", async (flag) => {
-  const list = { ...configMap("list", { labels: {} }), items: [configMap("old")] };
-  const { code, err, requests } = await wherry(["apply", "-f", "-", "--prune", flag], {
-    input: yaml(configMap("kept"), list),
-    respond: storedObjects(staleObjects).respond,
-  });
-  expect([code, requests.filter(({ method }) => method === "DELETE")]).toEqual([1, []]);
-  expect(err).toContain("kind: List");
-});
+test.each(["-lapp=web", "--all"])(
+  "with %s, prunes nothing if a document has `items` but its kind is not List",
+  async (flag) => {
+    const list = { ...configMap("list", { labels: {} }), items: [configMap("old")] };
+    const { code, err, requests } = await wherry(["apply", "-f", "-", "--prune", flag], {
+      input: yaml(configMap("kept"), list),
+      respond: fakeApiServer(staleObjects).respond,
+    });
+    expect([code, requests.filter(({ method }) => method === "DELETE")]).toEqual([1, []]);
+    expect(err).toContain("kind: List");
+  },
+);
 
 test("diff supports -l and --prune, and masks Secrets", async () => {
   const secret = "/api/v1/namespaces/default/secrets/key";
-  const { respond } = storedObjects({
+  const { respond } = fakeApiServer({
     ...staleObjects,
     [secret]: { metadata: { name: "key", labels, annotations }, data: { password: "c2VjcmV0" } },
   });

@@ -54,14 +54,14 @@ describe("replace", () => {
 });
 
 describe("diff", () => {
-  const compared: { command: string; live: FileTexts; merged: FileTexts }[] = [];
-  const run = (options: CliTestOptions, code = 1, ...flags: string[]) =>
+  const diffToolCalls: { command: string; live: FileTexts; merged: FileTexts }[] = [];
+  const run = (options: CliTestOptions, diffExitCode = 1, ...flags: string[]) =>
     wherry(["diff", "-f", "-", ...flags], {
       ...options,
       diffTool: {
         compare: async (command, live, merged) => {
-          compared.push({ command, live, merged });
-          return code;
+          diffToolCalls.push({ command, live, merged });
+          return diffExitCode;
         },
       },
     });
@@ -74,7 +74,7 @@ describe("diff", () => {
     expect(code).toBe(1);
     expect(requests.map(({ method }) => method)).toEqual(["GET", "PATCH"]);
     expect(requests[1]?.path).toContain("dryRun=All");
-    const { command, live, merged } = compared.at(-1) ?? {};
+    const { command, live, merged } = diffToolCalls.at(-1) ?? {};
     expect(command).toBe("diff -u -N");
     expect(live?.get(file)).toContain("colour: red");
     expect(merged?.get(file)).toContain("colour: blue");
@@ -83,15 +83,15 @@ describe("diff", () => {
 
   test("a new object has a file only on the merged side", async () => {
     await run({ respond: ({ method, body }) => (method === "POST" ? body : undefined), input: blue });
-    expect([...(compared.at(-1)?.live.keys() ?? [])]).toEqual([]);
-    expect([...(compared.at(-1)?.merged.keys() ?? [])]).toEqual([file]);
+    expect([...(diffToolCalls.at(-1)?.live.keys() ?? [])]).toEqual([]);
+    expect([...(diffToolCalls.at(-1)?.merged.keys() ?? [])]).toEqual([file]);
   });
 
   test("shows which Secret values differ, without showing the values", async () => {
     const secret = (data: object) => ({ apiVersion: "v1", kind: "Secret", metadata: { name: "key" }, data });
     const [before, after] = [secret({ a: "b25l", b: "dHdv" }), secret({ a: "c2l4", b: "dHdv", c: "dGVu" })];
     await run({ respond: ({ method }) => (method === "GET" ? before : after), input: JSON.stringify(after) });
-    const { live, merged } = compared.at(-1) ?? {};
+    const { live, merged } = diffToolCalls.at(-1) ?? {};
     expect(live?.get("v1.Secret.default.key")).toMatch(/a: .\*\*\* \(before\).\n {2}b: .\*\*\*.\nkind/);
     expect(merged?.get("v1.Secret.default.key")).toMatch(
       /a: .\*\*\* \(after\).\n {2}b: .\*\*\*.\n {2}c: .\*\*\*.\nkind/,

@@ -9,15 +9,15 @@ import { UsageError } from "../../errors.ts";
 import {
   collect,
   dryRunOption,
-  durationMs,
   kustomizeOption,
   outputOption,
+  parseDurationMs,
   parseInteger,
   validateOption,
 } from "../../flags.ts";
 import { createObject } from "../../objects/create.ts";
 import { type Cascade, cascadeOption, deleteObject, printDeleted } from "../../objects/delete.ts";
-import { errorWhen, forEachManifest, type Manifest } from "../../objects/manifests.ts";
+import { errorFormatterFor, forEachManifest, type Manifest } from "../../objects/manifests.ts";
 import { printChange } from "../../output/formats.ts";
 
 /** How long --force waits by default for the old object to be deleted. */
@@ -36,7 +36,7 @@ export function define(cli: Cli) {
     )
     .addOption(
       new Option("--timeout <duration>", "With --force, how long to wait for the deletion")
-        .argParser(durationMs)
+        .argParser(parseDurationMs)
         .default(0, "5m"),
     )
     .addOption(cascadeOption)
@@ -63,7 +63,7 @@ export function define(cli: Cli) {
       if (force !== true && flags.cascade !== undefined)
         await cli.warn("Warning: --cascade has no effect without --force");
       const writeParams = { fieldManager: flags.fieldManager, fieldValidation: flags.validate ?? "Strict" };
-      await forEachManifest(cli, { filename, recursive }, errorWhen("replacing"), async (manifest) => {
+      await forEachManifest(cli, { filename, recursive }, errorFormatterFor("replacing"), async (manifest) => {
         const object =
           flags.saveConfig === true ? withLastApplied(manifest.object) : updateLastApplied(manifest.object);
         if (force === true) {

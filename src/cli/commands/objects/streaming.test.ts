@@ -32,7 +32,7 @@ const replicaSet = (revision: number, image: string, owner = "d") => ({
 });
 
 describe("rollout status", () => {
-  const respond =
+  const respondWithStates =
     (...states: object[]): Responder =>
     ({ path }) =>
       path.includes("watch=true")
@@ -46,7 +46,9 @@ describe("rollout status", () => {
 
   test("prints kubectl's progress messages until the Deployment is rolled out", async () => {
     const states = [deployment(0, 0), deployment(1, 1), deployment(2, 1, 3), deployment(2, 1), deployment(2, 2)];
-    expect(await wherry(["rollout", "status", "deployment/web"], { respond: respond(...states) })).toMatchObject({
+    expect(
+      await wherry(["rollout", "status", "deployment/web"], { respond: respondWithStates(...states) }),
+    ).toMatchObject({
       code: 0,
       out: [
         'Waiting for deployment "web" rollout to finish: 0 out of 2 new replicas have been updated...',
@@ -64,13 +66,13 @@ describe("rollout status", () => {
       conditions: [{ type: "Progressing", status: "False", reason: "ProgressDeadlineExceeded" }],
     });
     const { code, err } = await wherry(["rollout", "status", "deployment", "web"], {
-      respond: respond(stalledDeployment),
+      respond: respondWithStates(stalledDeployment),
     });
     expect({ code, err }).toEqual({ code: 1, err: 'error: deployment "web" exceeded its progress deadline\n' });
   });
 
   test("reports the unready and updated pods of a StatefulSet", async () => {
-    const set = (readyReplicas: number, updatedReplicas: number, updateStrategy: object) => ({
+    const statefulSet = (readyReplicas: number, updatedReplicas: number, updateStrategy: object) => ({
       apiVersion: "apps/v1",
       kind: "StatefulSet",
       metadata: { name: "db", namespace: "default", generation: 2 },
@@ -78,8 +80,8 @@ describe("rollout status", () => {
       status: { observedGeneration: 2, readyReplicas, updatedReplicas, currentReplicas: 3, currentRevision: "db-1" },
     });
     const partition = { type: "RollingUpdate", rollingUpdate: { partition: 1 } };
-    const states = [set(3, 0, partition), set(2, 1, partition), set(3, 2, partition)];
-    expect((await wherry(["rollout", "status", "sts/db"], { respond: respond(...states) })).out).toBe(
+    const states = [statefulSet(3, 0, partition), statefulSet(2, 1, partition), statefulSet(3, 2, partition)];
+    expect((await wherry(["rollout", "status", "sts/db"], { respond: respondWithStates(...states) })).out).toBe(
       [
         "Waiting for partitioned roll out to finish: 0 out of 2 new pods have been updated...",
         "Waiting for 1 pods to be ready...",
@@ -87,26 +89,28 @@ describe("rollout status", () => {
         "",
       ].join("\n"),
     );
-    const unpartitioned = { ...set(3, 3, { type: "RollingUpdate" }) };
+    const unpartitioned = { ...statefulSet(3, 3, { type: "RollingUpdate" }) };
     const done = { ...unpartitioned, status: { ...unpartitioned.status, updateRevision: "db-1" } };
-    expect((await wherry(["rollout", "status", "sts/db"], { respond: respond(done) })).out).toBe(
+    expect((await wherry(["rollout", "status", "sts/db"], { respond: respondWithStates(done) })).out).toBe(
       "statefulset rolling update complete 3 pods at revision db-1...\n",
     );
     expect(
-      await wherry(["rollout", "status", "sts/db"], { respond: respond(set(3, 0, { type: "OnDelete" })) }),
+      await wherry(["rollout", "status", "sts/db"], {
+        respond: respondWithStates(statefulSet(3, 0, { type: "OnDelete" })),
+      }),
     ).toMatchObject({ code: 1, err: "error: rollout status is only available for RollingUpdate strategy type\n" });
   });
 
   test("reports the updated and available pods of a DaemonSet", async () => {
-    const set = (updatedNumberScheduled: number, numberAvailable: number) => ({
+    const daemonSet = (updatedNumberScheduled: number, numberAvailable: number) => ({
       apiVersion: "apps/v1",
       kind: "DaemonSet",
       metadata: { name: "agent", namespace: "default", generation: 2 },
       spec: { updateStrategy: { type: "RollingUpdate" } },
       status: { observedGeneration: 2, desiredNumberScheduled: 2, updatedNumberScheduled, numberAvailable },
     });
-    const states = [set(1, 1), set(2, 1), set(2, 2)];
-    expect((await wherry(["rollout", "status", "ds/agent"], { respond: respond(...states) })).out).toBe(
+    const states = [daemonSet(1, 1), daemonSet(2, 1), daemonSet(2, 2)];
+    expect((await wherry(["rollout", "status", "ds/agent"], { respond: respondWithStates(...states) })).out).toBe(
       [
         'Waiting for daemon set "agent" rollout to finish: 1 out of 2 new pods have been updated...',
         'Waiting for daemon set "agent" rollout to finish: 1 of 2 updated pods are available...',
@@ -178,7 +182,7 @@ describe("rollout history and undo", () => {
   });
 
   test("a StatefulSet's history and undo use its ControllerRevisions", async () => {
-    const set = {
+    const statefulSet = {
       apiVersion: "apps/v1",
       kind: "StatefulSet",
       metadata: { name: "db", namespace: "default", uid: "db" },
@@ -190,7 +194,7 @@ describe("rollout history and undo", () => {
       revision: number,
     });
     const items = [revision(3, "new"), revision(2, "old"), revision(4, "other", "other-owner")];
-    const respondWithSet: Responder = ({ path }) => (path.includes("/controllerrevisions") ? { items } : set);
+    const respondWithSet: Responder = ({ path }) => (path.includes("/controllerrevisions") ? { items } : statefulSet);
     expect((await wherry(["rollout", "history", "sts/db"], { respond: respondWithSet })).out).toBe(
       "statefulset.apps/db \nREVISION  CHANGE-CAUSE\n2         <none>\n3         <none>\n\n",
     );

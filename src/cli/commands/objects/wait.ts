@@ -8,9 +8,9 @@ import { ExitError, formatError } from "../../errors.ts";
 import {
   allNamespacesOption,
   collect,
-  durationMs,
   fieldSelectorOption,
   outputOption,
+  parseDurationMs,
   selectorOption,
 } from "../../flags.ts";
 import { type SelectedObject, type SelectionFlags, selectObjects } from "../../objects/selection.ts";
@@ -30,7 +30,7 @@ export function define(cli: Cli) {
         "--timeout <duration>",
         "How long to wait for all objects; 0 checks once, and a negative value waits forever",
       )
-        .argParser((text) => (text.startsWith("-") ? Number.POSITIVE_INFINITY : durationMs(text)))
+        .argParser((text) => (text.startsWith("-") ? Number.POSITIVE_INFINITY : parseDurationMs(text)))
         .default(30_000, "30s"),
     )
     .option("-f, --filename <file>", "Select the objects listed in this file", collect)

@@ -50,7 +50,7 @@ function fakeFiles() {
  * A fake container in which `test -d` succeeds for `directories`. Any other command prints `output`, and its standard
  * input is recorded.
  */
-function container(directories: readonly string[], output: readonly Uint8Array[] = [], exitCode = 0) {
+function fakeContainer(directories: readonly string[], output: readonly Uint8Array[] = [], exitCode = 0) {
   const commands: string[] = [];
   const stdin: Uint8Array[] = [];
   const webSocket = (url: string): WebSocketClientConnection => {
@@ -99,9 +99,9 @@ const tarEntry = (path: string, text: string) => [
 ];
 
 describe("cp", () => {
-  test("copies into the destination if it is a directory, and otherwise uses it as the new name", async () => {
+  test("copies into an existing destination directory, and otherwise treats the destination as the copy's name", async () => {
     const { files: localFiles } = fakeFiles();
-    const withDirectory = container(["/srv"]);
+    const withDirectory = fakeContainer(["/srv"]);
     const result = await wherry(["cp", "ship", "web:/srv"], {
       respond,
       localFiles,
@@ -110,7 +110,7 @@ describe("cp", () => {
     expect(result).toMatchObject({ code: 0, out: "", err: "" });
     expect(withDirectory.commands).toEqual(["test -d /srv", "tar -xmf - -C /srv"]);
     expect(await archivePaths(withDirectory.stdin)).toEqual(["ship/", "ship/log", "ship/deck/rope"]);
-    const withoutDirectory = container([]);
+    const withoutDirectory = fakeContainer([]);
     await wherry(["cp", "ship", "web:/srv/boat", "--no-preserve"], {
       respond,
       localFiles,
@@ -124,7 +124,7 @@ describe("cp", () => {
     const link = tarHeader({ path: "srv/ship/link", type: "symlink", mode: 0, size: 0, target: "/etc" });
     const archive = [...tarEntry("srv/ship/log", "ahoy"), link, ...tarEntry("srv/ship/deck/rope", "hemp"), tarEnd];
     const { files: localFiles, written } = fakeFiles();
-    const { webSocket, commands } = container([], archive);
+    const { webSocket, commands } = fakeContainer([], archive);
     const { code, err } = await wherry(["cp", "web:/srv/ship", "boat"], { respond, localFiles, webSocket });
     expect({ code, err }).toEqual({ code: 0, err: 'warning: skipping symlink: "boat/link" -> "/etc"\n' });
     expect(commands).toEqual(["tar cf - /srv/ship"]);
@@ -132,7 +132,7 @@ describe("cp", () => {
 
     for (const path of ["srv/ship/../../etc/passwd", "etc/passwd"]) {
       const localDisk = fakeFiles();
-      const maliciousContainer = container([], [...tarEntry(path, "root"), tarEnd]);
+      const maliciousContainer = fakeContainer([], [...tarEntry(path, "root"), tarEnd]);
       const rejected = await wherry(["cp", "web:/srv/ship", "boat"], {
         respond,
         localFiles: localDisk.files,
@@ -143,7 +143,7 @@ describe("cp", () => {
     }
   });
 
-  test("reports that the container has no tar, instead of an archive error", async () => {
+  test("reports a missing tar binary rather than a corrupt archive", async () => {
     const { files: localFiles, written } = fakeFiles();
     const expected =
       "command terminated with exit code 126\nerror: wherry cp requires tar in the container, but this container does not have it\n";
@@ -151,7 +151,7 @@ describe("cp", () => {
       ["web:/srv", "boat"],
       ["log", "web:/srv"],
     ]) {
-      const { webSocket } = container([], [bytes("exec failed: no such file")], 126);
+      const { webSocket } = fakeContainer([], [bytes("exec failed: no such file")], 126);
       const { code, err } = await wherry(["cp", ...args], { respond, localFiles, webSocket });
       expect({ code, err }).toEqual({ code: 126, err: expected });
     }

@@ -124,7 +124,7 @@ export async function copyIn(
 export type CopiedEntry = ReadEntry & {
   readonly relativeParts: readonly string[];
   /** The `relativeParts` of the earlier entry that this entry links to. Set only for hard links. */
-  readonly original?: readonly string[];
+  readonly hardLinkTarget?: readonly string[];
 };
 
 /**
@@ -133,11 +133,11 @@ export type CopiedEntry = ReadEntry & {
  */
 export async function* contentOf(
   files: LocalFiles,
-  { content, original }: CopiedEntry,
+  { content, hardLinkTarget }: CopiedEntry,
   root: string,
 ): AsyncGenerator<Uint8Array> {
-  if (original === undefined) return yield* content;
-  const path = [root, ...original].join("/");
+  if (hardLinkTarget === undefined) return yield* content;
+  const path = [root, ...hardLinkTarget].join("/");
   for await (const { type, read } of files.walk(path)) {
     if (type === "file") return yield* read();
     break;
@@ -213,7 +213,7 @@ export async function* entriesWithin(archive: AsyncIterable<Uint8Array>, path: s
         ...copied,
         type: linkedEntry.type,
         target: linkedEntry.target ?? "",
-        original: linkedEntry.relativeParts,
+        hardLinkTarget: linkedEntry.relativeParts,
       };
     }
     previousEntries.set(parts.join("/"), { type: copied.type, target: copied.target ?? "", relativeParts });

@@ -9,9 +9,9 @@ import { UsageError } from "../../errors.ts";
 import { collect } from "../../flags.ts";
 import { parseEnvVar } from "../../key_value_args.ts";
 import { findPod } from "../../objects/pod_owner.ts";
-import { parsePodOwner } from "../../objects/resource_args.ts";
+import { parsePodTarget } from "../../objects/resource_args.ts";
 import { attachWhenRunning, containerState } from "../../streams/attach.ts";
-import { usableTty } from "../../streams/tty.ts";
+import { canUseTty } from "../../streams/tty.ts";
 
 const profileNames = ["legacy", "general", "baseline", "restricted", "netadmin", "sysadmin"] as const;
 type Profile = (typeof profileNames)[number];
@@ -56,7 +56,7 @@ export function define(cli: Cli) {
       if (target === undefined) throw new UsageError("NAME or TYPE/NAME is required for debug");
       if (image === undefined) throw new UsageError("you must specify --image");
       const report = async (line: string) => (flags.quiet === true ? undefined : cli.warn(line));
-      const { kind, name } = parsePodOwner(cli.kinds, target, "debug");
+      const { kind, name } = parsePodTarget(cli.kinds, target, "debug");
       const securityContext = profiles[profile];
       const container = {
         image,
@@ -74,7 +74,7 @@ export function define(cli: Cli) {
       if (flags.attach !== true && flags.stdin !== true) return;
       const hasTerminated = (pod: Observed<Pod>) =>
         containerState(pod, debugContainer.container)?.terminated !== undefined;
-      const tty = flags.tty === true && (await usableTty(cli));
+      const tty = flags.tty === true && (await canUseTty(cli));
       await attachWhenRunning(cli, { ...debugContainer, hasTerminated }, { stdin: flags.stdin === true, tty });
     });
 }

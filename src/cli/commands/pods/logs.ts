@@ -7,11 +7,11 @@ import { podKind } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { durationMs, parseInteger, selectorOption } from "../../flags.ts";
+import { parseDurationMs, parseInteger, selectorOption } from "../../flags.ts";
 import { chooseContainer, isPod, podsOf } from "../../objects/pod_owner.ts";
-import { parsePodOwner } from "../../objects/resource_args.ts";
+import { parsePodTarget } from "../../objects/resource_args.ts";
 
-interface Source {
+interface LogSource {
   readonly pod: Observed<Pod>;
   readonly container: string;
 }
@@ -28,7 +28,7 @@ export function define(cli: Cli) {
     .option("--all-pods", "Print the logs of all pods of the workload")
     .addOption(selectorOption)
     .option("--tail <lines>", "Number of recent lines to print (default: all, or 10 with -l)", parseInteger)
-    .option("--since <duration>", "Print only lines newer than this duration, such as 5s, 2m or 3h", durationMs)
+    .option("--since <duration>", "Print only lines newer than this duration, such as 5s, 2m or 3h", parseDurationMs)
     .option("--since-time <time>", "Print only lines after this time (RFC 3339)")
     .option("--timestamps", "Prefix each line with its timestamp")
     .option("--limit-bytes <bytes>", "Maximum number of bytes to print per container", parseInteger)
@@ -58,7 +58,7 @@ export function define(cli: Cli) {
         throw new Error(
           `you are attempting to follow ${allSources.length} log streams, but maximum allowed concurrency is ${flags.maxLogRequests}, use --max-log-requests to increase the limit`,
         );
-      const requestFor = ({ pod, container: name }: Source): ApiRequest => ({
+      const requestFor = ({ pod, container: name }: LogSource): ApiRequest => ({
         method: "GET",
         path: resourcePath(podKind, pod.metadata.namespace, pod.metadata.name, "log"),
         accept: "*/*",
@@ -75,7 +75,7 @@ export function define(cli: Cli) {
         }),
       });
       const { api } = await cli.session();
-      const printLog = async (source: Source) => {
+      const printLog = async (source: LogSource) => {
         const stream = await api.stream(requestFor(source));
         const isRaw = !prefixed && (allSources.length === 1 || flags.follow !== true);
         // Copy raw bytes where possible. Print line by line if each line needs a prefix, or if concurrent streams could
@@ -102,7 +102,7 @@ async function podsToRead(
     if (pods.length === 0) await cli.warn(`No resources found in ${namespace} namespace.`);
     return pods;
   }
-  const { kind, name } = parsePodOwner(cli.kinds, target, "logs");
+  const { kind, name } = parsePodTarget(cli.kinds, target, "logs");
   if (isPod(kind)) return [await readObject(api, podKind, namespace, name)];
   const pods = await podsOf({ api, namespace }, kind, name);
   const [first] = pods;
@@ -117,7 +117,7 @@ async function sourcesOf(
   pod: Observed<Pod>,
   containerName: string | undefined,
   { allContainers, quiet }: { readonly allContainers: boolean; readonly quiet: boolean },
-): Promise<Source[]> {
+): Promise<LogSource[]> {
   const { initContainers = [], containers } = pod.spec;
   if (allContainers) return [...initContainers, ...containers].map(({ name }) => ({ pod, container: name }));
   const container = chooseContainer(pod, containerName);

@@ -3,7 +3,7 @@ import { type RawConnection, type WebSocketClientConnection, WebSocketRejected }
 import { notFound } from "../../../kinds/meta/status_error.ts";
 import { type Responder, wherry } from "../../cluster.test_support.ts";
 
-const text = (value: string) => new TextEncoder().encode(value);
+const encode = (value: string) => new TextEncoder().encode(value);
 const pod = {
   metadata: { name: "web-1", namespace: "default", labels: { app: "web" } },
   spec: { containers: [{ name: "nginx", ports: [{ name: "http", containerPort: 8000 }] }] },
@@ -43,7 +43,7 @@ function fakeNetwork(
     new Promise((resolve) => {
       accept({
         input: (async function* () {
-          yield text(request);
+          yield encode(request);
         })(),
         write: async (bytes) => {
           if (clientDisconnects) throw new Error("write EPIPE");
@@ -88,7 +88,7 @@ describe("port-forward", () => {
     const { recorded, ...fakes } = fakeNetwork("ahoy", [
       frame(0, portBytes),
       frame(1, portBytes),
-      frame(0, text("AHOY")),
+      frame(0, encode("AHOY")),
     ]);
     const { code, out, err } = await wherry(["port-forward", "web-1", "8080:http"], { respond, ...fakes });
     expect(recorded.toPod).toEqual(["0 ahoy", "255 \0"]);
@@ -109,7 +109,7 @@ describe("port-forward", () => {
   test("closes the pod's side if the client disconnects", async () => {
     const { recorded, ...fakes } = fakeNetwork(
       "ahoy",
-      [frame(0, portBytes), frame(0, text("AHOY"))],
+      [frame(0, portBytes), frame(0, encode("AHOY"))],
       "v5.channel.k8s.io",
       true,
     );
@@ -126,7 +126,7 @@ describe("port-forward", () => {
   });
 
   test("reports a refused connection, and keeps accepting new ones", async () => {
-    const refusalFrames = [frame(0, portBytes), frame(1, portBytes), frame(1, text("connection refused"))];
+    const refusalFrames = [frame(0, portBytes), frame(1, portBytes), frame(1, encode("connection refused"))];
     const { recorded, ...fakes } = fakeNetwork("ahoy", refusalFrames);
     const { err } = await wherry(["port-forward", "web-1", "8000", "--address=192.0.2.1"], { respond, ...fakes });
     expect(err).toStartWith("error: an error occurred forwarding 8000 -> 8000: connection refused\n");

@@ -10,7 +10,7 @@ import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { collect } from "../../flags.ts";
 import { findPod } from "../../objects/pod_owner.ts";
-import { parsePodOwner } from "../../objects/resource_args.ts";
+import { parsePodTarget } from "../../objects/resource_args.ts";
 import { type ForwardedPort, parseForwardedPort } from "../../streams/forwarded_ports.ts";
 import { portProtocols, streamPort } from "../../streams/port_stream.ts";
 
@@ -25,7 +25,7 @@ export function define(cli: Cli) {
       if (target === undefined || portSpecs.length === 0)
         throw new UsageError("TYPE/NAME and list of ports are required for port-forward");
       const session = await cli.session();
-      const { kind, name } = parsePodOwner(cli.kinds, target, "port-forward");
+      const { kind, name } = parsePodTarget(cli.kinds, target, "port-forward");
       const service =
         kind === serviceKind ? await readObject(session.api, serviceKind, session.namespace, name) : undefined;
       const pod = await findPod(cli.kinds, session, target, "port-forward");

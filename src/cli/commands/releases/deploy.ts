@@ -1,8 +1,8 @@
 import { posix } from "node:path";
 import { Command } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
-import { allowOption, withHazardHints } from "../../compose/hazards.ts";
-import { detect } from "../../deploy/detect.ts";
+import { allowOption, withAllowFlagHints } from "../../compose/hazards.ts";
+import { detectAppType } from "../../deploy/detect.ts";
 import { findProject } from "../../deploy/find_project.ts";
 import { deployManifests } from "../../deploy/manifests.ts";
 import { deployProject } from "../../deploy/project.ts";
@@ -10,7 +10,7 @@ import { awaitAndReport } from "../../deploy/report.ts";
 import type { DeployRequest } from "../../deploy/settings.ts";
 import { withDomainFlags } from "../../domain_flags.ts";
 import { UsageError } from "../../errors.ts";
-import { collect, durationMs } from "../../flags.ts";
+import { collect, parseDurationMs } from "../../flags.ts";
 import { rejectEmptyNamespace } from "../../global_flags.ts";
 import { absolutePath } from "../../path.ts";
 import { readVariableFlags } from "../../variable_flags.ts";
@@ -30,7 +30,7 @@ export function define(cli: Cli) {
     .option("--remove-orphans", "Remove what is no longer in the files, except volumes")
     .addOption(allowOption)
     .option("--no-auto-rollback", "Leave a release whose pods fail in place")
-    .option("--timeout <duration>", "How long the pods may take to become ready (default: 5m)", durationMs)
+    .option("--timeout <duration>", "How long the pods may take to become ready (default: 5m)", parseDurationMs)
     .option("--dry-run", "Print what would change, and build and change nothing")
     .addHelpText(
       "after",
@@ -54,10 +54,10 @@ export function define(cli: Cli) {
         timeoutMs: flags.timeout,
         isDryRun: flags.dryRun,
       };
-      const detected = await detect(cli, directory, { files: request.files });
+      const detected = await detectAppType(cli, directory, { files: request.files });
       const applied =
         detected.type === "manifests"
-          ? await withHazardHints(deployManifests(cli, request, detected))
+          ? await withAllowFlagHints(deployManifests(cli, request, detected))
           : await deployProject(cli, await findProject(cli, request, detected), request);
       if (applied !== undefined)
         await awaitAndReport(cli, applied, {

@@ -3,7 +3,7 @@ import { readBuildLog, readLog } from "../../../additions/deploy/releases/conten
 import { readReleases } from "../../../additions/deploy/releases/ledger.ts";
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
-import { appArgument, findApp } from "../../releases/find_app.ts";
+import { appArgumentHelp, findApp } from "../../releases/find_app.ts";
 import { parseReleaseNumber } from "../../releases/release_number.ts";
 import { releaseDetails, releaseTable } from "../../releases/release_text.ts";
 import { jsonOption, printJson } from "../../sources/source_api.ts";
@@ -11,7 +11,7 @@ import { jsonOption, printJson } from "../../sources/source_api.ts";
 export function define(cli: Cli) {
   return new Command()
     .description("List an app's releases, newest first, or show one release with its images, changes and log")
-    .argument("<app>", appArgument)
+    .argument("<app>", appArgumentHelp)
     .argument("[number]", "Release to show", parseReleaseNumber)
     .addOption(jsonOption)
     .addHelpText("after", "\nExamples:\n  wherry releases shop\n  wherry releases shop 12")

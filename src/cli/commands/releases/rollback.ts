@@ -8,34 +8,34 @@ import {
 } from "../../../additions/deploy/releases/manual_rollback.ts";
 import { findOwningSource } from "../../../additions/sources/owning_source.ts";
 import type { Cli } from "../../cli.ts";
-import { allowOption, checkPreview, reportConfirmed, withHazardHints } from "../../compose/hazards.ts";
-import { releaseHeldPorts } from "../../compose/held_ports.ts";
+import { allowOption, checkPreview, reportAllowedHazards, withAllowFlagHints } from "../../compose/hazards.ts";
+import { releasePortReservations } from "../../compose/held_ports.ts";
 import { deployContext } from "../../deploy_context.ts";
 import { ExitError } from "../../errors.ts";
-import { durationMs } from "../../flags.ts";
+import { parseDurationMs } from "../../flags.ts";
 import { rejectEmptyNamespace } from "../../global_flags.ts";
-import { appArgument, findApp } from "../../releases/find_app.ts";
+import { appArgumentHelp, findApp } from "../../releases/find_app.ts";
 import { parseReleaseNumber } from "../../releases/release_number.ts";
 import { printableLines } from "../../sources/source_details.ts";
 
 export function define(cli: Cli) {
   return new Command()
     .description("Restore the images, variables and files of an earlier release. Data in volumes is left as it is")
-    .argument("<app>", appArgument)
+    .argument("<app>", appArgumentHelp)
     .argument("[number]", "Release to restore (default: the previous one that worked)", parseReleaseNumber)
     .option("--remove-orphans", "Remove the services that the release does not have, but not their volumes")
     .option("--run-jobs", "Also restore the release's Jobs, such as a migration, which runs them if they differ")
     .option("--by-tag", "Use the images that the tags name now, instead of those that the release ran")
     .addOption(allowOption)
     .option("--dry-run", "Print what would change, and change nothing")
-    .option("--timeout <duration>", "How long to wait for the pods; 0 does not wait (default: 5m)", durationMs)
+    .option("--timeout <duration>", "How long to wait for the pods; 0 does not wait (default: 5m)", parseDurationMs)
     .addHelpText(
       "after",
       "\nIf a Git source deploys the app, the source is paused until you resume it.\n\nExamples:\n  wherry rollback shop\n  wherry rollback shop 12 --dry-run",
     )
     .action(async (app, number, flags) => {
       rejectEmptyNamespace(cli.flags);
-      const context = await printableContext(cli);
+      const context = await sanitizingDeployContext(cli);
       const request = {
         record: await findApp(cli, app),
         findSource: findOwningSource,
@@ -46,7 +46,7 @@ export function define(cli: Cli) {
         prunes: flags.removeOrphans,
         howToPrune: "add --remove-orphans",
       };
-      const plan = await withHazardHints(planManualRollback(context, request));
+      const plan = await withAllowFlagHints(planManualRollback(context, request));
       const { rollback } = plan;
       if (flags.dryRun) {
         const check = async () => {
@@ -54,13 +54,13 @@ export function define(cli: Cli) {
           checkPreview(result, flags.allow);
           return result;
         };
-        return printPreview(context, cli, await withHazardHints(check()));
+        return printPreview(context, cli, await withAllowFlagHints(check()));
       }
       const onPreviewed = async (result: Preview) => {
-        await reportConfirmed(cli, result, flags.allow);
-        await releaseHeldPorts(cli, rollback.bundle.manifests.filter(rollback.options.only));
+        await reportAllowedHazards(cli, result, flags.allow);
+        await releasePortReservations(cli, rollback.bundle.manifests.filter(rollback.options.only));
       };
-      const result = await withHazardHints(
+      const result = await withAllowFlagHints(
         runManualRollback(context, plan, { origin: { via: "cli" }, timeoutMs: flags.timeout, onPreviewed }),
       );
       if (!result.isOk) throw new ExitError(1);
@@ -74,7 +74,7 @@ export function define(cli: Cli) {
  * Returns a deploy context that strips control characters from messages. Messages can quote stored release data, which
  * other users can edit.
  */
-async function printableContext(cli: Cli): Promise<DeployContext> {
+async function sanitizingDeployContext(cli: Cli): Promise<DeployContext> {
   const context = await deployContext(cli);
   const report: DeployContext["report"] = (event) => {
     if (event.type !== "object") return context.report({ ...event, text: printableLines(event.text) });

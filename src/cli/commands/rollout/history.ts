@@ -1,11 +1,11 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { shortName } from "../../../client/rest/object.ts";
+import { kindSlashName } from "../../../client/rest/object.ts";
 import type { Cli } from "../../cli.ts";
 import { podTemplateLines } from "../../describe/pod_template.ts";
 import { parseInteger } from "../../flags.ts";
 import { alignTabs, describeTabStops } from "../../output/tab_writer.ts";
 import { rolloutHistory } from "../../rollout/history.ts";
-import { kindOf, workloadOf } from "../../rollout/workload.ts";
+import { kindOf, readWorkloadFromArgs } from "../../rollout/workload.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -18,9 +18,9 @@ export function define(cli: Cli) {
     )
     .addHelpText("after", "\nExample:\n  wherry rollout history deployment/web --revision=2")
     .action(async (args, { revision }) => {
-      const workload = await workloadOf(cli, args, "history");
+      const workload = await readWorkloadFromArgs(cli, args, "history");
       const revisions = await rolloutHistory(await cli.session(), workload);
-      const title = shortName(kindOf(workload), workload.object.metadata.name);
+      const title = kindSlashName(kindOf(workload), workload.object.metadata.name);
       if (revision > 0) {
         const found = revisions.find(({ number }) => number === revision);
         if (found === undefined) throw new Error("unable to find the specified revision");

@@ -2,9 +2,9 @@ import { Command, Option } from "@commander-js/extra-typings";
 import { notFound } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
 import { waitForObject } from "../../client/wait_for_object.ts";
-import { durationMs, parseInteger } from "../../flags.ts";
+import { parseDurationMs, parseInteger } from "../../flags.ts";
 import { rolloutState } from "../../rollout/status.ts";
-import { kindOf, revisionAnnotation, type Workload, workloadOf } from "../../rollout/workload.ts";
+import { kindOf, readWorkloadFromArgs, revisionAnnotation, type Workload } from "../../rollout/workload.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -12,7 +12,7 @@ export function define(cli: Cli) {
     .argument("<target...>", "TYPE NAME or TYPE/NAME")
     .addOption(new Option("-w, --watch").hideHelp())
     .option("--no-watch", "Print the current status without waiting")
-    .addOption(new Option("--timeout <duration>", "How long to wait").argParser(durationMs).default(0, "no limit"))
+    .addOption(new Option("--timeout <duration>", "How long to wait").argParser(parseDurationMs).default(0, "no limit"))
     .addOption(
       new Option("--revision <number>", "Fail if the Deployment is at a different revision")
         .argParser(parseInteger)
@@ -32,7 +32,7 @@ export function define(cli: Cli) {
         lastText = state.text;
         return state.done;
       };
-      const workload = await workloadOf(cli, args, "status");
+      const workload = await readWorkloadFromArgs(cli, args, "status");
       if ((await report(workload)) || flags.watch === false) return;
       const { name, namespace } = workload.object.metadata;
       const kind = kindOf(workload);

@@ -8,7 +8,7 @@ import { podTemplateLines } from "../../describe/pod_template.ts";
 import { dryRunOption, outputOption, parseInteger } from "../../flags.ts";
 import { printChange } from "../../output/formats.ts";
 import { type RolloutRevision, rolloutHistory } from "../../rollout/history.ts";
-import { kindOf, type Workload, workloadOf } from "../../rollout/workload.ts";
+import { kindOf, readWorkloadFromArgs, type Workload } from "../../rollout/workload.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -23,7 +23,7 @@ export function define(cli: Cli) {
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry rollout undo deployment/web --to-revision=1")
     .action(async (args, { toRevision, output, dryRun = "none" }) => {
-      const workload = await workloadOf(cli, args, "undo");
+      const workload = await readWorkloadFromArgs(cli, args, "undo");
       const { type, object } = workload;
       if (type === "Deployment" && object.spec.paused === true)
         throw new Error(
@@ -37,8 +37,11 @@ export function define(cli: Cli) {
       }
       // Warn if a Compose service's secrets, configs or copied files have changed since the target revision. They are
       // updated in place, so rolling back the pod template does not restore their old contents.
-      const filesOf = ({ metadata }: RolloutRevision["template"]) => metadata?.annotations?.[filesAnnotation];
-      if (filesOf(target.template) !== undefined && filesOf(target.template) !== filesOf(object.spec.template))
+      const filesAnnotationOf = ({ metadata }: RolloutRevision["template"]) => metadata?.annotations?.[filesAnnotation];
+      if (
+        filesAnnotationOf(target.template) !== undefined &&
+        filesAnnotationOf(target.template) !== filesAnnotationOf(object.spec.template)
+      )
         await cli.warn(
           `warning: the secrets, configs or mounted files of ${object.metadata.name} have changed since revision ${target.number}, and are not rolled back. To get the earlier contents, restore those files and deploy the project again`,
         );
@@ -47,7 +50,7 @@ export function define(cli: Cli) {
         const operation = type === "Deployment" ? templateText : `will roll back to ${templateText}`;
         return printChange(cli, anyObject(object), operation, { output, dryRun });
       }
-      const { contentType, body } = target.undo;
+      const { contentType, body } = target.rollbackPatch;
       const changed = await session.api.json({
         method: "PATCH",
         path: resourcePath(kindOf(workload), object.metadata.namespace, object.metadata.name),

@@ -10,7 +10,7 @@ import { collect, dryRunOption, outputOption, selectorOption } from "../../flags
 import { containersPatch, selectContainers } from "../../objects/container_patch.ts";
 import { UnresolvedVariableError, VariableResolver } from "../../objects/env_resolver.ts";
 import { patchEach, splitChanges } from "../../objects/patch_each.ts";
-import { parseOne } from "../../objects/resource_args.ts";
+import { parseObjectRef } from "../../objects/resource_args.ts";
 
 type Variable = DeepReadonly<EnvVar>;
 
@@ -37,17 +37,17 @@ export function define(cli: Cli) {
     .action(async (args, flags) => {
       const { targets, changes } =
         flags.filename === undefined ? splitChanges(args) : { targets: [], changes: [...args] };
-      const { set, remove } = parseVariables([...changes, ...(flags.env ?? [])]);
+      const { toSet, toRemove } = parseVariables([...changes, ...(flags.env ?? [])]);
       const { from, list, resolve, overwrite } = flags;
       const resolver = resolve === true ? new VariableResolver(cli) : undefined;
-      if (list !== true && from === undefined && set.length + remove.size === 0)
+      if (list !== true && from === undefined && toSet.length + toRemove.size === 0)
         throw new UsageError("at least one environment variable must be provided: NAME=VALUE, NAME- or --from");
       if (from === undefined && (flags.keys !== undefined || flags.prefix !== ""))
         await cli.warn("Warning: --keys and --prefix have no effect without --from");
       if (resolve === true && list !== true) await cli.warn("Warning: --resolve has no effect without --list");
-      if (list === true && (from !== undefined || set.length + remove.size > 0))
+      if (list === true && (from !== undefined || toSet.length + toRemove.size > 0))
         await cli.warn("Warning: with --list, no variable is changed");
-      const newVariables = [...(from === undefined ? [] : await variablesFrom(cli, { ...flags, from })), ...set];
+      const newVariables = [...(from === undefined ? [] : await variablesFrom(cli, { ...flags, from })), ...toSet];
       await patchEach(cli, targets, "set env", flags, "kubectl-set", async (object, kind) => {
         const { name = "" } = object.metadata ?? {};
         const containers = selectContainers(object, kind, flags.containers);
@@ -83,16 +83,19 @@ export function define(cli: Cli) {
             );
           const updatedEntries = env.map((entry) => newVariables.find((other) => other.name === entry.name) ?? entry);
           const addedEntries = newVariables.filter((entry) => !env.some((other) => other.name === entry.name));
-          return { ...container, env: [...updatedEntries, ...addedEntries].filter((entry) => !remove.has(entry.name)) };
+          return {
+            ...container,
+            env: [...updatedEntries, ...addedEntries].filter((entry) => !toRemove.has(entry.name)),
+          };
         });
         return { ...containersPatch(object, kind, updatedContainers, "env updated"), notes };
       });
     });
 }
 
-function parseVariables(args: readonly string[]): { set: Variable[]; remove: ReadonlySet<string> } {
-  const set = new Map<string, Variable>();
-  const remove = new Set<string>();
+function parseVariables(args: readonly string[]): { toSet: Variable[]; toRemove: ReadonlySet<string> } {
+  const toSet = new Map<string, Variable>();
+  const toRemove = new Set<string>();
   for (const arg of args) {
     const equals = arg.indexOf("=");
     const [name, value] = [arg.slice(0, equals), arg.slice(equals + 1)];
@@ -100,16 +103,16 @@ function parseVariables(args: readonly string[]): { set: Variable[]; remove: Rea
       throw new UsageError(
         `"${name}" is not a valid key name: it may contain only letters, digits, '_', '-' and '.', and must not start with a digit`,
       );
-    if (equals > 0) set.set(name, { name, ...(value === "" ? {} : { value }) });
-    else if (equals < 0 && arg.length > 1 && arg.endsWith("-")) remove.add(arg.slice(0, -1));
+    if (equals > 0) toSet.set(name, { name, ...(value === "" ? {} : { value }) });
+    else if (equals < 0 && arg.length > 1 && arg.endsWith("-")) toRemove.add(arg.slice(0, -1));
     else
       throw new UsageError(
         `"${arg}" is not a valid environment variable: use NAME=VALUE, or NAME- to remove a variable`,
       );
   }
-  if ([...remove].some((name) => set.has(name)))
+  if ([...toRemove].some((name) => toSet.has(name)))
     throw new UsageError("can not both modify and remove the same environment variable in the same command");
-  return { set: [...set.values()], remove };
+  return { toSet: [...toSet.values()], toRemove };
 }
 
 /** Returns one variable per key of a ConfigMap or Secret. The variables refer to the values and do not copy them. */
@@ -121,9 +124,9 @@ async function variablesFrom(
     prefix,
   }: { readonly from: string; readonly keys?: readonly string[] | undefined; readonly prefix: string },
 ): Promise<Variable[]> {
-  const { kind, name } = parseOne(cli.kinds, [from], "set env --from");
-  const source = { ConfigMap: "configMapKeyRef", Secret: "secretKeyRef" }[kind.kind];
-  if (source === undefined) throw new UsageError(`unsupported resource specified in --from: a ${kind.kind}`);
+  const { kind, name } = parseObjectRef(cli.kinds, [from], "set env --from");
+  const refField = { ConfigMap: "configMapKeyRef", Secret: "secretKeyRef" }[kind.kind];
+  if (refField === undefined) throw new UsageError(`unsupported resource specified in --from: a ${kind.kind}`);
   const { api, namespace } = await cli.session();
   const { data } = anyObject(await api.json({ method: "GET", path: resourcePath(kind, namespace, name) }));
   const selectedKeys = keys?.flatMap((text) => text.split(","));
@@ -132,7 +135,7 @@ async function variablesFrom(
     if (selectedKeys !== undefined && !selectedKeys.includes(key)) continue;
     const variable = key.toUpperCase().replace(/[^A-Z0-9_]/g, "_");
     if (variable !== key) await cli.warn(`Warning: key ${key} transferred to ${variable}`);
-    variables.push({ name: prefix + variable, valueFrom: { [source]: { name, key } } });
+    variables.push({ name: prefix + variable, valueFrom: { [refField]: { name, key } } });
   }
   return variables;
 }

@@ -1,12 +1,12 @@
 import { expect, test } from "bun:test";
 import { wherry } from "../../cluster.test_support.ts";
 
-const inCronJob = (spec: object) => ({ spec: { jobTemplate: { spec: { template: { spec } } } } });
+const wrapInCronJobSpec = (spec: object) => ({ spec: { jobTemplate: { spec: { template: { spec } } } } });
 const cronJob = {
   apiVersion: "batch/v1",
   kind: "CronJob",
   metadata: { name: "nightly" },
-  ...inCronJob({ containers: [{ name: "main", image: "old" }] }),
+  ...wrapInCronJobSpec({ containers: [{ name: "main", image: "old" }] }),
 };
 
 test.each([
@@ -17,5 +17,5 @@ test.each([
 ])("set %s patches a CronJob's pod template", async (command, change, spec) => {
   const { code, requests } = await wherry(["set", command, "cronjob/nightly", change], { respond: () => cronJob });
   expect(code).toBe(0);
-  expect(requests.at(-1)).toMatchObject({ method: "PATCH", body: inCronJob(spec) });
+  expect(requests.at(-1)).toMatchObject({ method: "PATCH", body: wrapInCronJobSpec(spec) });
 });

@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import { sameValue } from "../../../kinds/machinery/equality.ts";
-import { subjectsOf } from "../../auth/rbac_flags.ts";
+import { subjectsFromFlags } from "../../auth/rbac_flags.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { collect, dryRunOption, outputOption, selectorOption } from "../../flags.ts";
@@ -21,7 +21,7 @@ export function define(cli: Cli) {
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry set subject rolebinding deploy --serviceaccount=default:robot")
     .action(async (args, flags) => {
-      const { subjects } = subjectsOf(flags);
+      const { subjects } = subjectsFromFlags(flags);
       if (subjects === undefined)
         throw new UsageError("you must specify at least one value of user, group or serviceaccount");
       await patchEach(cli, args, "set subject", flags, "kubectl-set", (object, kind) => {

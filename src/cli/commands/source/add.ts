@@ -2,8 +2,8 @@ import { Option } from "@commander-js/extra-typings";
 import { type NewSource, SourceType } from "../../../additions/sources/source.ts";
 import type { Cli } from "../../cli.ts";
 import { rejectEmptyNamespace } from "../../global_flags.ts";
-import { reportSync, requestSource } from "../../sources/source_api.ts";
-import { commandWithSettings, settingsOf } from "../../sources/source_flags.ts";
+import { callSourceApi, waitAndReportSync } from "../../sources/source_api.ts";
+import { commandWithSettings, settingsFromFlags } from "../../sources/source_flags.ts";
 
 export function define(cli: Cli) {
   return commandWithSettings()
@@ -22,15 +22,15 @@ export function define(cli: Cli) {
     .action(async (url, flags) => {
       rejectEmptyNamespace(cli.flags);
       const request: NewSource = {
-        ...(await settingsOf(cli, flags)),
+        ...(await settingsFromFlags(cli, flags)),
         url,
         name: flags.name,
         type: flags.type,
         namespace: cli.flags.namespace,
         defaultNamespace: (await cli.session()).namespace,
       };
-      const source = await requestSource(cli, "POST", [], request);
+      const source = await callSourceApi(cli, "POST", [], request);
       if (flags.output === undefined) await cli.print(`source/${source.name} added in namespace ${source.namespace}`);
-      await reportSync(cli, source, flags);
+      await waitAndReportSync(cli, source, flags);
     });
 }

@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import type { Approval } from "../../../additions/sources/source.ts";
 import type { Cli } from "../../cli.ts";
-import { jsonOption, reportSync, requestSource, timeoutOption } from "../../sources/source_api.ts";
+import { callSourceApi, jsonOption, timeoutOption, waitAndReportSync } from "../../sources/source_api.ts";
 import { printableLines } from "../../sources/source_details.ts";
 
 export function define(cli: Cli) {
@@ -18,10 +18,10 @@ export function define(cli: Cli) {
     )
     .action(async (name, commit, flags) => {
       // A hazard is a risky change, such as data loss. A commit with hazards is not applied until a user approves them.
-      const hazards = (await requestSource(cli, "GET", [name])).status.error?.hazards ?? [];
+      const hazards = (await callSourceApi(cli, "GET", [name])).status.error?.hazards ?? [];
       const request: Approval = { commit, hazards: hazards.map(({ id }) => id), takeOver: flags.takeOver };
-      const source = await requestSource(cli, "POST", [name, "approve"], request);
+      const source = await callSourceApi(cli, "POST", [name, "approve"], request);
       for (const { message } of hazards) await cli.warn(printableLines(`approved: ${message}`));
-      await reportSync(cli, source, flags);
+      await waitAndReportSync(cli, source, flags);
     });
 }

@@ -1,8 +1,8 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { explainOldServer, readSecretFile } from "../../sources/provider_settings.ts";
-import { jsonOption, printJson, requestSource } from "../../sources/source_api.ts";
+import { readSecretFile, rethrowWithUpgradeHint } from "../../sources/provider_settings.ts";
+import { callSourceApi, jsonOption, printJson } from "../../sources/source_api.ts";
 import { printableLines } from "../../sources/source_details.ts";
 
 export function define(cli: Cli) {
@@ -44,8 +44,8 @@ export function define(cli: Cli) {
         context: statusName,
       };
       const path = [name, "commit-status"];
-      const request = disable ? requestSource(cli, "DELETE", path) : requestSource(cli, "PUT", path, body);
-      const source = await request.catch(explainOldServer);
+      const request = disable ? callSourceApi(cli, "DELETE", path) : callSourceApi(cli, "PUT", path, body);
+      const source = await request.catch(rethrowWithUpgradeHint);
       const { commitStatus } = source;
       if (output === "json") await printJson(cli, source);
       else if (commitStatus === undefined) await cli.print(`source/${name} commit statuses disabled`);

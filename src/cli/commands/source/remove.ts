@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
-import { jsonOption, printJson, requestSource } from "../../sources/source_api.ts";
+import { callSourceApi, jsonOption, printJson } from "../../sources/source_api.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -9,7 +9,7 @@ export function define(cli: Cli) {
     .addOption(jsonOption)
     .addHelpText("after", "\nExamples:\n  wherry source remove shop")
     .action(async (name, { output }) => {
-      const source = await requestSource(cli, "DELETE", [name]);
+      const source = await callSourceApi(cli, "DELETE", [name]);
       if (output === "json") await printJson(cli, source);
       else await cli.print(`source/${name} removed; its objects remain in namespace ${source.namespace}`);
     });

@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
-import { jsonOption, reportSync, requestSource, timeoutOption } from "../../sources/source_api.ts";
+import { callSourceApi, jsonOption, timeoutOption, waitAndReportSync } from "../../sources/source_api.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -9,5 +9,5 @@ export function define(cli: Cli) {
     .addOption(timeoutOption)
     .addOption(jsonOption)
     .addHelpText("after", "\nExamples:\n  wherry source resume shop")
-    .action(async (name, flags) => reportSync(cli, await requestSource(cli, "POST", [name, "resume"]), flags));
+    .action(async (name, flags) => waitAndReportSync(cli, await callSourceApi(cli, "POST", [name, "resume"]), flags));
 }

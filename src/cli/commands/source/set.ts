@@ -1,7 +1,7 @@
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { reportSync, requestSource } from "../../sources/source_api.ts";
-import { commandWithSettings, settingsOf } from "../../sources/source_flags.ts";
+import { callSourceApi, waitAndReportSync } from "../../sources/source_api.ts";
+import { commandWithSettings, settingsFromFlags } from "../../sources/source_flags.ts";
 
 /**
  * The settings of a Git source that do not affect what is deployed. They take effect even if a commit is waiting for
@@ -29,16 +29,16 @@ export function define(cli: Cli) {
     )
     .action(async (name, flags) => {
       const { url, keepCredentials, takeOver } = flags;
-      const change = { ...(await settingsOf(cli, flags)), url, keepCredentials, takeOver };
+      const change = { ...(await settingsFromFlags(cli, flags)), url, keepCredentials, takeOver };
       if (Object.values(change).every((value) => value === undefined))
         throw new UsageError("nothing to change: give at least one setting, such as --ref");
-      const source = await requestSource(cli, "PATCH", [name], change);
+      const source = await callSourceApi(cli, "PATCH", [name], change);
       if (flags.output === undefined) await cli.print(`source/${name} configured`);
       // A commit that is waiting for approval normally makes this command fail. Tolerate it if the changed settings do
       // not affect what is deployed.
-      const mayWait = Object.entries(change).every(
+      const allowsPendingApproval = Object.entries(change).every(
         ([key, value]) => value === undefined || nonDeploymentSettings.includes(key),
       );
-      await reportSync(cli, source, { ...flags, mayWait });
+      await waitAndReportSync(cli, source, { ...flags, allowsPendingApproval });
     });
 }

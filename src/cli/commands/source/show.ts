@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
-import { jsonOption, printJson, requestSource } from "../../sources/source_api.ts";
+import { callSourceApi, jsonOption, printJson } from "../../sources/source_api.ts";
 import { sourceDetails } from "../../sources/source_details.ts";
 
 export function define(cli: Cli) {
@@ -10,7 +10,7 @@ export function define(cli: Cli) {
     .addOption(jsonOption)
     .addHelpText("after", "\nExamples:\n  wherry source show shop")
     .action(async (name, { output }) => {
-      const source = await requestSource(cli, "GET", [name]);
+      const source = await callSourceApi(cli, "GET", [name]);
       await (output === "json" ? printJson(cli, source) : cli.print(sourceDetails(source, cli.env.clock.now())));
     });
 }

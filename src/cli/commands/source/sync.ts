@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
-import { jsonOption, reportSync, requestSource, timeoutOption } from "../../sources/source_api.ts";
+import { callSourceApi, jsonOption, timeoutOption, waitAndReportSync } from "../../sources/source_api.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -11,6 +11,6 @@ export function define(cli: Cli) {
     .addOption(jsonOption)
     .addHelpText("after", "\nExamples:\n  wherry source sync shop")
     .action(async (name, flags) =>
-      reportSync(cli, await requestSource(cli, "POST", [name, flags.rebuild ? "rebuild" : "sync"]), flags),
+      waitAndReportSync(cli, await callSourceApi(cli, "POST", [name, flags.rebuild ? "rebuild" : "sync"]), flags),
     );
 }

@@ -2,8 +2,8 @@ import { Command, Option } from "@commander-js/extra-typings";
 import { sourcesPath } from "../../../additions/sources/sources_path.ts";
 import { WebhookSetup } from "../../../additions/sources/webhooks/webhook.ts";
 import type { Cli } from "../../cli.ts";
-import { explainOldServer, readSecretFile } from "../../sources/provider_settings.ts";
-import { jsonOption, printJson, requestSource } from "../../sources/source_api.ts";
+import { readSecretFile, rethrowWithUpgradeHint } from "../../sources/provider_settings.ts";
+import { callSourceApi, jsonOption, printJson } from "../../sources/source_api.ts";
 import { printableLines } from "../../sources/source_details.ts";
 
 export function define(cli: Cli) {
@@ -19,13 +19,13 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExamples:\n  wherry source webhook shop\n  wherry source webhook shop --rotate")
     .action(async (name, { rotate, secretFile, disable, output }) => {
       if (disable) {
-        const source = await requestSource(cli, "DELETE", [name, "webhook"]).catch(explainOldServer);
+        const source = await callSourceApi(cli, "DELETE", [name, "webhook"]).catch(rethrowWithUpgradeHint);
         return output === "json" ? printJson(cli, source) : cli.print(`source/${name} webhook disabled`);
       }
       const { api } = await cli.session();
       const path = `${sourcesPath}/${encodeURIComponent(name)}/webhook`;
       const body = { rotate, secret: await readSecretFile(cli, secretFile) };
-      const setup = WebhookSetup.parse(await api.json({ method: "POST", path, body }).catch(explainOldServer));
+      const setup = WebhookSetup.parse(await api.json({ method: "POST", path, body }).catch(rethrowWithUpgradeHint));
       const url = setup.url ?? `${api.server}${setup.path}`;
       const lines = [
         "Add a webhook with these values in the repository's settings:",

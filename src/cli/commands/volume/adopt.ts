@@ -4,7 +4,7 @@ import { adoptDirectory } from "../../../additions/volumes/move/adopt.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { namedVolume } from "../../volumes/named_volume.ts";
+import { resolveVolumeArgument } from "../../volumes/named_volume.ts";
 import { volumeCluster } from "../../volumes/volume_cluster.ts";
 
 export function define(cli: Cli) {
@@ -29,7 +29,7 @@ export function define(cli: Cli) {
     .action(async (claim, { node, cancel, ...flags }) => {
       if (node === undefined && !cancel) throw new UsageError("specify the node that has the directory with --node");
       const cluster = await volumeCluster(cli);
-      const volume = await namedVolume(cli, cluster.client, claim);
+      const volume = await resolveVolumeArgument(cli, cluster.client, claim);
       const { name } = volume.metadata;
       if (node === undefined) {
         // Handle --cancel. An adoption puts a "hold" on the volume, which keeps its pods stopped until it is released.

@@ -1,6 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { type CopyRow, listCopies } from "../../../additions/volumes/replication/copy_list.ts";
-import { deleteCopy } from "../../../additions/volumes/replication/operations.ts";
+import { deleteCopyOperation } from "../../../additions/volumes/replication/operations.ts";
 import { humanDuration } from "../../../lib/duration.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
@@ -37,7 +37,7 @@ export function define(cli: Cli) {
       if (secondMatch !== undefined) throw new UsageError(`several nodes have "${snapshot}": choose one with --node`);
       if (!yes) await cli.print(`This permanently deletes:\n${formatTable([row])}`);
       if (!yes && !(await askForConfirmation(cli))) return cli.print("Nothing was deleted.");
-      await cluster.caller.call(row.node, deleteCopy, { volume: row.volume, snapshot });
+      await cluster.nodeRpc.call(row.node, deleteCopyOperation, { volume: row.volume, snapshot });
       await cli.print(`${snapshot} deleted from ${row.node}`);
     });
 }

@@ -3,7 +3,7 @@ import { cancelMove, moveVolume } from "../../../additions/volumes/move/move.ts"
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { progressText } from "../../images/progress.ts";
-import { namedVolume } from "../../volumes/named_volume.ts";
+import { resolveVolumeArgument } from "../../volumes/named_volume.ts";
 import { volumeCluster } from "../../volumes/volume_cluster.ts";
 
 export function define(cli: Cli) {
@@ -22,7 +22,7 @@ export function define(cli: Cli) {
       if (to === undefined && !cancel) throw new UsageError("specify the node to move the volume to with --to");
       const cluster = await volumeCluster(cli);
       const { clock, terminal } = cli.env;
-      const volume = await namedVolume(cli, cluster.client, claim);
+      const volume = await resolveVolumeArgument(cli, cluster.client, claim);
       const { name } = volume.metadata;
       const clearLine = terminal.outputIsTerminal ? "\r\u001b[K" : "";
       const report = (line: string) => void cli.warn(clearLine + line);

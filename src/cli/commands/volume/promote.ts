@@ -1,8 +1,8 @@
 import { Command } from "@commander-js/extra-typings";
-import { titleOf } from "../../../additions/volumes/replication/groups.ts";
+import { displayNameOf } from "../../../additions/volumes/replication/groups.ts";
 import {
   alreadyPromotedTo,
-  type Promotion,
+  type PreparedPromotion,
   preparePromotion,
   promote,
 } from "../../../additions/volumes/replication/promote.ts";
@@ -31,8 +31,9 @@ export function define(cli: Cli) {
       const cluster = await volumeCluster(cli);
       const name = await volumeNameOf(cli, cluster.client, claim);
       const volume = await cluster.client.get(persistentVolumeKind, { name });
-      const holder = await alreadyPromotedTo(cluster, volume, { to, snapshot });
-      if (holder !== undefined) return cli.print(`persistentvolume/${name} was already promoted on ${holder}`);
+      const promotedNode = await alreadyPromotedTo(cluster, volume, { to, snapshot });
+      if (promotedNode !== undefined)
+        return cli.print(`persistentvolume/${name} was already promoted on ${promotedNode}`);
       const promotion = await preparePromotion(cluster, volume, { to, snapshot, allowMixed });
       await cli.print(describeConsequences(promotion, cluster.clock.now()).join("\n"));
       if (!yes && !(await askForConfirmation(cli))) return cli.print("Nothing was changed.");
@@ -46,7 +47,7 @@ export function define(cli: Cli) {
  * Describes the data from which a volume will continue. The kind "data" is a writable volume that the node already has,
  * and "copy" is its standby copy. The epoch is a counter that increases whenever the volume changes nodes.
  */
-function describeSource({ source }: Promotion["members"][number], node: string, nowMs: number): string {
+function describeSource({ source }: PreparedPromotion["members"][number], node: string, nowMs: number): string {
   if (source.kind === "data")
     return `The volume continues from the data that ${node} held in epoch ${source.epoch ?? "unknown"}.`;
   const [sourceText, ageMs] =
@@ -55,23 +56,23 @@ function describeSource({ source }: Promotion["members"][number], node: string, 
 }
 
 function describeConsequences(
-  { volume, record, node, members, mixingRisk, holderResponds }: Promotion,
+  { volume, record, node, members, mixingRisk, holderResponds }: PreparedPromotion,
   nowMs: number,
 ): string[] {
   // `holder` is the node that currently serves the volume. `armed` means that this node stops writing when its lease
   // expires. `mixingRisk` is set if the promoted volumes (`members`) would have data from different points in time.
   const { holder, armed, state, reason } = record;
-  const otherVolumeTitles = members.slice(1).map(titleOf).join(", ");
+  const otherVolumeNames = members.slice(1).map(displayNameOf).join(", ");
   const lines = [
     ...(mixingRisk === undefined
       ? members.slice(0, 1).map((member) => describeSource(member, node, nowMs))
-      : members.map((member) => `${titleOf(member)}: ${describeSource(member, node, nowMs)}`)),
+      : members.map((member) => `${displayNameOf(member)}: ${describeSource(member, node, nowMs)}`)),
     `Other data is not overwritten. "wherry volume copies ${volume}" lists it once its node is running.`,
     "Pods that use the replaced data are deleted.",
   ];
   if (mixingRisk !== undefined) lines.push(`Warning: ${mixingRisk}. Check the application's data afterwards.`);
-  else if (otherVolumeTitles !== "")
-    lines.push(`Also promoting ${otherVolumeTitles} from the same instant, which the same workload uses.`);
+  else if (otherVolumeNames !== "")
+    lines.push(`Also promoting ${otherVolumeNames} from the same instant, which the same workload uses.`);
   // A volume's "hold" records the unfinished operation for which its pods are stopped.
   if (node !== holder && members.some((member) => holdOf(member.volume)?.operation === "rollback"))
     lines.push("The unfinished rollback is cancelled.");

@@ -4,7 +4,7 @@ import { readLines } from "../../../client/rest/watch.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { rejectEmptyNamespace } from "../../global_flags.ts";
-import { parseSubject, trashTable, warnOfUnreachable } from "../../volumes/trash_table.ts";
+import { parseTrashTarget, trashTable, warnOfUnreachable } from "../../volumes/trash_table.ts";
 import { volumeCluster } from "../../volumes/volume_cluster.ts";
 
 export function define(cli: Cli) {
@@ -22,18 +22,18 @@ export function define(cli: Cli) {
       // Require either --all or a specific deletion, but not both.
       if ((all === true) === (type !== undefined || id !== undefined))
         throw new UsageError('give either "namespace NAME", "pvc NAME" or --id, or else --all');
-      const subject = type === undefined ? undefined : await parseSubject(cli, type, name);
-      if (subject === undefined) rejectEmptyNamespace(cli.flags);
-      const namespace = subject?.namespace ?? cli.flags.namespace;
+      const target = type === undefined ? undefined : await parseTrashTarget(cli, type, name);
+      if (target === undefined) rejectEmptyNamespace(cli.flags);
+      const namespace = target?.namespace ?? cli.flags.namespace;
       const cluster = await volumeCluster(cli);
-      const trash = await listDeletions(cluster, true);
+      const trash = await listDeletions(cluster, /* withSizes */ true);
       const matchingDeletions = trash.deletions.filter(
         (each) =>
           (id === undefined || each.id === id) &&
           (namespace === undefined || each.namespace === namespace) &&
-          (subject === undefined ||
-            subject.kind === "namespace" ||
-            (each.kind === subject.kind && each.name === subject.name)),
+          (target === undefined ||
+            target.kind === "namespace" ||
+            (each.kind === target.kind && each.name === target.name)),
       );
       await warnOfUnreachable(cli, trash);
       if (matchingDeletions.length === 0 && !all)
@@ -47,9 +47,9 @@ export function define(cli: Cli) {
       }
       // If some of a deletion's data was not found, that data may be on an unreachable node.
       const dataMayRemain = all || matchingDeletions.some(lacksData);
-      if (trash.unreachable.size > 0 && dataMayRemain)
+      if (trash.unreachableNodes.size > 0 && dataMayRemain)
         throw new Error(
-          `data may remain on ${[...trash.unreachable.keys()].join(", ")}. When it is reachable again, see: wherry undelete --list`,
+          `data may remain on ${[...trash.unreachableNodes.keys()].join(", ")}. When it is reachable again, see: wherry undelete --list`,
         );
     });
 }

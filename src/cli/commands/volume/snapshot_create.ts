@@ -12,16 +12,16 @@ export function define(cli: Cli) {
     .action(async (name, snapshot) => {
       const { namespace } = await cli.session();
       const created = await createSnapshot(await volumeCluster(cli), { namespace, name }, snapshot);
-      const { nodeName, otherClaims, excludedTitles: omittedData, isNew } = created;
+      const { nodeName, otherClaims, excludedDisplayNames, isNew } = created;
       if (!isNew)
         return cli.print(
           `snapshot "${created.name}" of claim "${name}" was already taken with ${otherClaims.join(", ")}`,
         );
       for (const each of [name, ...otherClaims])
         await cli.print(`snapshot "${created.name}" of claim "${each}" created on node ${nodeName}`);
-      if (omittedData.length > 0)
+      if (excludedDisplayNames.length > 0)
         await cli.warn(
-          `Warning: the snapshot lacks ${omittedData.join(" and ")}, which the same pods use. To save everything at one instant, run "wherry backup now".`,
+          `Warning: the snapshot lacks ${excludedDisplayNames.join(" and ")}, which the same pods use. To save everything at one instant, run "wherry backup now".`,
         );
     });
 }

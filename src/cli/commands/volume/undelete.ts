@@ -3,7 +3,7 @@ import { listDeletions } from "../../../additions/volumes/trash/deletions.ts";
 import { undelete } from "../../../additions/volumes/trash/undelete.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitError, UsageError } from "../../errors.ts";
-import { parseSubject, printTrashTable, trashJson, warnOfUnreachable } from "../../volumes/trash_table.ts";
+import { parseTrashTarget, printTrashTable, trashJson, warnOfUnreachable } from "../../volumes/trash_table.ts";
 import { volumeCluster } from "../../volumes/volume_cluster.ts";
 
 export function define(cli: Cli) {
@@ -23,30 +23,30 @@ export function define(cli: Cli) {
       "after",
       "\nExamples:\n  wherry undelete --list\n  wherry undelete namespace shop\n  wherry undelete pvc data-db-0 -n shop --replace",
     )
-    .action(async (type, name, { list, output, id, replace, partial, allowMixed, ...namespaceOnlyFlags }) => {
+    .action(async (type, name, { list, output, id, replace, partial, allowMixed, ...namespaceUndeleteFlags }) => {
       // These two flags are valid only when undeleting a whole namespace.
-      const namespaceOnlyFlag = namespaceOnlyFlags.allowNewUsers
+      const usedNamespaceOnlyFlag = namespaceUndeleteFlags.allowNewUsers
         ? "--allow-new-users"
-        : namespaceOnlyFlags.allowSecondWriter && "--allow-second-writer";
-      const namespaceOnlyError = new UsageError(`${namespaceOnlyFlag} can be used only with "namespace NAME"`);
+        : namespaceUndeleteFlags.allowSecondWriter && "--allow-second-writer";
+      const namespaceOnlyError = new UsageError(`${usedNamespaceOnlyFlag} can be used only with "namespace NAME"`);
       if (list) {
-        if (namespaceOnlyFlag) throw namespaceOnlyError;
+        if (usedNamespaceOnlyFlag) throw namespaceOnlyError;
         if (type !== undefined || id !== undefined || replace || partial || allowMixed)
           throw new UsageError("--list cannot be combined with a name, --id, --replace, --partial or --allow-mixed");
         return printTrash(cli, output === "json");
       }
       if (type === undefined) throw new UsageError('give "namespace NAME" or "pvc NAME", or use --list');
       if (output !== undefined) throw new UsageError("--output can be used only with --list");
-      const subject = await parseSubject(cli, type, name);
-      if (namespaceOnlyFlag && subject.kind !== "namespace") throw namespaceOnlyError;
+      const target = await parseTrashTarget(cli, type, name);
+      if (usedNamespaceOnlyFlag && target.kind !== "namespace") throw namespaceOnlyError;
       const context = { ...(await volumeCluster(cli)), print: cli.print, warn: cli.warn };
-      if (!(await undelete(context, { ...subject, id, replace, partial, allowMixed, ...namespaceOnlyFlags })))
+      if (!(await undelete(context, { ...target, id, replace, partial, allowMixed, ...namespaceUndeleteFlags })))
         throw new ExitError(1);
     });
 }
 
 async function printTrash(cli: Cli, asJson: boolean): Promise<void> {
-  const trash = await listDeletions(await volumeCluster(cli), true);
+  const trash = await listDeletions(await volumeCluster(cli), /* withSizes */ true);
   const namespaceFlag = cli.flags.namespace;
   const deletions = trash.deletions.filter(
     ({ namespace }) => namespaceFlag === undefined || namespace === namespaceFlag,

@@ -10,9 +10,9 @@ import { UsageError } from "../../errors.ts";
 import { dryRunOption, outputOption, parseInteger } from "../../flags.ts";
 import { parseLabels } from "../../key_value_args.ts";
 import { createObject } from "../../objects/create.ts";
-import { composeImagePorts, exposeHost, httpPort, resolveExposeTarget } from "../../objects/expose_host.ts";
+import { chooseHttpPort, exposeHost, portsOfComposeImage, resolveExposeTarget } from "../../objects/expose_host.ts";
 import { podSpecOf, selectorOf } from "../../objects/pod_owner.ts";
-import { parseOne } from "../../objects/resource_args.ts";
+import { parseObjectRef } from "../../objects/resource_args.ts";
 import { portOrName } from "../../objects/service_ports.ts";
 
 interface ExposedPort {
@@ -59,7 +59,7 @@ Examples:
       const { api, namespace } = await cli.session();
       if (flags.host === undefined && flags.tls !== undefined) throw new UsageError("--tls needs --host");
       const targetArgs = flags.host === undefined ? args : await resolveExposeTarget(api, namespace, args);
-      const { kind, name } = parseOne(cli.kinds, targetArgs, "expose");
+      const { kind, name } = parseObjectRef(cli.kinds, targetArgs, "expose");
       const object = anyObject(await api.json({ method: "GET", path: resourcePath(kind, namespace, name) }));
       if (flags.host !== undefined && object.kind === "Service") {
         await exposeHost(cli, object, flags.host, flags);
@@ -73,18 +73,18 @@ Examples:
           `couldn't retrieve selectors via --selector flag or introspection: the ${kind.singular} has no labels and cannot be exposed`,
         );
       const declared = exposedPorts(object, flags.port, flags.protocol);
-      const ports = declared.length > 0 ? declared : await composeImagePorts(cli, object);
+      const ports = declared.length > 0 ? declared : await portsOfComposeImage(cli, object);
       if (ports.length === 0) throw new UsageError("couldn't find port via --port flag or introspection: give --port");
       // Check that the Ingress has a port to route to before creating anything. This call throws if there is no clear
       // choice.
-      if (flags.host !== undefined) httpPort(`${kind.kind} ${name}`, ports, flags.port);
-      const target = flags.targetPort === undefined ? undefined : portOrName(flags.targetPort);
+      if (flags.host !== undefined) chooseHttpPort(`${kind.kind} ${name}`, ports, flags.port);
+      const parsedTargetPort = flags.targetPort === undefined ? undefined : portOrName(flags.targetPort);
       const labels = flags.labels === undefined ? object.metadata?.labels : parseLabels(flags.labels);
       if (flags.host !== undefined && flags.tls !== undefined && flags.dryRun !== "client") {
         // Reuse an existing Service with the same selector, unless a flag such as --type sets a field of the Service.
         const { targetPort, protocol, type, clusterIp, sessionAffinity } = flags;
-        const settings = [targetPort, protocol, type, clusterIp, sessionAffinity, flags.labels];
-        const existing = settings.every((setting) => setting === undefined)
+        const serviceFlagValues = [targetPort, protocol, type, clusterIp, sessionAffinity, flags.labels];
+        const existing = serviceFlagValues.every((setting) => setting === undefined)
           ? await findObject(api, resourcePath(serviceKind, namespace, flags.name ?? name))
           : undefined;
         if (existing !== undefined && firstDifference(selectorOf(existing), selector, "") === undefined)
@@ -95,7 +95,7 @@ Examples:
         labels,
         selector,
         ports,
-        targetPort: target,
+        targetPort: parsedTargetPort,
       });
       const service = await createObject(
         cli,

@@ -16,7 +16,7 @@ import { createObject } from "../../objects/create.ts";
 import { podSpecOf } from "../../objects/pod_owner.ts";
 import { attachWhenRunning, containerState, waitForPod } from "../../streams/attach.ts";
 import type { StreamOptions } from "../../streams/container_stream.ts";
-import { usableTty } from "../../streams/tty.ts";
+import { canUseTty } from "../../streams/tty.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -103,7 +103,7 @@ export function define(cli: Cli) {
           { namespace, pod: name, container: podSpecOf({ ...pod, kind: "Pod" })?.containers[0]?.name ?? name },
           {
             stdin: flags.stdin === true,
-            tty: tty && (await usableTty(cli)),
+            tty: tty && (await canUseTty(cli)),
           },
         );
       } finally {

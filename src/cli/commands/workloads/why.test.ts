@@ -90,7 +90,7 @@ const respond: Responder = ({ path }) => {
   return path.includes("limit=") ? { items: lists[list] ?? [] } : undefined;
 };
 
-test("why finds an application by name, and prints its exit code, last log lines and a next step", async () => {
+test("`wherry why` finds an application by name, and prints its exit code, last log lines and a next step", async () => {
   const { code, out, err, requests } = await wherry(["why", "shop"], { respond });
   expect([code, err]).toEqual([0, ""]);
   expect(out).toStartWith(
@@ -106,7 +106,7 @@ test("why finds an application by name, and prints its exit code, last log lines
   ]);
 });
 
-test.each([".", ".."])("why explains a pod that refers to a Secret named %j", async (name) => {
+test.each([".", ".."])("`wherry why` explains a pod that refers to a Secret named %j", async (name) => {
   const items = [{ ...pod, spec: { ...pod.spec, imagePullSecrets: [{ name }] } }];
   const { code, out } = await wherry(["why", "shop"], {
     respond: (request) => (request.path.includes("/pods?") ? { items } : respond(request)),
@@ -114,19 +114,19 @@ test.each([".", ".."])("why explains a pod that refers to a Secret named %j", as
   expect([code, out]).toEqual([0, expect.stringContaining("exit code 127")]);
 });
 
-test("why finds a pod by name prefix, and supports -o json", async () => {
+test("`wherry why` finds a pod by name prefix, and supports -o json", async () => {
   const { out } = await wherry(["why", "shop-7", "-o", "json"], { respond });
   expect(JSON.parse(out)).toMatchObject({ subject: "pod/shop-7-x", healthy: false, causes: [{ id: "Crash" }] });
 });
 
-test("why -o json also emits timeline and lastLogLines under their legacy names", async () => {
+test("`wherry why -o json` also emits timeline and lastLogLines under their legacy names", async () => {
   const report = JSON.parse((await wherry(["why", "shop", "-o", "json"], { respond })).out);
   expect(report.timeline).not.toBeEmpty();
   expect(report.lastLogLines).not.toBeEmpty();
   expect([report.story, report.lastWords]).toEqual([report.timeline, report.lastLogLines]);
 });
 
-test("why rejects a missing, unknown or unsupported target", async () => {
+test("`wherry why` rejects a missing, unknown or unsupported target", async () => {
   expect(await wherry(["why"])).toMatchObject({ code: 2, err: expect.stringContaining("wherry why APP, POD or NODE") });
   const { code, err } = await wherry(["why", "ship"], { respond });
   expect([code, err]).toEqual([
@@ -136,7 +136,7 @@ test("why rejects a missing, unknown or unsupported target", async () => {
   expect(await wherry(["why", "secret/login"], { respond })).toMatchObject({ code: 2 });
 });
 
-test("why explains a deleted application from the event history", async () => {
+test("`wherry why` explains a deleted application from the event history", async () => {
   const { code, out } = await wherry(["why", "till"], { respond });
   expect(code).toBe(0);
   expect(out).toStartWith("till in default: no longer exists");
@@ -145,7 +145,7 @@ test("why explains a deleted application from the event history", async () => {
   expect(out).not.toContain("another application's");
 });
 
-test("why takes a rollback's time from the Deployment, not from the reused ReplicaSet", async () => {
+test("`wherry why` reads the time of a rollback from the Deployment, not from the reused ReplicaSet", async () => {
   const replicaSet = (revision: number, creationTimestamp: string) => ({
     metadata: metadata(`shop-${revision}`, {
       creationTimestamp,

@@ -8,7 +8,7 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { textWidth } from "../../output/word_wrap.ts";
-import { observe, pastEvents } from "../../why/observe.ts";
+import { pastEvents, readDiagnosisInput } from "../../why/observe.ts";
 import { findTarget } from "../../why/target.ts";
 import { whyText } from "../../why/why_text.ts";
 
@@ -21,7 +21,7 @@ export function define(cli: Cli) {
     .action(async (args, { output }) => {
       if (args.length === 0) throw new UsageError("specify what to diagnose: wherry why APP, POD or NODE");
       const diagnosis = await findTarget(cli, args).then(
-        async (subject) => diagnose(await observe(cli, subject)),
+        async (subject) => diagnose(await readDiagnosisInput(cli, subject)),
         async (error: unknown) => {
           if (error instanceof UsageError || error instanceof StatusError) throw error;
           const { api, namespace } = await cli.session();

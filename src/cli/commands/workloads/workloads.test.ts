@@ -27,7 +27,7 @@ const respond: Responder = ({ path }) => {
   return path.includes("/configmaps/") ? { kind: "ConfigMap", metadata: { name: "other" } } : undefined;
 };
 /** Runs `wherry set`, and returns its output and the containers in its patch. */
-async function set(...args: string[]) {
+async function runSet(...args: string[]) {
   const { out, err, code, requests } = await wherry(["set", ...args], { respond });
   const patch = requests.find(({ method }) => method === "PATCH")?.body;
   const { spec } = (patch ?? {}) as { spec?: { template: { spec: { containers: unknown } } } };
@@ -36,7 +36,7 @@ async function set(...args: string[]) {
 
 describe("set env", () => {
   test("sets and removes variables in the selected containers, and keeps the others", async () => {
-    expect(await set("env", "deploy/web", "COLOUR=red", "KEY-", "-c", "ngi*")).toEqual({
+    expect(await runSet("env", "deploy/web", "COLOUR=red", "KEY-", "-c", "ngi*")).toEqual({
       code: 0,
       output: "deployment.apps/web env updated\n",
       containers: [
@@ -50,18 +50,18 @@ describe("set env", () => {
         },
       ],
     });
-    expect((await set("env", "deploy/web", "KEY=plain", "-c", "nginx")).containers).toMatchObject([
+    expect((await runSet("env", "deploy/web", "KEY=plain", "-c", "nginx")).containers).toMatchObject([
       { env: [{ name: "KEY", value: "plain", valueFrom: null }] },
     ]);
   });
 
   test("sends and prints nothing if the value is unchanged", async () => {
-    const result = await set("env", "deploy/web", "COLOUR=blue", "-c", "nginx");
+    const result = await runSet("env", "deploy/web", "COLOUR=blue", "-c", "nginx");
     expect(result).toEqual({ code: 0, output: "", containers: undefined });
   });
 
   test("--from adds references to a ConfigMap's keys, with valid variable names", async () => {
-    const { output, containers } = await set("env", "deploy/web", "--from=cm/settings", "--prefix=MY_", "-c", "log");
+    const { output, containers } = await runSet("env", "deploy/web", "--from=cm/settings", "--prefix=MY_", "-c", "log");
     expect(output).toContain("Warning: key ship.name transferred to SHIP_NAME\n");
     expect(containers).toMatchObject([
       {
@@ -75,13 +75,13 @@ describe("set env", () => {
   });
 
   test("--list prints the variables without Secret values", async () => {
-    expect((await set("env", "deploy/web", "--list")).output).toBe(
+    expect((await runSet("env", "deploy/web", "--list")).output).toBe(
       "# Deployment web, container nginx\nCOLOUR=blue\n# KEY from secret login, key key\n# Deployment web, container log\n",
     );
   });
 
   test("--resolve prints the values, and reports references that it cannot resolve", async () => {
-    const from = (name: string, valueFrom: object) => ({ name, valueFrom });
+    const envVarFrom = (name: string, valueFrom: object) => ({ name, valueFrom });
     const web = {
       apiVersion: "v1",
       kind: "Pod",
@@ -93,17 +93,17 @@ describe("set env", () => {
             resources: { limits: { cpu: "1500m", memory: "64Mi" } },
             env: [
               { name: "PLAIN", value: "x" },
-              from("SIZE", { configMapKeyRef: { name: "settings", key: "size" } }),
-              from("SECRET", { secretKeyRef: { name: "login", key: "key" } }),
-              from("NAME", { fieldRef: { fieldPath: "metadata.name" } }),
-              from("LABEL", { fieldRef: { fieldPath: "metadata.labels['b']" } }),
-              from("LABELS", { fieldRef: { fieldPath: "metadata.labels" } }),
-              from("CPU", { resourceFieldRef: { resource: "limits.cpu", divisor: "0" } }),
-              from("MEMORY", { resourceFieldRef: { resource: "limits.memory", divisor: "1Mi" } }),
-              from("NONE", { resourceFieldRef: { resource: "requests.cpu" } }),
-              from("IP", { fieldRef: { fieldPath: "status.podIP" } }),
-              from("GONE", { configMapKeyRef: { name: "settings", key: "none" } }),
-              from("AWAY", { secretKeyRef: { name: "other", key: "key" } }),
+              envVarFrom("SIZE", { configMapKeyRef: { name: "settings", key: "size" } }),
+              envVarFrom("SECRET", { secretKeyRef: { name: "login", key: "key" } }),
+              envVarFrom("NAME", { fieldRef: { fieldPath: "metadata.name" } }),
+              envVarFrom("LABEL", { fieldRef: { fieldPath: "metadata.labels['b']" } }),
+              envVarFrom("LABELS", { fieldRef: { fieldPath: "metadata.labels" } }),
+              envVarFrom("CPU", { resourceFieldRef: { resource: "limits.cpu", divisor: "0" } }),
+              envVarFrom("MEMORY", { resourceFieldRef: { resource: "limits.memory", divisor: "1Mi" } }),
+              envVarFrom("NONE", { resourceFieldRef: { resource: "requests.cpu" } }),
+              envVarFrom("IP", { fieldRef: { fieldPath: "status.podIP" } }),
+              envVarFrom("GONE", { configMapKeyRef: { name: "settings", key: "none" } }),
+              envVarFrom("AWAY", { secretKeyRef: { name: "other", key: "key" } }),
             ],
           },
         ],
@@ -142,7 +142,7 @@ describe("set env", () => {
   });
 
   test("rejects invalid arguments and unsupported objects", async () => {
-    const errorOf = async (...args: string[]) => (await set("env", ...args)).output;
+    const errorOf = async (...args: string[]) => (await runSet("env", ...args)).output;
     expect(await errorOf("deploy/web", "A=1", "A-")).toContain("can not both modify and remove");
     expect(await errorOf("deploy/web", "1A=1")).toContain('"1A" is not a valid key name');
     expect(await errorOf("deploy/web")).toContain("at least one environment variable");
@@ -155,7 +155,7 @@ describe("set env", () => {
 
 describe("set resources", () => {
   test("changes the specified requests and limits, and keeps the rest unchanged", async () => {
-    expect(await set("resources", "deploy/web", "--limits=cpu=2", "-c=nginx")).toEqual({
+    expect(await runSet("resources", "deploy/web", "--limits=cpu=2", "-c=nginx")).toEqual({
       code: 0,
       output: "deployment.apps/web resource requirements updated\n",
       containers: [{ name: "nginx", resources: { limits: { cpu: "2" } } }],
@@ -163,12 +163,14 @@ describe("set resources", () => {
   });
 
   test("rejects invalid quantities and unknown containers", async () => {
-    expect((await set("resources", "deploy/web")).output).toContain("you must specify an update to requests or limits");
-    expect((await set("resources", "deploy/web", "--limits=cpu")).output).toContain("expected <resource>=<value>");
-    expect((await set("resources", "deploy/web", "--limits=cpu=fast")).output).toContain(
+    expect((await runSet("resources", "deploy/web")).output).toContain(
+      "you must specify an update to requests or limits",
+    );
+    expect((await runSet("resources", "deploy/web", "--limits=cpu")).output).toContain("expected <resource>=<value>");
+    expect((await runSet("resources", "deploy/web", "--limits=cpu=fast")).output).toContain(
       '"fast" is not a valid quantity for cpu',
     );
-    expect((await set("resources", "deploy/web", "--limits=cpu=1", "-c=db")).output).toContain(
+    expect((await runSet("resources", "deploy/web", "--limits=cpu=1", "-c=db")).output).toContain(
       "unable to find container",
     );
   });

@@ -30,7 +30,7 @@ export async function buildAndRecord(
   builds: readonly ServiceBuild[],
   flags: BuilderFlags,
 ): Promise<string | undefined> {
-  const built = await tryCluster(cli, deployment, builds, flags);
+  const built = await tryClusterBuild(cli, deployment, builds, flags);
   if (built === undefined) await buildWithLocalDocker(cli, builds, flags.quietBuild);
   await recordBuilds((await cli.session()).api, deployment.target, builds, built?.images ?? {});
   for (const { service, image } of flags.quietBuild ? [] : builds)
@@ -43,35 +43,38 @@ export async function buildAndRecord(
 }
 
 /** Returns undefined if the local Docker should build instead. */
-async function tryCluster(
+async function tryClusterBuild(
   cli: Cli,
   deployment: ComposeDeployment,
   builds: readonly ServiceBuild[],
   { builder, quietBuild }: BuilderFlags,
 ): Promise<BuiltServices | undefined> {
-  const switchesToDocker = async (reason: string | undefined) => {
+  const fallsBackToDocker = async (reason: string | undefined) => {
     if (builder === "cluster" || reason === undefined || !(await canBuildLocally(cli))) return false;
     await cli.warn(`note: the local Docker builds, without the cluster's memory limit, because ${reason}`);
     return true;
   };
-  if (builder === "local" || (await switchesToDocker(reasonInFiles(deployment, builds)))) return undefined;
+  if (builder === "local" || (await fallsBackToDocker(fallbackReasonFromFiles(deployment, builds)))) return undefined;
   try {
     return await buildInCluster(cli, deployment, builds, quietBuild);
   } catch (error) {
-    if (await switchesToDocker(reasonInError(error))) return undefined;
+    if (await fallsBackToDocker(fallbackReasonFromError(error))) return undefined;
     throw error;
   }
 }
 
-function reasonInFiles({ project, images }: ComposeDeployment, builds: readonly ServiceBuild[]): string | undefined {
+function fallbackReasonFromFiles(
+  { project, images }: ComposeDeployment,
+  builds: readonly ServiceBuild[],
+): string | undefined {
   const remote = builds.find((build) => remoteContextOf(build) !== undefined);
   if (remote !== undefined) return `a context of ${remote.service} is a URL`;
   // If a service sets `image`, prefer the local Docker, because the user's scripts may push or run that tag. This does
   // not apply if the service already uses an image that the cluster built.
-  const named = builds.find(({ service }) => project.services[service]?.image && images[service] === undefined);
+  const buildWithTag = builds.find(({ service }) => project.services[service]?.image && images[service] === undefined);
   return (
-    named &&
-    `${named.service} has image: ${named.image}, and only Docker can set that tag. If you do not need the tag, add --builder cluster`
+    buildWithTag &&
+    `${buildWithTag.service} has image: ${buildWithTag.image}, and only Docker can set that tag. If you do not need the tag, add --builder cluster`
   );
 }
 
@@ -79,7 +82,7 @@ function reasonInFiles({ project, images }: ComposeDeployment, builds: readonly 
  * Returns why the local Docker should retry the build. Returns undefined after a failed step or an exceeded resource
  * limit, because repeating that build without limits could take the node down.
  */
-function reasonInError(error: unknown): string | undefined {
+function fallbackReasonFromError(error: unknown): string | undefined {
   if (error instanceof BuildFailed) {
     // The user's Docker may have the base image, or a login for its registry.
     const mayWorkLocally = ["NoNode", "ContextTooLarge", "BaseImageUnavailable"].includes(error.failure.reason);

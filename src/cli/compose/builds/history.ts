@@ -8,8 +8,8 @@ import { BuiltImage } from "../../../additions/builds/protocol.ts";
 import type { BuiltImages } from "../../../additions/compose/context.ts";
 import { objectName } from "../../../additions/compose/names.ts";
 import type { ServiceBuild } from "../../../additions/compose/service_builds.ts";
-import type { ProjectName } from "../../../additions/deploy/generated_values.ts";
-import { readRecord, undefinedIfHidden } from "../../../additions/deploy/record/store.ts";
+import type { ProjectRef } from "../../../additions/deploy/generated_values.ts";
+import { ignoreForbiddenOrNotFound, readRecord } from "../../../additions/deploy/record/store.ts";
 import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
 import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
@@ -45,19 +45,19 @@ const maxEntriesPerService = 6;
  * The name of the ConfigMap that stores the history. It has no project label, so `compose down` does not delete it. The
  * images in the history are not garbage-collected.
  */
-const configMapName = ({ name }: ProjectName) => `wherry-builds.${objectName(name)}`;
-const pathOf = (project: ProjectName) => resourcePath(configMapKind, project.namespace, configMapName(project));
+const configMapName = ({ name }: ProjectRef) => `wherry-builds.${objectName(name)}`;
+const pathOf = (project: ProjectRef) => resourcePath(configMapKind, project.namespace, configMapName(project));
 
-async function read(api: RestClient, project: ProjectName) {
+async function read(api: RestClient, project: ProjectRef) {
   const [configMap, record] = await Promise.all([
-    findObject(api, pathOf(project)).catch(undefinedIfHidden),
+    findObject(api, pathOf(project)).catch(ignoreForbiddenOrNotFound),
     readRecord(api, { type: "compose", name: project.name, namespace: project.namespace }),
   ]);
   const deployedImage = (service: string) => record?.services.find(({ name }) => name === objectName(service))?.image;
   return { configMap, entries: parseEntries(fieldOf(configMap, "data", historyKey)), deployedImage };
 }
 
-export const readBuildHistory: (api: RestClient, project: ProjectName) => Promise<BuildHistory> = read;
+export const readBuildHistory: (api: RestClient, project: ProjectRef) => Promise<BuildHistory> = read;
 
 /** A damaged list counts as empty, which at worst causes another build. */
 function parseEntries(json: unknown): Entry[] {
@@ -91,7 +91,7 @@ export function currentImages(history: BuildHistory, services: readonly TaggedSe
 /** Makes the next `up` use the new images. A service without an entry in `images` uses its Docker tag again. */
 export function recordBuilds(
   api: RestClient,
-  project: ProjectName,
+  project: ProjectRef,
   services: readonly TaggedService[],
   images: Readonly<Record<string, BuiltImage>>,
 ): Promise<void> {
@@ -113,7 +113,7 @@ export function recordBuilds(
  * Marks the builds that are now deployed. Call this after a deploy. An unmarked build would look pending again after a
  * rollback, and the next `up` would redeploy it.
  */
-export function markDeployedBuilds(api: RestClient, project: ProjectName): Promise<void> {
+export function markDeployedBuilds(api: RestClient, project: ProjectRef): Promise<void> {
   return update(api, project, ({ entries, deployedImage }) =>
     entries.map((entry) =>
       deployedImage(entry.service) === (entry.built?.image ?? entry.tag) ? { ...entry, replaces: undefined } : entry,
@@ -125,7 +125,7 @@ export function markDeployedBuilds(api: RestClient, project: ProjectName): Promi
  * Moves each service's current image to the front of the history. Call this before services are removed. After a
  * rollback, the current image is not the newest build, and removing the service would lose that information.
  */
-export function rememberCurrentImages(api: RestClient, project: ProjectName): Promise<void> {
+export function rememberCurrentImages(api: RestClient, project: ProjectRef): Promise<void> {
   return update(api, project, (history) =>
     [...Map.groupBy(history.entries, ({ service }) => service)].flatMap(([service, entries]) => {
       const tag = entries[0]?.tag ?? "";
@@ -137,7 +137,7 @@ export function rememberCurrentImages(api: RestClient, project: ProjectName): Pr
   );
 }
 
-async function update(api: RestClient, project: ProjectName, change: (history: BuildHistory) => Entry[]) {
+async function update(api: RestClient, project: ProjectRef, change: (history: BuildHistory) => Entry[]) {
   return retryOnConflict(async () => {
     const { configMap, ...history } = await read(api, project);
     const json = JSON.stringify(change(history));

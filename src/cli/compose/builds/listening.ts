@@ -10,13 +10,13 @@ import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import type { Cli } from "../../cli.ts";
 import { type Container, listContainers, specOf } from "../containers.ts";
-import type { Target } from "../target.ts";
+import type { TargetProject } from "../target.ts";
 
 const timeoutMs = 3000;
 
 export async function findListeningWorkloads(
   cli: Cli,
-  deployment: { readonly target: Target; readonly bundle: Bundle; readonly workloads: readonly Manifest[] },
+  deployment: { readonly target: TargetProject; readonly bundle: Bundle; readonly workloads: readonly Manifest[] },
 ): Promise<string[]> {
   const candidates = deployment.workloads.flatMap((workload) => {
     const port = assumedPort(deployment.bundle, workload);

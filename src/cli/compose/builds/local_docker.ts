@@ -9,7 +9,7 @@ import { type DockerHost, nodeDockerHosts, shellDockerHost } from "../../images/
 import { describeDaemon } from "../../images/load_archive.ts";
 import { type PushResult, pushImage } from "../../images/push_image.ts";
 import { shellQuote } from "../../ssh.ts";
-import { dockerOutput, reachableHosts } from "../node_images.ts";
+import { dockerOutput, reachableDockerHosts } from "../node_images.ts";
 
 /**
  * Returns the `docker build --platform` flags needed to build for the nodes. Returns no flags if the local Docker
@@ -31,7 +31,7 @@ export async function canBuildLocally(cli: Cli): Promise<boolean> {
   } catch {
     return false;
   }
-  return (await reachableHosts(cli)).length > 0;
+  return (await reachableDockerHosts(cli)).length > 0;
 }
 
 /**
@@ -59,13 +59,13 @@ function dockerArguments(cli: Cli, { build, secrets }: ServiceBuild, allBuilds: 
     const base = allBuilds.find(({ service }) => source === servicePrefix + service);
     return [name, base === undefined ? source : `docker-image://${base.image}`];
   });
-  const repeated = (flag: string, pairs: readonly unknown[][]) => pairs.flatMap((pair) => [flag, pair.join("=")]);
+  const flagPerPair = (flag: string, pairs: readonly unknown[][]) => pairs.flatMap((pair) => [flag, pair.join("=")]);
   return [
     ...(file === undefined ? [] : ["--file", file]),
     ...(target === undefined ? [] : ["--target", target]),
-    ...repeated("--build-arg", Object.entries(build.args ?? {})),
-    ...repeated("--label", Object.entries(build.labels ?? {})),
-    ...repeated("--build-context", contexts),
+    ...flagPerPair("--build-arg", Object.entries(build.args ?? {})),
+    ...flagPerPair("--label", Object.entries(build.labels ?? {})),
+    ...flagPerPair("--build-context", contexts),
     ...secrets.flatMap((secret) => secretFlags(cli, secret)),
     ...(build.no_cache ? ["--no-cache"] : []),
     ...(build.pull ? ["--pull"] : []),

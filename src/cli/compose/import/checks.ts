@@ -23,17 +23,17 @@ import { readOutput } from "../../ssh.ts";
 import { dockerName, environmentOf, serviceSpec } from "../canonical_form.ts";
 import type { ComposeDeployment } from "../deployment.ts";
 import { projectFiles } from "../files.ts";
-import type { DefinedTarget } from "../target.ts";
-import { type Copy, describeDestination } from "./copies.ts";
-import { type DockerContainer, dockerContainers, dockerVolumes, run } from "./docker_project.ts";
-import { Config, differencesOf } from "./settings.ts";
+import type { TargetWithFiles } from "../target.ts";
+import { describeDestination, type VolumeCopy } from "./copies.ts";
+import { type DockerContainer, dockerContainers, dockerVolumes, runProgram } from "./docker_project.ts";
+import { DockerConfig, differencesOf } from "./settings.ts";
 
-export interface Host {
+export interface LocalNodeInfo {
   readonly nodeName: string;
   readonly dataDir: string;
 }
 
-export interface SizedCopy extends Copy {
+export interface SizedVolumeCopy extends VolumeCopy {
   readonly directory: string;
   readonly bytes: number;
 }
@@ -108,7 +108,7 @@ export async function checkSettings(
     const { name, service, variables, imageId } = container;
     const spec = serviceSpec(project, service);
     const fileVariables = Object.entries(await environmentOf(project, projectFiles(cli), spec));
-    const text = await run(
+    const text = await runProgram(
       cli,
       `inspect the image of ${name}`,
       "docker",
@@ -119,7 +119,7 @@ export async function checkSettings(
     )
       // The image may have been replaced, which checkImages reports.
       .catch(() => JSON.stringify(container.config));
-    const image = Config.parse(JSON.parse(text) ?? {});
+    const image = DockerConfig.parse(JSON.parse(text) ?? {});
     // Ignore a different restart policy if an earlier import changed it.
     for (const { key, values } of differencesOf(project, spec, container, image))
       if (key !== "restart" || !wasImported)
@@ -160,7 +160,8 @@ export async function checkNetworks(
     )?.[1];
     const args = ["network", "inspect", "--format={{.Internal}}", "--", network];
     // The network of a stopped container may be gone.
-    const isInternal = (await run(cli, `inspect ${network}`, "docker", ...args).catch(() => "")).trim() === "true";
+    const isInternal =
+      (await runProgram(cli, `inspect ${network}`, "docker", ...args).catch(() => "")).trim() === "true";
     if (isInternal && String(entry?.internal) !== "true")
       hazards.push({
         id: `changed:network:${network}`,
@@ -180,7 +181,12 @@ export async function checkNetworks(
  * Reports a problem for each volume that another project also uses, because after the import the two projects would
  * have separate copies.
  */
-export async function checkSharedVolumes(cli: Cli, target: DefinedTarget, copies: readonly Copy[], findings: Findings) {
+export async function checkSharedVolumes(
+  cli: Cli,
+  target: TargetWithFiles,
+  copies: readonly VolumeCopy[],
+  findings: Findings,
+) {
   const { api } = await cli.session();
   const records = (await listRecords(api)).filter(({ id }) => id.name !== target.name);
   for (const { volume } of copies) {
@@ -209,16 +215,16 @@ const reserveBytes = 512 * 2 ** 20;
 
 export async function checkVolumes(
   cli: Cli,
-  copies: readonly Copy[],
+  copies: readonly VolumeCopy[],
   ownContainers: readonly DockerContainer[],
-  { dataDir }: Host,
+  { dataDir }: LocalNodeInfo,
   { problems }: Findings,
-): Promise<SizedCopy[]> {
+): Promise<SizedVolumeCopy[]> {
   const volumes = await dockerVolumes(
     cli,
     copies.map(({ volume }) => volume),
   );
-  const sizedCopies: SizedCopy[] = [];
+  const sizedCopies: SizedVolumeCopy[] = [];
   for (const copy of copies) {
     const volume = volumes.find(({ Name }) => Name === copy.volume);
     if (volume?.Driver !== "local" || volume.Options?.device) {
@@ -233,10 +239,13 @@ export async function checkVolumes(
         `${name} also uses the volume ${copy.volume}, and would not see the copy. Stop it first, or use a bind mount`,
       );
     // Ignore the exit code of du: it fails if a file disappears during the scan, but still prints the total.
-    const duProcess = cli.env.programs.start("du", ["--summarize", "--block-size=1", "--", volume.Mountpoint]);
-    const output = await readOutput({ ...duProcess, ended: duProcess.ended.then(() => ({ code: 0, errors: "" })) }, "");
-    const { errors } = await duProcess.ended;
-    if (output === "" || errors.includes("Permission denied"))
+    const duProcess = cli.env.commandRunner.start("du", ["--summarize", "--block-size=1", "--", volume.Mountpoint]);
+    const output = await readOutput(
+      { ...duProcess, exited: duProcess.exited.then(() => ({ code: 0, stderr: "" })) },
+      "",
+    );
+    const { stderr } = await duProcess.exited;
+    if (output === "" || stderr.includes("Permission denied"))
       problems.push(`cannot read ${volume.Mountpoint}. Run the command as root, on the host of this Docker daemon`);
     sizedCopies.push({ ...copy, directory: volume.Mountpoint, bytes: Number.parseInt(output, 10) || 0 });
   }
@@ -245,7 +254,7 @@ export async function checkVolumes(
   // stay on Docker's file system.
   const spaceByMount = new Map<string, { bytes: number; free: number }>();
   for (const { to, directory, bytes: size } of sizedCopies) {
-    const text = await run(
+    const text = await runProgram(
       cli,
       "read the free space",
       "df",
@@ -268,7 +277,7 @@ export async function checkVolumes(
 export async function checkClaims(
   cli: Cli,
   { target, composed }: ComposeDeployment,
-  copies: readonly SizedCopy[],
+  copies: readonly SizedVolumeCopy[],
   composeVolumes: ReturnType<typeof namedVolumes>,
   { problems }: Findings,
 ): Promise<AnyObject[]> {

@@ -1,21 +1,21 @@
 import { expect, test } from "bun:test";
-import { composedObjects } from "../../../additions/compose/objects.ts";
+import { projectToObjects } from "../../../additions/compose/objects.ts";
 import { readProject } from "../../../additions/compose/project.ts";
-import { isWorkload } from "../../../additions/deploy/record/workloads.ts";
+import { isComposeWorkloadKind } from "../../../additions/deploy/record/workloads.ts";
 import { planCopies } from "./copies.ts";
 
 const files = { readText: async () => undefined };
-const directories = { read: async () => ({ kind: "directory", files: [] }) as const, node: async () => "boat" };
+const directories = { read: async () => ({ kind: "directory", files: [] }) as const, nodeName: async () => "boat" };
 const [firstVolumeId, secondVolumeId] = ["a".repeat(64), "b".repeat(64)];
 
 /**
  * Plans the volume copies for the Compose file `text`. Each of `containerLines` describes an existing container and its
  * mount as "SERVICE REPLICA SOURCE TARGET". A source that starts with a slash is a bind mount.
  */
-async function plan(text: string, ...lines: string[]) {
+async function plan(text: string, ...containerLines: string[]) {
   const project = await readProject([{ path: "/shop/compose.yaml", text }], { environment: {}, profiles: [], files });
-  const { objects } = await composedObjects(project, { files, directories });
-  const containers = lines.map((line) => {
+  const { objects } = await projectToObjects(project, { files, directories });
+  const containers = containerLines.map((line) => {
     const [service = "", number, source = "", target = ""] = line.split(" ");
     const mount = {
       Type: source.startsWith("/") ? "bind" : "volume",
@@ -25,7 +25,7 @@ async function plan(text: string, ...lines: string[]) {
     };
     return { name: `${service}-${number}`, service, number: Number(number), mounts: [mount] };
   });
-  return planCopies(containers, objects.filter(isWorkload), []);
+  return planCopies(containers, objects.filter(isComposeWorkloadKind), []);
 }
 
 test("copies a shared volume once, and does not copy a bind mount", async () => {
@@ -33,7 +33,7 @@ test("copies a shared volume once, and does not copy a bind mount", async () => 
     "services: {a: {image: x, volumes: ['d:/d/', './b:/b']}, b: {image: x, volumes: ['d:/e']}}\nvolumes: {d: }";
   expect(await plan(text, "a 1 shop_d /d", "a 1 /shop/b /b", "b 1 shop_d /e")).toEqual({
     copies: [{ volume: "shop_d", to: { claim: "d" } }],
-    shared: ["/shop/b"],
+    usedInPlace: ["/shop/b"],
     problems: [],
   });
 });

@@ -11,15 +11,15 @@ export type Destination =
   | { readonly claim: string }
   | { readonly workload: string; readonly path: string; readonly replica: number };
 
-export interface Copy {
+export interface VolumeCopy {
   readonly volume: string;
   readonly to: Destination;
 }
 
-export interface Copies {
-  readonly copies: readonly Copy[];
+export interface CopyPlan {
+  readonly copies: readonly VolumeCopy[];
   /** Host directories and network shares that Docker Compose and Wherry both use in place. */
-  readonly shared: readonly string[];
+  readonly usedInPlace: readonly string[];
   readonly problems: readonly string[];
 }
 
@@ -36,10 +36,10 @@ const normalizePath = (path: string) =>
 export function planCopies(
   containers: readonly Pick<DockerContainer, "name" | "service" | "number" | "mounts">[],
   workloads: readonly AnyObject[],
-  declaredCopies: readonly Copy[],
-): Copies {
+  declaredCopies: readonly VolumeCopy[],
+): CopyPlan {
   const copies = [...declaredCopies];
-  const shared = new Set<string>();
+  const usedInPlace = new Set<string>();
   const problems: string[] = [];
   for (const { name, service, number, mounts } of containers) {
     const containerName = objectName(service);
@@ -59,7 +59,7 @@ export function planCopies(
         problems.push(`${name} has ${description} at ${path}, but the Compose file does not`);
       if (type === "bind") {
         if (podVolume?.hostPath !== undefined && normalizePath(podVolume.hostPath.path) === normalizePath(source))
-          shared.add(source);
+          usedInPlace.add(source);
         else if (podVolume?.configMap === undefined && podVolume?.secret === undefined) reportMismatch(source);
       } else if (type !== "volume") continue;
       else if (claim !== undefined) copies.push({ volume, to: { claim } });
@@ -73,7 +73,7 @@ export function planCopies(
             replica: number,
           },
         });
-      else if (!isAnonymous && (podVolume?.hostPath ?? podVolume?.nfs) !== undefined) shared.add(volume);
+      else if (!isAnonymous && (podVolume?.hostPath ?? podVolume?.nfs) !== undefined) usedInPlace.add(volume);
       else reportMismatch(`the volume ${volume}`);
     }
   }
@@ -86,7 +86,7 @@ export function planCopies(
   for (const [volume, group] of Map.groupBy(unique, (copy) => copy.volume))
     if (group.length > 1)
       problems.push(`the volume ${volume} would become ${group.length} separate volumes. Give it a name in the file`);
-  return { copies: unique, shared: [...shared], problems };
+  return { copies: unique, usedInPlace: [...usedInPlace], problems };
 }
 
 export function describeDestination(to: Destination): string {

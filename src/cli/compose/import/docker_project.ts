@@ -5,7 +5,7 @@ import type { Cli } from "../../cli.ts";
 import { type DockerHost, localDockerFlags, localDockerHost, shellDockerHost } from "../../images/docker_hosts.ts";
 import { readOutput } from "../../ssh.ts";
 import { dockerOutput } from "../node_images.ts";
-import { Config, HostConfig } from "./settings.ts";
+import { DockerConfig, HostConfig } from "./settings.ts";
 
 const composeLabel = (key: string) => `com.docker.compose.${key}`;
 const StringMap = z.record(z.string(), z.string());
@@ -21,7 +21,7 @@ const ContainerInspection = z.object({
     StartedAt: z.string(),
     Health: z.object({ Status: z.string() }).nullish(),
   }),
-  Config,
+  Config: DockerConfig,
   HostConfig,
   Mounts: z.array(
     z.object({
@@ -87,8 +87,13 @@ export type DockerVolume = z.infer<typeof Volume>;
  * Runs a program without a shell, and returns its output. If `program` is "docker", it connects to the node's Docker
  * daemon and has a timeout. Other programs have no timeout, because they only work on local files.
  */
-export async function run(cli: Cli, action: string, program: string, ...args: readonly string[]): Promise<string> {
-  if (program !== "docker") return readOutput(cli.env.programs.start(program, args), action);
+export async function runProgram(
+  cli: Cli,
+  action: string,
+  program: string,
+  ...args: readonly string[]
+): Promise<string> {
+  if (program !== "docker") return readOutput(cli.env.commandRunner.start(program, args), action);
   const command = (await localDockerHost(cli)).docker(args);
   return dockerOutput(cli, command, action, args[0] === "stop" ? stopTimeoutMs : undefined);
 }
@@ -124,16 +129,16 @@ export const listProjectsHint = async (cli: Cli) =>
   `To list its projects, run: ${["docker", ...(await localDockerFlags(cli))].join(" ")} compose ls -a`;
 
 export async function dockerVolumes(cli: Cli, names: readonly string[]): Promise<DockerVolume[]> {
-  const allNames = lines(await run(cli, "list Docker's volumes", "docker", "volume", "ls", "--quiet"));
+  const allNames = lines(await runProgram(cli, "list Docker's volumes", "docker", "volume", "ls", "--quiet"));
   const existingNames = allNames.filter((name) => names.includes(name));
   if (existingNames.length === 0) return [];
-  const text = await run(cli, "inspect Docker's volumes", "docker", "volume", "inspect", "--", ...existingNames);
+  const text = await runProgram(cli, "inspect Docker's volumes", "docker", "volume", "inspect", "--", ...existingNames);
   return z.array(Volume).parse(JSON.parse(text));
 }
 
 export const projectVolumeNames = async (cli: Cli, project: string) =>
   lines(
-    await run(
+    await runProgram(
       cli,
       "list Docker's volumes",
       "docker",
@@ -149,7 +154,7 @@ export const projectVolumeNames = async (cli: Cli, project: string) =>
  * starts with new volumes, so the existing data would appear to be lost.
  */
 export async function warnOfDockerProject(cli: Cli, project: string): Promise<void> {
-  if ((await cli.env.runningNode()) === undefined) return;
+  if ((await cli.env.runningNodeDataDir()) === undefined) return;
   const volumes = await projectVolumeNames(cli, project).catch(() => []);
   const containers = await projectContainers(cli, project).catch(() => []);
   if (volumes.length + containers.length === 0) return;
@@ -167,7 +172,7 @@ export async function checkNotWrittenByDocker(
   project: string,
   directories: readonly string[],
 ): Promise<void> {
-  if (directories.length === 0 || (await cli.env.runningNode()) === undefined) return;
+  if (directories.length === 0 || (await cli.env.runningNodeDataDir()) === undefined) return;
   // Check the node's Docker daemon and the shell's, because any daemon on this host can mount the directories.
   const hosts = [await localDockerHost(cli), shellDockerHost(cli)];
   const lists = await Promise.all(hosts.map((host) => projectContainers(cli, project, host).catch(() => [])));
@@ -189,7 +194,7 @@ const startAttempts = 15;
 export async function startContainer(cli: Cli, { id, name }: Pick<DockerContainer, "id" | "name">): Promise<void> {
   for (let attempt = 1; ; attempt++)
     try {
-      return void (await run(cli, `start ${name}`, "docker", "start", id));
+      return void (await runProgram(cli, `start ${name}`, "docker", "start", id));
     } catch (error) {
       if (attempt === startAttempts) throw error;
       await sleep(cli.env.clock, 1000);

@@ -6,7 +6,7 @@ import type { Cli } from "../../cli.ts";
 import { serviceSpec } from "../canonical_form.ts";
 import { type ComposeDeployment, checkDeployment, planDeployment, withReplicas } from "../deployment.ts";
 import { allowHint, unconfirmedHazards } from "../hazards.ts";
-import type { DefinedTarget } from "../target.ts";
+import type { TargetWithFiles } from "../target.ts";
 import { serviceNamesIn } from "../workload_fields.ts";
 import {
   checkClaims,
@@ -16,36 +16,36 @@ import {
   checkSharedVolumes,
   checkVolumes,
   type Findings,
-  type Host,
   type ImageTag,
+  type LocalNodeInfo,
   namedVolumes,
-  type SizedCopy,
+  type SizedVolumeCopy,
 } from "./checks.ts";
 import { describeDestination, planCopies } from "./copies.ts";
 import { type DockerContainer, dockerVolumes, listProjectsHint, projectVolumeNames } from "./docker_project.ts";
 import type { ImportRecord } from "./record.ts";
 
 export interface PlanOptions {
-  readonly host: Host;
+  readonly host: LocalNodeInfo;
   readonly allow: readonly string[] | undefined;
   /**
    * The record of an earlier import of the same containers. That import changed their restart policies, and the record
    * holds the original values.
    */
-  readonly earlier: ImportRecord | undefined;
+  readonly previousRecord: ImportRecord | undefined;
 }
 
 export interface ImportPlan {
   readonly deployment: ComposeDeployment;
   /** The Docker containers, in start order. */
   readonly containers: readonly DockerContainer[];
-  readonly copies: readonly SizedCopy[];
+  readonly copies: readonly SizedVolumeCopy[];
   /** The claims to create. */
   readonly claims: readonly AnyObject[];
   /** Locally built images to tag, because Docker does not have them under the name that the Compose file specifies. */
   readonly tags: readonly ImageTag[];
   /** The workloads that must be healthy after the import, because their containers are healthy now. */
-  readonly expected: readonly string[];
+  readonly healthyWorkloads: readonly string[];
   readonly notes: readonly string[];
 }
 
@@ -53,8 +53,12 @@ export interface ImportPlan {
  * Selects the services that have containers, with their actual replica counts. After `docker compose down`, selects all
  * enabled services.
  */
-export async function importedServices(cli: Cli, target: DefinedTarget, projectContainers: readonly DockerContainer[]) {
-  const { fullProject, enabled } = target.definition;
+export async function selectServicesToImport(
+  cli: Cli,
+  target: TargetWithFiles,
+  projectContainers: readonly DockerContainer[],
+) {
+  const { fullProject, enabledProject: enabled } = target.definition;
   const ownContainers = projectContainers.filter(
     ({ service, isOneOff }) => !isOneOff && service in fullProject.services,
   );
@@ -81,7 +85,7 @@ export async function importedServices(cli: Cli, target: DefinedTarget, projectC
     project,
     services,
     containers,
-    counts: replicaOverrides,
+    replicaOverrides,
     deployment: await planDeployment(cli, target, project, services, { images: {} }),
   };
 }
@@ -89,11 +93,15 @@ export async function importedServices(cli: Cli, target: DefinedTarget, projectC
 /** Plans the import. If there are problems, throws one error that lists them all. */
 export async function planImport(
   cli: Cli,
-  target: DefinedTarget,
+  target: TargetWithFiles,
   projectContainers: readonly DockerContainer[],
-  { host, allow, earlier }: PlanOptions,
+  { host, allow, previousRecord }: PlanOptions,
 ): Promise<ImportPlan> {
-  const { project, services, containers, counts, deployment } = await importedServices(cli, target, projectContainers);
+  const { project, services, containers, replicaOverrides, deployment } = await selectServicesToImport(
+    cli,
+    target,
+    projectContainers,
+  );
   const workloads = deployment.workloads.map(({ object }) => object);
   const findings: Findings = { problems: [], hazards: [], notes: [...deployment.composed.notes] };
   const { problems, notes } = findings;
@@ -108,10 +116,10 @@ export async function planImport(
   const skipped = projectContainers.filter((item) => !item.isRunning && !containers.includes(item));
   for (const { name } of skipped)
     notes.push(`${name} is stopped and not enabled, so it and its anonymous volumes are not imported`);
-  for (const [name, count] of counts)
+  for (const [name, count] of replicaOverrides)
     notes.push(`${name} keeps its ${count} replicas until the next up. To keep them, set deploy.replicas in the file`);
   const tags = await checkImages(cli, project, services, containers, findings);
-  await checkSettings(cli, project, containers, earlier !== undefined, findings);
+  await checkSettings(cli, project, containers, previousRecord !== undefined, findings);
   await checkNetworks(cli, project, containers, findings);
 
   const composeVolumes = namedVolumes(target.definition.fullProject);
@@ -132,9 +140,9 @@ export async function planImport(
     );
   if (projectContainers.length === 0)
     notes.push("the containers were removed, so their anonymous volumes cannot be found, and start empty");
-  if (copyPlan.shared.length > 0)
+  if (copyPlan.usedInPlace.length > 0)
     notes.push(
-      `${copyPlan.shared.join(", ")}: used in place and not copied, so going back does not undo changes there`,
+      `${copyPlan.usedInPlace.join(", ")}: used in place and not copied, so going back does not undo changes there`,
     );
   for (const name of await projectVolumeNames(cli, target.name))
     if (![...copyPlan.copies, ...composeVolumes].some(({ volume }) => volume === name))
@@ -169,10 +177,10 @@ export async function planImport(
     const ownContainers = containers.filter(({ service }) => objectName(service) === name);
     return ownContainers.every((item) => item.isHealthy);
   };
-  const expected = workloads
+  const healthyWorkloads = workloads
     .filter((item) => serviceNamesIn(item).every(isHealthy))
     .map(({ metadata }) => metadata?.name ?? "");
-  return { deployment, containers: [...containers, ...skipped], copies, claims, tags, expected, notes };
+  return { deployment, containers: [...containers, ...skipped], copies, claims, tags, healthyWorkloads, notes };
 }
 
 export function describePlan({ deployment, containers, copies, notes }: ImportPlan): string[] {

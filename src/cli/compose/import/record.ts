@@ -14,17 +14,17 @@ import { findObject } from "../../../client/rest/object.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import type { Cli } from "../../cli.ts";
-import type { Target } from "../target.ts";
+import type { TargetProject } from "../target.ts";
 
 export type { ImportRecord };
 
 /** Reads and writes the record. A write fails if another command has changed the record since the last access. */
-export class RecordStore {
+export class ImportRecordStore {
   readonly #cli: Cli;
-  readonly #target: Target;
+  readonly #target: TargetProject;
   #resourceVersion: string | undefined;
 
-  constructor(cli: Cli, target: Target) {
+  constructor(cli: Cli, target: TargetProject) {
     this.#cli = cli;
     this.#target = target;
   }
@@ -57,6 +57,6 @@ export class RecordStore {
 }
 
 /** Throws if an import is in progress, because a service must not start on a partially copied volume. */
-export async function checkNoImportInProgress(cli: Cli, target: Target): Promise<void> {
+export async function checkNoImportInProgress(cli: Cli, target: TargetProject): Promise<void> {
   await rejectDuringImport((await cli.session()).api, target);
 }

@@ -5,34 +5,73 @@
 import { z } from "zod";
 import type { Project } from "../../../additions/compose/project.ts";
 import type { ServiceSpec } from "../../../additions/compose/service_spec.ts";
-import { byteCount, seconds } from "../../../additions/compose/units.ts";
+import { byteCount, durationSeconds } from "../../../additions/compose/units.ts";
 import { canonicalJson } from "../../../lib/json/fields.ts";
 import { dockerName } from "../canonical_form.ts";
 
-const [text, number, flag] = [z.string().nullish(), z.number().nullish(), z.boolean().nullish()];
-const texts = z.array(z.string()).nullish();
-const map = z.record(z.string(), z.string()).nullish();
+const [optionalString, optionalNumber, optionalBoolean] = [
+  z.string().nullish(),
+  z.number().nullish(),
+  z.boolean().nullish(),
+];
+const optionalStrings = z.array(z.string()).nullish();
+const optionalMap = z.record(z.string(), z.string()).nullish();
 
-/** The `Config` fields that images and containers have in common. */
-export const Config = z.object({
-  ...{ Env: texts, Labels: map, Cmd: texts, Entrypoint: texts, User: text, WorkingDir: text, Hostname: text },
-  ...{ StopSignal: text, StopTimeout: number, Healthcheck: z.object({ Test: texts }).nullish() },
+/** The `DockerConfig` fields that images and containers have in common. */
+export const DockerConfig = z.object({
+  ...{
+    Env: optionalStrings,
+    Labels: optionalMap,
+    Cmd: optionalStrings,
+    Entrypoint: optionalStrings,
+    User: optionalString,
+    WorkingDir: optionalString,
+    Hostname: optionalString,
+  },
+  ...{
+    StopSignal: optionalString,
+    StopTimeout: optionalNumber,
+    Healthcheck: z.object({ Test: optionalStrings }).nullish(),
+  },
 });
-export type Config = z.infer<typeof Config>;
+export type DockerConfig = z.infer<typeof DockerConfig>;
 
 export const HostConfig = z.object({
-  ...{ NetworkMode: text, PidMode: text, IpcMode: text, Privileged: flag, ReadonlyRootfs: flag, Init: flag },
-  ...{ CapAdd: texts, CapDrop: texts, GroupAdd: texts, SecurityOpt: texts, Sysctls: map, Tmpfs: map },
-  ...{ Dns: texts, DnsSearch: texts, ExtraHosts: texts, Memory: number, NanoCpus: number, PidsLimit: number },
-  ShmSize: number,
+  ...{
+    NetworkMode: optionalString,
+    PidMode: optionalString,
+    IpcMode: optionalString,
+    Privileged: optionalBoolean,
+    ReadonlyRootfs: optionalBoolean,
+    Init: optionalBoolean,
+  },
+  ...{
+    CapAdd: optionalStrings,
+    CapDrop: optionalStrings,
+    GroupAdd: optionalStrings,
+    SecurityOpt: optionalStrings,
+    Sysctls: optionalMap,
+    Tmpfs: optionalMap,
+  },
+  ...{
+    Dns: optionalStrings,
+    DnsSearch: optionalStrings,
+    ExtraHosts: optionalStrings,
+    Memory: optionalNumber,
+    NanoCpus: optionalNumber,
+    PidsLimit: optionalNumber,
+  },
+  ShmSize: optionalNumber,
   RestartPolicy: z.object({ Name: z.string(), MaximumRetryCount: z.number() }),
-  PortBindings: z.record(z.string(), z.array(z.object({ HostIp: text, HostPort: text })).nullish()).nullish(),
+  PortBindings: z
+    .record(z.string(), z.array(z.object({ HostIp: optionalString, HostPort: optionalString })).nullish())
+    .nullish(),
   Devices: z.array(z.object({ PathOnHost: z.string() })).nullish(),
   Ulimits: z.array(z.object({ Name: z.string(), Soft: z.number(), Hard: z.number() })).nullish(),
 });
 
 export interface ContainerSettings {
-  readonly config: Config;
+  readonly config: DockerConfig;
   readonly hostConfig: z.infer<typeof HostConfig>;
   readonly mounts: readonly {
     readonly Source: string;
@@ -84,7 +123,7 @@ export function differencesOf(
   project: Project,
   spec: ServiceSpec,
   running: ContainerSettings,
-  image: Config,
+  image: DockerConfig,
 ): Difference[] {
   const { config, hostConfig: host } = running;
   const limits = spec.deploy?.resources?.limits;
@@ -190,7 +229,7 @@ export function differencesOf(
     stop_signal: [config.StopSignal ?? "", spec.stop_signal || (image.StopSignal ?? "")],
     stop_grace_period: spec.stop_grace_period !== undefined && [
       Math.max(1, config.StopTimeout ?? 10),
-      Math.max(1, seconds(spec.stop_grace_period, "stop_grace_period") ?? 0),
+      Math.max(1, durationSeconds(spec.stop_grace_period, "stop_grace_period") ?? 0),
     ],
   };
   const show = (value: unknown) => [value].flat().join(", ") || "none";

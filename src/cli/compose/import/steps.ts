@@ -5,16 +5,16 @@
 import { describeError } from "../../../env/log.ts";
 import { isConflict } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
-import { findServices, listOneOffs } from "../containers.ts";
+import { findServices, listOneOffContainers } from "../containers.ts";
 import { applyDeployment, type ComposeDeployment, composeContext, ensureNamespace } from "../deployment.ts";
 import { reportStep } from "../lifecycle.ts";
 import { LogPrinter } from "../log_lines.ts";
 import { awaitWorkloads, startTimeoutMs } from "../readiness.ts";
-import { remove, removeOneOffs } from "../take_down.ts";
-import type { Target } from "../target.ts";
-import { dockerContainers, projectContainers, run, startContainer } from "./docker_project.ts";
+import { performRemoval, removeOneOffContainers } from "../take_down.ts";
+import type { TargetProject } from "../target.ts";
+import { dockerContainers, projectContainers, runProgram, startContainer } from "./docker_project.ts";
 import type { ImportPlan, PlanOptions } from "./plan.ts";
-import type { ImportRecord, RecordStore } from "./record.ts";
+import type { ImportRecord, ImportRecordStore } from "./record.ts";
 import { createVolumes, discardVolumes, fillVolume } from "./volume_copy.ts";
 
 export interface ImportOptions extends PlanOptions {
@@ -28,7 +28,12 @@ export interface ImportOptions extends PlanOptions {
 const stableMs = 5000;
 
 /** Performs the import. If a step fails, the original project is started again. */
-export async function performImport(originalCli: Cli, store: RecordStore, plan: ImportPlan, options: ImportOptions) {
+export async function performImport(
+  originalCli: Cli,
+  store: ImportRecordStore,
+  plan: ImportPlan,
+  options: ImportOptions,
+) {
   // Ignore output errors, so that the services are started again even if the terminal has been closed.
   const cli: Cli = { ...originalCli, warn: (line) => originalCli.warn(line).catch(() => undefined) };
   const { deployment, containers } = plan;
@@ -41,21 +46,23 @@ export async function performImport(originalCli: Cli, store: RecordStore, plan: 
       ...{ id, name, isRunning, startedAt },
       // If an earlier import set the restart policy to "no", keep the original policy from that import's record.
       restart:
-        (restart === "no" && options.earlier?.containers.find((candidate) => candidate.id === id)?.restart) || restart,
+        (restart === "no" && options.previousRecord?.containers.find((candidate) => candidate.id === id)?.restart) ||
+        restart,
     })),
     claims: plan.claims.map(({ metadata }) => metadata?.name ?? ""),
     copies: plan.copies.length,
     // The workloads that must become healthy for the import to succeed.
-    expected: [...plan.expected],
+    expected: [...plan.healthyWorkloads],
   };
   await ensureNamespace(cli, deployment);
   await store.write(record);
   try {
-    for (const { image, imageId } of plan.tags) await run(cli, `tag ${image}`, "docker", "tag", "--", imageId, image);
+    for (const { image, imageId } of plan.tags)
+      await runProgram(cli, `tag ${image}`, "docker", "tag", "--", imageId, image);
     const volumes = await createVolumes(cli, plan, options.host);
     for (const { id, name } of containers.toReversed()) {
       signal.throwIfAborted();
-      await run(
+      await runProgram(
         cli,
         `stop ${name}`,
         "docker",
@@ -76,7 +83,8 @@ export async function performImport(originalCli: Cli, store: RecordStore, plan: 
     }
     // Disable restarts only after the copy. If the power fails before this point, Docker can still restart the
     // containers.
-    for (const { id, name } of containers) await run(cli, `update ${name}`, "docker", "update", "--restart=no", id);
+    for (const { id, name } of containers)
+      await runProgram(cli, `update ${name}`, "docker", "update", "--restart=no", id);
     const startedAt = (id: string) => stoppedContainers.find((candidate) => candidate.id === id)?.startedAt ?? "";
     const recordAfterCopy = {
       ...record,
@@ -95,7 +103,7 @@ export async function performImport(originalCli: Cli, store: RecordStore, plan: 
         );
   } catch (error) {
     await cli.warn(`error: ${signal.aborted ? "the import was interrupted" : describeError(error)}`);
-    if (record.phase === "starting") await printLastLines(cli, target);
+    if (record.phase === "starting") await printLastLogLines(cli, target);
     await revertImport(cli, store, target, record).catch((cause: unknown) => {
       throw new Error(
         `cannot undo the import: ${describeError(cause)}. To try again, run: wherry compose import --cancel ${target.name}`,
@@ -109,7 +117,7 @@ export async function performImport(originalCli: Cli, store: RecordStore, plan: 
 }
 
 /** Prints the last log lines, because the pods and their logs are about to be removed. */
-async function printLastLines(cli: Cli, target: Target): Promise<void> {
+async function printLastLogLines(cli: Cli, target: TargetProject): Promise<void> {
   const options = { hasPrefix: true, hasColor: false, hasTimestamps: false, tail: 10 };
   await findServices(cli, target, [])
     .then((services) => new LogPrinter({ ...cli, print: cli.warn }, target, services, options).printAll())
@@ -117,7 +125,11 @@ async function printLastLines(cli: Cli, target: Target): Promise<void> {
 }
 
 /** Returns the names of the original containers that have run since their volumes were copied. */
-export async function containersStartedSinceCopy(cli: Cli, target: Target, record: ImportRecord): Promise<string[]> {
+export async function containersStartedSinceCopy(
+  cli: Cli,
+  target: TargetProject,
+  record: ImportRecord,
+): Promise<string[]> {
   const isUnchanged = (id: string, startedAt: string) =>
     record.containers.some((candidate) => candidate.id === id && candidate.startedAt === startedAt);
   const startedContainers = (await projectContainers(cli, target.name)).filter(
@@ -136,7 +148,7 @@ export async function startServices(
   if (!(await applyDeployment(cli, deployment, { signal, allow, isQuiet: true })).isOk)
     throw new Error("a service did not start");
   await awaitWorkloads(cli, deployment.target, expected, {
-    level: "healthy",
+    state: "healthy",
     stableMs,
     toleratesUnhealthy: true,
     timeoutMs: waitMs,
@@ -145,7 +157,12 @@ export async function startServices(
 }
 
 /** Removes what the import created, and puts the original containers back as they were. */
-export async function revertImport(cli: Cli, store: RecordStore, target: Target, record: ImportRecord): Promise<void> {
+export async function revertImport(
+  cli: Cli,
+  store: ImportRecordStore,
+  target: TargetProject,
+  record: ImportRecord,
+): Promise<void> {
   // In the "copying" phase, Wherry has no pods to remove. A failed write is then ignored unless it is a conflict, so
   // that the Docker containers are restarted even if the cluster is down.
   const hasPods = record.phase !== "copying";
@@ -154,8 +171,8 @@ export async function revertImport(cli: Cli, store: RecordStore, target: Target,
   });
   // Also remove the pods of `compose run`: they may write to the bind mounts, and they block the removal of the copied
   // volumes.
-  if (hasPods) await removeOneOffs(cli, await listOneOffs(cli, target));
-  if (hasPods) await remove(await composeContext(cli), { namespace: target.namespace, project: target.name });
+  if (hasPods) await removeOneOffContainers(cli, await listOneOffContainers(cli, target));
+  if (hasPods) await performRemoval(await composeContext(cli), { namespace: target.namespace, project: target.name });
   const existingContainers = await projectContainers(cli, target.name);
   const failures: unknown[] = [];
   for (const container of record.containers.filter(({ id }) =>
@@ -163,7 +180,7 @@ export async function revertImport(cli: Cli, store: RecordStore, target: Target,
   ))
     try {
       const { id, name, restart, isRunning } = container;
-      await run(cli, `update ${name}`, "docker", "update", `--restart=${restart}`, id);
+      await runProgram(cli, `update ${name}`, "docker", "update", `--restart=${restart}`, id);
       if (!isRunning) continue;
       await startContainer(cli, container);
       await reportStep(cli, "Container", name, "Started");

@@ -21,23 +21,27 @@ import { deleteObject } from "../../objects/delete.ts";
 import { volumeCluster } from "../../volumes/volume_cluster.ts";
 import { composeContext } from "../deployment.ts";
 import { reportStep } from "../lifecycle.ts";
-import { remove } from "../take_down.ts";
-import { listObjects, projectSelector, type Target } from "../target.ts";
-import type { Host, SizedCopy } from "./checks.ts";
-import { dockerVolumes, run } from "./docker_project.ts";
+import { performRemoval } from "../take_down.ts";
+import { listObjects, projectSelector, type TargetProject } from "../target.ts";
+import type { LocalNodeInfo, SizedVolumeCopy } from "./checks.ts";
+import { dockerVolumes, runProgram } from "./docker_project.ts";
 import type { ImportPlan } from "./plan.ts";
 
 const bindTimeoutMs = 60_000;
 
 export interface EmptyVolume {
-  readonly copy: SizedCopy;
+  readonly copy: SizedVolumeCopy;
   readonly directory: string;
   /** The name of the new Docker volume. Set only for a path that the image declares as a VOLUME. */
   readonly dockerVolume?: string;
 }
 
 /** Creates the empty volumes. This runs before the containers are stopped, to shorten the downtime. */
-export async function createVolumes(cli: Cli, plan: ImportPlan, { nodeName, dataDir }: Host): Promise<EmptyVolume[]> {
+export async function createVolumes(
+  cli: Cli,
+  plan: ImportPlan,
+  { nodeName, dataDir }: LocalNodeInfo,
+): Promise<EmptyVolume[]> {
   const { api } = await cli.session();
   const { clock, random, disk } = cli.env;
   const { namespace, name } = plan.deployment.target;
@@ -80,7 +84,7 @@ export async function createVolumes(cli: Cli, plan: ImportPlan, { nodeName, data
     const [id, project] = [nameSuffix(random, 12), objectName(name)];
     const dockerVolume = `wherry_${namespace}_${project}_${to.workload}_${id}`;
     const clusterUid = new TextDecoder().decode(await disk.readFile(`${dataDir}/cluster-uid`)).trim();
-    await run(
+    await runProgram(
       cli,
       `create a volume for ${to.workload}`,
       "docker",
@@ -104,19 +108,23 @@ export async function createVolumes(cli: Cli, plan: ImportPlan, { nodeName, data
  * does not follow symbolic links.
  */
 export async function fillVolume(cli: Cli, { copy, directory }: EmptyVolume): Promise<void> {
-  if ((await run(cli, `list ${directory}`, "ls", "-A", "--", directory)) !== "")
+  if ((await runProgram(cli, `list ${directory}`, "ls", "-A", "--", directory)) !== "")
     throw new Error(`the new volume ${directory} is not empty, so it is not overwritten`);
   // With --archive alone, cp does not report an extended attribute that it fails to copy.
   const options = ["--archive", "--preserve=xattr", "--reflink=auto", "--no-target-directory"];
-  await run(cli, `copy the volume ${copy.volume}`, "cp", ...options, "--", copy.directory, directory);
-  await run(cli, `write the copy of ${copy.volume} to disk`, "sync", "--file-system", "--", directory);
+  await runProgram(cli, `copy the volume ${copy.volume}`, "cp", ...options, "--", copy.directory, directory);
+  await runProgram(cli, `write the copy of ${copy.volume} to disk`, "sync", "--file-system", "--", directory);
 }
 
 /**
  * Lists the existing PVCs that the import created: those in `claimNames`, and every PVC with the project's label. All
  * labelled PVCs come from the import, because the project did not exist in Wherry before.
  */
-export async function importedClaims(cli: Cli, target: Target, claimNames: readonly string[]): Promise<string[]> {
+export async function importedClaims(
+  cli: Cli,
+  target: TargetProject,
+  claimNames: readonly string[],
+): Promise<string[]> {
   const labelledClaims = await listObjects(cli, target, [persistentVolumeClaimKind]);
   const allClaims = await readList((await cli.session()).api, persistentVolumeClaimKind, target.namespace);
   return allClaims
@@ -125,11 +133,11 @@ export async function importedClaims(cli: Cli, target: Target, claimNames: reado
 }
 
 /** Moves the import's volumes to the trash. */
-export async function discardVolumes(cli: Cli, target: Target, claimNames: readonly string[]): Promise<void> {
+export async function discardVolumes(cli: Cli, target: TargetProject, claimNames: readonly string[]): Promise<void> {
   const { namespace } = target;
   const { api } = await cli.session();
   const context = await composeContext(cli);
-  await remove(context, { namespace, project: target.name, volumes: true });
+  await performRemoval(context, { namespace, project: target.name, volumes: true });
   // `performRemoval` skips external volumes. Delete them here, because they are only copies that this import created.
   for (const name of await importedClaims(cli, target, claimNames)) {
     await removeAndWait(context, { kind: persistentVolumeClaimKind, namespace, name });

@@ -8,7 +8,7 @@ import type { PortSpec, VolumeSpec } from "../../../additions/compose/service_sp
 import type { Manifest } from "../../../additions/deploy/manifest.ts";
 import { planDeploy } from "../../../additions/deploy/plan/deploy.ts";
 import { type Hazard, hazardText } from "../../../additions/deploy/plan/hazard.ts";
-import { keepData } from "../../../additions/deploy/plan/keep_data.ts";
+import { reuseExistingVolumes } from "../../../additions/deploy/plan/keep_data.ts";
 import { dependenciesOf, selects, uses } from "../../../additions/deploy/plan/usage.ts";
 import { isolates } from "../../../additions/deploy/record/exposure.ts";
 import { observe } from "../../../additions/deploy/record/observe.ts";
@@ -20,16 +20,16 @@ import { listContainers } from "../containers.ts";
 import {
   applyDeployment,
   type ComposeDeployment,
+  checkDataNotInUseOnHost,
   checkDeployment,
-  checkHost,
   manifestFilter,
   planDeployment,
 } from "../deployment.ts";
 import { localNodeName } from "../files.ts";
 import { allowHint, unconfirmedHazards } from "../hazards.ts";
-import { reachableHosts } from "../node_images.ts";
-import { awaitWorkloads, conditionLevels } from "../readiness.ts";
-import type { DefinedTarget } from "../target.ts";
+import { reachableDockerHosts } from "../node_images.ts";
+import { awaitWorkloads, stateForCondition } from "../readiness.ts";
+import type { TargetWithFiles } from "../target.ts";
 import { type ImageFlags, planImages, prepareImages } from "../up_images.ts";
 import type { ExtraMount } from "./pod.ts";
 
@@ -37,7 +37,7 @@ export interface RunRequest extends ImageFlags {
   readonly service: string;
   readonly startsDependencies: boolean;
   /** True if the container runs the service's normal command, and is therefore a second instance of the service. */
-  readonly isCopy: boolean;
+  readonly runsDefaultCommand: boolean;
   readonly volumes: readonly VolumeSpec[];
   readonly ports: readonly PortSpec[];
   readonly prunes: boolean | undefined;
@@ -46,7 +46,7 @@ export interface RunRequest extends ImageFlags {
 
 const dependencyTimeoutMs = 3_600_000;
 
-export async function prepareRun(cli: Cli, target: DefinedTarget, project: Project, request: RunRequest) {
+export async function prepareRun(cli: Cli, target: TargetWithFiles, project: Project, request: RunRequest) {
   const { service, allow } = request;
   const spec = serviceSpec(project, service);
   if (spec.network_mode?.startsWith("service:"))
@@ -55,26 +55,26 @@ export async function prepareRun(cli: Cli, target: DefinedTarget, project: Proje
     );
   const services = request.startsDependencies ? withDependencies(project, [service]) : [service];
   const planned = await planDeployment(cli, target, project, services);
-  await checkHost(cli, planned);
+  await checkDataNotInUseOnHost(cli, planned);
   const options = { prunes: request.prunes, allow };
-  let run = await planRun(cli, planned, request);
-  const imagePlan = await planImages(cli, await reachableHosts(cli), planned, request);
+  let runPlan = await planRun(cli, planned, request);
+  const imagePlan = await planImages(cli, await reachableDockerHosts(cli), planned, request);
   if (imagePlan.pulls.length + imagePlan.builds.length > 0) {
-    await checkDeployment(cli, run.deployment, options);
-    run = await planRun(cli, await prepareImages(cli, planned, imagePlan, request), request);
+    await checkDeployment(cli, runPlan.deployment, options);
+    runPlan = await planRun(cli, await prepareImages(cli, planned, imagePlan, request), request);
   }
-  const { deployment, dependencies, ...pod } = run;
-  if (pod.ports.length < request.ports.length)
+  const { deployment, dependencies, ...podInputs } = runPlan;
+  if (podInputs.ports.length < request.ports.length)
     await cli.warn(
       `note: no ports are published, as in Docker, because ${service} has no network that is not internal`,
     );
   const { isOk } = await applyDeployment(cli, deployment, { ...options, isQuiet: true });
   if (!isOk) throw new ExitError(1);
   for (const [dependency, condition] of Object.entries(dependencies)) {
-    const level = conditionLevels[condition] ?? "started";
-    await awaitWorkloads(cli, target, [dependency], { level, timeoutMs: dependencyTimeoutMs });
+    const state = stateForCondition[condition] ?? "started";
+    await awaitWorkloads(cli, target, [dependency], { state, timeoutMs: dependencyTimeoutMs });
   }
-  return pod;
+  return podInputs;
 }
 
 /**
@@ -94,13 +94,13 @@ async function planRun(cli: Cli, fullDeployment: ComposeDeployment, request: Run
   const serviceWorkload = fullDeployment.workloads.find((item) => item.name === name);
   const workload = plannedManifests.find((item) => item.name === name && item.kind === serviceWorkload?.kind);
   const hazards = plan.hazards.filter(
-    ({ kind, id }) => kind !== "restriction" && (request.isCopy || id !== `writer:${name}:run`),
+    ({ kind, id }) => kind !== "restriction" && (request.runsDefaultCommand || id !== `writer:${name}:run`),
   );
   const mounts = fullDeployment.composed.services.find((item) => item.name === name)?.mounts ?? [];
   const writableMount = mounts.find(({ isWritable, identity }) => isWritable && identity?.type !== "anonymous");
   const isRunning = async () =>
     (await listContainers(cli, target)).some((item) => item.name === name && item.state === "running");
-  if (request.isCopy && writableMount !== undefined && (await isRunning()))
+  if (request.runsDefaultCommand && writableMount !== undefined && (await isRunning()))
     hazards.push(secondWriterHazard(service, writableMount.path));
   const remainingHazards = unconfirmedHazards(hazards, allow);
   if (remainingHazards.length + plan.problems.length > 0 || serviceWorkload === undefined || workload === undefined)
@@ -122,7 +122,7 @@ async function planRun(cli: Cli, fullDeployment: ComposeDeployment, request: Run
   // Collect the project's mounts from both the Compose file and the record of the last deployment. Neither is complete:
   // the parsed file lacks disabled services, and the record lacks services that were never deployed.
   const knownMounts = [
-    ...keepData(observed, fullDeployment.bundle).bundle.services,
+    ...reuseExistingVolumes(observed, fullDeployment.bundle).bundle.services,
     ...(plan.record?.services ?? []),
   ].flatMap((item): readonly RecordedMount[] => item.mounts);
   const requestedMounts = request.volumes.map((volume) => extraMount(project, knownMounts, node, volume));

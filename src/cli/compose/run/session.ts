@@ -15,7 +15,7 @@ import { channelProtocols, type StreamOptions, streamContainer, streamQuery } fr
 import { type Container, containerOf } from "../containers.ts";
 import { ignoreNotFound } from "../lifecycle.ts";
 
-export interface OneOff extends Target {
+export interface OneOffPod extends Target {
   readonly container: string;
 }
 
@@ -49,18 +49,18 @@ export async function createOneOff(cli: Cli, namespace: string, pod: AnyObject, 
   });
 }
 
-export async function removeOneOff(cli: Cli, oneOff: OneOff): Promise<void> {
+export async function removeOneOff(cli: Cli, oneOff: OneOffPod): Promise<void> {
   await removeAndWait(await deployContext(cli), oneOff).catch(ignoreNotFound);
 }
 
-async function readContainer(cli: Cli, { namespace, name, container }: OneOff): Promise<Container> {
+async function readContainer(cli: Cli, { namespace, name, container }: OneOffPod): Promise<Container> {
   return containerOf(await readObject((await cli.session()).api, podKind, namespace, name), container, 0);
 }
 
 /** Polls until `step` returns a result. Throws if the container cannot start. */
-async function untilStarted<T>(
+async function pollDuringStartup<T>(
   cli: Cli,
-  oneOff: OneOff,
+  oneOff: OneOffPod,
   signal: AbortSignal,
   step: (container: Container) => Promise<T | undefined>,
 ): Promise<T> {
@@ -90,15 +90,15 @@ async function untilStarted<T>(
   }
 }
 
-export const awaitStarted = (cli: Cli, oneOff: OneOff, signal: AbortSignal) =>
-  untilStarted(cli, oneOff, signal, async (container) => (container.state === "created" ? undefined : container));
+export const awaitStarted = (cli: Cli, oneOff: OneOffPod, signal: AbortSignal) =>
+  pollDuringStartup(cli, oneOff, signal, async (container) => (container.state === "created" ? undefined : container));
 
 /**
  * Attaches to the container, or returns undefined if attaching is not possible yet. The node reports that error in the
  * stream's first message, so this function briefly waits for the message. Stdin is forwarded only afterwards, because
  * input sent on a failed connection is lost.
  */
-async function tryAttach(cli: Cli, { namespace, name, container }: OneOff, options: StreamOptions) {
+async function tryAttach(cli: Cli, { namespace, name, container }: OneOffPod, options: StreamOptions) {
   const { api } = await cli.session();
   const path = resourcePath(podKind, namespace, name, "attach");
   const connection = await api
@@ -130,9 +130,9 @@ async function tryAttach(cli: Cli, { namespace, name, container }: OneOff, optio
  * Runs the container attached to the terminal, and returns its exit code. The node starts the container only after this
  * client has attached.
  */
-export async function runAttached(cli: Cli, oneOff: OneOff, options: StreamOptions, signal: AbortSignal) {
+export async function runAttached(cli: Cli, oneOff: OneOffPod, options: StreamOptions, signal: AbortSignal) {
   const { terminal, clock } = cli.env;
-  const { connection, state } = await untilStarted(cli, oneOff, signal, async ({ state, pod }) => {
+  const { connection, state } = await pollDuringStartup(cli, oneOff, signal, async ({ state, pod }) => {
     const connection = state === "exited" || !pod.spec.nodeName ? undefined : await tryAttach(cli, oneOff, options);
     return connection === undefined && state !== "exited" ? undefined : { connection, state };
   });
@@ -167,7 +167,7 @@ export async function runAttached(cli: Cli, oneOff: OneOff, options: StreamOptio
   }
 }
 
-async function printLog(cli: Cli, { namespace, name, container }: OneOff): Promise<void> {
+async function printLog(cli: Cli, { namespace, name, container }: OneOffPod): Promise<void> {
   const { api } = await cli.session();
   const path = resourcePath(podKind, namespace, name, "log");
   for await (const chunk of await api.stream({ method: "GET", path, query: query({ container }), accept: "*/*" }))

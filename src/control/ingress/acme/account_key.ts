@@ -22,21 +22,24 @@ export class AccountKey {
 
   /** Binds this key to an account that the user already has at the CA (RFC 8555, 7.3.4). */
   externalAccountBinding(url: string, keyId: string, hmacKey: string): object {
-    const head = base64url(JSON.stringify({ alg: "HS256", kid: keyId, url }));
+    const protectedHeader = base64url(JSON.stringify({ alg: "HS256", kid: keyId, url }));
     const payload = base64url(JSON.stringify(this.#jwk));
-    const signature = createHmac("sha256", Buffer.from(hmacKey, "base64url")).update(`${head}.${payload}`);
-    return { protected: head, payload, signature: signature.digest("base64url") };
+    const signature = createHmac("sha256", Buffer.from(hmacKey, "base64url")).update(`${protectedHeader}.${payload}`);
+    return { protected: protectedHeader, payload, signature: signature.digest("base64url") };
   }
 
   /**
    * Signs a request body. If `payload` is undefined, the request is a POST-as-GET. If `accountUrl` is undefined, the
    * request identifies the signer by its public key (JWK).
    */
-  signRequest(url: string, nonce: string, account: string | undefined, payload: object | undefined): string {
-    const identity = account === undefined ? { jwk: this.#jwk } : { kid: account };
-    const head = base64url(JSON.stringify({ alg: "ES256", ...identity, nonce, url }));
+  signRequest(url: string, nonce: string, accountUrl: string | undefined, payload: object | undefined): string {
+    const identity = accountUrl === undefined ? { jwk: this.#jwk } : { kid: accountUrl };
+    const protectedHeader = base64url(JSON.stringify({ alg: "ES256", ...identity, nonce, url }));
     const body = payload === undefined ? "" : base64url(JSON.stringify(payload));
-    const signature = sign("sha256", Buffer.from(`${head}.${body}`), { key: this.#key, dsaEncoding: "ieee-p1363" });
-    return JSON.stringify({ protected: head, payload: body, signature: base64url(signature) });
+    const signature = sign("sha256", Buffer.from(`${protectedHeader}.${body}`), {
+      key: this.#key,
+      dsaEncoding: "ieee-p1363",
+    });
+    return JSON.stringify({ protected: protectedHeader, payload: body, signature: base64url(signature) });
   }
 }

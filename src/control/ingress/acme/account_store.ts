@@ -59,7 +59,7 @@ export function nextBackoff(
 /**
  * Whether the back-off still applies. It ends when its delay has passed, or if `retryTokens` contains an unused token.
  */
-export function isWaiting(backoff: Backoff, retryTokens: readonly string[], nowMs: number): boolean {
+export function isBackoffActive(backoff: Backoff, retryTokens: readonly string[], nowMs: number): boolean {
   return backoff.notBeforeMs > nowMs && retryTokens.every((token) => backoff.retryTokens.includes(token));
 }
 
@@ -77,7 +77,7 @@ export class AccountStore {
 
   /** Returns the account's private key, creating it on first use. */
   keyPem(pki: Pick<Pki, "createPeerIdentity">): Promise<string> {
-    return this.#serialized(async () => {
+    return this.#runExclusively(async () => {
       const stored = secretText(await readSecret(this.#client, accountSecret), "key");
       if (stored !== undefined) return stored;
       const { privateKeyPem: key } = await pki.createPeerIdentity("ACME account");
@@ -100,8 +100,8 @@ export class AccountStore {
    * Merges the entries returned by `change` into the stored back-offs. A value of undefined removes the entry. Also
    * drops entries that expired more than two days ago.
    */
-  update(change: (before: Backoffs) => Readonly<Record<string, Backoff | undefined>>): Promise<void> {
-    return this.#serialized(async () => {
+  updateBackoffs(change: (before: Backoffs) => Readonly<Record<string, Backoff | undefined>>): Promise<void> {
+    return this.#runExclusively(async () => {
       const before = await this.backoffs();
       const entries = Object.entries({ ...before, ...change(before) }).filter(
         ([, backoff]) => backoff !== undefined && backoff.notBeforeMs > this.#clock.now() - 2 * dayMs,
@@ -111,7 +111,7 @@ export class AccountStore {
     });
   }
 
-  #serialized<T>(write: () => Promise<T>): Promise<T> {
+  #runExclusively<T>(write: () => Promise<T>): Promise<T> {
     const result = this.#lastWrite.then(write);
     this.#lastWrite = result.catch(() => undefined);
     return result;

@@ -24,11 +24,11 @@ import {
   uncoveredHosts,
 } from "../certificate_plan.ts";
 import { recordAcmeDirectory, storeCertificate } from "../certificate_secrets.ts";
-import { AccountStore, type Backoff, type Failure, isWaiting, nextBackoff } from "./account_store.ts";
+import { AccountStore, type Backoff, type Failure, isBackoffActive, nextBackoff } from "./account_store.ts";
 import { AcmeError } from "./acme_messages.ts";
 import { orderCertificate } from "./acme_order.ts";
 import { type AcmeServer, AcmeSession } from "./acme_session.ts";
-import { type ChallengeNode, type ChallengeOptions, ipv6Problems, whileServing } from "./http_challenges.ts";
+import { type ChallengeNode, type ChallengeOptions, ipv6Problems, whileServingChallenges } from "./http_challenges.ts";
 import { certificateId, RenewalAdvisor } from "./renewal_info.ts";
 
 export interface AcmeOptions extends AcmeServer {
@@ -95,10 +95,10 @@ export class AcmeIssuer {
   async sync(spec: CertificateSpec, secret: Observed<Secret> | undefined, state: WritableState): Promise<number> {
     const { clock } = this.#context;
     const { renewAtMs, nextCheckMs } = await this.#renewalSchedule(secret, state);
-    const isDue = renewAtMs <= clock.now();
-    if (!isDue && uncoveredHosts(state.current, spec.hosts).length === 0)
+    const isRenewalDue = renewAtMs <= clock.now();
+    if (!isRenewalDue && uncoveredHosts(state.current, spec.hosts).length === 0)
       return Math.min(renewAtMs, nextCheckMs) - clock.now();
-    if (this.#challenges.nodes().length === 0) return this.#waitForNodes(spec);
+    if (this.#challenges.nodes().length === 0) return this.#handleNoIngressNodes(spec);
     this.#withoutNodesSinceMs = undefined;
     if (spec.hosts.some((host) => this.#hostsInFlight.has(host))) return 1000;
     for (const host of spec.hosts) this.#hostsInFlight.add(host);
@@ -107,8 +107,13 @@ export class AcmeIssuer {
       // A `renewAtMs` of 0 means that the current certificate must be replaced now, for example because it is from
       // another CA. In that case, do not pass the certificate to `#attemptOrder`, which might keep it while any of its
       // hosts has a problem.
-      const waitMs = await this.#attempt(spec, renewAtMs === 0 ? undefined : state.current, isDue, isSameCa);
-      return isDue ? waitMs : Math.min(waitMs, renewAtMs - clock.now());
+      const waitMs = await this.#attemptOrder(
+        spec,
+        renewAtMs === 0 ? undefined : state.current,
+        isRenewalDue,
+        isSameCa,
+      );
+      return isRenewalDue ? waitMs : Math.min(waitMs, renewAtMs - clock.now());
     } finally {
       for (const host of spec.hosts) this.#hostsInFlight.delete(host);
     }
@@ -136,7 +141,7 @@ export class AcmeIssuer {
   }
 
   /** Reports a warning once the grace period has passed. Returns the time until the next reconcile. */
-  #waitForNodes(spec: CertificateSpec): number {
+  #handleNoIngressNodes(spec: CertificateSpec): number {
     const nowMs = this.#context.clock.monotonicMs();
     this.#withoutNodesSinceMs ??= nowMs;
     const graceLeftMs = this.#withoutNodesSinceMs + nodeGraceMs - nowMs;
@@ -151,10 +156,10 @@ export class AcmeIssuer {
    * Orders a certificate for the hosts that pass the DNS check and are not backing off. Returns the time until the next
    * reconcile.
    */
-  async #attempt(
+  async #attemptOrder(
     spec: CertificateSpec,
     current: ServedCertificate | undefined,
-    isDue: boolean,
+    isRenewalDue: boolean,
     isSameCa: boolean,
   ): Promise<number> {
     const { clock } = this.#context;
@@ -163,31 +168,35 @@ export class AcmeIssuer {
     let waitMs = problems.length > 0 ? dnsRecheckMs : eventRepeatMs;
     const isBackingOff = (key: string): boolean => {
       const backoff = backoffs[key];
-      if (backoff === undefined || !isWaiting(backoff, retryTokens(spec), clock.now())) return false;
+      if (backoff === undefined || !isBackoffActive(backoff, retryTokens(spec), clock.now())) return false;
       this.#reportBackoff(spec, backoff);
       waitMs = Math.min(waitMs, backoff.notBeforeMs - clock.now());
       return true;
     };
     for (const host of records.keys())
       if (isBackingOff(this.#hostKey(host))) problems.push({ host, isUnreachable: false });
-    const hosts = hostsToOrder(spec.hosts, problems, current, isDue, clock.now());
+    const hosts = hostsToOrder(spec.hosts, problems, current, isRenewalDue, clock.now());
     // A partial renewal leaves out the hosts that still have a problem. It happens only when the certificate nears
     // expiry.
     const untilPartialRenewalMs = current === undefined ? 0 : partialRenewalTimeMs(current) - clock.now();
     if (hosts.length === 0) return untilPartialRenewalMs > 0 ? Math.min(waitMs, untilPartialRenewalMs) : waitMs;
     if (isBackingOff(this.#orderKey(hosts))) return waitMs;
 
-    const replaces = isSameCa && current !== undefined ? certificateId(current.certificate) : undefined;
-    const failures = await this.#issue(spec, new Map([...records].filter(([host]) => hosts.includes(host))), replaces);
+    const replacedCertificateId = isSameCa && current !== undefined ? certificateId(current.certificate) : undefined;
+    const failures = await this.#issue(
+      spec,
+      new Map([...records].filter(([host]) => hosts.includes(host))),
+      replacedCertificateId,
+    );
     // After a failure, extend the back-offs that are affected. After a success, clear those of the order and its hosts.
-    const keys =
+    const backoffKeys =
       failures.size > 0 ? [...failures.keys()] : [this.#orderKey(hosts), ...hosts.map((host) => this.#hostKey(host))];
-    await this.#store.update((before) => {
+    await this.#store.updateBackoffs((before) => {
       const backoffFor = (key: string) => {
         const failure = failures.get(key);
         return failure && nextBackoff(before[key], failure, retryTokens(spec), clock.now());
       };
-      return Object.fromEntries(keys.map((key) => [key, backoffFor(key)]));
+      return Object.fromEntries(backoffKeys.map((key) => [key, backoffFor(key)]));
     });
     // Reconcile again immediately, to report any back-off and to order a certificate for the hosts that did not fail.
     return 0;
@@ -220,15 +229,17 @@ export class AcmeIssuer {
   async #issue(
     spec: CertificateSpec,
     records: ReadonlyMap<string, readonly string[]>,
-    replaces: string | undefined,
+    replacedCertificateId: string | undefined,
   ): Promise<Failures> {
     const { client, clock } = this.#context;
     const hosts = [...records.keys()].sort();
     try {
       const ipv6Issues = await ipv6Problems(this.#challenges, records);
-      const certainProblems = ipv6Issues.filter(({ isCertain }) => isCertain);
-      if (certainProblems.length > 0)
-        return new Map(certainProblems.map(({ host, message }) => [this.#hostKey(host), { kind: "failed", message }]));
+      const confirmedProblems = ipv6Issues.filter(({ isConfirmed }) => isConfirmed);
+      if (confirmedProblems.length > 0)
+        return new Map(
+          confirmedProblems.map(({ host, message }) => [this.#hostKey(host), { kind: "failed", message }]),
+        );
       for (const { message } of ipv6Issues) this.#events.reportState(spec, "Warning", "CertificateCheckAAAA", message);
       const { requestPem, privateKeyPem } = await this.#options.pki.createRequest(hosts);
       const certificatePem = await orderCertificate({
@@ -237,11 +248,11 @@ export class AcmeIssuer {
         signal: this.#challenges.signal,
         hosts,
         requestPem,
-        replaces,
-        whileServingChallenges: (challenges, use) => whileServing(this.#challenges, challenges, use),
+        replacedCertificateId,
+        whileServingChallenges: (challenges, action) => whileServingChallenges(this.#challenges, challenges, action),
       });
-      const isAlreadyDue = await this.#verify({ certificatePem, privateKeyPem }, hosts);
-      if (replaces !== undefined) this.#advisor.postpone(certificatePem);
+      const isAlreadyDue = await this.#verifyAndCheckIfDue({ certificatePem, privateKeyPem }, hosts);
+      if (replacedCertificateId !== undefined) this.#advisor.ignoreAdviceForFirstHour(certificatePem);
       await storeCertificate(client, spec, { certificatePem, privateKeyPem }, this.#options.directoryUrl);
       this.#events.reportIssued(spec, `for ${hosts.join(", ")}`);
       if (!isAlreadyDue) return new Map();
@@ -257,7 +268,7 @@ export class AcmeIssuer {
    * Checks a newly issued certificate, and returns whether it is already due for renewal. Throws if the certificate
    * does not match the requested key and hosts.
    */
-  async #verify(pair: KeyPair, hosts: readonly string[]): Promise<boolean> {
+  async #verifyAndCheckIfDue(pair: KeyPair, hosts: readonly string[]): Promise<boolean> {
     const { pki } = this.#options;
     const info = (await pki.keyMatchesCertificate(pair)) ? await pki.inspect(pair.certificatePem) : undefined;
     if (info === undefined || !hosts.every((host) => matchesHost(info.dnsNames, host)))

@@ -30,9 +30,9 @@ async function setUp(settings: Partial<SessionOptions> = {}) {
   });
   const order = async (...hosts: string[]) => {
     const { requestPem, privateKeyPem } = await pki.createRequest(hosts);
-    const serve = (challenges: readonly Challenge[], use: () => Promise<void>) => {
+    const serve = (challenges: readonly Challenge[], action: () => Promise<void>) => {
       served = challenges;
-      return use();
+      return action();
     };
     return {
       privateKeyPem,
@@ -52,8 +52,8 @@ async function setUp(settings: Partial<SessionOptions> = {}) {
 test("an order succeeds despite stale nonces and a 503", async () => {
   await using fixture = await setUp();
   const hosts = ["shop.example.com", "www.example.com"];
-  fixture.ca.staleNonces = 4;
-  fixture.ca.busyOrders = 1;
+  fixture.ca.noncesToReject = 4;
+  fixture.ca.ordersToFailWith503 = 1;
   const pair = await fixture.order(...hosts);
   expect(await pki.inspect(pair.certificatePem)).toMatchObject({ dnsNames: hosts });
   expect(await pki.isIssuedBy(pair.certificatePem, fixture.ca.caPem)).toBe(true);
@@ -73,18 +73,18 @@ test("issues a certificate with an empty subject if the hostname is too long for
 
 test("an error includes the problem type, Retry-After and the affected hosts", async () => {
   await using fixture = await setUp();
-  const failure = (...hosts: string[]) =>
+  const orderErrorFor = (...hosts: string[]) =>
     fixture
       .order(...hosts)
       .catch(({ type, retryAfterMs, hostErrors }) => ({ type, retryAfterMs, hosts: [...hostErrors.keys()] }));
-  expect(await failure("bad1.test", "good.test", "bad2.test")).toMatchObject({
+  expect(await orderErrorFor("bad1.test", "good.test", "bad2.test")).toMatchObject({
     type: "unauthorized",
     hosts: ["bad1.test", "bad2.test"],
   });
   fixture.ca.rejectWith = { type: "rejectedIdentifier", detail: 'Cannot issue for "b.test"' };
-  expect(await failure("a.b.test", "b.test")).toMatchObject({ type: "rejectedIdentifier", hosts: ["b.test"] });
+  expect(await orderErrorFor("a.b.test", "b.test")).toMatchObject({ type: "rejectedIdentifier", hosts: ["b.test"] });
   fixture.ca.rejectWith = { type: "rateLimited", detail: 'too many certificates for "b.test"', retryAfter: "3600" };
-  expect(await failure("a.b.test", "b.test")).toMatchObject({
+  expect(await orderErrorFor("a.b.test", "b.test")).toMatchObject({
     type: "rateLimited",
     retryAfterMs: 3_600_000,
     hosts: [],

@@ -13,12 +13,12 @@ export interface OrderOptions {
   readonly hosts: readonly string[];
   readonly requestPem: string;
   /** The ACME Renewal Information (ARI) identifier of the certificate that this order renews. */
-  readonly replaces?: string | undefined;
+  readonly replacedCertificateId?: string | undefined;
   /**
    * Publishes the challenges on the nodes, runs `action` while the nodes serve them, and then removes the
    * challenges.
    */
-  whileServingChallenges(challenges: readonly Challenge[], use: () => Promise<void>): Promise<void>;
+  whileServingChallenges(challenges: readonly Challenge[], action: () => Promise<void>): Promise<void>;
 }
 
 const pollTimeoutMs = 300_000;
@@ -48,12 +48,12 @@ export async function orderCertificate(options: OrderOptions): Promise<string> {
   });
 }
 
-async function createOrder({ session, hosts, replaces }: OrderOptions): Promise<AcmeResponse> {
+async function createOrder({ session, hosts, replacedCertificateId }: OrderOptions): Promise<AcmeResponse> {
   const { newOrder, renewalInfo } = await session.directory();
   const identifiers = hosts.map((value) => ({ type: "dns", value }));
-  if (replaces !== undefined && renewalInfo !== undefined) {
+  if (replacedCertificateId !== undefined && renewalInfo !== undefined) {
     try {
-      return await session.post(newOrder, { identifiers, replaces }, hosts);
+      return await session.post(newOrder, { identifiers, replaces: replacedCertificateId }, hosts);
     } catch (error) {
       // The CA may reject `replaces` because the old certificate is unknown, already replaced or from another account.
       // CAs use different errors for this, so retry without `replaces` after any ACME error that does not ask the

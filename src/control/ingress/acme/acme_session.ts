@@ -194,7 +194,7 @@ export class AcmeSession {
       ...init,
       headers,
       signal,
-      isOutside: true,
+      isExternal: true,
       limits,
       tls: caPem === undefined ? {} : { caPem },
     });

@@ -21,11 +21,11 @@ export interface TestCa extends AsyncDisposable {
   /** If set, new orders are rejected with this problem. */
   rejectWith: { readonly type: string; readonly detail: string; readonly retryAfter?: string } | undefined;
   /** The number of valid nonces to reject as stale. */
-  staleNonces: number;
+  noncesToReject: number;
   /** Orders that include one of these hosts get no response. */
   readonly stalledHosts: Set<string>;
   /** The number of new orders that get a 503. */
-  busyOrders: number;
+  ordersToFailWith503: number;
   /**
    * Returns the response to a renewalInfo request: the start of the suggested renewal window, or an HTTP error status.
    */
@@ -38,35 +38,35 @@ export interface TestCa extends AsyncDisposable {
  */
 export async function startTestCa(
   fetchChallenge: (host: string, token: string) => Promise<string | undefined>,
-  days = 90,
+  validDays = 90,
 ): Promise<TestCa> {
   const pki = realPki(realClock, realRandom);
   const root = await pki.createCa("Test authority", 3650);
   const nonces = new Set<string>();
   const accounts = new Map<string, JsonWebKey>();
   const orders: { hosts: string[]; state: Record<string, string>; certificate?: string }[] = [];
-  let counter = 0;
+  let nonceCounter = 0;
   let baseUrl = "";
 
   const thumbprint = async ({ crv, kty, x, y }: JsonWebKey) => {
     const text = new TextEncoder().encode(JSON.stringify({ crv, kty, x, y }));
     return Buffer.from(await crypto.subtle.digest("SHA-256", text)).toString("base64url");
   };
-  const orderBody = (number: number) => {
-    const order = orders[number];
+  const orderBody = (orderIndex: number) => {
+    const order = orders[orderIndex];
     const states = Object.values(order?.state ?? {});
     const status = order?.certificate ? "valid" : states.every((state) => state === "valid") ? "ready" : "pending";
     return {
       status: states.includes("invalid") ? "invalid" : status,
-      authorizations: order?.hosts.map((_, index) => `${baseUrl}/authorization/${number}/${index}`),
-      finalize: `${baseUrl}/finalize/${number}`,
-      ...(order?.certificate ? { certificate: `${baseUrl}/certificate/${number}` } : {}),
+      authorizations: order?.hosts.map((_, index) => `${baseUrl}/authorization/${orderIndex}/${index}`),
+      finalize: `${baseUrl}/finalize/${orderIndex}`,
+      ...(order?.certificate ? { certificate: `${baseUrl}/certificate/${orderIndex}` } : {}),
     };
   };
 
   const handle = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
-    const [, endpoint = "", number = "", index = ""] = (request.url ?? "").split("/");
-    const nonce = `nonce-${counter++}`;
+    const [, endpoint = "", resourceId = "", hostIndex = ""] = (request.url ?? "").split("/");
+    const nonce = `nonce-${nonceCounter++}`;
     nonces.add(nonce);
     response.setHeader("replay-nonce", nonce);
     const respond = (status: number, body: unknown, headers: Record<string, string> = {}) => {
@@ -87,7 +87,7 @@ export async function startTestCa(
         renewalInfo: `${baseUrl}/renewalInfo`,
       });
     if (endpoint === "renewalInfo") {
-      const start = ca.renewalInfo(number);
+      const start = ca.renewalInfo(resourceId);
       if (typeof start === "number") return respond(start, "");
       return respond(200, { suggestedWindow: { start, end: new Date(start.getTime() + 1000) } });
     }
@@ -98,7 +98,7 @@ export async function startTestCa(
     const jws: Record<"protected" | "payload" | "signature", string> = JSON.parse(text);
     const header: JwsHeader = JSON.parse(Buffer.from(jws.protected, "base64url").toString());
     const key = header.jwk ?? accounts.get(header.kid ?? "");
-    if (key === undefined) return respondWithProblem("accountDoesNotExist", "nobody is known by that name");
+    if (key === undefined) return respondWithProblem("accountDoesNotExist", "unknown account");
     const isSigned = verify(
       "sha256",
       Buffer.from(`${jws.protected}.${jws.payload}`),
@@ -107,7 +107,7 @@ export async function startTestCa(
     );
     if (!isSigned || header.url !== `${baseUrl}${request.url}`)
       return respondWithProblem("malformed", "the signature is wrong");
-    if (!nonces.delete(header.nonce) || ca.staleNonces-- > 0)
+    if (!nonces.delete(header.nonce) || ca.noncesToReject-- > 0)
       return respondWithProblem("badNonce", "that nonce is old");
     const payload = jws.payload === "" ? undefined : JSON.parse(Buffer.from(jws.payload, "base64url").toString());
 
@@ -123,24 +123,24 @@ export async function startTestCa(
       const hosts = payload.identifiers.map(({ value }: { value: string }) => value);
       ca.calls.push(`newOrder ${hosts.join()}${payload.replaces ? ` replaces ${payload.replaces}` : ""}`);
       if (hosts.some((host: string) => ca.stalledHosts.has(host))) return;
-      if (ca.busyOrders-- > 0) return respond(503, "busy", { "retry-after": "0" });
+      if (ca.ordersToFailWith503-- > 0) return respond(503, "busy", { "retry-after": "0" });
       if (ca.rejectWith) return respondWithProblem(ca.rejectWith.type, ca.rejectWith.detail, ca.rejectWith.retryAfter);
       orders.push({ hosts, state: Object.fromEntries(hosts.map((host: string) => [host, "pending"])) });
       return respond(201, orderBody(orders.length - 1), { location: `${baseUrl}/order/${orders.length - 1}` });
     }
-    const order = orders[Number(number)];
+    const order = orders[Number(resourceId)];
     if (order === undefined) return respondWithProblem("malformed", "there is no such order");
-    if (endpoint === "order") return respond(200, orderBody(Number(number)));
+    if (endpoint === "order") return respond(200, orderBody(Number(resourceId)));
     if (endpoint === "authorization" || endpoint === "challenge") {
-      const host = order.hosts[Number(index)] ?? "";
-      const token = `token_${number}-${index}`;
+      const host = order.hosts[Number(hostIndex)] ?? "";
+      const token = `token_${resourceId}-${hostIndex}`;
       if (endpoint === "challenge") {
         const expected = `${token}.${await thumbprint(key)}`;
         order.state[host] = (await fetchChallenge(host, token)) === expected ? "valid" : "invalid";
       }
       const error = { type: "urn:ietf:params:acme:error:unauthorized", detail: `${host} answered something else` };
       const status = order.state[host];
-      const url = `${baseUrl}/challenge/${number}/${index}`;
+      const url = `${baseUrl}/challenge/${resourceId}/${hostIndex}`;
       const challenge = { type: "http-01", url, token, status, ...(status === "invalid" ? { error } : {}) };
       const dnsChallenge = { type: "dns-01", url: `${url}/dns`, token: "other", status };
       return respond(200, { status, identifier: { type: "dns", value: host }, challenges: [dnsChallenge, challenge] });
@@ -150,9 +150,9 @@ export async function startTestCa(
       const pem = `-----BEGIN CERTIFICATE REQUEST-----\n${der}\n-----END CERTIFICATE REQUEST-----\n`;
       const { dnsNames } = await pki.readRequest(pem);
       if (dnsNames.join() !== order.hosts.join()) return respondWithProblem("badCSR", "the request is for other names");
-      const signingOptions = { usages: ["server"], keyEncipherment: false, validSeconds: days * 86_400 } as const;
+      const signingOptions = { usages: ["server"], keyEncipherment: false, validSeconds: validDays * 86_400 } as const;
       order.certificate = (await pki.signRequest(root, pem, signingOptions)) + root.certificatePem;
-      return respond(200, orderBody(Number(number)));
+      return respond(200, orderBody(Number(resourceId)));
     }
     return respond(200, order.certificate ?? "");
   };
@@ -167,9 +167,9 @@ export async function startTestCa(
     caPem: root.certificatePem,
     calls: [],
     rejectWith: undefined,
-    staleNonces: 0,
+    noncesToReject: 0,
     stalledHosts: new Set(),
-    busyOrders: 0,
+    ordersToFailWith503: 0,
     renewalInfo: () => new Date("2100-01-01"),
     async [Symbol.asyncDispose]() {
       server.closeAllConnections();

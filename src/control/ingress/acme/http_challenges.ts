@@ -3,7 +3,7 @@ import { abortAfter, sleep } from "../../../env/clock.ts";
 import { type HttpClient, readBodyText } from "../../../env/http.ts";
 import { nameSuffix } from "../../../env/random.ts";
 import { type Challenge, challengePath, challengeSecret } from "../../../ingress/managed_tls.ts";
-import { ingressReady } from "../../../ingress/node_condition.ts";
+import { ingressReadyCondition } from "../../../ingress/node_condition.ts";
 import type { Node } from "../../../kinds/core/node.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import type { ControlContext } from "../../context.ts";
@@ -24,7 +24,7 @@ export function challengeNodes(nodes: readonly Observed<Node>[]): ChallengeNode[
       addresses.filter((entry) => entry.type === type).map(({ address }) => address);
     const allAddresses = [...addressesOfType("InternalIP"), ...addressesOfType("ExternalIP")];
     const [address] = allAddresses;
-    return isTrue("Ready") && isTrue(ingressReady) && address !== undefined ? [{ address, allAddresses }] : [];
+    return isTrue("Ready") && isTrue(ingressReadyCondition) && address !== undefined ? [{ address, allAddresses }] : [];
   });
 }
 
@@ -47,10 +47,10 @@ const probeTimeoutMs = 3000;
  * Publishes the challenges on the nodes, runs `action` while the nodes serve them, and then removes the
  * challenges.
  */
-export async function whileServing<T>(
+export async function whileServingChallenges<T>(
   options: ChallengeOptions,
   challenges: readonly Challenge[],
-  use: () => Promise<T>,
+  action: () => Promise<T>,
 ): Promise<T> {
   const write = (value: (challenge: Challenge) => string | null) =>
     mergeIntoSecret(
@@ -63,7 +63,7 @@ export async function whileServing<T>(
     // All challenges are published in a single write, so it is enough to probe the first.
     const [first] = challenges;
     if (first !== undefined) await waitUntilServed(options, first);
-    return await use();
+    return await action();
   } finally {
     await write(() => null).catch(() => undefined);
   }
@@ -100,7 +100,7 @@ export interface Ipv6Problem {
    * True if the AAAA record is known to be wrong, because a server outside this cluster responded. False if the address
    * did not respond. The record may then be correct, because the local node may lack IPv6 connectivity.
    */
-  readonly isCertain: boolean;
+  readonly isConfirmed: boolean;
 }
 
 /** Checks that the AAAA records among `records` point to this cluster, because CAs prefer IPv6. */
@@ -121,7 +121,7 @@ export async function ipv6Problems(
       return [
         {
           host,
-          isCertain: false,
+          isConfirmed: false,
           message: `${record} is not reachable from this cluster, and the CA prefers IPv6: check the record`,
         },
       ];
@@ -131,12 +131,12 @@ export async function ipv6Problems(
     return [
       {
         host,
-        isCertain: true,
+        isConfirmed: true,
         message: `${record} points to another server, and the CA prefers IPv6: change or remove the record`,
       },
     ];
   };
-  return whileServing(options, targets, async () => (await Promise.all(targets.map(check))).flat());
+  return whileServingChallenges(options, targets, async () => (await Promise.all(targets.map(check))).flat());
 }
 
 async function probe(

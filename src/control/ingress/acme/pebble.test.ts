@@ -15,8 +15,8 @@ import { CertificateCluster, pki } from "../certificates.test_support.ts";
 
 setDefaultTimeout(120_000);
 
-const binaries = process.env.PEBBLE_DIR ?? "";
-const pebbleTest = test.skipIf(binaries === "");
+const binaryDir = process.env.PEBBLE_DIR ?? "";
+const pebbleTest = test.skipIf(binaryDir === "");
 
 async function listen(server = createServer()): Promise<number> {
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
@@ -43,41 +43,47 @@ async function startPebble(cluster: CertificateCluster, config: object = {}) {
     usages: ["server"],
     validDays: 1,
   });
-  const file = (name: string, text: string) => {
+  const writeTempFile = (name: string, text: string) => {
     writeFileSync(join(directory, name), text);
     return join(directory, name);
   };
-  const pebble = {
+  const pebbleConfig = {
     listenAddress,
     managementListenAddress,
-    certificate: file("tls.crt", serverPair.certificatePem),
-    privateKey: file("tls.key", serverPair.privateKeyPem),
+    certificate: writeTempFile("tls.crt", serverPair.certificatePem),
+    privateKey: writeTempFile("tls.key", serverPair.privateKeyPem),
     httpPort: await listen(challengeServer),
     retryAfter: { authz: 1, order: 1 },
     domainBlocklist: ["blocked.example.com"],
     ...config,
   };
   const disabledServerFlags = ["-http01", "-https01", "-tlsalpn01", "-doh", "-defaultIPv6"].map((flag) => `${flag}=`);
-  const dnsServer = spawn(join(binaries, "pebble-challtestsrv"), [
+  const dnsServer = spawn(join(binaryDir, "pebble-challtestsrv"), [
     ...disabledServerFlags,
     "-dnsserver",
     dns,
     "-management",
     await freeAddress(),
   ]);
-  const flags = ["-strict", "-config", file("config.json", JSON.stringify({ pebble })), "-dnsserver", dns];
-  const server = spawn(join(binaries, "pebble"), flags, {
+  const flags = [
+    "-strict",
+    "-config",
+    writeTempFile("config.json", JSON.stringify({ pebble: pebbleConfig })),
+    "-dnsserver",
+    dns,
+  ];
+  const server = spawn(join(binaryDir, "pebble"), flags, {
     env: { PEBBLE_VA_NOSLEEP: "1", PEBBLE_WFE_NONCEREJECT: "20" },
   });
   let log = "";
   server.stdout.on("data", (chunk) => {
     log += chunk;
   });
-  await cluster.until(() => log.includes("ACME directory available"));
+  await cluster.waitUntil(() => log.includes("ACME directory available"));
   return {
     settings: { directoryUrl: `https://${listenAddress}/dir`, caPem: async () => ca.certificatePem },
     log: () => log,
-    manage: (path: string, body: object) =>
+    postToManagementApi: (path: string, body: object) =>
       realHttpClient.fetch(`https://${managementListenAddress}${path}`, {
         method: "POST",
         body: JSON.stringify(body),
@@ -93,26 +99,26 @@ async function startPebble(cluster: CertificateCluster, config: object = {}) {
 
 pebbleTest("issues and renews certificates, and moves them to another CA (needs Pebble in PEBBLE_DIR)", async () => {
   using cluster = new CertificateCluster();
-  using first = await startPebble(cluster);
+  using firstCa = await startPebble(cluster);
   await cluster.addNode();
-  cluster.startLeader(first.settings);
+  cluster.startController(firstCa.settings);
   await cluster.addIngress("web", ["a.example.com", "b.example.com", "blocked.example.com"]);
   await cluster.addIngress("long", [`${"l".repeat(60)}.example.com`]);
   const issued = await cluster.waitForCertificate("web");
   expect([...issued.names].sort()).toEqual(["a.example.com", "b.example.com"]);
-  expect(await cluster.event("web CertificateRefused")).toContain("blocked.example.com");
-  const long = await cluster.waitForCertificate("long");
+  expect(await cluster.waitForEvent("web CertificateRefused")).toContain("blocked.example.com");
+  const longHostCertificate = await cluster.waitForCertificate("long");
 
   const suggestedWindow = { start: "2020-01-01T00:00:00Z", end: "2020-01-02T00:00:00Z" };
   const renewalInfo = { Certificate: issued.pem, ARIResponse: JSON.stringify({ suggestedWindow }) };
-  expect((await first.manage("/set-renewal-info/", renewalInfo)).status).toBe(200);
-  cluster.startLeader(first.settings);
+  expect((await firstCa.postToManagementApi("/set-renewal-info/", renewalInfo)).status).toBe(200);
+  cluster.startController(firstCa.settings);
   const renewed = await cluster.waitForCertificate("web", issued.pem);
-  expect(first.log()).toContain("is a replacement of");
-  expect((await cluster.waitForCertificate("long")).pem).toBe(long.pem);
+  expect(firstCa.log()).toContain("is a replacement of");
+  expect((await cluster.waitForCertificate("long")).pem).toBe(longHostCertificate.pem);
 
-  using second = await startPebble(cluster);
-  cluster.startLeader(second.settings);
+  using secondCa = await startPebble(cluster);
+  cluster.startController(secondCa.settings);
   const moved = await cluster.waitForCertificate("web", renewed.pem);
   expect(new X509Certificate(moved.pem).issuer).not.toBe(new X509Certificate(renewed.pem).issuer);
 });
@@ -126,12 +132,20 @@ pebbleTest("renews a short-lived certificate using external account binding (nee
     profiles: { default: { description: "short", validityPeriod: 20 } },
   });
   await cluster.addNode();
-  cluster.startLeader(pebble.settings);
+  cluster.startController(pebble.settings);
   await cluster.addIngress("web", ["shop.example.com"]);
-  expect(await cluster.event("web CertificateRefused")).toContain("--acme-eab-kid");
-  cluster.startLeader({ ...pebble.settings, email: "ops@example.com", externalAccount: { keyId: "kid-1", hmacKey } });
+  expect(await cluster.waitForEvent("web CertificateRefused")).toContain("--acme-eab-kid");
+  cluster.startController({
+    ...pebble.settings,
+    email: "ops@example.com",
+    externalAccount: { keyId: "kid-1", hmacKey },
+  });
   const issued = await cluster.waitForCertificate("web");
-  cluster.startLeader({ ...pebble.settings, email: "new@example.com", externalAccount: { keyId: "kid-1", hmacKey } });
+  cluster.startController({
+    ...pebble.settings,
+    email: "new@example.com",
+    externalAccount: { keyId: "kid-1", hmacKey },
+  });
   const renewed = await cluster.waitForCertificate("web", issued.pem);
   const [before, after] = [await pki.inspect(issued.pem), await pki.inspect(renewed.pem)];
   expect(after.notBefore).toBeLessThan(before.notAfter);

@@ -52,7 +52,7 @@ export class RenewalAdvisor {
    * Ignores the CA's advice during a new certificate's first hour, so that a CA that always advises renewal cannot
    * cause a renewal loop.
    */
-  postpone(certificatePem: string): void {
+  ignoreAdviceForFirstHour(certificatePem: string): void {
     const id = certificateId(certificatePem);
     if (id !== undefined)
       this.#cache.set(id, { result: "window", renewAtMs: never, nextCheckMs: this.#clock.now() + hourMs });

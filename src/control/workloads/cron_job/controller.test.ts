@@ -2,9 +2,9 @@ import { describe, expect, test } from "bun:test";
 import { type CronJobSpec, cronJobKind } from "../../../kinds/batch/cron_job.ts";
 import { jobKind } from "../../../kinds/batch/job.ts";
 import { eventKind } from "../../../kinds/core/event.ts";
-import { editable } from "../../../kinds/kind.ts";
+import { mutableCopy } from "../../../kinds/kind.ts";
 import { simulate } from "../../../sim/simulation.ts";
-import { flakyLeader, type TestCluster, testCluster } from "../../cluster.test_support.ts";
+import { startFlakyLeader, type TestCluster, testCluster } from "../../cluster.test_support.ts";
 import { isFinished } from "../job/conditions.ts";
 import { runCronJobController } from "./controller.ts";
 
@@ -34,7 +34,7 @@ function simulateJobs(
     add(job) {
       if (durationMs === undefined || isFinished(job)) return;
       clock.schedule(durationMs, () => {
-        const copy = editable(job);
+        const copy = mutableCopy(job);
         const now = new Date(clock.now()).toISOString().replace(".000Z", "Z");
         const conditions = [outcome === "Complete" ? "SuccessCriteriaMet" : "FailureTarget", outcome].map((type) => ({
           type,
@@ -120,7 +120,7 @@ describe("a CronJob", () => {
     });
   });
 
-  test("runs once for many missed times, and reports TooManyMissedTimes", async () => {
+  test("starts only one Job after missing many scheduled times, and reports TooManyMissedTimes", async () => {
     await simulate(1, async (sim) => {
       const cluster = testCluster(sim);
       await cluster.client.create(cronJobKind, cronJobOf());
@@ -182,7 +182,7 @@ test("every minute has exactly one run, despite lost requests, lost responses an
         for (const { metadata } of api.stored(jobKind)) created.set(metadata.uid, metadata.name);
       };
       const startLeader = () => {
-        const resign = flakyLeader(cluster, runCronJobController);
+        const resign = startFlakyLeader(cluster, runCronJobController);
         clock.schedule(sim.random.between(1000, 50_000), () => {
           resign();
           if (!sim.signal.aborted) startLeader();

@@ -4,11 +4,11 @@ import { WorkQueue } from "../../../client/workqueue.ts";
 import { describeError } from "../../../env/log.ts";
 import { type CronJob, cronJobKind } from "../../../kinds/batch/cron_job.ts";
 import { type Job, jobKind } from "../../../kinds/batch/job.ts";
-import { editable, type Observed } from "../../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../../kinds/kind.ts";
 import { isAlreadyExists, isNamespaceTerminating, isNotFound } from "../../../kinds/meta/status_error.ts";
 import { type ControlContext, eventRecorder } from "../../context.ts";
 import { byControllerUid, controllerOf, controllerUids } from "../../ownership.ts";
-import { same } from "../../same.ts";
+import { jsonEqual } from "../../same.ts";
 import { planCronJob, withStartedJob } from "./plan.ts";
 
 /** Starts Jobs on schedule, and deletes old ones. The decisions are in plan.ts. */
@@ -54,8 +54,8 @@ export function runCronJobController(context: ControlContext, signal: AbortSigna
       const startedJob = await start(cronJob, plan.start.job);
       if (startedJob !== undefined) status = withStartedJob(status, startedJob, plan.start.atMs);
     }
-    if (!same(status, cronJob.status)) {
-      const copy = editable(cronJob);
+    if (!jsonEqual(status, cronJob.status)) {
+      const copy = mutableCopy(cronJob);
       copy.status = status;
       await client.updateStatus(cronJobKind, copy);
     }

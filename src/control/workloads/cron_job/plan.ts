@@ -2,11 +2,11 @@ import { rfc3339 } from "../../../env/clock.ts";
 import type { CronJob, CronJobStatus } from "../../../kinds/batch/cron_job.ts";
 import { isTimeZone, parseSchedule } from "../../../kinds/batch/cron_schedule.ts";
 import type { Job } from "../../../kinds/batch/job.ts";
-import { editable, type Observed } from "../../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../../kinds/kind.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { controllerReference } from "../../ownership.ts";
-import { isFinished, trueCondition } from "../job/conditions.ts";
-import { lastTime, nextTime, zonedTime } from "./schedule_times.ts";
+import { findTrueCondition, isFinished } from "../job/conditions.ts";
+import { formatZonedTime, latestScheduledTime, nextScheduledTime } from "./schedule_times.ts";
 
 /** A Job is started this long after its scheduled time, to allow for clock skew between servers. */
 const startDelayMs = 100;
@@ -74,7 +74,7 @@ export function planCronJob(view: CronJobView): CronJobPlan {
       "UnsupportedSchedule",
       `CRON_TZ or TZ used in schedule ${JSON.stringify(text)} is not officially supported, see https://kubernetes.io/docs/concepts/workloads/controllers/cron-jobs/ for more details`,
     );
-  const nextRunMs = nextTime(schedule.times, nowMs, timeZone);
+  const nextRunMs = nextScheduledTime(schedule.times, nowMs, timeZone);
   if (nextRunMs === undefined) {
     report(
       "Warning",
@@ -84,7 +84,7 @@ export function planCronJob(view: CronJobView): CronJobPlan {
     return planWithoutStart();
   }
   const untilNextMs = nextRunMs + startDelayMs - nowMs;
-  const dueRun = lastTime(schedule.times, missedSinceMs(cronJob, nowMs), nowMs, timeZone);
+  const dueRun = latestScheduledTime(schedule.times, missedSinceMs(cronJob, nowMs), nowMs, timeZone);
   if (dueRun === undefined) return planWithoutStart(untilNextMs);
   if (dueRun.hasTooManyMissed)
     report(
@@ -127,7 +127,7 @@ function syncJobStatus(
     const job = jobsByUid.get(uid);
     if (job === undefined) report("Normal", "MissingJob", `Active job went missing: ${name}`);
     else if (isFinished(job)) {
-      const outcome = trueCondition(job, "Complete") === undefined ? "Failed" : "Complete";
+      const outcome = findTrueCondition(job, "Complete") === undefined ? "Failed" : "Complete";
       report("Normal", "SawCompletedJob", `Saw completed job: ${name}, condition: ${outcome}`);
     } else return true;
     return false;
@@ -140,12 +140,12 @@ function syncJobStatus(
         `Saw a job that the controller did not create or forgot: ${job.metadata.name}`,
       );
   const completionTimes = jobs.flatMap((job) =>
-    trueCondition(job, "Complete") === undefined ? [] : (job.status.completionTime ?? []),
+    findTrueCondition(job, "Complete") === undefined ? [] : (job.status.completionTime ?? []),
   );
   const lastSuccessfulTime = [...completionTimes, oldStatus.lastSuccessfulTime ?? ""].sort().at(-1);
   const { lastScheduleTime } = oldStatus;
   return {
-    ...(active.length > 0 ? { active: editable(active) } : {}),
+    ...(active.length > 0 ? { active: mutableCopy(active) } : {}),
     ...(lastScheduleTime === undefined ? {} : { lastScheduleTime }),
     ...(lastSuccessfulTime ? { lastSuccessfulTime } : {}),
   };
@@ -170,7 +170,7 @@ export function withStartedJob(status: CronJobStatus, job: Observed<Job>, atMs: 
 function jobsOverHistoryLimit({ spec }: Observed<CronJob>, jobs: readonly Observed<Job>[]): Observed<Job>[] {
   const startMs = ({ status, metadata }: Observed<Job>) => timeMs(status.startTime ?? metadata.creationTimestamp) ?? 0;
   const excess = (outcome: string, limit: number | undefined) => {
-    const finished = jobs.filter((job) => trueCondition(job, outcome) !== undefined);
+    const finished = jobs.filter((job) => findTrueCondition(job, outcome) !== undefined);
     const surplus = limit === undefined ? 0 : Math.max(0, finished.length - limit);
     const oldestFirst = finished.sort(
       (a, b) => startMs(a) - startMs(b) || (a.metadata.name < b.metadata.name ? -1 : 1),
@@ -185,7 +185,7 @@ function jobsOverHistoryLimit({ spec }: Observed<CronJob>, jobs: readonly Observ
  * the Job.
  */
 function jobAt(cronJob: Observed<CronJob>, atMs: number): Job {
-  const { metadata = {}, spec } = editable(cronJob.spec.jobTemplate);
+  const { metadata = {}, spec } = mutableCopy(cronJob.spec.jobTemplate);
   const { namespace, name } = cronJob.metadata;
   return {
     metadata: {
@@ -194,7 +194,7 @@ function jobAt(cronJob: Observed<CronJob>, atMs: number): Job {
       ...(metadata.labels === undefined ? {} : { labels: metadata.labels }),
       annotations: {
         ...metadata.annotations,
-        "batch.kubernetes.io/cronjob-scheduled-timestamp": zonedTime(atMs, cronJob.spec.timeZone ?? "UTC"),
+        "batch.kubernetes.io/cronjob-scheduled-timestamp": formatZonedTime(atMs, cronJob.spec.timeZone ?? "UTC"),
       },
       ownerReferences: [controllerReference(cronJob)],
     },

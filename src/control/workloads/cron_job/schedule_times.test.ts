@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { parseSchedule, type Schedule } from "../../../kinds/batch/cron_schedule.ts";
-import { lastTime, nextTime } from "./schedule_times.ts";
+import { latestScheduledTime, nextScheduledTime } from "./schedule_times.ts";
 
 function timesOf(schedule: string): Schedule["times"] {
   const parsed = parseSchedule(schedule);
@@ -8,7 +8,7 @@ function timesOf(schedule: string): Schedule["times"] {
   return parsed.times;
 }
 const next = (schedule: string, after: string, timeZone = "UTC") => {
-  const found = nextTime(timesOf(schedule), Date.parse(after), timeZone);
+  const found = nextScheduledTime(timesOf(schedule), Date.parse(after), timeZone);
   return found === undefined ? undefined : new Date(found).toISOString().replace(":00.000Z", "Z");
 };
 
@@ -37,8 +37,8 @@ describe("the next time of a schedule", () => {
 
   test("@every counts from the previous time, in whole seconds", () => {
     const at = Date.parse("2026-12-07T00:00:00.700Z");
-    expect(nextTime(timesOf("@every 1m30.5s"), at, "UTC")).toBe(Date.parse("2026-12-07T00:01:30Z"));
-    expect(nextTime(timesOf("@every 1ms"), at, "UTC")).toBe(Date.parse("2026-12-07T00:00:01Z"));
+    expect(nextScheduledTime(timesOf("@every 1m30.5s"), at, "UTC")).toBe(Date.parse("2026-12-07T00:01:30Z"));
+    expect(nextScheduledTime(timesOf("@every 1ms"), at, "UTC")).toBe(Date.parse("2026-12-07T00:00:01Z"));
   });
 
   test("does not exist for 31 February or an empty field", () => {
@@ -52,9 +52,19 @@ describe("in a time zone", () => {
     ["the schedule is in local time", "0 2 * * *", "2026-07-09T12:00:00Z", "2026-07-10T06:00Z"],
     ["a time that is skipped in spring does not run", "30 2 * * *", "2026-03-07T12:00:00Z", "2026-03-09T06:30Z"],
     ["an hourly schedule continues across the skipped hour", "0 * * * *", "2026-03-08T06:00:00Z", "2026-03-08T07:00Z"],
-    ["a time that is repeated in autumn runs once ...", "0 1 * * *", "2026-11-01T04:00:00Z", "2026-11-01T05:00Z"],
-    ["... and once more", "0 1 * * *", "2026-11-01T05:00:00Z", "2026-11-01T06:00Z"],
-    ["... and then on the next day", "0 1 * * *", "2026-11-01T06:00:00Z", "2026-11-02T06:00Z"],
+    ["a repeated autumn time runs at its first occurrence", "0 1 * * *", "2026-11-01T04:00:00Z", "2026-11-01T05:00Z"],
+    [
+      "a repeated autumn time runs again at its second occurrence",
+      "0 1 * * *",
+      "2026-11-01T05:00:00Z",
+      "2026-11-01T06:00Z",
+    ],
+    [
+      "after a repeated autumn time, the next run is a day later",
+      "0 1 * * *",
+      "2026-11-01T06:00:00Z",
+      "2026-11-02T06:00Z",
+    ],
   ];
   for (const [name, schedule, after, expected] of newYorkCases)
     test(name, () => expect(next(schedule, after, "America/New_York")).toBe(expected));
@@ -69,7 +79,7 @@ describe("in a time zone", () => {
 
 test("finds the latest missed time, even after many missed times", () => {
   const last = (schedule: string, after: string, until: string) => {
-    const found = lastTime(timesOf(schedule), Date.parse(after), Date.parse(until), "UTC");
+    const found = latestScheduledTime(timesOf(schedule), Date.parse(after), Date.parse(until), "UTC");
     return found && [new Date(found.atMs).toISOString(), found.hasTooManyMissed];
   };
   expect(last("0 * * * *", "2026-01-01T00:30:00Z", "2026-01-01T00:59:00Z")).toBeUndefined();

@@ -8,7 +8,7 @@ const dayMs = 24 * 60 * minuteMs;
  * five years, as for 31 February. As in robfig/cron, a local time is skipped if the clocks jump forward over it, and is
  * scheduled twice if the clocks go back over it.
  */
-export function nextTime(times: Schedule["times"], afterMs: number, timeZone: string): number | undefined {
+export function nextScheduledTime(times: Schedule["times"], afterMs: number, timeZone: string): number | undefined {
   if ("everyMs" in times) return Math.floor(afterMs / 1000) * 1000 + times.everyMs;
   const offsetAt = offsetLookup(timeZone);
   const wallMs = afterMs + offsetAt(afterMs);
@@ -23,7 +23,7 @@ export function nextTime(times: Schedule["times"], afterMs: number, timeZone: st
 }
 
 /** The latest scheduled time in (`afterMs`, `untilMs`], and whether that interval has more than 100 scheduled times. */
-export function lastTime(
+export function latestScheduledTime(
   times: Schedule["times"],
   afterMs: number,
   untilMs: number,
@@ -38,11 +38,11 @@ export function lastTime(
   }
   const isPast = (atMs: number | undefined): atMs is number => atMs !== undefined && atMs <= untilMs;
   let last: number | undefined;
-  let next = nextTime(times, afterMs, timeZone);
+  let next = nextScheduledTime(times, afterMs, timeZone);
   for (let count = 0; isPast(next); count++) {
     if (count === 100) return { atMs: latestBefore(times, untilMs, timeZone) ?? next, hasTooManyMissed: true };
     last = next;
-    next = nextTime(times, next, timeZone);
+    next = nextScheduledTime(times, next, timeZone);
   }
   return last === undefined ? undefined : { atMs: last, hasTooManyMissed: false };
 }
@@ -54,10 +54,10 @@ export function lastTime(
 function latestBefore(times: CalendarSchedule, untilMs: number, timeZone: string): number | undefined {
   for (let windowMs = minuteMs; windowMs < 6 * 366 * dayMs; windowMs *= 2) {
     let last: number | undefined;
-    let next = nextTime(times, untilMs - windowMs, timeZone);
+    let next = nextScheduledTime(times, untilMs - windowMs, timeZone);
     while (next !== undefined && next <= untilMs) {
       last = next;
-      next = nextTime(times, next, timeZone);
+      next = nextScheduledTime(times, next, timeZone);
     }
     if (last !== undefined) return last;
   }
@@ -109,7 +109,7 @@ function offsetLookup(timeZone: string): (epochMs: number) => number {
 }
 
 /** Formats a time as RFC 3339 with the zone's offset, such as "2026-07-01T02:00:00+02:00". */
-export function zonedTime(epochMs: number, timeZone: string): string {
+export function formatZonedTime(epochMs: number, timeZone: string): string {
   const offsetMs = offsetLookup(timeZone)(epochMs);
   const wall = new Date(epochMs + offsetMs).toISOString().slice(0, 19);
   if (offsetMs === 0) return `${wall}Z`;

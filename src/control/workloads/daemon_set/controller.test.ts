@@ -4,7 +4,7 @@ import { type DaemonSet, daemonSetKind } from "../../../kinds/apps/daemon_set.ts
 import { eventKind } from "../../../kinds/core/event.ts";
 import { type Node, nodeKind } from "../../../kinds/core/node.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
-import { editable } from "../../../kinds/kind.ts";
+import { mutableCopy } from "../../../kinds/kind.ts";
 import { SeededRandom } from "../../../sim/random.ts";
 import { type Simulation, simulate } from "../../../sim/simulation.ts";
 import {
@@ -17,7 +17,7 @@ import {
 import { isPodActive, isPodReady } from "../../pod_state.ts";
 import { runDaemonSetController } from "./controller.ts";
 
-const agent = { namespace: "default", name: "agent" };
+const daemonSetRef = { namespace: "default", name: "agent" };
 
 async function startCluster(sim: Simulation, nodeNames: readonly string[], options: Partial<FakeNodeOptions> = {}) {
   const base = testCluster(sim);
@@ -35,19 +35,19 @@ async function startCluster(sim: Simulation, nodeNames: readonly string[], optio
     status,
     addNode,
     placements: () => pods.list().map(({ spec }) => `${spec.nodeName} ${spec.containers[0]?.image}`),
-    async change(edit: (spec: NonNullable<DaemonSet["spec"]>) => void) {
-      const copy = editable(await client.get(daemonSetKind, agent));
+    async updateSpec(edit: (spec: NonNullable<DaemonSet["spec"]>) => void) {
+      const copy = mutableCopy(await client.get(daemonSetKind, daemonSetRef));
       edit(copy.spec);
       await client.update(daemonSetKind, copy);
     },
     async changeNode(name: string, edit: (node: Node) => void) {
-      const copy = editable(await client.get(nodeKind, { name }));
+      const copy = mutableCopy(await client.get(nodeKind, { name }));
       edit(copy);
       await client.update(nodeKind, copy);
     },
     /** Waits for the same condition as `kubectl rollout status`. */
-    async rolledOut(limitMs = 120_000) {
-      const { generation } = (await client.get(daemonSetKind, agent)).metadata;
+    async waitForRollout(limitMs = 120_000) {
+      const { generation } = (await client.get(daemonSetKind, daemonSetRef)).metadata;
       await clock.runUntil(
         () => {
           const currentStatus = status();
@@ -72,9 +72,9 @@ const setImageTag = (tag: number) => (spec: NonNullable<DaemonSet["spec"]>) => {
 
 test("each node gets a pod with node affinity and the automatic tolerations", () =>
   simulate(1, async (sim) => {
-    const { client, clock, pods, rolledOut, status, api } = await startCluster(sim, ["a", "b", "c"]);
+    const { client, clock, pods, waitForRollout, status, api } = await startCluster(sim, ["a", "b", "c"]);
     await client.create(daemonSetKind, daemonSetOf("agent"));
-    await rolledOut();
+    await waitForRollout();
     await clock.advance(2000);
     expect(
       pods
@@ -120,7 +120,7 @@ test("each node gets a pod with node affinity and the automatic tolerations", ()
 
 test("pods are created and deleted as nodes are added and as taints and selectors change", () =>
   simulate(2, async (sim) => {
-    const { client, clock, placements, addNode, changeNode, change, status } = await startCluster(sim, ["a", "b"]);
+    const { client, clock, placements, addNode, changeNode, updateSpec, status } = await startCluster(sim, ["a", "b"]);
     await client.create(daemonSetKind, daemonSetOf("agent"));
     await clock.advance(5000);
     await addNode("c", { taints: [{ key: "own", effect: "NoSchedule" }] });
@@ -141,7 +141,7 @@ test("pods are created and deleted as nodes are added and as taints and selector
     await clock.advance(5000);
     expect(placements().sort()).toEqual(["a nginx:1", "c nginx:1"]);
     expect(status()).toMatchObject({ desiredNumberScheduled: 1, numberMisscheduled: 1 });
-    await change((spec) => {
+    await updateSpec((spec) => {
       spec.template.spec = { containers: [], ...spec.template.spec, nodeSelector: { "kubernetes.io/hostname": "c" } };
     });
     await clock.advance(10_000);
@@ -150,16 +150,16 @@ test("pods are created and deleted as nodes are added and as taints and selector
 
 test("a rollback recovers from an update whose pods never become ready", () =>
   simulate(3, async (sim) => {
-    const { client, clock, placements, change, rolledOut, api } = await startCluster(sim, ["a", "b", "c"], {
+    const { client, clock, placements, updateSpec, waitForRollout, api } = await startCluster(sim, ["a", "b", "c"], {
       readyAfterMs: (pod) => (pod.spec.containers[0]?.image === "nginx:2" ? undefined : 1000),
     });
     await client.create(daemonSetKind, daemonSetOf("agent"));
-    await rolledOut();
-    await change(setImageTag(2));
+    await waitForRollout();
+    await updateSpec(setImageTag(2));
     await clock.advance(60_000);
     expect(placements().filter((placement) => placement.endsWith("nginx:2"))).toHaveLength(1);
-    await change(setImageTag(1));
-    await rolledOut();
+    await updateSpec(setImageTag(1));
+    await waitForRollout();
     expect(placements().sort()).toEqual(["a nginx:1", "b nginx:1", "c nginx:1"]);
     expect(
       api
@@ -171,10 +171,10 @@ test("a rollback recovers from an update whose pods never become ready", () =>
 
 test("with OnDelete, a pod is updated only after it is deleted", () =>
   simulate(4, async (sim) => {
-    const { client, clock, pods, placements, change, rolledOut } = await startCluster(sim, ["a", "b"]);
+    const { client, clock, pods, placements, updateSpec, waitForRollout } = await startCluster(sim, ["a", "b"]);
     await client.create(daemonSetKind, daemonSetOf("agent", { updateStrategy: { type: "OnDelete" } }));
-    await rolledOut();
-    await change(setImageTag(2));
+    await waitForRollout();
+    await updateSpec(setImageTag(2));
     await clock.advance(20_000);
     expect(placements().sort()).toEqual(["a nginx:1", "b nginx:1"]);
     const onA = pods.list().find(({ spec }) => spec.nodeName === "a");
@@ -191,7 +191,7 @@ test("a pod that keeps failing is replaced with exponential back-off", () =>
       update: async (pod) => {
         if (!pod.spec.nodeName || pod.status.phase === "Failed") return;
         failureTimesMs.push(clock.monotonicMs());
-        await client.updateStatus(podKind, { ...editable(pod), status: { phase: "Failed" } });
+        await client.updateStatus(podKind, { ...mutableCopy(pod), status: { phase: "Failed" } });
       },
     });
     await client.create(daemonSetKind, daemonSetOf("agent"));
@@ -221,11 +221,11 @@ test("an update stays within maxUnavailable and maxSurge, despite failures", asy
     const minReadySeconds = random.pick([0, 3]);
     await simulate(seed, async (sim) => {
       const fixture = await startCluster(sim, names, { readyAfterMs: () => sim.random.between(10, 4000) });
-      const { client, api, change, rolledOut, placements } = fixture;
+      const { client, api, updateSpec, waitForRollout, placements } = fixture;
       const updateStrategy = { type: "RollingUpdate", rollingUpdate: { maxUnavailable, maxSurge } };
       await client.create(daemonSetKind, daemonSetOf("agent", { updateStrategy, minReadySeconds }));
       const stopFaults = injectFaults(fixture);
-      await rolledOut(600_000);
+      await waitForRollout(600_000);
       stopFaults();
       const resolve = (value: number | string) => (value === "50%" ? Math.ceil(names.length / 2) : Number(value));
       const [minPods, maxPods] = [names.length - resolve(maxUnavailable), names.length + resolve(maxSurge)];
@@ -238,9 +238,9 @@ test("an update stays within maxUnavailable and maxSurge, despite failures", asy
         if (active.length > maxPods)
           violations.push(`${active.length} active pods on ${names.length} nodes exceed maxSurge`);
       };
-      await change(setImageTag(2));
+      await updateSpec(setImageTag(2));
       const stopFaultsAgain = injectFaults(fixture);
-      await rolledOut(900_000);
+      await waitForRollout(900_000);
       stopFaultsAgain();
       await fixture.clock.advance(120_000);
       expect({ seed, found: violations }).toEqual({ seed, found: [] });

@@ -5,15 +5,15 @@ import { controllerRevisionKind } from "../../../kinds/apps/controller_revision.
 import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
 import { type Node, nodeKind } from "../../../kinds/core/node.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
-import { editable, type Observed } from "../../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../../kinds/kind.ts";
 import { matchesSelector } from "../../../kinds/meta/label_selector.ts";
 import { type ControlContext, eventRecorder } from "../../context.ts";
 import { Expectations } from "../../expectations.ts";
-import { enqueueOwners } from "../../owner_events.ts";
-import { claim, enforceClaims, indexClaimCandidates } from "../../ownership.ts";
+import { enqueueOwnersOnChange } from "../../owner_events.ts";
+import { applyOwnershipPlan, indexOwnershipCandidates, planOwnership } from "../../ownership.ts";
 import { PodControl } from "../../pod_control.ts";
 import type { ObservedPod } from "../../pod_state.ts";
-import { same } from "../../same.ts";
+import { jsonEqual } from "../../same.ts";
 import { BackOff } from "../back_off.ts";
 import { applyRevisionStep, excessRevisions, planRevision, type Revision, revisionHashLabel } from "../revisions.ts";
 import { daemonPod, type ObservedDaemonSet } from "./nodes.ts";
@@ -26,14 +26,14 @@ export function runDaemonSetController(context: ControlContext, signal: AbortSig
   const pods = informers.of(podKind);
   const nodes = informers.of(nodeKind);
   const revisions = informers.of(controllerRevisionKind);
-  const [podsFor, revisionsFor] = [indexClaimCandidates(pods), indexClaimCandidates(revisions)];
+  const [podsFor, revisionsFor] = [indexOwnershipCandidates(pods), indexOwnershipCandidates(revisions)];
   const events = eventRecorder(context, "daemonset-controller");
   const queue = new WorkQueue(clock);
   const expectations = new Expectations(pods);
   const control = new PodControl(context, events, expectations);
   const replacementBackOff = new BackOff(1000, 15 * 60_000);
 
-  enqueueOwners({
+  enqueueOwnersOnChange({
     queue,
     kind: daemonSetKind,
     owners: sets,
@@ -47,7 +47,7 @@ export function runDaemonSetController(context: ControlContext, signal: AbortSig
   nodes.on({
     add: enqueueAll,
     update: (node, old) => {
-      if (!same(relevantFields(node), relevantFields(old))) enqueueAll();
+      if (!jsonEqual(relevantFields(node), relevantFields(old))) enqueueAll();
     },
     delete: enqueueAll,
   });
@@ -61,24 +61,30 @@ export function runDaemonSetController(context: ControlContext, signal: AbortSig
     }
     // Check that the cache shows the pods that were just created. Otherwise they would look missing and be created
     // again.
-    const settled = await control.areExpectationsSatisfied(key);
+    const isCacheCurrent = await control.areExpectationsSatisfied(key);
     const { selector, template } = set.spec;
-    const podClaims = claim(set, selector, podsFor(set));
-    const revisionClaims = claim(set, selector, revisionsFor(set));
-    const didChangePods = await enforceClaims(client, daemonSetKind, set, podKind, podClaims);
-    const didChangeRevisions = await enforceClaims(client, daemonSetKind, set, controllerRevisionKind, revisionClaims);
+    const podOwnership = planOwnership(set, selector, podsFor(set));
+    const revisionOwnership = planOwnership(set, selector, revisionsFor(set));
+    const didChangePods = await applyOwnershipPlan(client, daemonSetKind, set, podKind, podOwnership);
+    const didChangeRevisions = await applyOwnershipPlan(
+      client,
+      daemonSetKind,
+      set,
+      controllerRevisionKind,
+      revisionOwnership,
+    );
     if (didChangePods || didChangeRevisions) return;
-    if (!settled) return { requeueAfterMs: 1000 };
+    if (!isCacheCurrent) return { requeueAfterMs: 1000 };
     const { revision, collisionCount } = await applyRevisionStep(
       client,
       { set, template, hashLabel: revisionHashLabel, collisionCount: set.status.collisionCount ?? 0 },
-      planRevision(template, revisionClaims.owned),
+      planRevision(template, revisionOwnership.owned),
     );
     const hash = revision.metadata.labels?.[revisionHashLabel] ?? revision.metadata.name;
     const plan = planDaemonSet({
       set,
       nodes: nodes.list(),
-      pods: podClaims.owned,
+      pods: podOwnership.owned,
       hash,
       collisionCount,
       isTerminating: ({ metadata }) =>
@@ -86,7 +92,7 @@ export function runDaemonSetController(context: ControlContext, signal: AbortSig
       nowMs: clock.now(),
     });
     const waitMs = await execute(set, plan, hash);
-    await trimHistory(set, revision, revisionClaims.owned, podClaims.owned);
+    await trimHistory(set, revision, revisionOwnership.owned, podOwnership.owned);
     const waits = [waitMs, plan.requeueAfterMs].filter((ms) => ms !== undefined);
     return { requeueAfterMs: waits.length > 0 ? Math.min(...waits) : undefined };
   };
@@ -101,7 +107,7 @@ export function runDaemonSetController(context: ControlContext, signal: AbortSig
       const terminated: ObservedPod[] = [];
       for (const { pod, nodeName } of plan.replace) {
         const backoffKey = `${set.metadata.uid}/${set.metadata.generation}/${nodeName}`;
-        const delayMs = replacementBackOff.waitMs(backoffKey, clock.monotonicMs());
+        const delayMs = replacementBackOff.remainingDelayMs(backoffKey, clock.monotonicMs());
         if (delayMs > 0) {
           waitMs = Math.min(waitMs ?? delayMs, delayMs);
           continue;
@@ -115,8 +121,8 @@ export function runDaemonSetController(context: ControlContext, signal: AbortSig
       const { error } = await control.create(set, podsToCreate);
       if (error !== undefined) throw error;
     } finally {
-      if (!same(plan.status, set.status))
-        await client.updateStatus(daemonSetKind, { ...editable(set), status: plan.status });
+      if (!jsonEqual(plan.status, set.status))
+        await client.updateStatus(daemonSetKind, { ...mutableCopy(set), status: plan.status });
     }
     return waitMs;
   };

@@ -45,14 +45,14 @@ function tolerationsOf({ spec }: ObservedDaemonSet): DeepReadonly<Toleration>[] 
   return [...fromTemplate, ...automaticTolerations.filter((each) => !fromTemplate.includes(each))];
 }
 
-export interface Suitability {
+export interface NodeEligibility {
   /** Whether a pod should be scheduled on the node. */
   readonly shouldRun: boolean;
   /** Whether an existing pod may keep running on the node. */
   readonly shouldContinueRunning: boolean;
 }
 
-export function suitabilityOf(set: ObservedDaemonSet, node: Observed<Node>): Suitability {
+export function eligibilityOf(set: ObservedDaemonSet, node: Observed<Node>): NodeEligibility {
   const spec = set.spec.template.spec;
   if (spec?.nodeName && spec.nodeName !== node.metadata.name) return { shouldRun: false, shouldContinueRunning: false };
   if (!matchesNodeSelection(spec ?? { containers: [] }, node))

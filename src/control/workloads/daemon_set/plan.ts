@@ -3,9 +3,9 @@ import type { Node } from "../../../kinds/core/node.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { isPodReady, isPodTerminal, type ObservedPod, untilAvailableMs } from "../../pod_state.ts";
 import { resolveIntOrPercent } from "../deployment/rollout.ts";
-import { nonZero } from "../deployment/status.ts";
+import { omitZeroCounts } from "../deployment/status.ts";
 import { revisionHashLabel } from "../revisions.ts";
-import { type ObservedDaemonSet, suitabilityOf, targetNode, templateGenerationAnnotation } from "./nodes.ts";
+import { eligibilityOf, type ObservedDaemonSet, targetNode, templateGenerationAnnotation } from "./nodes.ts";
 
 export interface DaemonSetView {
   readonly set: ObservedDaemonSet;
@@ -51,7 +51,7 @@ export function planDaemonSet(view: DaemonSetView): DaemonSetPlan {
   const nodeStates = nodeStatesOf(view);
   const steps: Steps = { create: [], remove: [], replace: [] };
   if (set.metadata.deletionTimestamp === undefined) {
-    const bounds = boundsOf(set, nodeStates.filter(({ shouldRun }) => shouldRun).length);
+    const bounds = rollingUpdateLimitsOf(set, nodeStates.filter(({ shouldRun }) => shouldRun).length);
     for (const nodeState of nodeStates) planNode(view, nodeState, bounds.maxSurge > 0, steps);
     steps.remove.push(...podsOfMissingNodes(view));
     if (set.spec.updateStrategy?.type !== "OnDelete") {
@@ -69,7 +69,7 @@ export function planDaemonSet(view: DaemonSetView): DaemonSetPlan {
 
 function nodeStatesOf({ set, nodes, pods, isTerminating }: DaemonSetView): NodeState[] {
   const byNode = new Map<string, ObservedPod[]>();
-  for (const pod of [...pods].sort(byAge)) {
+  for (const pod of [...pods].sort(scheduledThenOldestFirst)) {
     const name = targetNode(pod);
     if (name === undefined || (isPodTerminal(pod) && isTerminating(pod))) continue;
     byNode.set(name, [...(byNode.get(name) ?? []), pod]);
@@ -78,12 +78,12 @@ function nodeStatesOf({ set, nodes, pods, isTerminating }: DaemonSetView): NodeS
     const { name } = node.metadata;
     const nodePods = byNode.get(name) ?? [];
     const activePods = nodePods.filter((pod) => !isTerminating(pod) && !isPodTerminal(pod));
-    return { name, ...suitabilityOf(set, node), pods: nodePods, activePods };
+    return { name, ...eligibilityOf(set, node), pods: nodePods, activePods };
   });
 }
 
 /** Sorts scheduled pods before unscheduled ones, then oldest first. */
-function byAge(a: ObservedPod, b: ObservedPod): number {
+function scheduledThenOldestFirst(a: ObservedPod, b: ObservedPod): number {
   const [first, second] = [a.metadata, b.metadata];
   if (!a.spec.nodeName !== !b.spec.nodeName) return a.spec.nodeName ? -1 : 1;
   if (first.creationTimestamp !== second.creationTimestamp)
@@ -95,7 +95,7 @@ function byAge(a: ObservedPod, b: ObservedPod): number {
  * Resolves maxSurge and maxUnavailable. Percentages refer to the number of eligible nodes. The results are never both
  * 0, because a rollout could then make no progress.
  */
-function boundsOf(set: ObservedDaemonSet, desired: number): { maxSurge: number; maxUnavailable: number } {
+function rollingUpdateLimitsOf(set: ObservedDaemonSet, desired: number): { maxSurge: number; maxUnavailable: number } {
   const { maxSurge = 0, maxUnavailable = 1 } = set.spec.updateStrategy?.rollingUpdate ?? {};
   const surge = resolveIntOrPercent(maxSurge, desired, Math.ceil);
   const unavailable = resolveIntOrPercent(maxUnavailable, desired, Math.ceil);
@@ -205,7 +205,7 @@ function daemonSetStatus(view: DaemonSetView, nodeStates: readonly NodeState[]):
     desiredNumberScheduled: eligibleNodes.length,
     numberReady: ready.length,
     observedGeneration: view.set.metadata.generation,
-    ...nonZero({
+    ...omitZeroCounts({
       updatedNumberScheduled: oldestPodPerNode.filter((pod) => isUpdated(view, pod)).length,
       numberAvailable: available,
       numberUnavailable: eligibleNodes.length - available,

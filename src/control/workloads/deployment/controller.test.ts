@@ -3,7 +3,7 @@ import { deploymentKind } from "../../../kinds/apps/deployment.ts";
 import { replicaSetKind } from "../../../kinds/apps/replica_set.ts";
 import { eventKind } from "../../../kinds/core/event.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
-import { editable } from "../../../kinds/kind.ts";
+import { mutableCopy } from "../../../kinds/kind.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { SeededRandom } from "../../../sim/random.ts";
 import { type Simulation, simulate } from "../../../sim/simulation.ts";
@@ -31,13 +31,13 @@ function startCluster(sim: Simulation, readyAfterMs: () => number | undefined = 
     deployments,
     status,
     condition,
-    async change(edit: (spec: NonNullable<ReturnType<typeof deploymentOf>["spec"]>) => void) {
-      const copy = editable(await client.get(deploymentKind, web));
+    async updateSpec(edit: (spec: NonNullable<ReturnType<typeof deploymentOf>["spec"]>) => void) {
+      const copy = mutableCopy(await client.get(deploymentKind, web));
       edit(copy.spec);
       await client.update(deploymentKind, copy);
     },
     /** Waits for the same condition as `kubectl rollout status`. */
-    async rolledOut(limitMs = 120_000) {
+    async waitForRollout(limitMs = 120_000) {
       const { metadata, spec } = await client.get(deploymentKind, web);
       await clock.runUntil(
         () => {
@@ -58,9 +58,9 @@ function startCluster(sim: Simulation, readyAfterMs: () => number | undefined = 
 
 test("a new deployment becomes available, with the same metadata, conditions and events as in Kubernetes", () =>
   simulate(1, async (sim) => {
-    const { client, clock, rolledOut, pods, replicaSets, deployments, condition } = startCluster(sim);
+    const { client, clock, waitForRollout, pods, replicaSets, deployments, condition } = startCluster(sim);
     await client.create(deploymentKind, deploymentOf("web"));
-    await rolledOut();
+    await waitForRollout();
     await clock.advance(2000);
     const [replicaSet] = replicaSets.list();
     const hash = replicaSet?.metadata.labels?.["pod-template-hash"];
@@ -94,9 +94,9 @@ test("a new deployment becomes available, with the same metadata, conditions and
 
 test("nothing is written after a rollout has completed", () =>
   simulate(2, async (sim) => {
-    const { client, clock, rolledOut, api } = startCluster(sim);
+    const { client, clock, waitForRollout, api } = startCluster(sim);
     await client.create(deploymentKind, deploymentOf("web"));
-    await rolledOut();
+    await waitForRollout();
     await clock.advance(2000);
     api.calls.length = 0;
     await clock.advance(3_600_000);
@@ -105,16 +105,16 @@ test("nothing is written after a rollout has completed", () =>
 
 test("revisions are numbered and trimmed correctly across rollouts and a rollback", () =>
   simulate(3, async (sim) => {
-    const { client, clock, rolledOut, change, replicaSets, deployments } = startCluster(sim);
+    const { client, clock, waitForRollout, updateSpec, replicaSets, deployments } = startCluster(sim);
     await client.create(deploymentKind, deploymentOf("web", { revisionHistoryLimit: 2 }));
-    await rolledOut();
+    await waitForRollout();
     const setImageTag = (tag: number) =>
-      change((spec) => {
+      updateSpec((spec) => {
         for (const container of spec.template.spec?.containers ?? []) container.image = `nginx:${tag}`;
       });
     for (const tag of [2, 3, 4, 5]) {
       await setImageTag(tag);
-      await rolledOut();
+      await waitForRollout();
     }
     await clock.advance(5000);
     const revisions = () =>
@@ -124,7 +124,7 @@ test("revisions are numbered and trimmed correctly across rollouts and a rollbac
         .sort();
     expect(revisions()).toEqual(["3:0", "4:0", "5:3"]);
     await setImageTag(4);
-    await rolledOut();
+    await waitForRollout();
     await clock.advance(5000);
     expect(revisions()).toEqual(["3:0", "5:0", "6:3"]);
     expect(deployments.list()[0]?.metadata.annotations?.["deployment.kubernetes.io/revision"]).toBe("6");
@@ -134,7 +134,7 @@ test("revisions are numbered and trimmed correctly across rollouts and a rollbac
 
 test("numbering continues from an adopted ReplicaSet's revision, even beyond the safe integer range", () =>
   simulate(4, async (sim) => {
-    const { client, deployments, rolledOut } = startCluster(sim);
+    const { client, deployments, waitForRollout } = startCluster(sim);
     const { metadata, spec } = deploymentOf("web", { replicas: 1 });
     const template = { ...spec?.template, metadata: { labels: { ...spec?.template.metadata?.labels, was: "here" } } };
     await client.create(replicaSetKind, {
@@ -147,7 +147,7 @@ test("numbering continues from an adopted ReplicaSet's revision, even beyond the
       spec: { replicas: 1, selector: { matchLabels: template.metadata.labels }, template },
     });
     await client.create(deploymentKind, deploymentOf("web", { replicas: 1 }));
-    await rolledOut();
+    await waitForRollout();
     const { annotations } = deployments.list()[0]?.metadata ?? {};
     expect(annotations?.["deployment.kubernetes.io/revision"]).toBe("3546343826724305833");
   }));
@@ -161,10 +161,10 @@ test("a rolling update stays within maxUnavailable and maxSurge, however long po
     const minReadySeconds = random.pick([0, 0, 3]);
     await simulate(run, async (sim) => {
       const delays = sim.random.fork();
-      const { client, clock, rolledOut, change, pods } = startCluster(sim, () => delays.between(10, 5000));
+      const { client, clock, waitForRollout, updateSpec, pods } = startCluster(sim, () => delays.between(10, 5000));
       const strategy = { type: "RollingUpdate", rollingUpdate: { maxSurge, maxUnavailable } };
       await client.create(deploymentKind, deploymentOf("web", { replicas, strategy, minReadySeconds }));
-      await rolledOut();
+      await waitForRollout();
       const bounds = rollingUpdateLimits(await client.get(deploymentKind, web));
       let [minReady, maxPods] = [replicas, replicas];
       const sample = () => {
@@ -173,10 +173,10 @@ test("a rolling update stays within maxUnavailable and maxSurge, however long po
         maxPods = Math.max(maxPods, active.length);
       };
       pods.on({ add: sample, update: sample, delete: sample });
-      await change((spec) => {
+      await updateSpec((spec) => {
         for (const container of spec.template.spec?.containers ?? []) container.image = "nginx:2";
       });
-      await rolledOut();
+      await waitForRollout();
       expect({ run, enough: minReady >= replicas - bounds.maxUnavailable, fewest: minReady }).toMatchObject({
         enough: true,
       });
@@ -189,9 +189,9 @@ test("a rolling update stays within maxUnavailable and maxSurge, however long po
 
 test("Recreate removes all old pods before it creates a new one", () =>
   simulate(4, async (sim) => {
-    const { client, rolledOut, change, pods } = startCluster(sim);
+    const { client, waitForRollout, updateSpec, pods } = startCluster(sim);
     await client.create(deploymentKind, deploymentOf("web", { strategy: { type: "Recreate" } }));
-    await rolledOut();
+    await waitForRollout();
     const podsCreatedTooEarly: string[] = [];
     pods.on({
       add: (pod) => {
@@ -199,20 +199,20 @@ test("Recreate removes all old pods before it creates a new one", () =>
         if (images.size > 1) podsCreatedTooEarly.push(pod.metadata.name);
       },
     });
-    await change((spec) => {
+    await updateSpec((spec) => {
       for (const container of spec.template.spec?.containers ?? []) container.image = "nginx:2";
     });
-    await rolledOut();
+    await waitForRollout();
     expect(podsCreatedTooEarly).toEqual([]);
     expect(pods.list().map(({ spec }) => spec.containers[0]?.image)).toEqual(["nginx:2", "nginx:2", "nginx:2"]);
   }));
 
 test("a paused deployment scales, but does not roll out until it is resumed", () =>
   simulate(5, async (sim) => {
-    const { client, clock, rolledOut, change, pods, condition } = startCluster(sim);
+    const { client, clock, waitForRollout, updateSpec, pods, condition } = startCluster(sim);
     await client.create(deploymentKind, deploymentOf("web"));
-    await rolledOut();
-    await change((spec) => {
+    await waitForRollout();
+    await updateSpec((spec) => {
       spec.paused = true;
       spec.replicas = 5;
       for (const container of spec.template.spec?.containers ?? []) container.image = "nginx:2";
@@ -222,10 +222,10 @@ test("a paused deployment scales, but does not roll out until it is resumed", ()
       Array.from({ length: 5 }, () => "nginx:1"),
     );
     expect(condition("Progressing")).toMatchObject({ status: "Unknown", reason: "DeploymentPaused" });
-    await change((spec) => {
+    await updateSpec((spec) => {
       spec.paused = false;
     });
-    await rolledOut();
+    await waitForRollout();
     expect(
       pods
         .list()
@@ -239,11 +239,13 @@ test("a paused deployment scales, but does not roll out until it is resumed", ()
 test("a stalled rollout fails after its progress deadline, and can recover", () =>
   simulate(6, async (sim) => {
     let ready = true;
-    const { client, clock, rolledOut, change, pods, condition } = startCluster(sim, () => (ready ? 1000 : undefined));
+    const { client, clock, waitForRollout, updateSpec, pods, condition } = startCluster(sim, () =>
+      ready ? 1000 : undefined,
+    );
     await client.create(deploymentKind, deploymentOf("web", { progressDeadlineSeconds: 60 }));
-    await rolledOut();
+    await waitForRollout();
     ready = false;
-    await change((spec) => {
+    await updateSpec((spec) => {
       for (const container of spec.template.spec?.containers ?? []) container.image = "nginx:2";
     });
     await clock.runUntil(() => condition("Progressing")?.status === "False", 90_000, "the deadline");
@@ -251,10 +253,10 @@ test("a stalled rollout fails after its progress deadline, and can recover", () 
     expect(condition("Progressing")?.message).toMatch(/^ReplicaSet "web-.*" has timed out progressing\.$/);
     expect(pods.list().filter(isPodReady).length).toBeGreaterThanOrEqual(3);
     ready = true;
-    await change((spec) => {
+    await updateSpec((spec) => {
       for (const container of spec.template.spec?.containers ?? []) container.image = "nginx:3";
     });
-    await rolledOut();
+    await waitForRollout();
     await clock.advance(5000);
     expect(condition("Progressing")).toMatchObject({ status: "True", reason: "NewReplicaSetAvailable" });
   }));
@@ -262,12 +264,14 @@ test("a stalled rollout fails after its progress deadline, and can recover", () 
 test("scaling during a rollout is proportional, and ends at the desired replica count", () =>
   simulate(7, async (sim) => {
     let ready = true;
-    const { client, clock, rolledOut, change, replicaSets } = startCluster(sim, () => (ready ? 1000 : undefined));
+    const { client, clock, waitForRollout, updateSpec, replicaSets } = startCluster(sim, () =>
+      ready ? 1000 : undefined,
+    );
     const strategy = { type: "RollingUpdate", rollingUpdate: { maxSurge: 3, maxUnavailable: 2 } };
     await client.create(deploymentKind, deploymentOf("web", { replicas: 10, strategy }));
-    await rolledOut();
+    await waitForRollout();
     ready = false;
-    await change((spec) => {
+    await updateSpec((spec) => {
       for (const container of spec.template.spec?.containers ?? []) container.image = "nginx:2";
     });
     await clock.advance(10_000);
@@ -277,7 +281,7 @@ test("scaling during a rollout is proportional, and ends at the desired replica 
         .map(({ spec }) => spec.replicas ?? 0)
         .sort((a, b) => a - b);
     expect(sizes()).toEqual([5, 8]);
-    await change((spec) => {
+    await updateSpec((spec) => {
       spec.replicas = 15;
     });
     await clock.advance(2000);
@@ -285,18 +289,18 @@ test("scaling during a rollout is proportional, and ends at the desired replica 
     // to the smaller.
     expect(sizes()).toEqual([7, 11]);
     ready = true;
-    await change((spec) => {
+    await updateSpec((spec) => {
       for (const container of spec.template.spec?.containers ?? []) container.image = "nginx:3";
     });
-    await rolledOut();
+    await waitForRollout();
     expect(sizes()).toEqual([0, 0, 15]);
   }));
 
-test("a ReplicaSet releases a relabelled pod and adopts it again when it matches", () =>
+test("a ReplicaSet releases a relabelled pod, and adopts the pod again when its labels are restored", () =>
   simulate(8, async (sim) => {
-    const { client, clock, rolledOut, pods, replicaSets } = startCluster(sim);
+    const { client, clock, waitForRollout, pods, replicaSets } = startCluster(sim);
     await client.create(deploymentKind, deploymentOf("web"));
-    await rolledOut();
+    await waitForRollout();
     const [first] = pods.list();
     if (first === undefined) throw new Error("no pod");
     await client.patch(podKind, first.metadata, "application/merge-patch+json", {
@@ -317,7 +321,7 @@ test("a ReplicaSet releases a relabelled pod and adopts it again when it matches
 
 test("failing pod creations back off and set ReplicaFailure until they succeed", () =>
   simulate(13, async (sim) => {
-    const { client, clock, rolledOut, api, condition, replicaSets } = startCluster(sim);
+    const { client, clock, waitForRollout, api, condition, replicaSets } = startCluster(sim);
     let attempts = 0;
     api.intercept = ({ verb, resource }) => {
       if (verb !== "create" || resource.plural !== "pods") return;
@@ -331,14 +335,14 @@ test("failing pod creations back off and set ReplicaFailure until they succeed",
     expect(replicaSets.list()[0]?.status.conditions).toMatchObject([failure]);
     expect(condition("ReplicaFailure")).toMatchObject(failure);
     api.intercept = undefined;
-    await rolledOut();
+    await waitForRollout();
     await clock.advance(5000);
     expect(condition("ReplicaFailure")).toBeUndefined();
   }));
 
 test("a name collision with another ReplicaSet is resolved by choosing a different name", () =>
   simulate(14, async (sim) => {
-    const { client, rolledOut, replicaSets, status } = startCluster(sim);
+    const { client, waitForRollout, replicaSets, status } = startCluster(sim);
     const deployment = deploymentOf("web");
     const template = deployment.spec?.template ?? {};
     const name = `web-${templateHash(template, undefined)}`;
@@ -348,7 +352,7 @@ test("a name collision with another ReplicaSet is resolved by choosing a differe
       spec: { replicas: 0, selector: { matchLabels: labels }, template: { metadata: { labels } } },
     });
     await client.create(deploymentKind, deployment);
-    await rolledOut();
+    await waitForRollout();
     expect(status()?.collisionCount).toBe(1);
     expect(
       replicaSets
@@ -361,9 +365,9 @@ test("a name collision with another ReplicaSet is resolved by choosing a differe
 test("the same seed gives the same trace of calls", async () => {
   const run = (seed: number) =>
     simulate(seed, async (sim) => {
-      const { client, rolledOut, api } = startCluster(sim, () => sim.random.between(1, 3000));
+      const { client, waitForRollout, api } = startCluster(sim, () => sim.random.between(1, 3000));
       await client.create(deploymentKind, deploymentOf("web"));
-      await rolledOut();
+      await waitForRollout();
       for (const call of api.calls) sim.trace.note(call);
     });
   expect((await run(11)).hash).toBe((await run(11)).hash);

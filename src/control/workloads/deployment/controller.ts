@@ -5,19 +5,19 @@ import { describeError } from "../../../env/log.ts";
 import { type Deployment, deploymentKind } from "../../../kinds/apps/deployment.ts";
 import { type ReplicaSet, replicaSetKind } from "../../../kinds/apps/replica_set.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
-import { editable, type Observed } from "../../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../../kinds/kind.ts";
 import { isAlreadyExists } from "../../../kinds/meta/status_error.ts";
 import { type ControlContext, eventRecorder } from "../../context.ts";
-import { enqueueOwners } from "../../owner_events.ts";
+import { enqueueOwnersOnChange } from "../../owner_events.ts";
 import {
+  applyOwnershipPlan,
   byControllerUid,
-  claim,
   controllerOf,
   controllerUids,
-  enforceClaims,
-  indexClaimCandidates,
+  indexOwnershipCandidates,
+  planOwnership,
 } from "../../ownership.ts";
-import { same } from "../../same.ts";
+import { jsonEqual } from "../../same.ts";
 import { type DeploymentPlan, planDeployment, revisionAnnotation } from "./plan.ts";
 import { hasProgressDeadline, setCondition } from "./status.ts";
 import { sameTemplate } from "./template_hash.ts";
@@ -31,12 +31,12 @@ export function runDeploymentController(context: ControlContext, signal: AbortSi
   const deployments = informers.of(deploymentKind);
   const replicaSets = informers.of(replicaSetKind);
   const pods = informers.of(podKind);
-  const replicaSetsFor = indexClaimCandidates(replicaSets);
+  const replicaSetsFor = indexOwnershipCandidates(replicaSets);
   pods.addIndex(byControllerUid, controllerUids);
   const events = eventRecorder(context, "deployment-controller");
   const queue = new WorkQueue(clock);
 
-  const enqueueOwner = enqueueOwners({
+  const enqueueOwner = enqueueOwnersOnChange({
     queue,
     kind: deploymentKind,
     owners: deployments,
@@ -67,12 +67,12 @@ export function runDeploymentController(context: ControlContext, signal: AbortSi
       );
       return;
     }
-    const claims = claim(deployment, selector, replicaSetsFor(deployment));
-    if (await enforceClaims(client, deploymentKind, deployment, replicaSetKind, claims)) return;
+    const ownership = planOwnership(deployment, selector, replicaSetsFor(deployment));
+    if (await applyOwnershipPlan(client, deploymentKind, deployment, replicaSetKind, ownership)) return;
     const plan = planDeployment({
       deployment,
-      replicaSets: claims.owned,
-      pods: claims.owned.flatMap(({ metadata }) => pods.byIndex(byControllerUid, metadata.uid)),
+      replicaSets: ownership.owned,
+      pods: ownership.owned.flatMap(({ metadata }) => pods.byIndex(byControllerUid, metadata.uid)),
       nowMs: clock.now(),
     });
     await execute(deployment, plan);
@@ -105,8 +105,8 @@ export function runDeploymentController(context: ControlContext, signal: AbortSi
   };
 
   const writeStatus = async (deployment: Observed<Deployment>, status: DeploymentPlan["status"]) => {
-    if (same(status, deployment.status)) return;
-    const copy = editable(deployment);
+    if (jsonEqual(status, deployment.status)) return;
+    const copy = mutableCopy(deployment);
     copy.status = status;
     await client.updateStatus(deploymentKind, copy);
   };
@@ -126,7 +126,7 @@ export function runDeploymentController(context: ControlContext, signal: AbortSi
         // ReplicaSet's watch event will trigger another reconcile.
         if (isOwned && sameTemplate(existing.spec.template ?? {}, template)) return;
         await writeStatus(deployment, {
-          ...editable(deployment.status),
+          ...mutableCopy(deployment.status),
           collisionCount: (deployment.status.collisionCount ?? 0) + 1,
         });
         throw new Error(
@@ -152,6 +152,9 @@ export function runDeploymentController(context: ControlContext, signal: AbortSi
       events.report(deployment, "Normal", "ScalingReplicaSet", `Scaled up replica set ${name} from 0 to ${replicas}`);
   };
 
-  const synced = [deployments.synced, replicaSets.synced, pods.synced];
-  return runController({ ...context, name: "deployment-controller", queue, synced, workers: 5, reconcile }, signal);
+  const cacheSyncs = [deployments.synced, replicaSets.synced, pods.synced];
+  return runController(
+    { ...context, name: "deployment-controller", queue, synced: cacheSyncs, workers: 5, reconcile },
+    signal,
+  );
 }

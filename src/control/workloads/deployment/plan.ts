@@ -1,16 +1,16 @@
 import type { Deployment, DeploymentStatus } from "../../../kinds/apps/deployment.ts";
 import type { ReplicaSet } from "../../../kinds/apps/replica_set.ts";
-import { editable, type Observed } from "../../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../../kinds/kind.ts";
 import { controllerOf, controllerReference } from "../../ownership.ts";
 import { isPodTerminal, type ObservedPod } from "../../pod_state.ts";
 import {
   byCreation,
-  type Draft,
   desiredReplicasAnnotation,
   desiredReplicasOf,
   isRollingUpdate,
   maxReplicasAnnotation,
   newReplicaSetSize,
+  type ReplicaSetDraft,
   rollingUpdateLimits,
   scaleDownOldReplicaSets,
   scaleInProportion,
@@ -19,11 +19,11 @@ import {
 } from "./rollout.ts";
 import {
   computeStatus,
+  deadlineCheckDelayMs,
   getCondition,
   hasProgressDeadline,
   isComplete,
   setCondition,
-  untilDeadlineMs,
   updateProgress,
 } from "./status.ts";
 import { sameTemplate, templateHash, templateHashLabel } from "./template_hash.ts";
@@ -68,7 +68,7 @@ export interface DeploymentPlan {
 /** Plans one step towards the Deployment's desired state. It is called again when the step's effect is observed. */
 export function planDeployment({ deployment, replicaSets, pods, nowMs }: DeploymentView): DeploymentPlan {
   // A draft is a ReplicaSet with its planned replica count. The steps below adjust that count.
-  const drafts: Draft[] = replicaSets
+  const drafts: ReplicaSetDraft[] = replicaSets
     .map((observed) => ({ observed, replicas: observed.spec.replicas ?? 1 }))
     .sort(byCreation);
   const newDraft = drafts.find(({ observed }) => sameTemplate(deployment.spec.template, observed.spec.template ?? {}));
@@ -98,14 +98,14 @@ export function planDeployment({ deployment, replicaSets, pods, nowMs }: Deploym
   } else if (mayRollOut) {
     const hasOldReplicas = totalReplicas(oldDrafts) > 0;
     for (const draft of oldDrafts) draft.replicas = 0;
-    if (!hasOldReplicas && !anyOldPodRuns(oldDrafts, newDraft, pods)) {
+    if (!hasOldReplicas && !hasRunningOldPod(oldDrafts, newDraft, pods)) {
       if (newDraft === undefined) create = newReplicaSet(deployment, desiredReplicasOf(deployment), oldDrafts);
       else if (newDraft.replicas !== desiredReplicasOf(deployment)) newDraft.replicas = desiredReplicasOf(deployment);
       else mayTrimHistory = true;
     }
   }
 
-  const revision = newDraft === undefined ? undefined : revisionOf(newDraft, oldDrafts);
+  const revision = newDraft === undefined ? undefined : revisionForNewReplicaSet(newDraft, oldDrafts);
   const status = computeStatus(deployment, drafts, newDraft, nowMs);
   if (!isDeleting) updatePausedCondition(deployment, status, nowMs);
   if (mayRollOut) {
@@ -119,12 +119,12 @@ export function planDeployment({ deployment, replicaSets, pods, nowMs }: Deploym
     if (create === undefined) updateProgress(deployment, status, drafts, newDraft, nowMs);
   }
   const trimsHistory = mayTrimHistory && (paused || isComplete(deployment, status));
-  const requeueAfterMs = mayRollOut ? untilDeadlineMs(deployment, status, nowMs) : undefined;
+  const requeueAfterMs = mayRollOut ? deadlineCheckDelayMs(deployment, status, nowMs) : undefined;
   const deploymentRevision = create === undefined ? revision : create.metadata?.annotations?.[revisionAnnotation];
   return {
     ...(create === undefined ? {} : { create }),
     updates: drafts.flatMap((draft) =>
-      updateOf(deployment, draft, draft === newDraft ? revision : undefined, isScaling),
+      planReplicaSetUpdate(deployment, draft, draft === newDraft ? revision : undefined, isScaling),
     ),
     remove: trimsHistory ? replicaSetsOverHistoryLimit(deployment, oldDrafts) : [],
     ...(deploymentRevision === undefined || deploymentRevision === deployment.metadata.annotations?.[revisionAnnotation]
@@ -147,14 +147,19 @@ function updatePausedCondition(deployment: Observed<Deployment>, status: Deploym
   if (!hasProgressDeadline(deployment)) return;
   const current = getCondition(status, "Progressing");
   if (current?.reason === "ProgressDeadlineExceeded") return;
-  const set = (reason: string, message: string) =>
+  const setProgressUnknown = (reason: string, message: string) =>
     setCondition(status, { type: "Progressing", status: "Unknown", reason, message }, nowMs);
-  if (deployment.spec.paused && current?.reason !== "DeploymentPaused") set("DeploymentPaused", "Deployment is paused");
+  if (deployment.spec.paused && current?.reason !== "DeploymentPaused")
+    setProgressUnknown("DeploymentPaused", "Deployment is paused");
   else if (!deployment.spec.paused && current?.reason === "DeploymentPaused")
-    set("DeploymentResumed", "Deployment is resumed");
+    setProgressUnknown("DeploymentResumed", "Deployment is resumed");
 }
 
-function anyOldPodRuns(old: readonly Draft[], newDraft: Draft | undefined, pods: readonly ObservedPod[]): boolean {
+function hasRunningOldPod(
+  old: readonly ReplicaSetDraft[],
+  newDraft: ReplicaSetDraft | undefined,
+  pods: readonly ObservedPod[],
+): boolean {
   if (old.some(({ observed }) => (observed.status.replicas ?? 0) > 0)) return true;
   const newUid = newDraft?.observed.metadata.uid;
   return pods.some((pod) => controllerOf(pod)?.uid !== newUid && !isPodTerminal(pod));
@@ -164,12 +169,12 @@ function anyOldPodRuns(old: readonly Draft[], newDraft: Draft | undefined, pods:
  * Parses a ReplicaSet's revision. Returns a bigint, because revisions are 64-bit integers in Kubernetes and an adopted
  * ReplicaSet may have any value.
  */
-function revisionNumber({ observed }: Draft): bigint {
+function revisionNumber({ observed }: ReplicaSetDraft): bigint {
   const text = observed.metadata.annotations?.[revisionAnnotation] ?? "";
   return /^\d{1,19}$/.test(text) ? BigInt(text) : 0n;
 }
 
-function highestRevision(drafts: readonly Draft[]): bigint {
+function highestRevision(drafts: readonly ReplicaSetDraft[]): bigint {
   let highest = 0n;
   for (const revision of drafts.map(revisionNumber)) if (revision > highest) highest = revision;
   return highest;
@@ -179,7 +184,7 @@ function highestRevision(drafts: readonly Draft[]): bigint {
  * Returns the revision for the new ReplicaSet, which must be higher than all others. After a rollback, the reused
  * ReplicaSet therefore gets a new revision.
  */
-function revisionOf(newDraft: Draft, old: readonly Draft[]): string {
+function revisionForNewReplicaSet(newDraft: ReplicaSetDraft, old: readonly ReplicaSetDraft[]): string {
   const next = highestRevision(old) + 1n;
   const current = revisionNumber(newDraft);
   return String(current > next ? current : next);
@@ -203,9 +208,9 @@ function inheritedAnnotations(deployment: Observed<Deployment>): Record<string, 
  * Plans the update of a ReplicaSet's replicas, annotations and minReadySeconds. Returns an empty list if nothing
  * changes. `revision` is set only for the new ReplicaSet.
  */
-function updateOf(
+function planReplicaSetUpdate(
   deployment: Observed<Deployment>,
-  draft: Draft,
+  draft: ReplicaSetDraft,
   revision: string | undefined,
   isScaling: boolean,
 ): DeploymentPlan["updates"] {
@@ -227,18 +232,22 @@ function updateOf(
   const minReadySecondsChanged = revision !== undefined && (observed.spec.minReadySeconds ?? 0) !== minReadySeconds;
   const isUnchanged = Object.keys(annotations).every((key) => annotations[key] === before[key]);
   if (isUnchanged && draft.replicas === from && !minReadySecondsChanged) return [];
-  const copy = editable(observed);
+  const copy = mutableCopy(observed);
   copy.metadata.annotations = annotations;
   copy.spec.replicas = draft.replicas;
   if (minReadySecondsChanged) copy.spec.minReadySeconds = minReadySeconds;
   return [{ replicaSet: copy, from, to: draft.replicas }];
 }
 
-function newReplicaSet(deployment: Observed<Deployment>, replicas: number, old: readonly Draft[]): ReplicaSet {
+function newReplicaSet(
+  deployment: Observed<Deployment>,
+  replicas: number,
+  old: readonly ReplicaSetDraft[],
+): ReplicaSet {
   const hash = templateHash(deployment.spec.template, deployment.status.collisionCount);
-  const template = editable(deployment.spec.template);
+  const template = mutableCopy(deployment.spec.template);
   template.metadata = { ...template.metadata, labels: { ...template.metadata?.labels, [templateHashLabel]: hash } };
-  const selector = editable(deployment.spec.selector);
+  const selector = mutableCopy(deployment.spec.selector);
   return {
     metadata: {
       name: `${deployment.metadata.name}-${hash}`,
@@ -263,7 +272,10 @@ function newReplicaSet(deployment: Observed<Deployment>, replicas: number, old: 
 /**
  * The old ReplicaSets that exceed revisionHistoryLimit, lowest revision first. Those that still have pods are skipped.
  */
-function replicaSetsOverHistoryLimit(deployment: Observed<Deployment>, old: readonly Draft[]): Observed<ReplicaSet>[] {
+function replicaSetsOverHistoryLimit(
+  deployment: Observed<Deployment>,
+  old: readonly ReplicaSetDraft[],
+): Observed<ReplicaSet>[] {
   const limit = deployment.spec.revisionHistoryLimit;
   const notTerminating = old.filter(({ observed }) => observed.metadata.deletionTimestamp === undefined);
   if (limit === undefined || notTerminating.length <= limit) return [];

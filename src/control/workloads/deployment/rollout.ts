@@ -11,12 +11,12 @@ export const desiredReplicasAnnotation = "deployment.kubernetes.io/desired-repli
 export const maxReplicasAnnotation = "deployment.kubernetes.io/max-replicas";
 
 /** A ReplicaSet and its planned replica count. */
-export interface Draft {
+export interface ReplicaSetDraft {
   readonly observed: Observed<ReplicaSet>;
   replicas: number;
 }
 
-export type Drafts = readonly Draft[];
+export type ReplicaSetDrafts = readonly ReplicaSetDraft[];
 
 export function desiredReplicasOf(deployment: Observed<Deployment>): number {
   return deployment.spec.replicas ?? 1;
@@ -54,17 +54,17 @@ export function rollingUpdateLimits(deployment: Observed<Deployment>): {
   return { maxSurge, maxUnavailable: Math.min(maxUnavailable, replicas) };
 }
 
-export const totalReplicas = (drafts: Drafts) => drafts.reduce((sum, draft) => sum + draft.replicas, 0);
+export const totalReplicas = (drafts: ReplicaSetDrafts) => drafts.reduce((sum, draft) => sum + draft.replicas, 0);
 /**
  * Returns the ReplicaSet's available replicas, capped at its planned count. The cap is needed because, during a
  * scale-down, the status still counts pods that are about to be deleted. Kubernetes does not apply this cap, and can
  * therefore exceed maxUnavailable.
  */
-const availableOf = (draft: Draft) => Math.min(draft.observed.status.availableReplicas ?? 0, draft.replicas);
-const totalAvailable = (drafts: Drafts) => drafts.reduce((sum, draft) => sum + availableOf(draft), 0);
+const availableOf = (draft: ReplicaSetDraft) => Math.min(draft.observed.status.availableReplicas ?? 0, draft.replicas);
+const totalAvailable = (drafts: ReplicaSetDrafts) => drafts.reduce((sum, draft) => sum + availableOf(draft), 0);
 
 /** Oldest first. */
-export function byCreation(a: Draft, b: Draft): number {
+export function byCreation(a: ReplicaSetDraft, b: ReplicaSetDraft): number {
   const [first, second] = [a.observed.metadata, b.observed.metadata];
   if (first.creationTimestamp !== second.creationTimestamp)
     return first.creationTimestamp < second.creationTimestamp ? -1 : 1;
@@ -81,7 +81,11 @@ export function newReplicaSetSize(deployment: Observed<Deployment>, currentSize:
 }
 
 /** Scales the new ReplicaSet towards the desired size. Returns true if its size changed. */
-export function scaleUpNewReplicaSet(deployment: Observed<Deployment>, newDraft: Draft, drafts: Drafts): boolean {
+export function scaleUpNewReplicaSet(
+  deployment: Observed<Deployment>,
+  newDraft: ReplicaSetDraft,
+  drafts: ReplicaSetDrafts,
+): boolean {
   const desiredCount = desiredReplicasOf(deployment);
   const before = newDraft.replicas;
   newDraft.replicas =
@@ -95,8 +99,8 @@ export function scaleUpNewReplicaSet(deployment: Observed<Deployment>, newDraft:
  */
 export function scaleDownOldReplicaSets(
   deployment: Observed<Deployment>,
-  newDraft: Draft | undefined,
-  old: Drafts,
+  newDraft: ReplicaSetDraft | undefined,
+  old: ReplicaSetDrafts,
 ): boolean {
   if (totalReplicas(old) === 0) return false;
   const all = newDraft === undefined ? old : [...old, newDraft];
@@ -129,7 +133,11 @@ export function scaleDownOldReplicaSets(
 }
 
 /** Distributes a change of `spec.replicas` proportionally over the ReplicaSets, as when you scale during a rollout. */
-export function scaleInProportion(deployment: Observed<Deployment>, newDraft: Draft | undefined, old: Drafts): void {
+export function scaleInProportion(
+  deployment: Observed<Deployment>,
+  newDraft: ReplicaSetDraft | undefined,
+  old: ReplicaSetDrafts,
+): void {
   const desiredCount = desiredReplicasOf(deployment);
   const all = newDraft === undefined ? old : [...old, newDraft];
   const active = all.filter((draft) => draft.replicas > 0);
@@ -161,7 +169,7 @@ export function scaleInProportion(deployment: Observed<Deployment>, newDraft: Dr
 
 function proportionalChange(
   deployment: Observed<Deployment>,
-  draft: Draft,
+  draft: ReplicaSetDraft,
   toAdd: number,
   added: number,
   maxTotal: number,
@@ -176,7 +184,7 @@ function proportionalChange(
 }
 
 /** Whether the new ReplicaSet has the Deployment's desired size, and all of its pods are available. */
-function isSaturated(deployment: Observed<Deployment>, draft: Draft): boolean {
+function isSaturated(deployment: Observed<Deployment>, draft: ReplicaSetDraft): boolean {
   const annotatedDesiredCount = Number(draft.observed.metadata.annotations?.[desiredReplicasAnnotation] ?? Number.NaN);
   const desiredCount = desiredReplicasOf(deployment);
   return (

@@ -1,8 +1,14 @@
 import { rfc3339 } from "../../../env/clock.ts";
 import type { Deployment, DeploymentCondition, DeploymentStatus } from "../../../kinds/apps/deployment.ts";
-import { editable, type Observed } from "../../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../../kinds/kind.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
-import { type Draft, type Drafts, desiredReplicasOf, rollingUpdateLimits, totalReplicas } from "./rollout.ts";
+import {
+  desiredReplicasOf,
+  type ReplicaSetDraft,
+  type ReplicaSetDrafts,
+  rollingUpdateLimits,
+  totalReplicas,
+} from "./rollout.ts";
 
 /** This value of progressDeadlineSeconds means that there is no deadline. */
 const noDeadline = 2 ** 31 - 1;
@@ -18,16 +24,17 @@ export function hasProgressDeadline(deployment: Observed<Deployment>): boolean {
  */
 export function computeStatus(
   deployment: Observed<Deployment>,
-  drafts: Drafts,
-  newDraft: Draft | undefined,
+  drafts: ReplicaSetDrafts,
+  newDraft: ReplicaSetDraft | undefined,
   nowMs: number,
 ): DeploymentStatus {
-  const sum = (count: (draft: Draft) => number | undefined) => drafts.reduce((n, draft) => n + (count(draft) ?? 0), 0);
+  const sum = (count: (draft: ReplicaSetDraft) => number | undefined) =>
+    drafts.reduce((n, draft) => n + (count(draft) ?? 0), 0);
   const available = sum(({ observed }) => observed.status.availableReplicas);
   const { collisionCount, conditions = [] } = deployment.status;
   const status: DeploymentStatus = {
     observedGeneration: deployment.metadata.generation,
-    ...nonZero({
+    ...omitZeroCounts({
       replicas: sum(({ observed }) => observed.status.replicas),
       updatedReplicas: newDraft?.observed.status.replicas ?? 0,
       readyReplicas: sum(({ observed }) => observed.status.readyReplicas),
@@ -36,7 +43,7 @@ export function computeStatus(
     }),
     terminatingReplicas: sum(({ observed }) => observed.status.terminatingReplicas),
     ...(collisionCount === undefined ? {} : { collisionCount }),
-    conditions: editable(conditions),
+    conditions: mutableCopy(conditions),
   };
   const isAvailable = available >= desiredReplicasOf(deployment) - rollingUpdateLimits(deployment).maxUnavailable;
   setCondition(
@@ -60,7 +67,7 @@ export function computeStatus(
 }
 
 /** Drops the counts that are zero, because Kubernetes omits them from a status. */
-export function nonZero<Counts extends Readonly<Record<string, number>>>(counts: Counts): Partial<Counts> {
+export function omitZeroCounts<Counts extends Readonly<Record<string, number>>>(counts: Counts): Partial<Counts> {
   // Safe cast: the result is a subset of the entries of `counts`.
   return Object.fromEntries(Object.entries(counts).filter(([, count]) => count !== 0)) as Partial<Counts>;
 }
@@ -80,10 +87,10 @@ export function setCondition(
   condition: { readonly type: string; readonly status: string; readonly reason: string; readonly message: string },
   nowMs: number,
   /** Updates the condition even if the status and reason are unchanged, to record progress. */
-  refresh = false,
+  forceUpdate = false,
 ): void {
   const before = getCondition(status, condition.type);
-  if (before?.status === condition.status && before.reason === condition.reason && !refresh) return;
+  if (before?.status === condition.status && before.reason === condition.reason && !forceUpdate) return;
   const now = rfc3339(nowMs);
   const transition = before?.status === condition.status ? (before.lastTransitionTime ?? now) : now;
   removeCondition(status, condition.type);
@@ -131,16 +138,21 @@ function deadlineMs(deployment: Observed<Deployment>, status: DeploymentStatus):
 export function updateProgress(
   deployment: Observed<Deployment>,
   status: DeploymentStatus,
-  drafts: Drafts,
-  newDraft: Draft | undefined,
+  drafts: ReplicaSetDrafts,
+  newDraft: ReplicaSetDraft | undefined,
   nowMs: number,
 ): void {
   const subject =
     newDraft === undefined
       ? `Deployment "${deployment.metadata.name}"`
       : `ReplicaSet "${newDraft.observed.metadata.name}"`;
-  const setProgressing = (value: string, reason: string, text: string, refresh = false) =>
-    setCondition(status, { type: "Progressing", status: value, reason, message: `${subject} ${text}` }, nowMs, refresh);
+  const setProgressing = (value: string, reason: string, text: string, forceUpdate = false) =>
+    setCondition(
+      status,
+      { type: "Progressing", status: value, reason, message: `${subject} ${text}` },
+      nowMs,
+      forceUpdate,
+    );
   const current = getCondition(status, "Progressing");
   const wasComplete = status.replicas === status.updatedReplicas && current?.reason === "NewReplicaSetAvailable";
   if (!hasProgressDeadline(deployment)) removeCondition(status, "Progressing");
@@ -149,7 +161,7 @@ export function updateProgress(
     if (isComplete(deployment, status))
       setProgressing("True", "NewReplicaSetAvailable", "has successfully progressed.");
     else if (hasProgressed(deployment.status, status))
-      setProgressing("True", "ReplicaSetUpdated", "is progressing.", true);
+      setProgressing("True", "ReplicaSetUpdated", "is progressing.", /* forceUpdate */ true);
     else if (current?.reason === "ProgressDeadlineExceeded" || (deadline !== undefined && deadline < nowMs))
       setProgressing("False", "ProgressDeadlineExceeded", "has timed out progressing.");
   }
@@ -165,7 +177,7 @@ export function updateProgress(
 }
 
 /** Milliseconds until the Deployment must be reconciled to check its progress deadline. */
-export function untilDeadlineMs(
+export function deadlineCheckDelayMs(
   deployment: Observed<Deployment>,
   status: DeploymentStatus,
   nowMs: number,

@@ -14,7 +14,7 @@ const alphabet = "bcdfghjklmnpqrstvwxz2456789";
  */
 export function templateHash(template: DeepReadonly<PodTemplateSpec>, collisionCount: number | undefined): string {
   let hash = 0x811c9dc5;
-  const text = `${textOf(template)}${collisionCount === undefined ? "" : `#${collisionCount}`}`;
+  const text = `${canonicalTextOf(template)}${collisionCount === undefined ? "" : `#${collisionCount}`}`;
   for (const byte of new TextEncoder().encode(text)) hash = Math.imul(hash ^ byte, 0x01000193) >>> 0;
   return Array.from(String(hash), (digit) => alphabet[digit.charCodeAt(0) % alphabet.length]).join("");
 }
@@ -24,18 +24,18 @@ export function templateHash(template: DeepReadonly<PodTemplateSpec>, collisionC
  * example, adding or removing `tty: false` does not restart pods.
  */
 export function sameTemplate(a: DeepReadonly<PodTemplateSpec>, b: DeepReadonly<PodTemplateSpec>): boolean {
-  return textOf(a) === textOf(b);
+  return canonicalTextOf(a) === canonicalTextOf(b);
 }
 
 /** Caches the canonical text, because template objects are immutable and are compared often. */
-const texts = new WeakMap<object, string>();
-function textOf(template: DeepReadonly<PodTemplateSpec>): string {
-  const cached = texts.get(template);
+const canonicalTextCache = new WeakMap<object, string>();
+function canonicalTextOf(template: DeepReadonly<PodTemplateSpec>): string {
+  const cached = canonicalTextCache.get(template);
   if (cached !== undefined) return cached;
   // Normalise the template against its schema.
-  const { object } = checkMessage(PodTemplateSpec, template, { onlyCanonicalQuantities: true });
-  const text = canonical(withoutHash(object));
-  texts.set(template, text);
+  const { object } = checkMessage(PodTemplateSpec, template, { canonicalizeAllQuantities: true });
+  const text = canonicalJson(withoutHash(object));
+  canonicalTextCache.set(template, text);
   return text;
 }
 
@@ -46,8 +46,8 @@ function withoutHash(template: DeepReadonly<PodTemplateSpec>): DeepReadonly<PodT
 }
 
 /** JSON with sorted keys. Null values, empty lists and empty metadata are omitted. */
-function canonical(value: unknown): string {
-  if (Array.isArray(value)) return `[${value.map(canonical).join(",")}]`;
+function canonicalJson(value: unknown): string {
+  if (Array.isArray(value)) return `[${value.map(canonicalJson).join(",")}]`;
   if (typeof value !== "object" || value === null) return stringifyJson(value) ?? "null";
   const parts: string[] = [];
   // Safe cast: the value is a JSON object.
@@ -55,7 +55,7 @@ function canonical(value: unknown): string {
   for (const key of Object.keys(record).sort()) {
     const inner = record[key];
     if (inner === undefined || inner === null) continue;
-    const text = canonical(inner);
+    const text = canonicalJson(inner);
     // Omit an empty object only for these three keys. Elsewhere it can be meaningful, as in `emptyDir: {}`.
     if (text === "[]" || (text === "{}" && (key === "labels" || key === "annotations" || key === "metadata"))) continue;
     parts.push(`${JSON.stringify(key)}:${text}`);

@@ -2,7 +2,7 @@ import type { Job } from "../../../kinds/batch/job.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { backoffDelayMs } from "../../../lib/backoff.ts";
 import type { ObservedPod } from "../../pod_state.ts";
-import { finishedAtMs, hasFailed, isTracked } from "./pod.ts";
+import { finishedAtMs, hasFailed, hasTrackingFinalizer } from "./pod.ts";
 
 const initialBackoffMs = 10_000;
 const maxBackoffMs = 600_000;
@@ -31,7 +31,7 @@ export function consecutiveFailures(
     const { uid, deletionTimestamp } = pod.metadata;
     // Do not count a pod that the Job controller deleted on suspension or scale-down. Such a pod is recognised by its
     // missing tracking finalizer.
-    const isDeletedByJob = deletionTimestamp !== undefined && !isTracked(pod);
+    const isDeletedByJob = deletionTimestamp !== undefined && !hasTrackingFinalizer(pod);
     if (!failures.has(uid) && hasFailed(job, pod) && !isDeletedByJob)
       failures.set(uid, { uid, atMs: finishedAtMs(pod) });
   }
@@ -44,10 +44,12 @@ export function consecutiveFailures(
 /**
  * Returns the remaining back-off after consecutive failures. The full delay is 10 s, 20 s, 40 s ... up to ten minutes.
  */
-export function remainingBackoffMs(failures: number, lastMs: number, nowMs: number): number {
-  if (failures === 0) return 0;
+export function remainingBackoffMs(failureCount: number, lastFailureAtMs: number, nowMs: number): number {
+  if (failureCount === 0) return 0;
   return Math.max(
     0,
-    lastMs + backoffDelayMs(Math.min(failures - 1, maxCountedFailures), initialBackoffMs, maxBackoffMs) - nowMs,
+    lastFailureAtMs +
+      backoffDelayMs(Math.min(failureCount - 1, maxCountedFailures), initialBackoffMs, maxBackoffMs) -
+      nowMs,
   );
 }

@@ -2,19 +2,19 @@ import { describe, expect, test } from "bun:test";
 import { type Job, jobKind } from "../../../kinds/batch/job.ts";
 import type { JobSpec } from "../../../kinds/batch/job_spec.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
-import { editable, type Observed } from "../../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../../kinds/kind.ts";
 import { simulate } from "../../../sim/simulation.ts";
 import {
   type FakeNodeOptions,
-  flakyLeader,
   runFakeNode,
+  startFlakyLeader,
   type TestCluster,
   testCluster,
 } from "../../cluster.test_support.ts";
 import { isPodActive, type ObservedPod } from "../../pod_state.ts";
 import { isFinished } from "./conditions.ts";
 import { runJobController } from "./controller.ts";
-import { runJobOrphans } from "./orphans.ts";
+import { runOrphanedJobPodCleanup } from "./orphans.ts";
 import { runTtlAfterFinished } from "./ttl_after_finished.ts";
 
 const jobKey = { namespace: "default", name: "work" };
@@ -62,7 +62,7 @@ async function withJob(
   await simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     runFakeNode(cluster, { readyAfterMs: () => 500, ...(exit === undefined ? {} : { exit }) });
-    cluster.run(runJobController, runJobOrphans, runTtlAfterFinished);
+    cluster.run(runJobController, runOrphanedJobPodCleanup, runTtlAfterFinished);
     await cluster.client.create(jobKind, job);
     await check(cluster, (description, predicate) =>
       cluster.clock.runUntil(() => cluster.api.stored(jobKind).some(predicate), 7200_000, description),
@@ -117,7 +117,7 @@ describe("a Job", () => {
     );
   });
 
-  test("in Indexed mode creates one pod per index, and passes the index to it", async () => {
+  test("creates one pod per index in Indexed mode, and passes each pod its index", async () => {
     await withJob(
       indexedJob(3, { parallelism: 2 }),
       exitWith(() => 0),
@@ -134,7 +134,7 @@ describe("a Job", () => {
     );
   });
 
-  test("with backoffLimitPerIndex reports its completed and failed indexes", async () => {
+  test("reports its completed and failed indexes if backoffLimitPerIndex is set", async () => {
     await withJob(
       indexedJob(4, { backoffLimitPerIndex: 1, backoffLimit: 2 ** 31 - 1 }),
       exitWith((pod) => indexOf(pod) % 2),
@@ -172,7 +172,7 @@ describe("a Job", () => {
     });
   });
 
-  test("does not list the indexes of deleted pods as failed after maxFailedIndexes is exceeded", async () => {
+  test("deletes its remaining pods when maxFailedIndexes is exceeded, without marking their indexes as failed", async () => {
     const exit = (pod: ObservedPod) => (indexOf(pod) === 0 ? { afterMs: 1000, code: 1 } : undefined);
     const limits = { backoffLimitPerIndex: 0, maxFailedIndexes: 0, backoffLimit: 2 ** 31 - 1 };
     await withJob(indexedJob(3, limits), exit, async ({ api }, until) => {
@@ -229,11 +229,11 @@ describe("a Job", () => {
         cluster.informers.start(sim.signal);
         const successPolicy = { rules: [{ succeededIndexes: "1" }] };
         await client.create(jobKind, indexedJob(4, { successPolicy, backoffLimit: 0 }));
-        for (let terms = 0; !api.stored(jobKind).some(isFinished); terms++) {
-          const resign = flakyLeader(cluster, runJobController, runJobOrphans);
-          await clock.advance(terms === 0 ? 1500 : sim.random.between(50, 700));
-          resign();
-          expect(terms).toBeLessThan(1000);
+        for (let leaderChanges = 0; !api.stored(jobKind).some(isFinished); leaderChanges++) {
+          const stopLeader = startFlakyLeader(cluster, runJobController, runOrphanedJobPodCleanup);
+          await clock.advance(leaderChanges === 0 ? 1500 : sim.random.between(50, 700));
+          stopLeader();
+          expect(leaderChanges).toBeLessThan(1000);
         }
         const [job] = api.stored(jobKind);
         expect(job && [seed, ...conditions(job)].at(-1)).toBe("Complete True SuccessPolicy");
@@ -274,18 +274,18 @@ test("every pod is counted exactly once despite failed requests, dropped watches
       const spec = { completions: 12, parallelism: 5, backoffLimit: 1000 };
       await client.create(jobKind, isIndexed ? indexedJob(12, spec) : jobOf(spec));
 
-      const startLeader = () => flakyLeader(cluster, runJobController, runJobOrphans);
-      let resign = startLeader();
-      const disturb = () => {
+      const startLeader = () => startFlakyLeader(cluster, runJobController, runOrphanedJobPodCleanup);
+      let stopLeader = startLeader();
+      const injectRandomFaults = () => {
         if (random.chance(0.5)) api.dropWatches();
         if (random.chance(0.2)) api.compact();
         if (random.chance(0.3)) {
-          resign();
-          resign = startLeader();
+          stopLeader();
+          stopLeader = startLeader();
         }
-        clock.schedule(random.between(100, 4000), disturb);
+        clock.schedule(random.between(100, 4000), injectRandomFaults);
       };
-      disturb();
+      injectRandomFaults();
       await clock.runUntil(() => api.stored(jobKind).some(isFinished), 24 * 3600_000, "the end of the Job");
       const [job] = api.stored(jobKind);
       const succeeded = [...terminated.values()].filter(({ status }) => status.phase === "Succeeded");
@@ -314,7 +314,7 @@ test("a Job releases a pod whose labels are removed, and adopts it again when th
       "released",
     );
     await clock.runUntil(() => api.stored(podKind).length === 2, 10_000, "replaced");
-    const copy = editable(pod);
+    const copy = mutableCopy(pod);
     await client.patch(podKind, pod.metadata, "application/merge-patch+json", {
       metadata: { labels: copy.metadata.labels },
     });

@@ -4,22 +4,22 @@ import { WorkQueue } from "../../../client/workqueue.ts";
 import { rfc3339 } from "../../../env/clock.ts";
 import { type Job, jobKind } from "../../../kinds/batch/job.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
-import { editable, type Observed } from "../../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../../kinds/kind.ts";
 import { matchesSelector } from "../../../kinds/meta/label_selector.ts";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import { type ControlContext, eventRecorder } from "../../context.ts";
 import { Expectations } from "../../expectations.ts";
-import { enqueueOwners } from "../../owner_events.ts";
-import { claim, enforceClaims, indexClaimCandidates } from "../../ownership.ts";
+import { enqueueOwnersOnChange } from "../../owner_events.ts";
+import { applyOwnershipPlan, indexOwnershipCandidates, planOwnership } from "../../ownership.ts";
 import { PodControl } from "../../pod_control.ts";
 import type { ObservedPod } from "../../pod_state.ts";
-import { same } from "../../same.ts";
+import { jsonEqual } from "../../same.ts";
 import { waitForAll } from "../wait_for_all.ts";
 import { consecutiveFailures, type PodFailure } from "./back_off.ts";
 import { isFinished } from "./conditions.ts";
 import { type JobPlan, planJob } from "./plan.ts";
-import { isTracked, trackingFinalizer } from "./pod.ts";
-import { recordJob } from "./record.ts";
+import { hasTrackingFinalizer, trackingFinalizer } from "./pod.ts";
+import { planJobStatus } from "./record.ts";
 import { addTrackingFinalizer, removeTrackingFinalizer } from "./tracking.ts";
 
 /** Pod changes within this many milliseconds are reconciled together. */
@@ -30,22 +30,22 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
   const { client, informers, clock } = context;
   const jobs = informers.of(jobKind);
   const pods = informers.of(podKind);
-  const claimablePodsOf = indexClaimCandidates(pods);
+  const claimablePodsOf = indexOwnershipCandidates(pods);
   const events = eventRecorder(context, "job-controller");
   const queue = new WorkQueue(clock);
   const expectations = new Expectations(pods);
-  const control = new PodControl(context, events, expectations);
+  const podControl = new PodControl(context, events, expectations);
   /** The UIDs of pods whose tracking finalizer this controller has removed, although the cache still shows it. */
-  const releasedUids = new Set<string>();
-  const failures = new Map<string, readonly PodFailure[]>();
+  const pendingFinalizerRemovals = new Set<string>();
+  const podFailuresByJob = new Map<string, readonly PodFailure[]>();
 
   pods.on({
     update: (pod) => {
-      if (!isTracked(pod)) releasedUids.delete(pod.metadata.uid);
+      if (!hasTrackingFinalizer(pod)) pendingFinalizerRemovals.delete(pod.metadata.uid);
     },
-    delete: (pod) => releasedUids.delete(pod.metadata.uid),
+    delete: (pod) => pendingFinalizerRemovals.delete(pod.metadata.uid),
   });
-  enqueueOwners({
+  enqueueOwnersOnChange({
     queue,
     kind: jobKind,
     owners: jobs,
@@ -58,20 +58,20 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
     const { namespace, name } = splitKey(key);
     const cachedJob = jobs.get(namespace, name);
     if (cachedJob === undefined || isFinished(cachedJob) || !isManagedByJobController(cachedJob)) {
-      control.forget(key);
-      failures.delete(key);
+      podControl.forget(key);
+      podFailuresByJob.delete(key);
       return;
     }
-    const isPodListComplete = await control.areExpectationsSatisfied(key);
-    const ownership = claim(cachedJob, cachedJob.spec.selector, claimablePodsOf(cachedJob));
-    if (await enforceClaims(client, jobKind, cachedJob, podKind, ownership, trackingFinalizer)) return;
+    const isPodListComplete = await podControl.areExpectationsSatisfied(key);
+    const ownership = planOwnership(cachedJob, cachedJob.spec.selector, claimablePodsOf(cachedJob));
+    if (await applyOwnershipPlan(client, jobKind, cachedJob, podKind, ownership, trackingFinalizer)) return;
     // Read the Job from the API, so that its status is at least as new as the pod list. Otherwise a completed index
     // could be missing from both the status and the pod list, and would run again.
     const job = await client.get(jobKind, { namespace, name });
     if (job.metadata.uid !== cachedJob.metadata.uid || isFinished(job) || !isManagedByJobController(job)) return;
     const podsBefore = ownership.owned.map(withPendingWrites);
-    const recentFailures = consecutiveFailures(job, failures.get(key) ?? [], podsBefore);
-    failures.set(key, recentFailures);
+    const recentFailures = consecutiveFailures(job, podFailuresByJob.get(key) ?? [], podsBefore);
+    podFailuresByJob.set(key, recentFailures);
     const plan = planJob({ job, pods: podsBefore, isPodListComplete, failures: recentFailures, nowMs: clock.now() });
     const { created, error } = await execute(job, plan);
 
@@ -80,7 +80,7 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
       const pod = pods.get(namespace, metadata.name);
       return pod?.metadata.uid === metadata.uid ? [withPendingWrites(pod)] : [];
     });
-    const record = recordJob({
+    const statusPlan = planJobStatus({
       job,
       pods: podsAfter,
       createdCount: created,
@@ -88,13 +88,13 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
       isPodListComplete,
       nowMs: clock.now(),
     });
-    if (!same(record.status, job.status)) {
-      const copy = editable(job);
-      copy.status = record.status;
+    if (!jsonEqual(statusPlan.status, job.status)) {
+      const copy = mutableCopy(job);
+      copy.status = statusPlan.status;
       await client.updateStatus(jobKind, copy);
     }
-    for (const { type, reason, message } of record.events) events.report(job, type, reason, message);
-    await waitForAll(record.release.map(release));
+    for (const { type, reason, message } of statusPlan.events) events.report(job, type, reason, message);
+    await waitForAll(statusPlan.podsToUntrack.map(removeFinalizer));
     if (error !== undefined) throw error;
     return { requeueAfterMs: plan.requeueAfterMs };
   };
@@ -103,22 +103,24 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
   const withPendingWrites = (pod: ObservedPod): ObservedPod => {
     const { uid, deletionTimestamp, finalizers = [] } = pod.metadata;
     const isDeleted = deletionTimestamp === undefined && expectations.isBeingDeleted(uid);
-    if (!isDeleted && !releasedUids.has(uid)) return pod;
+    if (!isDeleted && !pendingFinalizerRemovals.has(uid)) return pod;
     const metadata = {
       ...pod.metadata,
       ...(isDeleted ? { deletionTimestamp: rfc3339(clock.now()) } : {}),
-      finalizers: releasedUids.has(uid) ? finalizers.filter((each) => each !== trackingFinalizer) : finalizers,
+      finalizers: pendingFinalizerRemovals.has(uid)
+        ? finalizers.filter((each) => each !== trackingFinalizer)
+        : finalizers,
     };
     return { ...pod, metadata };
   };
 
   /** Removes the pod's tracking finalizer. */
-  const release = async (pod: ObservedPod) => {
-    releasedUids.add(pod.metadata.uid);
+  const removeFinalizer = async (pod: ObservedPod) => {
+    pendingFinalizerRemovals.add(pod.metadata.uid);
     try {
       await removeTrackingFinalizer(client, pod);
     } catch (error) {
-      releasedUids.delete(pod.metadata.uid);
+      pendingFinalizerRemovals.delete(pod.metadata.uid);
       if (!isNotFound(error)) throw error;
     }
   };
@@ -126,17 +128,17 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
   const execute = async (job: Observed<Job>, plan: JobPlan): Promise<{ created: number; error?: unknown }> => {
     try {
       await waitForAll(plan.restoreFinalizer.map((pod) => addTrackingFinalizer(client, pod)));
-      await waitForAll(plan.terminate.map((pod) => control.delete(job, pod)));
+      await waitForAll(plan.terminate.map((pod) => podControl.delete(job, pod)));
       await waitForAll(
         plan.deleteUncounted.map(async (pod) => {
-          if (isTracked(pod)) await release(pod);
-          await control.delete(job, pod);
+          if (hasTrackingFinalizer(pod)) await removeFinalizer(pod);
+          await podControl.delete(job, pod);
         }),
       );
     } catch (error) {
       return { created: 0, error };
     }
-    return control.create(job, plan.create);
+    return podControl.create(job, plan.create);
   };
 
   const synced = [jobs.synced, pods.synced];

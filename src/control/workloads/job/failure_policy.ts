@@ -3,7 +3,7 @@ import type { DeepReadonly } from "../../../kinds/schema.ts";
 import type { ObservedPod } from "../../pod_state.ts";
 
 /** The effect of a failed pod on its Job, according to the Job's `podFailurePolicy`. */
-export interface FailureVerdict {
+export interface PodFailureEffect {
   /** Whether the failure counts towards `backoffLimit` and `backoffLimitPerIndex`. */
   readonly countsTowardsLimit: boolean;
   readonly failsIndex: boolean;
@@ -15,10 +15,10 @@ export interface FailureVerdict {
 export function matchFailurePolicy(
   policy: DeepReadonly<PodFailurePolicy> | undefined,
   pod: ObservedPod,
-): FailureVerdict {
+): PodFailureEffect {
   const { namespace, name } = pod.metadata;
   for (const [index, { action, onExitCodes, onPodConditions = [] }] of (policy?.rules ?? []).entries()) {
-    const exit = onExitCodes && failedContainer(onExitCodes, pod);
+    const exit = onExitCodes && findMatchingContainerExit(onExitCodes, pod);
     const condition = pod.status.conditions?.find(({ type, status }) =>
       onPodConditions.some((pattern) => pattern.type === type && pattern.status === status),
     );
@@ -35,7 +35,7 @@ export function matchFailurePolicy(
   return { countsTowardsLimit: true, failsIndex: false };
 }
 
-function failedContainer(
+function findMatchingContainerExit(
   { containerName, operator, values }: DeepReadonly<PodFailurePolicyOnExitCodesRequirement>,
   { status }: ObservedPod,
 ): { readonly name: string; readonly code: number } | undefined {

@@ -10,14 +10,14 @@ import { byControllerUid, controllerOf, controllerUids } from "../../ownership.t
 import type { ObservedPod } from "../../pod_state.ts";
 import { isFinished } from "./conditions.ts";
 import { isManagedByJobController } from "./controller.ts";
-import { isTracked } from "./pod.ts";
+import { hasTrackingFinalizer } from "./pod.ts";
 import { removeTrackingFinalizer } from "./tracking.ts";
 
 /**
  * Removes the tracking finalizer from orphaned pods, which would otherwise keep it forever. A pod is orphaned if its
  * Job was deleted, has finished, or no longer owns it.
  */
-export function runJobOrphans(context: ControlContext, signal: AbortSignal): Promise<void> {
+export function runOrphanedJobPodCleanup(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock } = context;
   const jobs = informers.of(jobKind);
   const pods = informers.of(podKind);
@@ -25,7 +25,7 @@ export function runJobOrphans(context: ControlContext, signal: AbortSignal): Pro
   const queue = new WorkQueue(clock);
 
   const enqueue = (pod: ObservedPod) => {
-    if (isTracked(pod) && mayBeOrphan(pod)) queue.add(keyOf(pod));
+    if (hasTrackingFinalizer(pod) && mayBeOrphan(pod)) queue.add(keyOf(pod));
   };
   const mayBeOrphan = (pod: ObservedPod) => {
     const owner = controllerOf(pod);
@@ -47,7 +47,7 @@ export function runJobOrphans(context: ControlContext, signal: AbortSignal): Pro
 
   const reconcile: ControllerOptions["reconcile"] = async (key) => {
     const pod = pods.byKey(key);
-    if (pod === undefined || !isTracked(pod) || !mayBeOrphan(pod)) return;
+    if (pod === undefined || !hasTrackingFinalizer(pod) || !mayBeOrphan(pod)) return;
     const owner = controllerOf(pod);
     // Read the Job from the API, because the cache may not have the Job of a new pod yet.
     const job = owner && (await getJobIfExists(pod.metadata.namespace, owner.name));

@@ -2,21 +2,21 @@ import type { Job } from "../../../kinds/batch/job.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { isPodTerminal, type ObservedPod } from "../../pod_state.ts";
-import { burstReplicas, deletionOrder } from "../replica_set/plan.ts";
+import { deletionOrder, maxPodChangesPerSync } from "../replica_set/plan.ts";
 import { consecutiveFailures, type PodFailure, remainingBackoffMs } from "./back_off.ts";
-import { recordedVerdict, type Verdict } from "./conditions.ts";
+import { type JobVerdict, recordedVerdict } from "./conditions.ts";
 import { freeIndexes, union, withIndexes } from "./index_ranges.ts";
 import {
   completionIndex,
   earlierFailures,
   finishedAtMs,
+  hasTrackingFinalizer,
   isIndexed,
-  isTracked,
   jobPod,
-  replacesOnlyFailed,
+  replacesOnlyAfterTermination,
 } from "./pod.ts";
 import { type JobTally, tallyJob } from "./tally.ts";
-import { jobVerdict, msUntilDeadline } from "./verdict.ts";
+import { decideVerdict, msUntilDeadline } from "./verdict.ts";
 
 export interface JobView {
   /**
@@ -39,7 +39,7 @@ export interface JobPlan {
    * Whether the Job has succeeded or failed. Set only if this was decided in this reconcile. The remaining pods are
    * deleted only after the verdict is stored in the status, so that a new leader does not count them as failures.
    */
-  readonly verdict?: Verdict;
+  readonly verdict?: JobVerdict;
   readonly create: readonly Pod[];
   /** Pods to delete because the Job already has a verdict. */
   readonly terminate: readonly ObservedPod[];
@@ -62,18 +62,18 @@ export function planJob({ job, pods, isPodListComplete, failures, nowMs }: JobVi
   if (job.metadata.deletionTimestamp !== undefined) return emptyPlan;
   const tally = tallyJob(job, pods);
   const { active } = tally;
-  const retryIfUnsettled = isPodListComplete ? {} : { requeueAfterMs: 1000 };
-  if (recordedVerdict(job) !== undefined) return { ...emptyPlan, terminate: active, ...retryIfUnsettled };
-  if (!isPodListComplete) return { ...emptyPlan, ...retryIfUnsettled };
-  const verdict = jobVerdict(job, pods, tally, nowMs);
+  const requeueIfPodListIncomplete = isPodListComplete ? {} : { requeueAfterMs: 1000 };
+  if (recordedVerdict(job) !== undefined) return { ...emptyPlan, terminate: active, ...requeueIfPodListIncomplete };
+  if (!isPodListComplete) return { ...emptyPlan, ...requeueIfPodListIncomplete };
+  const verdict = decideVerdict(job, pods, tally, nowMs);
   if (verdict !== undefined) return { ...emptyPlan, verdict };
 
   const wantedCount = job.spec.suspend === true ? 0 : desiredActiveCount(job, tally);
-  const deleteUncounted = surplusPods(job, active, wantedCount).slice(0, burstReplicas);
-  const restoreFinalizer = active.filter((pod) => !isTracked(pod) && !deleteUncounted.includes(pod));
+  const deleteUncounted = surplusPods(job, active, wantedCount).slice(0, maxPodChangesPerSync);
+  const restoreFinalizer = active.filter((pod) => !hasTrackingFinalizer(pod) && !deleteUncounted.includes(pod));
   const deadlineDelayMs = msUntilDeadline(job, nowMs);
-  const terminatingPods = replacesOnlyFailed(job) ? pods.filter(isTerminating) : [];
-  const missingCount = Math.min(wantedCount - active.length - terminatingPods.length, burstReplicas);
+  const terminatingPods = replacesOnlyAfterTermination(job) ? pods.filter(isTerminating) : [];
+  const missingCount = Math.min(wantedCount - active.length - terminatingPods.length, maxPodChangesPerSync);
   if (deleteUncounted.length > 0 || missingCount <= 0)
     return { ...emptyPlan, deleteUncounted, restoreFinalizer, ...earliestRequeue(deadlineDelayMs) };
 
@@ -93,7 +93,7 @@ export function planJob({ job, pods, isPodListComplete, failures, nowMs }: JobVi
 
   const indexes = missingIndexes(job, tally, terminatingPods, missingCount);
   const delays = indexes.map((index) => {
-    const failed = tally.toReplace.get(index);
+    const failed = tally.failedPodsToReplace.get(index);
     if (failed === undefined) return 0;
     const { counted, ignored } = earlierFailures(failed);
     return remainingBackoffMs(counted + ignored + 1, finishedAtMs(failed), nowMs);
@@ -102,7 +102,7 @@ export function planJob({ job, pods, isPodListComplete, failures, nowMs }: JobVi
   return {
     ...emptyPlan,
     restoreFinalizer,
-    create: dueIndexes.map((index) => jobPod(job, index, tally.toReplace.get(index))),
+    create: dueIndexes.map((index) => jobPod(job, index, tally.failedPodsToReplace.get(index))),
     ...earliestRequeue(deadlineDelayMs, ...delays.filter((delay) => delay > 0)),
   };
 }

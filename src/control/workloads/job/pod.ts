@@ -22,7 +22,7 @@ export function isIndexed({ spec }: Observed<Job>): boolean {
   return spec.completionMode === "Indexed";
 }
 
-export function isTracked({ metadata }: ObservedPod): boolean {
+export function hasTrackingFinalizer({ metadata }: ObservedPod): boolean {
   return metadata.finalizers?.includes(trackingFinalizer) === true;
 }
 
@@ -33,7 +33,7 @@ export function completionIndex({ spec }: Observed<Job>, { metadata }: ObservedP
 }
 
 /** Whether a terminating pod is replaced only after it has fully terminated. */
-export function replacesOnlyFailed({ spec }: Observed<Job>): boolean {
+export function replacesOnlyAfterTermination({ spec }: Observed<Job>): boolean {
   return spec.podReplacementPolicy === "Failed" || spec.podFailurePolicy !== undefined;
 }
 
@@ -43,7 +43,7 @@ export function replacesOnlyFailed({ spec }: Observed<Job>): boolean {
  */
 export function hasFailed(job: Observed<Job>, { metadata, status }: ObservedPod): boolean {
   if (status.phase === "Failed") return true;
-  return metadata.deletionTimestamp !== undefined && status.phase !== "Succeeded" && !replacesOnlyFailed(job);
+  return metadata.deletionTimestamp !== undefined && status.phase !== "Succeeded" && !replacesOnlyAfterTermination(job);
 }
 
 /** The best estimate of when the pod finished, in milliseconds since the epoch. */
@@ -77,14 +77,18 @@ export function earlierFailures(pod: ObservedPod): { readonly counted: number; r
  * Builds a Job's pod. `index` is set for an Indexed Job. With `backoffLimitPerIndex`, `replacedPod` is the failed pod
  * that the new pod replaces.
  */
-export function jobPod(job: Observed<Job>, index?: number, replaced?: ObservedPod): Pod {
+export function jobPod(job: Observed<Job>, index?: number, replacedPod?: ObservedPod): Pod {
   const pod = podFromTemplate(job, job.spec.template);
-  const metadata = { ...pod.metadata, finalizers: withTracking(pod.metadata?.finalizers) };
+  const metadata = { ...pod.metadata, finalizers: withTrackingFinalizer(pod.metadata?.finalizers) };
   if (index === undefined) return { ...pod, metadata };
   const suffix = `-${index}-`;
   metadata.generateName = `${job.metadata.name.slice(0, maxPrefixLength - suffix.length)}${suffix}`;
   metadata.labels = { ...metadata.labels, [indexKey]: String(index) };
-  metadata.annotations = { ...metadata.annotations, [indexKey]: String(index), ...failureAnnotations(job, replaced) };
+  metadata.annotations = {
+    ...metadata.annotations,
+    [indexKey]: String(index),
+    ...failureAnnotations(job, replacedPod),
+  };
   const spec = pod.spec ?? { containers: [] };
   return {
     metadata,
@@ -97,15 +101,15 @@ export function jobPod(job: Observed<Job>, index?: number, replaced?: ObservedPo
   };
 }
 
-export function withTracking(finalizers: readonly string[] = []): string[] {
+export function withTrackingFinalizer(finalizers: readonly string[] = []): string[] {
   return finalizers.includes(trackingFinalizer) ? [...finalizers] : [...finalizers, trackingFinalizer];
 }
 
-function failureAnnotations(job: Observed<Job>, replaced: ObservedPod | undefined): Record<string, string> {
+function failureAnnotations(job: Observed<Job>, replacedPod: ObservedPod | undefined): Record<string, string> {
   if (job.spec.backoffLimitPerIndex === undefined) return {};
-  if (replaced === undefined) return { [failuresKey]: "0" };
-  const { counted, ignored } = earlierFailures(replaced);
-  const isCounted = matchFailurePolicy(job.spec.podFailurePolicy, replaced).countsTowardsLimit;
+  if (replacedPod === undefined) return { [failuresKey]: "0" };
+  const { counted, ignored } = earlierFailures(replacedPod);
+  const isCounted = matchFailurePolicy(job.spec.podFailurePolicy, replacedPod).countsTowardsLimit;
   const ignoredNow = ignored + (isCounted ? 0 : 1);
   return {
     [failuresKey]: String(counted + (isCounted ? 1 : 0)),

@@ -1,14 +1,14 @@
 import { rfc3339 } from "../../../env/clock.ts";
 import type { Job } from "../../../kinds/batch/job.ts";
 import type { JobCondition, JobStatus } from "../../../kinds/batch/job_status.ts";
-import { editable, type Observed } from "../../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../../kinds/kind.ts";
 import { isPodActive, isPodReady, type ObservedPod } from "../../pod_state.ts";
-import { nonZero } from "../deployment/status.ts";
-import { recordedVerdict, type Verdict } from "./conditions.ts";
+import { omitZeroCounts } from "../deployment/status.ts";
+import { type JobVerdict, recordedVerdict } from "./conditions.ts";
 import { matchFailurePolicy } from "./failure_policy.ts";
 import { formatIndexes } from "./index_ranges.ts";
 import { isTerminating } from "./plan.ts";
-import { completionIndex, hasFailed, isIndexed, isTracked } from "./pod.ts";
+import { completionIndex, hasFailed, hasTrackingFinalizer, isIndexed } from "./pod.ts";
 import { tallyJob } from "./tally.ts";
 
 /** The maximum number of uncounted pods to record at once, which keeps the status small. */
@@ -22,17 +22,17 @@ export interface ReconciledJob {
   /** The number of pods that were just created. They are not in `pods`. */
   readonly createdCount: number;
   /** Whether the Job has succeeded or failed. Set only if this was decided in this reconcile. */
-  readonly verdict?: Verdict | undefined;
+  readonly verdict?: JobVerdict | undefined;
   /** Whether `pods` is complete, apart from the pods that were just created. */
   readonly isPodListComplete: boolean;
   readonly nowMs: number;
 }
 
 /** The Job's next status, and the actions to take once that status is stored. */
-export interface JobRecord {
+export interface JobStatusPlan {
   readonly status: JobStatus;
   /** Pods whose tracking finalizer may be removed after the status is stored. */
-  readonly release: readonly ObservedPod[];
+  readonly podsToUntrack: readonly ObservedPod[];
   /** Events to report after the status is stored. */
   readonly events: readonly {
     readonly type: "Normal" | "Warning";
@@ -50,10 +50,17 @@ export interface JobRecord {
  *
  * The Job finishes when no pod is uncounted, active or terminating.
  */
-export function recordJob({ job, pods, createdCount, verdict, isPodListComplete, nowMs }: ReconciledJob): JobRecord {
+export function planJobStatus({
+  job,
+  pods,
+  createdCount,
+  verdict,
+  isPodListComplete,
+  nowMs,
+}: ReconciledJob): JobStatusPlan {
   const { spec, status: oldStatus, metadata } = job;
   const tally = tallyJob(job, pods);
-  const trackedUids = new Set(pods.filter(isTracked).map((pod) => pod.metadata.uid));
+  const trackedUids = new Set(pods.filter(hasTrackingFinalizer).map((pod) => pod.metadata.uid));
   const stillTracked = (uids: readonly string[] = []) => uids.filter((uid) => trackedUids.has(uid));
   const uncounted = {
     succeeded: stillTracked(oldStatus.uncountedTerminatedPods?.succeeded),
@@ -64,42 +71,42 @@ export function recordJob({ job, pods, createdCount, verdict, isPodListComplete,
   const succeeded = isIndexed(job) ? tally.succeeded : (oldStatus.succeeded ?? 0) + newlyCounted("succeeded");
   const failed = (oldStatus.failed ?? 0) + newlyCounted("failed");
 
-  const recordedOutcome = recordedVerdict(job);
+  const storedVerdict = recordedVerdict(job);
   const isDeleted = metadata.deletionTimestamp !== undefined;
-  const podsToRelease: ObservedPod[] = [];
+  const podsToUntrack: ObservedPod[] = [];
   for (const pod of pods) {
-    if (podsToRelease.length >= maxUncountedPods) break;
+    if (podsToUntrack.length >= maxUncountedPods) break;
     const { uid } = pod.metadata;
     const { phase } = pod.status;
     const index = completionIndex(job, pod);
-    const isDone = phase === "Succeeded" || hasFailed(job, pod) || (recordedOutcome !== undefined && !isPodActive(pod));
-    if (!isTracked(pod) || !(isDone || isDeleted)) continue;
-    if (recordedOutcome === undefined && index !== undefined && tally.toReplace.get(index) === pod) continue;
-    podsToRelease.push(pod);
+    const isDone = phase === "Succeeded" || hasFailed(job, pod) || (storedVerdict !== undefined && !isPodActive(pod));
+    if (!hasTrackingFinalizer(pod) || !(isDone || isDeleted)) continue;
+    if (storedVerdict === undefined && index !== undefined && tally.failedPodsToReplace.get(index) === pod) continue;
+    podsToUntrack.push(pod);
     if (uncounted.succeeded.includes(uid) || uncounted.failed.includes(uid)) continue;
     if (isIndexed(job) && index === undefined) continue;
     if (phase === "Succeeded") {
       if (!isIndexed(job)) uncounted.succeeded.push(uid);
       // Pods that are deleted after the verdict count as failures only if the verdict is a failure.
-    } else if (recordedOutcome?.succeeded === true ? phase === "Failed" : isDone) {
+    } else if (storedVerdict?.succeeded === true ? phase === "Failed" : isDone) {
       if (matchFailurePolicy(spec.podFailurePolicy, pod).countsTowardsLimit) uncounted.failed.push(uid);
     }
   }
 
   const active = pods.filter(isPodActive);
   const terminating = pods.filter(isTerminating).length;
-  const conditions = editable(oldStatus.conditions ?? []);
-  const events: JobRecord["events"][number][] = [];
+  const conditions = mutableCopy(oldStatus.conditions ?? []);
+  const events: JobStatusPlan["events"][number][] = [];
   let { startTime, completionTime } = oldStatus;
   if (startTime === undefined && spec.suspend !== true) startTime = rfc3339(nowMs);
   if (verdict !== undefined)
     setCondition(conditions, verdict.succeeded ? "SuccessCriteriaMet" : "FailureTarget", "True", verdict, nowMs);
-  else if (recordedOutcome !== undefined) {
+  else if (storedVerdict !== undefined) {
     const uncountedCount = uncounted.succeeded.length + uncounted.failed.length;
-    if (isPodListComplete && active.length + terminating + podsToRelease.length + uncountedCount === 0) {
-      setCondition(conditions, recordedOutcome.succeeded ? "Complete" : "Failed", "True", recordedOutcome, nowMs);
-      if (recordedOutcome.succeeded) completionTime = rfc3339(nowMs);
-      events.push(...finalEvents(recordedOutcome, succeeded > (spec.completions ?? Number.POSITIVE_INFINITY)));
+    if (isPodListComplete && active.length + terminating + podsToUntrack.length + uncountedCount === 0) {
+      setCondition(conditions, storedVerdict.succeeded ? "Complete" : "Failed", "True", storedVerdict, nowMs);
+      if (storedVerdict.succeeded) completionTime = rfc3339(nowMs);
+      events.push(...finalEvents(storedVerdict, succeeded > (spec.completions ?? Number.POSITIVE_INFINITY)));
     }
   } else if (isPodListComplete && !isDeleted) {
     const suspended = spec.suspend === true;
@@ -119,7 +126,7 @@ export function recordJob({ job, pods, createdCount, verdict, isPodListComplete,
       ...(conditions.length > 0 ? { conditions } : {}),
       ...(startTime === undefined ? {} : { startTime }),
       ...(completionTime === undefined ? {} : { completionTime }),
-      ...nonZero({ active: active.length + createdCount, succeeded, failed }),
+      ...omitZeroCounts({ active: active.length + createdCount, succeeded, failed }),
       ...(completedIndexes === "" ? {} : { completedIndexes }),
       ...(tally.failedIndexes === undefined ? {} : { failedIndexes: formatIndexes(tally.failedIndexes) }),
       uncountedTerminatedPods: {
@@ -129,12 +136,15 @@ export function recordJob({ job, pods, createdCount, verdict, isPodListComplete,
       ready: active.filter(isPodReady).length,
       terminating,
     },
-    release: podsToRelease,
+    podsToUntrack,
     events,
   };
 }
 
-function finalEvents({ succeeded, reason, message }: Verdict, hasTooManySuccesses: boolean): JobRecord["events"] {
+function finalEvents(
+  { succeeded, reason, message }: JobVerdict,
+  hasTooManySuccesses: boolean,
+): JobStatusPlan["events"] {
   if (!succeeded) return [{ type: "Warning", reason, message }];
   const tooManyMessage = "Too many succeeded pods running after completion count reached";
   return [

@@ -4,7 +4,7 @@ import { isPodActive, type ObservedPod } from "../../pod_state.ts";
 import { recordedVerdict } from "./conditions.ts";
 import { matchFailurePolicy } from "./failure_policy.ts";
 import { countIndexes, hasIndex, type IndexRanges, parseIndexes, withIndexes } from "./index_ranges.ts";
-import { completionIndex, earlierFailures, finishedAtMs, hasFailed, isIndexed, isTracked } from "./pod.ts";
+import { completionIndex, earlierFailures, finishedAtMs, hasFailed, hasTrackingFinalizer, isIndexed } from "./pod.ts";
 
 /** A Job's current counts: those in its status, plus the pods that are not counted yet. */
 export interface JobTally {
@@ -20,7 +20,7 @@ export interface JobTally {
    * The failed pods that are waiting for a replacement, by index. Only the latest attempt of each index is included.
    * Such a pod keeps its finalizer until it is replaced, because the replacement inherits its failure count.
    */
-  readonly toReplace: ReadonlyMap<number, ObservedPod>;
+  readonly failedPodsToReplace: ReadonlyMap<number, ObservedPod>;
 }
 
 export function tallyJob(job: Observed<Job>, pods: readonly ObservedPod[]): JobTally {
@@ -30,7 +30,7 @@ export function tallyJob(job: Observed<Job>, pods: readonly ObservedPod[]): JobT
   const indexOf = (pod: ObservedPod) => completionIndex(job, pod);
   const unrecordedPods = pods.filter(
     (pod) =>
-      isTracked(pod) &&
+      hasTrackingFinalizer(pod) &&
       !recordedUids.has(pod.metadata.uid) &&
       (!isIndexed(job) || completionIndex(job, pod) !== undefined),
   );
@@ -66,7 +66,7 @@ export function tallyJob(job: Observed<Job>, pods: readonly ObservedPod[]): JobT
             .flatMap((pod) => indexOf(pod) ?? []),
         );
 
-  const toReplace = new Map<number, ObservedPod>();
+  const failedPodsToReplace = new Map<number, ObservedPod>();
   if (failedIndexes !== undefined) {
     const indexesWithoutRetry = withIndexes(
       [...completedIndexes, ...failedIndexes],
@@ -75,8 +75,8 @@ export function tallyJob(job: Observed<Job>, pods: readonly ObservedPod[]): JobT
     for (const pod of newlyFailed) {
       const index = indexOf(pod);
       if (index === undefined || hasIndex(indexesWithoutRetry, index)) continue;
-      const other = toReplace.get(index);
-      if (other === undefined || isLaterAttempt(pod, other)) toReplace.set(index, pod);
+      const other = failedPodsToReplace.get(index);
+      if (other === undefined || isLaterAttempt(pod, other)) failedPodsToReplace.set(index, pod);
     }
   }
   return {
@@ -87,7 +87,7 @@ export function tallyJob(job: Observed<Job>, pods: readonly ObservedPod[]): JobT
     failed: (status.failed ?? 0) + failed.length + countedFailures.length,
     completedIndexes,
     failedIndexes,
-    toReplace,
+    failedPodsToReplace,
   };
 }
 

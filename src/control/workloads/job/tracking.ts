@@ -1,11 +1,11 @@
 import type { Client } from "../../../client/client.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import type { ObservedPod } from "../../pod_state.ts";
-import { trackingFinalizer, withTracking } from "./pod.ts";
+import { trackingFinalizer, withTrackingFinalizer } from "./pod.ts";
 
 /** Adds the finalizer that keeps the pod until its Job has counted it. Throws a 409 Conflict if the pod has changed. */
 export async function addTrackingFinalizer(client: Client, pod: ObservedPod): Promise<void> {
-  await setFinalizers(client, pod, withTracking(pod.metadata.finalizers));
+  await setFinalizers(client, pod, withTrackingFinalizer(pod.metadata.finalizers));
 }
 
 /** Removes the tracking finalizer. Throws a 409 Conflict if the pod has changed. */

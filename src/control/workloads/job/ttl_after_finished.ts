@@ -5,7 +5,7 @@ import { type Job, jobKind } from "../../../kinds/batch/job.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import type { ControlContext } from "../../context.ts";
-import { trueCondition } from "./conditions.ts";
+import { findTrueCondition } from "./conditions.ts";
 
 /** Deletes finished Jobs and their pods after ttlSecondsAfterFinished. */
 export function runTtlAfterFinished(context: ControlContext, signal: AbortSignal): Promise<void> {
@@ -38,7 +38,7 @@ export function runTtlAfterFinished(context: ControlContext, signal: AbortSignal
 /** Milliseconds until the TTL expires. Undefined if the Job has no TTL, has not finished, or is being deleted. */
 function msUntilExpiry(job: Observed<Job>, nowMs: number): number | undefined {
   const { ttlSecondsAfterFinished } = job.spec;
-  const finishCondition = trueCondition(job, "Complete") ?? trueCondition(job, "Failed");
+  const finishCondition = findTrueCondition(job, "Complete") ?? findTrueCondition(job, "Failed");
   const finishedAtMs = timeMs(finishCondition?.lastTransitionTime);
   if (ttlSecondsAfterFinished === undefined || finishedAtMs === undefined) return undefined;
   if (job.metadata.deletionTimestamp !== undefined) return undefined;

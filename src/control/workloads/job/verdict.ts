@@ -2,7 +2,7 @@ import type { Job } from "../../../kinds/batch/job.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import type { ObservedPod } from "../../pod_state.ts";
-import type { Verdict } from "./conditions.ts";
+import type { JobVerdict } from "./conditions.ts";
 import { matchFailurePolicy } from "./failure_policy.ts";
 import { countIndexes, countShared, parseIndexes } from "./index_ranges.ts";
 import { hasFailed } from "./pod.ts";
@@ -12,19 +12,19 @@ import type { JobTally } from "./tally.ts";
  * Decides whether the Job has succeeded or failed. Returns undefined if it should keep running. Failures are checked
  * before successes, in the same order as in Kubernetes.
  */
-export function jobVerdict(
+export function decideVerdict(
   job: Observed<Job>,
   pods: readonly ObservedPod[],
   tally: JobTally,
   nowMs: number,
-): Verdict | undefined {
+): JobVerdict | undefined {
   const { spec } = job;
-  const failure = (reason: string, message: string): Verdict => ({ succeeded: false, reason, message });
+  const failure = (reason: string, message: string): JobVerdict => ({ succeeded: false, reason, message });
   for (const pod of spec.podFailurePolicy === undefined ? [] : pods) {
     const message = hasFailed(job, pod) ? matchFailurePolicy(spec.podFailurePolicy, pod).failJobMessage : undefined;
     if (message !== undefined) return failure("PodFailurePolicy", message);
   }
-  if (tally.failed > backoffLimit(job) || restartsTooOften(job, pods))
+  if (tally.failed > backoffLimit(job) || hasTooManyRestarts(job, pods))
     return failure("BackoffLimitExceeded", "Job has reached the specified backoff limit");
   if ((msUntilDeadline(job, nowMs) ?? 1) <= 0)
     return failure("DeadlineExceeded", "Job was active longer than specified deadline");
@@ -66,7 +66,7 @@ function backoffLimit({ spec }: Observed<Job>): number {
  * Whether the container restarts have reached `backoffLimit`. With restartPolicy OnFailure, a failed container is
  * restarted and its pod does not fail, so restarts are counted instead of failed pods.
  */
-function restartsTooOften(job: Observed<Job>, pods: readonly ObservedPod[]): boolean {
+function hasTooManyRestarts(job: Observed<Job>, pods: readonly ObservedPod[]): boolean {
   if (job.spec.template.spec?.restartPolicy !== "OnFailure") return false;
   const restarts = pods
     .filter(({ status: { phase } }) => phase === "Running" || phase === "Pending")

@@ -1,16 +1,16 @@
 import { replicaSetKind } from "../../../kinds/apps/replica_set.ts";
-import { editable } from "../../../kinds/kind.ts";
+import { mutableCopy } from "../../../kinds/kind.ts";
 import type { ControlContext } from "../../context.ts";
-import { reconcileReplicas } from "./reconcile.ts";
+import { runReplicaController } from "./reconcile.ts";
 
 export function runReplicaSetController(context: ControlContext, signal: AbortSignal): Promise<void> {
-  return reconcileReplicas(
+  return runReplicaController(
     {
       kind: replicaSetKind,
       component: "replicaset-controller",
       asReplicaSet: (replicaSet) => replicaSet,
       supportedStatus: (status) => status,
-      withStatus: (replicaSet, status) => ({ ...editable(replicaSet), status }),
+      withStatus: (replicaSet, status) => ({ ...mutableCopy(replicaSet), status }),
     },
     context,
     signal,

@@ -2,7 +2,7 @@ import { mustKeepRunning } from "../../../additions/wherry_api/deploy/built_imag
 import { hasCompleted } from "../../../additions/wherry_api/deploy/compose_settings.ts";
 import { rfc3339 } from "../../../env/clock.ts";
 import type { ReplicaSet, ReplicaSetStatus } from "../../../kinds/apps/replica_set.ts";
-import { editable, type Observed } from "../../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../../kinds/kind.ts";
 import { matchesMap } from "../../../kinds/meta/label_selector.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import {
@@ -13,10 +13,10 @@ import {
   podCondition,
   untilAvailableMs,
 } from "../../pod_state.ts";
-import { nonZero } from "../deployment/status.ts";
+import { omitZeroCounts } from "../deployment/status.ts";
 
 /** The maximum number of pods to create or delete in one reconcile. */
-export const burstReplicas = 500;
+export const maxPodChangesPerSync = 500;
 
 export interface ReplicaSetView {
   readonly replicaSet: Observed<ReplicaSet>;
@@ -40,8 +40,8 @@ export interface ReplicaSetPlan {
  * Whether the pod belongs to a Compose service and has completed. Such a pod still counts as a replica, so that it
  * is not run again.
  */
-const isDone = (pod: ObservedPod) => pod.metadata.deletionTimestamp === undefined && hasCompleted(pod);
-const isReplica = (pod: ObservedPod) => isPodActive(pod) || isDone(pod);
+const isCompletedComposePod = (pod: ObservedPod) => pod.metadata.deletionTimestamp === undefined && hasCompleted(pod);
+const isReplica = (pod: ObservedPod) => isPodActive(pod) || isCompletedComposePod(pod);
 
 /** The sort key for a pod without a slot. It sorts after every real slot. */
 const noSlot = "~";
@@ -49,9 +49,9 @@ const noSlot = "~";
 export function planReplicaSet(view: ReplicaSetView): ReplicaSetPlan {
   const { replicaSet, pods } = view;
   if (replicaSet.metadata.deletionTimestamp !== undefined) return { create: 0, remove: [] };
-  const active = pods.filter(isReplica);
-  const missing = (replicaSet.spec.replicas ?? 1) - active.length;
-  if (missing >= 0) return { create: Math.min(missing, burstReplicas), remove: [] };
+  const replicaPods = pods.filter(isReplica);
+  const missing = (replicaSet.spec.replicas ?? 1) - replicaPods.length;
+  if (missing >= 0) return { create: Math.min(missing, maxPodChangesPerSync), remove: [] };
   const relatedOnNode = view.relatedPodCountByNode();
   const slots = view.slots?.();
   // As in Compose, the replica that was added last is removed first, even if an older one is unhealthy or has
@@ -59,8 +59,8 @@ export function planReplicaSet(view: ReplicaSetView): ReplicaSetPlan {
   const slotOf = (pod: ObservedPod) => slots?.get(pod.metadata.uid) ?? noSlot;
   const bySlot = (a: ObservedPod, b: ObservedPod) =>
     slotOf(a) === slotOf(b) ? 0 : deletionCost(a) - deletionCost(b) || (slotOf(a) > slotOf(b) ? -1 : 1);
-  const ranked = [...active].sort((a, b) => bySlot(a, b) || deletionOrder(a, b, relatedOnNode));
-  return { create: 0, remove: ranked.slice(0, Math.min(-missing, burstReplicas)) };
+  const ranked = [...replicaPods].sort((a, b) => bySlot(a, b) || deletionOrder(a, b, relatedOnNode));
+  return { create: 0, remove: ranked.slice(0, Math.min(-missing, maxPodChangesPerSync)) };
 }
 
 const phaseRank: Readonly<Record<string, number>> = { Pending: 0, Unknown: 1, Running: 2 };
@@ -93,7 +93,7 @@ const readySinceMs = (pod: ObservedPod) => timeMs(podCondition(pod, "Ready")?.la
 const restarts = (pod: ObservedPod) =>
   Math.max(0, ...(pod.status.containerStatuses ?? []).map(({ restartCount }) => restartCount));
 
-export interface Failure {
+export interface ReplicaFailure {
   readonly reason: "FailedCreate" | "FailedDelete";
   readonly message: string;
 }
@@ -102,13 +102,15 @@ export interface Failure {
 export function replicaSetStatus(
   replicaSet: Observed<ReplicaSet>,
   pods: readonly ObservedPod[],
-  failure: Failure | undefined,
+  failure: ReplicaFailure | undefined,
   nowMs: number,
 ): ReplicaSetStatus {
-  const active = pods.filter(isReplica);
+  const replicaPods = pods.filter(isReplica);
   const minReadySeconds = replicaSet.spec.minReadySeconds ?? 0;
   const templateLabels = replicaSet.spec.template?.metadata?.labels;
-  const otherConditions = editable(replicaSet.status.conditions ?? []).filter(({ type }) => type !== "ReplicaFailure");
+  const otherConditions = mutableCopy(replicaSet.status.conditions ?? []).filter(
+    ({ type }) => type !== "ReplicaFailure",
+  );
   const previousFailure = replicaSet.status.conditions?.find(({ type }) => type === "ReplicaFailure");
   const conditions = [...otherConditions];
   // Keep the message of the first failure. Each attempt's message names a different pod, so updating it would change
@@ -116,19 +118,20 @@ export function replicaSetStatus(
   if (failure !== undefined)
     conditions.push(
       previousFailure?.reason === failure.reason
-        ? editable(previousFailure)
+        ? mutableCopy(previousFailure)
         : { type: "ReplicaFailure", status: "True", lastTransitionTime: rfc3339(nowMs), ...failure },
     );
   // A Compose pod that has exited with 0 normally counts as ready and available. If the pod was meant to keep serving
   // requests (`mustKeepRunning`), it counts as unavailable instead, so that a rolling update keeps the previous version
   // running.
-  const hasSucceeded = (pod: ObservedPod) => isDone(pod) && !mustKeepRunning(minReadySeconds, pod.spec.containers);
+  const hasSucceeded = (pod: ObservedPod) =>
+    isCompletedComposePod(pod) && !mustKeepRunning(minReadySeconds, pod.spec.containers);
   return {
-    replicas: active.length,
-    ...nonZero({
-      fullyLabeledReplicas: active.filter(({ metadata }) => matchesMap(templateLabels, metadata.labels)).length,
-      readyReplicas: active.filter((pod) => isPodReady(pod) || hasSucceeded(pod)).length,
-      availableReplicas: active.filter(
+    replicas: replicaPods.length,
+    ...omitZeroCounts({
+      fullyLabeledReplicas: replicaPods.filter(({ metadata }) => matchesMap(templateLabels, metadata.labels)).length,
+      readyReplicas: replicaPods.filter((pod) => isPodReady(pod) || hasSucceeded(pod)).length,
+      availableReplicas: replicaPods.filter(
         (pod) => hasSucceeded(pod) || untilAvailableMs(pod, minReadySeconds, nowMs) === 0,
       ).length,
     }),

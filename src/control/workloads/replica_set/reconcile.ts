@@ -1,7 +1,7 @@
 import { slotsByPod } from "../../../additions/wherry_api/storage/image_volumes.ts";
 import { type ControllerOptions, runController } from "../../../client/controller.ts";
 import type { Informer } from "../../../client/informer.ts";
-import { anyObserved, splitKey } from "../../../client/object.ts";
+import { asAnyObserved, splitKey } from "../../../client/object.ts";
 import { WorkQueue } from "../../../client/workqueue.ts";
 import { describeError } from "../../../env/log.ts";
 import type { ReplicaSet, ReplicaSetStatus } from "../../../kinds/apps/replica_set.ts";
@@ -11,23 +11,23 @@ import type { Kind, KubeObject, Observed } from "../../../kinds/kind.ts";
 import { matchesSelector } from "../../../kinds/meta/label_selector.ts";
 import { type ControlContext, eventRecorder } from "../../context.ts";
 import { Expectations } from "../../expectations.ts";
-import { enqueueOwners } from "../../owner_events.ts";
+import { enqueueOwnersOnChange } from "../../owner_events.ts";
 import {
+  applyOwnershipPlan,
   byControllerUid,
-  claim,
   controllerOf,
   controllerUids,
-  enforceClaims,
-  indexClaimCandidates,
+  indexOwnershipCandidates,
+  planOwnership,
 } from "../../ownership.ts";
 import { PodControl, podFromTemplate } from "../../pod_control.ts";
 import { isPodActive } from "../../pod_state.ts";
-import { same } from "../../same.ts";
-import { type Failure, planReplicaSet, replicaSetStatus, untilNextAvailableMs } from "./plan.ts";
+import { jsonEqual } from "../../same.ts";
+import { planReplicaSet, type ReplicaFailure, replicaSetStatus, untilNextAvailableMs } from "./plan.ts";
 import { rejectionDelayMs } from "./rejections.ts";
 
 /** An adapter for a kind that maintains a number of identical pods: ReplicaSet or ReplicationController. */
-export interface ReplicaKind<T extends KubeObject> {
+export interface ReplicaKindAdapter<T extends KubeObject> {
   readonly kind: Kind<T>;
   /** The component name used in events. */
   readonly component: string;
@@ -39,8 +39,8 @@ export interface ReplicaKind<T extends KubeObject> {
 }
 
 /** Maintains the desired number of pods for each object of the kind. The decisions are in plan.ts. */
-export function reconcileReplicas<T extends KubeObject>(
-  adapter: ReplicaKind<T>,
+export function runReplicaController<T extends KubeObject>(
+  adapter: ReplicaKindAdapter<T>,
   context: ControlContext,
   signal: AbortSignal,
 ): Promise<void> {
@@ -48,15 +48,15 @@ export function reconcileReplicas<T extends KubeObject>(
   const owners: Informer<T> = informers.of(adapter.kind);
   const pods = informers.of(podKind);
   const volumes = informers.of(persistentVolumeKind);
-  owners.addIndex(byControllerUid, (owner) => controllerUids(anyObserved<T>(owner)));
+  owners.addIndex(byControllerUid, (owner) => controllerUids(asAnyObserved<T>(owner)));
   pods.addIndex(byControllerUid, controllerUids);
-  const podsFor = indexClaimCandidates(pods);
+  const podsFor = indexOwnershipCandidates(pods);
   const events = eventRecorder(context, adapter.component);
   const queue = new WorkQueue(clock);
   const expectations = new Expectations(pods);
   const podControl = new PodControl(context, events, expectations);
 
-  enqueueOwners({
+  enqueueOwnersOnChange({
     queue,
     kind: adapter.kind,
     owners,
@@ -71,18 +71,18 @@ export function reconcileReplicas<T extends KubeObject>(
       podControl.forget(key);
       return;
     }
-    const settled = await podControl.areExpectationsSatisfied(key);
+    const areExpectationsSatisfied = await podControl.areExpectationsSatisfied(key);
     const replicaSet = adapter.asReplicaSet(object);
-    const claims = claim(replicaSet, replicaSet.spec.selector, podsFor(replicaSet));
-    if (await enforceClaims(client, adapter.kind, replicaSet, podKind, claims)) return;
-    let failure: Failure | undefined;
+    const ownership = planOwnership(replicaSet, replicaSet.spec.selector, podsFor(replicaSet));
+    if (await applyOwnershipPlan(client, adapter.kind, replicaSet, podKind, ownership)) return;
+    let failure: ReplicaFailure | undefined;
     let cause: unknown;
     // Back off before creating pods if nodes have recently rejected this set's pods.
-    const createDelayMs = rejectionDelayMs(claims.owned, clock.now());
-    if (settled) {
+    const createDelayMs = rejectionDelayMs(ownership.owned, clock.now());
+    if (areExpectationsSatisfied) {
       const plan = planReplicaSet({
         replicaSet,
-        pods: claims.owned.filter(({ metadata }) => !expectations.isBeingDeleted(metadata.uid)),
+        pods: ownership.owned.filter(({ metadata }) => !expectations.isBeingDeleted(metadata.uid)),
         relatedPodCountByNode: () => countRelatedPodsByNode(replicaSet),
         // A slot identifies the volumes of one replica of a Docker Compose service. It affects which pod is deleted
         // first.
@@ -105,13 +105,14 @@ export function reconcileReplicas<T extends KubeObject>(
         if (failure !== undefined) failure = { ...failure, message: describeError(error) };
       }
     } else failure = failureOf(replicaSet);
-    const status = adapter.supportedStatus(replicaSetStatus(replicaSet, claims.owned, failure, clock.now()));
-    if (!same(status, replicaSet.status)) await client.updateStatus(adapter.kind, adapter.withStatus(object, status));
+    const status = adapter.supportedStatus(replicaSetStatus(replicaSet, ownership.owned, failure, clock.now()));
+    if (!jsonEqual(status, replicaSet.status))
+      await client.updateStatus(adapter.kind, adapter.withStatus(object, status));
     if (cause !== undefined) throw cause;
     // The cache does not show the new pods yet. Their watch events trigger another reconcile, so this requeue is only a
     // fallback.
-    if (!settled) return { requeueAfterMs: 1000 };
-    const nextAvailableInMs = untilNextAvailableMs(replicaSet, claims.owned, clock.now());
+    if (!areExpectationsSatisfied) return { requeueAfterMs: 1000 };
+    const nextAvailableInMs = untilNextAvailableMs(replicaSet, ownership.owned, clock.now());
     return {
       requeueAfterMs:
         createDelayMs > 0 ? Math.min(createDelayMs, nextAvailableInMs ?? createDelayMs) : nextAvailableInMs,
@@ -122,7 +123,7 @@ export function reconcileReplicas<T extends KubeObject>(
   const countRelatedPodsByNode = (replicaSet: Observed<ReplicaSet>): ReadonlyMap<string, number> => {
     const owner = controllerOf(replicaSet);
     const relatedSets =
-      owner === undefined ? [replicaSet] : owners.byIndex(byControllerUid, owner.uid).map(anyObserved<T>);
+      owner === undefined ? [replicaSet] : owners.byIndex(byControllerUid, owner.uid).map(asAnyObserved<T>);
     const counts = new Map<string, number>();
     for (const { metadata } of relatedSets) {
       for (const pod of pods.byIndex(byControllerUid, metadata.uid)) {
@@ -138,7 +139,7 @@ export function reconcileReplicas<T extends KubeObject>(
 }
 
 /** The failure recorded in the status. It is preserved until the next attempt. */
-function failureOf(replicaSet: Observed<ReplicaSet>): Failure | undefined {
+function failureOf(replicaSet: Observed<ReplicaSet>): ReplicaFailure | undefined {
   const condition = replicaSet.status.conditions?.find(({ type }) => type === "ReplicaFailure");
   if (condition === undefined) return undefined;
   return {

@@ -9,7 +9,7 @@ import { backoffDelayMs } from "../../../lib/backoff.ts";
 import type { ObservedPod } from "../../pod_state.ts";
 
 const [firstDelayMs, maxDelayMs] = [2000, 5 * 60_000];
-const windowMs = 60 * 60_000;
+const rejectionWindowMs = 60 * 60_000;
 
 /**
  * Whether a node rejected the pod. A Compose service's pod also counts as rejected if it failed without a
@@ -24,7 +24,9 @@ function isRejected(pod: ObservedPod): boolean {
 /** How long to wait before creating pods. Pods that were created in the same second count as one attempt. */
 export function rejectionDelayMs(pods: readonly ObservedPod[], nowMs: number): number {
   const times = pods.filter(isRejected).map(({ metadata }) => timeMs(metadata.creationTimestamp) ?? 0);
-  const attemptTimes = new Set(times.filter((atMs) => nowMs - atMs < windowMs && atMs <= nowMs + firstDelayMs));
+  const attemptTimes = new Set(
+    times.filter((atMs) => nowMs - atMs < rejectionWindowMs && atMs <= nowMs + firstDelayMs),
+  );
   if (attemptTimes.size === 0) return 0;
   return Math.max(
     0,

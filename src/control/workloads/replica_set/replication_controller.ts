@@ -1,11 +1,11 @@
 import { replicationControllerKind } from "../../../kinds/core/replication_controller.ts";
-import { editable } from "../../../kinds/kind.ts";
+import { mutableCopy } from "../../../kinds/kind.ts";
 import type { ControlContext } from "../../context.ts";
-import { reconcileReplicas } from "./reconcile.ts";
+import { runReplicaController } from "./reconcile.ts";
 
 /** A ReplicationController is a ReplicaSet whose selector is a map of labels. */
 export function runReplicationController(context: ControlContext, signal: AbortSignal): Promise<void> {
-  return reconcileReplicas(
+  return runReplicaController(
     {
       kind: replicationControllerKind,
       component: "replication-controller",
@@ -13,8 +13,8 @@ export function runReplicationController(context: ControlContext, signal: AbortS
         ...controller,
         spec: { ...controller.spec, selector: { matchLabels: controller.spec.selector } },
       }),
-      supportedStatus: ({ terminatingReplicas: _unknown, ...status }) => status,
-      withStatus: (controller, status) => ({ ...editable(controller), status }),
+      supportedStatus: ({ terminatingReplicas: _unsupported, ...status }) => status,
+      withStatus: (controller, status) => ({ ...mutableCopy(controller), status }),
     },
     context,
     signal,

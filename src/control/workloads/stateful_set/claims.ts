@@ -1,29 +1,29 @@
 import type { AnyObserved } from "../../../client/object.ts";
 import type { StatefulSet } from "../../../kinds/apps/stateful_set.ts";
 import type { PersistentVolumeClaim } from "../../../kinds/core/persistent_volume_claim.ts";
-import { editable, type Observed } from "../../../kinds/kind.ts";
+import { mutableCopy, type Observed } from "../../../kinds/kind.ts";
 import type { OwnerReference } from "../../../kinds/meta/meta.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
 import { controllerReference } from "../../ownership.ts";
-import { same } from "../../same.ts";
+import { jsonEqual } from "../../same.ts";
 
-export type ObservedSet = Observed<StatefulSet>;
+export type ObservedStatefulSet = Observed<StatefulSet>;
 
 type ClaimTemplate = DeepReadonly<PersistentVolumeClaim>;
 
-export function claimName(set: ObservedSet, template: ClaimTemplate, ordinal: number): string {
+export function claimName(set: ObservedStatefulSet, template: ClaimTemplate, ordinal: number): string {
   return `${template.metadata?.name}-${set.metadata.name}-${ordinal}`;
 }
 
 /** The claims to create for the pod with this ordinal. */
 export function claimsOf(
-  set: ObservedSet,
+  set: ObservedStatefulSet,
   ordinal: number,
 ): (PersistentVolumeClaim & { metadata: { name: string } })[] {
   const owners =
     set.spec.persistentVolumeClaimRetentionPolicy?.whenDeleted === "Delete" ? [controllerReference(set)] : [];
   return (set.spec.volumeClaimTemplates ?? []).map((template) => {
-    const { metadata, spec } = editable(template);
+    const { metadata, spec } = mutableCopy(template);
     return {
       metadata: {
         name: claimName(set, template, ordinal),
@@ -37,7 +37,7 @@ export function claimsOf(
   });
 }
 
-const refersToSet = (owner: DeepReadonly<OwnerReference>, set: ObservedSet) =>
+const refersToSet = (owner: DeepReadonly<OwnerReference>, set: ObservedStatefulSet) =>
   owner.kind === "StatefulSet" && owner.apiVersion.startsWith("apps/") && owner.name === set.metadata.name;
 const refersToPod = (owner: DeepReadonly<OwnerReference>, podName: string) =>
   owner.kind === "Pod" && owner.apiVersion === "v1" && owner.name === podName;
@@ -47,8 +47,8 @@ const refersToPod = (owner: DeepReadonly<OwnerReference>, podName: string) =>
  * with the pod or the StatefulSet. `isCondemned` means that the pod is being removed by a scale-down. Returns undefined
  * if the claim already has these references, or if another controller owns it.
  */
-export function claimOwners(
-  set: ObservedSet,
+export function updatedClaimOwners(
+  set: ObservedStatefulSet,
   pod: AnyObserved,
   claim: Observed<PersistentVolumeClaim>,
   isCondemned: boolean,
@@ -59,7 +59,7 @@ export function claimOwners(
   if (others.some(({ controller }) => controller === true)) return undefined;
   const owner = isCondemned && whenScaled === "Delete" ? pod : whenDeleted === "Delete" ? set : undefined;
   const desiredOwners = owner === undefined ? others : [...others, controllerReference(owner)];
-  return same(desiredOwners, currentOwners) ? undefined : desiredOwners;
+  return jsonEqual(desiredOwners, currentOwners) ? undefined : desiredOwners;
 }
 
 /**

@@ -4,7 +4,7 @@ import { type StatefulSet, statefulSetKind } from "../../../kinds/apps/stateful_
 import { eventKind } from "../../../kinds/core/event.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
-import { editable } from "../../../kinds/kind.ts";
+import { mutableCopy } from "../../../kinds/kind.ts";
 import { KindRegistry } from "../../../kinds/registry.ts";
 import { SeededRandom } from "../../../sim/random.ts";
 import { type Simulation, simulate } from "../../../sim/simulation.ts";
@@ -39,15 +39,15 @@ function startCluster(sim: Simulation, options: Partial<FakeNodeOptions> = {}) {
     ...fixture,
     pods,
     status,
-    names: () => pods.list().map(({ metadata }) => metadata.name),
+    podNames: () => pods.list().map(({ metadata }) => metadata.name),
     images: () => pods.list().map(({ spec }) => spec.containers[0]?.image),
     claims: () => api.stored(persistentVolumeClaimKind).map(({ metadata }) => metadata.name),
-    async change(edit: (spec: NonNullable<StatefulSet["spec"]>) => void) {
-      const copy = editable(await client.get(statefulSetKind, db));
+    async updateSpec(edit: (spec: NonNullable<StatefulSet["spec"]>) => void) {
+      const copy = mutableCopy(await client.get(statefulSetKind, db));
       edit(copy.spec);
       await client.update(statefulSetKind, copy);
     },
-    async rolledOut(limitMs = 120_000) {
+    async waitForRollout(limitMs = 120_000) {
       const { metadata, spec } = await client.get(statefulSetKind, db);
       await clock.runUntil(
         () => {
@@ -73,7 +73,7 @@ const setImageTag = (tag: number) => (spec: NonNullable<StatefulSet["spec"]>) =>
 
 test("pods are created in order, with the same names, labels, claims, events and status as in Kubernetes", () =>
   simulate(1, async (sim) => {
-    const { client, clock, pods, rolledOut, status, api } = startCluster(sim);
+    const { client, clock, pods, waitForRollout, status, api } = startCluster(sim);
     const podsCreatedTooEarly: string[] = [];
     pods.on({
       add: ({ metadata }) => {
@@ -82,7 +82,7 @@ test("pods are created in order, with the same names, labels, claims, events and
       },
     });
     await client.create(statefulSetKind, statefulSetOf("db", { volumeClaimTemplates: claimTemplates }));
-    await rolledOut();
+    await waitForRollout();
     await clock.advance(2000);
     expect(podsCreatedTooEarly).toEqual([]);
     const second = pods.get("default", "db-1");
@@ -125,12 +125,12 @@ test("pods are created in order, with the same names, labels, claims, events and
 
 test("a rolling update replaces pods from the highest ordinal down to the partition", () =>
   simulate(2, async (sim) => {
-    const { client, clock, pods, rolledOut, change, images, status } = startCluster(sim);
+    const { client, clock, pods, waitForRollout, updateSpec, images, status } = startCluster(sim);
     await client.create(statefulSetKind, statefulSetOf("db"));
-    await rolledOut();
+    await waitForRollout();
     const replaced: string[] = [];
     pods.on({ delete: ({ metadata }) => replaced.push(metadata.name) });
-    await change((spec) => {
+    await updateSpec((spec) => {
       setImageTag(2)(spec);
       spec.updateStrategy = { type: "RollingUpdate", rollingUpdate: { partition: 1 } };
     });
@@ -141,58 +141,58 @@ test("a rolling update replaces pods from the highest ordinal down to the partit
     await client.delete(podKind, { namespace: "default", name: "db-0" });
     await clock.advance(10_000);
     expect(images()).toEqual(["nginx:1", "nginx:2", "nginx:2"]);
-    await change((spec) => {
+    await updateSpec((spec) => {
       spec.updateStrategy = { type: "RollingUpdate", rollingUpdate: { partition: 0 } };
     });
-    await rolledOut();
+    await waitForRollout();
     expect(images()).toEqual(["nginx:2", "nginx:2", "nginx:2"]);
   }));
 
 test("with OnDelete, a pod is updated only after it is deleted", () =>
   simulate(3, async (sim) => {
-    const { client, clock, rolledOut, change, images } = startCluster(sim);
+    const { client, clock, waitForRollout, updateSpec, images } = startCluster(sim);
     await client.create(statefulSetKind, statefulSetOf("db", { updateStrategy: { type: "OnDelete" } }));
     await clock.advance(20_000);
-    await change(setImageTag(2));
+    await updateSpec(setImageTag(2));
     await clock.advance(20_000);
     expect(images()).toEqual(["nginx:1", "nginx:1", "nginx:1"]);
     await client.delete(podKind, { namespace: "default", name: "db-1" });
     await clock.advance(20_000);
     expect(images()).toEqual(["nginx:1", "nginx:2", "nginx:1"]);
-    await change((spec) => {
+    await updateSpec((spec) => {
       spec.updateStrategy = { type: "RollingUpdate" };
     });
-    await rolledOut();
+    await waitForRollout();
     expect(images()).toEqual(["nginx:2", "nginx:2", "nginx:2"]);
   }));
 
 test("history is trimmed to its limit, and a rollback renumbers the old revision", () =>
   simulate(4, async (sim) => {
-    const { client, clock, rolledOut, change, api } = startCluster(sim);
+    const { client, clock, waitForRollout, updateSpec, api } = startCluster(sim);
     await client.create(statefulSetKind, statefulSetOf("db", { replicas: 1, revisionHistoryLimit: 2 }));
-    await rolledOut();
+    await waitForRollout();
     const revisions = () =>
       api
         .stored(controllerRevisionKind)
         .map(({ revision, data }) => `${revision} ${JSON.stringify(data).match(/nginx:\d/)?.[0]}`)
         .sort();
     for (const tag of [2, 3, 4, 5]) {
-      await change(setImageTag(tag));
-      await rolledOut();
+      await updateSpec(setImageTag(tag));
+      await waitForRollout();
     }
     await clock.advance(5000);
     expect(revisions()).toEqual(["3 nginx:3", "4 nginx:4", "5 nginx:5"]);
-    await change(setImageTag(3));
-    await rolledOut();
+    await updateSpec(setImageTag(3));
+    await waitForRollout();
     await clock.advance(5000);
     expect(revisions()).toEqual(["4 nginx:4", "5 nginx:5", "6 nginx:3"]);
   }));
 
 test("a revision name collision increments collisionCount and produces a new name", () =>
   simulate(5, async (sim) => {
-    const { client, rolledOut, status, api } = startCluster(sim);
+    const { client, waitForRollout, status, api } = startCluster(sim);
     await client.create(statefulSetKind, statefulSetOf("db", { replicas: 1 }));
-    await rolledOut();
+    await waitForRollout();
     const [revision] = api.stored(controllerRevisionKind);
     const name = revision?.metadata.name ?? "";
     await client.delete(statefulSetKind, db);
@@ -200,7 +200,7 @@ test("a revision name collision increments collisionCount and produces a new nam
     await client.delete(controllerRevisionKind, { namespace: "default", name });
     await client.create(controllerRevisionKind, { metadata: { ...db, name }, data: {}, revision: 1 });
     await client.create(statefulSetKind, statefulSetOf("db", { replicas: 1 }));
-    await rolledOut();
+    await waitForRollout();
     expect(status()).toMatchObject({ collisionCount: 1 });
     expect(status()?.currentRevision).not.toBe(name);
   }));
@@ -210,7 +210,7 @@ test("scaling down deletes the highest ordinal first, and claims follow the rete
     for (const whenDeleted of ["Retain", "Delete"])
       await simulate(6, async (sim) => {
         const fixture = startCluster(sim);
-        const { client, clock, pods, rolledOut, change, claims } = fixture;
+        const { client, clock, pods, waitForRollout, updateSpec, claims } = fixture;
         const kinds = new KindRegistry([podKind, statefulSetKind, persistentVolumeClaimKind]);
         runGarbageCollector({ ...fixture, kinds }, sim.signal);
         await client.create(
@@ -220,13 +220,13 @@ test("scaling down deletes the highest ordinal first, and claims follow the rete
             persistentVolumeClaimRetentionPolicy: { whenScaled, whenDeleted },
           }),
         );
-        await rolledOut();
+        await waitForRollout();
         const terminated: string[] = [];
         pods.on({ delete: ({ metadata }) => terminated.push(metadata.name) });
-        await change((spec) => {
+        await updateSpec((spec) => {
           spec.replicas = 1;
         });
-        await rolledOut();
+        await waitForRollout();
         await clock.advance(10_000);
         expect(terminated).toEqual(["db-2", "db-1"]);
         const remainingClaims = whenScaled === "Delete" ? ["data-db-0"] : ["data-db-0", "data-db-1", "data-db-2"];
@@ -242,28 +242,28 @@ test("scaling down deletes the highest ordinal first, and claims follow the rete
 
 test("ordinals begin at ordinals.start, and changing it replaces pods", () =>
   simulate(7, async (sim) => {
-    const { client, clock, rolledOut, change, names } = startCluster(sim);
+    const { client, clock, waitForRollout, updateSpec, podNames } = startCluster(sim);
     await client.create(statefulSetKind, statefulSetOf("db", { replicas: 2, ordinals: { start: 5 } }));
-    await rolledOut();
-    expect(names()).toEqual(["db-5", "db-6"]);
-    await change((spec) => {
+    await waitForRollout();
+    expect(podNames()).toEqual(["db-5", "db-6"]);
+    await updateSpec((spec) => {
       spec.ordinals = { start: 6 };
     });
     await clock.advance(20_000);
-    expect(names()).toEqual(["db-6", "db-7"]);
+    expect(podNames()).toEqual(["db-6", "db-7"]);
   }));
 
 test("a terminated pod is replaced under both pod management policies", async () => {
   for (const podManagementPolicy of ["OrderedReady", "Parallel"])
     for (const phase of ["Failed", "Succeeded"])
       await simulate(8, async (sim) => {
-        const { client, clock, rolledOut, pods } = startCluster(sim);
+        const { client, clock, waitForRollout, pods } = startCluster(sim);
         await client.create(statefulSetKind, statefulSetOf("db", { podManagementPolicy }));
-        await rolledOut();
+        await waitForRollout();
         const terminated = await client.get(podKind, { namespace: "default", name: "db-1" });
-        await client.updateStatus(podKind, { ...editable(terminated), status: { phase } });
+        await client.updateStatus(podKind, { ...mutableCopy(terminated), status: { phase } });
         await clock.advance(10_000);
-        await rolledOut();
+        await waitForRollout();
         expect(pods.get("default", "db-1")?.metadata.uid).not.toBe(terminated.metadata.uid);
       });
 });
@@ -271,9 +271,9 @@ test("a terminated pod is replaced under both pod management policies", async ()
 test("a pod on an unreachable node is not replaced until it is force-deleted", () =>
   simulate(9, async (sim) => {
     const unresponsiveNodes = new Set<string>();
-    const { client, clock, rolledOut, pods } = startCluster(sim, { unresponsiveNodes });
+    const { client, clock, waitForRollout, pods } = startCluster(sim, { unresponsiveNodes });
     await client.create(statefulSetKind, statefulSetOf("db", { podManagementPolicy: "Parallel" }));
-    await rolledOut();
+    await waitForRollout();
     unresponsiveNodes.add("node-1");
     const name = { namespace: "default", name: "db-1" };
     const { uid } = (await client.get(podKind, name)).metadata;
@@ -285,22 +285,22 @@ test("a pod on an unreachable node is not replaced until it is force-deleted", (
     expect(pods.get("default", "db-1")?.metadata.uid).not.toBe(uid);
   }));
 
-test("a rollback resumes a stuck ordered rollout only after the unready pod is deleted", () =>
+test("an OrderedReady rollout that is stuck on an unready pod stays stuck after a rollback, until that pod is deleted", () =>
   simulate(10, async (sim) => {
     const hasWorkingImage = (pod: ObservedPod) => pod.spec.containers[0]?.image !== "nginx:2";
-    const { client, clock, rolledOut, change, images } = startCluster(sim, {
+    const { client, clock, waitForRollout, updateSpec, images } = startCluster(sim, {
       readyAfterMs: (pod) => (hasWorkingImage(pod) ? 1000 : undefined),
     });
     await client.create(statefulSetKind, statefulSetOf("db"));
-    await rolledOut();
-    await change(setImageTag(2));
+    await waitForRollout();
+    await updateSpec(setImageTag(2));
     await clock.advance(60_000);
     expect(images()).toEqual(["nginx:1", "nginx:1", "nginx:2"]);
-    await change(setImageTag(1));
+    await updateSpec(setImageTag(1));
     await clock.advance(60_000);
     expect(images()).toEqual(["nginx:1", "nginx:1", "nginx:2"]);
     await client.delete(podKind, { namespace: "default", name: "db-2" });
-    await rolledOut();
+    await waitForRollout();
     expect(images()).toEqual(["nginx:1", "nginx:1", "nginx:1"]);
   }));
 
@@ -313,7 +313,7 @@ test("an update never exceeds maxUnavailable and eventually completes, despite f
     const minReadySeconds = random.pick([0, 3]);
     await simulate(seed, async (sim) => {
       const fixture = startCluster(sim, { readyAfterMs: () => sim.random.between(10, 4000) });
-      const { client, api, rolledOut, change, images } = fixture;
+      const { client, api, waitForRollout, updateSpec, images } = fixture;
       const updateStrategy = {
         type: "RollingUpdate",
         rollingUpdate: { partition: 0, ...(maxUnavailable === undefined ? {} : { maxUnavailable }) },
@@ -321,7 +321,7 @@ test("an update never exceeds maxUnavailable and eventually completes, despite f
       const spec = { replicas, updateStrategy, podManagementPolicy, minReadySeconds };
       await client.create(statefulSetKind, statefulSetOf("db", { ...spec, volumeClaimTemplates: claimTemplates }));
       const stopFaults = injectFaults(fixture);
-      await rolledOut(600_000);
+      await waitForRollout(600_000);
       stopFaults();
       const allowed = maxUnavailable === "50%" ? Math.max(1, Math.floor(replicas / 2)) : Number(maxUnavailable ?? 1);
       let minReadyPods = replicas;
@@ -329,9 +329,9 @@ test("an update never exceeds maxUnavailable and eventually completes, despite f
         const readyPods = api.stored(podKind).filter((pod) => isPodActive(pod) && isPodReady(pod));
         minReadyPods = Math.min(minReadyPods, readyPods.length);
       };
-      await change(setImageTag(2));
+      await updateSpec(setImageTag(2));
       const stopFaultsAgain = injectFaults(fixture);
-      await rolledOut(900_000);
+      await waitForRollout(900_000);
       stopFaultsAgain();
       expect({ seed, fewest: minReadyPods, enough: minReadyPods >= replicas - allowed }).toMatchObject({
         enough: true,

@@ -6,25 +6,25 @@ import { controllerRevisionKind } from "../../../kinds/apps/controller_revision.
 import { statefulSetKind } from "../../../kinds/apps/stateful_set.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
-import { editable } from "../../../kinds/kind.ts";
+import { mutableCopy } from "../../../kinds/kind.ts";
 import { matchesSelector } from "../../../kinds/meta/label_selector.ts";
 import { isAlreadyExists, isNotFound } from "../../../kinds/meta/status_error.ts";
 import { type ControlContext, eventRecorder } from "../../context.ts";
 import { Expectations } from "../../expectations.ts";
-import { enqueueOwners } from "../../owner_events.ts";
+import { enqueueOwnersOnChange } from "../../owner_events.ts";
 import {
+  applyOwnershipPlan,
   byControllerUid,
-  claim,
   controllerUids,
-  enforceClaims,
-  indexClaimCandidates,
+  indexOwnershipCandidates,
+  planOwnership,
   setOwners,
 } from "../../ownership.ts";
 import type { ObservedPod } from "../../pod_state.ts";
-import { same } from "../../same.ts";
+import { jsonEqual } from "../../same.ts";
 import { applyRevisionStep, excessRevisions, planRevision, type Revision, revisionHashLabel } from "../revisions.ts";
 import { waitForAll } from "../wait_for_all.ts";
-import { claimOwners, claimsOf, isOwnedByEarlierPod, type ObservedSet } from "./claims.ts";
+import { claimsOf, isOwnedByEarlierPod, type ObservedStatefulSet, updatedClaimOwners } from "./claims.ts";
 import { planStatefulSet, type StatefulSetPlan } from "./plan.ts";
 import { ordinalOf, statefulSetPod } from "./pod.ts";
 
@@ -36,12 +36,12 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
   const revisions = informers.of(controllerRevisionKind);
   const pvcs = informers.of(persistentVolumeClaimKind);
   pods.addIndex(byControllerUid, controllerUids);
-  const [podsFor, revisionsFor] = [indexClaimCandidates(pods), indexClaimCandidates(revisions)];
+  const [podsFor, revisionsFor] = [indexOwnershipCandidates(pods), indexOwnershipCandidates(revisions)];
   const events = eventRecorder(context, "statefulset-controller");
   const queue = new WorkQueue(clock);
   const expectations = new Expectations(pods);
 
-  enqueueOwners({
+  enqueueOwnersOnChange({
     queue,
     kind: statefulSetKind,
     owners: sets,
@@ -59,14 +59,14 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
     }
     const { selector } = set.spec;
     // Adopt or release pods and revisions.
-    const podOwnership = claim(
+    const podOwnership = planOwnership(
       set,
       selector,
       podsFor(set).filter((pod) => ordinalOf(set, pod) !== undefined),
     );
-    const revisionOwnership = claim(set, selector, revisionsFor(set));
-    const podOwnersChanged = await enforceClaims(client, statefulSetKind, set, podKind, podOwnership);
-    const revisionOwnersChanged = await enforceClaims(
+    const revisionOwnership = planOwnership(set, selector, revisionsFor(set));
+    const podOwnersChanged = await applyOwnershipPlan(client, statefulSetKind, set, podKind, podOwnership);
+    const revisionOwnersChanged = await applyOwnershipPlan(
       client,
       statefulSetKind,
       set,
@@ -92,8 +92,8 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
     const plan = planStatefulSet({
       set,
       pods: podOwnership.owned,
-      current: currentRevision,
-      update: updateRevision,
+      currentRevision,
+      updateRevision,
       collisionCount,
       isTerminating: ({ metadata }) =>
         metadata.deletionTimestamp !== undefined || expectations.isBeingDeleted(metadata.uid),
@@ -112,7 +112,7 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
    * Executes the plan, and writes the status even if a step fails. Returns true if a pod is waiting for an old PVC to
    * be deleted.
    */
-  const execute = async (key: string, set: ObservedSet, plan: StatefulSetPlan): Promise<boolean> => {
+  const execute = async (key: string, set: ObservedStatefulSet, plan: StatefulSetPlan): Promise<boolean> => {
     let isWaitingForClaim = false;
     try {
       // A "condemned" pod is being removed by a scale-down.
@@ -130,13 +130,13 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
         );
       await waitForAll(plan.remove.map((pod) => deletePod(set, pod)));
     } finally {
-      if (!same(plan.status, set.status))
-        await client.updateStatus(statefulSetKind, { ...editable(set), status: plan.status });
+      if (!jsonEqual(plan.status, set.status))
+        await client.updateStatus(statefulSetKind, { ...mutableCopy(set), status: plan.status });
     }
     return isWaitingForClaim;
   };
 
-  const report = (set: ObservedSet, verb: "create" | "delete", podName: string, error?: unknown) => {
+  const reportPodEvent = (set: ObservedStatefulSet, verb: "create" | "delete", podName: string, error?: unknown) => {
     const description = `${verb} Pod ${podName} in StatefulSet ${set.metadata.name}`;
     const action = verb === "create" ? "Create" : "Delete";
     if (error === undefined) events.report(set, "Normal", `Successful${action}`, `${description} successful`);
@@ -147,7 +147,12 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
    * Creates the pod and its PVCs. Returns false without creating them if an earlier pod's PVC has not been
    * garbage-collected yet.
    */
-  const createPod = async (key: string, set: ObservedSet, ordinal: number, revision: Revision): Promise<boolean> => {
+  const createPod = async (
+    key: string,
+    set: ObservedStatefulSet,
+    ordinal: number,
+    revision: Revision,
+  ): Promise<boolean> => {
     const newPod = statefulSetPod(set, ordinal, revision);
     const name = newPod.metadata?.name ?? "";
     const { namespace } = set.metadata;
@@ -160,14 +165,14 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
       // AlreadyExists means that the cache is stale, so no failure event is recorded. The pod's watch event triggers
       // another reconcile.
       if (isAlreadyExists(error)) throw error;
-      report(set, "create", name, error);
+      reportPodEvent(set, "create", name, error);
       throw error;
     }
-    report(set, "create", name);
+    reportPodEvent(set, "create", name);
     return true;
   };
 
-  const createClaims = async (set: ObservedSet, ordinal: number, podName: string) => {
+  const createClaims = async (set: ObservedStatefulSet, ordinal: number, podName: string) => {
     for (const newPvc of claimsOf(set, ordinal)) {
       const { name } = newPvc.metadata;
       const existingPvc = pvcs.get(set.metadata.namespace, name);
@@ -191,32 +196,36 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
     }
   };
 
-  const reconcileClaims = async (set: ObservedSet, pod: ObservedPod, condemned: boolean) => {
+  const reconcileClaims = async (set: ObservedStatefulSet, pod: ObservedPod, condemned: boolean) => {
     const ordinal = ordinalOf(set, pod);
     if (ordinal === undefined || set.spec.volumeClaimTemplates === undefined) return;
     if (!condemned && pod.status.phase === "Pending") await createClaims(set, ordinal, pod.metadata.name);
     for (const { metadata } of claimsOf(set, ordinal)) {
       const existingPvc = pvcs.get(set.metadata.namespace, metadata.name);
-      const owners = existingPvc && claimOwners(set, pod, existingPvc, condemned);
+      const owners = existingPvc && updatedClaimOwners(set, pod, existingPvc, condemned);
       if (existingPvc !== undefined && owners !== undefined)
         await setOwners(client, persistentVolumeClaimKind, existingPvc, owners);
     }
   };
 
-  const deletePod = async (set: ObservedSet, { metadata }: ObservedPod) => {
+  const deletePod = async (set: ObservedStatefulSet, { metadata }: ObservedPod) => {
     expectations.expectDeletion(metadata.uid);
     try {
       await client.delete(podKind, metadata, { preconditions: { uid: metadata.uid } });
     } catch (error) {
       expectations.cancelDeletion(metadata.uid);
       if (isNotFound(error)) return;
-      report(set, "delete", metadata.name, error);
+      reportPodEvent(set, "delete", metadata.name, error);
       throw error;
     }
-    report(set, "delete", metadata.name);
+    reportPodEvent(set, "delete", metadata.name);
   };
 
-  const trimHistory = async (set: ObservedSet, history: readonly Revision[], liveRevisionNames: Set<string>) => {
+  const trimHistory = async (
+    set: ObservedStatefulSet,
+    history: readonly Revision[],
+    liveRevisionNames: Set<string>,
+  ) => {
     for (const pod of pods.byIndex(byControllerUid, set.metadata.uid))
       liveRevisionNames.add(pod.metadata.labels?.[revisionHashLabel] ?? "");
     const unusedRevisions = history.filter(({ metadata }) => !liveRevisionNames.has(metadata.name));

@@ -1,9 +1,9 @@
 import type { StatefulSetStatus } from "../../../kinds/apps/stateful_set.ts";
 import { isPodReady, isPodTerminal, type ObservedPod, untilAvailableMs } from "../../pod_state.ts";
 import { resolveIntOrPercent } from "../deployment/rollout.ts";
-import { nonZero } from "../deployment/status.ts";
+import { omitZeroCounts } from "../deployment/status.ts";
 import { type Revision, revisionHashLabel } from "../revisions.ts";
-import type { ObservedSet } from "./claims.ts";
+import type { ObservedStatefulSet } from "./claims.ts";
 import { missingIdentityLabels, ordinalOf } from "./pod.ts";
 
 /**
@@ -13,13 +13,13 @@ import { missingIdentityLabels, ordinalOf } from "./pod.ts";
  */
 
 export interface StatefulSetView {
-  readonly set: ObservedSet;
+  readonly set: ObservedStatefulSet;
   /** The pods that the StatefulSet controls. */
   readonly pods: readonly ObservedPod[];
   /** The revision of the pods below the partition. */
-  readonly current: Revision;
+  readonly currentRevision: Revision;
   /** The revision of the latest template. */
-  readonly update: Revision;
+  readonly updateRevision: Revision;
   readonly collisionCount: number;
   /** Whether the pod's deletion was requested, even if the cache does not show it yet. */
   isTerminating(pod: ObservedPod): boolean;
@@ -53,8 +53,8 @@ export function planStatefulSet(view: StatefulSetView): StatefulSetPlan {
   if (set.metadata.deletionTimestamp === undefined) {
     const ordered = set.spec.podManagementPolicy !== "Parallel";
     const canUpdate =
-      planReplicas(view, replicas, ordered, steps) && removeCondemned(view, replicas, condemned, ordered, steps);
-    if (canUpdate && set.spec.updateStrategy?.type !== "OnDelete") updateReplicas(view, replicas, steps);
+      planReplicas(view, replicas, ordered, steps) && planScaleDown(view, replicas, condemned, ordered, steps);
+    if (canUpdate && set.spec.updateStrategy?.type !== "OnDelete") planRollingUpdate(view, replicas, steps);
   }
   const availabilityDelaysMs = pods.flatMap(
     (pod) => untilAvailableMs(pod, set.spec.minReadySeconds ?? 0, view.nowMs) || [],
@@ -121,7 +121,7 @@ function planReplicas(view: StatefulSetView, replicas: readonly Replica[], order
  * Plans a scale-down, starting from the highest ordinal. If `ordered`, deletes one pod at a time, and deletes an
  * unavailable pod only if all lower ordinals are available. Returns whether a rolling update may proceed.
  */
-function removeCondemned(
+function planScaleDown(
   view: StatefulSetView,
   replicas: readonly Replica[],
   condemned: readonly ObservedPod[],
@@ -147,7 +147,7 @@ function removeCondemned(
  * available pod is deleted only while fewer than `maxUnavailable` pods are unavailable. That condition does not apply
  * to a pod that is already unavailable, so that a broken revision can be replaced.
  */
-function updateReplicas(view: StatefulSetView, replicas: readonly Replica[], steps: Steps): void {
+function planRollingUpdate(view: StatefulSetView, replicas: readonly Replica[], steps: Steps): void {
   const { partition = 0, maxUnavailable = 1 } = view.set.spec.updateStrategy?.rollingUpdate ?? {};
   const unavailableLimit = Math.max(1, resolveIntOrPercent(maxUnavailable, replicas.length, Math.floor));
   let budget = unavailableLimit - replicas.filter(({ pod }) => !isAvailable(view, pod)).length;
@@ -155,7 +155,7 @@ function updateReplicas(view: StatefulSetView, replicas: readonly Replica[], ste
   for (const { pod } of replicas.slice(partition).toReversed()) {
     if (inProgress >= unavailableLimit) return;
     const available = isAvailable(view, pod);
-    const isOld = pod !== undefined && pod.metadata.labels?.[revisionHashLabel] !== view.update.metadata.name;
+    const isOld = pod !== undefined && pod.metadata.labels?.[revisionHashLabel] !== view.updateRevision.metadata.name;
     if (isOld && !view.isTerminating(pod) && !steps.remove.includes(pod)) {
       if (available && budget <= 0) continue;
       if (available) budget--;
@@ -166,22 +166,22 @@ function updateReplicas(view: StatefulSetView, replicas: readonly Replica[], ste
 }
 
 /** The revision for a new pod with this ordinal. */
-function revisionFor({ set, current, update }: StatefulSetView, ordinal: number): Revision {
+function revisionFor({ set, currentRevision, updateRevision }: StatefulSetView, ordinal: number): Revision {
   const { type, rollingUpdate } = set.spec.updateStrategy ?? {};
-  if (type === "OnDelete") return update;
+  if (type === "OnDelete") return updateRevision;
   const partition = rollingUpdate === undefined ? set.status.currentReplicas : rollingUpdate.partition;
-  return ordinal < (set.spec.ordinals?.start ?? 0) + (partition ?? 0) ? current : update;
+  return ordinal < (set.spec.ordinals?.start ?? 0) + (partition ?? 0) ? currentRevision : updateRevision;
 }
 
 function statefulSetStatus(view: StatefulSetView): StatefulSetStatus {
-  const { set, pods, current, update, collisionCount } = view;
+  const { set, pods, currentRevision, updateRevision, collisionCount } = view;
   const minReadySeconds = set.spec.minReadySeconds ?? 0;
   const ready = pods.filter(isRunningAndReady);
   const nonTerminating = pods.filter((pod) => !view.isTerminating(pod));
   const countAtRevision = ({ metadata }: Revision) =>
     nonTerminating.filter((pod) => pod.metadata.labels?.[revisionHashLabel] === metadata.name).length;
   const desiredReplicas = set.spec.replicas ?? 1;
-  const updated = countAtRevision(update);
+  const updated = countAtRevision(updateRevision);
   const isDone =
     set.spec.updateStrategy?.type !== "OnDelete" &&
     [updated, ready.length, pods.length].every((count) => count === desiredReplicas);
@@ -189,13 +189,13 @@ function statefulSetStatus(view: StatefulSetView): StatefulSetStatus {
     observedGeneration: set.metadata.generation,
     replicas: pods.length,
     availableReplicas: ready.filter((pod) => untilAvailableMs(pod, minReadySeconds, view.nowMs) === 0).length,
-    ...nonZero({
+    ...omitZeroCounts({
       readyReplicas: ready.length,
-      currentReplicas: isDone ? updated : countAtRevision(current),
+      currentReplicas: isDone ? updated : countAtRevision(currentRevision),
       updatedReplicas: updated,
     }),
-    currentRevision: isDone ? update.metadata.name : current.metadata.name,
-    updateRevision: update.metadata.name,
+    currentRevision: isDone ? updateRevision.metadata.name : currentRevision.metadata.name,
+    updateRevision: updateRevision.metadata.name,
     collisionCount,
   };
 }

@@ -2,7 +2,7 @@ import type { Pod } from "../../../kinds/core/pod.ts";
 import { podFromTemplate } from "../../pod_control.ts";
 import type { ObservedPod } from "../../pod_state.ts";
 import { type Revision, revisionHashLabel, templateOf } from "../revisions.ts";
-import { claimName, type ObservedSet } from "./claims.ts";
+import { claimName, type ObservedStatefulSet } from "./claims.ts";
 
 /** The stable identity of a StatefulSet's pod: its name, ordinal, hostname and claims. */
 
@@ -12,7 +12,7 @@ const podIndexLabel = "apps.kubernetes.io/pod-index";
 /**
  * The ordinal in the pod's name. Undefined unless the name has the form "SETNAME-ORDINAL". Labels are not considered.
  */
-export function ordinalOf(set: ObservedSet, { metadata }: ObservedPod): number | undefined {
+export function ordinalOf(set: ObservedStatefulSet, { metadata }: ObservedPod): number | undefined {
   const [, parent, digits] = /^(.*)-(\d+)$/.exec(metadata.name) ?? [];
   if (parent !== set.metadata.name || digits === undefined) return undefined;
   const ordinal = Number(digits);
@@ -24,13 +24,13 @@ function identityLabels(name: string, ordinal: number): Record<string, string> {
 }
 
 /** The identity labels that the pod lacks, for example after adoption. Undefined if it has them. */
-export function missingIdentityLabels(set: ObservedSet, pod: ObservedPod): Record<string, string> | undefined {
+export function missingIdentityLabels(set: ObservedStatefulSet, pod: ObservedPod): Record<string, string> | undefined {
   const ordinal = ordinalOf(set, pod);
   if (ordinal === undefined || pod.metadata.labels?.[podNameLabel] === pod.metadata.name) return undefined;
   return identityLabels(pod.metadata.name, ordinal);
 }
 
-export function statefulSetPod(set: ObservedSet, ordinal: number, revision: Revision): Pod {
+export function statefulSetPod(set: ObservedStatefulSet, ordinal: number, revision: Revision): Pod {
   const name = `${set.metadata.name}-${ordinal}`;
   const pod = podFromTemplate(set, templateOf(revision));
   const claimVolumes = (set.spec.volumeClaimTemplates ?? []).map((template) => ({

@@ -13,7 +13,7 @@ afterEach(() => rm(directory, { recursive: true, force: true }));
 const file = (path: string, text: string, mode = 0o644) => ({ path, content: new TextEncoder().encode(text), mode });
 const read = (path: string) => readFile(join(directory, path), "utf8");
 
-test("files are added, changed and removed atomically, and ..data changes only if they differ", async () => {
+test("files are added, changed and removed atomically, and the ..data link changes only if the files change", async () => {
   await writeDirectory(directory, [file("a", "1"), file("deep/er/b", "2", 0o400)]);
   expect([await read("a"), await read("deep/er/b")]).toEqual(["1", "2"]);
   expect((await stat(join(directory, "deep/er/b"))).mode & 0o777).toBe(0o400);

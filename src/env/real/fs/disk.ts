@@ -7,7 +7,7 @@ import { type Disk, DiskError, type DiskFile } from "../../disk.ts";
  * whereas a write through the thread pool takes about a hundred. Operations that wait for the device (fdatasync, large
  * writes) always run off the event loop.
  */
-const smallWriteBytes = 64 * 1024;
+const maxSynchronousWriteBytes = 64 * 1024;
 /**
  * The chunk of zeros that `allocate` writes. It is kept small, because large writes make the page cache use large
  * folios (groups of pages). Changing one byte later would then mark a whole large folio as dirty.
@@ -58,7 +58,7 @@ class RealFile implements DiskFile {
     let written = 0;
     while (written < bytes.length) {
       const from = written;
-      if (bytes.length - written <= smallWriteBytes) {
+      if (bytes.length - written <= maxSynchronousWriteBytes) {
         try {
           written += fs.writeSync(this.#fd, bytes, from, bytes.length - from, offset + from);
         } catch (error) {

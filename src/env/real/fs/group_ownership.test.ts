@@ -12,16 +12,16 @@ const groupAndMode = (path: string) => {
 test("applyFsGroup sets the group recursively, but with onRootMismatch skips a volume whose root already matches", async () => {
   const tempDir = mkdtempSync(join(tmpdir(), "wherry-group-"));
   const [volume, outside] = [join(tempDir, "volume"), join(tempDir, "outside")];
-  const [inner, file, executable] = ["inner", "inner/file", "program"].map((name) => join(volume, name));
+  const [subdirectory, file, executable] = ["inner", "inner/file", "program"].map((name) => join(volume, name));
   try {
     mkdirSync(join(volume, "inner"), { recursive: true });
     for (const path of [outside, file ?? "", executable ?? ""]) writeFileSync(path, "");
     chmodSync(volume, 0o755);
-    chmodSync(inner ?? "", 0o700);
+    chmodSync(subdirectory ?? "", 0o700);
     chmodSync(executable ?? "", 0o500);
     symlinkSync(outside, join(volume, "link"));
     await applyFsGroup(volume, 4711, true);
-    expect([volume, inner, file, executable].map((path) => groupAndMode(path ?? ""))).toEqual([
+    expect([volume, subdirectory, file, executable].map((path) => groupAndMode(path ?? ""))).toEqual([
       "4711 2775",
       "4711 2770",
       "4711 664",

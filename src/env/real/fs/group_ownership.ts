@@ -1,10 +1,10 @@
 import { chmod, lchown, lstat, opendir } from "node:fs/promises";
 import { join } from "node:path";
 
-const setGroupId = 0o2000;
+const setgidBit = 0o2000;
 const fileGroupBits = 0o660;
 /** With the setgid bit, new files inherit the directory's group. */
-const directoryGroupBits = setGroupId | 0o770;
+const directoryGroupBits = setgidBit | 0o770;
 
 /**
  * Applies an fsGroup: gives `group` ownership of `path` and its contents, with read and write access. With

@@ -52,7 +52,7 @@ test("missing directories are created with the given mode", async () => {
   for (const path of ["new", "new/below"]) expect((await stat(join(volume, path))).mode & 0o777).toBe(0o777);
 });
 
-test("an open handle is not redirected when a link replaces its directory", async () => {
+test("an open handle still refers to the original directory after a symbolic link replaces that directory", async () => {
   await mkdir(join(volume, "swapped"));
   await writeFile(join(volume, "swapped", "secret"), "inside");
   const handle = await openBeneath(volume, "swapped", directoryOptions);

@@ -23,11 +23,15 @@ export interface NewDirectoryOptions {
  * opened relative to its parent's descriptor, so another process cannot swap in a symbolic link for a component that
  * was already checked. Links that stay below `base` are followed. Throws if a link points outside `base`.
  */
-export async function openBeneath(base: string, path: string, directories?: NewDirectoryOptions): Promise<FileHandle> {
+export async function openBeneath(
+  base: string,
+  path: string,
+  newDirectoryOptions?: NewDirectoryOptions,
+): Promise<FileHandle> {
   const handleStack: FileHandle[] = [await open(base, pathOnlyFlags)];
   const escapeError = () => new Error(`the path ${JSON.stringify(path)} leaves the volume`);
   const components = path.split("/");
-  let links = 0;
+  let linksFollowed = 0;
   try {
     for (let part = components.shift(); part !== undefined; part = components.shift()) {
       if (part === "" || part === ".") continue;
@@ -39,7 +43,9 @@ export async function openBeneath(base: string, path: string, directories?: NewD
       const [parent] = handleStack.slice(-1);
       if (parent === undefined) throw escapeError();
       const entryPath = `${pathOfDescriptor(parent)}/${part}`;
-      const entry = await (directories ? openOrCreate(entryPath, directories) : open(entryPath, pathOnlyFlags));
+      const entry = await (newDirectoryOptions
+        ? openOrCreate(entryPath, newDirectoryOptions)
+        : open(entryPath, pathOnlyFlags));
       if (!(await entry.stat()).isSymbolicLink()) {
         handleStack.push(entry);
         continue;
@@ -48,7 +54,7 @@ export async function openBeneath(base: string, path: string, directories?: NewD
       const target = await readlink(entryPath);
       // Reject an absolute link target, because it refers to a path in the container's file system, which is not known
       // here.
-      if (target.startsWith("/") || ++links > maxLinks) throw escapeError();
+      if (target.startsWith("/") || ++linksFollowed > maxLinks) throw escapeError();
       components.unshift(...target.split("/"));
     }
     const last = handleStack.pop();

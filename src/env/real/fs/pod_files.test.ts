@@ -46,19 +46,19 @@ test("shareMounts makes a directory a shared mount, and is idempotent (needs roo
   }
 });
 
-test("a directory is not shared if that would hide mounts below it (needs root)", async () => {
+test("shareMounts fails if its bind mount would hide existing mounts below the directory (needs root)", async () => {
   const tempDir = mkdtempSync(join(tmpdir(), "wherry-pod-files-"));
-  const inner = join(tempDir, "kubelet", "volume");
-  mkdirSync(inner, { recursive: true });
+  const nestedMount = join(tempDir, "kubelet", "volume");
+  mkdirSync(nestedMount, { recursive: true });
   expect(spawnSync("mount", ["--bind", tempDir, tempDir]).status).toBe(0);
   expect(spawnSync("mount", ["--make-private", tempDir]).status).toBe(0);
-  expect(spawnSync("mount", ["-t", "tmpfs", "tmpfs", inner]).status).toBe(0);
+  expect(spawnSync("mount", ["-t", "tmpfs", "tmpfs", nestedMount]).status).toBe(0);
   try {
     await expect(realPodFiles.shareMounts(join(tempDir, "kubelet"))).rejects.toThrow(
       "something is already mounted below it",
     );
   } finally {
-    for (const path of [inner, tempDir]) spawnSync("umount", [path]);
+    for (const path of [nestedMount, tempDir]) spawnSync("umount", [path]);
     rmSync(tempDir, { recursive: true });
   }
 });
@@ -106,7 +106,7 @@ test("unmount removes an empty mount point, but never a directory with data (nee
  * - `pod`: a pod directory whose path includes a symbolic link.
  * - `target`: the volume's mount point in the pod directory.
  */
-async function withVolume(body: (paths: { volume: string; pod: string; target: string }) => Promise<void>) {
+async function withVolume(runTest: (paths: { volume: string; pod: string; target: string }) => Promise<void>) {
   const tempDir = mkdtempSync(join(tmpdir(), "wherry-pod-files-"));
   // Use shared mount propagation, as systemd does for the root file system.
   expect(spawnSync("mount", ["-t", "tmpfs", "--make-shared", "tmpfs", tempDir]).status).toBe(0);
@@ -115,7 +115,7 @@ async function withVolume(body: (paths: { volume: string; pod: string; target: s
   symlinkSync(join(tempDir, "data"), join(tempDir, "link"));
   writeFileSync(join(volume, "sub", "file"), "kept");
   try {
-    await body({ volume, pod, target: join(pod, "volumes", "kubernetes.io~local-volume", "pv") });
+    await runTest({ volume, pod, target: join(pod, "volumes", "kubernetes.io~local-volume", "pv") });
     expect(readFileSync(join(volume, "sub", "file"), "utf8")).toBe("kept");
   } finally {
     spawnSync("umount", ["--lazy", tempDir]);
@@ -123,12 +123,12 @@ async function withVolume(body: (paths: { volume: string; pod: string; target: s
   }
 }
 
-test("removing a pod directory behind a symbolic link keeps the data of its volumes and subPaths (needs root)", () =>
+test("removing a pod directory keeps the data of its volumes and subPaths, even if its path has a symbolic link (needs root)", () =>
   withVolume(async ({ volume, pod, target }) => {
     // Mount everything twice, as happens after a restart.
-    for (const _restart of [1, 2]) {
+    for (const _attempt of [1, 2]) {
       await realPodFiles.bindMount(volume, target, []);
-      await realPodFiles.mountInside(volume, "sub", join(pod, "volume-subpaths", "0"));
+      await realPodFiles.mountSubPath(volume, "sub", join(pod, "volume-subpaths", "0"));
     }
     expect(mountsAt(realpathSync(target))).toHaveLength(1);
     expect(readdirSync(join(target, "sub"))).toEqual(["file"]);
@@ -146,7 +146,7 @@ test("a pod directory is not removed while a volume in it cannot be unmounted (n
     expect(await findMountPoint(pod)).toBe(target);
   }));
 
-test("unmounting a shared bind mount does not unmount a disk inside its source (needs root)", () =>
+test("unmounting a volume's shared bind mount does not unmount a disk that is mounted in the volume (needs root)", () =>
   withVolume(async ({ volume, target }) => {
     for (const path of [target, join(volume, "disk")]) mkdirSync(path, { recursive: true });
     expect(spawnSync("mount", ["--bind", volume, target]).status).toBe(0);

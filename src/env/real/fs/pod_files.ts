@@ -89,12 +89,12 @@ export const realPodFiles = {
     await writeDirectory(path, files, group);
   },
 
-  async readFile(path: string, limit: number): Promise<Uint8Array | undefined> {
+  async readFile(path: string, maxBytes: number): Promise<Uint8Array | undefined> {
     try {
       const file = await open(path, "r");
       try {
-        const buffer = new Uint8Array(limit);
-        const { bytesRead } = await file.read(buffer, 0, limit, 0);
+        const buffer = new Uint8Array(maxBytes);
+        const { bytesRead } = await file.read(buffer, 0, maxBytes, 0);
         return buffer.subarray(0, bytesRead);
       } finally {
         await file.close();
@@ -106,7 +106,7 @@ export const realPodFiles = {
   },
 
   /** Reads the file at `path` below `base`. Throws if a symbolic link points outside `base`. */
-  async readInside(base: string, path: string, limit: number): Promise<Uint8Array | undefined> {
+  async readInside(base: string, path: string, maxBytes: number): Promise<Uint8Array | undefined> {
     const handle = await openBeneath(base, path).catch((error: unknown) => {
       if (isMissing(error)) return undefined;
       throw error;
@@ -116,7 +116,7 @@ export const realPodFiles = {
       const stats = await handle.stat();
       // Opening a FIFO would block, and opening a device can have side effects.
       if (!stats.isFile()) throw new Error("it is not a regular file");
-      if (stats.size > limit) throw new Error(`it is larger than ${limit} bytes`);
+      if (stats.size > maxBytes) throw new Error(`it is larger than ${maxBytes} bytes`);
       return await this.readFile(`/proc/self/fd/${handle.fd}`, stats.size);
     } finally {
       await handle.close();
@@ -209,7 +209,7 @@ export const realPodFiles = {
   /**
    * Bind-mounts a volume's subPath (`path` below `base`) at `target`. Throws if a symbolic link points outside `base`.
    */
-  async mountInside(base: string, path: string, target: string): Promise<void> {
+  async mountSubPath(base: string, path: string, target: string): Promise<void> {
     const { mode, gid } = await stat(base);
     const source = await openBeneath(base, path, { mode: mode & 0o7777, group: gid });
     try {

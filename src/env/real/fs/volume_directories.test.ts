@@ -27,14 +27,14 @@ test("create makes a world-writable volume directory with private parents", asyn
 test("remove deletes a tree without following links, and removeEmpty deletes only an empty directory", async () => {
   const path = join(root, "volumes", "pvc-1");
   await directories.create(path);
-  await mkdir(join(root, "dear"));
-  await writeFile(join(root, "dear", "file"), "data");
-  await symlink(join(root, "dear"), join(path, "link"));
+  await mkdir(join(root, "link-target"));
+  await writeFile(join(root, "link-target", "file"), "data");
+  await symlink(join(root, "link-target"), join(path, "link"));
   expect(await directories.removeEmpty(path)).toBe(false);
   await directories.remove(path);
   await directories.remove(path);
   expect(await directories.list(join(root, "volumes"))).toEqual([]);
-  expect(await readdir(join(root, "dear"))).toEqual(["file"]);
+  expect(await readdir(join(root, "link-target"))).toEqual(["file"]);
   expect(await directories.removeEmpty(join(root, "volumes"))).toBe(true);
   expect([await directories.removeEmpty(join(root, "volumes")), await directories.list(join(root, "volumes"))]).toEqual(
     [true, []],

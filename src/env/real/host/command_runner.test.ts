@@ -10,18 +10,18 @@ async function* sampleInput() {
   yield new TextEncoder().encode("oars");
 }
 
-test("a command reads its input and returns its output, standard error and exit code", async () => {
+test("the runner passes input to a command, and returns its output, standard error and exit code", async () => {
   const running = realCommandRunner.start("sh", ["-c", "cat; echo lost >&2; exit 3"], sampleInput());
   expect(await outputOf(running)).toBe("oars");
-  expect(await running.ended).toEqual({ code: 3, errors: "lost" });
+  expect(await running.exited).toEqual({ code: 3, stderr: "lost" });
 });
 
 test.each([
   ["with", sampleInput],
   ["without", () => undefined],
-])("reports that a command is not installed when it is started %s input", async (_, input) => {
+])("starting a missing command %s input reports that the command is not installed", async (_, input) => {
   const running = realCommandRunner.start("no-such-oarlock", [], input());
   const message = "Cannot run no-such-oarlock: is it installed here?";
   await expect(outputOf(running)).rejects.toThrow(message);
-  await expect(running.ended).rejects.toThrow(message);
+  await expect(running.exited).rejects.toThrow(message);
 });

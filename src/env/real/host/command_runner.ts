@@ -4,8 +4,8 @@ import { pipeline } from "node:stream/promises";
 import type { CommandRunner } from "../../command_runner.ts";
 
 /** Returns an output stream without data. Reading it throws the error with which `exited` rejects. */
-const failingOutput = (ended: Promise<unknown>): AsyncIterable<Uint8Array> => ({
-  [Symbol.asyncIterator]: () => ({ next: () => ended.then(() => ({ done: true, value: undefined })) }),
+const failingOutput = (exited: Promise<unknown>): AsyncIterable<Uint8Array> => ({
+  [Symbol.asyncIterator]: () => ({ next: () => exited.then(() => ({ done: true, value: undefined })) }),
 });
 
 export const realCommandRunner: CommandRunner = {
@@ -15,16 +15,16 @@ export const realCommandRunner: CommandRunner = {
     child.stderr?.on("data", (chunk: Buffer) => {
       stderrTail = (stderrTail + chunk.toString()).slice(-10_000);
     });
-    const ended = new Promise<{ code: number; errors: string }>((resolve, reject) => {
+    const exited = new Promise<{ code: number; stderr: string }>((resolve, reject) => {
       child.on("error", (cause) => reject(new Error(`Cannot run ${program}: is it installed here?`, { cause })));
-      child.on("close", (code) => resolve({ code: code ?? 1, errors: stderrTail.trim() }));
+      child.on("close", (code) => resolve({ code: code ?? 1, stderr: stderrTail.trim() }));
     });
     // Avoid an unhandled rejection.
-    ended.catch(() => undefined);
+    exited.catch(() => undefined);
     // Ignore a broken input pipe, because the exit code and standard error explain why the command exited.
     if (input !== undefined && child.stdin !== null)
       pipeline(Readable.from(input, { objectMode: false }), child.stdin).catch(() => child.stdin?.destroy());
     // If the spawn failed, make reading the output throw the cause instead of returning nothing.
-    return { output: child.pid === undefined ? failingOutput(ended) : (child.stdout ?? Readable.from([])), ended };
+    return { output: child.pid === undefined ? failingOutput(exited) : (child.stdout ?? Readable.from([])), exited };
   },
 };

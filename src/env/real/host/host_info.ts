@@ -40,7 +40,7 @@ async function hugePages() {
 
 export async function readHostInfo(dataDir: string) {
   await mkdir(dataDir, { recursive: true, mode: 0o700 });
-  const [osRelease, machineId, systemUuid, bootId, hosts, resolver, appArmor, storage] = await Promise.all([
+  const [osRelease, machineId, systemUuid, bootId, hosts, resolvConfText, appArmor, storage] = await Promise.all([
     readFirstAvailable("/etc/os-release", "/usr/lib/os-release"),
     readFirstAvailable("/etc/machine-id", "/var/lib/dbus/machine-id"),
     readFirstAvailable("/sys/class/dmi/id/product_uuid"),
@@ -63,7 +63,7 @@ export async function readHostInfo(dataDir: string) {
     systemUuid: systemUuid || machineId,
     bootId,
     hostName: hostname(),
-    resolvConf: `${resolver}\n`,
+    resolvConf: `${resolvConfText}\n`,
     hosts: `${hosts}\n`,
   };
 }

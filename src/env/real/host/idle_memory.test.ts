@@ -7,7 +7,7 @@ const megabyte = 2 ** 20;
 /** Simulates a process. `run` advances the clock while the process uses the fraction `load` of a CPU core. */
 function startProcess() {
   const clock = new VirtualClock();
-  const state = { load: 0, heapBytes: 20 * megabyte, shrunk: 0 };
+  const state = { load: 0, heapBytes: 20 * megabyte, shrinkCount: 0 };
   let cpuMs = 900;
   let lastSampleMs = 0;
   releaseMemoryWhenIdle(clock, {
@@ -18,7 +18,7 @@ function startProcess() {
     },
     heapBytes: () => state.heapBytes,
     shrink: () => {
-      state.shrunk++;
+      state.shrinkCount++;
     },
   });
   const run = async (load: number, seconds: number) => {
@@ -31,45 +31,45 @@ function startProcess() {
 test("memory from startup is released once, when the process becomes idle", async () => {
   const { state, run } = startProcess();
   await run(0.1, 20);
-  expect(state.shrunk).toBe(0);
+  expect(state.shrinkCount).toBe(0);
   await run(0.004, 10);
-  expect(state.shrunk).toBe(1);
+  expect(state.shrinkCount).toBe(1);
   await run(0.004, 24 * 3600);
-  expect(state.shrunk).toBe(1);
+  expect(state.shrinkCount).toBe(1);
 });
 
 test("memory is released again only after substantial work followed by a long idle period", async () => {
   const { state, run } = startProcess();
   await run(0, 10);
-  expect(state.shrunk).toBe(1);
+  expect(state.shrinkCount).toBe(1);
   await run(0.04, 5);
   await run(0, 60);
-  expect(state.shrunk).toBe(1);
+  expect(state.shrinkCount).toBe(1);
   for (let times = 0; times < 5; times++) {
     await run(1, 60);
     await run(0, 30);
   }
-  expect(state.shrunk).toBe(1);
+  expect(state.shrinkCount).toBe(1);
   await run(0, 60);
-  expect(state.shrunk).toBe(2);
+  expect(state.shrinkCount).toBe(2);
 });
 
 test("a large heap is not shrunk, because the pause would be too long", async () => {
   const { state, run } = startProcess();
   state.heapBytes = 500 * megabyte;
   await run(0, 60);
-  expect(state.shrunk).toBe(0);
+  expect(state.shrinkCount).toBe(0);
 });
 
-test("memory is released five more times after heavy work, while caches expire", async () => {
+test("after heavy work, memory is released five extra times, because cached data expires later", async () => {
   const { state, run } = startProcess();
   await run(0, 10);
   state.heapBytes = 100 * megabyte;
   await run(1, 60);
   await run(0, 70);
-  expect(state.shrunk).toBe(2);
+  expect(state.shrinkCount).toBe(2);
   await run(0, 13 * 60);
-  expect(state.shrunk).toBe(7);
+  expect(state.shrinkCount).toBe(7);
   await run(0, 3600);
-  expect(state.shrunk).toBe(7);
+  expect(state.shrinkCount).toBe(7);
 });

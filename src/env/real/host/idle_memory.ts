@@ -40,7 +40,7 @@ export const maxHeapBytes = 192 * 2 ** 20;
  */
 const heavyWorkMs = 5000;
 const extraReleases = 5;
-const idleChecksBetweenRepeats = 30;
+const idleChecksPerExtraRelease = 30;
 
 /**
  * Releases unused memory once the process has been idle for a few seconds after startup, or for a minute after later
@@ -65,7 +65,7 @@ export function releaseMemoryWhenIdle(clock: Clock, memory = processMemory): voi
       idleChecks = 0;
     } else if (
       ++idleChecks >= requiredIdleChecks &&
-      (workedMs >= minWorkMs || (extraReleasesLeft > 0 && idleChecks >= idleChecksBetweenRepeats))
+      (workedMs >= minWorkMs || (extraReleasesLeft > 0 && idleChecks >= idleChecksPerExtraRelease))
     ) {
       extraReleasesLeft = workedMs >= heavyWorkMs ? extraReleases : Math.max(0, extraReleasesLeft - 1);
       workedMs = 0;

@@ -22,13 +22,13 @@ const readTextOrEmpty = (path: string) => readFile(path, "utf8").catch(() => "")
 export const realHostInspector: HostInspector = {
   async inspect({ dataDir, dockerHost }) {
     const docker = await inspectDocker(dockerHost);
-    const root = "problem" in docker ? "/var/lib/docker" : docker.rootDir;
-    const [disks, memory, clockSynchronised, settings, sockets, routes] = await Promise.all([
-      inspectDisks([dataDir, root, ...(await containerdRoots(root))]),
+    const dockerRoot = "problem" in docker ? "/var/lib/docker" : docker.rootDir;
+    const [disks, memory, clockSynchronised, settings, listenersAndInotify, routes] = await Promise.all([
+      inspectDisks([dataDir, dockerRoot, ...(await containerdRoots(dockerRoot))]),
       inspectMemory(),
       isClockSynchronised(),
       readTextOrEmpty("/etc/docker/daemon.json"),
-      inspectSockets(),
+      inspectListenersAndInotify(),
       readTextOrEmpty("/proc/net/route"),
     ]);
     return {
@@ -39,7 +39,7 @@ export const realHostInspector: HostInspector = {
       docker,
       dockerSettings: settings,
       dockerSetsGogc: await dockerSetsGogc(),
-      ...sockets,
+      ...listenersAndInotify,
       units: inspectUnits(),
       routes: parseRoutes(routes),
       missingPrograms: findMissingPrograms(["nft", "ip", "nsenter"]),
@@ -165,7 +165,7 @@ function inspectUnits(): HostDiagnostics["units"] {
  * Finds the listening processes and the highest per-user count of inotify instances, by scanning the open files of all
  * processes.
  */
-async function inspectSockets(): Promise<Pick<HostDiagnostics, "listening" | "inotify">> {
+async function inspectListenersAndInotify(): Promise<Pick<HostDiagnostics, "listening" | "inotify">> {
   const programBySocketInode = new Map<string, string>();
   const inotifyCountByUid = new Map<string, number>();
   for (const pid of await readdir("/proc")) {

@@ -26,7 +26,7 @@ let root = "";
 beforeAll(() => {
   directory = mkdtempSync(join(tmpdir(), "wherry-install-"));
   root = join(directory, "root");
-  const tree = join(directory, "wherry-1-linux-amd64");
+  const releaseDirectory = join(directory, "wherry-1-linux-amd64");
   for (const name of [
     "wherry.service",
     "wherry-witness.service",
@@ -36,13 +36,13 @@ beforeAll(() => {
     "completion/zsh",
     "completion/fish",
   ]) {
-    mkdirSync(dirname(join(tree, name)), { recursive: true });
-    writeFileSync(join(tree, name), name);
+    mkdirSync(dirname(join(releaseDirectory, name)), { recursive: true });
+    writeFileSync(join(releaseDirectory, name), name);
   }
-  const fakeExecutable = `#!/bin/sh\n[ "$1" = doctor ] && exit "\${FOUND:-0}"\necho "Client Version: wherry 1"\n`;
-  writeFileSync(join(tree, "wherry"), fakeExecutable);
-  chmodSync(join(tree, "wherry"), 0o755);
-  cpSync(script, join(tree, "install.sh"));
+  const fakeExecutable = `#!/bin/sh\n[ "$1" = doctor ] && exit "\${DOCTOR_EXIT_CODE:-0}"\necho "Client Version: wherry 1"\n`;
+  writeFileSync(join(releaseDirectory, "wherry"), fakeExecutable);
+  chmodSync(join(releaseDirectory, "wherry"), 0o755);
+  cpSync(script, join(releaseDirectory, "install.sh"));
   execFileSync("tar", ["-C", directory, "-cJf", join(directory, "wherry.tar.xz"), "wherry-1-linux-amd64"]);
 });
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
@@ -82,10 +82,10 @@ test("install.sh installs the archive after confirmation, and removeInstallation
 test("install.sh stops on a failed host check or an unknown flag", () => {
   const archive = join(directory, "wherry.tar.xz");
   const otherRoot = join(directory, "other");
-  const failedCheck = install(["--yes", "--root", otherRoot, archive], { FOUND: "1" });
+  const failedCheck = install(["--yes", "--root", otherRoot, archive], { DOCTOR_EXIT_CODE: "1" });
   expect(failedCheck).toMatchObject({ status: 1, err: expect.stringContaining("use --force") });
   expect(existsSync(otherRoot)).toBe(false);
-  expect(install(["--yes", "--force", "--root", otherRoot, archive], { FOUND: "1" }).status).toBe(0);
+  expect(install(["--yes", "--force", "--root", otherRoot, archive], { DOCTOR_EXIT_CODE: "1" }).status).toBe(0);
   expect(install(["--rooot", otherRoot])).toMatchObject({
     status: 2,
     err: expect.stringContaining("unknown flag --rooot"),

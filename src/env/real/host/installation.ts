@@ -21,13 +21,13 @@ export async function installedFiles(root = "/"): Promise<string[]> {
   const listed = (await readFile(join(root, installedListPath), "utf8").catch(() => ""))
     .split("\n")
     .filter((path) => path !== "");
-  return listed.length === 0 && !isPackaged(root)
+  return listed.length === 0 && !isDebianPackageInstalled(root)
     ? []
     : [...listed, ...hostSettingsFiles].filter((path) => existsSync(join(root, path)));
 }
 
 /** Whether the Debian package is installed. If so, only dpkg may remove the package's files. */
-export function isPackaged(root = "/"): boolean {
+export function isDebianPackageInstalled(root = "/"): boolean {
   return ["/var/lib/dpkg/info/wherry.list", "/usr/bin/wherry"].every((path) => existsSync(join(root, path)));
 }
 

@@ -27,7 +27,7 @@ test.skipIf(!existsSync("/sbin/ldconfig"))(
   },
 );
 
-test("an error includes a short input and omits a long one", async () => {
+test("the error for a failed tool quotes the tool's input only if the input is short", async () => {
   await expect(runOrThrow("false", [], "add rule")).rejects.toThrow("with input:\nadd rule\n failed with exit code 1");
   await expect(runOrThrow("false", [], "add rule\n".repeat(1000))).rejects.toThrow(
     'Command "false" failed with exit code 1',

@@ -71,4 +71,4 @@ export async function runOrThrow(command: string, args: readonly string[], input
 }
 
 /** Joins commands into the standard input of a tool in batch mode. */
-export const batch = (lines: readonly string[]) => `${lines.join("\n")}\n`;
+export const batchInput = (lines: readonly string[]) => `${lines.join("\n")}\n`;

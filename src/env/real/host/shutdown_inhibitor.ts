@@ -20,15 +20,15 @@ const dbusMatchRule = `type='signal',interface='${logindManager[2]}',member='Pre
 export const logindDropInPath = "/etc/systemd/logind.conf.d/zz-wherry.conf";
 /** The path of the same drop-in file in older versions of Wherry. */
 export const oldLogindDropInPath = "/etc/systemd/logind.conf.d/99-wherry.conf";
-const reloadChecks = 10;
-const reloadCheckMs = 200;
+const maxReloadChecks = 10;
+const reloadCheckIntervalMs = 200;
 const retryMs = 10_000;
 
 export interface ShutdownInhibitorOptions {
   readonly clock: Clock;
   readonly log: Log;
   /** A path that exists only if systemd is the init system. */
-  readonly bootedPath?: string;
+  readonly systemdMarkerPath?: string;
   /** The path of the logind drop-in file to write. */
   readonly settingsPath?: string;
 }
@@ -36,7 +36,7 @@ export interface ShutdownInhibitorOptions {
 export function createShutdownInhibitor({
   clock,
   log,
-  bootedPath = "/run/systemd/system",
+  systemdMarkerPath = "/run/systemd/system",
   settingsPath = logindDropInPath,
 }: ShutdownInhibitorOptions) {
   async function maxDelaySeconds(): Promise<number> {
@@ -57,10 +57,10 @@ export function createShutdownInhibitor({
     await writeFile(settingsPath, `[Login]\nInhibitDelayMaxSec=${seconds}\n`);
     await rm(join(dirname(settingsPath), basename(oldLogindDropInPath)), { force: true });
     await run("systemctl", ["kill", "--signal=HUP", "systemd-logind"]);
-    for (let check = 0; check < reloadChecks; check++) {
+    for (let check = 0; check < maxReloadChecks; check++) {
       limitSeconds = await maxDelaySeconds();
       if (limitSeconds >= seconds) return limitSeconds;
-      await sleep(clock, reloadCheckMs);
+      await sleep(clock, reloadCheckIntervalMs);
     }
     log.warn(
       `logind delays a shutdown by ${limitSeconds} s at most, not ${seconds} s, so pods get less time. Another file ` +
@@ -97,7 +97,7 @@ export function createShutdownInhibitor({
       seconds: number,
       signal: AbortSignal,
     ): Promise<{ readonly seconds: number; release(): void } | undefined> {
-      if (!existsSync(bootedPath)) {
+      if (!existsSync(systemdMarkerPath)) {
         log.warn(
           "cannot detect a host shutdown because systemd is not running; pods will not be terminated gracefully at shutdown",
         );

@@ -6,7 +6,7 @@ export interface Heap {
   collect(): void;
 }
 
-const minIntervalBytes = 4 * 2 ** 20;
+const minBytesBetweenCollections = 4 * 2 ** 20;
 
 const processHeap: Heap = {
   sizeBytes: () => process.memoryUsage().heapUsed,
@@ -20,11 +20,11 @@ const processHeap: Heap = {
  * is longer.
  */
 export function transferGarbageCollector(heap = processHeap): (transferredBytes: number) => void {
-  let remainingBytes = minIntervalBytes;
+  let remainingBytes = minBytesBetweenCollections;
   return (transferredBytes) => {
     remainingBytes -= transferredBytes;
     if (remainingBytes > 0) return;
     if (heap.sizeBytes() <= maxHeapBytes) heap.collect();
-    remainingBytes = Math.max(minIntervalBytes, heap.sizeBytes() / 6);
+    remainingBytes = Math.max(minBytesBetweenCollections, heap.sizeBytes() / 6);
   };
 }

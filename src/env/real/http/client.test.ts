@@ -15,7 +15,7 @@ async function closedPort(): Promise<number> {
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   const address = server.address();
   await new Promise((resolve) => server.close(resolve));
-  if (address === null || typeof address === "string") throw new Error("a TCP server has a port");
+  if (address === null || typeof address === "string") throw new Error("the server has no port");
   return address.port;
 }
 
@@ -37,8 +37,8 @@ test("the CLI uses HTTP_PROXY like Go, and servers use it only for requests outs
   const before = process.env.HTTP_PROXY;
   process.env.HTTP_PROXY = `127.0.0.1:${proxy.port}`;
   try {
-    const get = async (client: HttpClient, host: string, isOutside?: boolean) =>
-      (await client.fetch(`http://${host}:${target.port}/`, { isOutside })).text();
+    const get = async (client: HttpClient, host: string, isExternal?: boolean) =>
+      (await client.fetch(`http://${host}:${target.port}/`, { isExternal })).text();
     // This address connects to the local host, but is not a loopback address.
     const nonLoopbackHost = "0.0.0.0";
     expect(await get(realHttpClient, nonLoopbackHost)).toBe("by the proxy");
@@ -52,7 +52,7 @@ test("the CLI uses HTTP_PROXY like Go, and servers use it only for requests outs
   }
 });
 
-test("a server is trusted if caPem holds its CA or its own certificate", async () => {
+test("a server is trusted if caPem holds either the issuing CA or the server's certificate", async () => {
   const pki = realPki(realClock, realRandom);
   const ca = await pki.createCa("hooks-ca", 1);
   const issue = (dnsNames: readonly string[]) =>

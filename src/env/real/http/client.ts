@@ -4,7 +4,7 @@ import { type ClientInit, type HttpClient, toNodeHeader } from "../../http.ts";
 import type { Log } from "../../log.ts";
 import { outboundClient, type Transport } from "../../outbound.ts";
 import { realClock } from "../clock.ts";
-import { withDialFailure } from "../net/pod_dialer.ts";
+import { toGoDialError } from "../net/pod_dialer.ts";
 import { caOptions } from "../pki/trust.ts";
 import { realRandom } from "../random.ts";
 import { proxyFor } from "./proxy_from_env.ts";
@@ -19,7 +19,7 @@ function httpClient(proxyForInternalUrl: (url: string) => string | undefined, lo
   const outbound = outboundClient({ transport, clock: realClock, random: realRandom, log });
   return {
     fetch: (url, init = {}) =>
-      init.isOutside ? outbound.fetch(url, init) : fetchInCluster(url, init, proxyForInternalUrl(url)),
+      init.isExternal ? outbound.fetch(url, init) : fetchInCluster(url, init, proxyForInternalUrl(url)),
   };
 }
 
@@ -55,7 +55,7 @@ async function fetchInCluster(url: string, init: ClientInit, proxy: string | und
 }
 
 function fetchOnBun(url: string, init: ClientInit, proxy: string | undefined): Promise<Response> {
-  const { tls, isOutside: _, limits: __, ...rest } = init;
+  const { tls, isExternal: _, limits: __, ...rest } = init;
   // These options are Bun extensions. `timeout: false` keeps watches open. `proxy` is always set, because Bun would
   // otherwise interpret the proxy environment variables differently from Go.
   const bunInit: RequestInit & { tls?: object; timeout?: boolean; proxy?: string | false } = {
@@ -73,6 +73,6 @@ function fetchOnBun(url: string, init: ClientInit, proxy: string | undefined): P
     };
   }
   return fetch(url, bunInit).catch((error: unknown) => {
-    throw withDialFailure(error, url);
+    throw toGoDialError(error, url);
   });
 }

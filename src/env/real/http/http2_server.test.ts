@@ -4,7 +4,7 @@ import { connect as connectTls, type TLSSocket } from "node:tls";
 import { errorCode, FrameReader, flag, frameType, preface, readUint32 } from "../../../protocols/http2/frames.ts";
 import { encodeHeaders } from "../../../protocols/http2/hpack.ts";
 import { frame, settingsPayload } from "../../../protocols/http2/http2.test_support.ts";
-import type { HttpHandler, Listening } from "../../http.ts";
+import type { HttpHandler, HttpListener } from "../../http.ts";
 import type { Log } from "../../log.ts";
 import type { KeyPair } from "../../pki.ts";
 import { realClock } from "../clock.ts";
@@ -15,13 +15,13 @@ import { realHttpServer } from "./server.ts";
 const silentLog: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silentLog };
 const pki = realPki(realClock, realRandom);
 let ca: KeyPair;
-let server: KeyPair;
-let listening: Listening | undefined;
+let serverKeyPair: KeyPair;
+let listener: HttpListener | undefined;
 let session: ClientHttp2Session | undefined;
 
 beforeAll(async () => {
   ca = await pki.createCa("test-ca", 1);
-  server = await pki.issue(ca, {
+  serverKeyPair = await pki.issue(ca, {
     commonName: "s",
     ipAddresses: ["127.0.0.1"],
     usages: ["server"],
@@ -30,17 +30,17 @@ beforeAll(async () => {
 });
 afterEach(async () => {
   session?.destroy();
-  await listening?.close(0);
+  await listener?.close(0);
 });
 
 async function listen(fetch: HttpHandler["fetch"]): Promise<number> {
-  const tls = { ...server, clientCaPem: ca.certificatePem };
+  const tls = { ...serverKeyPair, clientCaPem: ca.certificatePem };
   const handler = { fetch, upgrade: async () => new Response("no", { status: 403 }) };
-  listening = await realHttpServer(silentLog).listen({ address: "127.0.0.1", port: 0, tls }, handler);
-  return listening.port;
+  listener = await realHttpServer(silentLog).listen({ address: "127.0.0.1", port: 0, tls }, handler);
+  return listener.port;
 }
 
-async function start(fetch: HttpHandler["fetch"]): Promise<ClientHttp2Session> {
+async function listenAndConnect(fetch: HttpHandler["fetch"]): Promise<ClientHttp2Session> {
   session = connect(`https://127.0.0.1:${await listen(fetch)}`, { ca: ca.certificatePem });
   return session;
 }
@@ -55,7 +55,7 @@ function responseOf(stream: ClientHttp2Stream): Promise<string> {
     stream.on("data", (chunk: Buffer) => {
       text += chunk.toString();
     });
-    stream.on("error", () => resolve("cut off"));
+    stream.on("error", () => resolve("reset"));
     stream.on("end", () => resolve(text));
   });
 }
@@ -63,7 +63,9 @@ function responseOf(stream: ClientHttp2Stream): Promise<string> {
 const echo: HttpHandler["fetch"] = async (request) => new Response(await request.text());
 
 test("empty, small and large request bodies arrive complete", async () => {
-  const client = await start(async (request) => new Response(`${request.method} ${(await request.bytes()).length}`));
+  const client = await listenAndConnect(
+    async (request) => new Response(`${request.method} ${(await request.bytes()).length}`),
+  );
   const responses = [0, 7, 3_000_000].map((size) => {
     const stream = client.request({ ":path": "/", ":method": "POST" });
     stream.end(Buffer.alloc(size));
@@ -72,8 +74,10 @@ test("empty, small and large request bodies arrive complete", async () => {
   expect(await Promise.all(responses)).toEqual(["200 POST 0", "200 POST 7", "200 POST 3000000"]);
 });
 
-test("a request that ends with its headers has an empty body, whatever its method", async () => {
-  const client = await start(async (request) => new Response(`${request.method} ${(await request.bytes()).length}`));
+test("a request whose HEADERS frame ends the stream has an empty body, for any method", async () => {
+  const client = await listenAndConnect(
+    async (request) => new Response(`${request.method} ${(await request.bytes()).length}`),
+  );
   const responses = ["DELETE", "POST", "GET"].map((method) =>
     responseOf(client.request({ ":path": "/", ":method": method }, { endStream: true })),
   );
@@ -82,7 +86,7 @@ test("a request that ends with its headers has an empty body, whatever its metho
 
 test("an unread request body blocks its sender, but not other streams on the connection", async () => {
   const mayRead = Promise.withResolvers<void>();
-  const client = await start(async (request) => {
+  const client = await listenAndConnect(async (request) => {
     if (request.method === "GET") return new Response("meanwhile");
     await mayRead.promise;
     return new Response(String((await request.bytes()).length));
@@ -100,8 +104,8 @@ test("an unread request body blocks its sender, but not other streams on the con
   expect(await response).toBe("200 2000000");
 });
 
-test("a response sent before the request body is read is complete, and the connection stays usable", async () => {
-  const client = await start(async (request) =>
+test("if the server responds without reading the request body, the response is complete and the connection stays usable", async () => {
+  const client = await listenAndConnect(async (request) =>
     request.method === "GET" ? new Response("still here") : new Response("no", { status: 403 }),
   );
   const rejectedRequest = client.request({ ":path": "/", ":method": "POST" });
@@ -130,19 +134,19 @@ test("slow clients receive long responses intact, although buffers are reused", 
       }),
     );
   });
-  const read = async (connection: number) => {
+  const downloadAndVerify = async (connectionIndex: number) => {
     // Use very large flow-control windows, so that the server's socket buffer fills before a window does.
     const settings = { initialWindowSize: 2 ** 30 };
     const client = connect(`https://127.0.0.1:${port}`, { ca: ca.certificatePem, settings });
     await new Promise((resolve) => client.once("connect", resolve));
     client.setLocalWindowSize(2 ** 30);
-    const responses = [0, 1, 2].map(async (stream) => {
-      const seed = connection * 3 + stream;
+    const responses = [0, 1, 2].map(async (streamIndex) => {
+      const seed = connectionIndex * 3 + streamIndex;
       const chunks: Buffer[] = [];
       // Pause between chunks, so that the server has to queue data that the kernel does not accept.
       for await (const chunk of client.request({ ":path": `/${seed}` })) {
         chunks.push(chunk);
-        if (chunks.length % 8 === 0) await new Promise((resolve) => setTimeout(resolve, connection));
+        if (chunks.length % 8 === 0) await new Promise((resolve) => setTimeout(resolve, connectionIndex));
       }
       return Buffer.concat(chunks).equals(content(seed));
     });
@@ -150,7 +154,7 @@ test("slow clients receive long responses intact, although buffers are reused", 
     client.destroy();
     return isIntact;
   };
-  const results = await Promise.all([0, 1, 2, 3, 4].map(read));
+  const results = await Promise.all([0, 1, 2, 3, 4].map(downloadAndVerify));
   expect(results.flat()).toEqual(Array.from({ length: 15 }, () => true));
 });
 
@@ -160,8 +164,10 @@ test("a response body that fails resets only its own stream", async () => {
       start: (controller) => controller.enqueue(new Uint8Array([65])),
       pull: (controller) => controller.error(new Error("the disk is gone")),
     });
-  const client = await start(async (request) => new Response(request.url.endsWith("/broken") ? failingBody() : "well"));
-  expect(await responseOf(client.request({ ":path": "/broken" }))).toBe("cut off");
+  const client = await listenAndConnect(
+    async (request) => new Response(request.url.endsWith("/broken") ? failingBody() : "well"),
+  );
+  expect(await responseOf(client.request({ ":path": "/broken" }))).toBe("reset");
   expect(await responseOf(client.request({ ":path": "/" }))).toBe("200 well");
 });
 
@@ -174,14 +180,14 @@ async function sendFrames(port: number, ...frames: Uint8Array[]): Promise<string
     const options = { host: "127.0.0.1", port, ca: ca.certificatePem, ALPNProtocols: ["h2"] };
     const connected = connectTls(options, () => resolve(connected));
   });
-  const reactions: string[] = [];
+  const streamEvents: string[] = [];
   const reader = new FrameReader();
   const pingAcked = new Promise<void>((resolve) =>
     socket.on("data", (chunk: Buffer) =>
       reader.read(chunk, {
         frame(type, flags, streamId, bytes, from) {
-          if (type === frameType.rstStream) reactions.push(`${streamId} reset ${readUint32(bytes, from)}`);
-          if (type === frameType.headers) reactions.push(`${streamId} answered`);
+          if (type === frameType.rstStream) streamEvents.push(`${streamId} reset ${readUint32(bytes, from)}`);
+          if (type === frameType.headers) streamEvents.push(`${streamId} answered`);
           if (type === frameType.ping && (flags & flag.ack) !== 0) resolve();
           return true;
         },
@@ -190,27 +196,27 @@ async function sendFrames(port: number, ...frames: Uint8Array[]): Promise<string
   );
   socket.write(Buffer.concat([preface, frame(frameType.settings, 0, 0, settingsPayload()), ...frames]));
   // Wait for the first event, then send a ping. Any further events arrive before the ping's ACK.
-  await firstReaction(socket, reactions);
+  await waitForFirstEvent(socket, streamEvents);
   socket.write(frame(frameType.ping, 0, 0, Buffer.alloc(8)));
   await pingAcked;
   socket.destroy();
-  return reactions;
+  return streamEvents;
 }
 
-function firstReaction(socket: TLSSocket, reactions: readonly string[]): Promise<void> {
+function waitForFirstEvent(socket: TLSSocket, streamEvents: readonly string[]): Promise<void> {
   return new Promise((resolve) => {
-    const check = () => (reactions.length > 0 ? resolve() : socket.once("data", () => queueMicrotask(check)));
+    const check = () => (streamEvents.length > 0 ? resolve() : socket.once("data", () => queueMicrotask(check)));
     check();
   });
 }
 
-const post = (...more: [string, string][]) =>
+const postHeaders = (...more: [string, string][]) =>
   encodeHeaders([[":method", "POST"], [":scheme", "https"], [":path", "/"], [":authority", "x"], ...more]);
 
 test.each<[string, Uint8Array]>([
-  ["has another length than it says", post(["content-length", "5"])],
-  ["names a connection's header", post(["transfer-encoding", "chunked"])],
-  ["has a line end in a header", post(["x-a", "b\r\nc: d"])],
+  ["has an incorrect Content-Length", postHeaders(["content-length", "5"])],
+  ["has a connection-specific header", postHeaders(["transfer-encoding", "chunked"])],
+  ["has a line break in a header value", postHeaders(["x-a", "b\r\nc: d"])],
 ])("resets a request that %s", async (_, headers) => {
   const port = await listen(echo);
   const frames = [

@@ -53,10 +53,10 @@ export class Http2Session implements Http2ConnectionOwner {
 
   constructor(socket: Duplex, options: Http2ServerOptions) {
     this.options = options;
-    const bytes = new SocketDuplex(socket, realClock);
+    const transport = new SocketDuplex(socket, realClock);
     const limits = { maxStreams, streamWindowBytes, connectionWindowBytes, maxHeaderListBytes: options.maxHeaderBytes };
     this.http2 = new Http2Connection(
-      bytes,
+      transport,
       {
         role: "server",
         defer: afterTick,
@@ -68,7 +68,7 @@ export class Http2Session implements Http2ConnectionOwner {
       },
       this,
     );
-    bytes.pipeTo(this.http2);
+    transport.pipeTo(this.http2);
   }
 
   /** Sends GOAWAY. The connection closes when the requests in flight have completed. */
@@ -212,10 +212,10 @@ class Exchange implements StreamOwner {
     if (to > from) this.#body.push(bytes.subarray(from, to));
     if (!isEnd) return;
     const declaredLength = this.#headers.get("content-length");
-    if (declaredLength === null || Number(declaredLength) === this.#body.size) this.#body.end();
+    if (declaredLength === null || Number(declaredLength) === this.#body.receivedBytes) this.#body.end();
     else {
       // Reject the request as malformed (RFC 9113, 8.1.1), because a proxy could disagree about where the body ends.
-      this.#body.end(`The body has ${this.#body.size} bytes, but its Content-Length is ${declaredLength}`);
+      this.#body.end(`The body has ${this.#body.receivedBytes} bytes, but its Content-Length is ${declaredLength}`);
       this.#http2.reset(this.#stream, errorCode.protocolError);
       this.closed();
     }
@@ -235,7 +235,7 @@ class Exchange implements StreamOwner {
 
 /** Buffers the unread part of a request body. The flow-control windows limit its size. */
 class IncomingBody {
-  size = 0;
+  receivedBytes = 0;
   readonly #onRead: (bytes: number) => void;
   #chunks: Uint8Array[] = [];
   #isEnded = false;
@@ -247,7 +247,7 @@ class IncomingBody {
   }
 
   push(chunk: Uint8Array): void {
-    this.size += chunk.length;
+    this.receivedBytes += chunk.length;
     if (this.#isEnded) this.#onRead(chunk.length);
     else this.#append(chunk);
     this.#wake?.();

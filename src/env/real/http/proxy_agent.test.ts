@@ -18,7 +18,7 @@ async function listenOnFreePort(server: Server): Promise<number> {
 }
 
 /** Creates an HTTP proxy that resolves boat.invalid to this host. The name does not resolve without the proxy. */
-function proxy(): Server {
+function createProxyServer(): Server {
   return createServer((client) => {
     client.once("data", (head) => {
       const [, method, port] = /^(\w+) \S*boat\.invalid:(\d+)/.exec(head.toString()) ?? [];
@@ -36,7 +36,7 @@ test.each([
   ["Bun", process.execPath, []],
   ["Deno", deno, ["run", "--allow-all"]],
 ])(
-  "on %s, the CLI's requests, relays and WebSockets honour the proxy environment variables",
+  "on %s, the CLI's HTTP and WebSocket clients honour the proxy environment variables",
   async (_, runtime, flags) => {
     const pki = realPki(realClock, realRandom);
     const ca = await pki.createCa("ca", 1);
@@ -56,14 +56,14 @@ test.each([
         socket.send(Buffer.from("message"));
         socket.close();
       });
-    const proxyServer = proxy();
+    const proxyServer = createProxyServer();
     try {
       const address = `http://127.0.0.1:${await listenOnFreePort(proxyServer)}`;
       const env = {
         HTTP_PROXY: address,
         HTTPS_PROXY: address,
         DENO_NO_UPDATE_CHECK: "1",
-        AUTHORITY: ca.certificatePem,
+        CA_PEM: ca.certificatePem,
       };
       const urls = [
         `http://boat.invalid:${await listenOnFreePort(httpServer)}/`,

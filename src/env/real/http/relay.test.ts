@@ -60,11 +60,11 @@ test("an upgrade returns the connection, including the bytes that followed the r
     socket.on("data", (chunk: Buffer) => socket.end(chunk));
   });
   const headers = new Headers({ connection: "Upgrade", upgrade: "echo" });
-  const { status, switched } = await realHttpRelay.send(requestTo(await serve(httpServer), { headers }));
+  const { status, upgradedConnection } = await realHttpRelay.send(requestTo(await serve(httpServer), { headers }));
   expect(status).toBe(101);
-  await switched?.write(new TextEncoder().encode("there"));
+  await upgradedConnection?.write(new TextEncoder().encode("there"));
   let text = "";
-  for await (const bytes of switched?.input ?? []) text += new TextDecoder().decode(bytes);
+  for await (const bytes of upgradedConnection?.input ?? []) text += new TextDecoder().decode(bytes);
   expect(text).toBe("hi there");
 });
 

@@ -3,7 +3,7 @@
 import { type Agent, type ClientRequest, type IncomingMessage, request as plainRequest } from "node:http";
 import { type RequestOptions, request as secureRequest } from "node:https";
 import { bodyChunks, type HttpRelay, type RelayedRequest, type RelayedResponse } from "../../http.ts";
-import { dialFailure } from "../net/pod_dialer.ts";
+import { describeDialError } from "../net/pod_dialer.ts";
 import { caOptions } from "../pki/trust.ts";
 import { proxyAgent } from "./proxy_agent.ts";
 import { proxyFor } from "./proxy_from_env.ts";
@@ -20,7 +20,7 @@ const dialTimeoutMs = 10_000;
 export const realHttpRelay: HttpRelay = { send: (relayed) => send(relayed, false) };
 
 /** The relay for CLI commands. It honours the proxy environment variables (see proxy_from_env.ts). */
-export const commandHttpRelay: HttpRelay = {
+export const cliHttpRelay: HttpRelay = {
   async send(relayed) {
     const proxy = proxyFor(relayed.url, process.env);
     return send(relayed, proxy !== undefined && (await proxyAgent(proxy, relayed.url, relayed.headers.has("upgrade"))));
@@ -47,7 +47,7 @@ function send(relayed: RelayedRequest, agent: Agent | false): Promise<RelayedRes
     request.on("error", (cause) => {
       clearTimeout(dialTimer);
       const host = target.hostname;
-      reject(new Error(`dial tcp ${host}:${port}: ${dialFailure(cause)}`, { cause }));
+      reject(new Error(`dial tcp ${host}:${port}: ${describeDialError(cause)}`, { cause }));
     });
     request.once("response", (incoming) => {
       clearTimeout(dialTimer);
@@ -56,7 +56,7 @@ function send(relayed: RelayedRequest, agent: Agent | false): Promise<RelayedRes
     request.once("upgrade", (incoming, socket, head) => {
       clearTimeout(dialTimer);
       socket.on("error", () => socket.destroy());
-      resolve({ ...headOf(incoming), body: null, switched: rawConnection(socket, head) });
+      resolve({ ...headOf(incoming), body: null, upgradedConnection: rawConnection(socket, head) });
     });
     signal.addEventListener("abort", () => request.destroy(), { once: true });
     if (body === null) request.end();
@@ -64,10 +64,10 @@ function send(relayed: RelayedRequest, agent: Agent | false): Promise<RelayedRes
   });
 }
 
-function optionsOf({ method, headers, repeated = {}, tls = {} }: RelayedRequest): RequestOptions {
+function optionsOf({ method, headers, repeatedHeaders = {}, tls = {} }: RelayedRequest): RequestOptions {
   const outgoingHeaders: Record<string, string | string[]> = {};
   for (const [name, value] of headers) outgoingHeaders[name] = value;
-  for (const [name, values] of Object.entries(repeated)) outgoingHeaders[name] = [...values];
+  for (const [name, values] of Object.entries(repeatedHeaders)) outgoingHeaders[name] = [...values];
   return {
     method,
     headers: outgoingHeaders,

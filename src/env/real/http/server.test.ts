@@ -8,8 +8,8 @@ import { frame, settingsPayload, uint32 } from "../../../protocols/http2/http2.t
 import {
   abortResponse,
   type HttpHandler,
+  type HttpListener,
   joinHeaderValues,
-  type Listening,
   type Peer,
   splitHeaderValues,
   type WebSocketAccept,
@@ -28,35 +28,45 @@ const silentLog: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () 
 const pki = realPki(realClock, realRandom);
 let clusterCa: KeyPair;
 let otherCa: KeyPair;
-let server: KeyPair;
-let client: KeyPair;
-let listening: Listening | undefined;
+let serverKeyPair: KeyPair;
+let clientKeyPair: KeyPair;
+let listener: HttpListener | undefined;
 
-const serverRequest = { commonName: "s", ipAddresses: ["127.0.0.1"], usages: ["server"], validDays: 1 } as const;
-const clientRequest = { commonName: "ann", organizations: ["devs", "ops"], usages: ["client"], validDays: 1 } as const;
+const serverCertificateRequest = {
+  commonName: "s",
+  ipAddresses: ["127.0.0.1"],
+  usages: ["server"],
+  validDays: 1,
+} as const;
+const clientCertificateRequest = {
+  commonName: "ann",
+  organizations: ["devs", "ops"],
+  usages: ["client"],
+  validDays: 1,
+} as const;
 
 beforeAll(async () => {
   clusterCa = await pki.createCa("test-ca", 1);
   otherCa = await pki.createCa("other-ca", 1);
-  server = await pki.issue(clusterCa, serverRequest);
-  client = await pki.issue(clusterCa, clientRequest);
+  serverKeyPair = await pki.issue(clusterCa, serverCertificateRequest);
+  clientKeyPair = await pki.issue(clusterCa, clientCertificateRequest);
 });
 afterEach(async () => {
-  await listening?.close(0);
-  listening = undefined;
+  await listener?.close(0);
+  listener = undefined;
 });
 
 const rejectUpgrade: HttpHandler["upgrade"] = async () => new Response("no", { status: 403 });
 
-async function start(handler: Partial<HttpHandler>): Promise<string> {
-  listening = await realHttpServer(silentLog).listen(
-    { address: "127.0.0.1", port: 0, tls: { ...server, clientCaPem: clusterCa.certificatePem } },
+async function startServer(handler: Partial<HttpHandler>): Promise<string> {
+  listener = await realHttpServer(silentLog).listen(
+    { address: "127.0.0.1", port: 0, tls: { ...serverKeyPair, clientCaPem: clusterCa.certificatePem } },
     { fetch: async () => new Response("ok"), upgrade: rejectUpgrade, ...handler },
   );
-  return `https://127.0.0.1:${listening.port}`;
+  return `https://127.0.0.1:${listener.port}`;
 }
 
-function peerEcho(): Partial<HttpHandler> {
+function peerEchoHandler(): Partial<HttpHandler> {
   return { fetch: async (_request: Request, peer: Peer) => Response.json(peer) };
 }
 
@@ -65,18 +75,18 @@ test("a dual-stack listener serves IPv6 and IPv4, and reports IPv4 peers as IPv4
     fetch: async (_request: Request, peer: Peer) => new Response(peer.address),
     upgrade: rejectUpgrade,
   };
-  listening = await realHttpServer(silentLog).listen({ address: "0.0.0.0", dualStack: true, port: 0 }, handler);
-  const peerVia = async (host: string) => (await fetch(`http://${host}:${listening?.port}/`)).text();
+  listener = await realHttpServer(silentLog).listen({ address: "0.0.0.0", dualStack: true, port: 0 }, handler);
+  const peerVia = async (host: string) => (await fetch(`http://${host}:${listener?.port}/`)).text();
   expect([await peerVia("127.0.0.1"), await peerVia("[::1]")]).toEqual(["127.0.0.1", "::1"]);
   const second = realHttpServer(silentLog).listen(
-    { address: "0.0.0.0", dualStack: true, port: listening.port },
+    { address: "0.0.0.0", dualStack: true, port: listener.port },
     handler,
   );
-  await expect(second).rejects.toThrow(`Cannot listen on 0.0.0.0:${listening.port}`);
+  await expect(second).rejects.toThrow(`Cannot listen on 0.0.0.0:${listener.port}`);
 });
 
 test("a listener that cannot bind its port starts no timer", async () => {
-  const port = Number(new URL(await start({})).port);
+  const port = Number(new URL(await startServer({})).port);
   const timeouts = { firstRequestMs: 1000, idleMs: 1000, sweepMs: 1234 };
   const handler = { fetch: async () => new Response("ok"), upgrade: rejectUpgrade };
   const setIntervalSpy = spyOn(globalThis, "setInterval");
@@ -90,20 +100,20 @@ test("a listener that cannot bind its port starts no timer", async () => {
 });
 
 test("only a client certificate signed by the client CA identifies the peer", async () => {
-  const url = await start(peerEcho());
+  const url = await startServer(peerEchoHandler());
   const caPem = clusterCa.certificatePem;
   const peerSeenWith = async (tls: object) => (await realHttpClient.fetch(url, { tls: { caPem, ...tls } })).json();
-  expect(await peerSeenWith(client)).toMatchObject({
+  expect(await peerSeenWith(clientKeyPair)).toMatchObject({
     certificate: { commonName: "ann", organizations: ["devs", "ops"] },
   });
   expect((await peerSeenWith({})).certificate).toBeUndefined();
-  const forged = await pki.issue(otherCa, clientRequest);
+  const forged = await pki.issue(otherCa, clientCertificateRequest);
   expect((await peerSeenWith(forged)).certificate).toBeUndefined();
 });
 
 test("a request body is received and the response is streamed, over HTTP/1.1 and HTTP/2", async () => {
-  let release = () => {};
-  const url = await start({
+  let finishResponse = () => {};
+  const url = await startServer({
     async fetch(request) {
       const requestBody = await request.text();
       return new Response(
@@ -111,7 +121,7 @@ test("a request body is received and the response is streamed, over HTTP/1.1 and
           async start(controller) {
             controller.enqueue(new TextEncoder().encode(requestBody));
             await new Promise<void>((resolve) => {
-              release = resolve;
+              finishResponse = resolve;
             });
             controller.enqueue(new TextEncoder().encode(" and done"));
             controller.close();
@@ -124,7 +134,7 @@ test("a request body is received and the response is streamed, over HTTP/1.1 and
   const response = await realHttpClient.fetch(url, { method: "POST", body: "hello", tls });
   const reader = response.body?.getReader();
   expect(new TextDecoder().decode((await reader?.read())?.value)).toBe("hello");
-  release();
+  finishResponse();
   expect(new TextDecoder().decode((await reader?.read())?.value)).toBe(" and done");
 
   const session = connectHttp2(url, { ca: clusterCa.certificatePem });
@@ -132,7 +142,7 @@ test("a request body is received and the response is streamed, over HTTP/1.1 and
   let text = "";
   stream.on("data", (chunk) => {
     text += String(chunk);
-    if (text === "two") release();
+    if (text === "two") finishResponse();
   });
   const ended = new Promise((resolve) => stream.once("end", resolve));
   stream.end("two");
@@ -148,7 +158,7 @@ test("repeated Impersonate-Group headers stay separate, even if a value contains
     receivedGroups.push(splitHeaderValues(request.headers.get("impersonate-group")));
     return new Response("ok");
   };
-  const url = await start({ fetch: recordGroups, upgrade: recordGroups });
+  const url = await startServer({ fetch: recordGroups, upgrade: recordGroups });
   const tls = { caPem: clusterCa.certificatePem };
   const headers = { "Impersonate-Group": joinHeaderValues(groups) };
   await realHttpClient.fetch(url, { headers, tls });
@@ -171,7 +181,7 @@ test("repeated Impersonate-Group headers stay separate, even if a value contains
 test("a client disconnect aborts the request and cancels the response body", async () => {
   const aborted = Promise.withResolvers<void>();
   const cancelled = Promise.withResolvers<void>();
-  const url = await start({
+  const url = await startServer({
     async fetch(request) {
       request.signal.addEventListener("abort", () => aborted.resolve());
       return new Response(
@@ -195,7 +205,7 @@ test("a client disconnect aborts the request and cancels the response body", asy
 
 test("a stalled response can be aborted, and other HTTP/2 streams are not affected", async () => {
   const endlessResponses: { readonly response: Response; readonly cancelled: Promise<void> }[] = [];
-  const url = await start({
+  const url = await startServer({
     async fetch(request) {
       if (new URL(request.url).pathname !== "/endless") return new Response("ok");
       const { promise: cancelled, resolve } = Promise.withResolvers<void>();
@@ -238,7 +248,9 @@ test("a stalled response can be aborted, and other HTTP/2 streams are not affect
 });
 
 test("responses with a Content-Length reuse a keep-alive connection", async () => {
-  const url = await start({ fetch: async () => new Response("all of it", { headers: { "content-length": "9" } }) });
+  const url = await startServer({
+    fetch: async () => new Response("all of it", { headers: { "content-length": "9" } }),
+  });
   const port = Number(new URL(url).port);
   const socket = connectTls({ host: "127.0.0.1", port, ca: clusterCa.certificatePem, ALPNProtocols: ["http/1.1"] });
   await new Promise((resolve) => socket.once("secureConnect", resolve));
@@ -283,12 +295,12 @@ function floodingHandler() {
       await new Promise((resolve) => realClock.schedule(100, () => resolve(undefined)));
     }
   };
-  return { made: produced, handler, stalled: waitUntilStalled };
+  return { produced, handler, waitUntilStalled };
 }
 
 test("a slow reader applies backpressure over HTTP/1.1", async () => {
-  const { made: produced, handler, stalled } = floodingHandler();
-  const url = await start(handler);
+  const { produced, handler, waitUntilStalled } = floodingHandler();
+  const url = await startServer(handler);
   const socket = connectTls({
     host: "127.0.0.1",
     port: Number(new URL(url).port),
@@ -298,25 +310,25 @@ test("a slow reader applies backpressure over HTTP/1.1", async () => {
   await new Promise((resolve) => socket.once("secureConnect", resolve));
   socket.pause();
   socket.write("GET / HTTP/1.1\r\nhost: x\r\n\r\n");
-  await stalled();
+  await waitUntilStalled();
   expect(produced.mebibytes).toBeLessThan(100);
   socket.destroy();
 });
 
 test("a slow reader applies backpressure over HTTP/2", async () => {
-  const { made: produced, handler, stalled } = floodingHandler();
-  const session = connectHttp2(await start(handler), { ca: clusterCa.certificatePem });
+  const { produced, handler, waitUntilStalled } = floodingHandler();
+  const session = connectHttp2(await startServer(handler), { ca: clusterCa.certificatePem });
   // The stream is never read, so its flow-control window stays exhausted.
   const stream = session.request({ ":path": "/" });
   await new Promise((resolve) => stream.once("response", resolve));
   stream.pause();
-  await stalled();
+  await waitUntilStalled();
   expect(produced.mebibytes).toBeLessThan(100);
   session.destroy();
 });
 
 test("new connections get a renewed certificate, and existing connections stay open", async () => {
-  const url = await start({});
+  const url = await startServer({});
   const port = Number(new URL(url).port);
   const connect = () =>
     new Promise<ReturnType<typeof connectTls>>((resolve) => {
@@ -324,8 +336,8 @@ test("new connections get a renewed certificate, and existing connections stay o
       socket.once("secureConnect", () => resolve(socket));
     });
   const oldConnection = await connect();
-  const renewed = await pki.issue(clusterCa, { ...serverRequest, commonName: "renewed" });
-  listening?.replaceCertificate(renewed);
+  const renewed = await pki.issue(clusterCa, { ...serverCertificateRequest, commonName: "renewed" });
+  listener?.replaceCertificate(renewed);
   const newConnection = await connect();
   expect(oldConnection.getPeerCertificate().subject.CN).toBe("s");
   expect(newConnection.getPeerCertificate().subject.CN).toBe("renewed");
@@ -340,8 +352,8 @@ test("new connections get a renewed certificate, and existing connections stay o
 
 test("a WebSocket with a slash in its subprotocol exchanges frames in both directions", async () => {
   const protocol = "SPDY/3.1+portforward.k8s.io";
-  let served = false;
-  const url = await start({
+  let hasServeReturned = false;
+  const url = await startServer({
     upgrade: async (request) => ({
       protocol: request.headers.get("sec-websocket-protocol") ?? "",
       async serve(connection) {
@@ -349,7 +361,7 @@ test("a WebSocket with a slash in its subprotocol exchanges frames in both direc
           await connection.send(message);
           if (message[0] === 9) connection.close(1000, "enough");
         }
-        served = true;
+        hasServeReturned = true;
       },
     }),
   });
@@ -365,7 +377,7 @@ test("a WebSocket with a slash in its subprotocol exchanges frames in both direc
   expect(head.toLowerCase()).toContain(`sec-websocket-protocol: ${protocol.toLowerCase()}`);
   socket.destroy();
 
-  served = false;
+  hasServeReturned = false;
   const webSocket = new WebSocket(`wss://127.0.0.1:${port}/`, { ca: clusterCa.certificatePem });
   const received: number[] = [];
   const closed = new Promise<number>((resolve) => webSocket.once("close", resolve));
@@ -376,7 +388,7 @@ test("a WebSocket with a slash in its subprotocol exchanges frames in both direc
   });
   expect(await closed).toBe(1000);
   expect(received).toEqual([1, 2, 9]);
-  expect(served).toBe(true);
+  expect(hasServeReturned).toBe(true);
 });
 
 test("a WebSocket with sendsText sends text frames", async () => {
@@ -388,7 +400,7 @@ test("a WebSocket with sendsText sends text frames", async () => {
       connection.close(1000);
     },
   });
-  const url = await start({ upgrade });
+  const url = await startServer({ upgrade });
   const webSocket = new WebSocket(url.replace("https", "wss"), { ca: clusterCa.certificatePem });
   const frame = new Promise((resolve) =>
     webSocket.once("message", (data: Buffer, isBinary) => resolve([isBinary, String(data)])),
@@ -397,24 +409,24 @@ test("a WebSocket with sendsText sends text frames", async () => {
 });
 
 test("a rejected upgrade gets an ordinary response", async () => {
-  const url = await start({});
+  const url = await startServer({});
   const webSocket = new WebSocket(`wss://127.0.0.1:${new URL(url).port}/`, { ca: clusterCa.certificatePem });
-  const status = await new Promise((resolve) => {
+  const errorMessage = await new Promise((resolve) => {
     webSocket.once("error", (error) => resolve(error.message));
   });
-  expect(String(status)).toContain("403");
+  expect(String(errorMessage)).toContain("403");
 });
 
 test("close aborts responses that outlast the grace period", async () => {
-  const url = await start({
+  const url = await startServer({
     fetch: async () =>
       new Response(new ReadableStream({ start: (controller) => controller.enqueue(new Uint8Array(1)) })),
   });
   const response = await realHttpClient.fetch(url, { tls: { caPem: clusterCa.certificatePem } });
   const reader = response.body?.getReader();
   await reader?.read();
-  await listening?.close(20);
-  listening = undefined;
+  await listener?.close(20);
+  listener = undefined;
   const ended = await reader?.read().then(
     ({ done }) => done,
     () => true,
@@ -423,17 +435,17 @@ test("close aborts responses that outlast the grace period", async () => {
 });
 
 test("close lets a request in flight complete within the grace period", async () => {
-  const entered = Promise.withResolvers<void>();
-  const url = await start({
+  const handlerCalled = Promise.withResolvers<void>();
+  const url = await startServer({
     fetch: () => {
-      entered.resolve();
+      handlerCalled.resolve();
       return new Promise((resolve) => realClock.schedule(100, () => resolve(new Response("late"))));
     },
   });
   const tls = { caPem: clusterCa.certificatePem };
   const pending = realHttpClient.fetch(url, { tls });
-  await entered.promise;
-  const closing = listening?.close(5000);
+  await handlerCalled.promise;
+  const closing = listener?.close(5000);
   expect(await (await pending).text()).toBe("late");
   await closing;
   await expect(realHttpClient.fetch(url, { tls })).rejects.toThrow();
@@ -441,20 +453,20 @@ test("close lets a request in flight complete within the grace period", async ()
 
 test("connections time out only while no request is in flight", async () => {
   const timeouts = { firstRequestMs: 40, idleMs: 40, sweepMs: 10 };
-  let release = () => {};
+  let finishResponse = () => {};
   const handler: HttpHandler = {
     fetch: async (request) => {
       if (request.url.endsWith("/slow"))
         await new Promise<void>((resolve) => {
-          release = resolve;
+          finishResponse = resolve;
         });
       return new Response("ok");
     },
     upgrade: rejectUpgrade,
   };
-  const tls = { ...server, clientCaPem: clusterCa.certificatePem };
-  listening = await realHttpServer(silentLog, timeouts).listen({ address: "127.0.0.1", port: 0, tls }, handler);
-  const { port } = listening;
+  const tls = { ...serverKeyPair, clientCaPem: clusterCa.certificatePem };
+  listener = await realHttpServer(silentLog, timeouts).listen({ address: "127.0.0.1", port: 0, tls }, handler);
+  const { port } = listener;
   const sendAndReadAll = (requestText: string) => {
     const socket = connectTls({ host: "127.0.0.1", port, ca: clusterCa.certificatePem, ALPNProtocols: ["http/1.1"] });
     let received = "";
@@ -468,7 +480,7 @@ test("connections time out only while no request is in flight", async () => {
   const slow = sendAndReadAll("GET /slow HTTP/1.1\r\nhost: x\r\n\r\n");
   expect(await sendAndReadAll("GET / HTTP/1.1\r\nhost: x\r\nx-half: ")).toBe("");
   expect(await sendAndReadAll("GET / HTTP/1.1\r\nhost: x\r\n\r\n")).toStartWith("HTTP/1.1 200");
-  release();
+  finishResponse();
   expect(await slow).toStartWith("HTTP/1.1 200");
 
   // An idle HTTP/2 connection gets GOAWAY and closes without an error, but not while a request is in flight.
@@ -484,14 +496,14 @@ test("connections time out only while no request is in flight", async () => {
   const responded = new Promise((resolve) => stream.once("response", (headers) => resolve(headers[":status"])));
   stream.resume();
   stream.end();
-  realClock.schedule(4 * (timeouts.firstRequestMs + timeouts.sweepMs), () => release());
+  realClock.schedule(4 * (timeouts.firstRequestMs + timeouts.sweepMs), () => finishResponse());
   expect(await responded).toBe(200);
   await closed;
   expect([errors, gotGoaway]).toEqual([[], true]);
 });
 
 test("a 200 kB URL is accepted, and a URL over 1 MiB gets 431", async () => {
-  const url = await start({ fetch: async (request) => new Response(String(request.url.length > 200_000)) });
+  const url = await startServer({ fetch: async (request) => new Response(String(request.url.length > 200_000)) });
   const tls = { caPem: clusterCa.certificatePem };
   expect(await (await realHttpClient.fetch(`${url}/?command=${"x".repeat(200_000)}`, { tls })).text()).toBe("true");
   expect((await realHttpClient.fetch(`${url}/?command=${"x".repeat(1_200_000)}`, { tls })).status).toBe(431);
@@ -499,10 +511,10 @@ test("a 200 kB URL is accepted, and a URL over 1 MiB gets 431", async () => {
 
 test("reading an incomplete request body fails once the response is sent", async () => {
   const readOutcomes: string[] = [];
-  const url = await start({
+  const url = await startServer({
     async fetch(request) {
       request.text().then(
-        () => readOutcomes.push("whole"),
+        () => readOutcomes.push("complete"),
         (error: Error) => readOutcomes.push(error.message),
       );
       return new Response("too late");
@@ -513,16 +525,16 @@ test("reading an incomplete request body fails once the response is sent", async
   socket.once("secureConnect", () => socket.write("POST / HTTP/1.1\r\nhost: x\r\ncontent-length: 100\r\n\r\nhalf"));
   await new Promise((resolve) => socket.once("data", resolve));
   socket.destroy();
-  await until(() => readOutcomes.length > 0, "the end of the reading");
+  await until(() => readOutcomes.length > 0, "the body read to settle");
   expect(readOutcomes).toEqual(["the response was sent before the request body had arrived"]);
 });
 
 test("an unread HTTP/1.1 request body applies backpressure without breaking the connection", async () => {
-  const read = Promise.withResolvers<void>();
-  const url = await start({
+  const mayReadBody = Promise.withResolvers<void>();
+  const url = await startServer({
     async fetch(request) {
       if (request.url.endsWith("/unread")) return new Response("no");
-      await read.promise;
+      await mayReadBody.promise;
       return new Response(String((await request.bytes()).length));
     },
   });
@@ -547,21 +559,21 @@ test("an unread HTTP/1.1 request body applies backpressure without breaking the 
   for (let round = 0; round < 100; round++)
     await (await realHttpClient.fetch(`${url}/unread`, { method: "POST", body: "x".repeat(1 << 18), tls })).text();
   expect(isSent).toBe(false);
-  read.resolve();
-  await until(() => responseText.includes(String(size)), "the length");
+  mayReadBody.resolve();
+  await until(() => responseText.includes(String(size)), "the response with the body length");
   for (const [path, reply] of [
     ["/unread", "no"],
     ["/", "200000"],
   ] as const) {
     socket.write(post(path, 200_000));
     socket.write(Buffer.alloc(200_000));
-    await until(() => responseText.includes(`\r\n${reply}\r\n`), `the answer to ${path}`);
+    await until(() => responseText.includes(`\r\n${reply}\r\n`), `the response to ${path}`);
   }
   socket.destroy();
 });
 
 test("an invalid Host header gets 400", async () => {
-  const url = await start({});
+  const url = await startServer({});
   const socket = connectTls({ host: "127.0.0.1", port: Number(new URL(url).port), ca: clusterCa.certificatePem });
   socket.once("secureConnect", () => socket.write("GET / HTTP/1.1\r\nhost: a:99999\r\n\r\n"));
   const reply = await new Promise<Buffer>((resolve) => socket.once("data", resolve));
@@ -572,7 +584,7 @@ test("an invalid Host header gets 400", async () => {
 const protocols = ["h2", "http/1.1"] as const;
 
 /** Sends a GET and returns the socket as soon as data arrives, without reading the data. */
-async function startResponse(url: string, protocol: (typeof protocols)[number]): Promise<TLSSocket> {
+async function getWithoutReading(url: string, protocol: (typeof protocols)[number]): Promise<TLSSocket> {
   const options = { host: "127.0.0.1", port: Number(new URL(url).port), ca: clusterCa.certificatePem };
   const socket = connectTls({ ...options, ALPNProtocols: [protocol] });
   await new Promise((resolve) => socket.once("secureConnect", resolve));
@@ -599,8 +611,8 @@ test.each(protocols)("a long response over %s yields to the event loop between c
     new ReadableStream({
       pull: (controller) => (++chunksProduced > 500 ? controller.close() : controller.enqueue(new Uint8Array(65_536))),
     });
-  const url = await start({ fetch: async () => new Response(longBody()) });
-  const reader = await startResponse(url, protocol);
+  const url = await startServer({ fetch: async () => new Response(longBody()) });
+  const reader = await getWithoutReading(url, protocol);
   // Client and server share this process, so the client sees the first chunk only when the server yields.
   expect(chunksProduced).toBeLessThan(20);
   reader.destroy();
@@ -609,24 +621,24 @@ test.each(protocols)("a long response over %s yields to the event loop between c
 test.each(protocols)("unread response data is not copied for each stalled client, over %s", async (protocol) => {
   const chunk = new Uint8Array(16 << 20);
   const body = () => new ReadableStream({ pull: (controller) => controller.enqueue(chunk) }, { highWaterMark: 0 });
-  const url = await start({ fetch: async () => new Response(body()) });
+  const url = await startServer({ fetch: async () => new Response(body()) });
   const before = process.memoryUsage.rss();
-  const readers = await Promise.all(Array.from({ length: 50 }, () => startResponse(url, protocol)));
+  const readers = await Promise.all(Array.from({ length: 50 }, () => getWithoutReading(url, protocol)));
   // 50 copies of 16 MiB would take 800 MiB.
   expect((process.memoryUsage.rss() - before) >> 20).toBeLessThan(400);
   for (const reader of readers) reader.destroy();
 });
 
-test("the query is not logged, because it may contain a command with passwords", async () => {
+test("the URL query is not logged, because it may contain an exec command with passwords", async () => {
   const lines: string[] = [];
   const log: Log = { ...silentLog, warn: (text, fields) => lines.push(`${text} ${JSON.stringify(fields)}`) };
-  const tls = { ...server, clientCaPem: clusterCa.certificatePem };
+  const tls = { ...serverKeyPair, clientCaPem: clusterCa.certificatePem };
   const failingHandler = {
     fetch: () => Promise.reject(new Error("a bug")),
     upgrade: () => Promise.reject(new Error("a bug")),
   };
-  listening = await realHttpServer(log).listen({ address: "127.0.0.1", port: 0, tls }, failingHandler);
-  const url = `https://127.0.0.1:${listening.port}/exec?command=sesame`;
+  listener = await realHttpServer(log).listen({ address: "127.0.0.1", port: 0, tls }, failingHandler);
+  const url = `https://127.0.0.1:${listener.port}/exec?command=sesame`;
   await realHttpClient.fetch(url, { tls: { caPem: clusterCa.certificatePem } }).catch(() => undefined);
   const session = connectHttp2(url, { ca: clusterCa.certificatePem });
   const stream = session.request({ ":path": "/exec?command=sesame" });
@@ -634,7 +646,7 @@ test("the query is not logged, because it may contain a command with passwords",
   session.destroy();
   const socket = new WebSocket(url.replace("https", "wss"), { ca: clusterCa.certificatePem });
   await new Promise((resolve) => socket.once("error", resolve));
-  await until(() => lines.length === 3, "a line for each");
+  await until(() => lines.length === 3, "a log line for each request");
   expect(lines.join()).toContain("/exec");
   expect(lines.join()).not.toContain("sesame");
 });

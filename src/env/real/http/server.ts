@@ -7,8 +7,8 @@ import { createServer as createTlsServer, TLSSocket } from "node:tls";
 import {
   addHeader,
   type HttpHandler,
+  type HttpListener,
   type HttpServer,
-  type Listening,
   type ListenOptions,
   notifyWritten,
   type Peer,
@@ -54,7 +54,7 @@ async function listen(
   handler: HttpHandler,
   log: Log,
   timeouts: ConnectionTimeouts,
-): Promise<Listening> {
+): Promise<HttpListener> {
   const http1 = createServer({ keepAliveTimeout: timeouts.idleMs, maxHeaderSize: maxHeaderBytes });
   const tlsServer =
     options.tls &&
@@ -214,10 +214,10 @@ async function serve(handler: HttpHandler, incoming: IncomingMessage, outgoing: 
     throw error;
   }
   try {
-    await write(response, incoming, outgoing);
+    await writeResponse(response, incoming, outgoing);
   } finally {
     notifyWritten(response);
-    body.responseSent();
+    body.onResponseSent();
   }
 }
 
@@ -302,7 +302,7 @@ class RequestBody {
    * Call this after the response is sent. It fails any pending read of the body, which a slow or disconnected client
    * could otherwise block indefinitely.
    */
-  responseSent(): void {
+  onResponseSent(): void {
     if (this.#controller === undefined || this.#incoming.readableEnded) return;
     this.#discardRest();
     this.#controller.error(new Error("the response was sent before the request body had arrived"));
@@ -327,11 +327,14 @@ class RequestBody {
 }
 
 /** Writes the headers at once, then streams the body with backpressure. */
-async function write(response: Response, incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
+async function writeResponse(response: Response, incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
   const headers: Record<string, string | string[]> = {};
   for (const [name, value] of response.headers) {
-    const before = headers[name];
-    headers[name] = before === undefined ? value : [...(Array.isArray(before) ? before : [before]), value];
+    const existingValue = headers[name];
+    headers[name] =
+      existingValue === undefined
+        ? value
+        : [...(Array.isArray(existingValue) ? existingValue : [existingValue]), value];
   }
   if (outgoing.destroyed) {
     await response.body?.cancel();
@@ -340,12 +343,12 @@ async function write(response: Response, incoming: IncomingMessage, outgoing: Se
   outgoing.writeHead(response.status, headers);
   if (!response.body || incoming.method === "HEAD") {
     await response.body?.cancel();
-    await end(outgoing);
+    await endResponse(outgoing);
     return;
   }
   if (fitsInOneWrite(response)) {
     // Write a small body together with the headers, in one TLS record if they fit.
-    await end(outgoing, new Uint8Array(await response.arrayBuffer()));
+    await endResponse(outgoing, new Uint8Array(await response.arrayBuffer()));
     return;
   }
   outgoing.flushHeaders();
@@ -368,12 +371,12 @@ async function write(response: Response, incoming: IncomingMessage, outgoing: Se
     }
   } finally {
     outgoing.off("close", cancel);
-    await end(outgoing);
+    await endResponse(outgoing);
   }
 }
 
 /** Resolves when everything is passed to the kernel or the connection closes. */
-function end(outgoing: ServerResponse, body?: Uint8Array): Promise<void> {
+function endResponse(outgoing: ServerResponse, body?: Uint8Array): Promise<void> {
   if (outgoing.destroyed) return Promise.resolve();
   return new Promise((resolve) => {
     outgoing.once("finish", resolve);

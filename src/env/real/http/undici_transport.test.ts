@@ -17,19 +17,19 @@ test.concurrent.each([
   ["Bun", process.execPath, []],
   ["Deno", deno, ["run", "--allow-all"]],
 ])(
-  "on %s, every phase of an outbound call times out independently of other stuck calls",
+  "on %s, each phase of an outbound call has a timeout, and stuck calls do not delay other calls",
   async (_, runtime, flags) => {
-    const counts = new Map<string, number>();
+    const requestCounts = new Map<string, number>();
     const httpServer = createHttpServer(async (request, response) => {
       const { url = "", headers } = request;
-      counts.set(url, (counts.get(url) ?? 0) + 1);
+      requestCounts.set(url, (requestCounts.get(url) ?? 0) + 1);
       let bytes = 0;
       for await (const chunk of request) bytes += chunk.length;
       if (url === "/no-body") response.writeHead(200, { "content-length": 10 }).write("x");
       if (url === "/close") request.socket.destroy();
       if (url === "/authorization") response.end(atob(headers.authorization?.slice(6) ?? ""));
       if (url === "/busy-once")
-        response.writeHead(counts.get(url) === 1 ? 503 : 200).end(`${bytes} of ${headers["content-length"]}`);
+        response.writeHead(requestCounts.get(url) === 1 ? 503 : 200).end(`${bytes} of ${headers["content-length"]}`);
       if (url === "/trickle") {
         const timer = setInterval(() => response.write("x"), 50);
         response.once("close", () => clearInterval(timer));
@@ -53,7 +53,7 @@ test.concurrent.each([
         credentials: "me:p@ss",
         stuck: "cancelled",
       });
-      expect(counts.get("/close")).toBe(1);
+      expect(requestCounts.get("/close")).toBe(1);
     } finally {
       httpServer.closeAllConnections();
       for (const server of [httpServer, silentServer]) server.close();

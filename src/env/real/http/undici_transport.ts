@@ -8,7 +8,7 @@ import { Readable } from "node:stream";
 import { Agent, type Dispatcher, Pool, ProxyAgent } from "undici/index.js";
 import { type ClientInit, type ClientTls, toNodeHeader } from "../../http.ts";
 import { OutboundError, type TransportLimits } from "../../outbound.ts";
-import { dialFailure } from "../net/pod_dialer.ts";
+import { describeDialError } from "../net/pod_dialer.ts";
 import { resolveHost } from "../net/resolve_host.ts";
 import { tlsOptions } from "../pki/trust.ts";
 import { toWebStream } from "./readable_stream.ts";
@@ -43,7 +43,7 @@ export async function send(
       bodyTimeout: limits.bodyIdleMs,
       signal: signal ?? null,
     });
-    return responseOf(await (signal ? orAborted(request, signal) : request), method, mapError);
+    return responseOf(await (signal ? raceWithAbort(request, signal) : request), method, mapError);
   } catch (error) {
     throw mapError(error);
   }
@@ -145,7 +145,7 @@ function requestHeaders(
  * Waits for the request, but throws as soon as the signal is aborted. undici itself notices an abort only after it has
  * connected.
  */
-function orAborted<T>(request: Promise<T>, signal: AbortSignal): Promise<T> {
+function raceWithAbort<T>(request: Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
     const abort = () => reject(signal.reason);
     if (signal.aborted) abort();
@@ -187,7 +187,7 @@ function outboundError(error: unknown, target: URL, limits: TransportLimits, pro
   if (code === "UND_ERR_BODY_TIMEOUT")
     return timeout("waiting for the response body", limits.bodyIdleMs, "interrupted");
   if (cause instanceof Error && connectErrorCodes.test(code))
-    return new OutboundError(`dial tcp ${address}: ${dialFailure(cause)}`, code, "unsent");
+    return new OutboundError(`dial tcp ${address}: ${describeDialError(cause)}`, code, "unsent");
   const isPermanent = permanentCodes.test(code) || cause instanceof TypeError || cause instanceof RangeError;
   return new OutboundError(`${address}: ${message}`, code, isPermanent ? "permanent" : "interrupted");
 }

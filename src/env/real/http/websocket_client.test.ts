@@ -60,15 +60,15 @@ test.each(headerSets)(
   "a slow reader applies backpressure to the server (headers %j)",
   async (headers) => {
     const frame = new Uint8Array(1 << 16);
-    const frames = 1000;
-    let written = 0;
+    const frameCount = 1000;
+    let framesWritten = 0;
     const http = createServer();
     new WebSocketServer({ server: http }).on("connection", (socket) => {
       const next = () => {
-        if (written === frames) return socket.close();
+        if (framesWritten === frameCount) return socket.close();
         // Called back when the frame has left the process.
         socket.send(frame, () => {
-          written++;
+          framesWritten++;
           setImmediate(next);
         });
       };
@@ -77,18 +77,18 @@ test.each(headerSets)(
     await new Promise<void>((resolve) => http.listen(0, "127.0.0.1", resolve));
     const { port } = http.address() as AddressInfo;
     const { messages } = await realWebSocketClient.connect(`ws://127.0.0.1:${port}/`, { protocols: [], headers });
-    let read = 0;
+    let framesRead = 0;
     let maxUnreadFrames = 0;
     for await (const message of messages) {
       expect(message.length).toBe(frame.length);
-      read++;
-      maxUnreadFrames = Math.max(maxUnreadFrames, written - read);
+      framesRead++;
+      maxUnreadFrames = Math.max(maxUnreadFrames, framesWritten - framesRead);
       await new Promise<void>((resolve) => realClock.schedule(1, resolve));
     }
     http.close();
-    expect(read).toBe(frames);
+    expect(framesRead).toBe(frameCount);
     // With backpressure, the only unread frames are those in the kernel's socket buffers and the client's small queue.
-    expect(maxUnreadFrames).toBeLessThan(frames / 2);
+    expect(maxUnreadFrames).toBeLessThan(frameCount / 2);
   },
   30_000,
 );

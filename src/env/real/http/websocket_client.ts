@@ -45,18 +45,18 @@ export const realWebSocketClient: WebSocketClient = {
 };
 
 /** The WebSocket client for CLI commands. It honours the proxy environment variables (see proxy_from_env.ts). */
-export const commandWebSocketClient: WebSocketClient = {
+export const cliWebSocketClient: WebSocketClient = {
   async connect(url, options) {
     if (proxyFor(url.replace(/^ws/, "http"), process.env) === undefined)
       return realWebSocketClient.connect(url, options);
-    const { commandHttpRelay } = await import("./relay.ts");
+    const { cliHttpRelay: commandHttpRelay } = await import("./relay.ts");
     return (await import("./websocket_upgrade.ts")).connectWebSocketViaRelay(url, options, commandHttpRelay);
   },
 };
 
 function connectionOf(socket: WebSocket): WebSocketClientConnection {
-  const receivedFrames: Uint8Array[] = [];
-  let receivedBytes = 0;
+  const unreadFrames: Uint8Array[] = [];
+  let unreadBytes = 0;
   let closing = false;
   let ended = false;
   let wake: () => void = () => undefined;
@@ -70,9 +70,9 @@ function connectionOf(socket: WebSocket): WebSocketClientConnection {
   socket.on("error", () => undefined);
   socket.on("message", (frame) => {
     const bytes = Array.isArray(frame) ? Buffer.concat(frame) : new Uint8Array(frame);
-    receivedFrames.push(bytes);
-    receivedBytes += bytes.length;
-    if (receivedBytes > maxBufferedBytes && !closing) socket.pause();
+    unreadFrames.push(bytes);
+    unreadBytes += bytes.length;
+    if (unreadBytes > maxBufferedBytes && !closing) socket.pause();
     wake();
   });
   return {
@@ -90,10 +90,10 @@ function connectionOf(socket: WebSocket): WebSocketClientConnection {
       }),
     messages: (async function* () {
       for (;;) {
-        const frame = receivedFrames.shift();
+        const frame = unreadFrames.shift();
         if (frame !== undefined) {
-          receivedBytes -= frame.length;
-          if (socket.isPaused && receivedBytes <= maxBufferedBytes / 2) socket.resume();
+          unreadBytes -= frame.length;
+          if (socket.isPaused && unreadBytes <= maxBufferedBytes / 2) socket.resume();
           yield frame;
         } else if (ended) return;
         else

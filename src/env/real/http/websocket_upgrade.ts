@@ -1,5 +1,5 @@
 import { createHash, randomBytes } from "node:crypto";
-import { clientFrame, opcodes, serverFrames } from "../../../protocols/websocket/frames.ts";
+import { encodeClientFrame, opcodes, readServerFrames } from "../../../protocols/websocket/frames.ts";
 import {
   type HttpRelay,
   type RawConnection,
@@ -23,7 +23,7 @@ export async function connectWebSocketViaRelay(
   relay: HttpRelay = realHttpRelay,
 ): Promise<WebSocketClientConnection> {
   const key = randomBytes(16).toString("base64");
-  const repeated = Object.fromEntries(
+  const repeatedHeaders = Object.fromEntries(
     Object.entries(headers).map(([name, value]) => [name, [toNodeHeader(value)].flat()]),
   );
   const response = await relay.send({
@@ -36,23 +36,24 @@ export async function connectWebSocketViaRelay(
       "sec-websocket-version": "13",
       ...(protocols.length === 0 ? {} : { "sec-websocket-protocol": protocols.join(", ") }),
     }),
-    repeated,
+    repeatedHeaders,
     body: null,
     ...(tls === undefined ? {} : { tls }),
     signal: new AbortController().signal,
   });
-  const { switched, status } = response;
-  if (switched === undefined) throw new WebSocketRejected(url, status, await new Response(response.body).text());
+  const { upgradedConnection, status } = response;
+  if (upgradedConnection === undefined)
+    throw new WebSocketRejected(url, status, await new Response(response.body).text());
   const expected = createHash("sha1")
     .update(key + keySuffix)
     .digest("base64");
   if (response.headers.get("sec-websocket-accept") !== expected) {
-    switched.close();
+    upgradedConnection.close();
     throw new Error(
       `Cannot open a WebSocket to ${url}: the server's Sec-WebSocket-Accept header does not match the request`,
     );
   }
-  return connectionOver(switched, response.headers.get("sec-websocket-protocol") ?? "");
+  return connectionOver(upgradedConnection, response.headers.get("sec-websocket-protocol") ?? "");
 }
 
 /** The number of unread bytes above which reading pauses. */
@@ -63,11 +64,11 @@ function connectionOver(raw: RawConnection, protocol: string): WebSocketClientCo
   let unreadBytes = 0;
   let isClosing = false;
   let hasEnded = false;
-  let wakeReader: () => void = () => undefined;
+  let wakeConsumer: () => void = () => undefined;
   let resumeReading: () => void = () => undefined;
   // A send error is ignored, because `messages` reports that the connection closed.
   const send = (opcode: number, payload: Uint8Array) =>
-    raw.write(clientFrame(opcode, payload, randomBytes(4))).catch(() => undefined);
+    raw.write(encodeClientFrame(opcode, payload, randomBytes(4))).catch(() => undefined);
   const close = (payload: Uint8Array) => {
     if (!isClosing) void send(opcodes.close, payload);
     isClosing = true;
@@ -78,9 +79,9 @@ function connectionOver(raw: RawConnection, protocol: string): WebSocketClientCo
   /**
    * Reassembles and queues messages. Resolves to the peer's close code and reason, or to 1006 if the connection broke.
    */
-  const listen = async () => {
+  const readFrames = async () => {
     let fragments: Uint8Array[] = [];
-    for await (const { opcode, isLast, payload } of serverFrames(raw.input)) {
+    for await (const { opcode, isLast, payload } of readServerFrames(raw.input)) {
       if (opcode === opcodes.ping) await send(opcodes.pong, payload);
       else if (opcode === opcodes.close) {
         close(payload);
@@ -92,7 +93,7 @@ function connectionOver(raw: RawConnection, protocol: string): WebSocketClientCo
         unreadMessages.push(fragments.length === 1 ? payload : new Uint8Array(Buffer.concat(fragments)));
         unreadBytes += unreadMessages.at(-1)?.length ?? 0;
         fragments = [];
-        wakeReader();
+        wakeConsumer();
         if (unreadBytes > maxUnreadBytes && !isClosing)
           await new Promise<void>((resolve) => {
             resumeReading = resolve;
@@ -101,11 +102,11 @@ function connectionOver(raw: RawConnection, protocol: string): WebSocketClientCo
     }
     return { code: 1006, reason: "" };
   };
-  const closed = listen()
+  const closed = readFrames()
     .catch(() => ({ code: 1006, reason: "" }))
     .finally(() => {
       hasEnded = true;
-      wakeReader();
+      wakeConsumer();
       raw.end();
     });
 
@@ -119,7 +120,7 @@ function connectionOver(raw: RawConnection, protocol: string): WebSocketClientCo
       } else if (hasEnded) return;
       else
         await new Promise<void>((resolve) => {
-          wakeReader = resolve;
+          wakeConsumer = resolve;
         });
     }
   }

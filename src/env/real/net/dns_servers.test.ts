@@ -12,7 +12,7 @@ beforeEach(() => {
 afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
 test("DNS servers follow changes to resolv.conf, and systemd-resolved's stub is replaced by its upstreams", async () => {
-  const [resolvConfPath, upstreamConfPath] = [join(directory, "own"), join(directory, "behind")];
+  const [resolvConfPath, upstreamConfPath] = [join(directory, "resolv.conf"), join(directory, "upstream.conf")];
   const clock = new VirtualClock();
   const servers = hostDnsServers(clock, [resolvConfPath, upstreamConfPath]);
   expect(servers()).toEqual([]);

@@ -14,14 +14,14 @@ const checkIntervalMs = 1000;
  */
 export function hostDnsServers(clock: Clock, paths = [resolvConfPath, systemdResolvedPath]): () => readonly string[] {
   let servers: readonly string[] = [];
-  let lastVersions = "";
-  let checkedMs = Number.NEGATIVE_INFINITY;
+  let lastFingerprints = "";
+  let lastCheckAtMs = Number.NEGATIVE_INFINITY;
   return () => {
-    if (clock.monotonicMs() < checkedMs + checkIntervalMs) return servers;
-    checkedMs = clock.monotonicMs();
-    const versions = paths.map(versionOf).join();
-    if (versions === lastVersions) return servers;
-    lastVersions = versions;
+    if (clock.monotonicMs() < lastCheckAtMs + checkIntervalMs) return servers;
+    lastCheckAtMs = clock.monotonicMs();
+    const fingerprints = paths.map(fileFingerprint).join();
+    if (fingerprints === lastFingerprints) return servers;
+    lastFingerprints = fingerprints;
     const [configured = [], upstream = []] = paths.map(serversIn);
     const isStub = (server: string) => /^127\.0\.0\.5[34]$/.test(server);
     const effective = configured.some(isStub)
@@ -32,7 +32,7 @@ export function hostDnsServers(clock: Clock, paths = [resolvConfPath, systemdRes
   };
 }
 
-function versionOf(path: string): string {
+function fileFingerprint(path: string): string {
   const stat = statSync(path, { throwIfNoEntry: false });
   return stat === undefined ? "" : `${stat.ino} ${stat.mtimeMs} ${stat.size}`;
 }

@@ -30,9 +30,9 @@ export class FloatingAddress {
   #socket: ArpSocket | undefined;
   #socketError: unknown;
   #guard: ChildProcess | undefined;
-  #renewedMs = Number.NEGATIVE_INFINITY;
+  #renewedAtMs = Number.NEGATIVE_INFINITY;
   #interfaces = networkInterfaces();
-  #interfacesReadMs = Number.NEGATIVE_INFINITY;
+  #interfacesReadAtMs = Number.NEGATIVE_INFINITY;
 
   private constructor(address: string, clock: Clock, log: Log) {
     this.#address = address;
@@ -41,13 +41,13 @@ export class FloatingAddress {
   }
 
   static async open(address: string, clock: Clock, log: Log): Promise<FloatingAddress> {
-    const link = new FloatingAddress(address, clock, log);
+    const floatingAddress = new FloatingAddress(address, clock, log);
     try {
-      link.#socket = await ArpSocket.open();
+      floatingAddress.#socket = await ArpSocket.open();
     } catch (error) {
-      link.#socketError = error;
+      floatingAddress.#socketError = error;
     }
-    return link;
+    return floatingAddress;
   }
 
   /** Returns why this host cannot use the address, or undefined if it can. */
@@ -76,7 +76,7 @@ export class FloatingAddress {
   async addOrRenew(): Promise<void> {
     this.#guard?.stdin?.write("\n");
     const nowMs = this.#clock.monotonicMs();
-    if (nowMs - this.#renewedMs < renewEveryMs) return;
+    if (nowMs - this.#renewedAtMs < renewEveryMs) return;
     const networkInterface = this.#interfaceFor(this.#address);
     if (networkInterface === undefined || this.#socket === undefined) throw new Error(await this.whyCannotAnnounce());
     const device = deviceFor(networkInterface);
@@ -84,7 +84,7 @@ export class FloatingAddress {
     // Start the guard before adding the address, so that a crash in between cannot leave the address behind.
     this.#guard ??= this.#startGuard(cidr, device);
     const lifetime = ["valid_lft", lifetimeSeconds, "preferred_lft", lifetimeSeconds];
-    this.#renewedMs = nowMs;
+    this.#renewedAtMs = nowMs;
     try {
       await runOrThrow("ip", [
         "address",
@@ -97,7 +97,7 @@ export class FloatingAddress {
         ...lifetime,
       ]);
     } catch (error) {
-      this.#renewedMs = Number.NEGATIVE_INFINITY;
+      this.#renewedAtMs = Number.NEGATIVE_INFINITY;
       throw error;
     }
   }
@@ -117,7 +117,7 @@ export class FloatingAddress {
       // The guard exited by itself, so it timed out during a stall of this process and removed the address. Make the
       // next `addOrRenew` call add the address again.
       this.#guard = undefined;
-      this.#renewedMs = Number.NEGATIVE_INFINITY;
+      this.#renewedAtMs = Number.NEGATIVE_INFINITY;
     });
     guard.stdin?.on("error", () => undefined);
     guard.unref();
@@ -125,7 +125,7 @@ export class FloatingAddress {
   }
 
   async release(): Promise<void> {
-    this.#renewedMs = Number.NEGATIVE_INFINITY;
+    this.#renewedAtMs = Number.NEGATIVE_INFINITY;
     for (const [name, entries = []] of Object.entries(networkInterfaces()))
       if (name.endsWith(`:${addressLabel}`) && entries.some(({ address }) => address === this.#address))
         await runOrThrow("ip", [
@@ -169,9 +169,9 @@ export class FloatingAddress {
    */
   #interfaceFor(address: string): NetworkInterface | undefined {
     const nowMs = this.#clock.monotonicMs();
-    if (nowMs - this.#interfacesReadMs >= readInterfacesEveryMs) {
+    if (nowMs - this.#interfacesReadAtMs >= readInterfacesEveryMs) {
       this.#interfaces = networkInterfaces();
-      this.#interfacesReadMs = nowMs;
+      this.#interfacesReadAtMs = nowMs;
     }
     return interfaceFor(address, this.#interfaces);
   }

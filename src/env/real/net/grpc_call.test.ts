@@ -16,9 +16,9 @@ beforeAll(async () => {
       const responseHeaders = { ":status": 200, "content-type": "application/grpc" };
       if (path === "/fails")
         stream.respond({ ...responseHeaders, "grpc-status": "12", "grpc-message": "no%20such" }, { endStream: true });
-      else if (path === "/half")
+      else if (path === "/unescaped-percent")
         stream.respond({ ...responseHeaders, "grpc-status": "13", "grpc-message": "50% of it" }, { endStream: true });
-      else if (path === "/page") stream.respond({ ":status": 404 }, { endStream: true });
+      else if (path === "/not-grpc") stream.respond({ ":status": 404 }, { endStream: true });
       else if (path === "/endless") {
         stream.on("error", () => undefined);
         stream.respond(responseHeaders);
@@ -43,15 +43,15 @@ const call = (method: string, signal = new AbortController().signal, targetPort 
 test("a call returns the response message, or the server's error status", async () => {
   expect(await call("/echo")).toEqual({ code: 0, message: "", body: new Uint8Array([8, 1]) });
   expect(await call("/fails")).toMatchObject({ code: 12, message: "no such" });
-  expect(await call("/half")).toMatchObject({ code: 13, message: "50% of it" });
-  expect(await call("/page")).toMatchObject({ code: 2, message: "unexpected HTTP status 404" });
+  expect(await call("/unescaped-percent")).toMatchObject({ code: 13, message: "50% of it" });
+  expect(await call("/not-grpc")).toMatchObject({ code: 2, message: "unexpected HTTP status 404" });
 });
 
 test("an endless response is aborted", async () => {
   expect(await call("/endless")).toMatchObject({ code: 8, message: "the response is longer than 65536 bytes" });
 });
 
-test("a call fails when its signal is aborted, and at once if the port is closed", async () => {
+test("a call fails if its signal is aborted or the port is closed", async () => {
   const controller = new AbortController();
   const hanging = call("/hangs", controller.signal);
   controller.abort();

@@ -1,6 +1,6 @@
 import { connect, type IncomingHttpHeaders } from "node:http2";
 import { decodeMessage } from "../../../protocols/grpc/status_message.ts";
-import { dialFailure } from "./pod_dialer.ts";
+import { describeDialError } from "./pod_dialer.ts";
 
 interface GrpcResponse {
   readonly code: number;
@@ -34,7 +34,7 @@ export function callGrpc(
     };
     const fail = (cause: Error) => {
       cleanUp();
-      reject(new Error(`dial tcp ${host}:${port}: ${dialFailure(cause)}`, { cause }));
+      reject(new Error(`dial tcp ${host}:${port}: ${describeDialError(cause)}`, { cause }));
     };
     const onAbort = () => fail(new Error("i/o timeout"));
     if (signal.aborted) return onAbort();

@@ -1,5 +1,5 @@
 import { readFile } from "node:fs/promises";
-import { batch, run, runOrThrow } from "../host/run_tool.ts";
+import { batchInput, run, runOrThrow } from "../host/run_tool.ts";
 
 /**
  * An iptables command. Current iptables uses the nftables backend. The legacy commands are also needed, because rules
@@ -22,7 +22,7 @@ export async function ip6tablesTools(): Promise<IptablesTool[]> {
 }
 
 /** Returns the filter table as printed by `iptables-save`, or undefined if the tool is not installed. */
-export const savedRules = (tool: IptablesTool) =>
+export const dumpFilterTable = (tool: IptablesTool) =>
   run(`${tool}-save`, ["-t", "filter"]).then(
     ({ stdout }) => stdout,
     () => undefined,
@@ -30,20 +30,20 @@ export const savedRules = (tool: IptablesTool) =>
 
 export function changeRules(tool: IptablesTool, verb: "-I" | "-D", rules: readonly string[]): Promise<string> {
   const lines = rules.map((rule) => `${verb} ${rule}`);
-  return runOrThrow(`${tool}-restore`, ["-w", "5", "--noflush"], batch(["*filter", ...lines, "COMMIT"]));
+  return runOrThrow(`${tool}-restore`, ["-w", "5", "--noflush"], batchInput(["*filter", ...lines, "COMMIT"]));
 }
 
 /**
  * Returns the chain in which Wherry must insert its ACCEPT rules, so that they run before any rule that may block
  * forwarding. Returns undefined if nothing blocks forwarding. `ruleDump` is the output of `iptables-save -t filter`.
  */
-export function blockingForwardChain(saved: string): "DOCKER-USER" | "FORWARD" | undefined {
-  const foreignRules = saved
+export function chainForAcceptRules(ruleDump: string): "DOCKER-USER" | "FORWARD" | undefined {
+  const foreignRules = ruleDump
     .split("\n")
     .filter((line) => line.startsWith("-A FORWARD ") && !/--comment "?wherry/.test(line));
   // Prefer DOCKER-USER, which Docker reserves for other software. It always runs first, because Docker moves its jump
   // rule to the top of FORWARD at every start. The chain may be missing: firewalld removes Docker's chains if it starts
   // after Docker.
   if (foreignRules[0] === "-A FORWARD -j DOCKER-USER") return "DOCKER-USER";
-  return foreignRules.length > 0 || /^:FORWARD DROP/m.test(saved) ? "FORWARD" : undefined;
+  return foreignRules.length > 0 || /^:FORWARD DROP/m.test(ruleDump) ? "FORWARD" : undefined;
 }

@@ -16,26 +16,26 @@ const maxPathBytes = 107;
 export async function listenLazily(path: string, methods: GrpcMethods, clock: Clock, log: Log) {
   // The gRPC server replaces this placeholder with its own connection handler once it has loaded.
   let accept: (socket: Socket) => void = (socket) => socket.destroy();
-  const connections = (handler: typeof accept) => {
+  const setConnectionHandler = (handler: typeof accept) => {
     accept = handler;
   };
-  const load = async () => {
+  const loadGrpcServer = async () => {
     const { serveGrpc } = await import("../../../protocols/grpc/server.ts");
-    return serveGrpc({ listen: { connections }, tls: undefined, methods, clock, log });
+    return serveGrpc({ listen: { connections: setConnectionHandler }, tls: undefined, methods, clock, log });
   };
   const warn = (error: unknown) => log.warn("cannot accept a connection", { path, error: describeError(error) });
-  let grpc: ReturnType<typeof load> | undefined;
+  let grpcServer: ReturnType<typeof loadGrpcServer> | undefined;
   const server = createServer((socket) => {
     socket.on("error", () => socket.destroy());
-    grpc ??= load();
-    grpc.catch(warn).then(() => socket.destroyed || accept(socket));
+    grpcServer ??= loadGrpcServer();
+    grpcServer.catch(warn).then(() => socket.destroyed || accept(socket));
   });
   // If the path is too long, bind it as /proc/self/fd/N/NAME using the directory's descriptor. The descriptor stays
   // open, because closing the server unlinks the socket by that path.
   const directory = Buffer.byteLength(path) > maxPathBytes ? await open(dirname(path), "r") : undefined;
   const close = async () => {
     server.close();
-    await grpc?.then((loaded) => loaded.close()).catch(() => undefined);
+    await grpcServer?.then((loaded) => loaded.close()).catch(() => undefined);
     await directory?.close().catch(() => undefined);
   };
   try {

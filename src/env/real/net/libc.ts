@@ -50,8 +50,8 @@ export function loadLibc(): Promise<Libc> {
 
 async function load(): Promise<Libc> {
   const failures: unknown[] = [];
-  const types = (signature: string, names: Record<string, string>) =>
-    [...signature].map((letter) => names[letter] ?? "i32");
+  const parameterTypes = (signature: string, typeByLetter: Record<string, string>) =>
+    [...signature].map((letter) => typeByLetter[letter] ?? "i32");
   for (const path of libcNames)
     try {
       if ("Deno" in globalThis) {
@@ -59,7 +59,7 @@ async function load(): Promise<Libc> {
         const { Deno: deno } = globalThis as unknown as { readonly Deno: DenoFfi };
         const symbols = Object.entries(signatures).map(([name, signature]) => [
           name,
-          { parameters: types(signature, { p: "buffer", n: "usize" }), result: "i32" },
+          { parameters: parameterTypes(signature, { p: "buffer", n: "usize" }), result: "i32" },
         ]);
         // Safe cast: `signatures` has an entry for each function of Libc.
         return deno.dlopen(path, Object.fromEntries(symbols)).symbols as Libc;
@@ -67,7 +67,7 @@ async function load(): Promise<Libc> {
       const { dlopen } = await import("bun:ffi");
       const symbols = Object.entries(signatures).map(([name, signature]) => [
         name,
-        { args: types(signature, { p: "ptr", n: "u64" }), returns: "i32" },
+        { args: parameterTypes(signature, { p: "ptr", n: "u64" }), returns: "i32" },
       ]);
       // Safe cast: `signatures` has an entry for each function of Libc.
       return dlopen(path, Object.fromEntries(symbols)).symbols as unknown as Libc;

@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { networkInterfaces } from "node:os";
 import { formatIpv4, ipv4ToNumber } from "../../../lib/ipv4.ts";
 import { describeError, type Log } from "../../log.ts";
-import { batch, runOrThrow } from "../host/run_tool.ts";
+import { batchInput, runOrThrow } from "../host/run_tool.ts";
 import { ArpSocket, type NetworkInterface } from "./arp_socket.ts";
 import { cachedInterfaces } from "./interfaces.ts";
 import { readKernelRoutes } from "./kernel_routes.ts";
@@ -96,8 +96,8 @@ export class LoadBalancerAddresses {
     const present = this.#currentAssignments();
     if (addresses.length === 0 && present.length === 0) return;
     /** Formats an assignment as `ip address` expects it, such as "192.0.2.100/32 dev lo". */
-    const addressArguments = ({ address }: AssignedAddress) => `${address}/32 dev ${deviceFor(interfaceFor(address))}`;
-    const assignments = addresses.map(addressArguments);
+    const formatAssignment = ({ address }: AssignedAddress) => `${address}/32 dev ${deviceFor(interfaceFor(address))}`;
+    const assignments = addresses.map(formatAssignment);
     const stale = present.filter((assignment) => !assignments.includes(assignment));
     const missing = assignments.filter((assignment) => !present.includes(assignment));
     const addCommand = (assignment: string) =>
@@ -105,8 +105,8 @@ export class LoadBalancerAddresses {
     const lines = [...stale.map((assignment) => `address del ${assignment}`), ...missing.map(addCommand)];
     // Start the guard (the cleanup process) before adding the addresses, so that a crash in between cannot leave them
     // behind.
-    this.#replaceGuard(addresses.filter(({ hasStandby }) => hasStandby).map(addressArguments));
-    if (lines.length > 0) await runOrThrow("ip", ["-batch", "-"], batch(lines));
+    this.#replaceGuard(addresses.filter(({ hasStandby }) => hasStandby).map(formatAssignment));
+    if (lines.length > 0) await runOrThrow("ip", ["-batch", "-"], batchInput(lines));
     await this.#openArpSocket();
     for (const assignment of missing) this.announce(assignment.replace(/\/.*/, ""));
   }

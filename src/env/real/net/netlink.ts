@@ -98,6 +98,6 @@ function messagesIn(bytes: Uint8Array): NetlinkMessage[] {
 }
 
 /** The errno in an NLMSG_ERROR message. 0 means success. */
-export function errorOf({ payload }: NetlinkMessage): number {
+export function errnoOf({ payload }: NetlinkMessage): number {
   return -new DataView(payload.buffer, payload.byteOffset, payload.byteLength).getInt32(0, true);
 }

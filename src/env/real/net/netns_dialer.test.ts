@@ -6,7 +6,7 @@ import { NetnsDialer } from "./netns_dialer.ts";
 const main = join(import.meta.dir, "../../../main.ts");
 const neverAborted = new AbortController().signal;
 
-test("the helper forwards concurrent connections and half-closes to a loopback listener", async () => {
+test("the namespace helper process forwards concurrent connections to a loopback listener, and supports half-close", async () => {
   const server = createServer({ allowHalfOpen: true }, (socket) => {
     let request = "";
     socket.on("data", (bytes) => {

@@ -12,9 +12,9 @@ import { join } from "node:path";
 import type { Clock } from "../../clock.ts";
 import type { RawConnection } from "../../http.ts";
 import { rawConnection } from "../http/raw_connection.ts";
-import { dialFailure } from "./pod_dialer.ts";
+import { describeDialError } from "./pod_dialer.ts";
 
-const idleMs = 30_000;
+const idleTimeoutMs = 30_000;
 const loopbacks = ["127.0.0.1", "::1"] as const;
 
 /** The command that starts this executable as the helper. The socket path is appended. */
@@ -26,7 +26,7 @@ export interface NetnsHelperCommand {
 export class NetnsDialer {
   readonly #command: NetnsHelperCommand;
   /** The socket path of each namespace's helper. */
-  readonly #helpers = new Map<string, Promise<string>>();
+  readonly #helperSocketPaths = new Map<string, Promise<string>>();
 
   constructor(command: NetnsHelperCommand) {
     this.#command = command;
@@ -38,28 +38,28 @@ export class NetnsDialer {
    */
   async connect(pid: number, port: number, signal: AbortSignal): Promise<RawConnection> {
     const namespace = await readlink(`/proc/${pid}/ns/net`);
-    const helper = this.#helpers.get(namespace) ?? this.#startHelper(namespace, pid);
-    this.#helpers.set(namespace, helper);
-    const socket = connect({ path: await helper, allowHalfOpen: true });
-    const stop = () => socket.destroy(new Error("i/o timeout"));
-    signal.addEventListener("abort", stop, { once: true });
+    const helperSocketPath = this.#helperSocketPaths.get(namespace) ?? this.#startHelper(namespace, pid);
+    this.#helperSocketPaths.set(namespace, helperSocketPath);
+    const socket = connect({ path: await helperSocketPath, allowHalfOpen: true });
+    const onAbort = () => socket.destroy(new Error("i/o timeout"));
+    signal.addEventListener("abort", onAbort, { once: true });
     try {
       await once(socket, "connect");
       // The helper reads the port, and replies with one line: an error message, or an empty line on success.
       socket.write(`${port}\n`);
       const [reply] = await once(socket, "data");
       socket.pause();
-      const text = Buffer.from(reply);
-      const end = text.indexOf("\n");
-      const problem = text.subarray(0, end).toString();
+      const replyBytes = Buffer.from(reply);
+      const end = replyBytes.indexOf("\n");
+      const problem = replyBytes.subarray(0, end).toString();
       if (problem !== "") throw new Error(`dial tcp ${loopbacks[0]}:${port}: ${problem}`);
       socket.on("error", () => undefined);
-      return rawConnection(socket, text.subarray(end + 1));
+      return rawConnection(socket, replyBytes.subarray(end + 1));
     } catch (error) {
       socket.destroy();
       throw error;
     } finally {
-      signal.removeEventListener("abort", stop);
+      signal.removeEventListener("abort", onAbort);
     }
   }
 
@@ -70,17 +70,17 @@ export class NetnsDialer {
     const child = spawn("nsenter", ["-t", String(pid), "-n", executable, ...args, path], {
       stdio: ["pipe", "pipe", "ignore"],
     });
-    const closed = new Promise<never>((_, reject) => {
+    const helperExited = new Promise<never>((_, reject) => {
       const onExit = (reason: string) => {
-        this.#helpers.delete(namespace);
+        this.#helperSocketPaths.delete(namespace);
         void rm(directory, { recursive: true, force: true });
         reject(new Error(`Cannot enter the network namespace of process ${pid}: ${reason}`));
       };
       child.once("error", (error) => onExit(`nsenter: ${error.message}`));
       child.once("exit", (code) => onExit(`the helper process exited with code ${code}`));
     });
-    closed.catch(() => undefined);
-    await Promise.race([once(child.stdout, "data"), closed]);
+    helperExited.catch(() => undefined);
+    await Promise.race([once(child.stdout, "data"), helperExited]);
     return path;
   }
 }
@@ -89,14 +89,14 @@ export class NetnsDialer {
 export async function runNetnsHelper(path: string, clock: Clock): Promise<void> {
   const finished = Promise.withResolvers<void>();
   let openConnections = 0;
-  let idleTimer = clock.schedule(idleMs, finished.resolve);
+  let idleTimer = clock.schedule(idleTimeoutMs, finished.resolve);
   const server = createServer({ allowHalfOpen: true }, (client) => {
     idleTimer.cancel();
     openConnections++;
     client.on("error", () => undefined);
     client.once("close", () => {
       openConnections--;
-      if (openConnections === 0) idleTimer = clock.schedule(idleMs, finished.resolve);
+      if (openConnections === 0) idleTimer = clock.schedule(idleTimeoutMs, finished.resolve);
     });
     client.once("data", (firstChunk: Buffer) => {
       client.pause();
@@ -109,14 +109,14 @@ export async function runNetnsHelper(path: string, clock: Clock): Promise<void> 
   await finished.promise;
 }
 
-async function forward(client: Socket, port: number, head: Uint8Array): Promise<void> {
+async function forward(client: Socket, port: number, initialData: Uint8Array): Promise<void> {
   let problem = "";
   for (const host of loopbacks) {
     const target = connect({ host, port, allowHalfOpen: true });
     try {
       await once(target, "connect");
     } catch (error) {
-      problem ||= error instanceof Error ? dialFailure(error) : String(error);
+      problem ||= error instanceof Error ? describeDialError(error) : String(error);
       continue;
     }
     const closeBoth = () => {
@@ -126,7 +126,7 @@ async function forward(client: Socket, port: number, head: Uint8Array): Promise<
     target.on("error", closeBoth);
     client.on("error", closeBoth);
     client.write("\n");
-    if (head.length > 0) target.write(head);
+    if (initialData.length > 0) target.write(initialData);
     client.pipe(target);
     target.pipe(client);
     return;

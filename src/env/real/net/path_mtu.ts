@@ -23,8 +23,8 @@ function checksum(bytes: Uint8Array): number {
   return ~sum & 0xffff;
 }
 
-export function encodeEcho(id: number, sequence: number, bytes: number): Uint8Array {
-  const message = Buffer.alloc(bytes);
+export function encodeEcho(id: number, sequence: number, byteLength: number): Uint8Array {
+  const message = Buffer.alloc(byteLength);
   message[0] = echoRequest;
   message.writeUInt16BE(id, 4);
   message.writeUInt16BE(sequence, 6);
@@ -65,16 +65,18 @@ export async function measurePathMtu(address: string, linkMtu: number): Promise<
   try {
     // Never fragment, and ignore the cached path MTU.
     libc.setsockopt(fd, abi.IPPROTO_IP, abi.IP_MTU_DISCOVER, Uint8Array.from([abi.IP_PMTUDISC_PROBE, 0, 0, 0]), 4);
-    const probe = (size: number) => probeSize(libc, fd, address, size);
+    const probe = (size: number) => sendProbe(libc, fd, address, size);
     let [largestArrived, smallestLost] = [minMtu, linkMtu + 1];
-    for (let next = linkMtu; smallestLost - largestArrived > 1; ) {
-      const result = await probe(next);
-      if (result === true) largestArrived = next;
+    for (let probeSize = linkMtu; smallestLost - largestArrived > 1; ) {
+      const result = await probe(probeSize);
+      if (result === true) largestArrived = probeSize;
       // If a router reported an MTU, try it next instead of bisecting.
-      else smallestLost = typeof result === "number" && result > largestArrived && result < next ? result + 1 : next;
+      else
+        smallestLost =
+          typeof result === "number" && result > largestArrived && result < probeSize ? result + 1 : probeSize;
       // If the host ignores even the smallest probe, the path MTU cannot be measured.
-      if (next === linkMtu && result === false && (await probe(minMtu)) !== true) return undefined;
-      next = typeof result === "number" ? smallestLost - 1 : Math.floor((largestArrived + smallestLost) / 2);
+      if (probeSize === linkMtu && result === false && (await probe(minMtu)) !== true) return undefined;
+      probeSize = typeof result === "number" ? smallestLost - 1 : Math.floor((largestArrived + smallestLost) / 2);
     }
     return largestArrived;
   } finally {
@@ -88,7 +90,7 @@ let sequence = 0;
  * Sends a probe of `size` bytes. Returns true if it arrives and false if it is lost. If a router rejects it as too
  * large, returns the MTU that the router reported.
  */
-async function probeSize(libc: Libc, fd: number, address: string, size: number): Promise<boolean | number> {
+async function sendProbe(libc: Libc, fd: number, address: string, size: number): Promise<boolean | number> {
   const to = Uint8Array.from([abi.AF_INET, 0, 0, 0, ...ipv4Octets(address), 0, 0, 0, 0, 0, 0, 0, 0]);
   const id = process.pid & 0xffff;
   const [packet, from] = [new Uint8Array(2048), new Uint8Array(16)];

@@ -23,7 +23,7 @@ test("sockets are listed and watched, and a re-created socket gets a new ID", as
   try {
     writeFileSync(join(directory, "file"), "");
     mkdirSync(join(directory, "inner"));
-    await until(() => changes > 0, "news of the directory");
+    await until(() => changes > 0, "a directory change event");
     const first = await plugins.listSockets(directory);
     expect(first.map((socket) => socket.path)).toEqual([path]);
     const channel = plugins.connect(path);

@@ -17,12 +17,12 @@ const maxResponseBytes = 16 << 20;
  */
 const keepAliveMs = 600_000;
 
-async function socketsBelow(directory: string): Promise<{ path: string; id: string }[]> {
+async function listSocketsRecursively(directory: string): Promise<{ path: string; id: string }[]> {
   const entries = await readdir(directory, { withFileTypes: true }).catch(() => []);
   const found = await Promise.all(
     entries.map(async (entry) => {
       const path = join(directory, entry.name);
-      if (entry.isDirectory()) return socketsBelow(path);
+      if (entry.isDirectory()) return listSocketsRecursively(path);
       // Names that begin with a dot are temporary.
       if (!entry.isSocket() || entry.name.startsWith(".")) return [];
       const stats = await lstat(path).catch(() => undefined);
@@ -34,7 +34,7 @@ async function socketsBelow(directory: string): Promise<{ path: string; id: stri
 
 export function createPluginSockets({ clock, log }: { readonly clock: Clock; readonly log: Log }) {
   return {
-    listSockets: socketsBelow,
+    listSockets: listSocketsRecursively,
     watch(directory: string, onChange: () => void): () => void {
       try {
         const watcher = watch(directory, onChange);

@@ -13,7 +13,7 @@ const goMessagesByCode: Readonly<Record<string, string>> = {
 };
 
 /** Describes a connection error as Go does, such as "connect: connection refused". */
-export function dialFailure(error: Error): string {
+export function describeDialError(error: Error): string {
   const code = "code" in error ? String(error.code) : "";
   return goMessagesByCode[code] ?? error.message;
 }
@@ -22,7 +22,7 @@ export function dialFailure(error: Error): string {
  * Converts a connection error from Bun's fetch to Go's format, because Bun's message is generic. Other errors are
  * returned unchanged.
  */
-export function withDialFailure(error: unknown, url: string): unknown {
+export function toGoDialError(error: unknown, url: string): unknown {
   const code = error instanceof Error && "code" in error ? String(error.code) : "";
   const cause = goMessagesByCode[code];
   if (cause === undefined) return error;
@@ -44,17 +44,17 @@ export const realDialer = {
         return;
       }
       const socket = connect({ host: address, port, allowHalfOpen: true });
-      const stop = () => {
+      const onAbort = () => {
         socket.destroy();
         reject(new Error(`${dialTarget}: i/o timeout`));
       };
-      signal.addEventListener("abort", stop, { once: true });
+      signal.addEventListener("abort", onAbort, { once: true });
       socket.once("error", (cause) => {
-        signal.removeEventListener("abort", stop);
-        reject(new Error(`${dialTarget}: ${dialFailure(cause)}`, { cause }));
+        signal.removeEventListener("abort", onAbort);
+        reject(new Error(`${dialTarget}: ${describeDialError(cause)}`, { cause }));
       });
       socket.once("connect", () => {
-        signal.removeEventListener("abort", stop);
+        signal.removeEventListener("abort", onAbort);
         socket.on("error", () => undefined);
         resolve(rawConnection(socket));
       });

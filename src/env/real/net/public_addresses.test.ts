@@ -20,8 +20,13 @@ test("a lookup timeout names the DNS server and suggests what to check", async (
 
 test("A and AAAA records are both returned, and either may be missing", async () => {
   const lookUp = (a: string, aaaa: string) => {
-    const result = (text: string) => async () => (text.startsWith("E") ? Promise.reject({ code: text }) : [text]);
-    return publicAddressesOf("shop.example", { resolve4: result(a), resolve6: result(aaaa), getServers: () => [] });
+    const fakeResolve = (addressOrErrorCode: string) => async () =>
+      addressOrErrorCode.startsWith("E") ? Promise.reject({ code: addressOrErrorCode }) : [addressOrErrorCode];
+    return publicAddressesOf("shop.example", {
+      resolve4: fakeResolve(a),
+      resolve6: fakeResolve(aaaa),
+      getServers: () => [],
+    });
   };
   expect(await lookUp("192.0.2.1", "2001:db8::1")).toEqual(["192.0.2.1", "2001:db8::1"]);
   expect(await lookUp("ENODATA", "2001:db8::1")).toEqual(["2001:db8::1"]);

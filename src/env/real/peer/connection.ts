@@ -23,7 +23,7 @@ const pingAfterTicks = 2;
 /** The number of ticks without incoming data before the connection is closed: 3 s. */
 const deadAfterTicks = 6;
 /** The time limit (5 s) for each setup step: first receiving the peer's hello, then being chosen to carry data. */
-const unusedLimitTicks = 10;
+const setupTimeoutTicks = 10;
 /** The time allowed for flushing after the connection ends: 1 s. */
 const lingerTicks = 2;
 /** The round trip is measured this often: 10 s. */
@@ -80,7 +80,7 @@ export class PeerConnection {
    * the peer is reading.
    */
   #isBackedUp = false;
-  #flushIsDue = false;
+  #isFlushScheduled = false;
   #quietTicks = 0;
   #ticks = 0;
   /** The payload (a timestamp) of the ping sent by `probe`, until the matching pong arrives. */
@@ -175,7 +175,8 @@ export class PeerConnection {
     // Count quiet ticks during setup too, so that the silence timeout does not restart when the connection is chosen.
     this.#quietTicks++;
     if (this.#state !== "up") {
-      if (this.#ticks >= unusedLimitTicks) this.#closeAndNotify(this.#hello === undefined ? "no hello" : "no decision");
+      if (this.#ticks >= setupTimeoutTicks)
+        this.#closeAndNotify(this.#hello === undefined ? "no hello" : "no decision");
       return;
     }
     if (this.#quietTicks >= deadAfterTicks) this.#closeAndNotify("silent");
@@ -194,11 +195,11 @@ export class PeerConnection {
     const bytes = encodeMessage(type, payload);
     this.#sendQueue.push(bytes);
     this.#sendQueueBytes += bytes.length;
-    if (this.#flushIsDue) return;
-    this.#flushIsDue = true;
+    if (this.#isFlushScheduled) return;
+    this.#isFlushScheduled = true;
     // Messages of one event-loop tick are sent in one write and one TLS record.
     queueMicrotask(() => {
-      this.#flushIsDue = false;
+      this.#isFlushScheduled = false;
       this.#flush();
     });
   }

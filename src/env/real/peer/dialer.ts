@@ -40,7 +40,7 @@ export class Dialer {
   #attempts = 0;
   #failures = 0;
   #timer: Timer | undefined;
-  #stopAttempt: (() => void) | undefined;
+  #abortAttempt: (() => void) | undefined;
   /** The reason for the last failure at each address. */
   readonly #lastFailures = new Map<string, string>();
   /**
@@ -70,9 +70,9 @@ export class Dialer {
 
   /** Schedules an attempt, unless one is pending. */
   scheduleAttempt(): void {
-    if (this.#timer !== undefined || this.#stopAttempt !== undefined || this.#addresses.length === 0) return;
+    if (this.#timer !== undefined || this.#abortAttempt !== undefined || this.#addresses.length === 0) return;
     const { random } = this.#options;
-    const waitMs = this.#failures === 0 ? 50 * random.fraction() : this.#waitMs() * (0.5 + 0.5 * random.fraction());
+    const waitMs = this.#failures === 0 ? 50 * random.fraction() : this.#backoffMs() * (0.5 + 0.5 * random.fraction());
     this.#timer = this.#options.clock.schedule(waitMs, () => {
       this.#timer = undefined;
       this.#attempt();
@@ -104,10 +104,10 @@ export class Dialer {
 
   stop(): void {
     this.#timer?.cancel();
-    this.#stopAttempt?.();
+    this.#abortAttempt?.();
   }
 
-  #waitMs(): number {
+  #backoffMs(): number {
     return backoffDelayMs(Math.min(10, this.#failures - 1), firstWaitMs, maxWaitMs);
   }
 
@@ -136,7 +136,7 @@ export class Dialer {
     };
     const cleanUp = () => {
       timeout.cancel();
-      this.#stopAttempt = undefined;
+      this.#abortAttempt = undefined;
       socket
         .off("connect", onTcpConnected)
         .off("secureConnect", onHandshakeComplete)
@@ -144,18 +144,18 @@ export class Dialer {
         .off("close", onClose);
     };
     const onClose = () => onError();
-    const drop = () => {
+    const abortAttempt = () => {
       cleanUp();
       // Without a listener, a late error would crash the process.
       socket.on("error", () => undefined);
       socket.destroy();
     };
     const fail = (reason: string) => {
-      drop();
+      abortAttempt();
       this.recordFailure(address, reason, false);
     };
     let timeout = clock.schedule(connectTimeoutMs, () => fail("connection timed out"));
-    this.#stopAttempt = drop;
+    this.#abortAttempt = abortAttempt;
     socket
       .on("connect", onTcpConnected)
       .on("secureConnect", onHandshakeComplete)

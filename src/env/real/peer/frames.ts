@@ -137,8 +137,9 @@ export class MessageReader {
     const type = this.#header[4] ?? 0;
     if (!this.#hasReadFirstHeader) {
       // A rejection (bye) may arrive instead of the hello.
-      const isKnown = type === messageTypes.hello || type === messageTypes.bye;
-      if (!isKnown || length < 0 || length > maxHelloBytes) throw new ProtocolError("the first message is not a hello");
+      const isValidFirstType = type === messageTypes.hello || type === messageTypes.bye;
+      if (!isValidFirstType || length < 0 || length > maxHelloBytes)
+        throw new ProtocolError("the first message is not a hello");
       this.#hasReadFirstHeader = true;
     } else if (length < 0 || length > maxFrameBytes) throw new ProtocolError(`a message of ${length} bytes`);
     return { type, length };

@@ -12,13 +12,13 @@ import { fastClock, pki, until } from "../real.test_support.ts";
 import { tickMs } from "./connection.ts";
 import { encodeHello, encodeMessage, messageTypes, protocolVersion } from "./frames.ts";
 import {
-  canForge,
+  canForgeKeys,
   InterruptibleProxy,
   manualHeartbeatClock,
-  type Node,
   openNode,
   rawPeer,
   startForger,
+  type TestNode,
   twoIdentities,
   wasForgerRejected,
 } from "./link.test_support.ts";
@@ -32,7 +32,7 @@ peerLinkContract("the real link", async () => ({
     random: realRandom,
     log: createLog({ level: "error", format: "text", clock: realClock, write: (line) => console.error(line) }),
   }),
-  identity: (name) => pki.createPeerIdentity(name),
+  createIdentity: (name) => pki.createPeerIdentity(name),
   until,
   complete: (promise) => promise,
 }));
@@ -51,23 +51,27 @@ describe("the real link", () => {
     for (const close of closers.splice(0).reverse()) await close();
   });
 
-  const open = async (identity: KeyPair & { publicKeySha256?: string }, others: readonly string[], clock?: Clock) => {
-    const node = await openNode(identity, others, { clock: clock ?? realClock });
+  const open = async (
+    identity: KeyPair & { publicKeySha256?: string },
+    admittedKeys: readonly string[],
+    clock?: Clock,
+  ) => {
+    const node = await openNode(identity, admittedKeys, { clock: clock ?? realClock });
     closers.push(() => node.network.close());
     return node;
   };
-  const startProxyTo = async (node: Node) => {
+  const startProxyTo = async (node: TestNode) => {
     const proxy = await InterruptibleProxy.to(node.network.port);
     closers.push(() => proxy.close());
     return proxy;
   };
-  const addressOf = (node: Node) => `127.0.0.1:${node.network.port}`;
-  const dial = (node: Node, other: Node, address = addressOf(other)) =>
+  const addressOf = (node: TestNode) => `127.0.0.1:${node.network.port}`;
+  const dial = (node: TestNode, other: TestNode, address = addressOf(other)) =>
     node.network.setPeers([{ publicKey: other.key, addresses: [address] }]);
-  const waitUntilConnected = (...nodes: readonly Node[]) =>
+  const waitUntilConnected = (...nodes: readonly TestNode[]) =>
     until(() => nodes.every(({ events }) => events.at(-1) === "connected"), "all nodes to connect");
   /** Connects as an admitted peer and sends the hello. The test controls everything after that. */
-  const greet = async (node: Node, identity: KeyPair) => {
+  const greet = async (node: TestNode, identity: KeyPair) => {
     const raw = await rawPeer(node.network.port, identity);
     closers.push(() => raw.close());
     const hello = { version: protocolVersion, clusterId: 7n, instance: Buffer.alloc(16).toString("base64"), build: "" };
@@ -75,7 +79,7 @@ describe("the real link", () => {
     return raw;
   };
   /** Like `greet`, but waits until `node` has chosen this connection as the one to use for the peer. */
-  const greetAndWaitUntilChosen = async (node: Node, identity: KeyPair) => {
+  const greetAndWaitUntilChosen = async (node: TestNode, identity: KeyPair) => {
     const raw = await greet(node, identity);
     await until(() => raw.messages.some(({ type }) => type === messageTypes.use), "the node to choose this connection");
     return raw;
@@ -111,7 +115,7 @@ describe("the real link", () => {
     await until(() => b.frames.length === 1, "the frame to arrive");
   });
 
-  test.skipIf(!canForge)(
+  test.skipIf(!canForgeKeys)(
     "a certificate without its private key is rejected, from a client and from a server (needs node)",
     async () => {
       const a = await open(deciderIdentity, [followerIdentity.publicKeySha256]);
@@ -123,7 +127,7 @@ describe("the real link", () => {
         () => wasForgerRejected("client", forger) && wasForgerRejected("server", forger),
         "the forged certificate to be rejected twice",
       );
-      expect(forger.output()).not.toContain("believed");
+      expect(forger.output()).not.toContain("accepted");
       expect(a.events).toEqual([]);
       const member = await open(followerIdentity, [deciderIdentity.publicKeySha256]);
       dial(member, a);
@@ -170,9 +174,9 @@ describe("the real link", () => {
     await sendAndWaitForClose(realRandom.bytes(4000));
     await sendAndWaitForClose(Buffer.from("GET / HTTP/1.1\r\nHost: a\r\n\r\n"));
 
-    const beforeHello = await rawPeer(a.network.port, followerIdentity);
-    beforeHello.write(encodeMessage(messageTypes.data, new Uint8Array(10)));
-    await until(() => beforeHello.isClosed, "the connection to close");
+    const peerWithoutHello = await rawPeer(a.network.port, followerIdentity);
+    peerWithoutHello.write(encodeMessage(messageTypes.data, new Uint8Array(10)));
+    await until(() => peerWithoutHello.isClosed, "the connection to close");
 
     const impossibleLength = Buffer.from([0xff, 0xff, 0xff, 0xff, messageTypes.data]);
     const garbage: [string, Uint8Array][] = [
@@ -253,7 +257,7 @@ describe("the real link", () => {
     expect(a.network.queuedBytes(followerIdentity.publicKeySha256)).toBeLessThanOrEqual(maxQueuedBytes);
   });
 
-  test("a peer is dropped only if the network goes silent, not if the peer is idle", async () => {
+  test("an idle or stalled peer stays connected, but a peer is dropped if the network stops delivering data", async () => {
     const clock = fastClock(10);
     const a = await open(deciderIdentity, [followerIdentity.publicKeySha256], clock);
     const b = await open(followerIdentity, [deciderIdentity.publicKeySha256], clock);
@@ -271,7 +275,7 @@ describe("the real link", () => {
     expect([a.events, b.events]).toEqual([["connected"], ["connected"]]);
     expect(a.network.status()[0]?.roundTripMs).toBeGreaterThan(0);
 
-    proxy.cut();
+    proxy.blackhole();
     await until(() => a.events.length > 1 && b.events.length > 1, "the silent peer to be dropped");
     await waitUntilConnected(a, b);
     expect(a.events).toEqual(["connected", "disconnected", "connected"]);
@@ -294,7 +298,7 @@ describe("the real link", () => {
     expect(silentMs).toBe(3000);
   });
 
-  test("silence is detected even if a frame is sent before every tick", async () => {
+  test("a silent peer is dropped even if frames are constantly being sent to it", async () => {
     const fast = fastClock(10);
     // Send a frame before each timer fires, so that a write is always in flight.
     const clock: Clock = {
@@ -310,7 +314,7 @@ describe("the real link", () => {
     const proxy = await startProxyTo(b);
     dial(a, b, proxy.address);
     await waitUntilConnected(a, b);
-    proxy.cut();
+    proxy.blackhole();
     await until(() => a.events.length > 1, "the silent peer to be dropped");
   });
 
@@ -334,12 +338,12 @@ describe("the real link", () => {
     await until(() => a.events.length > 1, "the silent peer to be dropped");
   });
 
-  for (const [role, reversed] of [
-    ["the side that decides", false],
-    ["the side that follows", true],
+  for (const [role, isLocalFollower] of [
+    ["the decider", false],
+    ["the follower", true],
   ] as const) {
-    test(`a restarted peer replaces its dead connection at once, on ${role}`, async () => {
-      const [localIdentity, peerIdentity] = reversed
+    test(`${role} replaces a dead connection as soon as the restarted peer connects`, async () => {
+      const [localIdentity, peerIdentity] = isLocalFollower
         ? [followerIdentity, deciderIdentity]
         : [deciderIdentity, followerIdentity];
       // This clock never ticks, so the old connection cannot time out. The node must detect the restart from the new
@@ -349,7 +353,7 @@ describe("the real link", () => {
       const proxy = await startProxyTo(a);
       dial(b, a, proxy.address);
       await waitUntilConnected(a, b);
-      proxy.cut();
+      proxy.blackhole();
       const restartedPeer = await open(peerIdentity, [localIdentity.publicKeySha256]);
       dial(restartedPeer, a);
       await waitUntilConnected(restartedPeer);
@@ -360,7 +364,7 @@ describe("the real link", () => {
     });
 
     test(`a half-open connection is replaced although ${role} has not noticed the failure`, async () => {
-      const [localIdentity, peerIdentity] = reversed
+      const [localIdentity, peerIdentity] = isLocalFollower
         ? [followerIdentity, deciderIdentity]
         : [deciderIdentity, followerIdentity];
       const a = await open(localIdentity, [peerIdentity.publicKeySha256]);
@@ -384,7 +388,7 @@ describe("the real link", () => {
     await expect(openNode({ ...deciderIdentity, privateKeyPem: followerIdentity.privateKeyPem }, [])).rejects.toThrow(
       "Cannot use this server's peer certificate: the private key does not match the certificate",
     );
-    await expect(openNode({ ...deciderIdentity, privateKeyPem: "torn" }, [])).rejects.toThrow(
+    await expect(openNode({ ...deciderIdentity, privateKeyPem: "invalid PEM" }, [])).rejects.toThrow(
       "Cannot use this server's peer certificate",
     );
     const a = await open(deciderIdentity, [followerIdentity.publicKeySha256]);

@@ -25,7 +25,7 @@ export async function twoIdentities(): Promise<[PeerIdentity, PeerIdentity]> {
 }
 
 /** One end of a peer link, with the events, frames and log lines that it has recorded. */
-export interface Node {
+export interface TestNode {
   readonly key: string;
   readonly network: PeerNetwork;
   readonly events: string[];
@@ -36,35 +36,35 @@ export interface Node {
 /** Opens a link that admits the given keys, and records its events, frames and log. */
 export async function openNode(
   identity: KeyPair & { publicKeySha256?: string },
-  admitted: readonly string[],
+  admittedKeys: readonly string[],
   options: { clock?: Clock; listens?: boolean } = {},
-): Promise<Node> {
+): Promise<TestNode> {
   const { clock = realClock, listens = true } = options;
-  const node = { events: [] as string[], frames: [] as Uint8Array[], log: [] as string[] };
-  const log = createLog({ level: "debug", format: "text", clock, write: (line) => node.log.push(line) });
+  const recorded = { events: [] as string[], frames: [] as Uint8Array[], log: [] as string[] };
+  const log = createLog({ level: "debug", format: "text", clock, write: (line) => recorded.log.push(line) });
   const network = await realPeerLink({ clock, random: realRandom, log }).open(
     { listen: listens ? { address: "127.0.0.1", port: 0 } : undefined, identity, clusterId: () => 7n },
     {
-      admits: (key) => admitted.includes(key),
-      received: (_from, frame) => void node.frames.push(frame),
-      connected: () => void node.events.push("connected"),
-      disconnected: () => void node.events.push("disconnected"),
+      admits: (key) => admittedKeys.includes(key),
+      received: (_from, frame) => void recorded.frames.push(frame),
+      connected: () => void recorded.events.push("connected"),
+      disconnected: () => void recorded.events.push("disconnected"),
     },
   );
   const key = identity.publicKeySha256 ?? (await pki.inspect(identity.certificatePem)).publicKeySha256;
-  return { ...node, key, network };
+  return { ...recorded, key, network };
 }
 
 /** A real clock, except that the heartbeat timer fires only when the test calls `tick`. */
 export function manualHeartbeatClock(): { readonly clock: Clock; readonly tick: () => void } {
-  const due = new Set<() => void>();
+  const pendingCallbacks = new Set<() => void>();
   const schedule: Clock["schedule"] = (delayMs, callback) => {
     if (delayMs !== tickMs) return realClock.schedule(delayMs, callback);
-    due.add(callback);
-    return { cancel: () => void due.delete(callback) };
+    pendingCallbacks.add(callback);
+    return { cancel: () => void pendingCallbacks.delete(callback) };
   };
   const tick = () => {
-    for (const callback of [...due]) if (due.delete(callback)) callback();
+    for (const callback of [...pendingCallbacks]) if (pendingCallbacks.delete(callback)) callback();
   };
   return { clock: { ...realClock, schedule }, tick };
 }
@@ -151,23 +151,23 @@ export class InterruptibleProxy {
   }
 
   /** Stops forwarding data on the existing connections, without notifying either side. New connections still work. */
-  cut(): void {
+  blackhole(): void {
     for (const pair of this.#pairs) {
       this.#pairs.delete(pair);
       for (const socket of [pair.clientSide, pair.serverSide]) {
         socket.removeAllListeners("data");
         socket.pause();
-        this.#cutSockets.add(socket);
+        this.#blackholedSockets.add(socket);
       }
     }
   }
 
-  readonly #cutSockets = new Set<Socket>();
+  readonly #blackholedSockets = new Set<Socket>();
 
   /** Closes the connection on the dialling side only, which leaves the other side half-open. */
   resetClientSide(): void {
     const clientSockets = [...this.#pairs].map(({ clientSide }) => clientSide);
-    this.cut();
+    this.blackhole();
     for (const clientSide of clientSockets) clientSide.destroy();
   }
 
@@ -176,7 +176,7 @@ export class InterruptibleProxy {
       clientSide.destroy();
       serverSide.destroy();
     }
-    for (const socket of this.#cutSockets) socket.destroy();
+    for (const socket of this.#blackholedSockets) socket.destroy();
     this.#server.close();
   }
 }
@@ -185,24 +185,24 @@ export class InterruptibleProxy {
  * Whether Node.js is installed. A forged key works only in Node.js, whose OpenSSL does not check that a private key
  * matches its embedded public key. Bun's TLS rejects such a key.
  */
-export const canForge = spawnSync("node", ["--version"]).status === 0;
+export const canForgeKeys = spawnSync("node", ["--version"]).status === 0;
 
 const forgerScript = `
   const tls = require("tls"), { cert, key, port } = JSON.parse(process.argv[1]);
-  const server = tls.createServer({ cert, key, requestCert: true, rejectUnauthorized: false }, () => console.log("believed"));
+  const server = tls.createServer({ cert, key, requestCert: true, rejectUnauthorized: false }, () => console.log("accepted"));
   server.on("tlsClientError", (error) => console.log("server: " + error.message));
   server.listen(0, "127.0.0.1", () => {
     console.log("port " + server.address().port);
     const dial = () => {
       const client = tls.connect({ host: "127.0.0.1", port, cert, key, rejectUnauthorized: false });
-      client.on("data", () => console.log("believed"));
-      let isTold = false;
+      client.on("data", () => console.log("accepted"));
+      let gotTlsAlert = false;
       client.on("error", (error) => {
         console.log("client: " + error.message);
-        isTold = error.code !== "ECONNRESET" && error.code !== "EPIPE";
+        gotTlsAlert = error.code !== "ECONNRESET" && error.code !== "EPIPE";
       });
-      // The rejecting side closes immediately, so the TLS alert may be lost to a reset or (from Deno) a plain EOF.
-      client.on("close", () => isTold || setTimeout(dial, 10));
+      // Redial until a TLS alert arrives. The peer closes at once, so the client may see only a reset, or EOF on Deno.
+      client.on("close", () => gotTlsAlert || setTimeout(dial, 10));
     };
     dial();
   });`;

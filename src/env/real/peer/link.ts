@@ -59,7 +59,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
   readonly #options: PeerLinkOptions;
   readonly #handler: PeerHandler;
   readonly #publicKey: string;
-  readonly #instance: string;
+  readonly #instanceId: string;
   readonly #dialers = new Map<string, Dialer>();
   /**
    * One Pair for each peer's key. A Pair chooses which of the connections to that peer (its candidates) carries data.
@@ -78,7 +78,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
   readonly #clones = new Map<string, { readonly address: string; readonly atMs: number }>();
   #server: Server | undefined;
   #port = 0;
-  #ticker: Timer | undefined;
+  #tickTimer: Timer | undefined;
   #onAllConnectionsClosed: (() => void) | undefined;
   #isClosed = false;
 
@@ -87,7 +87,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     this.#options = options;
     this.#handler = handler;
     this.#publicKey = ownPublicKeyHash(options.identity.certificatePem, options.identity.privateKeyPem);
-    this.#instance = Buffer.from(effects.random.bytes(16)).toString("base64");
+    this.#instanceId = Buffer.from(effects.random.bytes(16)).toString("base64");
   }
 
   async listen(): Promise<void> {
@@ -164,8 +164,9 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
       return {
         publicKey,
         connected: connection !== undefined,
-        // `refuses`: the peer does not admit this member. `hasOurKey`: the peer is connected to a clone of this member.
-        refuses: connection === undefined && this.#dialers.get(publicKey)?.hasFailedFor(notAdmitted) === true,
+        // `deniedAdmission`: the peer does not admit this member. `hasOurKey`: the peer is connected to a clone of this
+        // member.
+        deniedAdmission: connection === undefined && this.#dialers.get(publicKey)?.hasFailedFor(notAdmitted) === true,
         ...(this.#wasRejectedAsClone(publicKey) ? { hasOurKey: true } : {}),
         ...(clone && { clone: { address: clone.address, agoMs: this.monotonicMs() - clone.atMs } }),
         address: connection?.address,
@@ -179,7 +180,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     if (this.#isClosed) return;
     this.#isClosed = true;
     for (const dialer of this.#dialers.values()) dialer.stop();
-    this.#ticker?.cancel();
+    this.#tickTimer?.cancel();
     for (const socket of this.#handshakes.values()) socket.destroy();
     const serverClosed = new Promise<void>((resolve) => {
       if (this.#server === undefined) resolve();
@@ -218,7 +219,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
       ...this.#effects,
       needsConnection: () => this.#needsConnection(key),
       onConnected: (socket, address) => {
-        const presentedKey = keyOf(socket);
+        const presentedKey = peerPublicKeyHash(socket);
         if (presentedKey === key && this.#handler.admits(key)) {
           this.#register(new PeerConnection(socket, key, address, true, this));
           return;
@@ -254,7 +255,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
   #onSecureConnection(socket: TLSSocket): void {
     const from = remoteAddress(socket);
     this.#handshakes.delete(from);
-    const key = keyOf(socket);
+    const key = peerPublicKeyHash(socket);
     // Reject this member's own key: it means that this process dialled a peer's address and reached itself.
     if (key !== undefined && key !== this.#publicKey && this.#handler.admits(key) && !this.#isClosed) {
       this.#register(new PeerConnection(socket, key, from, false, this));
@@ -278,16 +279,16 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
 
   #register(connection: PeerConnection): void {
     this.#candidates.set(connection, new PairCandidate(connection));
-    if (this.#ticker === undefined) this.#tick();
+    if (this.#tickTimer === undefined) this.#scheduleTick();
   }
 
-  #tick(): void {
-    this.#ticker = undefined;
+  #scheduleTick(): void {
+    this.#tickTimer = undefined;
     if (this.#isClosed || this.#candidates.size === 0) return;
-    this.#ticker = this.#effects.clock.schedule(tickMs, () => {
+    this.#tickTimer = this.#effects.clock.schedule(tickMs, () => {
       for (const connection of [...this.#candidates.keys()]) connection.tick();
       for (const pair of [...this.#pairs.values()]) pair.tick();
-      this.#tick();
+      this.#scheduleTick();
     });
   }
 
@@ -297,7 +298,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     return {
       version: protocolVersion,
       clusterId: this.#options.clusterId(),
-      instance: this.#instance,
+      instance: this.#instanceId,
       build: this.#options.build ?? "",
     };
   }
@@ -419,7 +420,7 @@ class PairCandidate {
 }
 
 /** The hash of the peer's public key, or undefined if it presented no certificate. */
-function keyOf(socket: TLSSocket): string | undefined {
+function peerPublicKeyHash(socket: TLSSocket): string | undefined {
   try {
     const { raw } = socket.getPeerCertificate();
     return raw === undefined ? undefined : publicKeySha256(new X509Certificate(raw));

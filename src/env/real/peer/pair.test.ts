@@ -19,11 +19,11 @@ function createPair(isDecidingSide: boolean) {
     drop: ({ name }, reason) => void actions.push(`drop ${name}: ${reason}`),
     reportClone: ({ name }) => void actions.push(`cloned ${name}`),
   });
-  return { actions, make: createConnection, pair };
+  return { actions, createConnection, pair };
 }
 
-test("the deciding side uses the first connection, and drops a second if the first responds", () => {
-  const { actions, make: createConnection, pair: localPair } = createPair(true);
+test("the deciding side keeps its first connection and drops the second, if the first responds to a probe", () => {
+  const { actions, createConnection, pair: localPair } = createPair(true);
   const [firstConnection, secondConnection] = [createConnection("c1"), createConnection("c2")];
   localPair.helloReceived(firstConnection);
   localPair.helloReceived(secondConnection);
@@ -35,7 +35,7 @@ test("the deciding side uses the first connection, and drops a second if the fir
 });
 
 test("an unresponsive connection is replaced by the waiting one after three ticks", () => {
-  const { actions, make: createConnection, pair: localPair } = createPair(true);
+  const { actions, createConnection, pair: localPair } = createPair(true);
   localPair.helloReceived(createConnection("c1"));
   localPair.helloReceived(createConnection("c2"));
   localPair.tick();
@@ -46,7 +46,7 @@ test("an unresponsive connection is replaced by the waiting one after three tick
 });
 
 test("a waiting connection takes over at once when the one in use closes", () => {
-  const { actions, make: createConnection, pair: localPair } = createPair(true);
+  const { actions, createConnection, pair: localPair } = createPair(true);
   const firstConnection = createConnection("c1");
   localPair.helloReceived(firstConnection);
   localPair.helloReceived(createConnection("c2"));
@@ -55,7 +55,7 @@ test("a waiting connection takes over at once when the one in use closes", () =>
 });
 
 test("only the newer of two waiting connections is kept", () => {
-  const { actions, make: createConnection, pair: localPair } = createPair(true);
+  const { actions, createConnection, pair: localPair } = createPair(true);
   localPair.helloReceived(createConnection("c1"));
   localPair.helloReceived(createConnection("c2"));
   localPair.helloReceived(createConnection("c3"));
@@ -63,7 +63,7 @@ test("only the newer of two waiting connections is kept", () => {
 });
 
 test("a restarted peer replaces its old connection without a probe", () => {
-  const { actions, make: createConnection, pair: localPair } = createPair(true);
+  const { actions, createConnection, pair: localPair } = createPair(true);
   localPair.helloReceived(createConnection("c1"));
   localPair.helloReceived(createConnection("c2", "i2"));
   expect(actions).toEqual(["use c1", "drop c1: the peer reconnected", "use c2"]);
@@ -72,7 +72,7 @@ test("a restarted peer replaces its old connection without a probe", () => {
 test.each([true, false])(
   "a clone is reported and does not displace the live peer (this side decides: %p)",
   (isDecidingSide) => {
-    const { actions, make: createConnection, pair: localPair } = createPair(isDecidingSide);
+    const { actions, createConnection, pair: localPair } = createPair(isDecidingSide);
     const firstConnection = createConnection("c1");
     for (const connection of [
       firstConnection,
@@ -90,9 +90,9 @@ test.each([true, false])(
 );
 
 test.each([true, false])(
-  "a peer that moved is used once its old connection ends (this side decides: %p)",
+  "a peer that moved to another host is accepted once its old connection closes (this side decides: %p)",
   (isDecidingSide) => {
-    const { actions, make: createConnection, pair: localPair } = createPair(isDecidingSide);
+    const { actions, createConnection, pair: localPair } = createPair(isDecidingSide);
     const [firstConnection, thirdConnection] = [createConnection("c1"), createConnection("c3", "i2", "h2")];
     for (const connection of [firstConnection, createConnection("c2", "i2", "h2"), thirdConnection]) {
       if (connection === thirdConnection) localPair.onConnectionLost(firstConnection);
@@ -105,7 +105,7 @@ test.each([true, false])(
 );
 
 test("the non-deciding side uses a connection only after the peer chooses it", () => {
-  const { actions, make: createConnection, pair: followerPair } = createPair(false);
+  const { actions, createConnection, pair: followerPair } = createPair(false);
   const [firstConnection, secondConnection] = [createConnection("c1"), createConnection("c2")];
   expect(followerPair.hasNoConnections).toBe(true);
   followerPair.helloReceived(firstConnection);

@@ -70,10 +70,10 @@ export class Pair<C extends Candidate> {
 
   helloReceived(connection: C): void {
     if (!this.#isDecidingSide) {
-      if (!this.#rejectRival(connection)) this.#waiting.add(connection);
+      if (!this.#rejectIfRival(connection)) this.#waiting.add(connection);
     } else if (
       this.#inUse !== undefined &&
-      (this.#inUse.instance === connection.instance || this.#noteRival(connection))
+      (this.#inUse.instance === connection.instance || this.#recordIfRival(connection))
     ) {
       for (const older of this.#waiting) this.#actions.drop(older, "replaced by a newer connection");
       this.#waiting.clear();
@@ -85,7 +85,7 @@ export class Pair<C extends Candidate> {
 
   /** The peer is the deciding side, and has chosen this connection. */
   onChosenByPeer(connection: C): void {
-    if (this.#waiting.delete(connection) && !this.#rejectRival(connection)) this.#use(connection);
+    if (this.#waiting.delete(connection) && !this.#rejectIfRival(connection)) this.#use(connection);
   }
 
   /** A connection responded to its probe. */
@@ -125,7 +125,7 @@ export class Pair<C extends Candidate> {
    * If the connection comes from a different process on a different host, records it as a rival and returns true. A
    * different process on the same host is not a rival, because it means that the peer has restarted.
    */
-  #noteRival(connection: C): boolean {
+  #recordIfRival(connection: C): boolean {
     const inUse = this.#inUse;
     if (inUse === undefined || inUse.instance === connection.instance || inUse.host === connection.host) return false;
     this.#rival = { connection, isRepeated: this.#rival?.connection.instance === connection.instance };
@@ -137,8 +137,8 @@ export class Pair<C extends Candidate> {
    * cannot leave the connection waiting, because the rival would choose it and start sending data at once. Dropping is
    * safe: if the rival is really the peer after a move to another host, it dials again.
    */
-  #rejectRival(connection: C): boolean {
-    if (!this.#noteRival(connection)) return false;
+  #rejectIfRival(connection: C): boolean {
+    if (!this.#recordIfRival(connection)) return false;
     this.#actions.drop(connection, alreadyConnected);
     this.#inUse?.probe();
     return true;

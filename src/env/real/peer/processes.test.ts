@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { z } from "zod";
 import type { PeerIdentity } from "../../pki.ts";
 import { pki, until } from "../real.test_support.ts";
-import { canForge, openNode, startForger, wasForgerRejected } from "./link.test_support.ts";
+import { canForgeKeys, openNode, startForger, wasForgerRejected } from "./link.test_support.ts";
 
 setDefaultTimeout(60_000);
 
@@ -14,7 +14,7 @@ const testdata = join(import.meta.dirname, "testdata");
 const root = join(import.meta.dirname, "..", "..", "..", "..");
 const deno = join(root, "node_modules", "@deno", `linux-${process.arch}-glibc`, "deno");
 const canPartition = spawnSync("unshare", ["-n", "nft", "list", "tables"]).status === 0;
-const PartitionLine = z.object({ cut: z.string() });
+const PartitionLine = z.object({ partition: z.string() });
 
 test.skipIf(!canPartition)(
   "both peers detect a partition, even a one-way one, and reconnect when it heals (needs root and nft)",
@@ -24,7 +24,7 @@ test.skipIf(!canPartition)(
     });
     expect(result.stderr).toBe("");
     // The scenario fails if a step takes more than 15 s. TCP alone would take minutes.
-    const partitions = result.stdout.split("\n", 4).map((line) => PartitionLine.parse(JSON.parse(line)).cut);
+    const partitions = result.stdout.split("\n", 4).map((line) => PartitionLine.parse(JSON.parse(line)).partition);
     expect(partitions).toEqual(["link down", "nothing comes in", "nothing goes out", "both ways"]);
   },
 );
@@ -51,10 +51,10 @@ describe.skipIf(!existsSync(deno))("on Deno (needs Deno)", () => {
       output += chunk.toString();
     });
     const other = { publicKey: bunIdentity.publicKeySha256, addresses };
-    peer.stdin.write(`${JSON.stringify({ identity: denoIdentity, address: "127.0.0.1", port: 0, other })}\ntell\n`);
+    peer.stdin.write(`${JSON.stringify({ identity: denoIdentity, address: "127.0.0.1", port: 0, other })}\nstatus\n`);
     await until(() => output.includes("\n"), "the peer on Deno");
     const { port } = z.object({ port: z.number() }).parse(JSON.parse(output));
-    return { port, requestStatus: () => void peer.stdin.write("tell\n"), output: () => output };
+    return { port, requestStatus: () => void peer.stdin.write("status\n"), output: () => output };
   };
 
   for (const [role, dials] of [
@@ -77,15 +77,15 @@ describe.skipIf(!existsSync(deno))("on Deno (needs Deno)", () => {
     });
   }
 
-  test.skipIf(!canForge)("a certificate without its private key is rejected (needs node)", async () => {
+  test.skipIf(!canForgeKeys)("a certificate without its private key is rejected (needs node)", async () => {
     // A forger presents the certificate but signs with another key. It prints "accepted" if that works.
     const client = await startForger(bunIdentity, (await startDenoPeer([])).port);
     closers.push(() => client.stop());
-    await until(() => wasForgerRejected("client", client), "the refusal of a client");
+    await until(() => wasForgerRejected("client", client), "the forged client to be rejected");
     const server = await startForger(bunIdentity, 1);
     closers.push(() => server.stop());
     await startDenoPeer([server.address]);
-    await until(() => wasForgerRejected("server", server), "the refusal of a server");
-    expect(client.output() + server.output()).not.toContain("believed");
+    await until(() => wasForgerRejected("server", server), "the forged server to be rejected");
+    expect(client.output() + server.output()).not.toContain("accepted");
   });
 });

@@ -55,7 +55,7 @@ export function certificateIssuer(clock: Clock, random: Random): CertificateIssu
         ...(names.length > 0 ? [new x509.SubjectAlternativeNameExtension(names)] : []),
       ],
     });
-    return pem(certificate);
+    return toPem(certificate);
   };
 
   return {
@@ -74,7 +74,7 @@ export function certificateIssuer(clock: Clock, random: Random): CertificateIssu
           await x509.SubjectKeyIdentifierExtension.create(keys.publicKey),
         ],
       });
-      return { certificatePem: pem(certificate), privateKeyPem: await exportKey(keys.privateKey) };
+      return { certificatePem: toPem(certificate), privateKeyPem: await exportKey(keys.privateKey) };
     },
 
     async createPeerIdentity(commonName): Promise<KeyPair> {
@@ -91,7 +91,7 @@ export function certificateIssuer(clock: Clock, random: Random): CertificateIssu
           new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth, x509.ExtendedKeyUsage.clientAuth]),
         ],
       });
-      return { certificatePem: pem(certificate), privateKeyPem: await exportKey(keys.privateKey) };
+      return { certificatePem: toPem(certificate), privateKeyPem: await exportKey(keys.privateKey) };
     },
 
     async issue(ca: KeyPair, request: CertificateRequest): Promise<KeyPair> {
@@ -158,7 +158,7 @@ export function certificateIssuer(clock: Clock, random: Random): CertificateIssu
           ...(names.length > 0 ? [new x509.SubjectAlternativeNameExtension(names.map((name) => name.toJSON()))] : []),
         ],
       });
-      return pem(certificate);
+      return toPem(certificate);
     },
   };
 }
@@ -184,7 +184,7 @@ function distinguishedName(commonName: string, organizations: readonly string[])
   return [...organizations.map((organization) => ({ O: [organization] })), { CN: [commonName] }];
 }
 
-function pem(certificate: x509.X509Certificate): string {
+function toPem(certificate: x509.X509Certificate): string {
   return `${certificate.toString("pem")}\n`;
 }
 

@@ -34,7 +34,7 @@ test("an issued certificate has the requested fields and is signed by its CA", a
   expect(certificate.ca).toBe(false);
 });
 
-test("a peer identity is self-signed, never expires, and has its key's hash", async () => {
+test("a peer identity has a self-signed certificate that never expires, and includes the hash of its public key", async () => {
   const identity = await pki.createPeerIdentity("n1");
   const info = await pki.inspect(identity.certificatePem);
   expect(info).toMatchObject({ commonName: "n1", notBefore: 0, publicKeySha256: identity.publicKeySha256 });
@@ -57,7 +57,7 @@ test("a key matches only its own certificate, and invalid PEM matches nothing", 
   expect(await pki.keyMatchesCertificate(one)).toBe(true);
   expect(await pki.keyMatchesCertificate({ ...one, privateKeyPem: two.privateKeyPem })).toBe(false);
   expect(await pki.keyMatchesCertificate({ ...one, privateKeyPem: "" })).toBe(false);
-  expect(await pki.keyMatchesCertificate({ ...one, certificatePem: "torn" })).toBe(false);
+  expect(await pki.keyMatchesCertificate({ ...one, certificatePem: "invalid PEM" })).toBe(false);
 });
 
 test("a certificate is issued for a valid CSR, but a tampered CSR is rejected", async () => {
@@ -109,12 +109,12 @@ test.each([
   ["1a0e", "system:masters"],
   // A UTF8String that contains "#" and the hex-encoded DER of "system:masters".
   ["0c21", "#0c0e73797374656d3a6d617374657273"],
-])("rejects a CSR if its organisation would be re-encoded as a different value (%s)", async (header, text) => {
+])("rejects a CSR if its organisation would be re-encoded as a different value (%s)", async (derHeaderHex, text) => {
   await import("reflect-metadata");
   const x509 = await import("@peculiar/x509");
   const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
   const keys = await crypto.subtle.generateKey(algorithm, true, ["sign", "verify"]);
-  const organization = `#${header}${Buffer.from(text).toString("hex")}`;
+  const organization = `#${derHeaderHex}${Buffer.from(text).toString("hex")}`;
   const name = [{ O: [organization] }, { CN: ["eve"] }];
   const request = await x509.Pkcs10CertificateRequestGenerator.create({ name, keys, signingAlgorithm: algorithm });
   const pem = request.toString("pem");

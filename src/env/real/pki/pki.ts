@@ -39,13 +39,13 @@ export function realPki(clock: Clock, random: Random): Pki {
 function inspect(certificatePem: string): CertificateInfo {
   const certificate = new X509Certificate(certificatePem);
   // Despite its type, `certificate.subject` is undefined if the subject is empty, as in Let's Encrypt's newer profiles.
-  const subject = (key: string) => valuesForKey(certificate.subject ?? "", /\n/, "=", key);
-  const names = (key: string) => valuesForKey(certificate.subjectAltName ?? "", /, /, ":", key);
+  const subjectValues = (key: string) => valuesForKey(certificate.subject ?? "", /\n/, "=", key);
+  const altNames = (key: string) => valuesForKey(certificate.subjectAltName ?? "", /, /, ":", key);
   return {
-    commonName: subject("CN")[0] ?? "",
-    organizations: subject("O"),
-    dnsNames: names("DNS"),
-    ipAddresses: names("IP Address"),
+    commonName: subjectValues("CN")[0] ?? "",
+    organizations: subjectValues("O"),
+    dnsNames: altNames("DNS"),
+    ipAddresses: altNames("IP Address"),
     notBefore: Date.parse(certificate.validFrom),
     notAfter: Date.parse(certificate.validTo),
     publicKeySha256: publicKeySha256(certificate),
@@ -76,9 +76,9 @@ function keyMatchesCertificate({ certificatePem, privateKeyPem }: KeyPair): bool
 }
 
 /** The values of `key` in a text such as "O=a\nCN=b" or "DNS:a, IP Address:192.0.2.1". */
-function valuesForKey(text: string, separator: RegExp, delimiter: string, key: string): string[] {
+function valuesForKey(text: string, entrySeparator: RegExp, keyValueSeparator: string, key: string): string[] {
   return text
-    .split(separator)
-    .filter((entry) => entry.startsWith(`${key}${delimiter}`))
-    .map((entry) => entry.slice(key.length + delimiter.length));
+    .split(entrySeparator)
+    .filter((entry) => entry.startsWith(`${key}${keyValueSeparator}`))
+    .map((entry) => entry.slice(key.length + keyValueSeparator.length));
 }

@@ -1,4 +1,4 @@
-import { editable } from "../../kind.ts";
+import { mutableCopy } from "../../kind.ts";
 import { sameValue } from "../../machinery/equality.ts";
 import { compareQuantities, tryParseQuantity } from "../../machinery/quantity.ts";
 import type { DeepReadonly } from "../../schema.ts";
@@ -70,7 +70,7 @@ export function preparePodUpdate(
   // A re-applied manifest lacks the pod-level resources that were defaulted at creation, so keep the stored values.
   const { resources } = pod.spec;
   if (old.spec.resources !== undefined && isSubsetOf(resources, old.spec.resources))
-    pod.spec.resources = editable(old.spec.resources);
+    pod.spec.resources = mutableCopy(old.spec.resources);
   // Re-add the default tolerations with the durations that the pod got at creation. The durations are configurable, so
   // they may differ from `defaultTolerationSeconds`.
   const previousSeconds = (key: string) =>
@@ -116,12 +116,12 @@ function toleratesNoExecute({ key = "", effect = "" }: Toleration, taintKey: str
 
 /** Returns the pod's QoS class, which determines the eviction order when a node is under memory pressure. */
 export function qosClass(spec: DeepReadonly<PodSpec>): "Guaranteed" | "Burstable" | "BestEffort" {
-  const containers: readonly { readonly resources?: DeepReadonly<ResourceRequirements> | undefined }[] =
+  const resourceOwners: readonly { readonly resources?: DeepReadonly<ResourceRequirements> | undefined }[] =
     spec.resources !== undefined && hasResources(spec.resources)
       ? [{ resources: spec.resources }]
       : [...spec.containers, ...(spec.initContainers ?? [])];
-  if (!containers.some(({ resources }) => resources !== undefined && hasResources(resources))) return "BestEffort";
-  return containers.every(isGuaranteed) ? "Guaranteed" : "Burstable";
+  if (!resourceOwners.some(({ resources }) => resources !== undefined && hasResources(resources))) return "BestEffort";
+  return resourceOwners.every(isGuaranteed) ? "Guaranteed" : "Burstable";
 }
 
 function hasResources({ limits, requests }: DeepReadonly<ResourceRequirements>): boolean {

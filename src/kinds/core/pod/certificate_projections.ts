@@ -1,7 +1,7 @@
 /** Validation of the `clusterTrustBundle` and `podCertificate` sources of a projected volume. */
 import {
+  allowedLifetimeRange,
   bundleNameProblems,
-  certificateLifetimes,
   checkSignerName,
   checkUserAnnotations,
 } from "../../certificates/signer_name.ts";
@@ -50,7 +50,7 @@ export function validateCertificateProjection(source: DeepReadonly<PodCertificat
   ];
   if (!podKeyTypes.some((type) => type === keyType))
     errors.push(notSupportedValue(`${path}.keyType`, keyType, podKeyTypes));
-  const { min, max } = certificateLifetimes(signerName);
+  const { min, max } = allowedLifetimeRange(signerName);
   if (seconds !== undefined && (seconds < min || seconds > max)) {
     const limit = seconds < min ? `>= ${min}` : `<= ${max}`;
     errors.push(

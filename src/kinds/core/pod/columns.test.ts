@@ -117,7 +117,7 @@ describe("STATUS and READY of a pod", () => {
       "0/1",
     ],
     [
-      "one container has completed and the others are ready",
+      "one container has completed and the pod is ready",
       {
         status: {
           phase: "Running",
@@ -180,7 +180,7 @@ describe("STATUS and READY of a pod", () => {
       "0/1",
     ],
     [
-      "init containers are done and the others start",
+      "the init containers have finished and the regular containers are starting",
       {
         init: ["i"],
         status: {

@@ -101,12 +101,12 @@ const forbiddenEphemeralFields = [
 
 export function validateEphemeralContainers(
   containers: readonly DeepReadonly<EphemeralContainer>[],
-  others: readonly DeepReadonly<Container>[],
+  regularAndInitContainers: readonly DeepReadonly<Container>[],
   context: ContainerValidationContext,
   path: string,
 ): Errors {
   const errors: Errors = [];
-  const targets = new Set(others.map(({ name }) => name));
+  const targets = new Set(regularAndInitContainers.map(({ name }) => name));
   const names = new Set(targets);
   for (const [index, container] of containers.entries()) {
     const at = `${path}[${index}]`;

@@ -3,7 +3,7 @@ import type { ObjectFieldSelector } from "../reference.ts";
 import type { Container, EphemeralContainer, Lifecycle, Probe } from "./container.ts";
 import { defaultPullPolicy } from "./image.ts";
 import type { PodSpec, PodTemplateSpec } from "./spec.ts";
-import { defaultVolume } from "./volume_defaults.ts";
+import { applyVolumeDefaults } from "./volume_defaults.ts";
 
 /** Applies a Pod's defaults: those shared with pod templates, plus those that Kubernetes applies only to Pods. */
 export function defaultPod(pod: { spec?: PodSpec | undefined }): void {
@@ -35,10 +35,10 @@ function defaultPodSpec(spec: PodSpec): void {
     spec.serviceAccountName = account;
     spec.serviceAccount = account;
   }
-  roundUp(spec.overhead);
-  roundUp(spec.resources?.limits);
-  roundUp(spec.resources?.requests);
-  for (const volume of spec.volumes ?? []) defaultVolume(volume);
+  roundUpToMilli(spec.overhead);
+  roundUpToMilli(spec.resources?.limits);
+  roundUpToMilli(spec.resources?.requests);
+  for (const volume of spec.volumes ?? []) applyVolumeDefaults(volume);
   for (const container of spec.containers) defaultContainer(container);
   for (const container of spec.initContainers ?? []) defaultContainer(container);
   for (const container of spec.ephemeralContainers ?? []) defaultContainer(container);
@@ -50,8 +50,8 @@ function defaultContainer(container: Container | EphemeralContainer): void {
   container.terminationMessagePolicy ||= "File";
   // Always set `resources`, because Kubernetes serializes the field even if it is empty (it is not a pointer in Go).
   container.resources ??= {};
-  roundUp(container.resources.limits);
-  roundUp(container.resources.requests);
+  roundUpToMilli(container.resources.limits);
+  roundUpToMilli(container.resources.requests);
   for (const port of container.ports ?? []) port.protocol ||= "TCP";
   for (const { valueFrom } of container.env ?? []) {
     if (valueFrom?.fieldRef !== undefined) defaultFieldRef(valueFrom.fieldRef);
@@ -92,7 +92,7 @@ function defaultRequestsToLimits(container: Container): void {
 }
 
 /** Rounds quantities up to milli-units. */
-export function roundUp(resources: Record<string, string> | undefined): void {
+export function roundUpToMilli(resources: Record<string, string> | undefined): void {
   for (const [name, text] of Object.entries(resources ?? {})) {
     if (!/[nu]$/.test(text)) continue;
     const quantity = tryParseQuantity(text);

@@ -5,7 +5,7 @@ import type { PodCondition } from "../pod.ts";
  * The reason of a pod's DisruptionTarget condition. A Job's failure policy, for example, can use that condition to
  * ignore disrupted pods.
  */
-export type Disruption =
+export type DisruptionReason =
   | "EvictionByEvictionAPI"
   | "PreemptionByScheduler"
   | "DeletionByTaintManager"
@@ -17,11 +17,11 @@ const type = "DisruptionTarget";
 /** Builds the DisruptionTarget condition, which marks a pod that is about to be terminated by a disruption. */
 export function disruptionTargetCondition(
   conditions: readonly DeepReadonly<PodCondition>[] | undefined,
-  reason: Disruption,
+  reason: DisruptionReason,
   message: string,
   now: string,
 ): PodCondition {
-  const before = conditions?.find((condition) => condition.type === type);
-  const since = before?.status === "True" ? before.lastTransitionTime : undefined;
+  const existingCondition = conditions?.find((condition) => condition.type === type);
+  const since = existingCondition?.status === "True" ? existingCondition.lastTransitionTime : undefined;
   return { type, status: "True", reason, message, lastTransitionTime: since ?? now };
 }

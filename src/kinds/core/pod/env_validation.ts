@@ -16,7 +16,7 @@ import type { Volume } from "./volume.ts";
 
 type VolumesByName = ReadonlyMap<string, DeepReadonly<Volume>>;
 
-const envFields = [
+const envFieldPaths = [
   "metadata.name",
   "metadata.namespace",
   "metadata.uid",
@@ -53,7 +53,7 @@ export function validateEnv(variables: readonly DeepReadonly<EnvVar>[], volumes:
     if (valueFrom === undefined) continue;
     const valueFromPath = `${at}.valueFrom`;
     const { fieldRef, resourceFieldRef, configMapKeyRef, secretKeyRef, fileKeyRef } = valueFrom;
-    if (fieldRef !== undefined) errors.push(...validateFieldRef(fieldRef, envFields, `${valueFromPath}.fieldRef`));
+    if (fieldRef !== undefined) errors.push(...validateFieldRef(fieldRef, envFieldPaths, `${valueFromPath}.fieldRef`));
     if (resourceFieldRef !== undefined)
       errors.push(...validateResourceFieldRef(resourceFieldRef, `${valueFromPath}.resourceFieldRef`, false));
     for (const [kind, reference] of Object.entries({ configMapKeyRef, secretKeyRef })) {
@@ -117,10 +117,10 @@ export function validateFieldRef(
         `error converting fieldPath: unsupported pod version: ${apiVersion}`,
       ),
     ];
-  const [, map, key] = /^([^[]*)\['(.*)'\]$/.exec(fieldPath) ?? [];
-  if (map === "metadata.annotations") return checkQualifiedName((key ?? "").toLowerCase(), path);
-  if (map === "metadata.labels") return checkQualifiedName(key ?? "", path);
-  if (map !== undefined)
+  const [, mapField, key] = /^([^[]*)\['(.*)'\]$/.exec(fieldPath) ?? [];
+  if (mapField === "metadata.annotations") return checkQualifiedName((key ?? "").toLowerCase(), path);
+  if (mapField === "metadata.labels") return checkQualifiedName(key ?? "", path);
+  if (mapField !== undefined)
     return [
       invalidValue(
         `${path}.fieldPath`,

@@ -8,7 +8,7 @@ import type { Node, Taint } from "../node.ts";
 import type { NodeSelectorRequirement, NodeSelectorTerm, Toleration } from "./node_selector.ts";
 import type { PodSpec } from "./spec.ts";
 
-type NodeLabels = Pick<Observed<Node>, "metadata">;
+type NodeWithMetadata = Pick<Observed<Node>, "metadata">;
 
 export function tolerates(tolerations: DeepReadonly<Toleration[]>, taint: DeepReadonly<Taint>): boolean {
   return tolerations.some(({ key = "", operator = "Equal", value = "", effect = "" }) => {
@@ -20,7 +20,7 @@ export function tolerates(tolerations: DeepReadonly<Toleration[]>, taint: DeepRe
 }
 
 /** Whether the node matches the pod's nodeSelector and its required node affinity. */
-export function matchesNodeSelection(spec: DeepReadonly<PodSpec>, node: NodeLabels): boolean {
+export function matchesNodeSelection(spec: DeepReadonly<PodSpec>, node: NodeWithMetadata): boolean {
   const labels = node.metadata.labels ?? {};
   for (const [key, value] of Object.entries(spec.nodeSelector ?? {})) if (labels[key] !== value) return false;
   const required = spec.affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution;
@@ -28,7 +28,7 @@ export function matchesNodeSelection(spec: DeepReadonly<PodSpec>, node: NodeLabe
 }
 
 /** Whether the node satisfies all requirements of the term. An empty term matches no node. */
-export function matchesNodeTerm(term: DeepReadonly<NodeSelectorTerm>, { metadata }: NodeLabels): boolean {
+export function matchesNodeTerm(term: DeepReadonly<NodeSelectorTerm>, { metadata }: NodeWithMetadata): boolean {
   const { matchExpressions = [], matchFields = [] } = term;
   if (matchExpressions.length + matchFields.length === 0) return false;
   const labels = metadata.labels ?? {};
@@ -80,7 +80,7 @@ function hostPorts(spec: DeepReadonly<PodSpec>): HostPort[] {
 }
 
 /** Whether one of the pod's host ports conflicts with a host port of the other pods. */
-export function hostPortTaken(spec: DeepReadonly<PodSpec>, others: readonly DeepReadonly<PodSpec>[]): boolean {
+export function hasHostPortConflict(spec: DeepReadonly<PodSpec>, others: readonly DeepReadonly<PodSpec>[]): boolean {
   const requestedPorts = hostPorts(spec);
   if (requestedPorts.length === 0) return false;
   const usedPorts = others.flatMap(hostPorts);

@@ -10,11 +10,11 @@ function validateHandler(handler: Handler, graceSeconds: number | bigint | undef
   const errors: Errors = [];
   const { exec, httpGet, tcpSocket, grpc, sleep } = handler;
   const handlers = { exec, httpGet, tcpSocket, grpc, sleep };
-  const setHandlers = Object.entries(handlers).filter(([, value]) => value !== undefined);
-  if (setHandlers.length === 0) return [requiredValue(path, "must specify a handler type")];
-  for (const [name] of setHandlers.slice(1))
+  const specifiedHandlers = Object.entries(handlers).filter(([, value]) => value !== undefined);
+  if (specifiedHandlers.length === 0) return [requiredValue(path, "must specify a handler type")];
+  for (const [name] of specifiedHandlers.slice(1))
     errors.push(forbiddenValue(`${path}.${name}`, "may not specify more than 1 handler type"));
-  switch (setHandlers[0]?.[0]) {
+  switch (specifiedHandlers[0]?.[0]) {
     case "exec":
       if ((exec?.command ?? []).length === 0) errors.push(requiredValue(`${path}.exec.command`));
       break;

@@ -92,10 +92,10 @@ function checkWeight(weight: number, path: string): Errors {
  * Validates a node selector term. `validatesLabelValues` is false for a preferred term, where an invalid label value is
  * allowed and simply never matches.
  */
-function validateNodeTerm(term: DeepReadonly<NodeSelectorTerm>, path: string, strict: boolean): Errors {
+function validateNodeTerm(term: DeepReadonly<NodeSelectorTerm>, path: string, validatesLabelValues: boolean): Errors {
   const errors: Errors = [];
   for (const [index, requirement] of (term.matchExpressions ?? []).entries())
-    errors.push(...validateNodeLabel(requirement, `${path}.matchExpressions[${index}]`, strict));
+    errors.push(...validateNodeRequirement(requirement, `${path}.matchExpressions[${index}]`, validatesLabelValues));
   for (const [index, { key, operator, values = [] }] of (term.matchFields ?? []).entries()) {
     const at = `${path}.matchFields[${index}]`;
     if (operator !== "In" && operator !== "NotIn")
@@ -115,10 +115,10 @@ function validateNodeTerm(term: DeepReadonly<NodeSelectorTerm>, path: string, st
   return errors;
 }
 
-function validateNodeLabel(
+function validateNodeRequirement(
   { key, operator, values = [] }: DeepReadonly<NodeSelectorRequirement>,
   path: string,
-  strict: boolean,
+  validatesLabelValues: boolean,
 ): Errors {
   const errors: Errors = [];
   switch (operator) {
@@ -143,7 +143,7 @@ function validateNodeLabel(
       errors.push(invalidValue(`${path}.operator`, operator, "not a valid selector operator"));
   }
   errors.push(...checkQualifiedName(key, `${path}.key`));
-  if (strict)
+  if (validatesLabelValues)
     for (const [index, value] of values.entries())
       errors.push(...checkName(labelValueProblems, value, `${path}.values[${index}]`));
   return errors;
@@ -161,7 +161,10 @@ function validatePodTerm(term: DeepReadonly<PodAffinityTerm>, path: string): Err
   return errors;
 }
 
-export function validateSpread(constraints: readonly DeepReadonly<TopologySpreadConstraint>[], path: string): Errors {
+export function validateTopologySpread(
+  constraints: readonly DeepReadonly<TopologySpreadConstraint>[],
+  path: string,
+): Errors {
   const errors: Errors = [];
   const pairs = new Set<string>();
   for (const [index, constraint] of constraints.entries()) {

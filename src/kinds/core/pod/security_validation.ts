@@ -1,4 +1,4 @@
-import { outsideRange } from "../../machinery/names.ts";
+import { outOfRangeMessage } from "../../machinery/names.ts";
 import { checkLocalPath, checkOneOf, type Errors } from "../../machinery/validation.ts";
 import { duplicateValue, invalidValue, requiredValue } from "../../meta/status_error.ts";
 import type { DeepReadonly } from "../../schema.ts";
@@ -9,7 +9,9 @@ import { dottedSysctl, sysctlNamespace } from "./sysctl_names.ts";
 const maxId = 0xffffffff;
 
 function checkId(value: number | bigint | undefined, path: string): Errors {
-  return value !== undefined && (value < 0 || value > maxId) ? [invalidValue(path, value, outsideRange(0, maxId))] : [];
+  return value !== undefined && (value < 0 || value > maxId)
+    ? [invalidValue(path, value, outOfRangeMessage(0, maxId))]
+    : [];
 }
 
 const profileTypes = ["Localhost", "RuntimeDefault", "Unconfined"];
@@ -86,8 +88,8 @@ export function validateContainerSecurity(
   return errors;
 }
 
-const sysctlName = "([a-z0-9]([-_a-z0-9]*[a-z0-9])?[\\./])*[a-z0-9]([-_a-z0-9]*[a-z0-9])?";
-const sysctlRegExp = new RegExp(`^${sysctlName}$`);
+const sysctlNamePattern = "([a-z0-9]([-_a-z0-9]*[a-z0-9])?[\\./])*[a-z0-9]([-_a-z0-9]*[a-z0-9])?";
+const sysctlRegExp = new RegExp(`^${sysctlNamePattern}$`);
 
 /** The pod fields that select the host's network and IPC namespaces. A pod may not set sysctls in a host namespace. */
 const hostNamespaceFields = { network: "hostNetwork", ipc: "hostIPC" } as const;
@@ -126,7 +128,7 @@ export function validatePodSecurity(spec: DeepReadonly<PodSpec>, path: string): 
     const at = `${path}.sysctls[${index}].name`;
     if (name === "") errors.push(requiredValue(at));
     else if (name.length > 253 || !sysctlRegExp.test(name))
-      errors.push(invalidValue(at, name, `must have at most 253 characters and match regex ^${sysctlName}$`));
+      errors.push(invalidValue(at, name, `must have at most 253 characters and match regex ^${sysctlNamePattern}$`));
     else if (names.has(name)) errors.push(duplicateValue(at, name));
     const namespace = sysctlNamespace(dottedSysctl(name));
     const hostField = namespace && hostNamespaceFields[namespace];

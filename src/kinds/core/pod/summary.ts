@@ -26,7 +26,7 @@ export interface PodSummary {
 
 type Status = DeepReadonly<ContainerStatus>;
 
-class Restarts {
+class RestartCounter {
   count = 0;
   last: string | undefined;
 
@@ -55,8 +55,8 @@ export function podSummary(pod: PodView): PodSummary {
   const total = spec.containers.length + initContainers.filter(isSidecar).length;
   let ready = 0;
 
-  const restartsDuringInit = new Restarts();
-  const restartsAfterInit = new Restarts();
+  const restartsDuringInit = new RestartCounter();
+  const restartsAfterInit = new RestartCounter();
   let isInitializing = false;
   for (const [index, containerStatus] of (status.initContainerStatuses ?? []).entries()) {
     restartsDuringInit.add(containerStatus);
@@ -75,28 +75,28 @@ export function podSummary(pod: PodView): PodSummary {
     break;
   }
 
-  const initialized = hasCondition(status, "Initialized");
-  if (!isInitializing || initialized) {
-    let running = false;
+  const hasInitializedCondition = hasCondition(status, "Initialized");
+  if (!isInitializing || hasInitializedCondition) {
+    let hasRunningContainer = false;
     for (const containerStatus of [...statuses].reverse()) {
       restartsAfterInit.add(containerStatus);
       const { terminated, waiting, running: state } = containerStatus.state ?? {};
       if (waiting?.reason) reason = waiting.reason;
       else if (terminated !== undefined) reason = terminated.reason || exitText(terminated);
       else if (containerStatus.ready && state !== undefined) {
-        running = true;
+        hasRunningContainer = true;
         ready++;
       }
     }
     // Do not show "Completed" if one container has completed but another is still running.
-    if (reason === "Completed" && running) reason = hasCondition(status, "Ready") ? "Running" : "NotReady";
+    if (reason === "Completed" && hasRunningContainer) reason = hasCondition(status, "Ready") ? "Running" : "NotReady";
   }
 
   if (pod.metadata.deletionTimestamp !== undefined) {
     if (status.reason === "NodeLost") reason = "Unknown";
     else if (status.phase !== "Succeeded" && status.phase !== "Failed") reason = "Terminating";
   }
-  const { count, last } = !isInitializing || initialized ? restartsAfterInit : restartsDuringInit;
+  const { count, last } = !isInitializing || hasInitializedCondition ? restartsAfterInit : restartsDuringInit;
   return { status: reason, ready, total, restarts: count, lastRestart: last };
 }
 

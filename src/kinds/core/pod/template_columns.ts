@@ -5,20 +5,20 @@ import type { Container } from "./container.ts";
 
 /** The "Containers" and "Images" columns that `-o wide` shows for workloads with a pod template. */
 export function templateColumns<T>(
-  containers: (object: Observed<T>) => readonly DeepReadonly<Container>[] | undefined,
+  containersOf: (object: Observed<T>) => readonly DeepReadonly<Container>[] | undefined,
 ): Column<T>[] {
   return [
     wide({
       name: "Containers",
       type: "string",
       description: "The names of the template's containers.",
-      cell: (object) => (containers(object) ?? []).map(({ name }) => name).join(","),
+      cell: (object) => (containersOf(object) ?? []).map(({ name }) => name).join(","),
     }),
     wide({
       name: "Images",
       type: "string",
       description: "The images of the template's containers.",
-      cell: (object) => (containers(object) ?? []).map(({ image }) => image).join(","),
+      cell: (object) => (containersOf(object) ?? []).map(({ image }) => image).join(","),
     }),
   ];
 }

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { statusProblems, updateProblems } from "../../machinery/validation.test_support.ts";
+import { problemsOnStatusUpdate, problemsOnUpdate } from "../../machinery/validation.test_support.ts";
 import { podKind } from "../pod.ts";
 import { validateEphemeralContainersUpdate, validateResize } from "./update.ts";
 
@@ -12,7 +12,7 @@ const spec = (overrides: Fields = {}) => ({
   ...overrides,
 });
 const specUpdateProblems = (before: Fields, after: Fields) =>
-  updateProblems(podKind, { spec: spec(before) }, { spec: spec(after) });
+  problemsOnUpdate(podKind, { spec: spec(before) }, { spec: spec(after) });
 
 describe("a pod spec update is accepted for", () => {
   const cases: [string, Fields, Fields][] = [
@@ -38,7 +38,7 @@ describe("a pod spec update is accepted for", () => {
     ],
     ["changing absent fields to empty ones", {}, { nodeSelector: {}, imagePullSecrets: [] }],
   ];
-  for (const [what, before, after] of cases) test(what, () => expect(specUpdateProblems(before, after)).toEqual([]));
+  for (const [title, before, after] of cases) test(title, () => expect(specUpdateProblems(before, after)).toEqual([]));
 });
 
 describe("a pod spec update is rejected for", () => {
@@ -96,8 +96,8 @@ describe("a pod spec update is rejected for", () => {
       "spec.schedulingGates[0].name: Forbidden: only deletion is allowed, but found new scheduling gate 'x'",
     ],
   ];
-  for (const [what, before, after, text] of cases)
-    test(what, () => expect(specUpdateProblems(before, after)).toEqual([text]));
+  for (const [title, before, after, text] of cases)
+    test(title, () => expect(specUpdateProblems(before, after)).toEqual([text]));
 });
 
 test("a status update cannot restart a container under restartPolicy Never, or change the QoS class", () => {
@@ -112,14 +112,14 @@ test("a status update cannot restart a container under restartPolicy Never, or c
   });
   const terminated = { containerStatuses: [containerStatus({ terminated: { exitCode: 1 } })], qosClass: "BestEffort" };
   const running = { containerStatuses: [containerStatus({ running: {} })], qosClass: "BestEffort" };
-  expect(statusProblems(podKind, body, terminated, { status: terminated })).toEqual([]);
-  expect(statusProblems(podKind, body, terminated, { status: running })).toEqual([
+  expect(problemsOnStatusUpdate(podKind, body, terminated, { status: terminated })).toEqual([]);
+  expect(problemsOnStatusUpdate(podKind, body, terminated, { status: running })).toEqual([
     "status.containerStatuses[0].state: Forbidden: may not be transitioned to non-terminated state",
   ]);
-  expect(statusProblems(podKind, { spec: spec() }, terminated, { status: running })).toEqual([]);
-  expect(statusProblems(podKind, body, terminated, { status: { ...terminated, qosClass: "Burstable" } })).toEqual([
-    'status.qosClass: Invalid value: "Burstable": field is immutable',
-  ]);
+  expect(problemsOnStatusUpdate(podKind, { spec: spec() }, terminated, { status: running })).toEqual([]);
+  expect(
+    problemsOnStatusUpdate(podKind, body, terminated, { status: { ...terminated, qosClass: "Burstable" } }),
+  ).toEqual(['status.qosClass: Invalid value: "Burstable": field is immutable']);
 });
 
 test("ephemeral containers can be added, but not changed or removed", () => {

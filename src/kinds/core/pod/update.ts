@@ -1,5 +1,5 @@
 import { firstDifference, sameValue } from "../../machinery/equality.ts";
-import { byteLength, outsideRange } from "../../machinery/names.ts";
+import { byteLength, outOfRangeMessage } from "../../machinery/names.ts";
 import { checkDnsSubdomain, checkIp, type Errors } from "../../machinery/validation.ts";
 import { forbiddenValue, invalidValue, requiredValue, tooLongValue } from "../../meta/status_error.ts";
 import type { DeepReadonly } from "../../schema.ts";
@@ -10,7 +10,7 @@ import type { ContainerStatus, PodStatus } from "./status.ts";
 
 type Spec = DeepReadonly<PodSpec>;
 
-const mutableFields = [
+const mutableFieldsText = [
   "`spec.containers[*].image`",
   "`spec.initContainers[*].image`",
   "`spec.activeDeadlineSeconds`",
@@ -56,7 +56,10 @@ export function validatePodSpecUpdate(spec: Spec, old: Spec): Errors {
   const difference = firstDifference(comparable, old, "spec");
   if (difference !== undefined)
     errors.push(
-      forbiddenValue("spec", `pod updates may not change fields other than ${mutableFields}\n${difference} differs`),
+      forbiddenValue(
+        "spec",
+        `pod updates may not change fields other than ${mutableFieldsText}\n${difference} differs`,
+      ),
     );
   return errors;
 }
@@ -77,7 +80,7 @@ function validateDeadline(deadline: number | bigint | undefined, old: number | b
   const path = "spec.activeDeadlineSeconds";
   if (deadline === undefined)
     return old === undefined ? [] : [invalidValue(path, null, "must not update from a positive integer to nil value")];
-  if (deadline < 0 || deadline > maxInt32) return [invalidValue(path, deadline, outsideRange(0, maxInt32))];
+  if (deadline < 0 || deadline > maxInt32) return [invalidValue(path, deadline, outOfRangeMessage(0, maxInt32))];
   return old !== undefined && old < deadline
     ? [invalidValue(path, deadline, "must be less than or equal to previous value")]
     : [];
@@ -126,9 +129,9 @@ export function validateResize(spec: Spec, old: Spec): Errors {
   if (spec.resources !== undefined || old.resources !== undefined)
     return [forbiddenValue("", "pods with pod-level resources cannot be resized")];
   const errors: Errors = [];
-  const before = qosClass(old);
-  if (before !== qosClass(spec))
-    errors.push(invalidValue("spec", before, "Pod QOS Class may not change as a result of resizing"));
+  const oldQosClass = qosClass(old);
+  if (oldQosClass !== qosClass(spec))
+    errors.push(invalidValue("spec", oldQosClass, "Pod QOS Class may not change as a result of resizing"));
   const orderErrors = (["containers", "initContainers"] as const).flatMap((list) =>
     checkContainerOrder(spec, old, list),
   );
@@ -148,8 +151,8 @@ export function validateResize(spec: Spec, old: Spec): Errors {
     const path = `spec.initContainers[${index}]`;
     if (!sameValue(comparable, previous))
       errors.push(forbiddenValue(path, "only cpu and memory resources for init or sidecar containers are mutable"));
-    const restarts = container.resizePolicy?.some(({ restartPolicy }) => restartPolicy === "RestartContainer");
-    if (restarts && container.restartPolicy !== "Always" && !sameValue(container, previous))
+    const restartsOnResize = container.resizePolicy?.some(({ restartPolicy }) => restartPolicy === "RestartContainer");
+    if (restartsOnResize && container.restartPolicy !== "Always" && !sameValue(container, previous))
       errors.push(
         forbiddenValue(path, "non-sidecar init containers with a resize policy of RestartContainer cannot be resized"),
       );

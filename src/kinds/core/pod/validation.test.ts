@@ -1,12 +1,12 @@
 import { describe, expect, test } from "bun:test";
-import { createProblems } from "../../machinery/validation.test_support.ts";
+import { problemsOnCreate } from "../../machinery/validation.test_support.ts";
 import { podKind } from "../pod.ts";
 import { podTemplateWarnings, podWarnings } from "./warnings.ts";
 
 type Fields = Record<string, unknown>;
 const container = (overrides: Fields = {}) => ({ name: "a", image: "nginx", ...overrides });
 const podProblems = (overrides: Fields) =>
-  createProblems(podKind, { spec: { containers: [container()], ...overrides } });
+  problemsOnCreate(podKind, { spec: { containers: [container()], ...overrides } });
 const containerProblems = (overrides: Fields) => podProblems({ containers: [container(overrides)] });
 const containerPath = "spec.containers[0]";
 
@@ -276,8 +276,8 @@ describe("a container is rejected for", () => {
       `${containerPath}.securityContext: Invalid value: {"privileged":true,"allowPrivilegeEscalation":false}: cannot set \`allowPrivilegeEscalation\` to false and \`privileged\` to true`,
     ],
   ];
-  for (const [what, overrides, text, count = 1] of cases)
-    test(what, () => {
+  for (const [title, overrides, text, count = 1] of cases)
+    test(title, () => {
       const problems = containerProblems(overrides);
       expect(problems.length).toBe(count);
       expect(problems[0]).toStartWith(text);
@@ -426,8 +426,8 @@ describe("a pod is rejected for", () => {
       "spec.securityContext.shareProcessNamespace: Invalid value: true: ShareProcessNamespace and HostPID cannot both be enabled",
     ],
   ];
-  for (const [what, overrides, text, count = 1] of cases)
-    test(what, () => {
+  for (const [title, overrides, text, count = 1] of cases)
+    test(title, () => {
       const problems = podProblems(overrides);
       expect(problems[0]).toStartWith(text);
       expect(problems.length).toBe(count);

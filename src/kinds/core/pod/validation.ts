@@ -1,4 +1,4 @@
-import { dnsSubdomainProblems, outsideRange } from "../../machinery/names.ts";
+import { dnsSubdomainProblems, outOfRangeMessage } from "../../machinery/names.ts";
 import { compareQuantities, parseQuantity, tryParseQuantity } from "../../machinery/quantity.ts";
 import {
   checkDnsLabel,
@@ -19,7 +19,7 @@ import {
   validateInitContainers,
 } from "./container_validation.ts";
 import { validateResources } from "./resource_validation.ts";
-import { validateAffinity, validateSpread, validateTolerations } from "./scheduling_validation.ts";
+import { validateAffinity, validateTolerations, validateTopologySpread } from "./scheduling_validation.ts";
 import { validatePodSecurity } from "./security_validation.ts";
 import type { PodSpec, PodTemplateSpec } from "./spec.ts";
 import { validateVolumes } from "./volume_validation.ts";
@@ -64,9 +64,9 @@ export function validatePodSpec(spec: DeepReadonly<PodSpec>, path: string, isPod
       checkQualifiedName(conditionType, `${path}.readinessGates[${index}].conditionType`),
     ),
     ...validateSchedulingGates(spec, `${path}.schedulingGates`),
-    ...validateSpread(spec.topologySpreadConstraints ?? [], `${path}.topologySpreadConstraints`),
-    ...validateNames(spec, path),
-    ...validateNumbers(spec, path),
+    ...validateTopologySpread(spec.topologySpreadConstraints ?? [], `${path}.topologySpreadConstraints`),
+    ...validateNamesAndEnums(spec, path),
+    ...validateDurationsAndHostNamespaces(spec, path),
     ...validateTolerations(spec.tolerations ?? [], `${path}.tolerations`),
     ...validateHostAliases(spec, `${path}.hostAliases`),
   ];
@@ -78,7 +78,7 @@ export function validatePodTemplate(template: DeepReadonly<PodTemplateSpec>, pat
   const errors = [
     ...validateLabels(template.metadata?.labels, `${path}.labels`),
     ...validateAnnotations(template.metadata?.annotations, `${path}.annotations`),
-    ...validatePodSpec(spec, `${path}.spec`, false),
+    ...validatePodSpec(spec, `${path}.spec`, /* isPod */ false),
   ];
   if ((spec.ephemeralContainers ?? []).length > 0)
     errors.push(forbiddenValue(`${path}.spec.ephemeralContainers`, "ephemeral containers not allowed in pod template"));
@@ -95,7 +95,7 @@ export function validateNewPod(spec: DeepReadonly<PodSpec>): Errors {
   return errors;
 }
 
-function validateNames(spec: DeepReadonly<PodSpec>, path: string): Errors {
+function validateNamesAndEnums(spec: DeepReadonly<PodSpec>, path: string): Errors {
   const errors: Errors = [];
   for (const field of ["serviceAccountName", "nodeName", "priorityClassName", "runtimeClassName"] as const) {
     const name = spec[field];
@@ -113,13 +113,13 @@ function validateNames(spec: DeepReadonly<PodSpec>, path: string): Errors {
   return errors;
 }
 
-function validateNumbers(spec: DeepReadonly<PodSpec>, path: string): Errors {
+function validateDurationsAndHostNamespaces(spec: DeepReadonly<PodSpec>, path: string): Errors {
   const errors: Errors = [];
   if (spec.terminationGracePeriodSeconds === undefined)
     errors.push(requiredValue(`${path}.terminationGracePeriodSeconds`));
   const deadline = spec.activeDeadlineSeconds;
   if (deadline !== undefined && (deadline < 1 || deadline > maxInt32))
-    errors.push(invalidValue(`${path}.activeDeadlineSeconds`, deadline, outsideRange(1, maxInt32)));
+    errors.push(invalidValue(`${path}.activeDeadlineSeconds`, deadline, outOfRangeMessage(1, maxInt32)));
   if (spec.shareProcessNamespace === true && spec.hostPID === true)
     errors.push(
       invalidValue(

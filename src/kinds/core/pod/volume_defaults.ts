@@ -4,7 +4,7 @@ import type { Volume } from "./volume.ts";
 /** The default file mode: 0644 in octal. */
 const defaultFileMode = 420;
 
-export function defaultVolume(volume: Volume): void {
+export function applyVolumeDefaults(volume: Volume): void {
   // A volume without a source defaults to emptyDir.
   if (Object.keys(volume).every((field) => field === "name")) volume.emptyDir = {};
   if (volume.hostPath !== undefined) volume.hostPath.type ??= "";
@@ -12,12 +12,12 @@ export function defaultVolume(volume: Volume): void {
   if (volume.configMap !== undefined) volume.configMap.defaultMode ??= defaultFileMode;
   if (volume.downwardAPI !== undefined) {
     volume.downwardAPI.defaultMode ??= defaultFileMode;
-    defaultFiles(volume.downwardAPI.items);
+    applyDownwardApiDefaults(volume.downwardAPI.items);
   }
   if (volume.projected !== undefined) {
     volume.projected.defaultMode ??= defaultFileMode;
     for (const { downwardAPI, serviceAccountToken } of volume.projected.sources ?? []) {
-      if (downwardAPI !== undefined) defaultFiles(downwardAPI.items);
+      if (downwardAPI !== undefined) applyDownwardApiDefaults(downwardAPI.items);
       if (serviceAccountToken !== undefined) serviceAccountToken.expirationSeconds ??= 3600;
     }
   }
@@ -42,9 +42,9 @@ export function defaultVolume(volume: Volume): void {
   }
 }
 
-type Files = NonNullable<Volume["downwardAPI"]>["items"];
+type DownwardApiItems = NonNullable<Volume["downwardAPI"]>["items"];
 
-function defaultFiles(items: Files): void {
+function applyDownwardApiDefaults(items: DownwardApiItems): void {
   for (const { fieldRef, resourceFieldRef } of items ?? []) {
     if (fieldRef !== undefined) fieldRef.apiVersion ||= "v1";
     if (resourceFieldRef !== undefined) resourceFieldRef.divisor ??= "0";

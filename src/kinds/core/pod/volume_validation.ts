@@ -1,6 +1,6 @@
 import { dnsLabelProblems } from "../../machinery/names.ts";
 import { parseQuantity } from "../../machinery/quantity.ts";
-import { ratcheted, ratchetedOnUpdate } from "../../machinery/ratchet.ts";
+import { ratcheted, ratchetedOnlyOnUpdate } from "../../machinery/ratchet.ts";
 import { checkLocalPath, checkNoBacksteps, checkOneOf, type Errors, requireName } from "../../machinery/validation.ts";
 import { duplicateValue, forbiddenValue, invalidValue, requiredValue } from "../../meta/status_error.ts";
 import type { DeepReadonly } from "../../schema.ts";
@@ -52,7 +52,7 @@ function validateSource(volume: DeepReadonly<Volume>, path: string, isPod: boole
   }
   if (downwardAPI !== undefined) {
     errors.push(...checkMode(downwardAPI.defaultMode, `${path}.downwardAPI.defaultMode`));
-    errors.push(...validateDownward(downwardAPI.items ?? [], `${path}.downwardAPI`));
+    errors.push(...validateDownwardApiItems(downwardAPI.items ?? [], `${path}.downwardAPI`));
   }
   if (projected !== undefined) errors.push(...validateProjected(projected, `${path}.projected`));
   if (persistentVolumeClaim !== undefined)
@@ -98,12 +98,12 @@ function checkFilePath(file: string, path: string): Errors {
   return errors;
 }
 
-interface Files {
+interface KeyToPathSource {
   readonly defaultMode?: number | undefined;
   readonly items?: readonly DeepReadonly<KeyToPath>[] | undefined;
 }
 
-function validateFiles({ defaultMode, items = [] }: Files, path: string): Errors {
+function validateFiles({ defaultMode, items = [] }: KeyToPathSource, path: string): Errors {
   const errors = checkMode(defaultMode, `${path}.defaultMode`);
   for (const [index, { key, path: file, mode }] of items.entries()) {
     const at = `${path}.items[${index}]`;
@@ -121,7 +121,7 @@ const downwardFields = [
   "metadata.uid",
 ];
 
-function validateDownward(items: readonly DeepReadonly<DownwardAPIVolumeFile>[], path: string): Errors {
+function validateDownwardApiItems(items: readonly DeepReadonly<DownwardAPIVolumeFile>[], path: string): Errors {
   const errors: Errors = [];
   for (const { path: file, fieldRef, resourceFieldRef, mode } of items) {
     errors.push(...checkFilePath(file, `${path}.path`));
@@ -132,7 +132,7 @@ function validateDownward(items: readonly DeepReadonly<DownwardAPIVolumeFile>[],
           invalidValue(path, "resource", "fieldRef and resourceFieldRef can not be specified simultaneously"),
         );
     } else if (resourceFieldRef !== undefined)
-      errors.push(...validateResourceFieldRef(resourceFieldRef, `${path}.resourceFieldRef`, true));
+      errors.push(...validateResourceFieldRef(resourceFieldRef, `${path}.resourceFieldRef`, /* inVolume */ true));
     else errors.push(requiredValue(path, "one of fieldRef and resourceFieldRef is required"));
     errors.push(...checkMode(mode, `${path}.mode`));
   }
@@ -153,7 +153,8 @@ function validateProjected({ defaultMode, sources = [] }: DeepReadonly<Projected
       if (!reference.name) errors.push(requiredValue(`${at}.${field}.name`));
       errors.push(...validateFiles({ items: reference.items }, `${at}.${field}`));
     }
-    if (downwardAPI !== undefined) errors.push(...validateDownward(downwardAPI.items ?? [], `${at}.downwardAPI`));
+    if (downwardAPI !== undefined)
+      errors.push(...validateDownwardApiItems(downwardAPI.items ?? [], `${at}.downwardAPI`));
     errors.push(...validateCertificateSources(source, at));
     if (serviceAccountToken === undefined) continue;
     const tokenFieldPath = `${at}.serviceAccountToken`;
@@ -185,7 +186,7 @@ function validateCertificateSources(
     errors.push(
       ...ratcheted(validateBundleProjection(clusterTrustBundle, at)),
       // Path errors always reject a new object, even one that is restored from a backup.
-      ...ratchetedOnUpdate(checkFilePath(clusterTrustBundle.path, `${at}.path`)),
+      ...ratchetedOnlyOnUpdate(checkFilePath(clusterTrustBundle.path, `${at}.path`)),
     );
   }
   if (podCertificate === undefined) return errors;
@@ -193,7 +194,7 @@ function validateCertificateSources(
   errors.push(...ratcheted(validateCertificateProjection(podCertificate, at)));
   for (const field of certificatePathFields)
     if (podCertificate[field])
-      errors.push(...ratchetedOnUpdate(checkFilePath(podCertificate[field], `${at}.${field}`)));
+      errors.push(...ratchetedOnlyOnUpdate(checkFilePath(podCertificate[field], `${at}.${field}`)));
   return errors;
 }
 

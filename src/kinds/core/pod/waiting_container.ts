@@ -2,7 +2,7 @@
  * Returns the kubelet's error message for a logs or exec request to a container that has not started yet. `reason`
  * comes from the container's `waiting` state.
  */
-export function waitingText(container: string, pod: string, reason: string): string {
+export function containerWaitingMessage(container: string, pod: string, reason: string): string {
   const explanation =
     reason === "ErrImagePull"
       ? "image can't be pulled"

@@ -8,7 +8,7 @@ import type { Container } from "./container.ts";
 import type { PodSpec } from "./spec.ts";
 import type { Volume } from "./volume.ts";
 
-interface Named {
+interface NamedObject {
   readonly metadata?: { readonly name?: string | undefined } | undefined;
 }
 
@@ -31,7 +31,7 @@ export function podWarnings(pod: PodOrTemplate, old?: unknown): string[] {
  * Warns on create if the object's name is not a DNS label. `usage` describes where the name is used, for the warning
  * text.
  */
-export function hostNameWarnings({ metadata }: Named, old: unknown, usage = "Pod names and hostnames"): string[] {
+export function hostNameWarnings({ metadata }: NamedObject, old: unknown, usage = "Pod names and hostnames"): string[] {
   const name = metadata?.name;
   const problems = old === undefined && name !== undefined ? dnsLabelProblems(name) : [];
   return problems.length === 0
@@ -134,7 +134,7 @@ function placementWarnings({ nodeSelector, affinity, topologySpreadConstraints =
     ...topologySpreadConstraints.flatMap(({ topologyKey, labelSelector }, index) => {
       const constraint = `${at}.topologySpreadConstraints[${index}]`;
       return [
-        ...nodeLabelWarnings(topologyKey, `${constraint}.topologyKey`, true),
+        ...nodeLabelWarnings(topologyKey, `${constraint}.topologyKey`, /* includeKey */ true),
         ...(labelSelector === undefined ? [`${constraint}.labelSelector: ${nullSelectorMessage}`] : []),
       ];
     }),

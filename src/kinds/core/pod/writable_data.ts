@@ -6,7 +6,7 @@ import type { PodSpec } from "./spec.ts";
  * Returns the pod's writable storage locations as paths such as "claim/NAME/" and "host/srv/db/". To check whether two
  * pods in one namespace write to the same storage, compare their paths with `storagePathsOverlap`.
  */
-export function writableData({ containers, initContainers, volumes }: DeepReadonly<PodSpec>): string[] {
+export function writableStoragePaths({ containers, initContainers, volumes }: DeepReadonly<PodSpec>): string[] {
   const mounts = [...containers, ...(initContainers ?? [])].flatMap(({ volumeMounts }) => volumeMounts ?? []);
   return mounts.flatMap(({ name, readOnly, subPath }) => {
     const { persistentVolumeClaim: claim, hostPath, nfs } = volumes?.find((candidate) => candidate.name === name) ?? {};
@@ -19,5 +19,5 @@ export function writableData({ containers, initContainers, volumes }: DeepReadon
   });
 }
 
-export const sharesData = (a: readonly string[], b: readonly string[]): boolean =>
+export const storagePathsOverlap = (a: readonly string[], b: readonly string[]): boolean =>
   a.some((candidate) => b.some((other) => candidate.startsWith(other) || other.startsWith(candidate)));

@@ -9,7 +9,7 @@ import type { LimitRangeItem } from "./limit_range_spec.ts";
 type Item = DeepReadonly<LimitRangeItem>;
 type Field = "min" | "max" | "default" | "defaultRequest" | "maxLimitRequestRatio";
 
-const types = ["Pod", "Container", "PersistentVolumeClaim"];
+const standardLimitTypes = ["Pod", "Container", "PersistentVolumeClaim"];
 const fields: readonly Field[] = ["max", "min", "default", "defaultRequest", "maxLimitRequestRatio"];
 
 export function validateLimits(limits: readonly Item[], path: string): Errors {
@@ -23,7 +23,7 @@ export function validateLimits(limits: readonly Item[], path: string): Errors {
 
 function validateItem(item: Item, path: string): Errors {
   const errors = checkQualifiedName(item.type, `${path}.type`);
-  if (errors.length === 0 && !item.type.includes("/") && !types.includes(item.type))
+  if (errors.length === 0 && !item.type.includes("/") && !standardLimitTypes.includes(item.type))
     errors.push(invalidValue(`${path}.type`, item.type, "must be a standard limit type or fully qualified"));
   const isPodOrContainer = item.type === "Pod" || item.type === "Container";
   const names = new Set<string>();
@@ -44,7 +44,7 @@ function validateItem(item: Item, path: string): Errors {
     errors.push(
       requiredValue(`${path}.limits`, "either minimum or maximum storage value is required, but neither was provided"),
     );
-  for (const name of names) errors.push(...checkOrder(item, name, path));
+  for (const name of names) errors.push(...checkResourceConstraints(item, name, path));
   return errors;
 }
 
@@ -73,22 +73,18 @@ const orderingRules: readonly (readonly [
   ["default", "max", "default", "max", "default value % is greater than max value %"],
 ];
 
-function checkOrder(item: Item, name: string, path: string): Errors {
+function checkResourceConstraints(item: Item, name: string, path: string): Errors {
   const errors: Errors = [];
   const quantityIn = (field: Field): string | undefined => {
     const values = item.type === "Pod" && field.startsWith("default") ? undefined : item[field];
     return values !== undefined && Object.hasOwn(values, name) ? values[name] : undefined;
   };
-  for (const [lowerField, upperField, errorField, reportedField, text] of orderingRules) {
+  for (const [lowerField, upperField, errorField, valueField, text] of orderingRules) {
     const [low, high] = [quantityIn(lowerField), quantityIn(upperField)];
     if (low === undefined || high === undefined || compareQuantities(parseQuantity(low), parseQuantity(high)) <= 0)
       continue;
     errors.push(
-      invalidValue(
-        `${path}.${errorField}[${name}]`,
-        quantityIn(reportedField),
-        text.replace("%", low).replace("%", high),
-      ),
+      invalidValue(`${path}.${errorField}[${name}]`, quantityIn(valueField), text.replace("%", low).replace("%", high)),
     );
   }
   errors.push(

@@ -55,15 +55,15 @@ function isIntegerResource(name: string): boolean {
   return isExtendedResource && qualifiedNameProblems(`requests.${name}`).length === 0;
 }
 
-function validateScopes({ hard = {}, scopes: specified = [] }: Spec, path: string): Errors {
+function validateScopes({ hard = {}, scopes = [] }: Spec, path: string): Errors {
   const at = `${path}.scopes`;
   const errors: Errors = [];
-  for (const scope of specified) {
-    if (!resourcesByScope.has(scope)) errors.push(invalidValue(at, specified, "unsupported scope"));
+  for (const scope of scopes) {
+    if (!resourcesByScope.has(scope)) errors.push(invalidValue(at, scopes, "unsupported scope"));
     for (const _ of unsupportedResources(scope, hard))
-      errors.push(invalidValue(at, specified, "unsupported scope applied to resource"));
+      errors.push(invalidValue(at, scopes, "unsupported scope applied to resource"));
   }
-  return [...errors, ...checkConflictingScopes(specified, specified, at)];
+  return [...errors, ...checkConflictingScopes(scopes, scopes, at)];
 }
 
 function unsupportedResources(scope: string, hard: Readonly<Record<string, string>>): string[] {
@@ -79,7 +79,7 @@ function checkConflictingScopes(names: readonly string[], reportedValue: unknown
     .map(() => invalidValue(path, reportedValue, "conflicting scopes"));
 }
 
-function validateSelector({ hard = {}, scopeSelector, scopes: specified }: Spec, path: string): Errors {
+function validateSelector({ hard = {}, scopeSelector, scopes }: Spec, path: string): Errors {
   if (scopeSelector === undefined) return [];
   const at = `${path}.scopeSelector.matchExpressions`;
   const { matchExpressions = [] } = scopeSelector;
@@ -119,14 +119,15 @@ function validateSelector({ hard = {}, scopeSelector, scopes: specified }: Spec,
     ...errors,
     ...checkConflictingScopes(
       matchExpressions.map(({ scopeName }) => scopeName),
-      specified ?? null,
+      scopes ?? null,
       `${path}.scopes`,
     ),
   ];
 }
 
 /** Checks that a quota's scopes are unchanged. */
-export function validateScopesUpdate({ scopes: newScopes = [] }: Spec, { scopes: before = [] }: Spec): Errors {
-  const same = new Set(newScopes).size === new Set(before).size && newScopes.every((scope) => before.includes(scope));
+export function validateScopesUpdate({ scopes: newScopes = [] }: Spec, { scopes: oldScopes = [] }: Spec): Errors {
+  const same =
+    new Set(newScopes).size === new Set(oldScopes).size && newScopes.every((scope) => oldScopes.includes(scope));
   return same ? [] : [invalidValue("spec.scopes", newScopes, "field is immutable")];
 }

@@ -1,10 +1,10 @@
-import { addAll, type Quantities, zero } from "../../machinery/quantities.ts";
+import { addResourceLists, type Quantities, zeroQuantity } from "../../machinery/quantities.ts";
 import { formatQuantity, parseQuantity, type Quantity, quantityOf } from "../../machinery/quantity.ts";
 import { matchesLabels } from "../../meta/label_selector.ts";
 import type { ObjectMeta } from "../../meta/meta.ts";
 import type { ResourceName } from "../../meta/status_error.ts";
 import type { ResourceClaimSpec } from "../../resource/device_request.ts";
-import { maxDeviceItems } from "../../resource/device_validation.ts";
+import { maxDraListItems } from "../../resource/device_validation.ts";
 import type { DeepReadonly } from "../../schema.ts";
 import { qosClass } from "../pod/admission.ts";
 import { podResourcesWithOverhead } from "../pod/resources.ts";
@@ -39,14 +39,14 @@ export function objectCountName({ group, plural }: ResourceName): string {
 export function usageOf(resource: ResourceName, object: CountedObject): Quantities {
   const usage = new Map([[objectCountName(resource), oneUnit]]);
   if (resource.group === "resource.k8s.io" && resource.plural === "resourceclaims")
-    return addAll(usage, deviceUsage((object.spec ?? {}) as DeepReadonly<ResourceClaimSpec>));
+    return addResourceLists(usage, deviceUsage((object.spec ?? {}) as DeepReadonly<ResourceClaimSpec>));
   if (resource.group !== "") return usage;
   if (resourcesWithPlainCountName.includes(resource.plural)) usage.set(resource.plural, oneUnit);
   // Safe casts: a CountedObject has been checked against its schema.
-  if (resource.plural === "pods") return addAll(usage, podUsage(object as DeepReadonly<Pod>));
+  if (resource.plural === "pods") return addResourceLists(usage, podUsage(object as DeepReadonly<Pod>));
   if (resource.plural === "services")
-    return addAll(usage, serviceUsage((object.spec ?? {}) as DeepReadonly<ServiceSpec>));
-  if (resource.plural === "persistentvolumeclaims") return addAll(usage, claimUsage(object as Claim));
+    return addResourceLists(usage, serviceUsage((object.spec ?? {}) as DeepReadonly<ServiceSpec>));
+  if (resource.plural === "persistentvolumeclaims") return addResourceLists(usage, pvcUsage(object as PvcFields));
   return usage;
 }
 
@@ -75,7 +75,7 @@ function serviceUsage({ type, ports = [], allocateLoadBalancerNodePorts }: DeepR
   return usage;
 }
 
-interface Claim {
+interface PvcFields {
   readonly metadata?: { readonly annotations?: Readonly<Record<string, string>> };
   readonly spec?: {
     readonly storageClassName?: string;
@@ -89,7 +89,7 @@ interface Claim {
   };
 }
 
-function claimUsage({ metadata, spec, status }: Claim): Quantities {
+function pvcUsage({ metadata, spec, status }: PvcFields): Quantities {
   const usage = new Map([["persistentvolumeclaims", oneUnit]]);
   const requested = spec?.resources?.requests?.storage;
   const allocated = status?.allocatedResources?.storage;
@@ -117,9 +117,9 @@ function deviceUsage({ devices }: DeepReadonly<ResourceClaimSpec>): Quantities {
     const largest = new Map<string, number>();
     for (const { deviceClassName, allocationMode, count = 1 } of exactly ? [exactly] : firstAvailable) {
       const name = deviceClassName + devicesSuffix;
-      largest.set(name, Math.max(largest.get(name) ?? 0, allocationMode === "All" ? maxDeviceItems : Number(count)));
+      largest.set(name, Math.max(largest.get(name) ?? 0, allocationMode === "All" ? maxDraListItems : Number(count)));
     }
-    usage = addAll(usage, new Map([...largest].map(([name, number]) => [name, quantityOf(number)])));
+    usage = addResourceLists(usage, new Map([...largest].map(([name, number]) => [name, quantityOf(number)])));
   }
   return usage;
 }
@@ -160,7 +160,7 @@ export function isInScope(
   if (requirements.length === 0) return true;
   if (resource.group !== "") return false;
   if (resource.plural === "persistentvolumeclaims")
-    return requirements.every((requirement) => claimMatches(requirement, object as Claim));
+    return requirements.every((requirement) => pvcMatches(requirement, object as PvcFields));
   if (resource.plural !== "pods") return false;
   const { spec = { containers: [] } } = object as DeepReadonly<Pod>;
   return requirements.every((requirement) => podMatches(requirement, spec));
@@ -187,7 +187,7 @@ function podMatches(requirement: Requirement, spec: DeepReadonly<PodSpec>): bool
   }
 }
 
-function claimMatches(requirement: Requirement, { spec, status }: Claim): boolean {
+function pvcMatches(requirement: Requirement, { spec, status }: PvcFields): boolean {
   if (requirement.scopeName !== "VolumeAttributesClass") return false;
   const names = [
     spec?.volumeAttributesClassName,
@@ -226,7 +226,7 @@ const computeResources = ["cpu", "limits.cpu", "limits.memory", "memory", "reque
  * If a quota restricts CPU or memory, every container must specify the corresponding request or limit. Returns an error
  * message if any is missing. `names` lists the quota's resources.
  */
-export function missingQuotaResources(names: readonly string[], spec: DeepReadonly<PodSpec>): string | undefined {
+export function missingResourcesMessage(names: readonly string[], spec: DeepReadonly<PodSpec>): string | undefined {
   const missing = computeResources.flatMap((name) => {
     if (!names.includes(name)) return [];
     const part = name.startsWith("limits.") ? "limits" : "requests";
@@ -252,7 +252,7 @@ export function quotaReleaseTimeMs({ metadata }: { readonly metadata?: DeepReado
 }
 
 /** Computes a quota's status. `objects` must include all objects of the resources that `countedResources` returns. */
-export function countQuota(
+export function computeQuotaStatus(
   spec: DeepReadonly<ResourceQuotaSpec>,
   objects: Iterable<readonly [ResourceName, CountedObject & { readonly metadata?: DeepReadonly<ObjectMeta> }]>,
   nowMs: number,
@@ -263,8 +263,8 @@ export function countQuota(
     if (!isInScope(spec, resource, object)) continue;
     const usage = usageOf(resource, object);
     const isReleased = resource.group === "" && resource.plural === "pods" && quotaReleaseTimeMs(object) <= nowMs;
-    total = addAll(total, isReleased ? new Map([...usage].filter(([name]) => name === "count/pods")) : usage);
+    total = addResourceLists(total, isReleased ? new Map([...usage].filter(([name]) => name === "count/pods")) : usage);
   }
-  const used = Object.keys(hard).map((name) => [name, formatQuantity(total.get(name) ?? zero)] as const);
+  const used = Object.keys(hard).map((name) => [name, formatQuantity(total.get(name) ?? zeroQuantity)] as const);
   return { hard: { ...hard }, used: Object.fromEntries(used) };
 }

@@ -22,8 +22,9 @@ export const allAddressesAnnotation = "wherry.io/all-addresses";
  */
 export const networksAnnotation = "compose.wherry.io/networks";
 
-export const hasAllAddresses = ({ metadata }: Annotated) => metadata?.annotations?.[allAddressesAnnotation] === "true";
-export const hasAllPorts = ({ metadata }: Annotated) => metadata?.annotations?.[allPortsAnnotation] === "true";
+export const usesAllNodeAddresses = ({ metadata }: Annotated) =>
+  metadata?.annotations?.[allAddressesAnnotation] === "true";
+export const forwardsAllPorts = ({ metadata }: Annotated) => metadata?.annotations?.[allPortsAnnotation] === "true";
 export const servesUnready = ({ metadata }: Annotated) => metadata?.annotations?.[serveUnreadyAnnotation] === "true";
 export const isDnsAlias = (name: string) => name.length <= 200 && /^[\w-]{1,63}(\.[\w-]{1,63})*$/.test(name);
 

@@ -1,6 +1,6 @@
 import type { Column } from "../../kind.ts";
 import { ageColumn, nameColumn, wide } from "../../machinery/columns.ts";
-import { labelsText } from "../../meta/label_selector.ts";
+import { displayLabels } from "../../meta/label_selector.ts";
 import type { ObjectMeta } from "../../meta/meta.ts";
 import type { DeepReadonly } from "../../schema.ts";
 import type { ServiceSpec, ServiceStatus } from "./spec.ts";
@@ -67,6 +67,6 @@ export const serviceColumns: readonly Column<ServiceView>[] = [
     name: "Selector",
     type: "string",
     description: "The selector of the Service's pods.",
-    cell: ({ spec }) => labelsText(spec.selector),
+    cell: ({ spec }) => displayLabels(spec.selector),
   }),
 ];

@@ -8,7 +8,7 @@ interface ServiceLike {
   status?: ServiceStatus | undefined;
 }
 
-export function defaultService(service: ServiceLike): void {
+export function applyServiceDefaults(service: ServiceLike): void {
   service.spec ??= {};
   const { spec, status } = service;
   if (status !== undefined) status.loadBalancer ??= {};
@@ -42,10 +42,10 @@ export function prepareServiceForCreate(service: ServiceLike): void {
   if (spec.type === "ExternalName") return;
   if (spec.clusterIP && spec.clusterIPs === undefined) spec.clusterIPs = [spec.clusterIP];
   if (!spec.clusterIP) delete spec.clusterIP;
-  decideFamilies(spec);
+  chooseIpFamilies(spec);
 }
 
-function decideFamilies(spec: ServiceSpec): void {
+function chooseIpFamilies(spec: ServiceSpec): void {
   const headless = spec.clusterIP === "None";
   const hasSelector = Object.keys(spec.selector ?? {}).length > 0;
   spec.ipFamilyPolicy ??= headless && !hasSelector ? "RequireDualStack" : "SingleStack";
@@ -64,27 +64,31 @@ function decideFamilies(spec: ServiceSpec): void {
  */
 export function prepareServiceForUpdate(service: ServiceLike, old: DeepReadonly<ServiceLike>): void {
   const spec = service.spec;
-  const before = old.spec;
-  if (spec === undefined || before === undefined) return;
-  dropUnusedFields(spec, before);
+  const oldSpec = old.spec;
+  if (spec === undefined || oldSpec === undefined) return;
+  dropUnusedFields(spec, oldSpec);
   if (!isLoadBalancer(spec) && service.status !== undefined) service.status.loadBalancer = {};
   if (spec.type === "ExternalName") return;
-  if (before.type !== "ExternalName") {
+  if (oldSpec.type !== "ExternalName") {
     // An older client may change clusterIP without changing clusterIPs. Copy the new value to clusterIPs, because
     // validation checks that field to reject a changed IP.
-    if (spec.clusterIP && spec.clusterIP !== before.clusterIP && String(spec.clusterIPs) === String(before.clusterIPs))
+    if (
+      spec.clusterIP &&
+      spec.clusterIP !== oldSpec.clusterIP &&
+      String(spec.clusterIPs) === String(oldSpec.clusterIPs)
+    )
       spec.clusterIPs = [spec.clusterIP];
-    if (!spec.clusterIP && before.clusterIP !== undefined) spec.clusterIP = before.clusterIP;
-    if (spec.clusterIPs === undefined && spec.clusterIP === before.clusterIP && before.clusterIPs !== undefined)
-      spec.clusterIPs = [...before.clusterIPs];
-    spec.ipFamilyPolicy ??= before.ipFamilyPolicy;
-    if (spec.ipFamilies === undefined && before.ipFamilies !== undefined) spec.ipFamilies = [...before.ipFamilies];
+    if (!spec.clusterIP && oldSpec.clusterIP !== undefined) spec.clusterIP = oldSpec.clusterIP;
+    if (spec.clusterIPs === undefined && spec.clusterIP === oldSpec.clusterIP && oldSpec.clusterIPs !== undefined)
+      spec.clusterIPs = [...oldSpec.clusterIPs];
+    spec.ipFamilyPolicy ??= oldSpec.ipFamilyPolicy;
+    if (spec.ipFamilies === undefined && oldSpec.ipFamilies !== undefined) spec.ipFamilies = [...oldSpec.ipFamilies];
   }
   if (spec.clusterIP && spec.clusterIPs === undefined) spec.clusterIPs = [spec.clusterIP];
-  decideFamilies(spec);
-  keepNodePorts(spec, before);
-  if (hasHealthCheck(spec) && !spec.healthCheckNodePort && before.healthCheckNodePort !== undefined)
-    spec.healthCheckNodePort = before.healthCheckNodePort;
+  chooseIpFamilies(spec);
+  keepNodePorts(spec, oldSpec);
+  if (hasHealthCheck(spec) && !spec.healthCheckNodePort && oldSpec.healthCheckNodePort !== undefined)
+    spec.healthCheckNodePort = oldSpec.healthCheckNodePort;
 }
 
 type Spec = DeepReadonly<ServiceSpec>;
@@ -106,17 +110,17 @@ const conditionalFields: readonly (readonly [(spec: Spec) => boolean, readonly (
  * Drops the fields that the new Service type does not use. A field that the update itself changed is kept, so that
  * validation can reject it.
  */
-function dropUnusedFields(spec: ServiceSpec, before: Spec): void {
+function dropUnusedFields(spec: ServiceSpec, oldSpec: Spec): void {
   if (!spec.clusterIP) {
     // If an older client clears only clusterIP, clear clusterIPs too.
     delete spec.clusterIP;
-    if (sameValue(spec.clusterIPs, before.clusterIPs)) delete spec.clusterIPs;
+    if (sameValue(spec.clusterIPs, oldSpec.clusterIPs)) delete spec.clusterIPs;
   }
   for (const [appliesTo, fields] of conditionalFields) {
-    if (appliesTo(spec) || !appliesTo(before)) continue;
-    for (const field of fields) if (sameValue(spec[field], before[field])) delete spec[field];
+    if (appliesTo(spec) || !appliesTo(oldSpec)) continue;
+    for (const field of fields) if (sameValue(spec[field], oldSpec[field])) delete spec[field];
   }
-  if (!usesNodePorts(spec)) dropNodePorts(spec, before);
+  if (!usesNodePorts(spec)) dropNodePorts(spec, oldSpec);
 }
 
 export function usesNodePorts(spec: Spec): boolean {
@@ -126,18 +130,18 @@ export function usesNodePorts(spec: Spec): boolean {
 const portKey = ({ protocol, port }: DeepReadonly<ServicePort>) => `${protocol}/${port}`;
 const nodePortsOf = (spec: Spec) => new Map((spec.ports ?? []).map((port) => [portKey(port), port.nodePort]));
 
-function keepNodePorts(spec: ServiceSpec, before: Spec): void {
-  if (!usesNodePorts(spec) || !usesNodePorts(before)) return;
-  const old = nodePortsOf(before);
+function keepNodePorts(spec: ServiceSpec, oldSpec: Spec): void {
+  if (!usesNodePorts(spec) || !usesNodePorts(oldSpec)) return;
+  const oldNodePorts = nodePortsOf(oldSpec);
   const usedNodePorts = new Set((spec.ports ?? []).map(({ nodePort }) => nodePort));
   for (const port of spec.ports ?? []) {
-    const oldNodePort = old.get(portKey(port));
+    const oldNodePort = oldNodePorts.get(portKey(port));
     if (!port.nodePort && oldNodePort && !usedNodePorts.has(oldNodePort)) port.nodePort = oldNodePort;
   }
 }
 
-function dropNodePorts(spec: ServiceSpec, before: Spec): void {
-  if (!usesNodePorts(before)) return;
-  const old = nodePortsOf(before);
-  for (const port of spec.ports ?? []) if (port.nodePort === old.get(portKey(port))) delete port.nodePort;
+function dropNodePorts(spec: ServiceSpec, oldSpec: Spec): void {
+  if (!usesNodePorts(oldSpec)) return;
+  const oldNodePorts = nodePortsOf(oldSpec);
+  for (const port of spec.ports ?? []) if (port.nodePort === oldNodePorts.get(portKey(port))) delete port.nodePort;
 }

@@ -1,11 +1,12 @@
 import { describe, expect, test } from "bun:test";
-import { createProblems, updated, updateProblems } from "../../machinery/validation.test_support.ts";
+import { problemsOnCreate, problemsOnUpdate, simulateUpdate } from "../../machinery/validation.test_support.ts";
 import { serviceKind } from "../service.ts";
 
 type Fields = Record<string, unknown>;
 const ports = [{ port: 80 }];
-const create = (spec: Fields) => createProblems(serviceKind, { spec });
-const update = (before: Fields, after: Fields) => updateProblems(serviceKind, { spec: before }, { spec: after });
+const creationErrors = (spec: Fields) => problemsOnCreate(serviceKind, { spec });
+const updateErrors = (before: Fields, after: Fields) =>
+  problemsOnUpdate(serviceKind, { spec: before }, { spec: after });
 
 describe("a service is accepted", () => {
   const cases: [string, Fields][] = [
@@ -20,7 +21,7 @@ describe("a service is accepted", () => {
       },
     ],
     [
-      "with one port for two protocols",
+      "with the same port number for TCP and UDP",
       {
         ports: [
           { name: "a", port: 53 },
@@ -28,22 +29,27 @@ describe("a service is accepted", () => {
         ],
       },
     ],
-    ["of type NodePort", { type: "NodePort", ports: [{ port: 80, nodePort: 30080 }] }],
-    ["headless and without ports", { clusterIP: "None" }],
-    ["of type ExternalName", { type: "ExternalName", externalName: "db.example.com." }],
+    ["with type NodePort", { type: "NodePort", ports: [{ port: 80, nodePort: 30080 }] }],
+    ["without ports if it is headless", { clusterIP: "None" }],
+    ["with type ExternalName", { type: "ExternalName", externalName: "db.example.com." }],
     ["with affinity", { ports, sessionAffinity: "ClientIP" }],
     ["with an external IP", { ports, externalIPs: ["192.0.2.1"] }],
-    ["of type LoadBalancer", { type: "LoadBalancer", ports, loadBalancerSourceRanges: ["10.0.0.0/8"] }],
+    ["with type LoadBalancer", { type: "LoadBalancer", ports, loadBalancerSourceRanges: ["10.0.0.0/8"] }],
   ];
-  for (const [what, spec] of cases) test(what, () => expect(create(spec)).toEqual([]));
+  for (const [title, spec] of cases) test(title, () => expect(creationErrors(spec)).toEqual([]));
 });
 
 describe("a service is rejected for", () => {
-  const range = "must be between 1 and 65535, inclusive";
+  const rangeMessage = "must be between 1 and 65535, inclusive";
   const cases: [string, Fields, string, number?][] = [
     ["no ports", {}, "spec.ports: Required value"],
     // Two errors are expected, because targetPort defaults to the same invalid port.
-    ["a port beyond 65535", { ports: [{ port: 65536 }] }, `spec.ports[0].port: Invalid value: 65536: ${range}`, 2],
+    [
+      "a port beyond 65535",
+      { ports: [{ port: 65536 }] },
+      `spec.ports[0].port: Invalid value: 65536: ${rangeMessage}`,
+      2,
+    ],
     ["ports without names", { ports: [{ name: "a", port: 80 }, { port: 81 }] }, "spec.ports[1].name: Required value"],
     [
       "duplicate port names",
@@ -103,7 +109,7 @@ describe("a service is rejected for", () => {
       'spec.clusterIPs[0]: Invalid value: "x": must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)',
     ],
     [
-      "a headless node port",
+      "clusterIP None with type NodePort",
       { type: "NodePort", clusterIP: "None", ports },
       "spec.clusterIPs[0]: Invalid value: \"None\": may not be set to 'None' for NodePort services",
     ],
@@ -139,9 +145,9 @@ describe("a service is rejected for", () => {
       'spec.clusterIPs: Invalid value: ["10.43.0.2"]: first value must match `clusterIP`',
     ],
   ];
-  for (const [what, spec, text, count = 1] of cases)
-    test(what, () => {
-      const problems = create(spec);
+  for (const [title, spec, text, count = 1] of cases)
+    test(title, () => {
+      const problems = creationErrors(spec);
       expect(problems[0]).toStartWith(text);
       expect(problems.length).toBe(count);
     });
@@ -163,16 +169,18 @@ test("a service gets warnings for fields that its type ignores", () => {
 describe("an update of a service", () => {
   const before = { ports, clusterIP: "10.43.0.1" };
 
-  test("may not change the cluster IP, even through clusterIP alone", () => {
+  test("may not change clusterIP, whether or not clusterIPs keeps the old value", () => {
     const expectedProblems = ['spec.clusterIPs[0]: Invalid value: ["10.43.0.2"]: may not change once set'];
-    expect(update(before, { ports, clusterIP: "10.43.0.2" })).toEqual(expectedProblems);
-    expect(update(before, { ports, clusterIP: "10.43.0.2", clusterIPs: ["10.43.0.1"] })).toEqual(expectedProblems);
+    expect(updateErrors(before, { ports, clusterIP: "10.43.0.2" })).toEqual(expectedProblems);
+    expect(updateErrors(before, { ports, clusterIP: "10.43.0.2", clusterIPs: ["10.43.0.1"] })).toEqual(
+      expectedProblems,
+    );
   });
 
   test("keeps the cluster IP if it is omitted", () => {
-    const { object } = updated(serviceKind, { spec: before }, { spec: { ports: [{ port: 81 }] } });
+    const { object } = simulateUpdate(serviceKind, { spec: before }, { spec: { ports: [{ port: 81 }] } });
     expect(object.spec).toMatchObject({ clusterIP: "10.43.0.1", clusterIPs: ["10.43.0.1"], ipFamilies: ["IPv4"] });
-    expect(update(before, { ports: [{ port: 81 }] })).toEqual([]);
+    expect(updateErrors(before, { ports: [{ port: 81 }] })).toEqual([]);
   });
 
   test("keeps node ports that are omitted", () => {
@@ -184,17 +192,17 @@ describe("an update of a service", () => {
         { name: "c", port: 81 },
       ],
     };
-    const { object } = updated(serviceKind, { spec: old }, { spec: after });
+    const { object } = simulateUpdate(serviceKind, { spec: old }, { spec: after });
     expect(object.spec?.ports?.map(({ nodePort }) => nodePort)).toEqual([30080, undefined]);
   });
 
   test("keeps healthCheckNodePort if it is omitted", () => {
     const old = { ...before, type: "LoadBalancer", externalTrafficPolicy: "Local", healthCheckNodePort: 30081 };
-    const { object } = updated(serviceKind, { spec: old }, { spec: { ...old, healthCheckNodePort: 0 } });
+    const { object } = simulateUpdate(serviceKind, { spec: old }, { spec: { ...old, healthCheckNodePort: 0 } });
     expect(object.spec?.healthCheckNodePort).toBe(30081);
   });
 
-  test("does not keep an omitted node port that another port now specifies", () => {
+  test("can move a node port from one service port to another", () => {
     const old = { ...before, type: "NodePort", ports: [{ name: "a", port: 80, nodePort: 30080 }] };
     const after = {
       type: "NodePort",
@@ -203,17 +211,17 @@ describe("an update of a service", () => {
         { name: "b", port: 81, nodePort: 30080 },
       ],
     };
-    const { object } = updated(serviceKind, { spec: old }, { spec: after });
+    const { object } = simulateUpdate(serviceKind, { spec: old }, { spec: after });
     expect(object.spec?.ports?.map(({ nodePort }) => nodePort)).toEqual([undefined, 30080]);
   });
 
   test("releases the node ports if the new type does not use them", () => {
     const old = { ...before, type: "NodePort", ports: [{ port: 80, nodePort: 30080 }] };
-    const { object } = updated(serviceKind, { spec: old }, { spec: { ...old, type: "ClusterIP" } });
+    const { object } = simulateUpdate(serviceKind, { spec: old }, { spec: { ...old, type: "ClusterIP" } });
     expect(object.spec?.ports?.[0]).toEqual({ port: 80, protocol: "TCP", targetPort: 80 });
   });
 
-  test("drops the old type's unchanged fields if the type changes", () => {
+  test("drops fields that the new type does not use, unless the update also changes them", () => {
     const address = {
       clusterIP: "10.43.0.1",
       clusterIPs: ["10.43.0.1"],
@@ -235,11 +243,11 @@ describe("an update of a service", () => {
       allocateLoadBalancerNodePorts: true,
     };
     for (const old of [nodePort, loadBalancer]) {
-      expect(update(old, { ...old, type: "ClusterIP" })).toEqual([]);
+      expect(updateErrors(old, { ...old, type: "ClusterIP" })).toEqual([]);
       // Older clients clear only clusterIP.
       const externalNameSpec = { ...old, type: "ExternalName", externalName: "a.example.com", clusterIP: "" };
-      expect(update(old, externalNameSpec)).toEqual([]);
-      const { object } = updated(serviceKind, { spec: old }, { spec: externalNameSpec });
+      expect(updateErrors(old, externalNameSpec)).toEqual([]);
+      const { object } = simulateUpdate(serviceKind, { spec: old }, { spec: externalNameSpec });
       expect(object.spec).toEqual({
         type: "ExternalName",
         externalName: "a.example.com",
@@ -247,7 +255,7 @@ describe("an update of a service", () => {
         sessionAffinity: "None",
       });
     }
-    expect(update(nodePort, { ...nodePort, type: "ClusterIP", externalTrafficPolicy: "Local" })).toHaveLength(1);
+    expect(updateErrors(nodePort, { ...nodePort, type: "ClusterIP", externalTrafficPolicy: "Local" })).toHaveLength(1);
   });
 
   test("clears the load balancer status if the type changes", () => {
@@ -256,7 +264,8 @@ describe("an update of a service", () => {
       conditions: [{ type: "X", status: "True", reason: "Y", message: "", lastTransitionTime: "2026-01-01T00:00:00Z" }],
     };
     const old = { ...before, type: "LoadBalancer" };
-    const statusAfter = (spec: Fields) => updated(serviceKind, { spec: old, status }, { spec, status }).object.status;
+    const statusAfter = (spec: Fields) =>
+      simulateUpdate(serviceKind, { spec: old, status }, { spec, status }).object.status;
     expect(statusAfter({ ...old, ports: [{ port: 81 }] })?.loadBalancer?.ingress).toMatchObject([
       { ip: "192.0.2.100" },
     ]);
@@ -266,8 +275,8 @@ describe("an update of a service", () => {
 
   test("releases the cluster IP if the type changes to ExternalName", () => {
     const after = { ...before, type: "ExternalName", externalName: "a.example.com" };
-    const { object } = updated(serviceKind, { spec: before }, { spec: after });
+    const { object } = simulateUpdate(serviceKind, { spec: before }, { spec: after });
     expect(object.spec).not.toHaveProperty("clusterIP");
-    expect(update(before, after)).toEqual([]);
+    expect(updateErrors(before, after)).toEqual([]);
   });
 });

@@ -31,11 +31,11 @@ const serviceTypes = ["ClusterIP", "ExternalName", "LoadBalancer", "NodePort"];
  * Validates a Service's spec. `forwardsAllPorts` is true if the Service has the wherry.io/all-ports annotation, which
  * forwards every port to its pods. Such a ClusterIP Service does not need to list any ports.
  */
-export function validateServiceSpec(spec: Spec, hasAllPorts = false): Errors {
+export function validateServiceSpec(spec: Spec, forwardsAllPorts = false): Errors {
   const { type = "", ports = [] } = spec;
   const headless = spec.clusterIP === "None";
   const errors: Errors = [];
-  const mayOmitPorts = headless || (hasAllPorts && type === "ClusterIP");
+  const mayOmitPorts = headless || (forwardsAllPorts && type === "ClusterIP");
   if (ports.length === 0 && !mayOmitPorts && type !== "ExternalName") errors.push(requiredValue("spec.ports"));
   if (headless && (type === "LoadBalancer" || type === "NodePort"))
     errors.push(invalidValue("spec.clusterIPs[0]", "None", `may not be set to 'None' for ${type} services`));
@@ -43,7 +43,7 @@ export function validateServiceSpec(spec: Spec, hasAllPorts = false): Errors {
   errors.push(
     ...validatePorts(ports, type),
     ...validateLabels(spec.selector, "spec.selector"),
-    ...validateAffinity(spec),
+    ...validateSessionAffinity(spec),
     ...validateAddresses(spec),
     ...checkOneOf(type, serviceTypes, "spec.type", "required"),
     ...validateTraffic(spec),
@@ -68,7 +68,7 @@ function validatePorts(ports: readonly DeepReadonly<ServicePort>[], type: string
   const errors: Errors = [];
   const names = new Set<string>();
   const nodePorts = new Set<string>();
-  const pairs = new Set<string>();
+  const protocolPortPairs = new Set<string>();
   for (const [index, servicePort] of ports.entries()) {
     const { name = "", port, protocol, targetPort, nodePort = 0, appProtocol } = servicePort;
     const at = `spec.ports[${index}]`;
@@ -91,13 +91,13 @@ function validatePorts(ports: readonly DeepReadonly<ServicePort>[], type: string
       nodePorts.add(key);
     }
     const pair = `${protocol}/${port}`;
-    if (pairs.has(pair)) errors.push(duplicateValue(at, { protocol, port }));
-    pairs.add(pair);
+    if (protocolPortPairs.has(pair)) errors.push(duplicateValue(at, { protocol, port }));
+    protocolPortPairs.add(pair);
   }
   return errors;
 }
 
-function validateAffinity({ sessionAffinity, sessionAffinityConfig }: Spec): Errors {
+function validateSessionAffinity({ sessionAffinity, sessionAffinityConfig }: Spec): Errors {
   const errors = checkOneOf(sessionAffinity, ["ClientIP", "None"], "spec.sessionAffinity", "required");
   const path = "spec.sessionAffinityConfig.clientIP.timeoutSeconds";
   const seconds = sessionAffinityConfig?.clientIP?.timeoutSeconds;

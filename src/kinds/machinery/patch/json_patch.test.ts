@@ -60,7 +60,7 @@ test.each([
 });
 
 test("copy operations cannot grow a document without limit", () => {
-  const patch = Array.from({ length: 40 }, (_, at) => ({ op: "copy", from: "", path: `/c${at}` }));
+  const patch = Array.from({ length: 40 }, (_, index) => ({ op: "copy", from: "", path: `/c${index}` }));
   expect(() => jsonPatch({ list: ["x".repeat(1000)] }, patch)).toThrow("the copies of this patch exceed");
 });
 
@@ -79,7 +79,7 @@ test("__proto__ is treated as an ordinary field", () => {
 
 const json = fc.jsonValue({ maxDepth: 3 });
 
-test("an added value can be tested, and removing it restores the document", () => {
+test("an added value passes a test operation, and removing the value restores the document", () => {
   fc.assert(
     fc.property(fc.dictionary(fc.string(), json), fc.string(), json, (fields, name, value) => {
       fc.pre(!Object.hasOwn(fields, name));

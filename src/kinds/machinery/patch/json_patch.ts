@@ -43,7 +43,7 @@ export function jsonPatch(document: unknown, patch: unknown): unknown {
         root = remove(root, path, budget).root;
         break;
       case "move": {
-        if (isInside(path, from)) throw new PatchError(`cannot move ${formatPointer(from)} into itself`);
+        if (isDescendantOf(path, from)) throw new PatchError(`cannot move ${formatPointer(from)} into itself`);
         const removed = remove(root, from, budget);
         root = add(removed.root, path, removed.value, budget);
         break;
@@ -74,61 +74,61 @@ function parse(patch: unknown): Operation[] {
       "RequestEntityTooLarge",
       `Request entity too large: The allowed maximum operations in a JSON patch is ${operationLimit}, got ${patch.length}`,
     );
-  return patch.map((entry: unknown, at) => {
-    if (!isRecord(entry)) throw new PatchError(`operation ${at} is not an object`, true);
+  return patch.map((entry: unknown, index) => {
+    if (!isRecord(entry)) throw new PatchError(`operation ${index} is not an object`, true);
     const { op, path, from, value } = entry;
     if (op !== "add" && op !== "remove" && op !== "replace" && op !== "move" && op !== "copy" && op !== "test")
-      throw new PatchError(`operation ${at}: unexpected kind ${stringifyJson(op)}`, true);
+      throw new PatchError(`operation ${index}: unexpected kind ${stringifyJson(op)}`, true);
     const needsFrom = op === "move" || op === "copy";
     if (!Object.hasOwn(entry, "value") && (op === "add" || op === "replace"))
-      throw new PatchError(`operation ${at}: ${op} needs a value`, true);
+      throw new PatchError(`operation ${index}: ${op} needs a value`, true);
     return {
       op,
-      path: parsePointer(path, at),
-      from: needsFrom ? parsePointer(from, at) : [],
+      path: parsePointer(path, index),
+      from: needsFrom ? parsePointer(from, index) : [],
       value: copyJson(value),
     };
   });
 }
 
 /** Parses a JSON pointer (RFC 6901) into its segments. */
-function parsePointer(value: unknown, at: number): string[] {
+function parsePointer(value: unknown, index: number): string[] {
   if (typeof value !== "string" || (value !== "" && !value.startsWith("/")))
-    throw new PatchError(`operation ${at}: ${stringifyJson(value)} is not a JSON pointer`, true);
+    throw new PatchError(`operation ${index}: ${stringifyJson(value)} is not a JSON pointer`, true);
   return value
     .split("/")
     .slice(1)
-    .map((step) => step.replaceAll("~1", "/").replaceAll("~0", "~"));
+    .map((segment) => segment.replaceAll("~1", "/").replaceAll("~0", "~"));
 }
 
 function formatPointer(path: readonly string[]): string {
-  return path.map((step) => `/${step.replaceAll("~", "~0").replaceAll("/", "~1")}`).join("");
+  return path.map((segment) => `/${segment.replaceAll("~", "~0").replaceAll("/", "~1")}`).join("");
 }
 
-function isInside(path: readonly string[], outer: readonly string[]): boolean {
-  return path.length > outer.length && outer.every((step, at) => step === path[at]);
+function isDescendantOf(path: readonly string[], ancestor: readonly string[]): boolean {
+  return path.length > ancestor.length && ancestor.every((segment, index) => segment === path[index]);
 }
 
 /**
  * Returns the value at `path`. If `allowMissing` is true and only the final object member is missing, returns undefined
  * instead of throwing.
  */
-function read(root: unknown, path: readonly string[], lenient = false): unknown {
+function read(root: unknown, path: readonly string[], allowMissing = false): unknown {
   let value = root;
-  for (const [depth, step] of path.entries()) {
-    if (Array.isArray(value)) value = value[parseIndex(step, value.length - 1, path)];
-    else if (isRecord(value) && Object.hasOwn(value, step)) value = value[step];
-    else if (lenient && isRecord(value) && depth === path.length - 1) return undefined;
+  for (const [depth, segment] of path.entries()) {
+    if (Array.isArray(value)) value = value[parseIndex(segment, value.length - 1, path)];
+    else if (isRecord(value) && Object.hasOwn(value, segment)) value = value[segment];
+    else if (allowMissing && isRecord(value) && depth === path.length - 1) return undefined;
     else throw new PatchError(`doc is missing path: ${formatPointer(path)}`);
   }
   return value;
 }
 
-function parseIndex(step: string, last: number, path: readonly string[]): number {
-  const at = /^(0|[1-9]\d*)$/.test(step) ? Number(step) : -1;
-  if (at < 0 || at > last)
-    throw new PatchError(`index ${JSON.stringify(step)} of ${formatPointer(path)} is out of bounds`);
-  return at;
+function parseIndex(segment: string, maxIndex: number, path: readonly string[]): number {
+  const index = /^(0|[1-9]\d*)$/.test(segment) ? Number(segment) : -1;
+  if (index < 0 || index > maxIndex)
+    throw new PatchError(`index ${JSON.stringify(segment)} of ${formatPointer(path)} is out of bounds`);
+  return index;
 }
 
 /** Returns the object or list that contains the target of `path`, and the last segment of `path`. */
@@ -143,14 +143,14 @@ interface ShiftBudget {
 
 function splice(
   list: unknown[],
-  at: number,
+  index: number,
   deleteCount: number,
   added: readonly unknown[],
   budget: ShiftBudget,
 ): void {
-  budget.remainingShifts -= list.length - at;
+  budget.remainingShifts -= list.length - index;
   if (budget.remainingShifts < 0) throw new PatchError(`the patch moves more than ${shiftedItemsLimit} items of lists`);
-  list.splice(at, deleteCount, ...added);
+  list.splice(index, deleteCount, ...added);
 }
 
 function add(root: unknown, path: readonly string[], value: unknown, budget: ShiftBudget): unknown {

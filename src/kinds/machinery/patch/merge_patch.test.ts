@@ -28,18 +28,18 @@ test("produces the results of the examples in RFC 7386", () => {
 });
 
 /** The merge patch from `a` to `b`. */
-function difference(a: unknown, b: unknown): unknown {
+function createMergePatch(a: unknown, b: unknown): unknown {
   if (!isRecord(a) || !isRecord(b)) return b;
   const patch: Fields = {};
   for (const key of Object.keys(a)) if (!Object.hasOwn(b, key)) setField(patch, key, null);
   for (const [key, value] of Object.entries(b)) {
     if (!Object.hasOwn(a, key)) setField(patch, key, value);
-    else if (!equalJson(a[key], value)) setField(patch, key, difference(a[key], value));
+    else if (!equalJson(a[key], value)) setField(patch, key, createMergePatch(a[key], value));
   }
   return patch;
 }
 
-const { value: document } = fc.letrec<{ value: unknown }>((tie) => ({
+const { value: arbitraryDocument } = fc.letrec<{ value: unknown }>((tie) => ({
   value: fc.oneof(
     { depthSize: "small" },
     fc.string(),
@@ -51,9 +51,9 @@ const { value: document } = fc.letrec<{ value: unknown }>((tie) => ({
 
 test("applying a computed patch yields the target without modifying the original", () => {
   fc.assert(
-    fc.property(document, document, (a, b) => {
+    fc.property(arbitraryDocument, arbitraryDocument, (a, b) => {
       const before = copyJson(a);
-      expect(equalJson(mergePatch(a, difference(a, b)), b)).toBe(true);
+      expect(equalJson(mergePatch(a, createMergePatch(a, b)), b)).toBe(true);
       expect(equalJson(a, before)).toBe(true);
     }),
     { numRuns: 500 },
@@ -62,7 +62,7 @@ test("applying a computed patch yields the target without modifying the original
 
 test("patches are idempotent", () => {
   fc.assert(
-    fc.property(document, document, (a, patch) => {
+    fc.property(arbitraryDocument, arbitraryDocument, (a, patch) => {
       const once = mergePatch(a, patch);
       expect(equalJson(mergePatch(once, patch), once)).toBe(true);
     }),

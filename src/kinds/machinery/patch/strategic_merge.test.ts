@@ -127,7 +127,7 @@ describe("objects", () => {
     });
   });
 
-  test("are stored without directives, deleted items or nulls when they are new", () => {
+  test("that the patch adds are stored without directives, deleted items or nulls", () => {
     const patch = {
       spec: {
         containers: [
@@ -152,19 +152,19 @@ test.each([
   expect(() => strategicMerge(Pod, pod([{ name: "a" }]), patch)).toThrow(message);
 });
 
-interface Item {
+interface EnvVar {
   readonly name: string;
   readonly value: string;
 }
 
-const items = fc
+const arbitraryEnvList = fc
   .uniqueArray(fc.constantFrom("a", "b", "c", "d", "e"), { maxLength: 5 })
   .chain((names) =>
-    fc.tuple(...names.map((name) => fc.record<Item>({ name: fc.constant(name), value: fc.constantFrom("1", "2") }))),
+    fc.tuple(...names.map((name) => fc.record<EnvVar>({ name: fc.constant(name), value: fc.constantFrom("1", "2") }))),
   );
 
 /** The patch that kubectl computes between two versions of a list whose merge key is `name`. */
-function listPatch(from: readonly Item[], to: readonly Item[]): Fields {
+function listPatch(from: readonly EnvVar[], to: readonly EnvVar[]): Fields {
   const changed = to.filter((item) => !from.some((other) => equalJson(other, item)));
   const removed = from.filter((item) => !to.some((other) => other.name === item.name));
   return {
@@ -177,7 +177,7 @@ const withEnv = (env: unknown) => pod([{ name: "c", env }]);
 
 test("kubectl's patch between two lists yields the target list in the right order", () => {
   fc.assert(
-    fc.property(items, items, (from, to) => {
+    fc.property(arbitraryEnvList, arbitraryEnvList, (from, to) => {
       const original = withEnv(from);
       const patch = { spec: { containers: [{ name: "c", ...listPatch(from, to) }] } };
       expect(strategicMerge(Pod, original, patch)).toEqual(withEnv(to));
@@ -188,15 +188,15 @@ test("kubectl's patch between two lists yields the target list in the right orde
 
 test("an item that another client added survives kubectl's patch", () => {
   fc.assert(
-    fc.property(items, items, fc.nat(5), (from, to, at) => {
-      const foreign = { name: "foreign", value: "x" };
+    fc.property(arbitraryEnvList, arbitraryEnvList, fc.nat(5), (from, to, insertIndex) => {
+      const otherClientsItem = { name: "foreign", value: "x" };
       const live = [...from];
-      live.splice(at, 0, foreign);
+      live.splice(insertIndex, 0, otherClientsItem);
       const patch = { spec: { containers: [{ name: "c", ...listPatch(from, to) }] } };
-      const env = (strategicMerge(Pod, withEnv(live), patch) as { spec: { containers: { env: Item[] }[] } }).spec
+      const env = (strategicMerge(Pod, withEnv(live), patch) as { spec: { containers: { env: EnvVar[] }[] } }).spec
         .containers[0]?.env;
       expect(env?.filter(({ name }) => name !== "foreign")).toEqual([...to]);
-      expect(env?.filter(({ name }) => name === "foreign")).toEqual([foreign]);
+      expect(env?.filter(({ name }) => name === "foreign")).toEqual([otherClientsItem]);
     }),
     { numRuns: 500 },
   );
@@ -204,7 +204,7 @@ test("an item that another client added survives kubectl's patch", () => {
 
 test("patches are idempotent, and do not modify the original", () => {
   fc.assert(
-    fc.property(items, items, items, (from, a, b) => {
+    fc.property(arbitraryEnvList, arbitraryEnvList, arbitraryEnvList, (from, a, b) => {
       const original = withEnv(from);
       const before = copyJson(original);
       const patch = { spec: { containers: [{ name: "c", ...listPatch(a, b) }] } };

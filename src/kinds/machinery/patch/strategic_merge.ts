@@ -25,12 +25,12 @@ const deletePrefix = "$deleteFromPrimitiveList/";
 interface Strategy {
   /** The type of the field's value, if the schema declares it. */
   readonly valueType: Type | undefined;
-  readonly merges: boolean;
-  readonly replaces: boolean;
+  readonly isMerge: boolean;
+  readonly isReplace: boolean;
   readonly mergeKey: string;
 }
 
-const defaultStrategy: Strategy = { valueType: undefined, merges: false, replaces: false, mergeKey: "" };
+const defaultStrategy: Strategy = { valueType: undefined, isMerge: false, isReplace: false, mergeKey: "" };
 
 function strategyOf(schema: Type | undefined, name: string): Strategy {
   if (schema?.type === "map") return { ...defaultStrategy, valueType: schema.value };
@@ -40,8 +40,8 @@ function strategyOf(schema: Type | undefined, name: string): Strategy {
   const strategies = field.options.patchStrategy?.split(",") ?? [];
   return {
     valueType: fieldType(field),
-    merges: strategies.includes("merge"),
-    replaces: strategies.includes("replace"),
+    isMerge: strategies.includes("merge"),
+    isReplace: strategies.includes("replace"),
     mergeKey: field.options.patchMergeKey ?? "",
   };
 }
@@ -71,12 +71,12 @@ function mergeField(schema: Type | undefined, result: Fields, name: string, valu
   const strategy = strategyOf(schema, name);
   const current = ownField(result, name);
   if (isRecord(value)) {
-    const base = isRecord(current) && !strategy.replaces ? current : {};
+    const base = isRecord(current) && !strategy.isReplace ? current : {};
     const merged = mergeObject(strategy.valueType, base, value);
     // Deleting an absent field must not create an empty object.
     if (current === undefined && ownField(value, "$patch") === "delete") return;
     setField(result, name, merged);
-  } else if (Array.isArray(value) && strategy.merges)
+  } else if (Array.isArray(value) && strategy.isMerge)
     setField(result, name, mergeList(strategy, Array.isArray(current) ? current : [], value));
   else setField(result, name, withoutDirectives(value));
 }
@@ -143,7 +143,7 @@ class KeyedItems {
   readonly #keyOf: KeyOf;
   /** Each item is wrapped in a tuple, so that undefined can mark a deleted item. */
   readonly #items: (readonly [unknown] | undefined)[] = [];
-  readonly #indexes = new Map<string, number[]>();
+  readonly #positionsByKey = new Map<string, number[]>();
 
   constructor(items: readonly unknown[], keyOf: KeyOf) {
     this.#keyOf = keyOf;
@@ -153,9 +153,9 @@ class KeyedItems {
   #push(item: unknown): void {
     const key = this.#keyOf(item);
     if (key !== undefined) {
-      const positions = this.#indexes.get(key);
+      const positions = this.#positionsByKey.get(key);
       if (positions) positions.push(this.#items.length);
-      else this.#indexes.set(key, [this.#items.length]);
+      else this.#positionsByKey.set(key, [this.#items.length]);
     }
     this.#items.push([item]);
   }
@@ -163,13 +163,13 @@ class KeyedItems {
   /** Deletes every item that has the same merge key as `patchItem`. */
   delete(patchItem: unknown): void {
     const key = this.#keyOf(patchItem) ?? "";
-    for (const position of this.#indexes.get(key) ?? []) this.#items[position] = undefined;
-    this.#indexes.delete(key);
+    for (const position of this.#positionsByKey.get(key) ?? []) this.#items[position] = undefined;
+    this.#positionsByKey.delete(key);
   }
 
   /** Replaces the first item that has the same merge key as `patchItem`, or appends an item if there is none. */
   upsert(patchItem: unknown, update: (current: unknown) => unknown): void {
-    const [position] = this.#indexes.get(this.#keyOf(patchItem) ?? "") ?? [];
+    const [position] = this.#positionsByKey.get(this.#keyOf(patchItem) ?? "") ?? [];
     if (position === undefined) this.#push(update(undefined));
     else this.#items[position] = [update(this.#items[position]?.[0])];
   }
@@ -219,11 +219,11 @@ function keyedBy(key: string): KeyOf {
  * Returns a lookup function. Given an item, the function returns the first index in `list` that has the same merge key,
  * or -1.
  */
-function indexesIn(list: readonly unknown[], keyOf: KeyOf): (item: unknown) => number {
+function createIndexLookup(list: readonly unknown[], keyOf: KeyOf): (item: unknown) => number {
   const positions = new Map<string, number>();
-  for (const [at, item] of list.entries()) {
+  for (const [index, item] of list.entries()) {
     const key = keyOf(item);
-    if (key !== undefined && !positions.has(key)) positions.set(key, at);
+    if (key !== undefined && !positions.has(key)) positions.set(key, index);
   }
   return (item) => positions.get(keyOf(item) ?? "") ?? -1;
 }
@@ -238,7 +238,7 @@ function reorder(
   originalList: readonly unknown[],
   keyOf: KeyOf,
 ): unknown[] {
-  const [indexInOrder, indexInOriginal] = [indexesIn(order, keyOf), indexesIn(originalList, keyOf)];
+  const [indexInOrder, indexInOriginal] = [createIndexLookup(order, keyOf), createIndexLookup(originalList, keyOf)];
   const listedItems: { readonly item: unknown; readonly position: number }[] = [];
   const unlistedItems: unknown[] = [];
   for (const item of items) {
@@ -248,18 +248,18 @@ function reorder(
   }
   listedItems.sort((a, b) => a.position - b.position);
   const result: unknown[] = [];
-  let next = 0;
+  let nextUnlisted = 0;
   for (const { item } of listedItems) {
     const originalIndex = indexInOriginal(item);
     // First emit the unlisted items that came before this item in the original list.
-    for (; next < unlistedItems.length && originalIndex >= 0; next++) {
-      const other = indexInOriginal(unlistedItems[next]);
-      if (other < 0 || other > originalIndex) break;
-      result.push(unlistedItems[next]);
+    for (; nextUnlisted < unlistedItems.length && originalIndex >= 0; nextUnlisted++) {
+      const unlistedOriginalIndex = indexInOriginal(unlistedItems[nextUnlisted]);
+      if (unlistedOriginalIndex < 0 || unlistedOriginalIndex > originalIndex) break;
+      result.push(unlistedItems[nextUnlisted]);
     }
     result.push(item);
   }
-  return [...result, ...unlistedItems.slice(next)];
+  return [...result, ...unlistedItems.slice(nextUnlisted)];
 }
 
 /**

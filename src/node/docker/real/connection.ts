@@ -39,7 +39,7 @@ class TimeoutError extends Error {}
 const successStatusCodes = { 101: true, 200: true, 201: true, 204: true, 304: true };
 
 /** The timeout for creating or starting a container, which is slow on an overloaded host. */
-export const slowRequestMs = 180_000;
+export const slowRequestTimeoutMs = 180_000;
 
 /** Sends requests to Docker, with timeouts. Methods throw dockerode's errors, which ../errors.ts converts. */
 export class DockerConnection {
@@ -70,7 +70,7 @@ export class DockerConnection {
    * True for Docker 26 or later. With the containerd image store, these versions list an image's sources in `docker
    * save` archives.
    */
-  get exportsImageSources(): boolean {
+  get archivesIncludeImageSources(): boolean {
     return this.#apiMinor >= 45;
   }
 
@@ -79,7 +79,7 @@ export class DockerConnection {
     return this.#apiMinor >= 42;
   }
 
-  #docker(version?: string): Docker {
+  #createClient(version?: string): Docker {
     const url = new URL(this.#host);
     const endpoint =
       url.protocol === "unix:"
@@ -100,7 +100,7 @@ export class DockerConnection {
 
   async #negotiate(): Promise<Modem> {
     try {
-      const response = await this.#dial(this.#docker().modem, "GET", "/version", { timeoutMs: defaultTimeoutMs });
+      const response = await this.#dial(this.#createClient().modem, "GET", "/version", { timeoutMs: defaultTimeoutMs });
       const { Version: release, ApiVersion, MinAPIVersion, Arch } = Version.parse(response);
       const minorOf = (version: string) => Number(version.split(".")[1] ?? 0);
       if (minorOf(ApiVersion) < oldestApiMinor)
@@ -111,7 +111,7 @@ export class DockerConnection {
         );
       this.#architecture = Arch;
       this.#apiMinor = Math.max(Math.min(minorOf(ApiVersion), newestApiMinor), minorOf(MinAPIVersion));
-      return this.#docker(`v1.${this.#apiMinor}`).modem;
+      return this.#createClient(`v1.${this.#apiMinor}`).modem;
     } catch (error) {
       this.#modem = undefined;
       throw error;

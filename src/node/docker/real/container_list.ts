@@ -144,7 +144,7 @@ export class ContainerList {
         return fresh;
       }),
     );
-    this.#forgetOtherStates(summaries, podUids === undefined);
+    this.#evictOutdatedEntries(summaries, podUids === undefined);
     const present = inspected.filter((one) => one !== undefined);
     return {
       sandboxes: present.filter(isSandbox).map(observedSandbox),
@@ -156,9 +156,9 @@ export class ContainerList {
    * Evicts the cache entries for the containers' previous states. A container that is missing from `summaries` is
    * evicted only if `coversAllPods` is true.
    */
-  #forgetOtherStates(summaries: readonly ContainerSummary[], isComplete: boolean): void {
+  #evictOutdatedEntries(summaries: readonly ContainerSummary[], coversAllPods: boolean): void {
     const states = new Map(summaries.map(({ Id: id, State: state }) => [id, state]));
-    const hasLeftState = (id = "", state = "") => (isComplete || states.has(id)) && states.get(id) !== state;
+    const hasLeftState = (id = "", state = "") => (coversAllPods || states.has(id)) && states.get(id) !== state;
     for (const key of this.#inspectionCache.keys())
       if (hasLeftState(...key.split(" "))) this.#inspectionCache.delete(key);
     for (const id of this.#unstartedIds) if (hasLeftState(id, "created")) this.#unstartedIds.delete(id);

@@ -85,7 +85,7 @@ test("an exec is no longer polled after its client closes the stream", async () 
   expect(polls).toBeLessThan(3);
 });
 
-test("a container whose start hangs delays only the first list, and is listed as created", async () => {
+test("if a container's start hangs, only the first list call is delayed, and the container is listed as created", async () => {
   const podLabels = { "io.kubernetes.pod.uid": "p", "io.kubernetes.container.name": "web", "io.wherry.attempt": "2" };
   respond = ({ url = "" }) => {
     if (url.includes("/containers/json"))
@@ -116,12 +116,12 @@ test("a container whose start hangs delays only the first list, and is listed as
   expect(requests.filter((request) => request.includes("/containers/stuck/json")).length).toBe(1);
 });
 
-test("an image's origin is read with the newest API version that Docker supports", async () => {
+test("an image's source repositories are read with the newest API version that Docker supports", async () => {
   const image = { RepoTags: ["app:latest"], RepoDigests: ["app@sha256:2"], Id: "sha256:2", Size: 1 };
   // Like Docker, return the origin fields only for API 1.53 or later. `Config` is empty, because Docker omits unset
   // fields since API 1.52.
-  const imageResponder = (origin: object) => (request: IncomingMessage) =>
-    Number(/^\/v1\.(\d+)\//.exec(request.url ?? "")?.[1]) >= 53 ? { ...image, Config: {}, ...origin } : image;
+  const imageResponder = (originFields: object) => (request: IncomingMessage) =>
+    Number(/^\/v1\.(\d+)\//.exec(request.url ?? "")?.[1]) >= 53 ? { ...image, Config: {}, ...originFields } : image;
   apiVersion = "1.55";
   respond = imageResponder({ Identity: { Build: [{ Ref: "b" }] } });
   const sources = async () => (await createRuntime().imageStatus("app"))?.sources;
@@ -137,7 +137,7 @@ test("an image's origin is read with the newest API version that Docker supports
   expect(await sources()).toBeUndefined();
 });
 
-test("SELinux options are rejected if Docker has no SELinux, unless they only disable confinement", async () => {
+test("if Docker has no SELinux, options that request confinement are rejected, and other SELinux options are accepted", async () => {
   let SecurityOptions = ["name=seccomp,profile=default"];
   const info = { ServerVersion: "28", OperatingSystem: "", KernelVersion: "" };
   respond = ({ url = "" }) => (url.includes("/info") ? { ...info, SecurityOptions } : inspectResponse("created"));
@@ -171,7 +171,7 @@ test("an old Docker version is rejected until it is upgraded", async () => {
   expect(await docker.list()).toEqual({ sandboxes: [], containers: [] });
 });
 
-test("Docker measures a writable layer if its directory is unknown", async () => {
+test("a writable layer's size is requested from Docker if the layer's directory is unknown", async () => {
   let size: object = { SizeRw: 4096 };
   respond = ({ url }) => ({ State: { Pid: 0 }, GraphDriver: { Data: null }, ...(url?.includes("size=") && size) });
   expect(await createRuntime().writableLayer("c")).toEqual({ bytes: 4096 });

@@ -57,7 +57,7 @@ export class DockerImageFiles {
   readAccounts(imageId: string): Promise<ImageAccounts> {
     const cached = this.#cache.get(imageId);
     if (cached !== undefined) return cached;
-    const accounts = this.#read(imageId).catch((error: unknown) => {
+    const accounts = this.#readAccountFiles(imageId).catch((error: unknown) => {
       this.#cache.delete(imageId);
       throw dockerError(`read /etc/passwd and /etc/group of the image ${imageId}`, error);
     });
@@ -122,7 +122,7 @@ export class DockerImageFiles {
     });
   }
 
-  #read(imageId: string): Promise<ImageAccounts> {
+  #readAccountFiles(imageId: string): Promise<ImageAccounts> {
     return this.#withReader(imageId, requestTimeoutMs, async (id, signal) => ({
       passwd: await this.#readFile(id, "/etc/passwd", signal),
       group: await this.#readFile(id, "/etc/group", signal),

@@ -12,7 +12,7 @@ import { dockerError, pullError, statusOf } from "../errors.ts";
 import { pauseArchive, pauseImage } from "../pause_image.ts";
 import { ImageSummaries, InspectedImage, listedImage, observedImage, Progress } from "../responses.ts";
 import { jsonLines } from "../streams.ts";
-import { type DockerConnection, slowRequestMs } from "./connection.ts";
+import { type DockerConnection, slowRequestTimeoutMs } from "./connection.ts";
 
 /**
  * The timeout for loading an image. Docker responds only after it has received the entire archive, possibly over a slow
@@ -44,7 +44,7 @@ export class DockerImages {
    * image store, Docker reports the repositories nowhere else before API 1.53.
    */
   async sources(imageId: string): Promise<readonly string[] | undefined> {
-    if (!this.#connection.exportsImageSources) return undefined;
+    if (!this.#connection.archivesIncludeImageSources) return undefined;
     const reading = this.#sources.get(imageId) ?? this.#readSources(imageId);
     this.#sources.set(imageId, reading);
     try {
@@ -56,7 +56,7 @@ export class DockerImages {
   }
 
   async #readSources(imageId: string): Promise<readonly string[]> {
-    const requestOptions = { signal: AbortSignal.timeout(loadTimeoutMs), timeoutMs: slowRequestMs };
+    const requestOptions = { signal: AbortSignal.timeout(loadTimeoutMs), timeoutMs: slowRequestTimeoutMs };
     const contents = await scanArchive(await this.#connection.stream("GET", `/images/${imageId}/get`, requestOptions));
     if (!contents.documents.has("index.json")) throw new Error("its archive has no index");
     return archivedSources(contents);
@@ -77,7 +77,7 @@ export class DockerImages {
     try {
       const stream = await this.#connection.stream("POST", "/images/create", {
         query,
-        timeoutMs: slowRequestMs,
+        timeoutMs: slowRequestTimeoutMs,
         ...(signal ? { signal } : {}),
         ...(credentials ? { credentials } : {}),
       });
@@ -95,7 +95,7 @@ export class DockerImages {
 
   async save(tag: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
     try {
-      const requestOptions = { signal, timeoutMs: slowRequestMs };
+      const requestOptions = { signal, timeoutMs: slowRequestTimeoutMs };
       return verifiedArchive(await this.#connection.stream("GET", `/images/${tag}/get`, requestOptions));
     } catch (error) {
       throw dockerError(`save the image ${tag}`, error);
@@ -165,10 +165,10 @@ export class DockerImages {
     return true;
   }
 
-  async loadPause(): Promise<void> {
+  async loadPauseImage(): Promise<void> {
     try {
       await this.#upload([Buffer.from(pauseArchive(await this.#connection.architecture()))], {
-        timeoutMs: slowRequestMs,
+        timeoutMs: slowRequestTimeoutMs,
       });
     } catch (error) {
       throw dockerError(`load the image ${pauseImage}`, error);

@@ -36,7 +36,8 @@ function processCgroupDir(procCgroupText: string): string {
  * host's mount namespace.
  */
 async function systemctl(...args: string[]): Promise<void> {
-  const run = (program: string, all: readonly string[]) => promisify(execFile)(program, all, { timeout: 10_000 });
+  const run = (program: string, programArgs: readonly string[]) =>
+    promisify(execFile)(program, programArgs, { timeout: 10_000 });
   await run("systemctl", args).catch((error: unknown) => {
     if (!(error instanceof Error && "code" in error && error.code === "ENOENT")) throw error;
     return run("nsenter", ["--target", "1", "--mount", "systemctl", ...args]);
@@ -44,7 +45,7 @@ async function systemctl(...args: string[]): Promise<void> {
 }
 
 /** Sets the limits of the pod's cgroup `cgroupParent`. `pid` is the pod's sandbox process. */
-export async function limitPod(pid: number, cgroupParent: string, limits: PodLimits): Promise<void> {
+export async function setPodLimits(pid: number, cgroupParent: string, limits: PodLimits): Promise<void> {
   const { cpuQuotaMicros, memoryBytes } = limits;
   const procCgroupText = await readFile(`/proc/${pid}/cgroup`, "utf8");
   if (/:\/\.\.(\/|$)/m.test(procCgroupText) || !existsSync(processCgroupDir(procCgroupText)))
@@ -79,12 +80,17 @@ export async function limitPod(pid: number, cgroupParent: string, limits: PodLim
  * Sets the pod's hugetlb limits. As with the Kubernetes kubelet, nothing is enforced if the kernel has no hugetlb
  * controller.
  */
-async function limitHugePages(v1: string | undefined, path: string, pools: NonNullable<PodLimits["hugePages"]>) {
-  let directory = v1 ?? (existsSync(`${cgroupRoot}/cgroup.controllers`) ? cgroupRoot : `${cgroupRoot}/unified`);
-  if (v1 === undefined) {
+async function limitHugePages(
+  v1Directory: string | undefined,
+  v2Path: string,
+  pools: NonNullable<PodLimits["hugePages"]>,
+) {
+  let directory =
+    v1Directory ?? (existsSync(`${cgroupRoot}/cgroup.controllers`) ? cgroupRoot : `${cgroupRoot}/unified`);
+  if (v1Directory === undefined) {
     const controllers = await readFile(`${directory}/cgroup.controllers`, "utf8").catch(() => "");
-    if (!controllers.includes("hugetlb") || !basename(path).includes("pod")) return;
-    for (const part of path.split("/").filter(Boolean)) {
+    if (!controllers.includes("hugetlb") || !basename(v2Path).includes("pod")) return;
+    for (const part of v2Path.split("/").filter(Boolean)) {
       await writeFile(`${directory}/cgroup.subtree_control`, "+hugetlb");
       directory += `/${part}`;
     }
@@ -93,7 +99,7 @@ async function limitHugePages(v1: string | undefined, path: string, pools: NonNu
     const [bits, unit] = pageBytes >= 2 ** 30 ? [30, "GB"] : pageBytes >= 2 ** 20 ? [20, "MB"] : [10, "KB"];
     // Reservations are limited too, so that mmap fails immediately instead of causing a SIGBUS later.
     for (const kind of ["", "rsvd."]) {
-      const file = `${directory}/hugetlb.${pageBytes / 2 ** bits}${unit}.${kind}${v1 ? "limit_in_bytes" : "max"}`;
+      const file = `${directory}/hugetlb.${pageBytes / 2 ** bits}${unit}.${kind}${v1Directory ? "limit_in_bytes" : "max"}`;
       if (existsSync(file)) await writeFile(file, String(limitBytes));
     }
   }
@@ -121,7 +127,7 @@ export interface AllPodsLimits {
  * Sets the limits on the parent of all pod cgroups. If `limits` is undefined, clears any limits that an earlier run
  * set.
  */
-export async function limitAllPods(
+export async function setAllPodsLimits(
   driver: RuntimeVersion["cgroupDriver"],
   limits: AllPodsLimits | undefined,
 ): Promise<void> {

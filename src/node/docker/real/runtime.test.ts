@@ -28,7 +28,7 @@ const isDockerAvailable = await docker.ping().then(
 );
 
 /** A container that runs `command` in a shell. */
-function containerOf(pod: PodIdentity, name: string, command: string): ContainerConfig {
+function shellContainer(pod: PodIdentity, name: string, command: string): ContainerConfig {
   return {
     pod,
     name,
@@ -63,7 +63,7 @@ async function runContainer(
   command: string,
   overrides: Partial<ContainerConfig> = {},
 ) {
-  const id = await runtime.createContainer(sandboxId, { ...containerOf(pod, "main", command), ...overrides });
+  const id = await runtime.createContainer(sandboxId, { ...shellContainer(pod, "main", command), ...overrides });
   await runtime.startContainer(id);
   let output = "";
   const options = { follow: true, timestamps: false, stdout: true, stderr: true };
@@ -154,7 +154,7 @@ describe.skipIf(!isDockerAvailable)("a real runtime (needs Docker)", () => {
     clusters.push(cluster);
     return {
       runtime: runtimeOf(cluster),
-      otherCluster: runtimeOf(uid()),
+      otherClusterRuntime: runtimeOf(uid()),
       newUid: uid,
       commands: {
         image: "busybox:latest",
@@ -167,7 +167,7 @@ describe.skipIf(!isDockerAvailable)("a real runtime (needs Docker)", () => {
     };
   });
 
-  test("reads an image's users and groups, and leaves no reader container behind", async () => {
+  test("reads an image's users and groups, and leaves no temporary container behind", async () => {
     const cluster = uid();
     clusters.push(cluster);
     const runtime = runtimeOf(cluster);
@@ -220,7 +220,7 @@ describe.skipIf(!isDockerAvailable)("a real runtime (needs Docker)", () => {
 
     test("a container can join another container's PID namespace and mount the host's root", async () => {
       const { runtime, pod, sandboxId } = await startSandbox("seen");
-      const target = await runtime.createContainer(sandboxId, containerOf(pod, "target", "exec sleep 4711"));
+      const target = await runtime.createContainer(sandboxId, shellContainer(pod, "target", "exec sleep 4711"));
       await runtime.startContainer(target);
       const { output } = await runContainer(
         runtime,
@@ -239,14 +239,15 @@ describe.skipIf(!isDockerAvailable)("a real runtime (needs Docker)", () => {
     test("a memory limit below the current usage is rejected, because the kernel might kill the container", async () => {
       const { runtime, pod, sandboxId } = await startSandbox("greedy");
       const holdMemoryScript = "x=$(head -c 20000000 /dev/zero | tr '\\0' x); echo full; sleep 4711; exit";
-      const id = await runtime.createContainer(sandboxId, containerOf(pod, "main", holdMemoryScript));
+      const id = await runtime.createContainer(sandboxId, shellContainer(pod, "main", holdMemoryScript));
       await runtime.startContainer(id);
       const options = { follow: true, timestamps: false, stdout: true, stderr: true };
-      const reader = new AbortController();
-      for await (const _ of await runtime.logs(id, options, reader.signal)) reader.abort();
-      const limit = (memoryLimitBytes: number) => runtime.updateContainer(id, { memoryLimitBytes, oomScoreAdjust: 0 });
-      await expect(limit(10_000_000)).rejects.toThrow("memory limit (10000000) below current usage");
-      await limit(200_000_000);
+      const stopFollowing = new AbortController();
+      for await (const _ of await runtime.logs(id, options, stopFollowing.signal)) stopFollowing.abort();
+      const setMemoryLimit = (memoryLimitBytes: number) =>
+        runtime.updateContainer(id, { memoryLimitBytes, oomScoreAdjust: 0 });
+      await expect(setMemoryLimit(10_000_000)).rejects.toThrow("memory limit (10000000) below current usage");
+      await setMemoryLimit(200_000_000);
       const { HostConfig } = await docker.getContainer(id).inspect();
       expect([HostConfig.Memory, HostConfig.MemorySwap]).toEqual([200_000_000, 200_000_000]);
     });
@@ -267,17 +268,17 @@ describe.skipIf(!isDockerAvailable)("a real runtime (needs Docker)", () => {
       const host = `127.0.0.1:${registry.port}`;
       const image = `${host}/secret/image:1`;
       const runtime = runtimeOf(uid());
-      const codeOf = (promise: Promise<unknown>) =>
+      const pullOutcome = (promise: Promise<unknown>) =>
         promise.then(
           () => "pulled",
           (error: unknown) => (error instanceof RuntimeError ? error.code : String(error)),
         );
       try {
-        expect(await codeOf(runtime.pullImage(image))).toBe("ImageNotFound");
+        expect(await pullOutcome(runtime.pullImage(image))).toBe("ImageNotFound");
         const login = { username: "sailor", password: "rum", serverAddress: host };
-        expect(await codeOf(runtime.pullImage(`${host}/secret/image:2`, undefined, login))).toBe("ImageNotFound");
+        expect(await pullOutcome(runtime.pullImage(`${host}/secret/image:2`, undefined, login))).toBe("ImageNotFound");
         expect(await runtime.imageStatus(image)).toBeUndefined();
-        expect(await codeOf(runtime.pullImage(image, undefined, login))).toBe("pulled");
+        expect(await pullOutcome(runtime.pullImage(image, undefined, login))).toBe("pulled");
         const sourcesOf = async (name: string) => {
           const found = await runtime.imageStatus(name);
           return found?.sources ?? runtime.imageSources(found?.id ?? "");
@@ -294,7 +295,7 @@ describe.skipIf(!isDockerAvailable)("a real runtime (needs Docker)", () => {
           .catch(() => undefined);
         await registry.stop(true);
       }
-      expect(await codeOf(runtime.pullImage(image))).toBe("RegistryUnavailable");
+      expect(await pullOutcome(runtime.pullImage(image))).toBe("RegistryUnavailable");
     });
 
     test("an unreachable Docker daemon results in Unavailable", async () => {

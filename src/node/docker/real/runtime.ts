@@ -24,22 +24,22 @@ import {
   type SandboxConfig,
   type WritableLayer,
 } from "../../container/runtime.ts";
-import { capabilitiesMissing } from "../capabilities.ts";
+import { parseMissingCapabilities } from "../capabilities.ts";
 import { dockerError, statusOf } from "../errors.ts";
 import { imageStoreOf } from "../image_store.ts";
-import { containerBody, type HostRestrictions, limitsBody, type SandboxNamespaces, sandboxBody } from "../requests.ts";
+import { containerBody, type HostRestrictions, limitsBody, type SandboxSettings, sandboxBody } from "../requests.ts";
 import { CreateResponse, Info } from "../responses.ts";
 import { runtimeHandlers } from "../runtime_handlers.ts";
 import { requestsConfinement, seLinuxUnsupportedMessage } from "../selinux.ts";
 import { sharedShimOf, shimGroup, withShimGroup } from "../shim_groups.ts";
-import { DockerConnection, slowRequestMs } from "./connection.ts";
+import { DockerConnection, slowRequestTimeoutMs } from "./connection.ts";
 import { ContainerList } from "./container_list.ts";
 import { watchDockerEvents } from "./events.ts";
 import { HiddenContainers, markerDirectory } from "./hidden_containers.ts";
 import { hostDevices } from "./host_devices.ts";
 import { DockerImageFiles } from "./image_accounts.ts";
 import { DockerImages } from "./images.ts";
-import { type AllPodsLimits, limitAllPods, limitPod, podCgroup, removePodCgroup } from "./pod_cgroups.ts";
+import { type AllPodsLimits, podCgroup, removePodCgroup, setAllPodsLimits, setPodLimits } from "./pod_cgroups.ts";
 import { DockerProcesses } from "./processes.ts";
 import { DockerStorage } from "./storage.ts";
 import { ImageStoreRecord } from "./store_record.ts";
@@ -81,8 +81,8 @@ class DockerRuntime implements ContainerRuntime {
    * share one containerd shim, and its name is derived from this commit.
    */
   #containerdCommit: string | undefined;
-  #reservationsApplied: Promise<boolean> | undefined;
-  readonly #namespacesBySandboxId = new Map<string, SandboxNamespaces>();
+  #applyReservationsResult: Promise<boolean> | undefined;
+  readonly #settingsBySandboxId = new Map<string, SandboxSettings>();
 
   constructor(options: DockerOptions) {
     const { dockerHost, dataDir, clock, log } = options;
@@ -128,7 +128,7 @@ class DockerRuntime implements ContainerRuntime {
       kernelVersion: info.KernelVersion,
       liveRestore: info.LiveRestoreEnabled,
       ...(info.DockerRootDir === "" ? {} : { dataDir: info.DockerRootDir }),
-      ...(this.#imageStoreSwitchMessage === undefined ? {} : { storeSwitch: this.#imageStoreSwitchMessage }),
+      ...(this.#imageStoreSwitchMessage === undefined ? {} : { imageStoreWarning: this.#imageStoreSwitchMessage }),
       cgroupDriver: this.#cachedCgroupDriver,
       handlers: runtimeHandlers(info),
     };
@@ -174,10 +174,10 @@ class DockerRuntime implements ContainerRuntime {
       id = await create();
     } catch (error) {
       if (!(error instanceof RuntimeError) || error.code !== "ImageNotFound") throw error;
-      await this.#images.loadPause();
+      await this.#images.loadPauseImage();
       id = await create();
     }
-    this.#namespacesBySandboxId.set(id, {
+    this.#settingsBySandboxId.set(id, {
       hostPid: config.hostPid,
       hostIpc: config.hostIpc,
       shareProcessNamespace: config.shareProcessNamespace,
@@ -201,17 +201,17 @@ class DockerRuntime implements ContainerRuntime {
       const { podsLimits } = this.#options;
       if (podsLimits === undefined) return false;
       const limits = await podsLimits();
-      await limitAllPods(await this.#cgroupDriver(), limits).catch((error: unknown) => {
+      await setAllPodsLimits(await this.#cgroupDriver(), limits).catch((error: unknown) => {
         if (limits !== undefined) throw error;
         this.#options.log.warn("cannot remove the limits of an earlier reservation", { error: describeError(error) });
       });
       return limits !== undefined;
     };
-    this.#reservationsApplied ??= apply().catch((cause: unknown) => {
-      this.#reservationsApplied = undefined;
+    this.#applyReservationsResult ??= apply().catch((cause: unknown) => {
+      this.#applyReservationsResult = undefined;
       throw new Error("Cannot apply --system-reserved and --kube-reserved to the pods' cgroup", { cause });
     });
-    return this.#reservationsApplied;
+    return this.#applyReservationsResult;
   }
 
   async #cgroupDriver(): Promise<RuntimeVersion["cgroupDriver"]> {
@@ -220,12 +220,14 @@ class DockerRuntime implements ContainerRuntime {
   }
 
   async #hostRestrictionsFor({ security }: ContainerConfig): Promise<HostRestrictions> {
-    const limits = await this.#hostRestrictions();
+    const restrictions = await this.#hostRestrictions();
     // Docker's privileged mode fails if the host lacks a capability. A privileged container must then be given the
     // host's devices explicitly.
-    const needsNoWorkaround = !security.privileged || limits.missingCapabilities.length === 0;
+    const needsNoHostDevices = !security.privileged || restrictions.missingCapabilities.length === 0;
     const { detectsMissingCapabilities } = this.#connection;
-    return needsNoWorkaround ? limits : { ...limits, detectsMissingCapabilities, devices: await hostDevices() };
+    return needsNoHostDevices
+      ? restrictions
+      : { ...restrictions, detectsMissingCapabilities, devices: await hostDevices() };
   }
 
   /**
@@ -237,7 +239,7 @@ class DockerRuntime implements ContainerRuntime {
     let lowestOomScore = -1000;
     let missingCapabilities: readonly string[] = [];
     try {
-      missingCapabilities = capabilitiesMissing(await readFile("/proc/self/status", "utf8"));
+      missingCapabilities = parseMissingCapabilities(await readFile("/proc/self/status", "utf8"));
       if (missingCapabilities.includes("SYS_RESOURCE"))
         lowestOomScore = Number((await readFile("/proc/self/oom_score_adj", "utf8")).trim());
     } catch (error) {
@@ -258,7 +260,7 @@ class DockerRuntime implements ContainerRuntime {
     expectedLabels: Readonly<Record<string, string | undefined>>,
   ): Promise<string> {
     const create = async () => {
-      const call = { query: { name }, body, timeoutMs: slowRequestMs };
+      const call = { query: { name }, body, timeoutMs: slowRequestTimeoutMs };
       const { Id: id } = CreateResponse.parse(await this.#connection.request("POST", "/containers/create", call));
       this.#containerList.recordCreated(id);
       return id;
@@ -296,7 +298,7 @@ class DockerRuntime implements ContainerRuntime {
     const cgroupParent = inspected?.HostConfig.CgroupParent ?? "";
     // Call `setPodLimits` even if the pod has no limits, because it also checks that the host's cgroups are visible.
     // The node's resource reservations need that check too.
-    if (cgroupParent !== "") await limitPod(pid, cgroupParent, JSON.parse(limits ?? "{}"));
+    if (cgroupParent !== "") await setPodLimits(pid, cgroupParent, JSON.parse(limits ?? "{}"));
     return { pid };
   }
 
@@ -313,7 +315,7 @@ class DockerRuntime implements ContainerRuntime {
       // The container's namespaces are gone only after `wait` returns.
       await this.#connection.request("POST", `/containers/${id}/wait`, {
         query: { condition: "not-running" },
-        timeoutMs: slowRequestMs,
+        timeoutMs: slowRequestTimeoutMs,
       });
     } catch (error) {
       const status = statusOf(error);
@@ -324,9 +326,9 @@ class DockerRuntime implements ContainerRuntime {
   }
 
   async removePodSandbox(sandboxId: string): Promise<void> {
-    const cgroupParent = (await this.#namespacesOf(sandboxId).catch(() => undefined))?.cgroupParent;
+    const cgroupParent = (await this.#sandboxSettingsOf(sandboxId).catch(() => undefined))?.cgroupParent;
     const podUid = cgroupParent && (await this.#containerList.inspect(sandboxId))?.Config.Labels[labels.podUid];
-    this.#namespacesBySandboxId.delete(sandboxId);
+    this.#settingsBySandboxId.delete(sandboxId);
     await this.removeContainer(sandboxId);
     if (!cgroupParent || !podUid) return;
     // Keep the cgroup if a newer sandbox of the same pod is using it.
@@ -335,26 +337,26 @@ class DockerRuntime implements ContainerRuntime {
       await removePodCgroup(cgroupParent);
   }
 
-  async #namespacesOf(sandboxId: string): Promise<SandboxNamespaces> {
-    const cached = this.#namespacesBySandboxId.get(sandboxId);
+  async #sandboxSettingsOf(sandboxId: string): Promise<SandboxSettings> {
+    const cached = this.#settingsBySandboxId.get(sandboxId);
     if (cached) return cached;
     const inspected = await this.#containerList.inspect(sandboxId);
     if (!inspected) throw new RuntimeError("NotFound", `Cannot find the sandbox ${sandboxId}: it was removed`);
-    const found: SandboxNamespaces = {
+    const found: SandboxSettings = {
       hostPid: inspected.HostConfig.PidMode === "host",
       hostIpc: inspected.HostConfig.IpcMode === "host",
       shareProcessNamespace: inspected.Config.Labels[labels.shareProcesses] === "true",
       sharedShim: inspected.Config.Labels[labels.sharedShim],
       ...(inspected.HostConfig.CgroupParent === "" ? {} : { cgroupParent: inspected.HostConfig.CgroupParent }),
     };
-    this.#namespacesBySandboxId.set(sandboxId, found);
+    this.#settingsBySandboxId.set(sandboxId, found);
     return found;
   }
 
   async createContainer(sandboxId: string, config: ContainerConfig): Promise<string> {
     await this.#requireSeLinux(config.security.seLinuxLabel);
     await this.#requireCdi(config.cdiDevices ?? []);
-    const namespaces = await this.#namespacesOf(sandboxId);
+    const sandboxSettings = await this.#sandboxSettingsOf(sandboxId);
     for (const mount of config.mounts)
       if (mount.fillFromImage) await this.#imageFiles.copyIntoVolume(config.image, mount);
     const profile = config.security.seccompProfile;
@@ -366,14 +368,14 @@ class DockerRuntime implements ContainerRuntime {
           : await this.#seccompFile(profile.localhost);
     const body = containerBody(
       sandboxId,
-      namespaces,
+      sandboxSettings,
       config,
       this.#options.clusterUid,
       await this.#hostRestrictionsFor(config),
       seccomp,
     );
     const name = containerNameOf(config.name, config.pod, config.attempt);
-    const group = await this.#shimGroup(namespaces.sharedShim ?? config.pod.uid);
+    const group = await this.#shimGroup(sandboxSettings.sharedShim ?? config.pod.uid);
     return this.#create(name, withShimGroup(body, group), { [labels.sandbox]: sandboxId });
   }
 
@@ -410,7 +412,7 @@ class DockerRuntime implements ContainerRuntime {
     this.#containerList.recordStartRequested(containerId);
     this.#hiddenContainers?.track(containerId);
     try {
-      await this.#connection.request("POST", `/containers/${containerId}/start`, { timeoutMs: slowRequestMs });
+      await this.#connection.request("POST", `/containers/${containerId}/start`, { timeoutMs: slowRequestTimeoutMs });
     } catch (error) {
       // The start may have failed because containerd was upgraded and cannot use the old shims. Clear the cached
       // containerd commit, so that the next container gets a new shim group.
@@ -427,7 +429,7 @@ class DockerRuntime implements ContainerRuntime {
     try {
       await this.#connection.request("POST", `/containers/${containerId}/stop`, {
         query: { t: graceSeconds },
-        timeoutMs: graceSeconds * 1000 + slowRequestMs,
+        timeoutMs: graceSeconds * 1000 + slowRequestTimeoutMs,
       });
     } catch (error) {
       if (statusOf(error) !== 404) throw dockerError(`stop the container ${containerId}`, error);
@@ -440,7 +442,7 @@ class DockerRuntime implements ContainerRuntime {
     try {
       await this.#connection.request("DELETE", `/containers/${containerId}`, {
         query: { force: true, v: true },
-        timeoutMs: slowRequestMs,
+        timeoutMs: slowRequestTimeoutMs,
       });
       this.#hiddenContainers?.forget(containerId);
     } catch (error) {

@@ -13,7 +13,7 @@ import { callPlugin } from "../../csi/plugin_call.ts";
 import { dockerError } from "../errors.ts";
 import { imageStoreOf, upperDirectoryOf } from "../image_store.ts";
 import type { Info } from "../responses.ts";
-import { type DockerConnection, slowRequestMs } from "./connection.ts";
+import { type DockerConnection, slowRequestTimeoutMs } from "./connection.ts";
 
 const InspectResponse = z.object({
   State: z.object({ Pid: z.number() }),
@@ -35,7 +35,7 @@ const containerdTimeoutMs = 5000;
  * Returns `path` if this process can see it. Docker's directories are not visible if Wherry runs in a container, or if
  * Docker is on another host.
  */
-async function ifVisible(path: string | undefined): Promise<string | undefined> {
+async function pathIfVisible(path: string | undefined): Promise<string | undefined> {
   if (!path) return undefined;
   return access(path).then(
     () => path,
@@ -76,14 +76,14 @@ export class DockerStorage {
     // Fall back to a sandbox's root directory, which is an overlay mount. That is enough to measure disk space, because
     // statfs on an overlay reports the file system that holds the writable layer.
     const pid = this.#options.sandboxPid();
-    return pid === undefined ? undefined : ifVisible(`/proc/${pid}/root/`);
+    return pid === undefined ? undefined : pathIfVisible(`/proc/${pid}/root/`);
   }
 
   async #findImageDirectory(): Promise<string | undefined> {
     const { DriverStatus, DockerRootDir, Driver, Containerd } = await this.#options.info();
-    if (imageStoreOf(DriverStatus) === "classic") return ifVisible(DockerRootDir);
-    const socket = await ifVisible(Containerd?.Address);
-    return socket === undefined ? undefined : ifVisible(await this.#snapshotterRoot(socket, Driver));
+    if (imageStoreOf(DriverStatus) === "classic") return pathIfVisible(DockerRootDir);
+    const socket = await pathIfVisible(Containerd?.Address);
+    return socket === undefined ? undefined : pathIfVisible(await this.#snapshotterRoot(socket, Driver));
   }
 
   /**
@@ -110,13 +110,16 @@ export class DockerStorage {
     const path = `/containers/${containerId}/json`;
     try {
       const { State, GraphDriver } = InspectResponse.parse(await connection.request("GET", path));
-      const directory = await ifVisible(
+      const directory = await pathIfVisible(
         GraphDriver?.Data?.UpperDir ?? (await this.#upperDirectory(containerId, State.Pid)),
       );
       if (directory !== undefined) return { directory };
       // As a last resort, have Docker measure the layer. That works with any storage driver, but Docker measures at
       // normal I/O priority, and only one container at a time.
-      const response = await connection.request("GET", path, { query: { size: true }, timeoutMs: slowRequestMs });
+      const response = await connection.request("GET", path, {
+        query: { size: true },
+        timeoutMs: slowRequestTimeoutMs,
+      });
       const size = InspectSizeResponse.safeParse(response);
       if (size.success) return { bytes: size.data.SizeRw };
       throw new RuntimeError("Unknown", `Docker does not report the size of the container ${containerId}`);

@@ -14,7 +14,7 @@ const StoreFile = z.object({ store: Store, switched: z.object({ from: Store, atM
 type StoreFile = z.infer<typeof StoreFile>;
 
 /** After the image store is switched, errors about missing images mention the switch for this long. */
-const mentionSwitchForMs = 7 * 24 * 3_600_000;
+const switchNoticeDurationMs = 7 * 24 * 3_600_000;
 
 export class ImageStoreRecord {
   readonly #path: string;
@@ -36,7 +36,7 @@ export class ImageStoreRecord {
     const updated = (this.#lastRecord ?? this.#read()).then((before) => this.#update(before, store));
     this.#lastRecord = updated;
     const { switched } = await updated;
-    if (switched === undefined || this.#clock.now() - switched.atMs > mentionSwitchForMs) return undefined;
+    if (switched === undefined || this.#clock.now() - switched.atMs > switchNoticeDurationMs) return undefined;
     return storeSwitchMessage({ from: switched.from, to: store });
   }
 

@@ -4,7 +4,7 @@
  */
 
 import { run } from "../../../env/real/host/run_tool.ts";
-import { changeRules, iptablesTools, savedRules } from "../../../env/real/net/iptables.ts";
+import { changeRules, dumpFilterTable, iptablesTools } from "../../../env/real/net/iptables.ts";
 import { type FirewallChain, firewallChains } from "../nftables_firewall.ts";
 
 export async function listChains(): Promise<FirewallChain[]> {
@@ -19,7 +19,7 @@ export async function removeRules(comment: string, chains: readonly FirewallChai
       await run("nft", ["delete", "rule", family, table, name, "handle", handle]);
   }
   for (const tool of await iptablesTools()) {
-    const rules = (await savedRules(tool))?.match(new RegExp(`(?<=^-A ).*--comment "${comment}".*`, "gm"));
+    const rules = (await dumpFilterTable(tool))?.match(new RegExp(`(?<=^-A ).*--comment "${comment}".*`, "gm"));
     if (rules) await changeRules(tool, "-D", rules).catch(() => undefined);
   }
 }

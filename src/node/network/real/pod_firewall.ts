@@ -6,29 +6,29 @@
 import { readFileSync } from "node:fs";
 import { run, runOrThrow } from "../../../env/real/host/run_tool.ts";
 import {
-  blockingForwardChain,
+  chainForAcceptRules,
   changeRules,
+  dumpFilterTable,
   hasLegacyTables,
   type IptablesTool,
   iptablesTools,
-  savedRules,
 } from "../../../env/real/net/iptables.ts";
 import {
   chainChange,
-  changeScript,
   type FirewallConfig,
   firewallComment,
   legacyIptablesMessage,
   manualFixFor,
   mentionsPods,
   publishedPorts,
+  scriptForChange,
 } from "../nftables_firewall.ts";
 import { bridgeName } from "../pod_rules.ts";
 import {
   acceptsAllDnat,
   dockerBridgesIn,
   externalConnectionMark,
-  type Sources,
+  type SourceFilterConfig,
   sourceRules,
   sourceTable,
 } from "../source_rules.ts";
@@ -56,33 +56,33 @@ export async function openForPods(network: Omit<FirewallConfig, "ipv6Ports">): P
   if (await areLegacyTablesUnreadable()) problems.push(legacyIptablesMessage);
   const chains = await listChains();
   if (chains.length === 0) return result;
-  const config = { ...network, ipv6Ports: await ipv6Ports() };
-  let isFirewalldLocked = false;
+  const config = { ...network, ipv6Ports: await readIpv6Ports() };
+  let isFirewalldTableReadOnly = false;
   for (const chain of chains) {
     const { family, table, name } = chain;
     const { stdout: listing } = await run("nft", ["-a", "list", "chain", family, table, name]);
     if (family !== "ip6" && acceptsAllDnat(listing)) result.acceptsAllDnat = true;
     const change = chainChange(chain, listing, config);
     if (change.missing.length + change.outdated.length === 0) continue;
-    const { code } = await run("nft", ["-f", "-"], changeScript(chain, change));
+    const { code } = await run("nft", ["-f", "-"], scriptForChange(chain, change));
     if (change.missing.length === 0) continue;
     if (code === 0) {
       opened.push(`accept rules in the firewall chain ${family} ${table} ${name}`);
       continue;
     }
     // nft rejected the change, usually because another process owns the table.
-    isFirewalldLocked ||= table === firewalldTable;
+    isFirewalldTableReadOnly ||= table === firewalldTable;
     if (mentionsPods((await run("nft", ["list", "table", family, table])).stdout, config)) continue;
     if (table === firewalldTable && (await addToTrustedZone(config.clusterCidr)))
       opened.push("pod network in firewalld's trusted zone");
     else problems.push(manualFixFor(chain, change.missing, config));
   }
-  if (isFirewalldLocked && (await openFirewalldIpv6(config.ipv6Ports))) opened.push("IPv6 ports in firewalld");
+  if (isFirewalldTableReadOnly && (await openFirewalldIpv6(config.ipv6Ports))) opened.push("IPv6 ports in firewalld");
   return result;
 }
 
 /** The IPv6 ports that the proxy publishes in its nftables table. */
-async function ipv6Ports(): Promise<number[]> {
+async function readIpv6Ports(): Promise<number[]> {
   const { stdout: tables } = await run("nft", ["list", "tables", "ip6"]);
   const ports: number[] = [];
   for (const [table] of tables.matchAll(/wherry-proxy-\S+/g))
@@ -104,7 +104,7 @@ async function openFirewalldIpv6(ports: readonly number[]): Promise<boolean> {
 export async function openForwardChain(): Promise<FirewallOpenResult> {
   const result = { wasMissing: false, acceptsAllDnat: false };
   for (const tool of await iptablesTools()) {
-    const ruleDump = (await savedRules(tool)) ?? "";
+    const ruleDump = (await dumpFilterTable(tool)) ?? "";
     result.acceptsAllDnat ||= acceptsAllDnat(ruleDump);
     if (await addForwardRules(tool, ruleDump)) result.wasMissing = true;
   }
@@ -115,7 +115,7 @@ export async function openForwardChain(): Promise<FirewallOpenResult> {
 /** Returns true if any rule had to be added. */
 async function addForwardRules(tool: IptablesTool, ruleDump: string): Promise<boolean> {
   const ruleSuffix = `-m comment --comment "${firewallComment}" -j ACCEPT`;
-  const chain = blockingForwardChain(ruleDump);
+  const chain = chainForAcceptRules(ruleDump);
   const matches = [`-i ${bridgeName}`, `-o ${bridgeName} -m connmark --mark 0x0/${externalConnectionMark}`];
   const wanted = chain === undefined ? [] : matches.map((match) => `${chain} ${match} ${ruleSuffix}`);
   const missing = wanted.filter((rule) => !ruleDump.includes(`-A ${rule}`));
@@ -131,7 +131,7 @@ async function addForwardRules(tool: IptablesTool, ruleDump: string): Promise<bo
  * created the tables with its own iptables binary.
  */
 async function areLegacyTablesUnreadable(): Promise<boolean> {
-  if (!(await hasLegacyTables()) || (await savedRules("iptables-legacy")) !== undefined) return false;
+  if (!(await hasLegacyTables()) || (await dumpFilterTable("iptables-legacy")) !== undefined) return false;
   // Before version 1.8, plain `iptables` was the legacy tool. It can read the tables unless it reports nf_tables.
   const version = await run("iptables", ["--version"]).catch(() => undefined);
   return version === undefined || version.stdout.includes("nf_tables");
@@ -140,8 +140,8 @@ async function areLegacyTablesUnreadable(): Promise<boolean> {
 const listSourceFilter = async () => (await run("nft", ["list", "chain", "ip", sourceTable, "prerouting"])).stdout;
 const hasMarkRule = (listing: string) => listing.includes("ct mark set");
 
-function rulesFor(sources: Omit<Sources, "dockerBridges">) {
-  return sourceRules({ ...sources, dockerBridges: dockerBridgesIn(readFileSync("/proc/net/dev", "utf8")) });
+function sourceFilterRules(config: Omit<SourceFilterConfig, "dockerBridges">) {
+  return sourceRules({ ...config, dockerBridges: dockerBridgesIn(readFileSync("/proc/net/dev", "utf8")) });
 }
 
 /**
@@ -149,15 +149,15 @@ function rulesFor(sources: Omit<Sources, "dockerBridges">) {
  * process does not know the other nodes yet, so rewriting the table would drop their addresses.
  */
 export async function ensureSourceFilter(
-  sources: Pick<Sources, "clusterCidr" | "serviceCidr" | "nodes">,
+  config: Pick<SourceFilterConfig, "clusterCidr" | "serviceCidr" | "nodes">,
 ): Promise<void> {
   if (!hasMarkRule(await listSourceFilter()))
-    await runOrThrow("nft", ["-f", "-"], rulesFor({ ...sources, acceptsAllDnat: false }).script);
+    await runOrThrow("nft", ["-f", "-"], sourceFilterRules({ ...config, acceptsAllDnat: false }).script);
 }
 
 /** Updates the source filter table. Returns true if it was missing. */
-export async function updateSourceFilter(sources: Omit<Sources, "dockerBridges">): Promise<boolean> {
-  const { script, digest } = rulesFor(sources);
+export async function updateSourceFilter(config: Omit<SourceFilterConfig, "dockerBridges">): Promise<boolean> {
+  const { script, digest } = sourceFilterRules(config);
   const listing = await listSourceFilter();
   if (!listing.includes(digest)) await runOrThrow("nft", ["-f", "-"], script);
   return !hasMarkRule(listing);

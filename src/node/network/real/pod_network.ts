@@ -8,7 +8,7 @@ import { readFileSync } from "node:fs";
 import { readlink, writeFile } from "node:fs/promises";
 import { describeError, type Log } from "../../../env/log.ts";
 import { realKernelFiles } from "../../../env/real/host/kernel_files.ts";
-import { batch, run, runOrThrow } from "../../../env/real/host/run_tool.ts";
+import { batchInput, run, runOrThrow } from "../../../env/real/host/run_tool.ts";
 import { hasLegacyTables } from "../../../env/real/net/iptables.ts";
 import { readKernelRoutes } from "../../../env/real/net/kernel_routes.ts";
 import { openNetlink } from "../../../env/real/net/netlink.ts";
@@ -53,10 +53,10 @@ interface AttachedPod {
   readonly pid: number;
   readonly address: string;
   /** Identifies the process's network namespace, so that a reused PID can be detected. */
-  readonly namespace: string;
+  readonly netns: string;
 }
 
-const namespaceOf = (pid: number) => readlink(`/proc/${pid}/ns/net`).catch(() => "");
+const netnsOf = (pid: number) => readlink(`/proc/${pid}/ns/net`).catch(() => "");
 
 class LinuxPodNetwork implements PodNetwork {
   readonly #log: Log;
@@ -86,11 +86,11 @@ class LinuxPodNetwork implements PodNetwork {
   async prepareNode(config: NodeNetworkConfig): Promise<void> {
     try {
       this.#mtu = config.mtu ?? (await this.#defaultMtu());
-      const { neighbours: nodes } = this.#routes;
-      const rules = runOrThrow("nft", ["-f", "-"], natRules(config, nodes, this.#nodeIp));
+      const { directPeerIps: nodes } = this.#routes;
+      const natSetup = runOrThrow("nft", ["-f", "-"], natRules(config, nodes, this.#nodeIp));
       const { clusterCidr, serviceCidr } = config;
-      const firewall = ensureSourceFilter({ clusterCidr, serviceCidr, nodes }).then(openForwardChain);
-      await Promise.all([this.#prepareBridge(config), rules, this.#applyBridgeRules(config), firewall]);
+      const firewallSetup = ensureSourceFilter({ clusterCidr, serviceCidr, nodes }).then(openForwardChain);
+      await Promise.all([this.#prepareBridge(config), natSetup, this.#applyBridgeRules(config), firewallSetup]);
       await this.#applySysctls();
       this.#nodeConfig = config;
     } catch (error) {
@@ -127,7 +127,7 @@ class LinuxPodNetwork implements PodNetwork {
     lines.push(`link set ${bridgeName} address ${macOf(gateway)} mtu ${this.#mtu ?? 1500} up`);
     for (const cidr of [clusterCidr, serviceCidr])
       lines.push(`route replace unreachable ${cidr} metric ${lastResortMetric}`);
-    await runOrThrow("ip", ["-batch", "-"], batch(lines));
+    await runOrThrow("ip", ["-batch", "-"], batchInput(lines));
   }
 
   async #applySysctls(): Promise<void> {
@@ -154,23 +154,23 @@ class LinuxPodNetwork implements PodNetwork {
     this.#rulesWatcher ??= openNetlink().then((netlink) =>
       netlink ? new RulesGeneration(netlink) : new RulesMonitor(),
     );
-    const checkRules = (await this.#rulesWatcher).haveChanged() || round % ruleCheckRounds === 0;
-    const checkFirewalls = checkRules || (round % legacyCheckRounds === 0 && (await hasLegacyTables()));
+    const shouldCheckRules = (await this.#rulesWatcher).haveChanged() || round % ruleCheckRounds === 0;
+    const shouldCheckFirewalls = shouldCheckRules || (round % legacyCheckRounds === 0 && (await hasLegacyTables()));
     const kernelRoutes = readKernelRoutes();
     const missingRoutes = this.#routes.missingRoutes(kernelRoutes);
-    const missingParts = await this.#findMissingParts(config, kernelRoutes, checkRules);
+    const missingParts = await this.#findMissingParts(config, kernelRoutes, shouldCheckRules);
     const restored = [...missingParts, ...missingRoutes];
     if (missingParts.length > 0) {
       await this.prepareNode(config);
       await this.#reattachPods();
     }
     if (missingRoutes.length > 0) await this.#routes.restore();
-    if (checkFirewalls || missingParts.length > 0) {
+    if (shouldCheckFirewalls || missingParts.length > 0) {
       restored.push(...(await this.#routes.openFirewalls()));
       restored.push(...(await this.#openForPods(config)));
     }
     const problems = [...this.#bridgeProblems, ...this.#firewallProblems, ...this.#routes.problems];
-    return { restored, problems, rulesMayDiffer: checkRules };
+    return { restored, problems, rulesMayHaveChanged: shouldCheckRules };
   }
 
   /**
@@ -182,16 +182,16 @@ class LinuxPodNetwork implements PodNetwork {
       const firewallConfig = { bridge: bridgeName, proxyAddress: this.#proxyAddress, clusterCidr };
       const { opened, problems, acceptsAllDnat } = await openForPods(firewallConfig);
       this.#firewallProblems = problems;
-      const sources = { clusterCidr, serviceCidr, nodes: this.#routes.neighbours, acceptsAllDnat };
-      return (await updateSourceFilter(sources)) ? [...opened, `nft table ${sourceTable}`] : opened;
+      const sourceFilterConfig = { clusterCidr, serviceCidr, nodes: this.#routes.directPeerIps, acceptsAllDnat };
+      return (await updateSourceFilter(sourceFilterConfig)) ? [...opened, `nft table ${sourceTable}`] : opened;
     };
     this.#firewallQueue = this.#firewallQueue.then(open, open);
     return this.#firewallQueue;
   }
 
   async #reattachPods(): Promise<void> {
-    for (const [uid, { pid, address, namespace }] of [...this.#pods]) {
-      if ((await namespaceOf(pid)) !== namespace) continue;
+    for (const [uid, { pid, address, netns }] of [...this.#pods]) {
+      if ((await netnsOf(pid)) !== netns) continue;
       await this.#attachWithRetry(uid, pid, address);
       // Undo the attachment if the pod was detached in the meantime.
       if (!this.#pods.has(uid)) await this.detach(uid);
@@ -201,22 +201,22 @@ class LinuxPodNetwork implements PodNetwork {
   async #findMissingParts(
     { podCidr, clusterCidr, serviceCidr }: NodeNetworkConfig,
     routes: ReadonlySet<string>,
-    checkRules: boolean,
+    shouldCheckRules: boolean,
   ): Promise<string[]> {
     const [rules, bridgeChain] = await Promise.all([
-      checkRules ? run("nft", ["list", "chain", "ip", podTable, "postrouting"]) : undefined,
-      checkRules && this.#bridgeProblems.length === 0
+      shouldCheckRules ? run("nft", ["list", "chain", "ip", podTable, "postrouting"]) : undefined,
+      shouldCheckRules && this.#bridgeProblems.length === 0
         ? run("nft", ["list", "chain", "bridge", podTable, "prerouting"])
         : undefined,
     ]);
     // Read synchronously, because each asynchronous read would wake this thread three times.
     const devices = readFileSync("/proc/net/dev", "utf8");
-    const settings = requiredSysctls.map(([path]) => realKernelFiles.read(`/proc/sys/${path}`));
+    const sysctlValues = requiredSysctls.map(([path]) => realKernelFiles.read(`/proc/sys/${path}`));
     const missing: string[] = [];
     const links = new Set([...devices.matchAll(/^\s*(\S+):/gm)].map((match) => match[1] ?? ""));
     if (!links.has(bridgeName)) missing.push(`bridge ${bridgeName}`);
-    for (const [uid, { pid, namespace }] of this.#pods)
-      if (!links.has(vethOf(uid)) && (await namespaceOf(pid)) === namespace) missing.push(`link ${vethOf(uid)}`);
+    for (const [uid, { pid, netns }] of this.#pods)
+      if (!links.has(vethOf(uid)) && (await netnsOf(pid)) === netns) missing.push(`link ${vethOf(uid)}`);
     const wanted = [`${podCidr} dev ${bridgeName}`, `${clusterCidr} unreachable`, `${serviceCidr} unreachable`];
     for (const route of wanted) if (!routes.has(route)) missing.push(`route ${route}`);
     const isTableMissing = [rules?.stdout.includes("masquerade"), bridgeChain?.stdout.includes("daddr set")].includes(
@@ -224,20 +224,20 @@ class LinuxPodNetwork implements PodNetwork {
     );
     if (isTableMissing) missing.push(`nft table ${podTable}`);
     for (const [at, [path, value]] of requiredSysctls.entries())
-      if (settings[at]?.trim() !== value && !this.#unwritableSysctls.has(path)) missing.push(`sysctl ${path}`);
+      if (sysctlValues[at]?.trim() !== value && !this.#unwritableSysctls.has(path)) missing.push(`sysctl ${path}`);
     return missing;
   }
 
-  async setRoutes(routes: readonly NodeRoute[], localNode: LocalEndpoint): Promise<void> {
-    const before = [this.#nodeIp, ...this.#routes.neighbours].join();
-    this.#nodeIp = localNode.nodeIp;
+  async setRoutes(routes: readonly NodeRoute[], localEndpoint: LocalEndpoint): Promise<void> {
+    const before = [this.#nodeIp, ...this.#routes.directPeerIps].join();
+    this.#nodeIp = localEndpoint.nodeIp;
     try {
-      await this.#routes.set(routes, localNode);
+      await this.#routes.set(routes, localEndpoint);
     } finally {
-      const { neighbours } = this.#routes;
+      const { directPeerIps } = this.#routes;
       const config = this.#nodeConfig;
-      if (config !== undefined && [localNode.nodeIp, ...neighbours].join() !== before) {
-        await runOrThrow("nft", ["-f", "-"], natRules(config, neighbours, localNode.nodeIp));
+      if (config !== undefined && [localEndpoint.nodeIp, ...directPeerIps].join() !== before) {
+        await runOrThrow("nft", ["-f", "-"], natRules(config, directPeerIps, localEndpoint.nodeIp));
         const opened = await this.#openForPods(config);
         if (opened.length > 0) this.#log.info("opened the host's firewall for pods", { added: opened.join(", ") });
       }
@@ -249,9 +249,9 @@ class LinuxPodNetwork implements PodNetwork {
   }
 
   async attach(podUid: string, pid: number, address: string): Promise<void> {
-    const namespace = await namespaceOf(pid);
+    const netns = await netnsOf(pid);
     await this.#attachWithRetry(podUid, pid, address);
-    this.#pods.set(podUid, { pid, address, namespace });
+    this.#pods.set(podUid, { pid, address, netns });
   }
 
   async #attachWithRetry(podUid: string, pid: number, address: string): Promise<void> {
@@ -280,7 +280,7 @@ class LinuxPodNetwork implements PodNetwork {
     await runOrThrow(
       "ip",
       ["-batch", "-"],
-      batch([
+      batchInput([
         `link add ${veth} mtu ${mtu} type veth peer name eth0 mtu ${mtu} address ${macOf(address)} netns ${pid}`,
         // Hairpin mode lets a pod reach itself through a Service IP.
         `link set ${veth} master ${bridgeName} up`,
@@ -291,7 +291,7 @@ class LinuxPodNetwork implements PodNetwork {
     await runOrThrow(
       "nsenter",
       ["-t", String(pid), "-n", "ip", "-batch", "-"],
-      batch([
+      batchInput([
         "link set lo up",
         "link set eth0 up",
         `route add default via ${gateway} dev eth0 onlink`,
@@ -323,7 +323,7 @@ class LinuxPodNetwork implements PodNetwork {
       throw new Error(`Cannot remove the pod's link ${veth}: ${stderr.trim()}`);
   }
 
-  async removeNode(): Promise<void> {
+  async tearDownNode(): Promise<void> {
     this.#nodeConfig = undefined;
     this.#pods.clear();
     const links = await run("ip", ["-o", "link", "show", "type", "veth"]);

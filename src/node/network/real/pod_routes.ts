@@ -4,7 +4,7 @@
  */
 import { readFile } from "node:fs/promises";
 import { describeError, type Log } from "../../../env/log.ts";
-import { batch, run, runOrThrow } from "../../../env/real/host/run_tool.ts";
+import { batchInput, run, runOrThrow } from "../../../env/real/host/run_tool.ts";
 import { measurePathMtu } from "../../../env/real/net/path_mtu.ts";
 import {
   kernelRouteText,
@@ -46,7 +46,7 @@ export class PodRoutes {
   /** Replaces all routes. A route that cannot be set does not block the others: the error is thrown at the end. */
   async set(routes: readonly NodeRoute[], localEndpoint: LocalEndpoint): Promise<void> {
     const failures: string[] = [];
-    const attempt = async <T>(name: string, work: () => T | Promise<T>): Promise<T | undefined> => {
+    const tryOrRecordFailure = async <T>(name: string, work: () => T | Promise<T>): Promise<T | undefined> => {
       try {
         return await work();
       } catch (error) {
@@ -56,19 +56,21 @@ export class PodRoutes {
     };
     let nodePaths: NodePath[] = [];
     for (const route of routes) {
-      const nodePath = await attempt(route.podCidr, async () => nodePathOf(route, await this.#underlay(route)));
+      const nodePath = await tryOrRecordFailure(route.podCidr, async () =>
+        nodePathOf(route, await this.#inspectUnderlay(route)),
+      );
       if (nodePath !== undefined) nodePaths.push(nodePath);
     }
     // Set up the firewall before any tunnel can receive packets.
     this.#nodePaths = nodePaths;
-    await attempt("firewall", () => this.openFirewalls());
+    await tryOrRecordFailure("firewall", () => this.openFirewalls());
     for (const kind of ["vxlan", "wireguard"] as const) {
       const tunnelled = nodePaths.filter((nodePath) => nodePath.kind === kind);
       const prepare = () =>
         kind === "vxlan"
           ? this.#prepareVxlan(tunnelled, localEndpoint)
           : this.#prepareWireguard(tunnelled, localEndpoint);
-      const isPrepared = await attempt(kind, () => prepare().then(() => true));
+      const isPrepared = await tryOrRecordFailure(kind, () => prepare().then(() => true));
       // If a tunnel cannot be set up, its nodes get no route. Traffic never falls back to an unencrypted path.
       if (!isPrepared) nodePaths = nodePaths.filter((nodePath) => nodePath.kind !== kind);
     }
@@ -79,7 +81,7 @@ export class PodRoutes {
     const installedPaths: NodePath[] = [];
     for (const nodePath of nodePaths) {
       const text = routeText(nodePath, localEndpoint.podCidr);
-      const isSet = await attempt(text, () =>
+      const isSet = await tryOrRecordFailure(text, () =>
         runOrThrow("ip", ["route", "replace", ...text.split(" ")]).then(() => true),
       );
       if (isSet) installedPaths.push(nodePath);
@@ -90,7 +92,7 @@ export class PodRoutes {
     void this.#measurePathMtus(installedPaths, localEndpoint);
   }
 
-  async #underlay({ via }: NodeRoute): Promise<Underlay> {
+  async #inspectUnderlay({ via }: NodeRoute): Promise<Underlay> {
     const output = await runOrThrow("ip", ["-4", "route", "get", via]);
     const [, router, device] = /^\S+(?: via (\S+))? dev (\S+)/.exec(output) ?? [];
     if (device === undefined) throw new Error(`no route to ${via} (ip route get ${via}: ${output.trim()})`);
@@ -105,7 +107,7 @@ export class PodRoutes {
     const nowMs = performance.now();
     for (const nodePath of nodePaths)
       try {
-        const { device, linkMtu, mtu: previousMtu } = await this.#underlay(nodePath);
+        const { device, linkMtu, mtu: previousMtu } = await this.#inspectUnderlay(nodePath);
         const key = `${nodePath.via} ${device}`;
         if (nowMs - (this.#pathMtu.get(key)?.atMs ?? Number.NEGATIVE_INFINITY) < pathMtuTtlMs) continue;
         const mtu = (await measurePathMtu(nodePath.via, linkMtu)) ?? linkMtu;
@@ -116,7 +118,7 @@ export class PodRoutes {
           bytes: mtu,
           link: linkMtu,
         });
-        const corrected = nodePathOf(nodePath, await this.#underlay(nodePath));
+        const corrected = nodePathOf(nodePath, await this.#inspectUnderlay(nodePath));
         await runOrThrow("ip", ["route", "replace", ...routeText(corrected, localEndpoint.podCidr).split(" ")]);
       } catch (error) {
         this.#log.debug("cannot measure the path MTU to another node", {
@@ -142,8 +144,8 @@ export class PodRoutes {
       `link set ${device} mtu ${mtu} up`,
       ...vxlanNeighbourCommands(nodePaths),
     ];
-    await runOrThrow("ip", ["-batch", "-"], batch(lines));
-    await runOrThrow("bridge", ["-batch", "-"], batch(vxlanFdbCommands(nodePaths)));
+    await runOrThrow("ip", ["-batch", "-"], batchInput(lines));
+    await runOrThrow("bridge", ["-batch", "-"], batchInput(vxlanFdbCommands(nodePaths)));
   }
 
   async #prepareWireguard(nodePaths: readonly NodePath[], { mayRoam }: LocalEndpoint): Promise<void> {
@@ -192,7 +194,7 @@ export class PodRoutes {
   }
 
   /** The IPs of the nodes that are reached without a tunnel. */
-  get neighbours(): readonly string[] {
+  get directPeerIps(): readonly string[] {
     return this.#nodePaths.filter(({ kind }) => kind === "direct").map(({ via }) => via);
   }
 

@@ -4,16 +4,16 @@
  * are inserted, as in nftables_firewall.ts.
  */
 
-import { batch, run, runOrThrow } from "../../../env/real/host/run_tool.ts";
+import { batchInput, run, runOrThrow } from "../../../env/real/host/run_tool.ts";
 import type { IptablesTool } from "../../../env/real/net/iptables.ts";
-import { changeRules, iptablesTools, savedRules } from "../../../env/real/net/iptables.ts";
-import { type FirewallChain, insertRules } from "../nftables_firewall.ts";
+import { changeRules, dumpFilterTable, iptablesTools } from "../../../env/real/net/iptables.ts";
+import { type FirewallChain, scriptToInsertRules } from "../nftables_firewall.ts";
 import { type NodePath, vxlan, wireguard } from "../node_paths.ts";
 import { listChains, removeRules } from "./firewall_rules.ts";
 import { allowUdp, firewalldTable, removeUdpRules } from "./firewalld.ts";
 
 const tableName = "wherry_tunnel";
-const comment = "wherry tunnel";
+const ruleComment = "wherry tunnel";
 const anyAddress = "0.0.0.0/0";
 
 interface TunnelSource {
@@ -27,11 +27,11 @@ const allowedSourcesOf = (nodePaths: readonly NodePath[]): TunnelSource[] =>
   nodePaths.some(({ kind, mayRoam }) => kind === "wireguard" && mayRoam)
     ? [
         { address: anyAddress, port: wireguard.port },
-        ...sourcesByAddress(nodePaths.filter(({ kind }) => kind === "vxlan")),
+        ...peerSourcesOf(nodePaths.filter(({ kind }) => kind === "vxlan")),
       ]
-    : sourcesByAddress(nodePaths);
+    : peerSourcesOf(nodePaths);
 
-const sourcesByAddress = (nodePaths: readonly NodePath[]): TunnelSource[] =>
+const peerSourcesOf = (nodePaths: readonly NodePath[]): TunnelSource[] =>
   nodePaths.flatMap(({ kind, via }) =>
     kind === "direct" ? [] : [{ address: via, port: { vxlan, wireguard }[kind].port }],
   );
@@ -46,7 +46,7 @@ const vxlanPeersOf = (nodePaths: readonly NodePath[]) =>
 function vxlanFilterRules(nodePaths: readonly NodePath[]): string {
   const peers = vxlanPeersOf(nodePaths);
   const wherryVxlanMatch = `udp dport ${vxlan.port} @th,96,24 ${vxlan.vni}`;
-  return batch([
+  return batchInput([
     `table ip ${tableName}`,
     `delete table ip ${tableName}`,
     `table ip ${tableName} {`,
@@ -92,12 +92,12 @@ export async function openForTunnels(
     const listing = (await run("nft", ["list", "chain", family, table, name])).stdout;
     if (!/policy drop|\b(drop|reject|jump|goto|queue)\b/.test(listing)) continue;
     const rules = sources.map(
-      ({ address, port }) => `ip saddr ${address} udp dport ${port} accept comment "${comment}"`,
+      ({ address, port }) => `ip saddr ${address} udp dport ${port} accept comment "${ruleComment}"`,
     );
     const missing = rules.filter((rule) => !listing.includes(rule));
     if (missing.length === 0) continue;
     const chainName = `${family} ${table} ${name}`;
-    if ((await run("nft", ["-f", "-"], insertRules(chain, missing))).code === 0)
+    if ((await run("nft", ["-f", "-"], scriptToInsertRules(chain, missing))).code === 0)
       opened.push(`accept rules for tunnels in ${chainName}`);
     else if (await allowsAllSources(chain, sources)) continue;
     else if (table === firewalldTable && (await allowUdp(sources)))
@@ -119,10 +119,10 @@ async function allowsAllSources({ family, table }: FirewallChain, sources: reado
 }
 
 const iptablesRuleOf = ({ address, port }: TunnelSource) =>
-  `INPUT ${address === anyAddress ? "" : `-s ${address}/32 `}-p udp -m udp --dport ${port} -m comment --comment "${comment}" -j ACCEPT`;
+  `INPUT ${address === anyAddress ? "" : `-s ${address}/32 `}-p udp -m udp --dport ${port} -m comment --comment "${ruleComment}" -j ACCEPT`;
 
 async function addIptablesRules(tool: IptablesTool, sources: readonly TunnelSource[]): Promise<boolean> {
-  const ruleDump = (await savedRules(tool)) ?? "";
+  const ruleDump = (await dumpFilterTable(tool)) ?? "";
   const inputMayDrop = /^:INPUT DROP/m.test(ruleDump) || /^-A INPUT (?!.*(wherry|-j ACCEPT))/m.test(ruleDump);
   const missing = sources.map(iptablesRuleOf).filter((match) => !ruleDump.includes(`-A ${match}`));
   if (!inputMayDrop || missing.length === 0) return false;
@@ -134,6 +134,6 @@ async function addIptablesRules(tool: IptablesTool, sources: readonly TunnelSour
 export async function closeForTunnels(): Promise<void> {
   await run("nft", ["delete", "table", "ip", tableName]);
   const chains = await listChains();
-  await removeRules(comment, chains);
+  await removeRules(ruleComment, chains);
   if (chains.some(({ table }) => table === firewalldTable)) await removeUdpRules();
 }

@@ -14,9 +14,9 @@ const runInNamespace = (child: ChildProcess, ...command: string[]) =>
 
 /** Three pods and an external host, each behind a separate veth pair. This network namespace acts as their node. */
 const hostAddresses = ["10.42.0.2", "10.42.0.3", "10.42.0.4", "192.0.2.7"];
-const namespaceHolders = hostAddresses.map(() => spawn("unshare", ["-n", "sleep", "600"]));
-const [web, till, guest, outside] = namespaceHolders;
-if (!web || !till || !guest || !outside) throw new Error("nobody to ask");
+const namespaceProcesses = hostAddresses.map(() => spawn("unshare", ["-n", "sleep", "600"]));
+const [web, checkout, guest, outside] = namespaceProcesses;
+if (!web || !checkout || !guest || !outside) throw new Error("cannot create the network namespaces");
 
 const echoServerScript = `require("node:net").createServer((socket) => socket.pipe(socket)).listen(81, "0.0.0.0")`;
 
@@ -32,7 +32,7 @@ function reaches(from: ChildProcess, address: string, port = 80): boolean {
 try {
   run("ip", "link", "set", "lo", "up");
   run("sysctl", "-q", "-w", "net.ipv4.ip_forward=1");
-  for (const [at, child] of namespaceHolders.entries()) {
+  for (const [at, child] of namespaceProcesses.entries()) {
     const [address = "", link] = [hostAddresses[at], `link${at}`];
     while (run("readlink", `/proc/${child.pid}/ns/net`) === run("readlink", "/proc/self/ns/net")) run("true");
     run("ip", "link", "add", link, "type", "veth", "peer", "name", "eth0", "netns", String(child.pid));
@@ -45,7 +45,7 @@ try {
     runInNamespace(child, "ip", "route", "add", "default", "via", "10.42.0.1");
   }
 
-  const pods: PolicyPod[] = ["web", "till", "guest"].map((app, at) => ({
+  const pods: PolicyPod[] = ["web", "checkout", "guest"].map((app, at) => ({
     namespace: "shop",
     labels: { app },
     address: hostAddresses[at] ?? "",
@@ -62,25 +62,26 @@ try {
       namespaces: new Map([["shop", {}]]),
     });
   const podSelector = { matchLabels: { app: "web" } };
-  const fromTill = { podSelector, ingress: [{ from: [{ podSelector: { matchLabels: { app: "till" } } }] }] };
+  const fromCheckout = { podSelector, ingress: [{ from: [{ podSelector: { matchLabels: { app: "checkout" } } }] }] };
 
   const kernel = new KernelPolicies();
-  assert.ok(reaches(till, "10.42.0.2"));
+  assert.ok(reaches(checkout, "10.42.0.2"));
   await kernel.apply(view(pods, { podSelector }));
-  for (const client of [till, guest, outside]) assert.ok(!reaches(client, "10.42.0.2"), "nobody reaches it");
-  assert.ok(reaches(web, "10.42.0.3"), "but it reaches others, and hears them");
+  for (const client of [checkout, guest, outside])
+    assert.ok(!reaches(client, "10.42.0.2"), "no client can reach the web pod");
+  assert.ok(reaches(web, "10.42.0.3"), "the web pod can still connect to other pods and receive replies");
   assert.match(spawnSync("bash", ["-c", "echo > /dev/tcp/10.42.0.2/80"], { encoding: "utf8" }).stderr, /refused/);
 
   // Switching between sets of policies uses only incremental changes.
   const forwardChainHandle = () =>
     /chain forward \{ # handle (\d+)/.exec(run("nft", "-a", "list", "table", "ip", "wherry-policy"))?.[1];
   const originalHandle = forwardChainHandle();
-  await kernel.apply(view(pods, fromTill));
-  assert.ok(reaches(till, "10.42.0.2") && !reaches(guest, "10.42.0.2") && !reaches(outside, "10.42.0.2"));
-  await kernel.apply(view(pods.slice(0, 1), fromTill));
-  assert.ok(!reaches(till, "10.42.0.2"), "a pod that is gone leaves its address to whom it may");
+  await kernel.apply(view(pods, fromCheckout));
+  assert.ok(reaches(checkout, "10.42.0.2") && !reaches(guest, "10.42.0.2") && !reaches(outside, "10.42.0.2"));
+  await kernel.apply(view(pods.slice(0, 1), fromCheckout));
+  assert.ok(!reaches(checkout, "10.42.0.2"), "the IP of a deleted pod is no longer allowed");
   await kernel.apply(
-    view(pods, fromTill, { podSelector, ingress: [{ ports: [{ port: "http" }, { port: 90, endPort: 92 }] }] }),
+    view(pods, fromCheckout, { podSelector, ingress: [{ ports: [{ port: "http" }, { port: 90, endPort: 92 }] }] }),
   );
   assert.ok(reaches(guest, "10.42.0.2") && reaches(outside, "10.42.0.2", 91) && !reaches(guest, "10.42.0.2", 93));
   const ipBlockPolicy = {
@@ -88,14 +89,14 @@ try {
     ingress: [{ from: [{ ipBlock: { cidr: "0.0.0.0/0", except: ["10.42.0.0/16"] } }] }],
   };
   await kernel.apply(view(pods, ipBlockPolicy));
-  assert.ok(reaches(outside, "10.42.0.2") && !reaches(till, "10.42.0.2"));
+  assert.ok(reaches(outside, "10.42.0.2") && !reaches(checkout, "10.42.0.2"));
   const egressPolicy = {
     podSelector,
     egress: [{ to: [{ ipBlock: { cidr: "192.0.2.0/24" } }], ports: [{ port: 443 }] }],
   };
   await kernel.apply(view(pods, { ...egressPolicy, policyTypes: ["Egress"] }));
   assert.ok(reaches(web, "192.0.2.7", 443) && !reaches(web, "192.0.2.7") && !reaches(web, "10.42.0.3", 443));
-  assert.ok(reaches(till, "10.42.0.2"));
+  assert.ok(reaches(checkout, "10.42.0.2"));
   assert.equal(forwardChainHandle(), originalHandle, "the table was changed, not replaced");
 
   // Add a NAT rule, as on a real node, so that conntrack tracks connections even while no policy exists.
@@ -131,7 +132,7 @@ try {
   while (!/ [0-9A-F]+:0051 0+:0000 0A/.test(runInNamespace(web, "cat", "/proc/net/tcp").stdout)) run("true");
   const client = spawn("nsenter", [
     "-t",
-    String(till.pid),
+    String(checkout.pid),
     "-n",
     "bash",
     "-c",
@@ -145,7 +146,7 @@ try {
   assert.equal(String(await roundTrip("before")), "before");
   await kernel.apply(view(pods, { podSelector, policyTypes: ["Ingress", "Egress"] }));
   assert.equal(String(await roundTrip("after")), "after");
-  assert.ok(!reaches(till, "10.42.0.2", 81));
+  assert.ok(!reaches(checkout, "10.42.0.2", 81));
   client.kill();
   echo.kill();
 
@@ -154,20 +155,20 @@ try {
   assert.deepEqual(await kernel.restore(), []);
   run("nft", "flush", "ruleset");
   assert.deepEqual(await kernel.restore(), ["nft table wherry-policy"]);
-  assert.ok(!reaches(till, "10.42.0.2"));
+  assert.ok(!reaches(checkout, "10.42.0.2"));
   run("nft", "delete", "table", "ip", "wherry-policy");
-  await kernel.apply(view(pods, fromTill));
-  assert.ok(reaches(till, "10.42.0.2") && !reaches(guest, "10.42.0.2"));
-  const successor = new KernelPolicies();
-  assert.deepEqual(await successor.restore(), []);
-  assert.ok(!reaches(guest, "10.42.0.2"), "the rules of an earlier life hold until there are others");
-  await successor.apply(undefined);
+  await kernel.apply(view(pods, fromCheckout));
+  assert.ok(reaches(checkout, "10.42.0.2") && !reaches(guest, "10.42.0.2"));
+  const afterRestart = new KernelPolicies();
+  assert.deepEqual(await afterRestart.restore(), []);
+  assert.ok(!reaches(guest, "10.42.0.2"), "the previous run's rules stay until new rules are applied");
+  await afterRestart.apply(undefined);
   assert.ok(reaches(guest, "10.42.0.2"));
   assert.doesNotMatch(run("nft", "list", "ruleset"), /wherry/);
-  await successor.apply(view(pods, { podSelector }));
+  await afterRestart.apply(view(pods, { podSelector }));
   await removePolicies();
   assert.doesNotMatch(run("nft", "list", "ruleset"), /wherry/);
   console.log("done");
 } finally {
-  for (const child of namespaceHolders) child.kill("SIGKILL");
+  for (const child of namespaceProcesses) child.kill("SIGKILL");
 }

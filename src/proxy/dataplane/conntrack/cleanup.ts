@@ -1,8 +1,15 @@
 import { runOrThrow } from "../../../env/real/host/run_tool.ts";
 import type { Netlink } from "../../../env/real/net/netlink.ts";
-import type { KernelView } from "../nftables/table.ts";
-import { deleteRequest, type Flow, flowsRequest, isStale, parseFlow, unrepliedRequest } from "./messages.ts";
-import { anyPort, hasCurrentDestination, type StaleEntry } from "./stale_entries.ts";
+import type { TableSpec } from "../nftables/table.ts";
+import {
+  buildDeleteRequest,
+  type Flow,
+  listFlowsRequest,
+  listUnrepliedRequest,
+  matchesStaleEntry,
+  parseFlow,
+} from "./messages.ts";
+import { anyPort, currentFlowPredicate, type StaleEntry } from "./stale_entries.ts";
 
 /**
  * Deletes the conntrack entries of UDP flows, so that each flow's next datagram is routed again. Uses the conntrack
@@ -11,7 +18,7 @@ import { anyPort, hasCurrentDestination, type StaleEntry } from "./stale_entries
 export async function deleteFlows(staleEntries: readonly StaleEntry[], netlink: Netlink | undefined): Promise<void> {
   if (staleEntries.length === 0) return;
   if (netlink !== undefined)
-    return deleteMatching((flow) => staleEntries.some((entry) => isStale(flow, entry)), netlink);
+    return deleteMatching((flow) => staleEntries.some((entry) => matchesStaleEntry(flow, entry)), netlink);
   for (const { address, port, endpoint } of staleEntries) {
     const [replyAddress, replyPort] = endpoint?.split(" . ") ?? [address, String(port)];
     const originalDestination = [
@@ -30,20 +37,20 @@ export async function deleteFlows(staleEntries: readonly StaleEntry[], netlink: 
  * At startup, deletes the UDP flows whose destination no longer matches the nftables table. A flow stops matching if
  * its endpoint was removed, or if it pointed to a socket of the previous proxy process.
  */
-export async function deleteStaleFlowsAtStartup(view: KernelView, netlink: Netlink | undefined): Promise<void> {
+export async function deleteStaleFlowsAtStartup(view: TableSpec, netlink: Netlink | undefined): Promise<void> {
   if (netlink === undefined) {
     await deleteWithTool(["--reply-src", view.privateAddress]);
     await deleteWithTool(["--orig-dst", view.serviceCidr]);
     return;
   }
-  const isCurrent = hasCurrentDestination(view);
+  const isCurrent = currentFlowPredicate(view);
   deleteMatching(({ address, port, endpoint }) => !isCurrent(address, port, endpoint), netlink);
 }
 
 function deleteMatching(matches: (flow: Flow) => boolean, netlink: Netlink): void {
-  for (const message of netlink.dump(flowsRequest)) {
+  for (const message of netlink.dump(listFlowsRequest)) {
     const flow = parseFlow(message, "udp");
-    if (flow !== undefined && matches(flow)) netlink.request(deleteRequest(flow));
+    if (flow !== undefined && matches(flow)) netlink.request(buildDeleteRequest(flow));
   }
 }
 
@@ -69,7 +76,7 @@ const replyGraceMs = 200;
  * endpoint. For two minutes, new connections with the same source port would also go there. The deletion runs in the
  * background.
  */
-export class UnrepliedConnections {
+export class UnrepliedConnectionCleaner {
   readonly #netlink: Netlink;
   #removedByEndpoint = new Map<string | undefined, StaleEntry[]>();
 
@@ -96,11 +103,11 @@ export class UnrepliedConnections {
 
   #delete(removed: ReadonlyMap<string | undefined, readonly StaleEntry[]>): void {
     try {
-      for (const message of this.#netlink.dump(unrepliedRequest)) {
+      for (const message of this.#netlink.dump(listUnrepliedRequest)) {
         const flow = parseFlow(message, "tcp");
         if (flow === undefined || flow.hasReply) continue;
-        if (removed.get(flow.endpoint)?.some((entry) => isStale(flow, entry)))
-          this.#netlink.request(deleteRequest(flow));
+        if (removed.get(flow.endpoint)?.some((entry) => matchesStaleEntry(flow, entry)))
+          this.#netlink.request(buildDeleteRequest(flow));
       }
     } catch {
       // If the deletion fails, the entries expire after their timeout.

@@ -5,7 +5,7 @@
 import { readFile, writeFile } from "node:fs/promises";
 import { type Netlink, openNetlink } from "../../../env/real/net/netlink.ts";
 import { type KernelFlow, parseKernelFlow, type ReadFlows } from "../../traffic/kernel_flow.ts";
-import { flowsRequest } from "./messages.ts";
+import { listFlowsRequest } from "./messages.ts";
 
 const accountingSysctl = "/proc/sys/net/netfilter/nf_conntrack_acct";
 /** The maximum time that reading the table may block the event loop before yielding. */
@@ -29,7 +29,7 @@ export const readKernelFlows: ReadFlows = async function* (): AsyncGenerator<rea
   const netlink = await netlinkPromise;
   if (netlink === undefined) throw new Error("this runtime cannot read conntrack entries");
   let sliceEndsMs = performance.now() + timeSliceMs;
-  for (const batch of netlink.streamDump(flowsRequest)) {
+  for (const batch of netlink.streamDump(listFlowsRequest)) {
     yield batch.flatMap(({ payload }) => parseKernelFlow(payload) ?? []);
     if (performance.now() < sliceEndsMs) continue;
     await new Promise((resolve) => setImmediate(resolve));

@@ -24,18 +24,18 @@ const protocols = { tcp: 6, udp: 17 } as const;
 /** CTA_STATUS, CTA_STATUS_MASK and the status bit IPS_SEEN_REPLY. */
 const [statusAttribute, statusMaskAttribute, seenReplyBit] = [3, 26, 2];
 
-export const flowsRequest = netlinkMessage({ type: getMessageType ?? 0, flags: dumpFlag, family: ipv4 });
+export const listFlowsRequest = netlinkMessage({ type: getMessageType ?? 0, flags: dumpFlag, family: ipv4 });
 
 /**
  * A request to list only the entries that have seen no reply. Linux before 5.15 ignores the filter and lists all
  * entries.
  */
-export const unrepliedRequest = netlinkMessage({ type: getMessageType ?? 0, flags: dumpFlag, family: ipv4 }, [
+export const listUnrepliedRequest = netlinkMessage({ type: getMessageType ?? 0, flags: dumpFlag, family: ipv4 }, [
   [statusAttribute, new Uint8Array(4)],
   [statusMaskAttribute, Uint8Array.of(0, 0, 0, seenReplyBit)],
 ]);
 
-export function deleteRequest({ tuple }: Flow): Uint8Array {
+export function buildDeleteRequest({ tuple }: Flow): Uint8Array {
   return netlinkMessage({ type: deleteMessageType ?? 0, flags: ackFlag, family: ipv4 }, [[1, tuple]]);
 }
 
@@ -64,7 +64,7 @@ function parseTuple(tuple: Uint8Array, protocolNumber: number) {
   return { from: socketAddress(1), to: socketAddress(2) };
 }
 
-export function isStale({ address, port, endpoint }: Flow, entry: StaleEntry): boolean {
+export function matchesStaleEntry({ address, port, endpoint }: Flow, entry: StaleEntry): boolean {
   if (entry.port === anyPort) return entry.address === address && endpoint.startsWith(`${entry.endpoint} . `);
   return (
     (entry.address === undefined || entry.address === address) &&

@@ -4,7 +4,7 @@
  */
 import { parseCidr } from "../../../lib/ip.ts";
 import type { Element } from "../nftables/forwarding.ts";
-import type { ElementChange, KernelView } from "../nftables/table.ts";
+import type { ElementChange, TableSpec } from "../nftables/table.ts";
 
 /** The original destination of a flow. Without `address`, it matches every address of the node. */
 export interface TrackedFrontend {
@@ -26,7 +26,7 @@ const isUdpDestination = ({ setName, key }: Element) => /(endpoints|relays)$/.te
 
 /** Returns the UDP flows whose destination is no longer valid after the change. */
 export function staleFlows(change: ElementChange, privateAddress: string): StaleEntry[] {
-  return [...staleListedFlows(change, privateAddress), ...staleOtherPorts(change)];
+  return [...staleFlowsToListedPorts(change, privateAddress), ...staleFlowsToUnlistedPorts(change)];
 }
 
 /** The wildcard port of a StaleEntry. With this port, the entry's `endpoint` is an address without a port. */
@@ -36,13 +36,14 @@ export const anyPort = 0;
  * Some Services also forward the ports that they do not list ("other ports"). Returns the stale UDP flows to those
  * ports.
  */
-function staleOtherPorts({ removed, parts }: ElementChange): StaleEntry[] {
+function staleFlowsToUnlistedPorts({ removed, changedGroups }: ElementChange): StaleEntry[] {
   const pairsOf = (elements: readonly Element[]) =>
     elements.flatMap(({ setName, key, value }) =>
       setName === "other_ports_targets" ? [`${key.split(" . ")[0]} ${value}`] : [],
     );
   const removedPairs = new Set(pairsOf(removed));
-  if (removedPairs.size > 0) for (const pair of parts.flatMap(({ after }) => pairsOf(after))) removedPairs.delete(pair);
+  if (removedPairs.size > 0)
+    for (const pair of changedGroups.flatMap(({ after }) => pairsOf(after))) removedPairs.delete(pair);
   return [...removedPairs].map((pair) => {
     const [address = "", endpoint = ""] = pair.split(" ");
     return { address, protocol: "udp", port: anyPort, endpoint };
@@ -50,11 +51,16 @@ function staleOtherPorts({ removed, parts }: ElementChange): StaleEntry[] {
 }
 
 /** Returns the stale UDP flows to the ports that Services list explicitly. */
-function staleListedFlows({ added, removed, parts }: ElementChange, privateAddress: string): StaleEntry[] {
+function staleFlowsToListedPorts(
+  { added, removed, changedGroups }: ElementChange,
+  privateAddress: string,
+): StaleEntry[] {
   if (![...added, ...removed].some(isUdpDestination)) return [];
   const idOf = (element: Element) => `${frontendId(element)} ${endpointOf(element, privateAddress)}`;
-  const currentIds = new Set(parts.flatMap(({ after }) => after.filter(isUdpDestination).map(idOf)));
-  const previousFrontends = new Set(parts.flatMap((part) => part.before.filter(isUdpDestination).map(frontendId)));
+  const currentIds = new Set(changedGroups.flatMap(({ after }) => after.filter(isUdpDestination).map(idOf)));
+  const previousFrontends = new Set(
+    changedGroups.flatMap((part) => part.before.filter(isUdpDestination).map(frontendId)),
+  );
   const stale = new Map<string, StaleEntry>();
   for (const element of removed.filter(isUdpDestination))
     if (!currentIds.has(idOf(element)))
@@ -66,11 +72,11 @@ function staleListedFlows({ added, removed, parts }: ElementChange, privateAddre
 }
 
 /** The TCP endpoints that the change removes. */
-export function removedTcpEndpoints({ removed, parts }: ElementChange): StaleEntry[] {
+export function removedTcpEndpoints({ removed, changedGroups }: ElementChange): StaleEntry[] {
   const isTcp = ({ setName, key }: Element) => setName.endsWith("endpoints") && key.includes("tcp . ");
   if (!removed.some(isTcp)) return [];
   const idOf = (element: Element) => `${frontendId(element)} ${element.value}`;
-  const currentIds = new Set(parts.flatMap(({ after }) => after.filter(isTcp).map(idOf)));
+  const currentIds = new Set(changedGroups.flatMap(({ after }) => after.filter(isTcp).map(idOf)));
   return removed
     .filter((element) => isTcp(element) && !currentIds.has(idOf(element)))
     .map((element) => ({ ...frontendOf(element), endpoint: element.value }));
@@ -81,9 +87,9 @@ export function removedTcpEndpoints({ removed, parts }: ElementChange): StaleEnt
  * true if a flow's destination matches the current table, or if the flow is unrelated to Services. Its `address` and
  * `port` are the flow's original destination.
  */
-export function hasCurrentDestination(view: KernelView): (address: string, port: number, endpoint: string) => boolean {
+export function currentFlowPredicate(view: TableSpec): (address: string, port: number, endpoint: string) => boolean {
   const destinations = new Map<string, Set<string>>();
-  for (const part of view.parts.values())
+  for (const part of view.elementGroups.values())
     for (const element of part) {
       if (!isUdpDestination(element)) continue;
       const id = frontendId(element);
@@ -104,10 +110,10 @@ function cidrMatcher(cidr: string): (address: string) => boolean {
 }
 
 /** The session affinity entries that are no longer valid. An entry without `endpoint` covers the whole frontend. */
-export function staleAffinities({ removed, parts }: ElementChange): StaleEntry[] {
+export function staleAffinities({ removed, changedGroups }: ElementChange): StaleEntry[] {
   const stale: StaleEntry[] = [];
   const isSticky = ({ setName }: Element) => setName === "sticky" || setName === "sticky_node_ports";
-  for (const { before, after } of parts) {
+  for (const { before, after } of changedGroups) {
     if (!before.some(isSticky)) continue;
     const remainingEndpoints = new Set(
       after.filter(({ setName }) => setName.endsWith("endpoints")).map(({ value }) => value),

@@ -36,7 +36,7 @@ export function connectControl(path: string, clock: Clock): Promise<ControlConne
   const socket = connect({ path });
   const reader = new LineReader(maxLineBytes);
   const pendingRequests = new Map<number, { resolve(response: ControlResponse): void; reject(error: Error): void }>();
-  const hello = Promise.withResolvers<ControlConnection>();
+  const connected = Promise.withResolvers<ControlConnection>();
   const closed = Promise.withResolvers<void>();
   let hasGreeting = false;
   let nextId = 1;
@@ -51,7 +51,7 @@ export function connectControl(path: string, clock: Clock): Promise<ControlConne
     if (!hasGreeting) {
       hasGreeting = true;
       timeout.cancel();
-      hello.resolve({
+      connected.resolve({
         hello: parseHello(line),
         request,
         closed: closed.promise,
@@ -94,10 +94,10 @@ export function connectControl(path: string, clock: Clock): Promise<ControlConne
   socket.on("end", () => socket.destroy());
   socket.on("close", () => {
     timeout.cancel();
-    hello.reject(failure);
+    connected.reject(failure);
     for (const { reject } of pendingRequests.values()) reject(failure);
     pendingRequests.clear();
     closed.resolve();
   });
-  return hello.promise;
+  return connected.promise;
 }

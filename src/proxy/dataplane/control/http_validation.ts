@@ -1,24 +1,32 @@
 import { isAddress } from "../../../ingress/cidr.ts";
 import { accessFilterTypes } from "../../../ingress/http_access.ts";
 import type { HttpState } from "../../../ingress/http_state.ts";
-import { array, integer, ipv4, object, ProtocolError, port, text } from "./validation.ts";
+import {
+  checkArray,
+  checkInteger,
+  checkIpv4,
+  checkObject,
+  checkPortNumber,
+  checkString,
+  ProtocolError,
+} from "./validation.ts";
 
 /** Validates the fields that the ingress proxy relies on. The other fields are optional and are passed on unchanged. */
 export function checkHttp(value: unknown, at: string): HttpState {
-  const { listeners, certificates } = object(value, at);
+  const { listeners, certificates } = checkObject(value, at);
   checkEach(listeners, `${at}.listeners`, checkListener);
   checkEach(certificates, `${at}.certificates`, (item, itemPath) => {
-    const certificate = object(item, itemPath);
-    checkEach(certificate.hosts, `${itemPath}.hosts`, text);
-    text(certificate.certificate, `${itemPath}.certificate`);
-    text(certificate.key, `${itemPath}.key`);
+    const certificate = checkObject(item, itemPath);
+    checkEach(certificate.hosts, `${itemPath}.hosts`, checkString);
+    checkString(certificate.certificate, `${itemPath}.certificate`);
+    checkString(certificate.key, `${itemPath}.key`);
   });
   // Safe cast: the required fields were checked above, and the ingress proxy checks the optional fields.
   return value as HttpState;
 }
 
 function checkEach(value: unknown, at: string, check: (item: unknown, at: string) => void): void {
-  for (const [index, item] of array(value, at).entries()) check(item, `${at}[${index}]`);
+  for (const [index, item] of checkArray(value, at).entries()) check(item, `${at}[${index}]`);
 }
 
 function oneOf(value: unknown, allowed: readonly string[], at: string): void {
@@ -27,43 +35,43 @@ function oneOf(value: unknown, allowed: readonly string[], at: string): void {
 }
 
 function checkListener(value: unknown, at: string): void {
-  const listener = object(value, at);
-  port(listener.port, `${at}.port`);
-  if (listener.address !== undefined) ipv4(listener.address, `${at}.address`);
+  const listener = checkObject(value, at);
+  checkPortNumber(listener.port, `${at}.port`);
+  if (listener.address !== undefined) checkIpv4(listener.address, `${at}.address`);
   if (typeof listener.tls !== "boolean") throw new ProtocolError(`${at}.tls is not true or false`);
   checkEach(listener.hosts, `${at}.hosts`, (item, itemPath) => {
-    const host = object(item, itemPath);
-    text(host.name, `${itemPath}.name`);
+    const host = checkObject(item, itemPath);
+    checkString(host.name, `${itemPath}.name`);
     checkEach(host.routes, `${itemPath}.routes`, checkRoute);
   });
   checkEach(listener.tlsRoutes ?? [], `${at}.tlsRoutes`, (item, itemPath) => {
-    const route = object(item, itemPath);
-    text(route.name, `${itemPath}.name`);
+    const route = checkObject(item, itemPath);
+    checkString(route.name, `${itemPath}.name`);
     oneOf(route.mode, ["passthrough", "terminate", "https"], `${itemPath}.mode`);
     checkEach(route.backends, `${itemPath}.backends`, checkBackend);
   });
 }
 
 function checkRoute(value: unknown, at: string): void {
-  const route = object(value, at);
-  text(route.key, `${at}.key`);
-  const path = object(route.path, `${at}.path`);
+  const route = checkObject(value, at);
+  checkString(route.key, `${at}.key`);
+  const path = checkObject(route.path, `${at}.path`);
   oneOf(path.type, ["exact", "prefix", "textPrefix", "regex"], `${at}.path.type`);
-  text(path.value, `${at}.path.value`);
+  checkString(path.value, `${at}.path.value`);
   checkEach(route.backends, `${at}.backends`, checkBackend);
   checkFilters(route.filters, `${at}.filters`);
 }
 
 function checkBackend(value: unknown, at: string): void {
-  const backend = object(value, at);
-  text(backend.key, `${at}.key`);
-  integer(backend.weight, `${at}.weight`, 0);
+  const backend = checkObject(value, at);
+  checkString(backend.key, `${at}.key`);
+  checkInteger(backend.weight, `${at}.weight`, 0);
   oneOf(backend.protocol, ["http", "https", "h2c", "h2"], `${at}.protocol`);
   checkEach(backend.endpoints, `${at}.endpoints`, (item, itemPath) => {
-    const endpoint = object(item, itemPath);
-    if (!isAddress(text(endpoint.address, `${itemPath}.address`)))
+    const endpoint = checkObject(item, itemPath);
+    if (!isAddress(checkString(endpoint.address, `${itemPath}.address`)))
       throw new ProtocolError(`${itemPath}.address is ${JSON.stringify(endpoint.address)}, expected an IP address`);
-    port(endpoint.port, `${itemPath}.port`);
+    checkPortNumber(endpoint.port, `${itemPath}.port`);
   });
   checkFilters(backend.filters, `${at}.filters`);
 }
@@ -87,7 +95,7 @@ const filterTypes = [
 function checkFilters(value: unknown, at: string): void {
   if (value === undefined) return;
   checkEach(value, at, (item, itemPath) => {
-    const filter = object(item, itemPath);
+    const filter = checkObject(item, itemPath);
     oneOf(filter.type, filterTypes, `${itemPath}.type`);
     if (filter.backend !== undefined) checkBackend(filter.backend, `${itemPath}.backend`);
   });

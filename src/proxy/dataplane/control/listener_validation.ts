@@ -1,5 +1,14 @@
 import type { EndpointAddress, Exposure, Listener, RelayOptions } from "../../state.ts";
-import { cidr, integer, ipv4, listOf, object, ProtocolError, port, text } from "./validation.ts";
+import {
+  checkCidr,
+  checkInteger,
+  checkIpv4,
+  checkListOf,
+  checkObject,
+  checkPortNumber,
+  checkString,
+  ProtocolError,
+} from "./validation.ts";
 
 /** The exposure determines which clients keep their source IP and which are masqueraded (see `Exposure`). */
 const exposures: readonly Exposure[] = ["cluster", "outside", "local", "host"];
@@ -14,31 +23,33 @@ const exposures: readonly Exposure[] = ["cluster", "outside", "local", "host"];
  * - `relay`: options for the userspace proxy.
  */
 export function checkListener(value: unknown, at: string): Listener {
-  const listener = object(value, at);
-  const frontend = object(listener.frontend, `${at}.frontend`);
-  const frontendPort = port(frontend.port, `${at}.frontend.port`);
+  const listener = checkObject(value, at);
+  const frontend = checkObject(listener.frontend, `${at}.frontend`);
+  const frontendPort = checkPortNumber(frontend.port, `${at}.frontend.port`);
   if (frontend.type !== "clusterIP" && frontend.type !== "nodePort")
     throw new ProtocolError(`${at}.frontend.type is ${JSON.stringify(frontend.type)}, expected clusterIP or nodePort`);
   const { affinitySeconds, exposure, inside, isSilent, sources, relay } = listener;
   return {
-    key: text(listener.key, `${at}.key`),
-    protocol: protocolOf(listener.protocol, at),
+    key: checkString(listener.key, `${at}.key`),
+    protocol: checkProtocol(listener.protocol, at),
     frontend:
       frontend.type === "nodePort"
         ? { type: "nodePort", port: frontendPort }
-        : { type: "clusterIP", address: ipv4(frontend.address, `${at}.frontend.address`), port: frontendPort },
+        : { type: "clusterIP", address: checkIpv4(frontend.address, `${at}.frontend.address`), port: frontendPort },
     ...(exposure === undefined ? {} : { exposure: oneOf(exposures, exposure, `${at}.exposure`) }),
-    endpoints: endpoints(listener.endpoints, `${at}.endpoints`),
-    ...(inside === undefined ? {} : { inside: endpoints(inside, `${at}.inside`) }),
+    endpoints: checkEndpoints(listener.endpoints, `${at}.endpoints`),
+    ...(inside === undefined ? {} : { inside: checkEndpoints(inside, `${at}.inside`) }),
     ...(isSilent === true ? { isSilent } : {}),
     ...(listener.otherPorts === true ? { otherPorts: true } : {}),
-    ...(affinitySeconds === undefined ? {} : { affinitySeconds: integer(affinitySeconds, `${at}.affinitySeconds`, 1) }),
-    ...(sources === undefined ? {} : { sources: listOf(sources, `${at}.sources`, cidr) }),
-    ...(relay === undefined ? {} : { relay: relayOptions(relay, `${at}.relay`) }),
+    ...(affinitySeconds === undefined
+      ? {}
+      : { affinitySeconds: checkInteger(affinitySeconds, `${at}.affinitySeconds`, 1) }),
+    ...(sources === undefined ? {} : { sources: checkListOf(sources, `${at}.sources`, checkCidr) }),
+    ...(relay === undefined ? {} : { relay: checkRelayOptions(relay, `${at}.relay`) }),
   };
 }
 
-export function protocolOf(protocol: unknown, at: string): "TCP" | "UDP" {
+export function checkProtocol(protocol: unknown, at: string): "TCP" | "UDP" {
   return oneOf(["TCP", "UDP"], protocol, `${at}.protocol`);
 }
 
@@ -49,18 +60,20 @@ function oneOf<const T extends string | number>(allowed: readonly T[], value: un
   return found;
 }
 
-function endpoints(value: unknown, at: string): EndpointAddress[] {
-  return listOf(value, at, (item, itemPath) => {
-    const { address, port: portValue } = object(item, itemPath);
-    return { address: ipv4(address, `${itemPath}.address`), port: port(portValue, `${itemPath}.port`) };
+function checkEndpoints(value: unknown, at: string): EndpointAddress[] {
+  return checkListOf(value, at, (item, itemPath) => {
+    const { address, port: portValue } = checkObject(item, itemPath);
+    return { address: checkIpv4(address, `${itemPath}.address`), port: checkPortNumber(portValue, `${itemPath}.port`) };
   });
 }
 
-function relayOptions(value: unknown, at: string): RelayOptions {
-  const { balance, proxyProtocol, maxConnections } = object(value, at);
+function checkRelayOptions(value: unknown, at: string): RelayOptions {
+  const { balance, proxyProtocol, maxConnections } = checkObject(value, at);
   return {
     ...(balance === undefined ? {} : { balance: oneOf(["leastConnections"], balance, `${at}.balance`) }),
     ...(proxyProtocol === undefined ? {} : { proxyProtocol: oneOf([1, 2], proxyProtocol, `${at}.proxyProtocol`) }),
-    ...(maxConnections === undefined ? {} : { maxConnections: integer(maxConnections, `${at}.maxConnections`, 1) }),
+    ...(maxConnections === undefined
+      ? {}
+      : { maxConnections: checkInteger(maxConnections, `${at}.maxConnections`, 1) }),
   };
 }

@@ -6,11 +6,21 @@
 import type { HttpMetrics } from "../../http_metrics.ts";
 import type { HealthCheck, HostListeningPort, ProxyState } from "../../state.ts";
 import type { DataplaneStatus, HttpStatus } from "../dataplane.ts";
-import { checkDnsState, checkNamedService } from "./dns_validation.ts";
+import { checkDnsService, checkDnsState } from "./dns_validation.ts";
 import { checkHttp } from "./http_validation.ts";
-import { checkListener, protocolOf } from "./listener_validation.ts";
+import { checkListener, checkProtocol } from "./listener_validation.ts";
 import type { ListChange, StateChange } from "./state_change.ts";
-import { array, cidr, integer, ipv4, listOf, object, ProtocolError, port, text } from "./validation.ts";
+import {
+  checkArray,
+  checkCidr,
+  checkInteger,
+  checkIpv4,
+  checkListOf,
+  checkObject,
+  checkPortNumber,
+  checkString,
+  ProtocolError,
+} from "./validation.ts";
 
 /**
  * The version of the control protocol. A running proxy with a different version is replaced.
@@ -56,17 +66,17 @@ export type Reply =
   | { readonly id: number; readonly ok: false; readonly error: string };
 
 export function parseHello(line: string): Hello {
-  const hello = object(parseJson(line), "hello");
+  const hello = checkObject(parseJson(line), "hello");
   return {
-    protocol: integer(hello.protocol, "protocol", 1),
-    version: text(hello.version, "version"),
-    pid: integer(hello.pid, "pid", 1),
+    protocol: checkInteger(hello.protocol, "protocol", 1),
+    version: checkString(hello.version, "version"),
+    pid: checkInteger(hello.pid, "pid", 1),
   };
 }
 
 export function parseRequest(line: string): Request {
-  const request = object(parseJson(line), "request");
-  const id = integer(request.id, "id", 0);
+  const request = checkObject(parseJson(line), "request");
+  const id = checkInteger(request.id, "id", 0);
   switch (request.type) {
     case "apply":
       return { id, type: "apply", state: checkState(request.state) };
@@ -80,7 +90,7 @@ export function parseRequest(line: string): Request {
       return {
         id,
         type: "shutdown",
-        drainMs: integer(request.drainMs, "drainMs", 0),
+        drainMs: checkInteger(request.drainMs, "drainMs", 0),
         removeRules: request.removeRules === true,
       };
     default:
@@ -91,13 +101,13 @@ export function parseRequest(line: string): Request {
 }
 
 export function parseReply(line: string): Reply {
-  const reply = object(parseJson(line), "reply");
-  const id = integer(reply.id, "id", 0);
-  if (reply.ok !== true) return { id, ok: false, error: text(reply.error, "error") };
+  const reply = checkObject(parseJson(line), "reply");
+  const id = checkInteger(reply.id, "id", 0);
+  if (reply.ok !== true) return { id, ok: false, error: checkString(reply.error, "error") };
   return {
     id,
     ok: true,
-    ...(reply.generation === undefined ? {} : { generation: integer(reply.generation, "generation", 0) }),
+    ...(reply.generation === undefined ? {} : { generation: checkInteger(reply.generation, "generation", 0) }),
     ...(reply.status === undefined ? {} : { status: checkStatus(reply.status) }),
     ...(reply.figures === undefined ? {} : { figures: checkMetrics(reply.figures) }),
   };
@@ -108,19 +118,24 @@ export function parseReply(line: string): Reply {
  * nft commands.
  */
 export function checkState(value: unknown): ProxyState {
-  const state = object(value, "state");
+  const state = checkObject(value, "state");
   if (state.version !== 1) throw new ProtocolError(`state.version is ${JSON.stringify(state.version)}, expected 1`);
-  const range = object(state.nodePortRange, "state.nodePortRange");
+  const range = checkObject(state.nodePortRange, "state.nodePortRange");
   // `names` holds the DNS records, and `otherClusterIps` are the ClusterIPs outside `serviceCidr`.
   const { keptPorts, names, http, ownEndpoints, healthChecks, otherClusterIps } = state;
   return {
     version: 1,
-    generation: integer(state.generation, "state.generation", 0),
-    serviceCidr: cidr(state.serviceCidr, "state.serviceCidr"),
-    ...(otherClusterIps === undefined ? {} : { otherClusterIps: listOf(otherClusterIps, "otherClusterIps", ipv4) }),
-    clusterCidr: cidr(state.clusterCidr, "state.clusterCidr"),
-    nodePortRange: { from: port(range.from, "nodePortRange.from"), to: port(range.to, "nodePortRange.to") },
-    listeners: listOf(state.listeners, "state.listeners", checkListener),
+    generation: checkInteger(state.generation, "state.generation", 0),
+    serviceCidr: checkCidr(state.serviceCidr, "state.serviceCidr"),
+    ...(otherClusterIps === undefined
+      ? {}
+      : { otherClusterIps: checkListOf(otherClusterIps, "otherClusterIps", checkIpv4) }),
+    clusterCidr: checkCidr(state.clusterCidr, "state.clusterCidr"),
+    nodePortRange: {
+      from: checkPortNumber(range.from, "nodePortRange.from"),
+      to: checkPortNumber(range.to, "nodePortRange.to"),
+    },
+    listeners: checkListOf(state.listeners, "state.listeners", checkListener),
     ...checkLists({ ownEndpoints, keptPorts, healthChecks }),
     ...(names === undefined ? {} : { names: checkDnsState(names, "state.names") }),
     ...(http === undefined ? {} : { http: checkHttp(http, "state.http") }),
@@ -134,9 +149,11 @@ export function checkState(value: unknown): ProxyState {
 function checkLists(lists: Readonly<Record<"ownEndpoints" | "keptPorts" | "healthChecks", unknown>>) {
   const { ownEndpoints, keptPorts, healthChecks } = lists;
   return {
-    ...(ownEndpoints === undefined ? {} : { ownEndpoints: listOf(ownEndpoints, "ownEndpoints", ipv4) }),
-    ...(keptPorts === undefined ? {} : { keptPorts: listOf(keptPorts, "keptPorts", checkKeptPort) }),
-    ...(healthChecks === undefined ? {} : { healthChecks: listOf(healthChecks, "healthChecks", checkHealthCheck) }),
+    ...(ownEndpoints === undefined ? {} : { ownEndpoints: checkListOf(ownEndpoints, "ownEndpoints", checkIpv4) }),
+    ...(keptPorts === undefined ? {} : { keptPorts: checkListOf(keptPorts, "keptPorts", checkHostListeningPort) }),
+    ...(healthChecks === undefined
+      ? {}
+      : { healthChecks: checkListOf(healthChecks, "healthChecks", checkHealthCheck) }),
   };
 }
 
@@ -145,43 +162,43 @@ function checkLists(lists: Readonly<Record<"ownEndpoints" | "keptPorts" | "healt
  * `named` holds the changes to the Services' DNS records.
  */
 export function checkChange(value: unknown): StateChange {
-  const { from, to, listeners, named, ownEndpoints, keptPorts, healthChecks } = object(value, "change");
+  const { from, to, listeners, named, ownEndpoints, keptPorts, healthChecks } = checkObject(value, "change");
   return {
-    from: integer(from, "change.from", 0),
-    to: integer(to, "change.to", 0),
+    from: checkInteger(from, "change.from", 0),
+    to: checkInteger(to, "change.to", 0),
     listeners: checkListChange(listeners, "change.listeners", checkListener),
     ...checkLists({ ownEndpoints, keptPorts, healthChecks }),
-    ...(named === undefined ? {} : { named: checkListChange(named, "change.named", checkNamedService) }),
+    ...(named === undefined ? {} : { named: checkListChange(named, "change.named", checkDnsService) }),
   };
 }
 
 function checkListChange<T>(value: unknown, at: string, check: (item: unknown, at: string) => T): ListChange<T> {
-  const { put, drop } = object(value, at);
-  return { put: listOf(put, `${at}.put`, check), drop: listOf(drop, `${at}.drop`, text) };
+  const { put, drop } = checkObject(value, at);
+  return { put: checkListOf(put, `${at}.put`, check), drop: checkListOf(drop, `${at}.drop`, checkString) };
 }
 
 function checkHealthCheck(value: unknown, at: string): HealthCheck {
-  const { port: portValue, namespace, name, localEndpoints } = object(value, at);
+  const { port: portValue, namespace, name, localEndpoints } = checkObject(value, at);
   return {
-    port: port(portValue, `${at}.port`),
-    namespace: text(namespace, `${at}.namespace`),
-    name: text(name, `${at}.name`),
-    localEndpoints: integer(localEndpoints, `${at}.localEndpoints`, 0),
+    port: checkPortNumber(portValue, `${at}.port`),
+    namespace: checkString(namespace, `${at}.namespace`),
+    name: checkString(name, `${at}.name`),
+    localEndpoints: checkInteger(localEndpoints, `${at}.localEndpoints`, 0),
   };
 }
 
-function checkKeptPort(value: unknown, at: string): HostListeningPort {
-  const { protocol, address, port: portValue } = object(value, at);
+function checkHostListeningPort(value: unknown, at: string): HostListeningPort {
+  const { protocol, address, port: portValue } = checkObject(value, at);
   return {
-    protocol: protocolOf(protocol, at),
-    address: ipv4(address, `${at}.address`),
-    port: port(portValue, `${at}.port`),
+    protocol: checkProtocol(protocol, at),
+    address: checkIpv4(address, `${at}.address`),
+    port: checkPortNumber(portValue, `${at}.port`),
   };
 }
 
 function checkStatus(value: unknown): DataplaneStatus {
-  const status = object(value, "status");
-  const count = (name: string) => integer(status[name], `status.${name}`, 0);
+  const status = checkObject(value, "status");
+  const count = (name: string) => checkInteger(status[name], `status.${name}`, 0);
   return {
     generation: count("generation"),
     listeners: count("listeners"),
@@ -193,11 +210,11 @@ function checkStatus(value: unknown): DataplaneStatus {
 }
 
 function checkMetrics(value: unknown): Readonly<Record<string, HttpMetrics>> {
-  const numbers = (list: unknown, at: string) => array(list, at).map((item) => integer(item, at, 0));
-  const metricsByRoute = Object.entries(object(value, "figures")).map(([key, item]): [string, HttpMetrics] => {
+  const numbers = (list: unknown, at: string) => checkArray(list, at).map((item) => checkInteger(item, at, 0));
+  const metricsByRoute = Object.entries(checkObject(value, "figures")).map(([key, item]): [string, HttpMetrics] => {
     const at = `figures of ${key}`;
-    const route = object(item, at);
-    const count = (name: string) => integer(Math.round(Number(route[name])), `${at}.${name}`, 0);
+    const route = checkObject(item, at);
+    const count = (name: string) => checkInteger(Math.round(Number(route[name])), `${at}.${name}`, 0);
     return [
       key,
       {
@@ -215,15 +232,15 @@ function checkMetrics(value: unknown): Readonly<Record<string, HttpMetrics>> {
 }
 
 function checkHttpStatus(value: unknown): HttpStatus {
-  const { listeners } = object(value, "status.http");
+  const { listeners } = checkObject(value, "status.http");
   return {
-    listeners: array(listeners, "status.http.listeners").map((item, n) => {
+    listeners: checkArray(listeners, "status.http.listeners").map((item, n) => {
       const at = `status.http.listeners[${n}]`;
-      const { port: portValue, address, problem } = object(item, at);
+      const { port: portValue, address, problem } = checkObject(item, at);
       return {
-        port: port(portValue, `${at}.port`),
-        ...(address === undefined ? {} : { address: ipv4(address, `${at}.address`) }),
-        ...(problem === undefined ? {} : { problem: text(problem, `${at}.problem`) }),
+        port: checkPortNumber(portValue, `${at}.port`),
+        ...(address === undefined ? {} : { address: checkIpv4(address, `${at}.address`) }),
+        ...(problem === undefined ? {} : { problem: checkString(problem, `${at}.problem`) }),
       };
     }),
   };

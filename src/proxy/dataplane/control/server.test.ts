@@ -58,7 +58,7 @@ describe("the control socket", () => {
    * Sends raw text, and returns the response lines. Stops reading after `lineCount` lines, or when the connection
    * closes.
    */
-  function sendRaw(text: string, lines: number): Promise<string[]> {
+  function sendRaw(text: string, lineCount: number): Promise<string[]> {
     const socket = net.connect({ path });
     const reader = new LineReader(1 << 20);
     const received: string[] = [];
@@ -69,7 +69,7 @@ describe("the control socket", () => {
       };
       socket.on("data", (chunk) => {
         received.push(...reader.push(chunk));
-        if (received.length >= lines) finish();
+        if (received.length >= lineCount) finish();
       });
       socket.on("error", () => {});
       socket.on("close", finish);
@@ -127,7 +127,7 @@ describe("the control socket", () => {
     expect(requests.map(({ type }) => type)).toEqual(["status"]);
   });
 
-  test("rejects a fifth client until another one disconnects", async () => {
+  test("rejects a fifth client until one of the first four disconnects", async () => {
     const connections = await Promise.all(Array.from({ length: 4 }, () => connectControl(path, realClock)));
     await expect(connectControl(path, realClock)).rejects.toThrow("closed its control socket");
     connections[0]?.close();

@@ -28,7 +28,7 @@ export async function serveControl(options: ControlServerOptions): Promise<Contr
 }
 
 /** Handles one client connection. Used under both Bun and Node.js. */
-class ControlClient {
+class ClientHandler {
   readonly #options: ControlServerOptions;
   readonly #send: (bytes: Uint8Array) => void;
   readonly #disconnect: () => void;
@@ -82,7 +82,7 @@ class ControlClient {
 
 function serveWithBun(options: ControlServerOptions): ControlServer {
   interface Peer {
-    client: ControlClient;
+    client: ClientHandler;
     unsent: Uint8Array[];
   }
   let clientCount = 0;
@@ -101,7 +101,7 @@ function serveWithBun(options: ControlServerOptions): ControlServer {
           const sent = Math.max(0, socket.write(bytes));
           if (sent < bytes.length) unsent.push(bytes.subarray(sent));
         };
-        socket.data = { client: new ControlClient(options, send, () => socket.terminate()), unsent };
+        socket.data = { client: new ClientHandler(options, send, () => socket.terminate()), unsent };
       },
       data(socket, chunk) {
         socket.data?.client.receive(chunk);
@@ -131,7 +131,7 @@ async function serveWithNode(options: ControlServerOptions): Promise<ControlServ
     sockets.add(socket);
     socket.on("error", () => {});
     socket.on("close", () => sockets.delete(socket));
-    const client = new ControlClient(
+    const client = new ClientHandler(
       options,
       (bytes) => void socket.write(bytes),
       () => socket.destroy(),

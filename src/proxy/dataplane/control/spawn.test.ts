@@ -36,7 +36,7 @@ describe("the link to the proxy", () => {
     rmSync(join(directory, ".."), { recursive: true, force: true });
   });
 
-  async function serve(version = "1.0.0"): Promise<void> {
+  async function startFakeProxy(version = "1.0.0"): Promise<void> {
     const handle = (request: Request) => {
       requests.push(request);
       return respond(request);
@@ -50,7 +50,7 @@ describe("the link to the proxy", () => {
   const generations = () => requests.flatMap((request) => (request.type === "apply" ? [request.state.generation] : []));
 
   test("connects to a running proxy", async () => {
-    await serve();
+    await startFakeProxy();
     link = await connect();
     expect(link.pid).toBe(42);
     await link.apply(stateOf(1));
@@ -58,7 +58,7 @@ describe("the link to the proxy", () => {
   });
 
   test("apply throws the proxy's error, and the next state can still be applied", async () => {
-    await serve();
+    await startFakeProxy();
     link = await connect();
     respond = () => Promise.reject(new Error("nft is not installed"));
     await expect(link.apply(stateOf(1))).rejects.toThrow("nft is not installed");
@@ -67,7 +67,7 @@ describe("the link to the proxy", () => {
   });
 
   test("apply throws if the state is too large to send, and the next state can still be applied", async () => {
-    await serve();
+    await startFakeProxy();
     link = await connect();
     const certificates = [{ hosts: [], certificate: "é".repeat(maxLineBytes / 2), key: "" }];
     await expect(link.apply({ ...stateOf(1), http: { listeners: [], certificates } })).rejects.toThrow(
@@ -77,8 +77,8 @@ describe("the link to the proxy", () => {
     expect(generations()).toEqual([2]);
   });
 
-  test("sends incremental changes, but the full state after a rejection", async () => {
-    await serve();
+  test("sends incremental changes, but sends the full state again after the proxy rejects a change", async () => {
+    await startFakeProxy();
     link = await connect();
     for (const generation of [1, 2]) await link.apply(stateOf(generation));
     respond = () => Promise.reject(new Error("nft failed"));
@@ -89,20 +89,20 @@ describe("the link to the proxy", () => {
   });
 
   test("resends the latest state after reconnecting", async () => {
-    await serve();
+    await startFakeProxy();
     link = await connect();
     respond = () => new Promise(() => {});
     const pendingApplies = [link.apply(stateOf(1)), link.apply(stateOf(2))];
     await until(() => generations().length === 1);
     server?.close();
     respond = async () => ({});
-    await serve();
+    await startFakeProxy();
     await Promise.all(pendingApplies);
     expect(generations()).toEqual([1, 2]);
   });
 
   test("replaces a proxy that runs another version", async () => {
-    await serve("0.9.0");
+    await startFakeProxy("0.9.0");
     respond = async (request) => {
       // A "retire" request tells the old proxy to hand over to a new process.
       if (request.type === "retire")
@@ -120,7 +120,7 @@ describe("the link to the proxy", () => {
     let nowMs = 0;
     // Each poll advances the clock by a second, until the server starts.
     const monotonicMs = () => {
-      if (nowMs === 59_000) void serve();
+      if (nowMs === 59_000) void startFakeProxy();
       nowMs = Math.min(nowMs + 1000, 60_000);
       return nowMs;
     };
@@ -151,7 +151,7 @@ describe("the link to the proxy", () => {
         return 0;
       };
       const clock = { now: () => realClock.now(), monotonicMs, schedule: realClock.schedule.bind(realClock) };
-      await serve();
+      await startFakeProxy();
       link = await connectProxy({
         directory,
         executable: "/bin/true",
@@ -218,8 +218,8 @@ describe("the link to the proxy", () => {
     await expect(connectProxy({ ...options, clock: realClock, log: silentLog })).rejects.toThrow("the limit is 107");
   });
 
-  test("close rejects pending and later calls", async () => {
-    await serve();
+  test("closing the link makes both pending and later apply calls fail", async () => {
+    await startFakeProxy();
     link = await connect();
     respond = () => new Promise(() => {});
     const pendingApply = link.apply(stateOf(1));

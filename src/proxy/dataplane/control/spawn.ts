@@ -8,7 +8,7 @@ import type { ProxyLink, ProxyState } from "../../state.ts";
 import type { DataplaneStatus } from "../dataplane.ts";
 import { ProxyDirectory } from "../directory.ts";
 import { defaultPrivateAddress, removeFromHost } from "../nftables/host_network.ts";
-import { type Command, inScope } from "../systemd_scope.ts";
+import { type Command, wrapInSystemdScope } from "../systemd_scope.ts";
 import { type ControlConnection, connectControl } from "./client.ts";
 import { protocolVersion } from "./protocol.ts";
 import { changeBetween } from "./state_change.ts";
@@ -59,7 +59,7 @@ const logLimitBytes = 4 * 1024 * 1024;
  * process, and logs to DIR/proxy.log. Throws if no proxy can be started within two minutes.
  */
 export async function connectProxy(options: ConnectProxyOptions): Promise<ProxyConnection> {
-  const link = new Link(options, new ProxyDirectory(options.directory));
+  const link = new ReconnectingProxyConnection(options, new ProxyDirectory(options.directory));
   await link.start();
   return link;
 }
@@ -70,7 +70,7 @@ interface Waiter {
   reject(error: Error): void;
 }
 
-class Link implements ProxyConnection {
+class ReconnectingProxyConnection implements ProxyConnection {
   readonly #options: ConnectProxyOptions;
   readonly #directory: ProxyDirectory;
   readonly #shutdown = new AbortController();
@@ -196,11 +196,13 @@ class Link implements ProxyConnection {
         running: existingProxy.hello.version,
         wanted: version,
       });
-      await this.#retire(existingProxy);
+      await this.#requestHandover(existingProxy);
     }
     if (this.#options.systemd) {
       try {
-        return await this.#start((command) => inScope(command, this.#newScopeId(), this.#directory.path));
+        return await this.#spawnAndConnect((command) =>
+          wrapInSystemdScope(command, this.#newScopeId(), this.#directory.path),
+        );
       } catch (error) {
         if (this.#shutdown.signal.aborted) throw error;
         // Fall back to starting the proxy inside this process's systemd unit. The drawback is that the proxy stops when
@@ -210,7 +212,7 @@ class Link implements ProxyConnection {
         });
       }
     }
-    return this.#start((command) => command);
+    return this.#spawnAndConnect((command) => command);
   }
 
   /**
@@ -221,7 +223,7 @@ class Link implements ProxyConnection {
     return `${process.pid}-${Math.round(this.#options.clock.now())}`;
   }
 
-  async #start(wrapCommand: (command: Command) => Command): Promise<ControlConnection> {
+  async #spawnAndConnect(wrapCommand: (command: Command) => Command): Promise<ControlConnection> {
     const { clock } = this.#options;
     this.#shutdown.signal.throwIfAborted();
     const child = this.#spawn(wrapCommand);
@@ -240,7 +242,7 @@ class Link implements ProxyConnection {
    * Asks the old proxy to hand over to a new proxy, and waits until it has closed its control socket. Throws on
    * timeout, because two active proxies would overwrite each other's rules.
    */
-  async #retire(oldProxy: ControlConnection): Promise<void> {
+  async #requestHandover(oldProxy: ControlConnection): Promise<void> {
     const { clock } = this.#options;
     const { pid, version } = oldProxy.hello;
     const timeoutAbort = new AbortController();
@@ -327,7 +329,7 @@ export async function stopProxy(path: string, options: StopProxyOptions): Promis
   if (holderPid !== undefined) process.kill(holderPid, "SIGKILL");
   if (lastState !== undefined && !areRulesRemoved && !keepsRules)
     await removeFromHost(lastState.serviceCidr, defaultPrivateAddress);
-  if (options.keepsDirectory) directory.removeKeys();
+  if (options.keepsDirectory) directory.removeTlsKeys();
   else directory.remove();
 }
 

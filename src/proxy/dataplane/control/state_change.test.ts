@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import type { NamedService } from "../../../dns/cluster_records.ts";
+import type { DnsService } from "../../../dns/cluster_records.ts";
 import { proxyState } from "../../state.test_support.ts";
 import type { Listener } from "../../state.ts";
 import { applyStateChange, changeBetween } from "./state_change.ts";
@@ -11,15 +11,15 @@ const listener = (name: string, port: number): Listener => ({
   frontend: { type: "clusterIP", address: "10.43.0.1", port },
   endpoints: [],
 });
-const namedService = (name: string): NamedService => ({ namespace: "default", name, ports: [], endpoints: [] });
-const state = (generation: number, listeners: readonly Listener[], services: readonly NamedService[] = []) =>
+const dnsService = (name: string): DnsService => ({ namespace: "default", name, ports: [], endpoints: [] });
+const state = (generation: number, listeners: readonly Listener[], services: readonly DnsService[] = []) =>
   proxyState({
     generation,
     listeners,
     names: { domain: "cluster.local", addresses: [], namespaces: [], services },
   });
 
-test("applying the change between two states reproduces the second state", () => {
+test("applying the diff of two states to the first state produces the second state", () => {
   const names = fc.uniqueArray(fc.constantFrom("a", "b", "c", "d", "e", "f"));
   const ports = fc.dictionary(fc.constantFrom("a", "b", "c", "d", "e", "f"), fc.integer({ min: 1, max: 2 }));
   const listenerCache = new Map<string, Listener>();
@@ -34,10 +34,10 @@ test("applying the change between two states reproduces the second state", () =>
       .map(([name, port]) => cachedListener(name, port));
   fc.assert(
     fc.property(ports, ports, names, names, (before, after, namesBefore, namesAfter) => {
-      const from = state(1, listenersOf(before), namesBefore.sort().map(namedService));
-      const to = state(2, listenersOf(after), namesAfter.sort().map(namedService));
+      const from = state(1, listenersOf(before), namesBefore.sort().map(dnsService));
+      const to = state(2, listenersOf(after), namesAfter.sort().map(dnsService));
       const change = changeBetween(from, to);
-      if (change === undefined) throw new Error("only lists differ");
+      if (change === undefined) throw new Error("expected an incremental change");
       const result = applyStateChange(from, JSON.parse(JSON.stringify(change)));
       expect(result).toEqual(to);
       // Unchanged listeners keep their object identity.

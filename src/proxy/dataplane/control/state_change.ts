@@ -3,7 +3,7 @@
  * Services sends and stores only that change, not the full state. Both sides hold full states, and a change is applied
  * only to the exact state that it was computed from. Does no I/O.
  */
-import type { ClusterRecords, NamedService } from "../../../dns/cluster_records.ts";
+import type { ClusterRecords, DnsService } from "../../../dns/cluster_records.ts";
 import type { Listener, ProxyState } from "../../state.ts";
 
 export interface StateChange {
@@ -19,7 +19,7 @@ export interface StateChange {
   readonly keptPorts?: NonNullable<ProxyState["keptPorts"]>;
   readonly healthChecks?: NonNullable<ProxyState["healthChecks"]>;
   /** The changes to the Services' DNS records. */
-  readonly named?: ListChange<NamedService>;
+  readonly named?: ListChange<DnsService>;
 }
 
 export interface ListChange<T> {
@@ -31,7 +31,7 @@ export interface ListChange<T> {
 
 const listenerKey = ({ key }: Listener) => key;
 /** Returns the sort key of a Service's DNS records. The trailing colon makes these keys sort like listener keys. */
-const dnsServiceKey = ({ namespace, name }: NamedService) => `${namespace}/${name}:`;
+const dnsServiceKey = ({ namespace, name }: DnsService) => `${namespace}/${name}:`;
 
 const isSame = (a: unknown, b: unknown) => a === b || JSON.stringify(a) === JSON.stringify(b);
 
@@ -53,11 +53,11 @@ export function changeBetween(from: ProxyState, to: ProxyState): StateChange | u
   const change = {
     from: from.generation,
     to: to.generation,
-    listeners: listChange(from.listeners, to.listeners, listenerKey),
+    listeners: diffLists(from.listeners, to.listeners, listenerKey),
     ...(isSame(from.ownEndpoints, to.ownEndpoints) ? {} : { ownEndpoints: to.ownEndpoints ?? [] }),
     ...(isSame(from.keptPorts, to.keptPorts) ? {} : { keptPorts: to.keptPorts ?? [] }),
     ...(isSame(from.healthChecks, to.healthChecks) ? {} : { healthChecks: to.healthChecks ?? [] }),
-    ...(dnsServiceLists[0] === dnsServiceLists[1] ? {} : { named: listChange(...dnsServiceLists, dnsServiceKey) }),
+    ...(dnsServiceLists[0] === dnsServiceLists[1] ? {} : { named: diffLists(...dnsServiceLists, dnsServiceKey) }),
   };
   // A change is too large if it replaces more than about half of the listeners.
   return change.listeners.put.length * 2 > to.listeners.length + 100 ? undefined : change;
@@ -105,7 +105,7 @@ function isSorted<T>(list: readonly T[], keyOf: (item: T) => string): boolean {
  * Returns the difference between two lists, which must be sorted by key. An item counts as unchanged only if it is the
  * same object.
  */
-function listChange<T>(old: readonly T[], current: readonly T[], keyOf: (item: T) => string): ListChange<T> {
+function diffLists<T>(old: readonly T[], current: readonly T[], keyOf: (item: T) => string): ListChange<T> {
   const put: T[] = [];
   const drop: string[] = [];
   let oldIndex = 0;

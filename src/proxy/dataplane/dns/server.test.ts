@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { type Answer, decode, encode, TRUNCATED_RESPONSE } from "dns-packet";
-import { overrideRecords } from "../../../dns/corefile.ts";
+import { parseOverrideDirectives } from "../../../dns/corefile.ts";
 import { queryOf } from "../../../dns/dns.test_support.ts";
 import { type Exchange, Forwarder } from "../../../dns/forwarder.ts";
 import { Resolver } from "../../../dns/resolver.ts";
@@ -16,7 +16,7 @@ import { startDnsServer } from "./server.ts";
 import { upstreamExchange } from "./upstream.ts";
 
 const address = "127.0.0.1";
-const names = { domain: "cluster.local", addresses: ["10.43.0.10"], namespaces: [], services: [] };
+const clusterRecords = { domain: "cluster.local", addresses: ["10.43.0.10"], namespaces: [], services: [] };
 const cleanups: (() => void)[] = [];
 afterEach(() => {
   for (const cleanup of cleanups.splice(0)) cleanup();
@@ -25,7 +25,7 @@ afterEach(() => {
 async function serve(tcp: TcpSockets, exchange: Exchange) {
   const forwarder = new Forwarder({ exchange, clock: realClock, random: realRandom });
   const resolver = new Resolver({ clock: realClock, forwarder, servers: () => ["192.0.2.53:53"] });
-  resolver.setRecords(names, []);
+  resolver.setRecords(clusterRecords, []);
   const ports = { udp: 0, tcp: 0 };
   const server = await startDnsServer({ tcp, udp: bunUdp, clock: realClock, resolver, address, ports });
   cleanups.push(() => server.close());
@@ -68,8 +68,8 @@ test("applies backpressure to a client that pipelines queries without reading th
     pause: () => Object.assign(client, { isPaused: true }),
     resume: () => Object.assign(client, { isPaused: false }),
     close: () => Object.assign(client, { isClosed: true }),
-    finish() {},
-    keepAlive() {},
+    halfClose() {},
+    enableKeepAlive() {},
     reset: () => events?.closed(undefined),
   };
   let events: StreamEvents | undefined;
@@ -94,7 +94,7 @@ test("applies backpressure to a client that pipelines queries without reading th
 });
 
 test("DNS override rules survive a JSON round trip and are optional", () => {
-  const { rules } = overrideRecords('template IN A lan {\nanswer "{{ .Name }} A 192.0.2.1"\n}');
-  expect(checkDnsState(JSON.parse(JSON.stringify({ ...names, rules })), "names").rules).toEqual(rules);
-  expect(checkDnsState(names, "names").rules).toBeUndefined();
+  const { rules } = parseOverrideDirectives('template IN A lan {\nanswer "{{ .Name }} A 192.0.2.1"\n}');
+  expect(checkDnsState(JSON.parse(JSON.stringify({ ...clusterRecords, rules })), "names").rules).toEqual(rules);
+  expect(checkDnsState(clusterRecords, "names").rules).toBeUndefined();
 });

@@ -21,7 +21,7 @@ export interface DnsServer {
 }
 
 /** The maximum number of TCP connections. It can be low because few clients use TCP, and only briefly. */
-const maxStreams = 256;
+const maxTcpConnections = 256;
 const idleTimeoutMs = 10_000;
 /** The maximum number of concurrent queries per connection. It bounds memory use: a response can be 64 KiB. */
 const maxPipelined = 16;
@@ -43,7 +43,7 @@ export async function startDnsServer(options: DnsServerOptions): Promise<DnsServ
   try {
     tcpListener = await tcp.listen(address, ports.tcp, (stream) => {
       const queryStream = new QueryStream(stream, options, () => streams.delete(queryStream));
-      if (streams.size >= maxStreams) queueMicrotask(() => stream.reset());
+      if (streams.size >= maxTcpConnections) queueMicrotask(() => stream.reset());
       else streams.add(queryStream);
       return queryStream;
     });
@@ -71,7 +71,7 @@ class QueryStream implements StreamEvents {
   readonly #reader = new MessageReader();
   #lastQueryMs: number;
   #inFlight = 0;
-  #isEnded = false;
+  #hasClientHalfClosed = false;
   #isWriteBufferFull = false;
   #isPaused = false;
 
@@ -103,7 +103,7 @@ class QueryStream implements StreamEvents {
       if (this.#isPaused) this.stream.pause();
       else this.stream.resume();
     }
-    if (this.#isEnded && this.#inFlight === 0 && !this.#isWriteBufferFull) this.stream.close();
+    if (this.#hasClientHalfClosed && this.#inFlight === 0 && !this.#isWriteBufferFull) this.stream.close();
   }
 
   async #answer(message: Uint8Array): Promise<void> {
@@ -122,7 +122,7 @@ class QueryStream implements StreamEvents {
   }
 
   ended(): void {
-    this.#isEnded = true;
+    this.#hasClientHalfClosed = true;
     this.#processQueries();
   }
 

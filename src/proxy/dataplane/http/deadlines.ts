@@ -4,7 +4,7 @@ export interface Expiring {
   /** The deadline, in monotonic time. */
   deadlineMs: number;
   /** The item's index in the `Deadlines` array, or -1 if the item is not watched. Only `Deadlines` may change it. */
-  slot: number;
+  deadlineIndex: number;
   /** Called once after the deadline. The item is no longer watched by then. */
   expired(): void;
 }
@@ -28,18 +28,18 @@ export class Deadlines {
    * Starts watching an item. Call this again if `deadlineMs` is moved earlier. Extending the deadline needs no call.
    */
   watch(item: Expiring): void {
-    if (item.slot < 0) item.slot = this.#watched.push(item) - 1;
+    if (item.deadlineIndex < 0) item.deadlineIndex = this.#watched.push(item) - 1;
     if (item.deadlineMs + precisionMs < this.#nextSweepAtMs) this.#schedule(item.deadlineMs);
   }
 
   unwatch(item: Expiring): void {
-    if (item.slot < 0) return;
+    if (item.deadlineIndex < 0) return;
     const last = this.#watched.pop();
     if (last !== undefined && last !== item) {
-      last.slot = item.slot;
-      this.#watched[item.slot] = last;
+      last.deadlineIndex = item.deadlineIndex;
+      this.#watched[item.deadlineIndex] = last;
     }
-    item.slot = -1;
+    item.deadlineIndex = -1;
   }
 
   #schedule(deadlineMs: number): void {
@@ -58,14 +58,16 @@ export class Deadlines {
     try {
       for (const item of this.#watched.filter(({ deadlineMs }) => deadlineMs <= nowMs)) {
         // An earlier callback may have removed the item or extended its deadline.
-        if (item.slot < 0 || item.deadlineMs > nowMs) continue;
+        if (item.deadlineIndex < 0 || item.deadlineMs > nowMs) continue;
         this.unwatch(item);
         item.expired();
       }
     } finally {
       this.#nextSweepAtMs = Number.POSITIVE_INFINITY;
       if (this.#watched.length > 0)
-        this.#schedule(this.#watched.reduce((first, { deadlineMs }) => Math.min(first, deadlineMs), Infinity));
+        this.#schedule(
+          this.#watched.reduce((earliestMs, { deadlineMs }) => Math.min(earliestMs, deadlineMs), Infinity),
+        );
     }
   };
 }

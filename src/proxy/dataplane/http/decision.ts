@@ -3,7 +3,7 @@ import type { AccessControl, AccessVerdict } from "./access/access_control.ts";
 import { errorPage, type LocalResponse } from "./error_pages.ts";
 import { forwardedHeaders } from "./filters/forwarded.ts";
 import { changeHeaders } from "./filters/header_change.ts";
-import { Plan } from "./filters/plan.ts";
+import { RequestPlan } from "./filters/plan.ts";
 import type { Client, ClientRequest, UpstreamRequestHead } from "./interfaces.ts";
 import { inheritedGuards } from "./routing/inherited_guards.ts";
 import { chooseBackend, type LiveBackend, type LiveRoute } from "./routing/live_route.ts";
@@ -21,7 +21,7 @@ export interface DecisionDependencies {
 }
 
 /** The result of routing a request: either a local response, or a backend to forward it to. */
-export interface Decision {
+export interface RoutingDecision {
   /** The matched route's runtime state, such as its backends and metrics. Absent if no route matches. */
   readonly liveRoute?: LiveRoute;
   readonly route?: HttpRoute;
@@ -31,7 +31,7 @@ export interface Decision {
   /** Callbacks to run when the request completes, for example to release a concurrency limit. */
   readonly releaseCallbacks?: readonly (() => void)[];
   /** The request to send to a backend. Absent if the proxy responds itself. */
-  readonly call?: {
+  readonly upstream?: {
     readonly backend: LiveBackend;
     readonly head: UpstreamRequestHead;
     readonly mirrors: readonly LiveBackend[];
@@ -40,7 +40,7 @@ export interface Decision {
 }
 
 const emptyList: readonly never[] = [];
-const errorDecision = (status: number, match?: Match<LiveRoute>): Decision => ({
+const errorDecision = (status: number, match?: Match<LiveRoute>): RoutingDecision => ({
   ...(match === undefined ? {} : { liveRoute: match.data, route: match.route }),
   response: errorPage(status),
   responseChanges: emptyList,
@@ -52,41 +52,41 @@ const statusWithoutRoute: Readonly<Record<NoMatch, number>> = { badPath: 400, no
  * Routes a request and applies the route's filters. Returns a promise only if an access filter is asynchronous or the
  * regular expression engine is still loading.
  */
-export function decide(
+export function routeRequest(
   client: Client,
   request: ClientRequest,
   table: RouteTable<LiveRoute>,
   dependencies: DecisionDependencies,
-): Decision | Promise<Decision> {
+): RoutingDecision | Promise<RoutingDecision> {
   const loading = patternsLoading();
-  if (loading !== undefined) return loading.then(() => decide(client, request, table, dependencies));
+  if (loading !== undefined) return loading.then(() => routeRequest(client, request, table, dependencies));
   const match = table.find(request);
   if (typeof match === "string") return errorDecision(statusWithoutRoute[match]);
   const { route, data: liveRoute } = match;
   if (route.maxBodyBytes !== undefined && request.length > route.maxBodyBytes) return errorDecision(413, match);
   const backend = chooseBackend(liveRoute, request.headers, dependencies.randomFraction);
   const affinity = backend && affinityOf(backend, { client, request, match }, dependencies.nowMs);
-  const headers = () => forwardedHeaders(client, request, dependencies.requestId);
+  const buildHeaders = () => forwardedHeaders(client, request, dependencies.requestId);
   // Fast path: no filters apply.
-  if (route.filters === undefined && backend?.state.filters === undefined && match.alsoGuardedBy === undefined) {
+  if (route.filters === undefined && backend?.config.filters === undefined && match.alsoGuardedBy === undefined) {
     if (backend === undefined) return errorDecision(500, match);
     const { method, target, authority, length, upgrade } = request;
-    const head = { method, target, authority, headers: headers(), length, upgrade };
-    return { liveRoute, route, responseChanges: emptyList, call: { backend, head, mirrors: emptyList, affinity } };
+    const head = { method, target, authority, headers: buildHeaders(), length, upgrade };
+    return { liveRoute, route, responseChanges: emptyList, upstream: { backend, head, mirrors: emptyList, affinity } };
   }
 
-  const ownFilters = [...(route.filters ?? emptyList), ...(backend?.state.filters ?? emptyList)];
+  const ownFilters = [...(route.filters ?? emptyList), ...(backend?.config.filters ?? emptyList)];
   // A backend may interpret an ambiguous path such as "/admin/../x" as belonging to another route. So the request also
   // inherits that route's access filters (guards).
-  const inheritedSteps = inheritedGuards(match);
-  const filters = [...ownFilters, ...inheritedSteps.map(({ filter }) => filter)];
-  const plan = new Plan(client, request, match, dependencies.randomFraction);
+  const inheritedFilters = inheritedGuards(match);
+  const filters = [...ownFilters, ...inheritedFilters.map(({ filter }) => filter)];
+  const plan = new RequestPlan(client, request, match, dependencies.randomFraction);
   const releaseCallbacks: (() => void)[] = [];
-  const buildDecision = (): Decision => {
+  const buildDecision = (): RoutingDecision => {
     const { response, responseChanges, requestChanges, target, authority } = plan;
     if (response !== undefined) return { liveRoute, route, response, responseChanges, releaseCallbacks };
     if (backend === undefined) return { ...errorDecision(500, match), releaseCallbacks };
-    const changedHeaders = requestChanges.reduce<readonly string[]>(changeHeaders, headers());
+    const changedHeaders = requestChanges.reduce<readonly string[]>(changeHeaders, buildHeaders());
     const { method, length, upgrade } = request;
     const head = { method, target, authority, headers: changedHeaders, length, upgrade };
     const mirrors = plan.mirrors.flatMap((mirror) => liveRoute.filterBackends.get(mirror) ?? []);
@@ -95,28 +95,32 @@ export function decide(
       route,
       responseChanges,
       releaseCallbacks,
-      call: { backend, head, mirrors, affinity },
+      upstream: { backend, head, mirrors, affinity },
     };
   };
-  const applyFrom = (from: number): Decision | Promise<Decision> => {
+  const applyFiltersFrom = (from: number): RoutingDecision | Promise<RoutingDecision> => {
     const pendingCheck = plan.applyFilters(filters, from);
     if (pendingCheck === undefined) return buildDecision();
     // If the pending access filter is inherited, find the route that it came from.
     const inheritedMatch =
-      pendingCheck.next > ownFilters.length
-        ? inheritedSteps[pendingCheck.next - ownFilters.length - 1]?.match
+      pendingCheck.nextIndex > ownFilters.length
+        ? inheritedFilters[pendingCheck.nextIndex - ownFilters.length - 1]?.match
         : undefined;
-    const proceed = ({ denial, requestChange, responseChange, release }: AccessVerdict) => {
+    const applyVerdict = ({ denial, requestChange, responseChange, release }: AccessVerdict) => {
       // Authentication may set identity headers. Changes from an inherited filter go first, so that the matched route's
       // own changes override them.
       if (requestChange !== undefined) plan.requestChanges[inheritedMatch ? "unshift" : "push"](requestChange);
       if (responseChange !== undefined) plan.responseChanges.push(responseChange);
       if (release !== undefined) releaseCallbacks.push(release);
       plan.response = denial;
-      return applyFrom(pendingCheck.next);
+      return applyFiltersFrom(pendingCheck.nextIndex);
     };
-    const verdict = dependencies.access.check(pendingCheck.access, { client, request, match: inheritedMatch ?? match });
-    return verdict instanceof Promise ? verdict.then(proceed) : proceed(verdict);
+    const verdict = dependencies.access.check(pendingCheck.accessFilter, {
+      client,
+      request,
+      match: inheritedMatch ?? match,
+    });
+    return verdict instanceof Promise ? verdict.then(applyVerdict) : applyVerdict(verdict);
   };
-  return applyFrom(0);
+  return applyFiltersFrom(0);
 }

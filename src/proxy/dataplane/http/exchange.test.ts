@@ -2,68 +2,68 @@ import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import http2 from "node:http2";
 import net from "node:net";
 import { until } from "../../../env/real/real.test_support.ts";
-import { address, type Endpoint, HttpBench, requestHttp2 } from "./ingress_proxy.test_support.ts";
+import { address, type Endpoint, HttpFixture, requestHttp2 } from "./ingress_proxy.test_support.ts";
 
-let bench: HttpBench;
+let fixture: HttpFixture;
 beforeEach(() => {
-  bench = new HttpBench();
+  fixture = new HttpFixture();
 });
-afterEach(() => bench.close());
+afterEach(() => fixture.close());
 
 /** Starts a raw TCP server that passes each connection to `serve`. */
 async function startRawServer(serve: (socket: net.Socket) => void): Promise<Endpoint> {
   const sockets = new Set<net.Socket>();
-  const listening = net.createServer((socket) => {
+  const server = net.createServer((socket) => {
     sockets.add(socket);
     socket.on("error", () => {});
     serve(socket);
   });
-  await new Promise<void>((resolve) => listening.listen(0, address, resolve));
-  bench.cleanUp(() => {
+  await new Promise<void>((resolve) => server.listen(0, address, resolve));
+  fixture.addCleanup(() => {
     for (const socket of sockets) socket.destroy();
-    listening.close();
+    server.close();
   });
-  const bound = listening.address();
+  const bound = server.address();
   return { address, port: typeof bound === "object" ? (bound?.port ?? 0) : 0 };
 }
 
 /** Returns an endpoint on which nothing listens. */
 async function closedEndpoint(): Promise<Endpoint> {
-  const listening = net.createServer();
-  await new Promise<void>((resolve) => listening.listen(0, address, resolve));
-  const bound = listening.address();
-  await new Promise((resolve) => listening.close(resolve));
+  const server = net.createServer();
+  await new Promise<void>((resolve) => server.listen(0, address, resolve));
+  const bound = server.address();
+  await new Promise((resolve) => server.close(resolve));
   return { address, port: typeof bound === "object" ? (bound?.port ?? 0) : 0 };
 }
 
-const ok = (text: string) => `HTTP/1.1 200 OK\r\nContent-Length: ${text.length}\r\n\r\n${text}`;
+const okResponse = (text: string) => `HTTP/1.1 200 OK\r\nContent-Length: ${text.length}\r\n\r\n${text}`;
 
 describe("an HTTP/1.1 connection", () => {
   test("accepts pipelined requests and responds in order", async () => {
-    const echo = bench.backend(async (request) => {
+    const echo = fixture.startBackend(async (request) => {
       if (request.url.endsWith("/1")) await Bun.sleep(20);
       return new Response(`${new URL(request.url).pathname}${await request.text()};`);
     });
-    await bench.apply({ a: [{ to: [echo] }] });
+    await fixture.apply({ a: [{ to: [echo] }] });
     const post = (n: number) => `POST /${n} HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\n${n}`;
-    const received = await bench.raw(post(1) + post(2) + post(3), (text) => text.includes("/33;"));
+    const received = await fixture.sendRaw(post(1) + post(2) + post(3), (text) => text.includes("/33;"));
     expect(received.match(/\/\d+;/g)).toEqual(["/11;", "/22;", "/33;"]);
   });
 
   test("closes after the error response to a malformed request", async () => {
     const requestedUrls: string[] = [];
-    const recordingBackend = bench.backend((request) => {
+    const recordingBackend = fixture.startBackend((request) => {
       requestedUrls.push(request.url);
       return new Response("ok");
     });
-    await bench.apply({ "": [{ to: [recordingBackend] }] });
+    await fixture.apply({ "": [{ to: [recordingBackend] }] });
     for (const [text, status] of [
       ["GET / HTTP/1.1\r\n\r\n", 400],
       ["POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", 400],
       [`GET / HTTP/1.1\r\nHost: a\r\nX: ${"x".repeat(70_000)}\r\n\r\n`, 431],
       ["\x16\x03\x01", 400],
     ] as const) {
-      const received = await bench.raw(`${text}GET /smuggled HTTP/1.1\r\nHost: a\r\n\r\n`);
+      const received = await fixture.sendRaw(`${text}GET /smuggled HTTP/1.1\r\nHost: a\r\n\r\n`);
       expect(received).toStartWith(`HTTP/1.1 ${status} `);
       expect(received.match(/HTTP\/1.1/g)).toHaveLength(1);
     }
@@ -71,9 +71,9 @@ describe("an HTTP/1.1 connection", () => {
   });
 
   test("sends 100 Continue before it reads a body", async () => {
-    const echo = bench.backend(async (request) => new Response(await request.text()));
-    await bench.apply({ a: [{ to: [echo] }], b: [] });
-    const socket = net.connect(bench.port, address);
+    const echo = fixture.startBackend(async (request) => new Response(await request.text()));
+    await fixture.apply({ a: [{ to: [echo] }], b: [] });
+    const socket = net.connect(fixture.port, address);
     let received = "";
     socket.on("data", (chunk) => {
       received += chunk;
@@ -83,7 +83,7 @@ describe("an HTTP/1.1 connection", () => {
     socket.write("hello");
     await until(() => received.endsWith("hello"), "the response");
     socket.destroy();
-    const rejected = await bench.raw(
+    const rejected = await fixture.sendRaw(
       "POST / HTTP/1.1\r\nHost: b\r\nExpect: 100-continue\r\nContent-Length: 5\r\n\r\n",
       (text) => text.includes("</html>"),
     );
@@ -97,9 +97,9 @@ describe("an HTTP/1.1 connection", () => {
         socket.write(`HTTP/1.1 ${status} Fine\r\n${status === "204" ? "" : "Content-Length: 9\r\n"}\r\n`);
       }),
     );
-    await bench.apply({ a: [{ to: [endpoint] }] });
+    await fixture.apply({ a: [{ to: [endpoint] }] });
     const requestText = (method: string, status: number) => `${method} /${status} HTTP/1.1\r\nHost: a\r\n\r\n`;
-    const received = await bench.raw(
+    const received = await fixture.sendRaw(
       requestText("HEAD", 200) + requestText("GET", 204) + requestText("GET", 304) + requestText("HEAD", 404),
       (text) => text.includes(" 404 ") && text.endsWith("\r\n\r\n"),
     );
@@ -120,19 +120,19 @@ describe("an HTTP/1.1 connection", () => {
         socket.write("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nhi\r\n0\r\n\r\n"),
       ),
     );
-    await bench.apply({ "": [{ to: [endpoint] }] });
-    const received = await bench.raw("GET / HTTP/1.0\r\n\r\n");
+    await fixture.apply({ "": [{ to: [endpoint] }] });
+    const received = await fixture.sendRaw("GET / HTTP/1.0\r\n\r\n");
     expect(received).toEndWith("\r\n\r\nhi");
     expect(received.toLowerCase()).not.toContain("chunked");
   });
 
   test("still delivers the response after the client half-closes", async () => {
-    const slow = bench.backend(async () => {
+    const slow = fixture.startBackend(async () => {
       await Bun.sleep(30);
       return new Response("late");
     });
-    await bench.apply({ a: [{ to: [slow] }] });
-    const socket = net.connect({ port: bench.port, host: address, allowHalfOpen: true });
+    await fixture.apply({ a: [{ to: [slow] }] });
+    const socket = net.connect({ port: fixture.port, host: address, allowHalfOpen: true });
     let received = "";
     socket.on("data", (chunk) => {
       received += chunk;
@@ -150,8 +150,8 @@ describe("a streamed body", () => {
         socket.on("data", (chunk) => socket.write(String(chunk).toUpperCase()));
       });
     });
-    await bench.apply({ a: [{ to: [upperCaseEcho] }] });
-    const socket = net.connect(bench.port, address);
+    await fixture.apply({ a: [{ to: [upperCaseEcho] }] });
+    const socket = net.connect(fixture.port, address);
     let received = "";
     socket.on("data", (chunk) => {
       received += chunk;
@@ -168,7 +168,7 @@ describe("a streamed body", () => {
   test("applies back-pressure to the backend if the client does not read", async () => {
     let sent = 0;
     const block = Buffer.alloc(64 << 10);
-    const endless = await startRawServer((socket) => {
+    const endlessBackend = await startRawServer((socket) => {
       const fill = () => {
         do sent += block.length;
         while (socket.write(block));
@@ -179,20 +179,20 @@ describe("a streamed body", () => {
       });
       socket.on("drain", fill);
     });
-    await bench.apply({ a: [{ to: [endless] }] });
+    await fixture.apply({ a: [{ to: [endlessBackend] }] });
     for (const [httpVersion, port] of [
-      ["1", bench.port],
-      ["2", bench.port],
+      ["1", fixture.port],
+      ["2", fixture.port],
     ] as const) {
       sent = 0;
       if (httpVersion === "1") {
         const socket = net.connect(port, address);
-        bench.cleanUp(() => socket.destroy());
+        fixture.addCleanup(() => socket.destroy());
         socket.pause();
         socket.write("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
       } else {
         const session = http2.connect(`http://${address}:${port}`);
-        bench.cleanUp(() => session.destroy());
+        fixture.addCleanup(() => session.destroy());
         session.request({ ":authority": "a" }).pause();
       }
       // Wait until the backend stops sending.
@@ -210,35 +210,36 @@ describe("a streamed body", () => {
 
 describe("endpoint failures and removal", () => {
   test("skips an endpoint that refuses connections, even if the request has a body", async () => {
-    const good = bench.backend(async (request) => new Response(await request.text()));
-    await bench.apply({ a: [{ to: [await closedEndpoint(), await closedEndpoint(), good] }] });
-    for (let n = 0; n < 6; n++) expect(await bench.text("a", "/", { method: "POST", body: `${n}` })).toBe(`${n}`);
+    const good = fixture.startBackend(async (request) => new Response(await request.text()));
+    await fixture.apply({ a: [{ to: [await closedEndpoint(), await closedEndpoint(), good] }] });
+    for (let n = 0; n < 6; n++)
+      expect(await fixture.fetchText("a", "/", { method: "POST", body: `${n}` })).toBe(`${n}`);
   });
 
   test("loses no request when an endpoint closes keep-alive connections", async () => {
-    const closing = await startRawServer((socket) => {
+    const closingBackend = await startRawServer((socket) => {
       socket.once("data", () => {
-        socket.write(ok("one"));
+        socket.write(okResponse("one"));
         // Close the connection when the next request arrives.
         socket.once("data", () => socket.destroy());
       });
     });
-    await bench.apply({ a: [{ to: [closing] }] });
-    for (let n = 0; n < 10; n++) expect(await bench.text("a", "/")).toBe("one");
+    await fixture.apply({ a: [{ to: [closingBackend] }] });
+    for (let n = 0; n < 10; n++) expect(await fixture.fetchText("a", "/")).toBe("one");
   });
 
   test("resets the client's connection if the endpoint closes in the middle of a response", async () => {
-    const dying = await startRawServer((socket) =>
+    const dyingBackend = await startRawServer((socket) =>
       socket.once("data", () => socket.end("HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\nhalf")),
     );
-    await bench.apply({ a: [{ to: [dying] }] });
-    expect(bench.text("a", "/")).rejects.toThrow();
+    await fixture.apply({ a: [{ to: [dyingBackend] }] });
+    expect(fixture.fetchText("a", "/")).rejects.toThrow();
   });
 
   test("responds with 500, 502, 503 or 504, depending on the cause of the failure", async () => {
     const silent = await startRawServer(() => {});
     const resetting = await startRawServer((socket) => socket.once("data", () => socket.destroy()));
-    await bench.apply({
+    await fixture.apply({
       none: [{ backends: [] }],
       gone: [{ to: [] }],
       refusing: [{ to: [await closedEndpoint()] }],
@@ -246,28 +247,28 @@ describe("endpoint failures and removal", () => {
       silent: [{ to: [silent], responseTimeoutMs: 50 }],
       late: [{ to: [silent], requestTimeoutMs: 50 }],
     });
-    const status = async (host: string) => (await bench.get(host, "/")).status;
+    const status = async (host: string) => (await fixture.request(host, "/")).status;
     expect(await status("none")).toBe(500);
     expect(await status("gone")).toBe(503);
     expect(await status("refusing")).toBe(502);
     expect(await status("resetting")).toBe(502);
     expect(await status("silent")).toBe(504);
     expect(await status("late")).toBe(504);
-    expect(await bench.text("gone", "/")).toContain("try again");
+    expect(await fixture.fetchText("gone", "/")).toContain("try again");
   });
 
   test("lets in-flight requests finish on a removed endpoint but sends it no new requests", async () => {
     const release = Promise.withResolvers<void>();
-    const old = bench.backend(async () => {
+    const old = fixture.startBackend(async () => {
       await release.promise;
       return new Response("old");
     });
-    await bench.apply({ a: [{ to: [old] }] });
-    const inFlightRequest = bench.text("a", "/");
-    await until(() => bench.budget.open === 1, "the request");
+    await fixture.apply({ a: [{ to: [old] }] });
+    const inFlightRequest = fixture.fetchText("a", "/");
+    await until(() => fixture.connectionBudget.open === 1, "the request");
     await Bun.sleep(10);
-    await bench.apply({ a: [{ to: [bench.backend(() => new Response("new"))] }] });
-    for (let n = 0; n < 3; n++) expect(await bench.text("a", "/")).toBe("new");
+    await fixture.apply({ a: [{ to: [fixture.startBackend(() => new Response("new"))] }] });
+    for (let n = 0; n < 3; n++) expect(await fixture.fetchText("a", "/")).toBe("new");
     release.resolve();
     expect(await inFlightRequest).toBe("old");
   });
@@ -275,8 +276,8 @@ describe("endpoint failures and removal", () => {
 
 describe("forwarding to a backend", () => {
   test("replaces forged client address headers with the real address", async () => {
-    const echo = bench.backend((request) => Response.json(Object.fromEntries(request.headers)));
-    await bench.apply({ "shop.example": [{ to: [echo] }] });
+    const echo = fixture.startBackend((request) => Response.json(Object.fromEntries(request.headers)));
+    await fixture.apply({ "shop.example": [{ to: [echo] }] });
     const headers = {
       x_forwarded_for: "6.6.6.6",
       "x-forwarded-for": "6.6.6.6",
@@ -286,7 +287,7 @@ describe("forwarding to a backend", () => {
       "x-request-id": "mine",
       cookie: "a=b",
     };
-    const received = (await (await bench.get("shop.example", "/", { headers })).json()) as Record<string, string>;
+    const received = (await (await fixture.request("shop.example", "/", { headers })).json()) as Record<string, string>;
     expect(received).toMatchObject({
       host: "shop.example",
       "x-real-ip": address,
@@ -313,12 +314,12 @@ describe("forwarding to a backend", () => {
       stream.pipe(stream);
     });
     await new Promise<void>((resolve) => grpc.listen(0, address, resolve));
-    bench.cleanUp(() => grpc.close());
+    fixture.addCleanup(() => grpc.close());
     const bound = grpc.address();
-    const to = [{ address, port: typeof bound === "object" ? (bound?.port ?? 0) : 0 }];
-    await bench.apply({ a: [{ to, protocol: "h2c" }] });
-    const session = http2.connect(`http://${address}:${bench.port}`);
-    bench.cleanUp(() => session.destroy());
+    const endpoints = [{ address, port: typeof bound === "object" ? (bound?.port ?? 0) : 0 }];
+    await fixture.apply({ a: [{ to: endpoints, protocol: "h2c" }] });
+    const session = http2.connect(`http://${address}:${fixture.port}`);
+    fixture.addCleanup(() => session.destroy());
     const head = { ":method": "POST", ":authority": "a", te: "trailers" };
     const responses = await Promise.all(
       Array.from({ length: 20 }, (_, n) => requestHttp2(session, { ...head, ":path": "/echo" }, `${n}`)),
@@ -330,31 +331,31 @@ describe("forwarding to a backend", () => {
     expect(failed.headers["grpc-status"]).toBe("5");
     expect(failed.headers["content-length"]).toBeUndefined();
     // The backend also serves an HTTP/1.1 client.
-    expect(await bench.text("a", "/", { method: "POST", body: "plain" })).toBe("plain");
+    expect(await fixture.fetchText("a", "/", { method: "POST", body: "plain" })).toBe("plain");
   });
 
   test("does not verify a TLS backend's certificate by default", async () => {
-    const { createSelfSigned: selfSigned } = await import("./tls/self_signed.ts");
-    const { certificate, key } = selfSigned("pod", Date.now());
+    const { createSelfSigned } = await import("./tls/self_signed.ts");
+    const { certificate, key } = createSelfSigned("pod", Date.now());
     const server = Bun.serve({
       hostname: address,
       port: 0,
       tls: { cert: certificate, key },
       fetch: () => new Response("tls"),
     });
-    bench.cleanUp(() => server.stop(true));
-    await bench.apply({ a: [{ to: [{ address, port: server.port ?? 0 }], protocol: "https" }] });
-    expect(await bench.text("a", "/")).toBe("tls");
+    fixture.addCleanup(() => server.stop(true));
+    await fixture.apply({ a: [{ to: [{ address, port: server.port ?? 0 }], protocol: "https" }] });
+    expect(await fixture.fetchText("a", "/")).toBe("tls");
   });
 });
 
 describe("a route", () => {
   test("limits the body size, with Content-Length or chunked encoding", async () => {
-    const echo = bench.backend(async (request) => new Response(await request.text()));
-    await bench.apply({ a: [{ to: [echo], maxBodyBytes: 10 }] });
-    expect(await bench.text("a", "/", { method: "POST", body: "0123456789" })).toBe("0123456789");
-    expect((await bench.get("a", "/", { method: "POST", body: "0123456789a" })).status).toBe(413);
-    const received = await bench.raw(
+    const echo = fixture.startBackend(async (request) => new Response(await request.text()));
+    await fixture.apply({ a: [{ to: [echo], maxBodyBytes: 10 }] });
+    expect(await fixture.fetchText("a", "/", { method: "POST", body: "0123456789" })).toBe("0123456789");
+    expect((await fixture.request("a", "/", { method: "POST", body: "0123456789a" })).status).toBe(413);
+    const received = await fixture.sendRaw(
       "POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\nb\r\n0123456789a\r\n0\r\n\r\n",
     );
     expect(received).toStartWith("HTTP/1.1 413 ");
@@ -362,16 +363,16 @@ describe("a route", () => {
 
   test("keeps a client on the same endpoint with an affinity cookie", async () => {
     const names = ["one", "two", "three"];
-    const endpoints = names.map((name) => bench.backend(() => new Response(name)));
+    const endpoints = names.map((name) => fixture.startBackend(() => new Response(name)));
     const affinityCookie = { name: "stay", maxAgeSeconds: 60 };
     const backends = [{ key: "a:80", weight: 1, endpoints, protocol: "http", affinityCookie }] as const;
-    await bench.apply({ a: [{ backends }] });
-    const first = await bench.get("a", "/");
+    await fixture.apply({ a: [{ backends }] });
+    const first = await fixture.request("a", "/");
     const cookie = first.headers.get("set-cookie") ?? "";
     expect(cookie).toMatch(/^stay=\w+; Path=\/; Max-Age=60; HttpOnly/);
     const name = await first.text();
     for (let n = 0; n < 5; n++) {
-      const again = await bench.get("a", "/", { headers: { cookie: `x=y; ${cookie.split(";")[0]}` } });
+      const again = await fixture.request("a", "/", { headers: { cookie: `x=y; ${cookie.split(";")[0]}` } });
       expect(await again.text()).toBe(name);
       expect(again.headers.get("set-cookie")).toBeNull();
     }
@@ -379,7 +380,7 @@ describe("a route", () => {
 
   test("mirrors requests, and does not wait for an unresponsive mirror", async () => {
     const copies: string[] = [];
-    const mirrorBackend = bench.backend(async (request) => {
+    const mirrorBackend = fixture.startBackend(async (request) => {
       copies.push(`${request.method} ${await request.text()}`);
       return new Response("unread");
     });
@@ -388,15 +389,15 @@ describe("a route", () => {
       backend: { key: `${endpoint.port}`, weight: 1, endpoints: [endpoint], protocol: "http" as const },
     });
     const filters = [mirror(mirrorBackend), mirror(await closedEndpoint()), mirror(await startRawServer(() => {}))];
-    const mainBackend = bench.backend(async (request) => new Response(await request.text()));
-    await bench.apply({ a: [{ to: [mainBackend], filters }] });
-    expect(await bench.text("a", "/", { method: "POST", body: "real" })).toBe("real");
+    const mainBackend = fixture.startBackend(async (request) => new Response(await request.text()));
+    await fixture.apply({ a: [{ to: [mainBackend], filters }] });
+    expect(await fixture.fetchText("a", "/", { method: "POST", body: "real" })).toBe("real");
     await until(() => copies.length === 1, "the copy");
     expect(copies).toEqual(["POST real"]);
   });
 
   test("applies basic authentication together with header filters", async () => {
-    const echo = bench.backend((request) =>
+    const echo = fixture.startBackend((request) =>
       Response.json(Object.fromEntries(request.headers), { headers: { server: "secret", "x-kept": "1" } }),
     );
     const users = ["ann:{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ="];
@@ -405,14 +406,14 @@ describe("a route", () => {
       { type: "requestHeaders", change: { set: [{ name: "X-Tenant", value: "7" }], remove: ["cookie"] } },
       { type: "responseHeaders", change: { add: [{ name: "X-Frame", value: "no" }], remove: ["Server"] } },
     ] as const;
-    await bench.apply({ a: [{ to: [echo], filters }] });
-    const rejected = await bench.get("a", "/");
+    await fixture.apply({ a: [{ to: [echo], filters }] });
+    const rejected = await fixture.request("a", "/");
     expect([rejected.status, rejected.headers.get("www-authenticate")]).toEqual([
       401,
       'Basic realm="Shop", charset="UTF-8"',
     ]);
     const authorization = `Basic ${Buffer.from("ann:secret").toString("base64")}`;
-    const response = await bench.get("a", "/", { headers: { authorization, cookie: "a=b" } });
+    const response = await fixture.request("a", "/", { headers: { authorization, cookie: "a=b" } });
     const received = (await response.json()) as Record<string, string>;
     expect([received["x-tenant"], received.cookie]).toEqual(["7", undefined]);
     expect(["server", "x-frame", "x-kept"].map((name) => response.headers.get(name))).toEqual([null, "no", "1"]);

@@ -2,11 +2,11 @@ import { Buffer } from "node:buffer";
 import type { HttpHeaderChange, HttpRoute } from "../../../ingress/http_state.ts";
 import type { AccessLog } from "./access_log.ts";
 import type { Deadlines, Expiring } from "./deadlines.ts";
-import { type Decision, type DecisionDependencies, decide } from "./decision.ts";
+import { type DecisionDependencies, type RoutingDecision, routeRequest } from "./decision.ts";
 import type { SharedListenerState } from "./edge/edge.ts";
 import { errorPage, type LocalResponse } from "./error_pages.ts";
-import { timeoutOf, type Wait } from "./exchange_timeouts.ts";
-import { checkedHead } from "./filters/filtered_head.ts";
+import { timeoutOf, type WaitState } from "./exchange_timeouts.ts";
+import { validatedHead } from "./filters/filtered_head.ts";
 import { changeHeaders } from "./filters/header_change.ts";
 import { Mirror } from "./filters/mirror.ts";
 import type {
@@ -17,21 +17,21 @@ import type {
   UpstreamRequest,
   UpstreamRequestHead,
 } from "./interfaces.ts";
-import { areValidFields, type Headers, type Spellings, withoutFraming } from "./messages/fields.ts";
+import { areValidFields, type HeaderCasing, type Headers, withoutFraming } from "./messages/fields.ts";
 import { chunkedBody } from "./messages/head.ts";
 import type { LiveBackend, LiveRoute } from "./routing/live_route.ts";
 import { headerValue, type RouteTable } from "./routing/route_table.ts";
 import type { Wire } from "./transport/wire.ts";
-import { joinWires, type TunnelOwner } from "./tunnel.ts";
+import { startTunnel, type TunnelOwner } from "./tunnel.ts";
 import type { Affinity } from "./upstream/affinity.ts";
-import type { Endpoint, EndpointConnection, EndpointOutcome } from "./upstream/endpoints.ts";
+import type { ConnectCallbacks, Endpoint, EndpointConnection } from "./upstream/endpoints.ts";
 
 /** The dependencies that all exchanges share. */
 export interface ExchangeDependencies extends DecisionDependencies {
   readonly monotonicMs: () => number;
   /** The wall clock. */
   readonly nowMs: () => number;
-  readonly edge: Pick<SharedListenerState, "settings" | "warn" | "clock">;
+  readonly sharedState: Pick<SharedListenerState, "settings" | "warn" | "clock">;
   readonly deadlines: Deadlines;
   readonly accessLog: AccessLog;
 }
@@ -52,10 +52,10 @@ const mirrorTimeoutMs = 60_000;
 const unlimited = Number.POSITIVE_INFINITY;
 
 /** Proxies one request and its response. Handles endpoint selection, retries, timeouts and back-pressure. */
-export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, Expiring, TunnelOwner {
+export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks, Expiring, TunnelOwner {
   deadlineMs = unlimited;
   /** This exchange's index in the `Deadlines` array, or -1 if no timeout is running. */
-  slot = -1;
+  deadlineIndex = -1;
   isGrpc = false;
   readonly #dependencies: ExchangeDependencies;
   readonly #client: Client;
@@ -71,10 +71,10 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   #triedEndpoints: Set<Endpoint> | undefined;
   #failedSends = 0;
   /** The number of retries under the route's retry policy. */
-  #retries = 0;
+  #policyRetryCount = 0;
   #backoffTimer: { cancel(): void } | undefined;
   /** Whether the connection came from the keep-alive pool. */
-  #isReused = false;
+  #isConnectionReused = false;
   #connecting: { cancel(): void } | undefined;
   #upstreamRequest: UpstreamRequest | undefined;
   /** The backend connection after a protocol upgrade, such as to WebSocket. */
@@ -86,8 +86,8 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   #receivedBytes = 0;
   #sentBytes = 0;
   #isRequestComplete = false;
-  #isBackendFull = false;
-  #isClientFull = false;
+  #isBackendBackpressured = false;
+  #isClientBackpressured = false;
   #responseChanges: readonly HttpHeaderChange[] = [];
   /** The response status, or 0 until the response starts. */
   #status = 0;
@@ -97,7 +97,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   /** The monotonic deadline for the entire request, from the Gateway API's timeouts. */
   #requestDeadlineMs = unlimited;
   #isFinished = false;
-  #releaseCallbacks: Decision["releaseCallbacks"];
+  #releaseCallbacks: RoutingDecision["releaseCallbacks"];
 
   constructor(
     client: Client,
@@ -118,7 +118,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   }
 
   begin(): void {
-    const decision = decide(this.#client, this.#request, this.#table, this.#dependencies);
+    const decision = routeRequest(this.#client, this.#request, this.#table, this.#dependencies);
     if (!(decision instanceof Promise)) {
       this.#execute(decision);
       return;
@@ -127,7 +127,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     decision.then((decided) => this.#execute(decided)).catch((error: unknown) => this.#internalError(error));
   }
 
-  #execute({ liveRoute, route, response, responseChanges, call, releaseCallbacks }: Decision): void {
+  #execute({ liveRoute, route, response, responseChanges, upstream, releaseCallbacks }: RoutingDecision): void {
     if (this.#isFinished) {
       for (const release of releaseCallbacks ?? []) release();
       return;
@@ -136,13 +136,14 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     this.#liveRoute = liveRoute;
     this.#route = route;
     this.#responseChanges = responseChanges;
-    if (response !== undefined || call === undefined) {
+    if (response !== undefined || upstream === undefined) {
       this.#respondLocally(response ?? errorPage(500));
       return;
     }
-    const { backend } = call;
-    const isFiltered = route?.filters !== undefined || backend.state.filters !== undefined;
-    const head = isFiltered || call.head.target !== this.#request.target ? checkedHead(call.head) : call.head;
+    const { backend } = upstream;
+    const isFiltered = route?.filters !== undefined || backend.config.filters !== undefined;
+    const head =
+      isFiltered || upstream.head.target !== this.#request.target ? validatedHead(upstream.head) : upstream.head;
     if (head === undefined) {
       this.#respondLocally(this.#invalidMessageResponse("request"));
       return;
@@ -153,19 +154,19 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     }
     if (route?.requestTimeoutMs !== undefined) this.#requestDeadlineMs = this.#startedMs + route.requestTimeoutMs;
     this.#backend = backend;
-    this.#affinity = call.affinity;
+    this.#affinity = upstream.affinity;
     this.#head = head;
     this.isGrpc =
-      backend.state.protocol.startsWith("h2") &&
+      backend.config.protocol.startsWith("h2") &&
       headerValue(head.headers, "content-type")?.startsWith("application/grpc") === true;
-    if (call.mirrors.length > 0)
-      this.#mirrors = call.mirrors.map((mirrorBackend) => this.#startMirror(mirrorBackend, head));
+    if (upstream.mirrors.length > 0)
+      this.#mirrors = upstream.mirrors.map((mirrorBackend) => this.#startMirror(mirrorBackend, head));
     this.#attempt();
   }
 
-  #invalidMessageResponse(message: "request" | "response"): LocalResponse {
-    this.#dependencies.edge.warn(
-      `responded 500 because a route's settings produced an invalid ${message}; check its rewrites, redirects and headers`,
+  #invalidMessageResponse(messageKind: "request" | "response"): LocalResponse {
+    this.#dependencies.sharedState.warn(
+      `responded 500 because a route's settings produced an invalid ${messageKind}; check its rewrites, redirects and headers`,
       {
         route: this.#liveRoute?.key ?? "-",
       },
@@ -174,7 +175,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   }
 
   #internalError(error: unknown): void {
-    this.#dependencies.edge.warn("a request failed with an internal error in the ingress proxy", {
+    this.#dependencies.sharedState.warn("a request failed with an internal error in the ingress proxy", {
       error: String(error),
     });
     if (!this.#isFinished) this.#fail(500);
@@ -191,17 +192,17 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   // Choosing an endpoint.
 
   #attempt(): void {
-    const endpoint = this.#mayRetry() ? this.#pickEndpoint() : undefined;
+    const endpoint = this.#mayAttempt() ? this.#pickEndpoint() : undefined;
     if (endpoint === undefined) {
       this.#respondLocally(errorPage(this.#endpoint === undefined ? 503 : this.#hasConnectTimedOut ? 504 : 502));
       return;
     }
     this.#endpoint = endpoint;
     // If the previous attempt failed on a reused connection, open a new connection this time.
-    const idleConnection = this.#isReused
+    const idleConnection = this.#isConnectionReused
       ? undefined
       : endpoint.takePooledConnection(idempotentMethods.has(this.#request.method));
-    this.#isReused = idleConnection !== undefined;
+    this.#isConnectionReused = idleConnection !== undefined;
     if (idleConnection !== undefined) {
       this.connected(idleConnection);
       return;
@@ -216,15 +217,16 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
    */
   #retryByPolicy(): boolean {
     const policy = this.#route?.retryPolicy;
-    if (policy === undefined || this.#retries >= policy.attempts || this.#replayBody === undefined) return false;
+    if (policy === undefined || this.#policyRetryCount >= policy.attempts || this.#replayBody === undefined)
+      return false;
     this.#cancelUpstream();
     this.#responseDeadlineMs = unlimited;
-    this.#isReused = false;
+    this.#isConnectionReused = false;
     if (this.#backend?.balancer.endpoints.every((endpoint) => this.#triedEndpoints?.has(endpoint)))
       this.#triedEndpoints?.clear();
-    const { edge, randomFraction } = this.#dependencies;
-    const factor = Math.min(maxBackoffFactor, 2 ** this.#retries++ * (1 + randomFraction() / 2));
-    this.#backoffTimer = edge.clock.schedule(policy.backoffMs * factor, () => {
+    const { sharedState, randomFraction } = this.#dependencies;
+    const factor = Math.min(maxBackoffFactor, 2 ** this.#policyRetryCount++ * (1 + randomFraction() / 2));
+    this.#backoffTimer = sharedState.clock.schedule(policy.backoffMs * factor, () => {
       this.#backoffTimer = undefined;
       this.#attempt();
     });
@@ -242,7 +244,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
    * Whether the limits in `route.retries` allow another attempt. A route with a Gateway API `retryPolicy` ignores those
    * limits, and `#retryByPolicy` limits its attempts instead.
    */
-  #mayRetry(): boolean {
+  #mayAttempt(): boolean {
     if (this.#triedEndpoints === undefined || this.#route?.retryPolicy !== undefined) return true;
     const { maxAttempts = defaultMaxAttempts, timeoutMs = unlimited } = this.#route?.retries ?? {};
     const isInTime = this.#dependencies.monotonicMs() - this.#startedMs < timeoutMs;
@@ -256,30 +258,32 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   connected(connection: EndpointConnection): void {
     this.#connecting = undefined;
     if (this.#head === undefined || this.#isFinished) return;
-    if (!this.#isReused && this.#endpoint !== undefined) this.#backend?.balancer.recordSuccess(this.#endpoint);
+    if (!this.#isConnectionReused && this.#endpoint !== undefined)
+      this.#backend?.balancer.recordSuccess(this.#endpoint);
     const responseTimeoutMs = this.#route?.responseTimeoutMs;
     if (responseTimeoutMs !== undefined)
       this.#responseDeadlineMs = this.#dependencies.monotonicMs() + responseTimeoutMs;
-    const call = connection.request(this.#head, this, this.#request.spellings);
-    this.#upstreamRequest = call;
-    this.#isBackendFull = false;
-    for (const part of this.#replayBody ?? []) this.#isBackendFull = !call.send(part, 0, part.length);
+    const upstreamRequest = connection.request(this.#head, this, this.#request.spellings);
+    this.#upstreamRequest = upstreamRequest;
+    this.#isBackendBackpressured = false;
+    for (const part of this.#replayBody ?? [])
+      this.#isBackendBackpressured = !upstreamRequest.send(part, 0, part.length);
     // From here on, the backend may act on the request even if it never responds. So a non-idempotent request is resent
     // only if the backend responds with a status that the retry policy lists.
     if (!idempotentMethods.has(this.#request.method) && !this.#route?.retryPolicy?.codes.length)
       this.#replayBody = undefined;
     this.#restartTimeout();
-    if (this.#isRequestComplete) call.finish(undefined);
-    else if (!this.#isBackendFull) this.#client.setReadingBody(true);
+    if (this.#isRequestComplete) upstreamRequest.finish(undefined);
+    else if (!this.#isBackendBackpressured) this.#client.setReadingBody(true);
   }
 
-  refused(_reason: string): void {
+  connectFailed(_reason: string): void {
     this.#connecting = undefined;
-    this.#markFailed();
+    this.#markEndpointFailed();
     this.#tryAnotherEndpoint();
   }
 
-  #markFailed(): void {
+  #markEndpointFailed(): void {
     const endpoint = this.#endpoint;
     if (endpoint === undefined) return;
     this.#backend?.balancer.recordFailure(endpoint);
@@ -287,7 +291,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     this.#triedEndpoints.add(endpoint);
   }
 
-  upstreamFailed(_reason: string, mayBeProcessed: boolean): void {
+  upstreamFailed(_reason: string, mayHaveBeenProcessed: boolean): void {
     this.#upstreamRequest = undefined;
     if (this.#isFinished) return;
     if (this.#status !== 0) {
@@ -295,39 +299,39 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
       return;
     }
     // A reused connection may just have been stale, so its endpoint is tried again.
-    if (!this.#isReused) {
-      this.#markFailed();
+    if (!this.#isConnectionReused) {
+      this.#markEndpointFailed();
       this.#failedSends++;
     }
     this.#responseDeadlineMs = unlimited;
     const mayResend = this.#replayBody !== undefined && idempotentMethods.has(this.#request.method);
-    if (mayResend && this.#isReused) this.#attempt();
+    if (mayResend && this.#isConnectionReused) this.#attempt();
     else if (mayResend) this.#tryAnotherEndpoint();
-    else if (!mayBeProcessed && this.#client.decline()) this.#finish();
+    else if (!mayHaveBeenProcessed && this.#client.tryRefuseStream()) this.#finish();
     else this.#respondLocally(errorPage(502));
   }
 
   // Timeouts.
 
-  get #waitState(): Wait {
+  get #waitState(): WaitState {
     if (this.#backoffTimer !== undefined) return "backoff";
     if (this.#connecting !== undefined) return "connection";
     if (this.#head === undefined) return "decision";
-    if (this.#isClientFull) return "clientRead";
+    if (this.#isClientBackpressured) return "clientRead";
     if (this.#status !== 0 || this.isGrpc) return "stream";
-    if (this.#isBackendFull) return "backendRead";
+    if (this.#isBackendBackpressured) return "backendRead";
     return this.#isRequestComplete ? "responseHead" : "requestBody";
   }
 
   /** Restarts the timeout for the current wait state. Call this after any progress and whenever the state changes. */
   #restartTimeout(): void {
     if (this.#isFinished) return;
-    const { edge, deadlines, monotonicMs } = this.#dependencies;
+    const { sharedState, deadlines, monotonicMs } = this.#dependencies;
     const timeoutMs = timeoutOf(
       this.#waitState,
       this.#route,
-      edge.settings,
-      this.#backend?.state.dnsName !== undefined,
+      sharedState.settings,
+      this.#backend?.config.dnsName !== undefined,
     );
     this.deadlineMs = Math.min(this.#requestDeadlineMs, this.#responseDeadlineMs, monotonicMs() + timeoutMs);
     deadlines.watch(this);
@@ -346,7 +350,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     }
     this.#connecting?.cancel();
     this.#hasConnectTimedOut = true;
-    this.refused("connect timeout");
+    this.connectFailed("connect timeout");
   }
 
   // Events from the client.
@@ -359,19 +363,20 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
       return;
     }
     for (const mirror of this.#mirrors) mirror.data(bytes, from, to);
-    const call = this.#upstreamRequest;
+    const upstreamRequest = this.#upstreamRequest;
     if (this.#replayBody !== undefined) {
       this.#replayBytes += to - from;
-      if (this.#replayBytes <= maxReplayBytes || call === undefined) this.#replayBody.push(bytes.subarray(from, to));
+      if (this.#replayBytes <= maxReplayBytes || upstreamRequest === undefined)
+        this.#replayBody.push(bytes.subarray(from, to));
       else this.#replayBody = undefined;
     }
-    if (call !== undefined) {
-      this.#isBackendFull = !call.send(bytes, from, to);
+    if (upstreamRequest !== undefined) {
+      this.#isBackendBackpressured = !upstreamRequest.send(bytes, from, to);
       this.#restartTimeout();
     }
     // Keep reading the body while the backend keeps up. If no backend is connected yet, read until the replay buffer is
     // full.
-    if (call === undefined ? this.#replayBytes <= maxReplayBytes : !this.#isBackendFull) return;
+    if (upstreamRequest === undefined ? this.#replayBytes <= maxReplayBytes : !this.#isBackendBackpressured) return;
     this.#client.setReadingBody(false);
     this.#client.bufferGrew();
   }
@@ -386,7 +391,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   }
 
   upstreamWritable(): void {
-    this.#isBackendFull = false;
+    this.#isBackendBackpressured = false;
     this.#restartTimeout();
     if (!this.#isRequestComplete) this.#client.setReadingBody(true);
   }
@@ -421,7 +426,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     if (status !== 100) this.#client.sendInformational(status, headers);
   }
 
-  responseStarted(status: number, backendHeaders: Headers, length: number, spellings?: Spellings): void {
+  responseStarted(status: number, backendHeaders: Headers, length: number, spellings?: HeaderCasing): void {
     if (this.#route?.retryPolicy?.codes.includes(status) && this.#retryByPolicy()) return;
     const filteredHeaders = this.#applyResponseChanges(backendHeaders, status);
     const changedHeaders = this.#affinity?.withCookie(filteredHeaders, this.#endpoint) ?? filteredHeaders;
@@ -453,16 +458,16 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
 
   responseData(bytes: Uint8Array, from: number, to: number): void {
     this.#sentBytes += to - from;
-    this.#isClientFull = !this.#client.send(bytes, from, to);
+    this.#isClientBackpressured = !this.#client.send(bytes, from, to);
     this.#restartTimeout();
-    if (!this.#isClientFull) return;
+    if (!this.#isClientBackpressured) return;
     this.#upstreamRequest?.setReadingResponse(false);
     this.#client.bufferGrew();
   }
 
   clientWritable(): void {
-    if (!this.#isClientFull) return;
-    this.#isClientFull = false;
+    if (!this.#isClientBackpressured) return;
+    this.#isClientBackpressured = false;
     this.#restartTimeout();
     this.#upstreamRequest?.setReadingResponse(true);
   }
@@ -474,7 +479,13 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     this.#client.finish(trailers);
   }
 
-  switchedProtocols(headers: Headers, upgrade: string, wire: Wire, rest: Uint8Array, spellings: Spellings): void {
+  switchedProtocols(
+    headers: Headers,
+    upgrade: string,
+    wire: Wire,
+    leftoverBytes: Uint8Array,
+    spellings: HeaderCasing,
+  ): void {
     this.#upstreamRequest = undefined;
     this.#status = 101;
     this.#replayBody = undefined;
@@ -492,7 +503,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     }
     this.#tunnel = wire;
     this.#restartTimeout();
-    joinWires(client, { wire, rest }, this);
+    startTunnel(client, { wire, leftoverBytes }, this);
   }
 
   tunnelActive(isBuffered: boolean): void {

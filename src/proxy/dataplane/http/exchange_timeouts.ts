@@ -3,7 +3,7 @@ import type { HttpSettings } from "../../../ingress/http_settings.ts";
 import type { HttpRoute } from "../../../ingress/http_state.ts";
 
 /** The event that an exchange is waiting for. */
-export type Wait =
+export type WaitState =
   /**
    * Waiting for the access filters (such as authentication) to allow or deny the request. These filters have their own,
    * shorter timeouts.
@@ -30,12 +30,12 @@ const podConnectTimeoutMs = 2000;
 const externalConnectTimeoutMs = 10_000;
 
 export function timeoutOf(
-  wait: Wait,
+  waitState: WaitState,
   route: HttpRoute | undefined,
   settings: HttpSettings,
   isExternal: boolean,
 ): number {
-  switch (wait) {
+  switch (waitState) {
     case "decision":
       return settings.backendTimeoutMs;
     case "connection":

@@ -3,32 +3,32 @@ import { pki, until } from "../../../env/real/real.test_support.ts";
 import type { HttpBackend, HttpFilter } from "../../../ingress/http_state.ts";
 import { errorCode, frameType } from "../../../protocols/http2/frames.ts";
 import { frame, uint32 } from "../../../protocols/http2/http2.test_support.ts";
-import { address, HttpBench } from "./ingress_proxy.test_support.ts";
+import { address, HttpFixture } from "./ingress_proxy.test_support.ts";
 import {
   dataFrame,
   dial,
   headersFrame,
-  http2Outcome,
-  http2Start,
+  http2ClientPreface,
   pseudoHeaders,
   type RawBackend,
-  rawBackend,
+  startRawBackend,
   waitForBackend,
+  waitForHttp2Outcome,
 } from "./peers.test_support.ts";
-import { bunWires } from "./transport/wire_bun.ts";
-import { nodeWires } from "./transport/wire_node.ts";
+import { bunSocketProvider } from "./transport/wire_bun.ts";
+import { nodeSocketProvider } from "./transport/wire_node.ts";
 
-let bench: HttpBench;
+let fixture: HttpFixture;
 beforeEach(() => {
-  bench = new HttpBench();
+  fixture = new HttpFixture();
 });
-afterEach(() => bench.close());
+afterEach(() => fixture.close());
 
 const getRequest = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
 const okResponse = "HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\ndone";
 const protocolErrorReset = `reset ${errorCode.protocolError}`;
 const textReceivedBy = (...backends: RawBackend[]) =>
-  backends.flatMap(({ connections }) => connections.map(({ received: text }) => text)).join("");
+  backends.flatMap(({ connections }) => connections.map(({ received }) => received)).join("");
 const invalidFields = [
   ["x", "1\r\n\r\nGET /admin HTTP/1.1\r\nhost: a"],
   ["x", "1\nadmin: 1"],
@@ -47,38 +47,38 @@ describe("input from a client", () => {
   test.each(invalidFields)(
     "rejects the invalid HTTP/2 field %j: %j in headers and in trailers",
     async (name, value) => {
-      const backend = await rawBackend(bench);
-      await bench.apply({ a: [{ to: [backend] }] });
-      const client = dial(bench)
-        .send(http2Start)
+      const backend = await startRawBackend(fixture);
+      await fixture.apply({ a: [{ to: [backend] }] });
+      const client = dial(fixture)
+        .send(http2ClientPreface)
         .send(headersFrame(1, [...pseudoHeaders("GET", "/"), name, value], true));
-      expect(await http2Outcome(client, 1)).toBe(protocolErrorReset);
+      expect(await waitForHttp2Outcome(client, 1)).toBe(protocolErrorReset);
       client.send(headersFrame(3, pseudoHeaders("POST", "/"), false)).send(dataFrame(3, "body", false));
       const server = await waitForBackend(backend, "body");
       client.send(headersFrame(3, [name, value], true));
-      expect(await http2Outcome(client, 3)).toBe(protocolErrorReset);
+      expect(await waitForHttp2Outcome(client, 3)).toBe(protocolErrorReset);
       await server.waitForClose();
       expect(textReceivedBy(backend)).toEndWith("\r\nbody\r\n");
     },
   );
 
   test.each(["2", " 2", "2\t", "02"])("an HTTP/2 body must match the Content-Length %j", async (length) => {
-    const backend = await rawBackend(bench);
-    await bench.apply({ a: [{ to: [backend] }] });
+    const backend = await startRawBackend(fixture);
+    await fixture.apply({ a: [{ to: [backend] }] });
     for (const [index, body] of ["okGET /admin HTTP/1.1\r\nHost: a\r\n\r\n", "o"].entries()) {
-      const client = dial(bench).send(http2Start);
+      const client = dial(fixture).send(http2ClientPreface);
       client.send(headersFrame(1, [...pseudoHeaders("POST", "/"), "content-length", length], false));
       const server = await waitForBackend(backend, "\r\n\r\n", index);
-      expect(await http2Outcome(client.send(dataFrame(1, body, true)))).toBe(protocolErrorReset);
+      expect(await waitForHttp2Outcome(client.send(dataFrame(1, body, true)))).toBe(protocolErrorReset);
       await server.waitForClose();
     }
     expect(textReceivedBy(backend)).not.toContain("admin");
   });
 
   test("drops request trailers, which could bypass filters", async () => {
-    const backend = await rawBackend(bench);
-    await bench.apply({ a: [{ to: [backend] }] });
-    dial(bench).send(
+    const backend = await startRawBackend(fixture);
+    await fixture.apply({ a: [{ to: [backend] }] });
+    dial(fixture).send(
       "POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\nX-User: root\r\n\r\n",
     );
     expect((await waitForBackend(backend, "\r\n0\r\n")).received).toEndWith("x\r\n0\r\n\r\n");
@@ -94,13 +94,13 @@ describe("input from a client", () => {
     ["/", "u@a"],
     ["/", ""],
   ])("rejects the target %j with the host %j over HTTP/1.1 and HTTP/2", async (target, host) => {
-    const backend = await rawBackend(bench);
-    await bench.apply({ "": [{ to: [backend] }] });
-    expect(await bench.raw(`GET ${target} HTTP/1.1\r\nHost: ${host}\r\n\r\n`)).toStartWith("HTTP/1.1 400 ");
-    const client = dial(bench)
-      .send(http2Start)
+    const backend = await startRawBackend(fixture);
+    await fixture.apply({ "": [{ to: [backend] }] });
+    expect(await fixture.sendRaw(`GET ${target} HTTP/1.1\r\nHost: ${host}\r\n\r\n`)).toStartWith("HTTP/1.1 400 ");
+    const client = dial(fixture)
+      .send(http2ClientPreface)
       .send(headersFrame(1, pseudoHeaders("GET", target, host), true));
-    expect(["400 end", protocolErrorReset]).toContain(await http2Outcome(client));
+    expect(["400 end", protocolErrorReset]).toContain(await waitForHttp2Outcome(client));
     expect(backend.connections).toEqual([]);
   });
 
@@ -108,17 +108,20 @@ describe("input from a client", () => {
     ["too many headers", `GET / HTTP/1.1\r\nHost: a\r\n${"X: 1\r\n".repeat(300)}\r\n`, 431],
     ["LF line ends", "GET / HTTP/1.1\nHost: a\n\n", 400],
     ["a TLS handshake", "\x16\x03\x01\x02\x00", 400],
-  ])("immediately rejects a second request with %s on a keep-alive connection", async (_, request, status) => {
-    await bench.apply({ a: [{ to: [bench.backend(() => new Response("done"))] }] });
-    const client = dial(bench).send(getRequest);
-    await client.waitForText("done");
-    await client.send(request).waitForText(`HTTP/1.1 ${status} `);
-  });
+  ])(
+    "on a keep-alive connection, immediately rejects a second request that contains %s",
+    async (_, request, status) => {
+      await fixture.apply({ a: [{ to: [fixture.startBackend(() => new Response("done"))] }] });
+      const client = dial(fixture).send(getRequest);
+      await client.waitForText("done");
+      await client.send(request).waitForText(`HTTP/1.1 ${status} `);
+    },
+  );
 
   test("header names keep their case in both directions", async () => {
-    const backend = await rawBackend(bench);
-    await bench.apply({ a: [{ to: [backend] }] });
-    const client = dial(bench).send("POST / HTTP/1.1\r\nHOST: a\r\nSOAPAction: x\r\ncontent-LENGTH: 0\r\n\r\n");
+    const backend = await startRawBackend(fixture);
+    await fixture.apply({ a: [{ to: [backend] }] });
+    const client = dial(fixture).send("POST / HTTP/1.1\r\nHOST: a\r\nSOAPAction: x\r\ncontent-LENGTH: 0\r\n\r\n");
     const server = (await waitForBackend(backend)).send(
       "HTTP/1.1 200 OK\r\nETag: 1\r\nx-lower: 2\r\nContent-Length: 4\r\n\r\ndone",
     );
@@ -127,10 +130,10 @@ describe("input from a client", () => {
     await client.waitForText("\r\nETag: 1\r\nx-lower: 2\r\nContent-Length: 4\r\n");
   });
 
-  test("holds back data after an upgrade request until the backend switches protocols", async () => {
-    const backend = await rawBackend(bench);
-    await bench.apply({ a: [{ to: [backend] }] });
-    dial(bench).send("GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: chat\r\n\r\nearly");
+  test("buffers data that follows an upgrade request until the backend switches protocols", async () => {
+    const backend = await startRawBackend(fixture);
+    await fixture.apply({ a: [{ to: [backend] }] });
+    dial(fixture).send("GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: chat\r\n\r\nearly");
     const server = await waitForBackend(backend);
     expect(server.received).not.toContain("early");
     await server.send("HTTP/1.1 101 OK\r\nConnection: upgrade\r\nUpgrade: chat\r\n\r\n").waitForText("early");
@@ -141,18 +144,18 @@ describe("input from a backend", () => {
   test.each(["", "Connection: upgrade\r\nUpgrade: h2c\r\n", "Connection: upgrade\r\nUpgrade: x, HTTP/2.0\r\n"])(
     "rejects a 101 response to a request with the headers %j",
     async (headers) => {
-      const backend = await rawBackend(bench);
-      await bench.apply({ a: [{ to: [backend] }] });
-      const client = dial(bench).send(`GET / HTTP/1.1\r\nHost: a\r\n${headers}\r\n`);
+      const backend = await startRawBackend(fixture);
+      await fixture.apply({ a: [{ to: [backend] }] });
+      const client = dial(fixture).send(`GET / HTTP/1.1\r\nHost: a\r\n${headers}\r\n`);
       (await waitForBackend(backend)).send("HTTP/1.1 101 OK\r\nConnection: upgrade\r\nUpgrade: h2c\r\n\r\n");
       await client.waitForText("HTTP/1.1 502 ");
     },
   );
 
   test("bytes after the end of a response are not parsed as the next response", async () => {
-    const backend = await rawBackend(bench);
-    await bench.apply({ a: [{ to: [backend] }] });
-    const client = dial(bench).send(getRequest + getRequest);
+    const backend = await startRawBackend(fixture);
+    await fixture.apply({ a: [{ to: [backend] }] });
+    const client = dial(fixture).send(getRequest + getRequest);
     (await waitForBackend(backend)).send(`${okResponse}HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nsecret`);
     (await waitForBackend(backend, "\r\n\r\n", 1)).send("HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nsecond");
     await client.waitForText("second");
@@ -160,10 +163,10 @@ describe("input from a backend", () => {
   });
 
   // Makes an HTTP/2 backend respond with `frames`. Returns the text that the HTTP/1.1 client receives.
-  async function respondByHttp2(...frames: Buffer[]): Promise<string> {
-    const backend = await rawBackend(bench);
-    await bench.apply({ a: [{ to: [backend], protocol: "h2c" }] });
-    const client = dial(bench).send("POST / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
+  async function relayBackendFrames(...frames: Buffer[]): Promise<string> {
+    const backend = await startRawBackend(fixture);
+    await fixture.apply({ a: [{ to: [backend], protocol: "h2c" }] });
+    const client = dial(fixture).send("POST / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
     (await waitForBackend(backend, "trailers")).send(Buffer.concat([frame(frameType.settings, 0, 0), ...frames]));
     await client.waitForClose();
     return client.received;
@@ -172,8 +175,10 @@ describe("input from a backend", () => {
   test.each(invalidFields)(
     "rejects the invalid HTTP/2 field %j: %j in headers and in trailers",
     async (name, value) => {
-      expect(await respondByHttp2(headersFrame(1, [":status", "200", name, value], true))).toStartWith("HTTP/1.1 502 ");
-      const output = await respondByHttp2(
+      expect(await relayBackendFrames(headersFrame(1, [":status", "200", name, value], true))).toStartWith(
+        "HTTP/1.1 502 ",
+      );
+      const output = await relayBackendFrames(
         headersFrame(1, [":status", "200"], false),
         headersFrame(1, [name, value], true),
       );
@@ -183,16 +188,18 @@ describe("input from a backend", () => {
 
   test("an HTTP/2 body must match its Content-Length", async () => {
     const head = (status: string) => headersFrame(1, [":status", status, "content-length", "2"], false);
-    expect(await respondByHttp2(head("200"), dataFrame(1, "ok", true))).toEndWith("\r\n\r\nok");
-    expect(await respondByHttp2(head("200"), dataFrame(1, "okHTTP/1.1 200 forged", true))).not.toContain("forged");
-    expect(await respondByHttp2(head("204"), dataFrame(1, "forged", true))).not.toContain("forged");
-    expect(await respondByHttp2(headersFrame(1, [":status", "200", "content-length", "2"], true))).toContain(" 502 ");
+    expect(await relayBackendFrames(head("200"), dataFrame(1, "ok", true))).toEndWith("\r\n\r\nok");
+    expect(await relayBackendFrames(head("200"), dataFrame(1, "okHTTP/1.1 200 forged", true))).not.toContain("forged");
+    expect(await relayBackendFrames(head("204"), dataFrame(1, "forged", true))).not.toContain("forged");
+    expect(await relayBackendFrames(headersFrame(1, [":status", "200", "content-length", "2"], true))).toContain(
+      " 502 ",
+    );
   });
 });
 
 describe("output of a filter", () => {
   test("cannot inject framing headers or line breaks", async () => {
-    const backend = await rawBackend(bench);
+    const backend = await startRawBackend(fixture);
     const set = [
       { name: "Content-Length", value: "7" },
       { name: "Transfer-Encoding", value: "chunked" },
@@ -201,22 +208,22 @@ describe("output of a filter", () => {
       { type: "requestHeaders", change: { set } },
       { type: "responseHeaders", change: { set } },
     ];
-    await bench.apply({
+    await fixture.apply({
       a: [{ to: [backend], filters: framing }],
       b: [{ to: [backend], filters: [{ type: "rewrite", host: "b\r\nx-admin: 1" }] }],
     });
-    const client = dial(bench).send(getRequest);
+    const client = dial(fixture).send(getRequest);
     const server = (await waitForBackend(backend)).send(okResponse);
     await client.waitForText("done");
     expect(server.received + client.received).not.toMatch(/chunked|length: 7/i);
-    expect((await bench.get("b", "/")).status).toBe(500);
+    expect((await fixture.request("b", "/")).status).toBe(500);
     expect(textReceivedBy(backend)).not.toContain("x-admin");
   });
 });
 
 describe("retries when a backend closes the connection after reading the request", () => {
-  const crashingBackend = () => rawBackend(bench, ({ socket }) => socket.on("data", () => socket.destroy()));
-  const countOrders = (backends: RawBackend[]) => textReceivedBy(...backends).match(/ \/order /g)?.length;
+  const crashingBackend = () => startRawBackend(fixture, ({ socket }) => socket.on("data", () => socket.destroy()));
+  const countOrderRequests = (backends: RawBackend[]) => textReceivedBy(...backends).match(/ \/order /g)?.length;
 
   test.each([
     ["POST", 1],
@@ -226,48 +233,48 @@ describe("retries when a backend closes the connection after reading the request
     ["PUT", 3],
   ])("sends a %s request %d time(s) in total", async (method, times) => {
     const backends = await Promise.all([1, 2, 3, 4, 5].map(crashingBackend));
-    await bench.apply({ a: [{ to: backends }] });
-    await dial(bench).send(`${method} /order HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\nx`).waitForText(" 502 ");
-    expect(countOrders(backends)).toBe(times);
+    await fixture.apply({ a: [{ to: backends }] });
+    await dial(fixture).send(`${method} /order HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\nx`).waitForText(" 502 ");
+    expect(countOrderRequests(backends)).toBe(times);
   });
 
   test("does not retry a GET if the route disables retries", async () => {
     const backends = await Promise.all([1, 2].map(crashingBackend));
-    await bench.apply({ a: [{ to: backends, retries: { maxAttempts: 1 } }] });
-    expect((await bench.get("a", "/order")).status).toBe(502);
-    expect(countOrders(backends)).toBe(1);
+    await fixture.apply({ a: [{ to: backends, retries: { maxAttempts: 1 } }] });
+    expect((await fixture.request("a", "/order")).status).toBe(502);
+    expect(countOrderRequests(backends)).toBe(1);
   });
 
   test("does not retry a POST on a reused connection", async () => {
-    const backend = await rawBackend(bench);
-    await bench.apply({ a: [{ to: [backend] }] });
-    const client = dial(bench).send(`${getRequest}POST /order HTTP/1.1\r\nHost: a\r\n\r\n`);
+    const backend = await startRawBackend(fixture);
+    await fixture.apply({ a: [{ to: [backend] }] });
+    const client = dial(fixture).send(`${getRequest}POST /order HTTP/1.1\r\nHost: a\r\n\r\n`);
     (await waitForBackend(backend)).send(okResponse);
-    await until(() => countOrders([backend]) === 1, "the order");
+    await until(() => countOrderRequests([backend]) === 1, "the order");
     backend.connections.at(-1)?.socket.destroy();
     await client.waitForText(" 502 ");
-    expect(countOrders([backend])).toBe(1);
+    expect(countOrderRequests([backend])).toBe(1);
   });
 
   test("passes REFUSED_STREAM on to the client instead of retrying a POST", async () => {
-    const backend = await rawBackend(bench);
-    await bench.apply({ a: [{ to: [backend], protocol: "h2c" }] });
-    const client = dial(bench)
-      .send(http2Start)
+    const backend = await startRawBackend(fixture);
+    await fixture.apply({ a: [{ to: [backend], protocol: "h2c" }] });
+    const client = dial(fixture)
+      .send(http2ClientPreface)
       .send(headersFrame(1, pseudoHeaders("POST", "/order"), true));
     const refusedStream = frame(frameType.rstStream, 0, 1, uint32(errorCode.refusedStream));
     (await waitForBackend(backend, "/order")).send(frame(frameType.settings, 0, 0)).send(refusedStream);
-    expect(await http2Outcome(client)).toBe(`reset ${errorCode.refusedStream}`);
+    expect(await waitForHttp2Outcome(client)).toBe(`reset ${errorCode.refusedStream}`);
   });
 });
 
 describe.each([
-  ["Bun's sockets", bunWires],
-  ["node's sockets", nodeWires],
-])("a TLS backend on %s", (_, wires) => {
+  ["Bun's sockets", bunSocketProvider],
+  ["node's sockets", nodeSocketProvider],
+])("a TLS backend on %s", (_, socketProvider) => {
   test("is verified against the route's CA and server name", async () => {
-    const tlsBench = new HttpBench(wires);
-    bench.cleanUp(() => tlsBench.close());
+    const tlsFixture = new HttpFixture(socketProvider);
+    fixture.addCleanup(() => tlsFixture.close());
     const [ca, otherCa] = [await pki.createCa("ca", 1), await pki.createCa("other", 1)];
     const pair = await pki.issue(ca, { commonName: "db", dnsNames: ["db.example"], usages: ["server"], validDays: 1 });
     const { createSecureServer } = await import("node:http2");
@@ -277,7 +284,7 @@ describe.each([
       stream.end(headers[":scheme"]);
     });
     await new Promise<void>((resolve) => server.listen(0, address, resolve));
-    bench.cleanUp(() => void server.close());
+    fixture.addCleanup(() => void server.close());
     const endpoints = [{ address, port: (server.address() as { port: number }).port }];
     const route = (key: string, verify: { name: string; ca?: string }) => {
       const backend: HttpBackend = { key, weight: 1, endpoints, protocol: "h2", tls: { verify } };
@@ -285,43 +292,48 @@ describe.each([
     };
     // Except for "good", each host is named after the reason why verification fails. The host "public" trusts only the
     // public CAs.
-    await tlsBench.apply({
+    await tlsFixture.apply({
       good: route("good", { name: "db.example", ca: ca.certificatePem }),
       name: route("name", { name: "other.example", ca: ca.certificatePem }),
       ca: route("ca", { name: "db.example", ca: otherCa.certificatePem }),
       both: route("both", { name: "other.example", ca: otherCa.certificatePem }),
       public: route("public", { name: "db.example" }),
     });
-    expect(await tlsBench.text("good", "/")).toBe("https");
+    expect(await tlsFixture.fetchText("good", "/")).toBe("https");
     for (const host of ["name", "ca", "both", "public"])
-      expect([host, (await tlsBench.get(host, "/")).status]).toEqual([host, 502]);
+      expect([host, (await tlsFixture.request(host, "/")).status]).toEqual([host, 502]);
   });
 });
 
 describe("a backend with a DNS name", () => {
-  test("is reached only at resolved addresses that are not loopback, link-local or in the cluster", async () => {
+  test("is never dialled at a loopback, link-local or cluster address", async () => {
     const dialled: string[] = [];
-    const backend = bench.backend(() => new Response("far", { headers: { connection: "close" } }));
-    const dnsBench = new HttpBench({
-      ...bunWires,
+    const backend = fixture.startBackend(() => new Response("far", { headers: { connection: "close" } }));
+    const dnsFixture = new HttpFixture({
+      ...bunSocketProvider,
       connect(options, outcome) {
         dialled.push(options.address);
-        return bunWires.connect({ address, port: options.address === "192.0.2.2" ? backend.port : 1 }, outcome);
+        return bunSocketProvider.connect(
+          { address, port: options.address === "192.0.2.2" ? backend.port : 1 },
+          outcome,
+        );
       },
     });
-    bench.cleanUp(() => dnsBench.close());
-    dnsBench.settings = { clusterNetworks: ["10.42.0.0/16"] };
+    fixture.addCleanup(() => dnsFixture.close());
+    dnsFixture.settings = { clusterNetworks: ["10.42.0.0/16"] };
     const dnsName = { name: "far.example", port: 80 };
-    await dnsBench.apply({ a: [{ backends: [{ key: "far", weight: 1, endpoints: [], dnsName, protocol: "http" }] }] });
-    expect((await dnsBench.get("a", "/")).status).toBe(502);
-    dnsBench.names.set("far.example", ["127.0.0.1", "169.254.0.1", "10.42.0.5"]);
-    expect((await dnsBench.get("a", "/")).status).toBe(502);
-    expect(dnsBench.warnings).toEqual([
+    await dnsFixture.apply({
+      a: [{ backends: [{ key: "far", weight: 1, endpoints: [], dnsName, protocol: "http" }] }],
+    });
+    expect((await dnsFixture.request("a", "/")).status).toBe(502);
+    dnsFixture.dnsRecords.set("far.example", ["127.0.0.1", "169.254.0.1", "10.42.0.5"]);
+    expect((await dnsFixture.request("a", "/")).status).toBe(502);
+    expect(dnsFixture.warnings).toEqual([
       expect.stringContaining("cannot resolve"),
       expect.stringContaining("not allowed"),
     ]);
-    dnsBench.names.set("far.example", ["192.0.2.2", "192.0.2.1"]);
-    expect([await dnsBench.text("a", "/"), await dnsBench.text("a", "/")]).toEqual(["far", "far"]);
+    dnsFixture.dnsRecords.set("far.example", ["192.0.2.2", "192.0.2.1"]);
+    expect([await dnsFixture.fetchText("a", "/"), await dnsFixture.fetchText("a", "/")]).toEqual(["far", "far"]);
     expect(dialled).toEqual(["192.0.2.1", "192.0.2.2", "192.0.2.2"]);
   });
 });

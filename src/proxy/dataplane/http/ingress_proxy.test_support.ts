@@ -11,7 +11,7 @@ import type { HttpSettings } from "../../../ingress/http_settings.ts";
 import type { HttpBackend, HttpCertificate, HttpListener, HttpRoute, HttpState } from "../../../ingress/http_state.ts";
 import { IngressProxy } from "./ingress_proxy.ts";
 import type { SocketProvider } from "./transport/wire.ts";
-import { bunWires } from "./transport/wire_bun.ts";
+import { bunSocketProvider } from "./transport/wire_bun.ts";
 
 export const address = "127.0.0.1";
 export const silentLog: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silentLog };
@@ -29,55 +29,55 @@ export type TestRoute = Omit<HttpRoute, "key" | "backends" | "path"> & {
   readonly protocol?: HttpBackend["protocol"];
 };
 
-let benchCount = 0;
+let fixtureCount = 0;
 
 /** A test fixture: a real ingress proxy, with helpers that start backends and send requests. */
-export class HttpBench {
+export class HttpFixture {
   readonly ingressProxy: IngressProxy;
-  readonly budget = { limit: 1000, open: 0, refused: 0 };
+  readonly connectionBudget = { limit: 1000, open: 0, refused: 0 };
   /** The proxy's settings. Changes take effect with the next call to `apply`. */
   settings: Partial<HttpSettings> = {};
   /** If true, the proxy listens only on 127.0.0.1. Otherwise it listens on every IPv4 and IPv6 address. */
   isLoopbackOnly = true;
   /** The fake DNS records. */
-  readonly names = new Map<string, readonly string[]>();
+  readonly dnsRecords = new Map<string, readonly string[]>();
   readonly warnings: string[] = [];
   /** The port for plain HTTP. */
   port = 0;
   /** The port for TLS. */
   securePort = 0;
-  readonly #cleanUps: (() => unknown)[] = [];
+  readonly #cleanups: (() => unknown)[] = [];
 
   /** The path of the access log. Its directory does not exist until a test creates it. */
-  readonly accessLogPath = join(tmpdir(), `wherry-http-${process.pid}-${benchCount++}`, "access.log");
+  readonly accessLogPath = join(tmpdir(), `wherry-http-${process.pid}-${fixtureCount++}`, "access.log");
 
-  constructor(wires: SocketProvider = bunWires, clock: Clock = realClock) {
+  constructor(socketProvider: SocketProvider = bunSocketProvider, clock: Clock = realClock) {
     this.ingressProxy = new IngressProxy({
-      wires,
+      socketProvider,
       clock,
       random: realRandom,
       log: { ...silentLog, warn: (message) => void this.warnings.push(message) },
-      budget: this.budget,
+      budget: this.connectionBudget,
       accessLogPath: this.accessLogPath,
-      lookup: async (name) => ({ addresses: this.names.get(name) ?? [] }),
+      lookup: async (name) => ({ addresses: this.dnsRecords.get(name) ?? [] }),
     });
-    this.#cleanUps.push(() => {
+    this.#cleanups.push(() => {
       this.ingressProxy.stop();
       this.ingressProxy.abort();
     });
   }
 
-  cleanUp(work: () => unknown): void {
-    this.#cleanUps.push(work);
+  addCleanup(cleanup: () => unknown): void {
+    this.#cleanups.push(cleanup);
   }
 
   async close(): Promise<void> {
-    for (const work of this.#cleanUps.splice(0).reverse()) await work();
+    for (const cleanup of this.#cleanups.splice(0).reverse()) await cleanup();
   }
 
-  backend(respond: (request: Request) => Response | Promise<Response>): Endpoint {
+  startBackend(respond: (request: Request) => Response | Promise<Response>): Endpoint {
     const server = Bun.serve({ hostname: address, port: 0, fetch: respond, idleTimeout: 0 });
-    this.cleanUp(() => server.stop(true));
+    this.addCleanup(() => server.stop(true));
     return { address, port: server.port ?? 0 };
   }
 
@@ -93,7 +93,7 @@ export class HttpBench {
         ...(this.isLoopbackOnly ? { address } : {}),
         tls,
         ...(tls && tlsRoutes && { tlsRoutes }),
-        hosts: Object.entries(hosts).map(([name, routes]) => ({ name, routes: routes.map(routeOf(name)) })),
+        hosts: Object.entries(hosts).map(([name, routes]) => ({ name, routes: routes.map(routeBuilderFor(name)) })),
       })),
       certificates,
       settings: this.settings,
@@ -103,18 +103,18 @@ export class HttpBench {
     [this.port = 0, this.securePort = 0] = this.ingressProxy.boundPorts;
   }
 
-  get(host: string, path: string, init: RequestInit = {}): Promise<Response> {
+  request(host: string, path: string, init: RequestInit = {}): Promise<Response> {
     const headers = new Headers(init.headers);
     headers.set("host", host);
     return fetch(`http://${address}:${this.port}${path}`, { redirect: "manual", ...init, headers });
   }
 
-  async text(host: string, path: string, init?: RequestInit): Promise<string> {
-    return (await this.get(host, path, init)).text();
+  async fetchText(host: string, path: string, init?: RequestInit): Promise<string> {
+    return (await this.request(host, path, init)).text();
   }
 
   /** Sends raw bytes. Returns everything received until the connection closes or `isComplete` returns true. */
-  async raw(text: string, isComplete: (received: string) => boolean = () => false): Promise<string> {
+  async sendRaw(text: string, isComplete: (received: string) => boolean = () => false): Promise<string> {
     const done = Promise.withResolvers<string>();
     let received = "";
     const socket = await Bun.connect({
@@ -138,7 +138,7 @@ export class HttpBench {
   }
 }
 
-const routeOf =
+const routeBuilderFor =
   (host: string) =>
   (
     { to, backends, protocol = "http", path = { type: "prefix", value: "/" }, ...rest }: TestRoute,

@@ -7,24 +7,24 @@ import type { ConnectionBudget } from "../relay/tcp.ts";
 import { AccessControl } from "./access/access_control.ts";
 import { AccessLog } from "./access_log.ts";
 import { Deadlines } from "./deadlines.ts";
-import { decide } from "./decision.ts";
+import { routeRequest } from "./decision.ts";
 import { SharedListenerState } from "./edge/edge.ts";
 import type { ExchangeDependencies } from "./exchange.ts";
 import { createRequestIdGenerator } from "./filters/forwarded.ts";
 import { Listener, type ListenerOptions } from "./listener.ts";
 import { RouteMetrics } from "./metrics.ts";
-import { Backends, filterBackends, type LiveRoute } from "./routing/live_route.ts";
+import { Backends, backendsCalledByFilters, type LiveRoute } from "./routing/live_route.ts";
 import { RouteTable } from "./routing/route_table.ts";
-import { Certificates, KeyPairs } from "./tls/certificates.ts";
-import { ClientTrusts } from "./tls/client_trust.ts";
+import { Certificates, KeyPairCache } from "./tls/certificates.ts";
+import { ClientTrustTable } from "./tls/client_trust.ts";
 import { createSelfSigned } from "./tls/self_signed.ts";
 import type { KeyPair, SocketProvider } from "./transport/wire.ts";
 import { BackendResolver, type Lookup } from "./upstream/backend_resolver.ts";
-import { Endpoints } from "./upstream/endpoints.ts";
+import { EndpointRegistry } from "./upstream/endpoints.ts";
 import { RestrictedTargets } from "./upstream/restricted_targets.ts";
 
 export interface IngressProxyOptions {
-  readonly wires: SocketProvider;
+  readonly socketProvider: SocketProvider;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
@@ -40,7 +40,7 @@ export interface IngressProxyOptions {
 
 /** How often to retry listening on a port that another process holds. */
 const retryIntervalMs = 5000;
-const fallbackName = "wherry.invalid";
+const selfSignedCertificateName = "wherry.invalid";
 
 /**
  * The HTTP reverse proxy for Ingresses and Gateways. It serves the listeners, routes and certificates of an
@@ -49,25 +49,25 @@ const fallbackName = "wherry.invalid";
 export class IngressProxy implements HttpServer {
   readonly #options: IngressProxyOptions;
   readonly #listenerOptions: ListenerOptions;
-  readonly #endpoints: Endpoints;
+  readonly #endpoints: EndpointRegistry;
   readonly #restrictedTargets: RestrictedTargets;
   readonly #backends: Backends;
   readonly #metrics = new Map<string, RouteMetrics>();
   readonly #listeners = new Map<string, Listener>();
   /** Listeners that accept no new clients but still have connections. */
   readonly #draining = new Set<Listener>();
-  readonly #keyPairs: KeyPairs;
-  readonly #edge: SharedListenerState;
+  readonly #keyPairs: KeyPairCache;
+  readonly #sharedState: SharedListenerState;
   #certificates: Certificates;
   #selfSignedPair: KeyPair | undefined;
   #retryTimer: Timer | undefined;
 
   constructor(options: IngressProxyOptions) {
-    const { wires, clock, random, log, budget, lookup } = options;
+    const { socketProvider, clock, random, log, budget, lookup } = options;
     this.#options = options;
-    const edge = new SharedListenerState(clock, log, budget);
-    this.#edge = edge;
-    wires.onInternalError((error) =>
+    const sharedState = new SharedListenerState(clock, log, budget);
+    this.#sharedState = sharedState;
+    socketProvider.onInternalError((error) =>
       log.error("reset a connection after an internal error in the ingress proxy", {
         error: error instanceof Error ? (error.stack ?? error.message) : String(error),
       }),
@@ -76,39 +76,39 @@ export class IngressProxy implements HttpServer {
     const dependencies: ExchangeDependencies = {
       monotonicMs,
       nowMs: () => clock.now(),
-      edge,
+      sharedState,
       randomFraction: () => random.fraction(),
       requestId: createRequestIdGenerator((length) => random.bytes(length)),
       deadlines: new Deadlines(clock),
       access: new AccessControl({
         clock,
         log,
-        route: (client, request, isSecure) => {
+        routeLocally: (client, request, isSecure) => {
           const table = this.#ingressTable(isSecure);
-          return table && decide(client, request, table, dependencies);
+          return table && routeRequest(client, request, table, dependencies);
         },
       }),
       accessLog: new AccessLog(options.accessLogPath, clock),
     };
     const backendResolver = new BackendResolver({
       lookup,
-      clusterNetworks: () => edge.settings.clusterNetworks,
-      warn: (message, fields) => edge.warn(message, fields),
+      clusterNetworks: () => sharedState.settings.clusterNetworks,
+      warn: (message, fields) => sharedState.warn(message, fields),
     });
     this.#restrictedTargets = new RestrictedTargets(options.localAddresses ?? (() => []));
-    this.#endpoints = new Endpoints({
-      wires,
+    this.#endpoints = new EndpointRegistry({
+      socketProvider,
       clock,
       addressesOf: (name) => backendResolver.addressesOf(name),
       clientCertificate: (id) => this.#certificates.byId(id),
       isRestricted: (address, port) => this.#restrictedTargets.has(address, port),
     });
     this.#backends = new Backends(this.#endpoints, monotonicMs);
-    this.#keyPairs = new KeyPairs((hosts, reason) => log.warn("cannot use a TLS certificate", { hosts, reason }));
+    this.#keyPairs = new KeyPairCache((hosts, reason) => log.warn("cannot use a TLS certificate", { hosts, reason }));
     this.#certificates = this.#certificatesOf([]);
     this.#listenerOptions = {
-      wires,
-      edge,
+      socketProvider,
+      sharedState,
       dependencies,
       keyPairFor: (name) => this.#certificates.forServerName(name),
       ingressTable: (isSecure) => this.#ingressTable(isSecure),
@@ -142,20 +142,20 @@ export class IngressProxy implements HttpServer {
    */
   apply(state: HttpState): { readonly lastPickMs: number; readonly opened: Promise<void> } {
     this.#certificates = this.#certificatesOf(state.certificates);
-    this.#edge.configure(state.settings);
+    this.#sharedState.configure(state.settings);
     this.#restrictedTargets.configure(state.restrictedFrontends);
-    const usesProxyProtocol = this.#edge.settings.proxyProtocolFrom.length > 0;
+    const usesProxyProtocol = this.#sharedState.settings.proxyProtocolFrom.length > 0;
     const desiredListeners = new Map<string, Listener>();
     const backends: HttpBackend[] = [];
     for (const listener of state.listeners) {
       const table = new RouteTable(listener.hosts, (route) => {
-        backends.push(...route.backends, ...filterBackends(route));
-        return this.#backends.routeOf(route, this.#metricsOf(route.key));
+        backends.push(...route.backends, ...backendsCalledByFilters(route));
+        return this.#backends.createLiveRoute(route, this.#metricsOf(route.key));
       });
-      const key = `${keyOf(listener)}${usesProxyProtocol ? "/proxy" : ""}`;
+      const key = `${listenerKey(listener)}${usesProxyProtocol ? "/proxy" : ""}`;
       const liveListener = this.#listeners.get(key) ?? new Listener(listener, table, this.#listenerOptions);
       liveListener.table = table;
-      liveListener.clientTrusts = new ClientTrusts([listener], liveListener.clientTrusts, state.sharedPems);
+      liveListener.clientTrusts = new ClientTrustTable([listener], liveListener.clientTrusts, state.sharedPems);
       const { tlsRoutes = [] } = listener;
       backends.push(...tlsRoutes.flatMap((route) => route.backends));
       liveListener.tlsRoutes = new Map(
@@ -174,8 +174,8 @@ export class IngressProxy implements HttpServer {
     this.#pruneMetrics(state);
     // Open new listeners before closing old ones, so that no client is refused while a port's socket is replaced. A
     // socket is replaced, for example, when its port gets its first TLSRoute.
-    const opened = this.#open().finally(() => {
-      for (const [, listener] of obsoleteListeners) this.#retire(listener);
+    const opened = this.#openListeners().finally(() => {
+      for (const [, listener] of obsoleteListeners) this.#stopAndDrain(listener);
     });
     return { lastPickMs, opened };
   }
@@ -192,7 +192,7 @@ export class IngressProxy implements HttpServer {
   /** Stops accepting clients. */
   stop(): void {
     this.#retryTimer?.cancel();
-    for (const listener of this.#listeners.values()) this.#retire(listener);
+    for (const listener of this.#listeners.values()) this.#stopAndDrain(listener);
     this.#listeners.clear();
     this.#endpoints.close();
   }
@@ -209,13 +209,13 @@ export class IngressProxy implements HttpServer {
     return undefined;
   }
 
-  #retire(listener: Listener): void {
+  #stopAndDrain(listener: Listener): void {
     listener.stop();
-    for (const old of this.#draining) if (old.connections === 0) this.#draining.delete(old);
-    if (listener.connections > 0) this.#draining.add(listener);
+    for (const old of this.#draining) if (old.connectionCount === 0) this.#draining.delete(old);
+    if (listener.connectionCount > 0) this.#draining.add(listener);
   }
 
-  async #open(): Promise<void> {
+  async #openListeners(): Promise<void> {
     const { log } = this.#options;
     for (const listener of this.#listeners.values()) {
       if (listener.isOpen) continue;
@@ -232,12 +232,12 @@ export class IngressProxy implements HttpServer {
 
   #retryLater(): void {
     this.#retryTimer?.cancel();
-    this.#retryTimer = this.#options.clock.schedule(retryIntervalMs, () => void this.#open());
+    this.#retryTimer = this.#options.clock.schedule(retryIntervalMs, () => void this.#openListeners());
   }
 
   #certificatesOf(certificates: HttpState["certificates"]): Certificates {
     return new Certificates(certificates, this.#keyPairs, () => {
-      this.#selfSignedPair ??= createSelfSigned(fallbackName, this.#options.clock.now());
+      this.#selfSignedPair ??= createSelfSigned(selfSignedCertificateName, this.#options.clock.now());
       return this.#selfSignedPair;
     });
   }
@@ -257,5 +257,5 @@ export class IngressProxy implements HttpServer {
 }
 
 /** Identifies a listener. If any of these fields changes, the listener is replaced. */
-const keyOf = ({ address, port, tls, tlsRoutes, unavailable }: HttpListener) =>
+const listenerKey = ({ address, port, tls, tlsRoutes, unavailable }: HttpListener) =>
   JSON.stringify([address, port, tls, tlsRoutes !== undefined, unavailable]);

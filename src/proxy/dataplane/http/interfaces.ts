@@ -1,4 +1,4 @@
-import type { Headers, Spellings } from "./messages/fields.ts";
+import type { HeaderCasing, Headers } from "./messages/fields.ts";
 import type { ClientCa, PeerCertificate, Wire } from "./transport/wire.ts";
 
 /**
@@ -16,7 +16,7 @@ export interface ClientRequest {
   readonly authority: string;
   readonly headers: Headers;
   /** The original capitalization of the header names. Absent with HTTP/2. */
-  readonly spellings?: Spellings;
+  readonly spellings?: HeaderCasing;
   /** The body length in bytes, or the constant `chunkedBody` if the length is not known in advance. */
   readonly length: number;
   readonly upgrade: string | undefined;
@@ -53,7 +53,7 @@ export interface Client {
    * `noBody`. `headers` must not contain framing headers such as Content-Length. As an exception, a response without a
    * body (to HEAD, for example) may have Content-Length.
    */
-  startResponse(status: number, headers: Headers, length: number, spellings?: Spellings): void;
+  startResponse(status: number, headers: Headers, length: number, spellings?: HeaderCasing): void;
   /** Sends part of the response body. If it returns false, wait for `clientWritable`. */
   send(bytes: Uint8Array, from: number, to: number): boolean;
   finish(trailers: Headers | undefined): void;
@@ -63,20 +63,20 @@ export interface Client {
    * Tells the client that the request was not processed and can be resent. Returns false if the protocol has no way to
    * signal this (HTTP/1.1).
    */
-  decline(): boolean;
+  tryRefuseStream(): boolean;
   /** Pauses or resumes reading the request body. Resuming sends 100 Continue if the client is waiting for it. */
   setReadingBody(shouldRead: boolean): void;
   /** Sends 101 and hands over the connection, with the bytes that followed the request. */
-  switchProtocols(headers: Headers, upgrade: string, spellings: Spellings): Upgraded | undefined;
+  switchProtocols(headers: Headers, upgrade: string, spellings: HeaderCasing): UpgradedConnection | undefined;
   /** Reports that the exchange's `bufferedBytes` have grown. The connection is reset if that exceeds a limit. */
   bufferGrew(): void;
 }
 
-export interface Upgraded {
+export interface UpgradedConnection {
   /** The socket of the upgraded connection. */
   readonly wire: Wire;
   /** Bytes of the new protocol that have already been read from the connection. */
-  readonly rest: Uint8Array;
+  readonly leftoverBytes: Uint8Array;
 }
 
 /** The events that a client connection delivers to its exchange. */
@@ -105,7 +105,7 @@ export interface ClientConnection {
   /** The bytes buffered for this connection, excluding those in the socket's write buffer. */
   readonly bufferedBytes: number;
   /** Enforces the timeouts between requests. */
-  check(nowMs: number): void;
+  checkTimeouts(nowMs: number): void;
   /** Stops accepting requests, and closes the connection once the requests in flight have finished. */
   drain(): void;
 }
@@ -136,15 +136,21 @@ export interface UpstreamRequest {
 export interface UpstreamEvents {
   informationalResponse(status: number, headers: Headers): void;
   /** The parameters are those of `Client.startResponse`. */
-  responseStarted(status: number, headers: Headers, length: number, spellings?: Spellings): void;
+  responseStarted(status: number, headers: Headers, length: number, spellings?: HeaderCasing): void;
   responseData(bytes: Uint8Array, from: number, to: number): void;
   responseEnded(trailers: Headers | undefined): void;
   /** Called after a 101 response to an upgrade request. `leftoverBytes` holds the bytes that followed the response. */
-  switchedProtocols(headers: Headers, upgrade: string, wire: Wire, rest: Uint8Array, spellings: Spellings): void;
+  switchedProtocols(
+    headers: Headers,
+    upgrade: string,
+    wire: Wire,
+    leftoverBytes: Uint8Array,
+    spellings: HeaderCasing,
+  ): void;
   upstreamWritable(): void;
   /**
    * Called if the request fails. No further event follows. `mayHaveBeenProcessed` is false only if an HTTP/2 backend
    * declared that it did not process the request.
    */
-  upstreamFailed(reason: string, mayBeProcessed: boolean): void;
+  upstreamFailed(reason: string, mayHaveBeenProcessed: boolean): void;
 }

@@ -4,14 +4,14 @@ import net from "node:net";
 import tls from "node:tls";
 import { freePort, until } from "../../../env/real/real.test_support.ts";
 import type { HttpState } from "../../../ingress/http_state.ts";
-import { address, HttpBench, requestHttp2 } from "./ingress_proxy.test_support.ts";
+import { address, HttpFixture, requestHttp2 } from "./ingress_proxy.test_support.ts";
 import { createSelfSigned } from "./tls/self_signed.ts";
 
-let bench: HttpBench;
+let fixture: HttpFixture;
 beforeEach(() => {
-  bench = new HttpBench();
+  fixture = new HttpFixture();
 });
-afterEach(() => bench.close());
+afterEach(() => fixture.close());
 
 const matchAllPaths = { type: "prefix", value: "/" } as const;
 
@@ -26,7 +26,7 @@ describe("certificates", () => {
     new Promise<string>((resolve, reject) => {
       const socket = tls.connect({
         host: address,
-        port: bench.securePort,
+        port: fixture.securePort,
         servername,
         rejectUnauthorized: false,
         ...options,
@@ -40,9 +40,9 @@ describe("certificates", () => {
   const keyPair = (name: string, ...hosts: string[]) => ({ hosts, ...createSelfSigned(name, Date.now()) });
 
   test("are chosen by server name, with a self-signed fallback", async () => {
-    const [shop, wild] = [keyPair("shop", "shop.example.com"), keyPair("wild", "*.example.com")];
+    const [shop, wildcard] = [keyPair("shop", "shop.example.com"), keyPair("wild", "*.example.com")];
     const broken = { ...keyPair("broken", "broken.example"), key: shop.key };
-    await bench.apply({ "": [] }, [broken, wild, shop]);
+    await fixture.apply({ "": [] }, [broken, wildcard, shop]);
     expect(await handshake("shop.example.com")).toBe("shop TLSv1.3");
     expect(await handshake("SHOP.example.com", { maxVersion: "TLSv1.2" })).toBe("shop TLSv1.2");
     expect(await handshake("a.example.com")).toBe("wild TLSv1.3");
@@ -52,15 +52,15 @@ describe("certificates", () => {
   });
 
   test("are replaced without closing connections", async () => {
-    const to = bench.backend(() => new Response("on"));
-    await bench.apply({ "": [{ to: [to] }] }, [keyPair("old", "a.example")]);
-    const session = http2.connect(`https://${address}:${bench.securePort}`, {
+    const backend = fixture.startBackend(() => new Response("on"));
+    await fixture.apply({ "": [{ to: [backend] }] }, [keyPair("old", "a.example")]);
+    const session = http2.connect(`https://${address}:${fixture.securePort}`, {
       rejectUnauthorized: false,
       servername: "a.example",
     });
-    bench.cleanUp(() => session.destroy());
+    fixture.addCleanup(() => session.destroy());
     expect((await requestHttp2(session, { ":path": "/" })).text).toBe("on");
-    await bench.apply({ "": [{ to: [to] }] }, [keyPair("new", "a.example")]);
+    await fixture.apply({ "": [{ to: [backend] }] }, [keyPair("new", "a.example")]);
     expect(await handshake("a.example")).toBe("new TLSv1.3");
     expect((await requestHttp2(session, { ":path": "/" })).text).toBe("on");
   });
@@ -69,46 +69,51 @@ describe("certificates", () => {
 describe("listening ports", () => {
   test("reports and retries a port that another process holds, while serving the other ports", async () => {
     const [takenPort, unusedPort] = [await freePort(), await freePort()];
-    const holder = Bun.spawn([
+    const otherProcess = Bun.spawn([
       process.execPath,
       "-e",
       `require("net").createServer().listen({ port: ${takenPort}, host: "${address}", reusePort: true }, () => console.log("there"))`,
     ]);
-    bench.cleanUp(() => holder.kill());
-    await holder.stdout.getReader().read();
-    const to = bench.backend(() => new Response("served"));
-    const both = [takenPort, unusedPort].flatMap((port) => stateFor(port, to).listeners);
-    await bench.ingressProxy.apply({ listeners: both, certificates: [] }).opened;
-    expect(bench.ingressProxy.status.listeners).toEqual([
+    fixture.addCleanup(() => otherProcess.kill());
+    await otherProcess.stdout.getReader().read();
+    const backend = fixture.startBackend(() => new Response("served"));
+    const listeners = [takenPort, unusedPort].flatMap((port) => stateFor(port, backend).listeners);
+    await fixture.ingressProxy.apply({ listeners, certificates: [] }).opened;
+    expect(fixture.ingressProxy.status.listeners).toEqual([
       {
         port: takenPort,
         address,
-        problem: expect.stringMatching(new RegExp(`port ${takenPort} is in use by bun.* .process ${holder.pid}.`)),
+        problem: expect.stringMatching(
+          new RegExp(`port ${takenPort} is in use by bun.* .process ${otherProcess.pid}.`),
+        ),
       },
       { port: unusedPort, address },
     ]);
     expect(await (await fetch(`http://${address}:${unusedPort}/`)).text()).toBe("served");
-    holder.kill();
-    await holder.exited;
-    await until(() => bench.ingressProxy.status.listeners.every(({ problem }) => problem === undefined), "the port");
+    otherProcess.kill();
+    await otherProcess.exited;
+    await until(() => fixture.ingressProxy.status.listeners.every(({ problem }) => problem === undefined), "the port");
     expect(await (await fetch(`http://${address}:${takenPort}/`)).text()).toBe("served");
   });
 
   test("ignores sockets that use the same port on another address", async () => {
     const port = await freePort();
-    const holder = Bun.spawn([
+    const otherProcess = Bun.spawn([
       process.execPath,
       "-e",
       `require("net").createServer().listen({ port: ${port}, host: "127.0.0.2" }, () => console.log("there"))`,
     ]);
-    bench.cleanUp(() => holder.kill());
-    await holder.stdout.getReader().read();
-    const to = bench.backend(() => new Response("served"));
-    const defaultListeners = stateFor(port, to).listeners;
-    const both = [...defaultListeners, ...defaultListeners.map((listener) => ({ ...listener, address: "127.0.0.3" }))];
-    await bench.ingressProxy.apply({ listeners: both, certificates: [] }).opened;
-    expect(bench.ingressProxy.status.listeners.map(({ problem }) => problem)).toEqual([undefined, undefined]);
-    bench.ingressProxy.handOver();
+    fixture.addCleanup(() => otherProcess.kill());
+    await otherProcess.stdout.getReader().read();
+    const backend = fixture.startBackend(() => new Response("served"));
+    const defaultListeners = stateFor(port, backend).listeners;
+    const listeners = [
+      ...defaultListeners,
+      ...defaultListeners.map((listener) => ({ ...listener, address: "127.0.0.3" })),
+    ];
+    await fixture.ingressProxy.apply({ listeners, certificates: [] }).opened;
+    expect(fixture.ingressProxy.status.listeners.map(({ problem }) => problem)).toEqual([undefined, undefined]);
+    fixture.ingressProxy.handOver();
     // During a handover, the proxy polls for its successor's socket and then stops listening. Wait longer than the poll
     // interval, to check that the proxy does not mistake a socket on another address for its successor.
     await Bun.sleep(120);
@@ -119,49 +124,49 @@ describe("listening ports", () => {
   test("finishes in-flight requests on a removed port but refuses new clients", async () => {
     const release = Promise.withResolvers<void>();
     let hasArrived = false;
-    const to = bench.backend(async () => {
+    const backend = fixture.startBackend(async () => {
       hasArrived = true;
       await release.promise;
       return new Response("slow");
     });
     const port = await freePort();
-    await bench.ingressProxy.apply(stateFor(port, to)).opened;
+    await fixture.ingressProxy.apply(stateFor(port, backend)).opened;
     const pendingResponse = fetch(`http://${address}:${port}/`);
     await until(() => hasArrived, "the request");
-    await bench.ingressProxy.apply({ listeners: [], certificates: [] }).opened;
-    const refused = await new Promise((resolve) =>
+    await fixture.ingressProxy.apply({ listeners: [], certificates: [] }).opened;
+    const connectError = await new Promise((resolve) =>
       net.connect(port, address).on("error", resolve).on("connect", resolve),
     );
-    expect(refused).toBeInstanceOf(Error);
+    expect(connectError).toBeInstanceOf(Error);
     release.resolve();
     expect(await (await pendingResponse).text()).toBe("slow");
   });
 });
 
-test("moves an HTTP/2 client to the new proxy even if it connects during the handover", async () => {
-  const successor = new HttpBench();
-  bench.cleanUp(() => successor.close());
+test("an HTTP/2 client that connects during a handover is disconnected once the new proxy listens", async () => {
+  const successor = new HttpFixture();
+  fixture.addCleanup(() => successor.close());
   const port = await freePort();
   const state = stateFor(
     port,
-    bench.backend(() => new Response("served")),
+    fixture.startBackend(() => new Response("served")),
   );
-  await bench.ingressProxy.apply(state).opened;
-  bench.ingressProxy.handOver();
+  await fixture.ingressProxy.apply(state).opened;
+  fixture.ingressProxy.handOver();
   const session = http2.connect(`http://${address}:${port}`).on("error", () => {});
-  bench.cleanUp(() => session.destroy());
+  fixture.addCleanup(() => session.destroy());
   expect((await requestHttp2(session, { ":path": "/" })).text).toBe("served");
   await successor.ingressProxy.apply(state).opened;
-  await until(() => bench.budget.open === 0, "the client to disconnect");
+  await until(() => fixture.connectionBudget.open === 0, "the client to disconnect");
 }, 60_000);
 
 test("no request fails while one proxy takes over from another", async () => {
-  const successor = new HttpBench();
-  bench.cleanUp(() => successor.close());
-  const to = bench.backend(async (request) => new Response(await request.text()));
+  const successor = new HttpFixture();
+  fixture.addCleanup(() => successor.close());
+  const backend = fixture.startBackend(async (request) => new Response(await request.text()));
   const port = await freePort();
-  const state = stateFor(port, to);
-  await bench.ingressProxy.apply(state).opened;
+  const state = stateFor(port, backend);
+  await fixture.ingressProxy.apply(state).opened;
   const stopClients = new AbortController();
   const failures: unknown[] = [];
   let successes = 0;
@@ -177,12 +182,12 @@ test("no request fails while one proxy takes over from another", async () => {
   });
   await until(() => successes > 100, "responses");
   // Hand over in both directions several times, because failures can occur only during the handover.
-  let [serving, next] = [bench, successor];
-  for (let change = 0; change < 6; change++) {
+  let [serving, next] = [fixture, successor];
+  for (let handover = 0; handover < 6; handover++) {
     serving.ingressProxy.handOver();
     await next.ingressProxy.apply(state).opened;
     const before = successes;
-    await until(() => successes > before + 100 && serving.budget.open === 0, "the clients to move");
+    await until(() => successes > before + 100 && serving.connectionBudget.open === 0, "the clients to move");
     serving.ingressProxy.stop();
     [serving, next] = [next, serving];
   }

@@ -1,27 +1,27 @@
 import { describeError } from "../../../env/log.ts";
 import type { HttpListener } from "../../../ingress/http_state.ts";
-import { Http1Client } from "./edge/client_http1.ts";
-import { Http2Client } from "./edge/client_http2.ts";
-import { ClientLink, type ClientOwner, type LinkOwner } from "./edge/client_link.ts";
+import { Http1ClientConnection } from "./edge/client_http1.ts";
+import { Http2ClientConnection } from "./edge/client_http2.ts";
+import { ClientLink, type HttpConnectionOwner, type LinkOwner } from "./edge/client_link.ts";
 import type { SharedListenerState } from "./edge/edge.ts";
 import { Exchange, type ExchangeDependencies } from "./exchange.ts";
 import type { Client, ClientConnection, ClientEvents, ClientRequest, PublicListener } from "./interfaces.ts";
 import {
+  conflictingProcesses,
   countSockets,
   enableAcceptQueueMigration,
-  holdersOf,
-  type PortHolder,
+  type ListeningProcess,
   wildcardAddress,
 } from "./port_holder.ts";
 import type { LiveRoute } from "./routing/live_route.ts";
 import type { RouteTable } from "./routing/route_table.ts";
-import { ClientTrusts } from "./tls/client_trust.ts";
-import { backendFor, findByServerName, type TlsRouteTable, TlsStream } from "./tls_routes.ts";
-import type { AcceptedWire, KeyPair, SocketProvider, WireListening } from "./transport/wire.ts";
+import { ClientTrustTable } from "./tls/client_trust.ts";
+import { backendFor, findByServerName, TlsRouteConnection, type TlsRouteTable } from "./tls_routes.ts";
+import type { AcceptedWire, KeyPair, ListeningSocket, SocketProvider } from "./transport/wire.ts";
 
 export interface ListenerOptions {
-  readonly wires: SocketProvider;
-  readonly edge: SharedListenerState;
+  readonly socketProvider: SocketProvider;
+  readonly sharedState: SharedListenerState;
   readonly dependencies: ExchangeDependencies;
   readonly keyPairFor: (serverName: string) => KeyPair;
   /** Returns the route table of port 443 if `isSecure` is true, and of port 80 otherwise. */
@@ -34,7 +34,7 @@ const successorPollMs = 50;
 const ipv6DisabledErrors = /EAFNOSUPPORT|EADDRNOTAVAIL|EPROTONOSUPPORT/;
 
 /** Listens on one port of the node, and tracks the clients that are connected to it. */
-export class Listener implements ClientOwner, LinkOwner {
+export class Listener implements HttpConnectionOwner, LinkOwner {
   readonly publicListener: PublicListener;
   isDraining = false;
   table: RouteTable<LiveRoute>;
@@ -42,37 +42,37 @@ export class Listener implements ClientOwner, LinkOwner {
   tlsRoutes: TlsRouteTable = new Map();
   /** False on a port that has only TLSRoutes. */
   servesHttp = true;
-  clientTrusts = new ClientTrusts([]);
+  clientTrusts = new ClientTrustTable([]);
   /** Why the port is not open, as a message for the operator. */
   problem: string | undefined;
   readonly #options: ListenerOptions;
-  readonly #state: HttpListener;
+  readonly #config: HttpListener;
   /** Whether connections may start with a PROXY protocol header. */
-  readonly #hasPreamble: boolean;
+  readonly #supportsProxyProtocol: boolean;
   /** The open TCP connections. Each link's `wire` is its socket. */
   readonly #links = new Set<ClientLink>();
   /** The connections on which `drain` has been called. */
   readonly #drained = new WeakSet<ClientConnection>();
   /** The listening sockets: IPv4 first, then IPv6 if the host supports it. */
-  #sockets: readonly WireListening[] = [];
+  #sockets: readonly ListeningSocket[] = [];
   #opening: Promise<void> | undefined;
 
-  constructor(state: HttpListener, table: RouteTable<LiveRoute>, options: ListenerOptions) {
-    this.#state = state;
+  constructor(config: HttpListener, table: RouteTable<LiveRoute>, options: ListenerOptions) {
+    this.#config = config;
     this.table = table;
     this.#options = options;
-    this.routesByServerName = state.tlsRoutes !== undefined;
-    this.#hasPreamble = options.edge.settings.proxyProtocolFrom.length > 0;
-    const { publicPort = state.port } = state;
-    this.publicListener = { port: publicPort, portText: String(publicPort), isSecure: state.tls };
+    this.routesByServerName = config.tlsRoutes !== undefined;
+    this.#supportsProxyProtocol = options.sharedState.settings.proxyProtocolFrom.length > 0;
+    const { publicPort = config.port } = config;
+    this.publicListener = { port: publicPort, portText: String(publicPort), isSecure: config.tls };
   }
 
   get port(): number {
-    return this.#state.port;
+    return this.#config.port;
   }
 
   get address(): string | undefined {
-    return this.#state.address;
+    return this.#config.address;
   }
 
   /** The port that is actually bound. For tests, which listen on port 0. */
@@ -80,7 +80,7 @@ export class Listener implements ClientOwner, LinkOwner {
     return this.#sockets[0]?.port ?? 0;
   }
 
-  get connections(): number {
+  get connectionCount(): number {
     return this.#links.size;
   }
 
@@ -97,14 +97,14 @@ export class Listener implements ClientOwner, LinkOwner {
   }
 
   async #open(): Promise<void> {
-    const { port, address = wildcardAddress, unavailable } = this.#state;
+    const { port, address = wildcardAddress, unavailable } = this.#config;
     if (unavailable !== undefined) {
       this.problem = unavailable;
       return;
     }
     // Check for other processes first. With SO_REUSEPORT, the bind could succeed even though the port is in use, and
     // each process would then get half of the clients.
-    const otherProcesses = port === 0 ? [] : holdersOf(address, port).filter((holder) => !isProxy(holder));
+    const otherProcesses = port === 0 ? [] : conflictingProcesses(address, port).filter((other) => !isProxy(other));
     if (otherProcesses.length > 0) {
       this.problem = `port ${port} is in use by ${otherProcesses.map(nameOf).join(" and ")}`;
       return;
@@ -124,34 +124,36 @@ export class Listener implements ClientOwner, LinkOwner {
    * Listens on IPv6 with a separate socket. This keeps IPv4 working on hosts without IPv6, and lets the IPv4 socket
    * share its port with an older proxy process that listens only on IPv4.
    */
-  async #listenIpv6(port: number): Promise<WireListening[]> {
+  async #listenIpv6(port: number): Promise<ListeningSocket[]> {
     try {
       return [await this.#listen("::", port)];
     } catch (error) {
       const code = error instanceof Error && "code" in error ? String(error.code) : "";
       if (!ipv6DisabledErrors.test(code))
-        this.#options.edge.warn(`cannot listen on [::]:${port}; serving IPv4 only`, { error: describeError(error) });
+        this.#options.sharedState.warn(`cannot listen on [::]:${port}; serving IPv4 only`, {
+          error: describeError(error),
+        });
       return [];
     }
   }
 
-  #listen(address: string, port: number): Promise<WireListening> {
-    const { wires, keyPairFor } = this.#options;
+  #listen(address: string, port: number): Promise<ListeningSocket> {
+    const { socketProvider, keyPairFor } = this.#options;
     const tlsHost = (name: string) => ({ pair: keyPairFor(name), clientTrust: this.clientTrusts.forServerName(name) });
     const options = {
       address,
       port,
       // The preamble is the data to read before TLS starts: a PROXY header or the ClientHello.
-      hasPreamble: this.#hasPreamble || this.routesByServerName,
-      ...(this.#state.tls ? { tlsHost } : {}),
+      readsBeforeTls: this.#supportsProxyProtocol || this.routesByServerName,
+      ...(this.#config.tls ? { tlsHost } : {}),
     };
-    return wires.listen(options, (wire) => this.#accept(wire));
+    return socketProvider.listen(options, (wire) => this.#accept(wire));
   }
 
   #accept(wire: AcceptedWire): void {
-    const link = new ClientLink(wire, this.#options.edge, this);
+    const link = new ClientLink(wire, this.#options.sharedState, this);
     this.#links.add(link);
-    link.start(this.#hasPreamble);
+    link.start(this.#supportsProxyProtocol);
   }
 
   route(link: ClientLink, serverName: string, hello: Uint8Array): void {
@@ -168,19 +170,20 @@ export class Listener implements ClientOwner, LinkOwner {
       return;
     }
     const relay = (initialBytes: Uint8Array) => {
-      link.connection = new TlsStream(link, backend, initialBytes);
+      link.protocolHandler = new TlsRouteConnection(link, backend, initialBytes);
     };
     if (route.mode === "passthrough") relay(hello);
     else wire.startTls(hello, () => relay(new Uint8Array()), { offersHttp: false });
   }
 
   serve(link: ClientLink): void {
-    link.connection = link.wire.protocol === "h2" ? new Http2Client(link, this) : new Http1Client(link, this);
+    link.protocolHandler =
+      link.wire.protocol === "h2" ? new Http2ClientConnection(link, this) : new Http1ClientConnection(link, this);
     this.#drainLateConnections();
   }
 
   switchToHttp2(link: ClientLink, initialBytes: Uint8Array): void {
-    link.connection = new Http2Client(link, this);
+    link.protocolHandler = new Http2ClientConnection(link, this);
     link.wire.events.data(initialBytes);
     this.#drainLateConnections();
   }
@@ -191,10 +194,10 @@ export class Listener implements ClientOwner, LinkOwner {
   }
 
   get afterEvents(): (callback: () => void) => void {
-    return this.#options.wires.afterEvents;
+    return this.#options.socketProvider.afterEvents;
   }
 
-  exchange(client: Client, request: ClientRequest): ClientEvents {
+  createExchange(client: Client, request: ClientRequest): ClientEvents {
     const { isSecure } = client.publicListener;
     const table = isSecure === this.publicListener.isSecure ? this.table : this.#tableForScheme(isSecure, request);
     return new Exchange(client, request, table, this.#options.dependencies);
@@ -209,11 +212,13 @@ export class Listener implements ClientOwner, LinkOwner {
     const otherSchemeTable = this.#options.ingressTable(isSecure);
     if (otherSchemeTable === undefined || this.#options.ingressTable(!isSecure) !== this.table) return this.table;
     // Returns undefined if no route matches.
-    const isIngress = (table: RouteTable<LiveRoute>) => {
+    const matchesIngressRoute = (table: RouteTable<LiveRoute>) => {
       const match = table.find(request);
       return typeof match === "string" ? undefined : match.route.key.startsWith("ingress/");
     };
-    return isIngress(this.table) !== false && isIngress(otherSchemeTable) === true ? otherSchemeTable : this.table;
+    return matchesIngressRoute(this.table) !== false && matchesIngressRoute(otherSchemeTable) === true
+      ? otherSchemeTable
+      : this.table;
   }
 
   linkClosed(link: ClientLink): void {
@@ -236,16 +241,16 @@ export class Listener implements ClientOwner, LinkOwner {
 
   #awaitSuccessor(): void {
     if (!this.isOpen) return;
-    if (countSockets(this.#state.address ?? wildcardAddress, this.boundPort) > 1) this.stop();
-    else this.#options.edge.clock.schedule(successorPollMs, () => this.#awaitSuccessor());
+    if (countSockets(this.#config.address ?? wildcardAddress, this.boundPort) > 1) this.stop();
+    else this.#options.sharedState.clock.schedule(successorPollMs, () => this.#awaitSuccessor());
   }
 
   #drainConnections(): void {
     this.isDraining = true;
-    for (const { connection } of this.#links) {
-      if (connection === undefined || this.#drained.has(connection)) continue;
-      this.#drained.add(connection);
-      connection.drain();
+    for (const { protocolHandler } of this.#links) {
+      if (protocolHandler === undefined || this.#drained.has(protocolHandler)) continue;
+      this.#drained.add(protocolHandler);
+      protocolHandler.drain();
     }
   }
 
@@ -255,10 +260,10 @@ export class Listener implements ClientOwner, LinkOwner {
 }
 
 /** Whether the process is another Wherry proxy, which shares the port during a handover. */
-function isProxy({ command }: PortHolder): boolean {
+function isProxy({ command }: ListeningProcess): boolean {
   return command.includes("data-plane") && command.includes("--directory");
 }
 
-function nameOf({ processName, pid }: PortHolder): string {
+function nameOf({ processName, pid }: ListeningProcess): string {
   return processName === "" ? `process ${pid}` : `${processName} (process ${pid})`;
 }

@@ -7,7 +7,7 @@ import { until } from "../../../env/real/real.test_support.ts";
 import { flag, frameType, preface } from "../../../protocols/http2/frames.ts";
 import { encodeHeaderList, HpackDecoder } from "../../../protocols/http2/hpack.ts";
 import { frame } from "../../../protocols/http2/http2.test_support.ts";
-import { address, type Endpoint, type HttpBench } from "./ingress_proxy.test_support.ts";
+import { address, type Endpoint, type HttpFixture } from "./ingress_proxy.test_support.ts";
 
 /** A clock that advances only when the test moves it, so that a busy host cannot trigger a timeout. */
 export class SteppedClock implements Clock {
@@ -68,13 +68,13 @@ export class Peer {
 }
 
 export function dial(
-  bench: HttpBench,
+  fixture: HttpFixture,
   isSecure = false,
   options: tls.ConnectionOptions & { localAddress?: string } = {},
 ): Peer {
-  const target = { host: address, ...options, port: options.port ?? (isSecure ? bench.securePort : bench.port) };
+  const target = { host: address, ...options, port: options.port ?? (isSecure ? fixture.securePort : fixture.port) };
   const socket = isSecure ? tls.connect({ rejectUnauthorized: false, ...target }) : net.connect(target);
-  bench.cleanUp(() => socket.destroy());
+  fixture.addCleanup(() => socket.destroy());
   return new Peer(socket.setNoDelay(true));
 }
 
@@ -82,8 +82,8 @@ export interface RawBackend extends Endpoint {
   readonly connections: Peer[];
 }
 
-export async function rawBackend(
-  bench: HttpBench,
+export async function startRawBackend(
+  fixture: HttpFixture,
   serve: (peer: Peer) => void = () => {},
   host = address,
 ): Promise<RawBackend> {
@@ -94,7 +94,7 @@ export async function rawBackend(
     serve(peer);
   });
   await new Promise<void>((resolve) => server.listen(0, host, resolve));
-  bench.cleanUp(() => {
+  fixture.addCleanup(() => {
     for (const { socket } of connections) socket.destroy();
     server.close();
   });
@@ -110,7 +110,7 @@ export async function waitForBackend(backend: RawBackend, text = "\r\n\r\n", ind
   return backend.connections[index] as Peer;
 }
 
-export const http2Start = Buffer.concat([preface, frame(frameType.settings, 0, 0)]);
+export const http2ClientPreface = Buffer.concat([preface, frame(frameType.settings, 0, 0)]);
 
 export const headersFrame = (stream: number, fields: readonly string[], isEnd: boolean): Buffer =>
   frame(frameType.headers, flag.endHeaders | (isEnd ? flag.endStream : 0), stream, encodeHeaderList(fields));
@@ -154,7 +154,7 @@ function http2Outcomes(received: string): Record<number, string> {
   return outcomes;
 }
 
-export async function http2Outcome(client: Peer, stream = 1): Promise<string> {
+export async function waitForHttp2Outcome(client: Peer, stream = 1): Promise<string> {
   await until(
     () => /end|reset|goaway/.test(http2Outcomes(client.received)[stream] ?? ""),
     `the end of stream ${stream}`,

@@ -2,7 +2,7 @@ import { Buffer } from "node:buffer";
 import { readdirSync, readFileSync, readlinkSync, writeFileSync } from "node:fs";
 
 /** Another process that listens on a port in this network namespace. */
-export interface PortHolder {
+export interface ListeningProcess {
   readonly pid: number;
   /** The process name, such as "nginx", or "" if it is unknown. */
   readonly processName: string;
@@ -53,7 +53,7 @@ export function countSockets(address: string, port: number): number {
  * Returns the other processes whose sockets conflict with this address and port. Omits processes that cannot be
  * inspected in /proc.
  */
-export function holdersOf(address: string, port: number): readonly PortHolder[] {
+export function conflictingProcesses(address: string, port: number): readonly ListeningProcess[] {
   const conflicts = ({ address: other }: ListeningSocket) =>
     other === address || other === wildcardAddress || (other !== undefined && address === wildcardAddress);
   const sockets = new Set(
@@ -62,7 +62,7 @@ export function holdersOf(address: string, port: number): readonly PortHolder[] 
       .map(({ name }) => name),
   );
   if (sockets.size === 0) return [];
-  const holders: PortHolder[] = [];
+  const processes: ListeningProcess[] = [];
   for (const name of readDirOrEmpty("/proc")) {
     if (
       !/^\d+$/.test(name) ||
@@ -72,9 +72,9 @@ export function holdersOf(address: string, port: number): readonly PortHolder[] 
     const pid = Number(name);
     if (pid === process.pid) continue;
     const command = readFileOrEmpty(`/proc/${name}/cmdline`).split("\0").slice(0, -1);
-    holders.push({ pid, processName: readFileOrEmpty(`/proc/${name}/comm`).trim(), command });
+    processes.push({ pid, processName: readFileOrEmpty(`/proc/${name}/comm`).trim(), command });
   }
-  return holders;
+  return processes;
 }
 
 /**

@@ -1,8 +1,8 @@
 import { afterEach, expect, test } from "bun:test";
-import { HttpBench, type TestRoute } from "./ingress_proxy.test_support.ts";
+import { HttpFixture, type TestRoute } from "./ingress_proxy.test_support.ts";
 
-let bench: HttpBench;
-afterEach(() => bench.close());
+let fixture: HttpFixture;
+afterEach(() => fixture.close());
 
 /**
  * Sends a request to a backend that fails `failures` times. Returns the status, and the bodies that the backend saw.
@@ -14,16 +14,16 @@ async function sendToFlakyBackend(
   fail = async () => new Response("", { status: 503 }),
 ) {
   const bodies: string[] = [];
-  const backend = bench.backend(async (request) =>
+  const backend = fixture.startBackend(async (request) =>
     bodies.push(await request.text()) > failures ? new Response() : fail(),
   );
-  await bench.apply({ "": [{ to: [backend], ...route }] });
-  return [(await bench.get("shop", "/", init)).status, ...bodies];
+  await fixture.apply({ "": [{ to: [backend], ...route }] });
+  return [(await fixture.request("shop", "/", init)).status, ...bodies];
 }
 const policy = (attempts: number, codes = [503], backoffMs = 1) => ({ retryPolicy: { attempts, codes, backoffMs } });
 
-test("resends a request with its body on a listed status, up to the policy's limit", async () => {
-  bench = new HttpBench();
+test("resends a request and its body if the retry policy lists the response status, up to the retry limit", async () => {
+  fixture = new HttpFixture();
   const post = { method: "POST", body: "order" };
   expect(await sendToFlakyBackend(2, policy(2), post)).toEqual([200, "order", "order", "order"]);
   expect(await sendToFlakyBackend(3, policy(1), post)).toEqual([503, "order", "order"]);
@@ -34,9 +34,9 @@ test("resends a request with its body on a listed status, up to the policy's lim
 });
 
 test("respects the request timeout, and does not retry a POST after a backend timeout", async () => {
-  bench = new HttpBench();
+  fixture = new HttpFixture();
   expect((await sendToFlakyBackend(1, { ...policy(3, [503], 60_000), requestTimeoutMs: 300 }))[0]).toBe(504);
-  const hang = () => new Promise<Response>((resolve) => bench.cleanUp(() => resolve(new Response())));
+  const hang = () => new Promise<Response>((resolve) => fixture.addCleanup(() => resolve(new Response())));
   const route = { ...policy(1), responseTimeoutMs: 500 };
   expect(await sendToFlakyBackend(1, route, {}, hang)).toEqual([200, "", ""]);
   expect(await sendToFlakyBackend(1, route, { method: "POST", body: "order" }, hang)).toEqual([504, "order"]);

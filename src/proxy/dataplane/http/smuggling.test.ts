@@ -2,15 +2,15 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { posix } from "node:path";
 import fc from "fast-check";
-import { HttpBench } from "./ingress_proxy.test_support.ts";
-import { dataFrame, headersFrame, http2Start, pseudoHeaders, SteppedClock } from "./peers.test_support.ts";
-import { readStrictly, type StrictMessage, valuesOf } from "./strict_http.test_support.ts";
-import { type MemoryWire, MemoryWires } from "./transport/memory_wires.test_support.ts";
+import { HttpFixture } from "./ingress_proxy.test_support.ts";
+import { dataFrame, headersFrame, http2ClientPreface, pseudoHeaders, SteppedClock } from "./peers.test_support.ts";
+import { headerValuesOf, readStrictly, type StrictMessage } from "./strict_http.test_support.ts";
+import { MemoryNetwork, type MemoryWire } from "./transport/memory_wires.test_support.ts";
 
-const wires = new MemoryWires();
-const bench = new HttpBench(wires, new SteppedClock());
+const network = new MemoryNetwork();
+const fixture = new HttpFixture(network, new SteppedClock());
 const credentials = `Basic ${Buffer.from("ann:secret").toString("base64")}`;
-const parameters = { seed: 1, numRuns: 400 };
+const fuzzOptions = { seed: 1, numRuns: 400 };
 
 beforeAll(async () => {
   const to = [{ address: "192.0.2.1", port: 80 }];
@@ -18,23 +18,27 @@ beforeAll(async () => {
     { type: "basicAuth", realm: "admin", users: ["ann:{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ="] },
     { type: "requestHeaders", change: { set: [{ name: "x-checked", value: "yes" }] } },
   ] as const;
-  await bench.apply({ a: [{ path: { type: "prefix", value: "/admin" }, to, filters }, { to }] });
+  await fixture.apply({ a: [{ path: { type: "prefix", value: "/admin" }, to, filters }, { to }] });
   // Send one request so that the proxy caches the result of the password check. Later checks then finish immediately.
-  const client = wires.dial();
+  const client = network.dial();
   client.feed(`GET /admin HTTP/1.1\r\nHost: a\r\nAuthorization: ${credentials}\r\n\r\n`);
-  while (wires.backends.length === 0 && client.output === "") await Promise.all([wires.settle(), Bun.sleep(1)]);
-  await wires.closeAll();
+  while (network.backends.length === 0 && client.output === "") await Promise.all([network.settle(), Bun.sleep(1)]);
+  await network.closeAll();
 });
-afterAll(() => bench.close());
+afterAll(() => fixture.close());
 
 /** Sends bytes to the proxy. The backend responds to its nth complete request with `respond(n)`. */
-async function run(input: string, chunkSizes: readonly number[], respond = (_: number) => "HTTP/1.1 204 OK\r\n\r\n") {
-  const client = wires.dial();
+async function sendThroughProxy(
+  input: string,
+  chunkSizes: readonly number[],
+  respond = (_: number) => "HTTP/1.1 204 OK\r\n\r\n",
+) {
+  const client = network.dial();
   client.feed(input, chunkSizes);
   const progressByBackend = new Map<MemoryWire, { bytes: number; count: number }>();
   let responses = 0;
   try {
-    await wires.settle((backend) => {
+    await network.settle((backend) => {
       const before = progressByBackend.get(backend) ?? { bytes: 0, count: 0 };
       if (backend.output.length === before.bytes) return;
       const count = readStrictly(backend.output, "request").filter(({ isComplete }) => isComplete).length;
@@ -43,10 +47,10 @@ async function run(input: string, chunkSizes: readonly number[], respond = (_: n
       expect(count - before.count).toBeLessThanOrEqual(1);
       if (count > before.count) backend.feed(respond(responses++));
     });
-    return { client, seen: wires.backends.flatMap(({ output }) => readStrictly(output, "request")) };
+    return { client, forwarded: network.backends.flatMap(({ output }) => readStrictly(output, "request")) };
   } finally {
-    await wires.closeAll();
-    expect(bench.budget.open).toBe(0);
+    await network.closeAll();
+    expect(fixture.connectionBudget.open).toBe(0);
   }
 }
 
@@ -76,7 +80,7 @@ const requests = fc.array(
   fc.record({
     method: fc.constantFrom("GET", "POST", "PUT", "DELETE"),
     isAdmin: fc.boolean(),
-    isSignedIn: fc.boolean(),
+    hasCredentials: fc.boolean(),
     chunks: fc.array(fc.oneof(hostileText, fc.string({ minLength: 1 })), { maxLength: 3 }),
     isChunked: fc.boolean(),
     hasTrailers: fc.boolean(),
@@ -86,13 +90,13 @@ const requests = fc.array(
 type Request = typeof requests extends fc.Arbitrary<(infer One)[]> ? One : never;
 
 const pathOf = ({ isAdmin }: Request, index: number) => `${isAdmin ? "/admin" : ""}/${index}`;
-const isAuthorised = ({ isAdmin, isSignedIn }: Request) => !isAdmin || isSignedIn;
+const isAuthorised = ({ isAdmin, hasCredentials }: Request) => !isAdmin || hasCredentials;
 const encodeChunks = (chunks: readonly string[]) =>
   `${chunks.map((chunk) => `${chunk.length.toString(16)};x=y\r\n${chunk}\r\n`).join("")}0\r\n`;
 
-function fieldsOf({ isSignedIn, isChunked, chunks }: Request): string[] {
+function fieldsOf({ hasCredentials, isChunked, chunks }: Request): string[] {
   const length = isChunked ? [] : ["content-length", String(chunks.join("").length)];
-  return ["x-note", "1", ...(isSignedIn ? ["authorization", credentials] : []), ...length];
+  return ["x-note", "1", ...(hasCredentials ? ["authorization", credentials] : []), ...length];
 }
 
 function asHttp1(request: Request, index: number): string {
@@ -114,7 +118,7 @@ function asHttp2(requestList: readonly Request[], change: (text: string) => stri
       request.hasTrailers ? headersFrame(stream, ["x-sum", "1"].map(change), true) : dataFrame(stream, "", true),
     ];
   });
-  return Buffer.concat([http2Start, ...frames]).toString("latin1");
+  return Buffer.concat([http2ClientPreface, ...frames]).toString("latin1");
 }
 
 /** Random text edits. Each deletes `cut` characters at a position derived from `at`, and inserts `text` there. */
@@ -137,7 +141,7 @@ function applyEdits(original: string, editList: readonly Edit[]): string {
   }, original);
 }
 
-const summary = ({ line, body }: Pick<StrictMessage, "line" | "body">) => `${line} ${body}`;
+const summary = ({ startLine, body }: Pick<StrictMessage, "startLine" | "body">) => `${startLine} ${body}`;
 const expectedSummaries = (requestList: readonly Request[]) =>
   requestList.flatMap((request, index) =>
     isAuthorised(request) ? [`${request.method} ${pathOf(request, index)} HTTP/1.1 ${request.chunks.join("")}`] : [],
@@ -147,11 +151,11 @@ const expectedSummaries = (requestList: readonly Request[]) =>
  * Asserts that no request was smuggled to the backend. Every request must have the proxy's own X-Real-IP header. A
  * request for /admin must also have X-Checked, which the proxy adds after the password check.
  */
-function expectAuthorised(seen: readonly StrictMessage[]): void {
-  for (const request of seen) {
-    expect([valuesOf(request, "x-real-ip"), valuesOf(request, "x_real_ip")]).toEqual([["192.0.2.7"], []]);
-    const resolved = posix.normalize(unescape(request.line.split(/[ ?]/)[1] ?? "")).split("/");
-    if (resolved[1] === "admin") expect(valuesOf(request, "x-checked")).toEqual(["yes"]);
+function expectAuthorised(forwarded: readonly StrictMessage[]): void {
+  for (const request of forwarded) {
+    expect([headerValuesOf(request, "x-real-ip"), headerValuesOf(request, "x_real_ip")]).toEqual([["192.0.2.7"], []]);
+    const resolved = posix.normalize(unescape(request.startLine.split(/[ ?]/)[1] ?? "")).split("/");
+    if (resolved[1] === "admin") expect(headerValuesOf(request, "x-checked")).toEqual(["yes"]);
   }
 }
 
@@ -162,28 +166,29 @@ test("forwards exactly the authorised HTTP/1.1 requests, however the bytes are s
       (request) => !isAuthorised(request) && (request.isChunked || request.chunks.length > 0),
     );
     const sent = closingIndex < 0 ? requestList : requestList.slice(0, closingIndex + 1);
-    const { client, seen } = await run(sent.map(asHttp1).join(""), chunkSizes);
-    expect(seen.map(summary)).toEqual(expectedSummaries(sent));
-    const statuses = readStrictly(client.output, "response").map(({ line }) => line.split(" ")[1]);
+    const { client, forwarded } = await sendThroughProxy(sent.map(asHttp1).join(""), chunkSizes);
+    expect(forwarded.map(summary)).toEqual(expectedSummaries(sent));
+    const statuses = readStrictly(client.output, "response").map(({ startLine }) => startLine.split(" ")[1]);
     expect(statuses).toEqual(sent.map((request) => (isAuthorised(request) ? "204" : "401")));
   });
-  await fc.assert(property, parameters);
+  await fc.assert(property, fuzzOptions);
 });
 
 test("forwards exactly the authorised HTTP/2 requests, however the bytes are split", async () => {
   const property = fc.asyncProperty(requests, chunkSizes, async (requestList, chunkSizes) => {
-    const { seen } = await run(asHttp2(requestList), chunkSizes);
-    expect(seen.map(summary).sort()).toEqual(expectedSummaries(requestList).sort());
+    const { forwarded } = await sendThroughProxy(asHttp2(requestList), chunkSizes);
+    expect(forwarded.map(summary).sort()).toEqual(expectedSummaries(requestList).sort());
   });
-  await fc.assert(property, parameters);
+  await fc.assert(property, fuzzOptions);
 });
 
 test("forwards only authorised requests from corrupted HTTP/1.1 input", async () => {
   const property = fc.asyncProperty(requests, edits, chunkSizes, async (requestList, edits, chunkSizes) => {
     const input = applyEdits(requestList.map(asHttp1).join(""), edits);
-    const [whole, split] = [await run(input, []), await run(input, chunkSizes)];
-    expectAuthorised([...whole.seen, ...split.seen]);
-    const completeRequests = ({ seen }: typeof whole) => seen.filter(({ isComplete }) => isComplete).map(summary);
+    const [whole, split] = [await sendThroughProxy(input, []), await sendThroughProxy(input, chunkSizes)];
+    expectAuthorised([...whole.forwarded, ...split.forwarded]);
+    const completeRequests = ({ forwarded }: typeof whole) =>
+      forwarded.filter(({ isComplete }) => isComplete).map(summary);
     // The proxy closes the connection if it responds before the request is complete, which can depend on how the bytes
     // are split. If either run was closed, require only that one run's requests are a prefix of the other's.
     if (!split.client.isClosed && !whole.client.isClosed)
@@ -195,7 +200,7 @@ test("forwards only authorised requests from corrupted HTTP/1.1 input", async ()
       expect(longer.slice(0, shorter.length)).toEqual(shorter);
     }
   });
-  await fc.assert(property, parameters);
+  await fc.assert(property, fuzzOptions);
 });
 
 test("forwards only authorised requests when HTTP/2 fields are corrupted", async () => {
@@ -212,11 +217,11 @@ test("forwards only authorised requests when HTTP/2 fields are corrupted", async
       count++;
       return text === undefined ? original : ([text, original + text, text + original][where] ?? "");
     };
-    const { seen } = await run(asHttp2(requestList, change), chunkSizes);
-    expectAuthorised(seen);
-    expect(seen.length).toBeLessThanOrEqual(requestList.length);
+    const { forwarded } = await sendThroughProxy(asHttp2(requestList, change), chunkSizes);
+    expectAuthorised(forwarded);
+    expect(forwarded.length).toBeLessThanOrEqual(requestList.length);
   });
-  await fc.assert(property, parameters);
+  await fc.assert(property, fuzzOptions);
 });
 
 test("a corrupted backend response does not affect the next response", async () => {
@@ -224,14 +229,14 @@ test("a corrupted backend response does not affect the next response", async () 
     isChunked
       ? `HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n${encodeChunks([`body ${n}`])}X-Sum: 1\r\n\r\n`
       : `HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nbody ${n}`;
-  const property = fc.asyncProperty(fc.boolean(), edits, fc.boolean(), async (isChunked, edits, hasExtra) => {
-    const first = applyEdits(response(0, isChunked), edits) + (hasExtra ? response(9, false) : "");
+  const property = fc.asyncProperty(fc.boolean(), edits, fc.boolean(), async (isChunked, edits, hasExtraResponse) => {
+    const first = applyEdits(response(0, isChunked), edits) + (hasExtraResponse ? response(9, false) : "");
     const input = "POST / HTTP/1.1\r\nHost: a\r\n\r\n".repeat(2);
-    const { client } = await run(input, [], (n) => (n === 0 ? first : response(n, false)));
+    const { client } = await sendThroughProxy(input, [], (n) => (n === 0 ? first : response(n, false)));
     const [, second, ...more] = readStrictly(client.output, "response").filter(
-      ({ line }) => !line.startsWith("HTTP/1.1 1"),
+      ({ startLine }) => !startLine.startsWith("HTTP/1.1 1"),
     );
     expect([second?.body ?? "body 1", ...more]).toEqual(["body 1"]);
   });
-  await fc.assert(property, parameters);
+  await fc.assert(property, fuzzOptions);
 });

@@ -1,7 +1,7 @@
 /** An HTTP/1.1 parser that shares no code with the proxy, and throws on anything that is not in canonical form. */
 
 export interface StrictMessage {
-  readonly line: string;
+  readonly startLine: string;
   /** The header fields, with names in lower case. */
   readonly fields: readonly (readonly [name: string, value: string])[];
   readonly body: string;
@@ -9,13 +9,13 @@ export interface StrictMessage {
 }
 
 const token = "[!#$%&'*+.^_`|~0-9A-Za-z-]+";
-const firstLines = {
+const startLinePatterns = {
   request: new RegExp(`^${token} (/[^\\x00-\\x20#\\x7f]*|\\*) HTTP/1\\.1$`),
   response: /^HTTP\/1\.1 [1-9]\d\d [ -~]*$/,
 };
 const fieldLine = new RegExp(`^(${token}): ([\\t\\x20-\\x7e\\x80-\\xff]*)$`);
 
-export const valuesOf = ({ fields }: Pick<StrictMessage, "fields">, wanted: string): string[] =>
+export const headerValuesOf = ({ fields }: Pick<StrictMessage, "fields">, wanted: string): string[] =>
   fields.filter(([name]) => name === wanted).map(([, value]) => value);
 
 function readFields(lines: readonly string[]): StrictMessage["fields"] {
@@ -32,19 +32,23 @@ export function readStrictly(text: string, kind: "request" | "response"): Strict
   if (text === "") return [];
   if (headEnd < 0) throw new Error(`part of a head: ${JSON.stringify(text)}`);
   const [line = "", ...lines] = text.slice(0, headEnd).split("\r\n");
-  if (!firstLines[kind].test(line)) throw new Error(`invalid first line ${JSON.stringify(line)}`);
+  if (!startLinePatterns[kind].test(line)) throw new Error(`invalid first line ${JSON.stringify(line)}`);
   const fields = readFields(lines);
-  const [lengths, codings] = [valuesOf({ fields }, "content-length"), valuesOf({ fields }, "transfer-encoding")];
-  const isFramed = lengths.every((length) => /^\d+$/.test(length)) && codings.every((coding) => coding === "chunked");
-  if (!isFramed || lengths.length + codings.length > 1) throw new Error(`ambiguous framing in ${line}`);
-  if (kind === "request" && valuesOf({ fields }, "host").length !== 1) throw new Error(`not one Host in ${line}`);
+  const [lengths, codings] = [
+    headerValuesOf({ fields }, "content-length"),
+    headerValuesOf({ fields }, "transfer-encoding"),
+  ];
+  const hasValidFraming =
+    lengths.every((length) => /^\d+$/.test(length)) && codings.every((coding) => coding === "chunked");
+  if (!hasValidFraming || lengths.length + codings.length > 1) throw new Error(`ambiguous framing in ${line}`);
+  if (kind === "request" && headerValuesOf({ fields }, "host").length !== 1) throw new Error(`not one Host in ${line}`);
   const rest = text.slice(headEnd + 4);
   const length = /^HTTP\/1\.1 (1..|204|304)/.test(line) ? 0 : Number(lengths[0] ?? 0);
   const { body, after } =
     codings.length > 0
       ? readChunks(rest)
       : { body: rest.slice(0, length), after: rest.length < length ? undefined : rest.slice(length) };
-  return [{ line, fields, body, isComplete: after !== undefined }, ...readStrictly(after ?? "", kind)];
+  return [{ startLine: line, fields, body, isComplete: after !== undefined }, ...readStrictly(after ?? "", kind)];
 }
 
 /** Decodes a chunked body. `after` is the text that follows the body, or undefined if the body is incomplete. */

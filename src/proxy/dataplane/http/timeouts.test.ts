@@ -2,52 +2,52 @@ import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { until } from "../../../env/real/real.test_support.ts";
 import { errorCode, frameType, preface, setting } from "../../../protocols/http2/frames.ts";
 import { frame, settingsPayload } from "../../../protocols/http2/http2.test_support.ts";
-import { HttpBench, type TestRoute } from "./ingress_proxy.test_support.ts";
+import { HttpFixture, type TestRoute } from "./ingress_proxy.test_support.ts";
 import {
   dataFrame,
   dial,
   headersFrame,
-  http2Outcome,
-  http2Start,
+  http2ClientPreface,
   type Peer,
   pseudoHeaders,
-  rawBackend,
   SteppedClock,
+  startRawBackend,
   waitForBackend,
+  waitForHttp2Outcome,
 } from "./peers.test_support.ts";
-import { bunWires } from "./transport/wire_bun.ts";
-import { nodeWires } from "./transport/wire_node.ts";
+import { bunSocketProvider } from "./transport/wire_bun.ts";
+import { nodeSocketProvider } from "./transport/wire_node.ts";
 
 const [second, minute, hour] = [1000, 60_000, 3_600_000];
-const get = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
-const ok = "HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\ndone";
+const getRequest = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
+const okResponse = "HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\ndone";
 
 describe.each([
-  ["plain HTTP on Bun's sockets", bunWires, false],
-  ["TLS on Bun's sockets", bunWires, true],
-  ["plain HTTP on node's sockets", nodeWires, false],
-  ["TLS on node's sockets", nodeWires, true],
-])("default timeouts with %s", (_, wires, isSecure) => {
-  let bench: HttpBench;
+  ["plain HTTP on Bun's sockets", bunSocketProvider, false],
+  ["TLS on Bun's sockets", bunSocketProvider, true],
+  ["plain HTTP on node's sockets", nodeSocketProvider, false],
+  ["TLS on node's sockets", nodeSocketProvider, true],
+])("default timeouts with %s", (_, socketProvider, isSecure) => {
+  let fixture: HttpFixture;
   let clock: SteppedClock;
   beforeEach(() => {
     clock = new SteppedClock();
-    bench = new HttpBench(wires, clock);
+    fixture = new HttpFixture(socketProvider, clock);
   });
-  afterEach(() => bench.close());
+  afterEach(() => fixture.close());
 
   async function setUp(route: TestRoute = {}) {
-    const backend = await rawBackend(bench);
-    await bench.apply({ a: [{ to: [backend], ...route }] });
-    return { backend, client: dial(bench, isSecure) };
+    const backend = await startRawBackend(fixture);
+    await fixture.apply({ a: [{ to: [backend], ...route }] });
+    return { backend, client: dial(fixture, isSecure) };
   }
 
   /** Advances the clock until the proxy closes the connection, and returns the elapsed time. */
   async function timeUntilClosed(): Promise<number> {
     const startMs = clock.monotonicMs();
     await until(() => {
-      if (bench.budget.open > 0) clock.advance(second);
-      return bench.budget.open === 0;
+      if (fixture.connectionBudget.open > 0) clock.advance(second);
+      return fixture.connectionBudget.open === 0;
     }, "the connection to close");
     return clock.monotonicMs() - startMs;
   }
@@ -63,10 +63,10 @@ describe.each([
   }
 
   test("closes the connection of a client that sends nothing", async () => {
-    await bench.apply({});
+    await fixture.apply({});
     // Connect without TLS even to the TLS port, so that the client does not send a handshake.
-    const client = dial(bench, false, { port: isSecure ? bench.securePort : bench.port });
-    await until(() => bench.budget.open === 1, "the connection");
+    const client = dial(fixture, false, { port: isSecure ? fixture.securePort : fixture.port });
+    await until(() => fixture.connectionBudget.open === 1, "the connection");
     expect(await timeUntilClosed()).toBeGreaterThanOrEqual(minute);
     await client.waitForClose();
   });
@@ -77,7 +77,7 @@ describe.each([
       client.received = "";
       client.send(`GET /${count} HTTP/1.1\r\nHost: a\r\n\r\n`);
       await until(() => backend.connections.some(({ received }) => received.includes(`/${count} `)), "the request");
-      backend.connections.at(-1)?.send(ok);
+      backend.connections.at(-1)?.send(okResponse);
       await client.waitForText("done");
       clock.advance(70 * second);
     }
@@ -87,8 +87,8 @@ describe.each([
 
   test("headers that trickle in get 408 after 60 s", async () => {
     const { backend, client } = await setUp();
-    client.send(`${get}GET / HTTP/1.1\r\nX: `);
-    (await waitForBackend(backend)).send(ok);
+    client.send(`${getRequest}GET / HTTP/1.1\r\nX: `);
+    (await waitForBackend(backend)).send(okResponse);
     await client.waitForText("done");
     clock.advance(50 * second);
     client.send("more");
@@ -100,27 +100,27 @@ describe.each([
     const { backend, client } = await setUp();
     client.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\n");
     await waitForBackend(backend);
-    const http2Client = dial(bench, isSecure)
-      .send(http2Start)
+    const http2Client = dial(fixture, isSecure)
+      .send(http2ClientPreface)
       .send(headersFrame(1, pseudoHeaders("POST", "/"), false));
     await waitForBackend(backend, "\r\n\r\n", 1);
     clock.advance(61 * second);
     await client.waitForText("HTTP/1.1 408 ");
-    expect(await http2Outcome(http2Client)).toStartWith("408 end");
+    expect(await waitForHttp2Outcome(http2Client)).toStartWith("408 end");
     for (const connection of backend.connections) await connection.waitForClose();
   });
 
-  test("closes an idle HTTP/2 connection even if it sends PINGs", async () => {
+  test("closes an idle HTTP/2 connection even if the client sends PINGs", async () => {
     const { client } = await setUp();
     const ping = (payload: string) =>
       client.send(frame(frameType.ping, 0, 0, Buffer.from(payload))).waitForText(payload);
-    client.send(http2Start);
+    client.send(http2ClientPreface);
     await ping("11111111");
     clock.advance(70 * second);
     await ping("22222222");
     clock.advance(6 * second);
-    expect(await http2Outcome(client, 0)).toBe("goaway");
-    await until(() => bench.budget.open === 0, "the connection to close");
+    expect(await waitForHttp2Outcome(client, 0)).toBe("goaway");
+    await until(() => fixture.connectionBudget.open === 0, "the connection to close");
   });
 
   test("a slow upload does not count towards the read timeout", async () => {
@@ -132,33 +132,33 @@ describe.each([
       if (piece !== "<3") clock.advance(50 * second);
     }
     clock.advance(2 * second);
-    (await waitForBackend(backend)).send(ok);
+    (await waitForBackend(backend)).send(okResponse);
     await client.waitForText("done");
   });
 
-  test("the read timeout applies between two reads of the response", async () => {
+  test("the read timeout restarts whenever response data arrives", async () => {
     const { backend, client } = await setUp({ readTimeoutMs: 3 * second });
-    client.send(get);
+    client.send(getRequest);
     const server = (await waitForBackend(backend)).send("HTTP/1.1 200 OK\r\nContent-Length: 99\r\n\r\n");
     for (const piece of ["<1", "<2", "<3"]) {
       server.send(piece);
       await client.waitForText(piece);
       clock.advance(2 * second);
     }
-    expect(bench.budget.open).toBe(1);
+    expect(fixture.connectionBudget.open).toBe(1);
     clock.advance(2 * second);
     await client.waitForClose();
   });
 
   test("waits up to an hour for a backend's response before sending 504", async () => {
     const { backend, client } = await setUp();
-    client.send(get);
+    client.send(getRequest);
     const server = await waitForBackend(backend);
     clock.advance(59 * minute);
     server.received = "";
-    server.send(ok);
+    server.send(okResponse);
     await client.waitForText("done");
-    client.send(get);
+    client.send(getRequest);
     await waitForBackend(backend);
     clock.advance(hour + second);
     await client.waitForText("HTTP/1.1 504 ");
@@ -180,7 +180,7 @@ describe.each([
     server.send("still here");
     await client.waitForText("still here");
     clock.advance(23 * hour);
-    expect(bench.budget.open).toBe(1);
+    expect(fixture.connectionBudget.open).toBe(1);
     clock.advance(2 * hour);
     await Promise.all([client.waitForClose(), server.waitForClose()]);
   });
@@ -188,7 +188,7 @@ describe.each([
   test("a gRPC call may be silent in both directions for hours", async () => {
     const { backend, client } = await setUp({ protocol: "h2c" });
     client
-      .send(http2Start)
+      .send(http2ClientPreface)
       .send(headersFrame(1, [...pseudoHeaders("POST", "/"), "content-type", "application/grpc"], false));
     const server = (await waitForBackend(backend, "application/grpc")).send(frame(frameType.settings, 0, 0));
     clock.advance(3 * hour);
@@ -198,7 +198,7 @@ describe.each([
 
   test("resets both connections if the client stops reading", async () => {
     const { backend, client } = await setUp();
-    client.send(get).socket.pause();
+    client.send(getRequest).socket.pause();
     const server = (await waitForBackend(backend)).send("HTTP/1.1 200 OK\r\n\r\n");
     flood(server);
     expect(await timeUntilClosed()).toBeWithin(minute, 2 * hour);
@@ -212,7 +212,7 @@ describe.each([
     (await waitForBackend(backend)).send("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\n\xfe234");
     await client.waitForText("\xfe");
     clock.advance(63 * second);
-    expect(await http2Outcome(client)).toBe(`200 reset ${errorCode.cancel}`);
+    expect(await waitForHttp2Outcome(client)).toBe(`200 reset ${errorCode.cancel}`);
   });
 
   test("responds with 504 after the send timeout if the backend stops reading the upload", async () => {
@@ -220,7 +220,7 @@ describe.each([
     client.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 99999999999\r\n\r\n");
     (await waitForBackend(backend)).socket.pause();
     flood(client);
-    const metrics = () => bench.ingressProxy.metrics["a/0"];
+    const metrics = () => fixture.ingressProxy.metrics["a/0"];
     await until(() => {
       clock.advance(100);
       return metrics()?.requests === 1;
@@ -233,7 +233,7 @@ describe.each([
     const { backend, client } = await setUp();
     client.send("GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n").socket.pause();
     (await waitForBackend(backend)).send(`HTTP/1.1 200 OK\r\nContent-Length: 300003\r\n\r\n${"x".repeat(300_000)}END`);
-    await until(() => bench.ingressProxy.metrics["a/0"]?.requests === 1, "the response");
+    await until(() => fixture.ingressProxy.metrics["a/0"]?.requests === 1, "the response");
     clock.advance(30 * second);
     client.socket.resume();
     await client.waitForText("END");
@@ -243,16 +243,16 @@ describe.each([
 describe("a backend that accepts connections but never responds", () => {
   test("the proxy closes stalled TLS handshakes and mirror connections", async () => {
     const clock = new SteppedClock();
-    const bench = new HttpBench(bunWires, clock);
+    const fixture = new HttpFixture(bunSocketProvider, clock);
     try {
-      const [backend, mirrorBackend] = [await rawBackend(bench), await rawBackend(bench)];
+      const [backend, mirrorBackend] = [await startRawBackend(fixture), await startRawBackend(fixture)];
       const mirror = {
         type: "mirror",
         backend: { key: "copy", weight: 1, endpoints: [mirrorBackend], protocol: "http" },
       } as const;
-      await bench.apply({ a: [{ to: [backend], protocol: "h2", filters: [mirror] }] });
+      await fixture.apply({ a: [{ to: [backend], protocol: "h2", filters: [mirror] }] });
       for (const index of [0, 1]) {
-        const client = dial(bench).send(get);
+        const client = dial(fixture).send(getRequest);
         const [server, mirrorConnection] = [
           await waitForBackend(backend, "h2", index),
           await waitForBackend(mirrorBackend, "\r\n\r\n", index),
@@ -265,7 +265,7 @@ describe("a backend that accepts connections but never responds", () => {
         ]);
       }
     } finally {
-      await bench.close();
+      await fixture.close();
     }
   });
 });

@@ -2,31 +2,31 @@ import { afterEach, describe, expect, test } from "bun:test";
 import { once } from "node:events";
 import net from "node:net";
 import tls from "node:tls";
-import { certificateIn } from "../../../ingress/certificates.ts";
+import { parseTlsSecret } from "../../../ingress/certificates.ts";
 import type { HttpBackend, HttpFilter, TlsRoute } from "../../../ingress/http_state.ts";
 import { certificateSecret } from "../../../ingress/objects.test_support.ts";
-import { address, type Endpoint, HttpBench } from "./ingress_proxy.test_support.ts";
+import { address, type Endpoint, HttpFixture } from "./ingress_proxy.test_support.ts";
 import { parseClientHello } from "./tls/client_hello.ts";
-import { bunWires } from "./transport/wire_bun.ts";
-import { nodeWires } from "./transport/wire_node.ts";
+import { bunSocketProvider } from "./transport/wire_bun.ts";
+import { nodeSocketProvider } from "./transport/wire_node.ts";
 
-function pairFor(host: string) {
-  const found = certificateIn(certificateSecret("tls", host));
+function keyPairFor(host: string) {
+  const found = parseTlsSecret(certificateSecret("tls", host));
   if ("problem" in found) throw new Error(found.problem);
   return { hosts: [host], certificate: found.certificate, key: found.key, cert: found.certificate };
 }
 const [proxyPair, podPair, clientPair] = [
-  pairFor("*.example.com"),
-  pairFor("pod.internal"),
-  pairFor("client.internal"),
+  keyPairFor("*.example.com"),
+  keyPairFor("pod.internal"),
+  keyPairFor("client.internal"),
 ];
 
-let bench: HttpBench;
-afterEach(() => bench?.close());
+let fixture: HttpFixture;
+afterEach(() => fixture?.close());
 
 async function startServer(server: net.Server): Promise<Endpoint> {
   await once(server.listen(0, address), "listening");
-  bench.cleanUp(() => server.close());
+  fixture.addCleanup(() => server.close());
   return { address, port: (server.address() as net.AddressInfo).port };
 }
 const echo = (socket: net.Socket) => void socket.on("error", () => {}).pipe(socket);
@@ -48,7 +48,7 @@ const route = (name: string, mode: TlsRoute["mode"], ...backends: HttpBackend[])
  * the first `length` bytes of the reply. Returns "closed" if the connection closes first.
  */
 function roundTrip(servername: string, text: string, length = text.length, overrides: tls.ConnectionOptions = {}) {
-  const options = { host: address, port: bench.securePort, servername, rejectUnauthorized: false };
+  const options = { host: address, port: fixture.securePort, servername, rejectUnauthorized: false };
   const socket = tls.connect({ ...options, ALPNProtocols: ["http/1.1"], ...overrides }, () => socket.write(text));
   let reply = "";
   return new Promise<string>((resolve) => {
@@ -64,11 +64,11 @@ const get = (host: string, overrides?: tls.ConnectionOptions) =>
   roundTrip(host, `GET / HTTP/1.1\r\nhost: ${host}\r\n\r\n`, 12, overrides);
 
 describe.each([
-  ["Bun", bunWires],
-  ["Node", nodeWires],
-])("with the sockets of %s", (_, wires) => {
+  ["Bun", bunSocketProvider],
+  ["Node", nodeSocketProvider],
+])("with the sockets of %s", (_, socketProvider) => {
   test("selects passthrough, termination or HTTPS on one port by server name", async () => {
-    bench = new HttpBench(wires);
+    fixture = new HttpFixture(socketProvider);
     const secure = backendAt([await startServer(tls.createServer(podPair, echo))]);
     const plain = backendAt([await startServer(net.createServer(echo))]);
     const tlsRoutes = [
@@ -77,7 +77,7 @@ describe.each([
       route("web.example.com", "https"),
       route("empty.example.com", "passthrough", backendAt([])),
     ];
-    await bench.apply({ "": [{ to: [bench.backend(() => new Response())] }] }, [proxyPair], { tlsRoutes });
+    await fixture.apply({ "": [{ to: [fixture.startBackend(() => new Response())] }] }, [proxyPair], { tlsRoutes });
     const large = "x".repeat(3 << 20);
     expect((await roundTrip("a.b.example.com", large)) === `pod.internal - ${large}`).toBe(true);
     expect(await roundTrip("plain.example.com", "hello")).toBe("*.example.com - hello");
@@ -86,8 +86,8 @@ describe.each([
     expect(await roundTrip("empty.example.com", "hello")).toBe("closed");
   });
 
-  test("a TLSRoute skips dead endpoints and rejects unknown or denied clients", async () => {
-    bench = new HttpBench(wires);
+  test("a TLSRoute skips dead endpoints, and rejects unknown server names and denied source IPs", async () => {
+    fixture = new HttpFixture(socketProvider);
     const closedServer = net.createServer();
     const dead = await startServer(closedServer);
     const live = await startServer(tls.createServer(podPair, echo));
@@ -100,14 +100,14 @@ describe.each([
         backendAt([live], { filters: [{ type: "sources", allowed: ["192.0.2.0/24"] }] }),
       ),
     ];
-    await bench.apply({}, [], { tlsRoutes });
+    await fixture.apply({}, [], { tlsRoutes });
     const replies = [];
     for (const name of ["db.test", "db.test", "denied.test", "unknown.test"]) replies.push(await roundTrip(name, "hi"));
     expect(replies).toEqual(["pod.internal - hi", "pod.internal - hi", "closed", "closed"]);
   });
 
   test("verifies a backend's alternative names and presents the Gateway's client certificate", async () => {
-    bench = new HttpBench(wires);
+    fixture = new HttpFixture(socketProvider);
     const pod = await startServer(tls.createServer({ ...podPair, ca: clientPair.cert, requestCert: true }, echo));
     const backendWithAltName = (value: string, identity: object) => {
       const verify = { name: "other.internal", ca: podPair.cert, altNames: [{ type: "DNS", value }] } as const;
@@ -118,15 +118,15 @@ describe.each([
       route("wrong-name.example.com", "terminate", backendWithAltName("other.internal", { clientCertificate: "id" })),
       route("anonymous.example.com", "terminate", backendWithAltName("pod.internal", {})),
     ];
-    await bench.apply({}, [proxyPair, { ...clientPair, id: "id", hosts: [] }], { tlsRoutes });
+    await fixture.apply({}, [proxyPair, { ...clientPair, id: "id", hosts: [] }], { tlsRoutes });
     const replies = await Promise.all(tlsRoutes.map(({ name }) => roundTrip(name, "hi")));
     expect(replies).toEqual(["*.example.com - hi", "closed", "closed"]);
   });
 });
 
 test("a Gateway disconnects clients without a valid certificate, except in insecure fallback mode", async () => {
-  bench = new HttpBench();
-  const to = [bench.backend(() => new Response())];
+  fixture = new HttpFixture();
+  const to = [fixture.startBackend(() => new Response())];
   const filter = { type: "clientCertificate", ca: clientPair.cert, depth: 8, passCertificate: false } as const;
   const strict: HttpFilter = { ...filter, verify: "on", inHandshake: true };
   const hosts = {
@@ -136,7 +136,7 @@ test("a Gateway disconnects clients without a valid certificate, except in insec
   // Test with and without `tlsRoutes`, because a port with TLSRoutes reads the ClientHello before it starts the
   // handshake.
   for (const overrides of [{}, { tlsRoutes: [] }]) {
-    await bench.apply(hosts, [proxyPair], overrides);
+    await fixture.apply(hosts, [proxyPair], overrides);
     const statuses = (host: string) =>
       Promise.all([clientPair, podPair, {}].map(async (pair) => (await get(host, pair)).split(" ").at(-1)));
     expect(await statuses("strict.example.com")).toEqual(["200", "closed", "closed"]);
@@ -147,12 +147,12 @@ test("a Gateway disconnects clients without a valid certificate, except in insec
 test.each([{}, { tlsRoutes: [] }])(
   "the default host's CA applies to clients that send no server name, with %j",
   async (overrides) => {
-    bench = new HttpBench();
-    const to = [bench.backend(() => new Response())];
+    fixture = new HttpFixture();
+    const to = [fixture.startBackend(() => new Response())];
     const filters = [
       { type: "clientCertificate", verify: "on", ca: clientPair.cert, depth: 1, passCertificate: false },
     ] as const;
-    await bench.apply({ "": [{ to, filters }], "open.example.com": [{ to }] }, [proxyPair], overrides);
+    await fixture.apply({ "": [{ to, filters }], "open.example.com": [{ to }] }, [proxyPair], overrides);
     const replies = await Promise.all(
       [clientPair, podPair, {}].map((pair) => get(address, { ...pair, servername: "" })),
     );
@@ -161,8 +161,8 @@ test.each([{}, { tlsRoutes: [] }])(
   },
 );
 
-test("a Gateway's client validation does not disconnect the clients of a terminated TLSRoute", async () => {
-  bench = new HttpBench();
+test("a Gateway's client certificate requirement does not apply to a TLSRoute in Terminate mode", async () => {
+  fixture = new HttpFixture();
   const filters = [
     {
       type: "clientCertificate",
@@ -174,13 +174,15 @@ test("a Gateway's client validation does not disconnect the clients of a termina
     },
   ] as const;
   const tlsRoutes = [route("db.example.com", "terminate", backendAt([await startServer(net.createServer(echo))]))];
-  await bench.apply({ "": [{ to: [bench.backend(() => new Response())], filters }] }, [proxyPair], { tlsRoutes });
+  await fixture.apply({ "": [{ to: [fixture.startBackend(() => new Response())], filters }] }, [proxyPair], {
+    tlsRoutes,
+  });
   expect(await roundTrip("db.example.com", "hello")).toBe("*.example.com - hello");
 });
 
-test("a Gateway's client validation does not disconnect the clients of another Gateway on the same host", async () => {
-  bench = new HttpBench();
-  const to = [bench.backend(() => new Response())];
+test("if two Gateways on one host trust different client CAs, an invalid client gets 400 instead of being disconnected", async () => {
+  fixture = new HttpFixture();
+  const to = [fixture.startBackend(() => new Response())];
   const strict = {
     type: "clientCertificate",
     verify: "on",
@@ -191,13 +193,13 @@ test("a Gateway's client validation does not disconnect the clients of another G
   // This also tests CAs that the TLS library cannot load: the two PEM texts lack a final newline, so their
   // concatenation is invalid.
   const other = { to, path: { type: "prefix", value: "/other" }, filters: [{ ...strict, ca: podPair.cert }] } as const;
-  await bench.apply({ "": [other, { to, filters: [{ ...strict, ca: clientPair.cert }] }] }, [proxyPair]);
+  await fixture.apply({ "": [other, { to, filters: [{ ...strict, ca: clientPair.cert }] }] }, [proxyPair]);
   const replies = await Promise.all([clientPair, podPair, {}].map((pair) => get("app.example.com", pair)));
   expect(replies.map((reply) => reply.split(" ").at(-1))).toEqual(["200", "400", "400"]);
 });
 
 test("parses split ClientHellos and never throws on corrupt input", async () => {
-  bench = new HttpBench();
+  fixture = new HttpFixture();
   const firstChunk = Promise.withResolvers<Buffer>();
   const { port } = await startServer(
     net.createServer((socket) => socket.on("error", () => {}).once("data", firstChunk.resolve)),

@@ -7,7 +7,7 @@ import type { ClientLink } from "./edge/client_link.ts";
 import type { ClientConnection } from "./interfaces.ts";
 import { chooseBackend, type LiveBackend } from "./routing/live_route.ts";
 import type { Wire } from "./transport/wire.ts";
-import { joinWires, type TunnelOwner } from "./tunnel.ts";
+import { startTunnel, type TunnelOwner } from "./tunnel.ts";
 import type { Endpoint } from "./upstream/endpoints.ts";
 
 /** A TLSRoute at run time, with a load balancer for each backend. */
@@ -33,13 +33,13 @@ export function findByServerName<T>(table: ReadonlyMap<string, T>, serverName: s
  */
 export function backendFor(
   { backends }: LiveTlsRoute,
-  client: string,
+  clientAddress: string,
   randomFraction: () => number,
 ): LiveBackend | undefined {
-  const totalWeight = backends.reduce((sum, { state }) => sum + state.weight, 0);
+  const totalWeight = backends.reduce((sum, { config }) => sum + config.weight, 0);
   const backend = chooseBackend({ backends, totalWeight, canary: undefined }, [], randomFraction);
-  const isAdmitted = (backend?.state.filters ?? []).every(
-    (filter) => filter.type === "sources" && new CidrSet(filter.allowed).has(client),
+  const isAdmitted = (backend?.config.filters ?? []).every(
+    (filter) => filter.type === "sources" && new CidrSet(filter.allowed).has(clientAddress),
   );
   return isAdmitted && backend?.balancer.endpoints.length ? backend : undefined;
 }
@@ -48,7 +48,7 @@ const maxAttempts = 8;
 const connectTimeoutMs = 2000;
 
 /** A TLSRoute connection: connects to the backend, then relays bytes in both directions. */
-export class TlsStream implements ClientConnection, StreamEvents, TunnelOwner {
+export class TlsRouteConnection implements ClientConnection, StreamEvents, TunnelOwner {
   readonly #link: ClientLink;
   readonly #backend: LiveBackend;
   readonly #triedEndpoints = new Set<Endpoint>();
@@ -76,16 +76,16 @@ export class TlsStream implements ClientConnection, StreamEvents, TunnelOwner {
     const { balancer } = this.#backend;
     const endpoint = this.#triedEndpoints.size < maxAttempts ? balancer.pick("", this.#triedEndpoints) : undefined;
     this.#connecting = undefined;
-    this.#lastActivityMs = this.#link.edge.clock.monotonicMs();
+    this.#lastActivityMs = this.#link.sharedState.clock.monotonicMs();
     if (endpoint === undefined) {
       this.#link.wire.reset();
       return;
     }
     this.#triedEndpoints.add(endpoint);
-    const attempt = endpoint.open({
+    const attempt = endpoint.openSocket({
       opened: (wire) => {
         balancer.recordSuccess(endpoint);
-        this.#join(wire);
+        this.#startRelaying(wire);
       },
       failed: () => this.#tryNext(endpoint),
     });
@@ -97,23 +97,23 @@ export class TlsStream implements ClientConnection, StreamEvents, TunnelOwner {
     this.#connect();
   }
 
-  #join(wire: Wire): void {
+  #startRelaying(wire: Wire): void {
     const client = this.#link.wire;
-    const rest = Buffer.concat(this.#earlyData);
+    const leftoverBytes = Buffer.concat(this.#earlyData);
     this.#earlyData = [];
     this.#connecting = undefined;
     this.#upstream = wire;
-    joinWires({ wire: client, rest }, { wire, rest: new Uint8Array() }, this);
+    startTunnel({ wire: client, leftoverBytes }, { wire, leftoverBytes: new Uint8Array() }, this);
     if (this.#clientHasEnded) client.events.ended();
   }
 
-  check(nowMs: number): void {
+  checkTimeouts(nowMs: number): void {
     const connecting = this.#connecting;
     const idleMs = nowMs - this.#lastActivityMs;
     if (connecting !== undefined && idleMs >= connectTimeoutMs) {
       connecting.cancel();
       this.#tryNext(connecting.endpoint);
-    } else if (idleMs >= this.#link.edge.settings.streamTimeoutMs) {
+    } else if (idleMs >= this.#link.sharedState.settings.streamTimeoutMs) {
       this.#upstream?.reset();
       this.#link.wire.reset();
     }
@@ -126,8 +126,8 @@ export class TlsStream implements ClientConnection, StreamEvents, TunnelOwner {
   drain(): void {}
 
   tunnelActive(isBuffered: boolean): void {
-    this.#lastActivityMs = this.#link.edge.clock.monotonicMs();
-    if (isBuffered) this.#link.remeasure();
+    this.#lastActivityMs = this.#link.sharedState.clock.monotonicMs();
+    if (isBuffered) this.#link.reportBufferedBytes();
   }
 
   tunnelClosed(): void {}

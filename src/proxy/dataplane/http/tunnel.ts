@@ -1,5 +1,5 @@
 import type { StreamEvents } from "../relay/stream.ts";
-import type { Upgraded } from "./interfaces.ts";
+import type { UpgradedConnection } from "./interfaces.ts";
 import type { Wire } from "./transport/wire.ts";
 
 export interface TunnelOwner {
@@ -10,7 +10,7 @@ export interface TunnelOwner {
 }
 
 /** Relays bytes between two connections after a protocol upgrade, such as to WebSocket. */
-export function joinWires(first: Upgraded, second: Upgraded, owner: TunnelOwner): void {
+export function startTunnel(first: UpgradedConnection, second: UpgradedConnection, owner: TunnelOwner): void {
   const tunnel: Tunnel = { owner, endedSides: 0, isClosed: false };
   first.wire.events = new Side(first.wire, second.wire, tunnel);
   second.wire.events = new Side(second.wire, first.wire, tunnel);
@@ -18,7 +18,7 @@ export function joinWires(first: Upgraded, second: Upgraded, owner: TunnelOwner)
     wire.keepAlive();
     wire.resume();
   }
-  for (const { wire, rest } of [first, second]) if (rest.length > 0) wire.events.data(rest);
+  for (const { wire, leftoverBytes } of [first, second]) if (leftoverBytes.length > 0) wire.events.data(leftoverBytes);
 }
 
 interface Tunnel {

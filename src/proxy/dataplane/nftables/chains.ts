@@ -27,7 +27,7 @@ export const masqueradeMark = "0x4000";
  * Marks connections from outside the cluster to a pod IP or Service IP. Wherry does not open host firewalls for these
  * connections (see node/network/source_rules.ts).
  */
-export const outsiderMark = "0x1000";
+export const externalClientMark = "0x1000";
 
 /** The target chain of a verdict such as "goto cluster_3". Undefined for other values, such as "drop". */
 export function chainOf(verdict: string): string | undefined {
@@ -46,7 +46,7 @@ const masqueradeStatement = `ct mark set ct mark | ${masqueradeMark}`;
  * any address.
  */
 export type ChainPrefix = "" | "node_";
-const frontendOf = (prefix: ChainPrefix) => `${prefix === "" ? "ip daddr . " : ""}meta l4proto . th dport`;
+const frontendKeyExpression = (prefix: ChainPrefix) => `${prefix === "" ? "ip daddr . " : ""}meta l4proto . th dport`;
 
 /**
  * Returns the rules of the exposure chains, by chain name. These chains do not depend on which Services exist.
@@ -60,7 +60,7 @@ export function exposureChains(
   prefix: ChainPrefix,
   { clusterCidr, privateAddress }: ChainOptions,
 ): Record<string, string[]> {
-  const frontend = frontendOf(prefix);
+  const frontend = frontendKeyExpression(prefix);
   const toRelay = (map: string) =>
     `meta l4proto { tcp, udp } dnat to ${privateAddress}:${frontend} map @${prefix}${map}`;
   return {
@@ -98,7 +98,9 @@ export function chainRules(name: string): string[] {
   if (count === undefined) throw new Error(`No chain is named ${name}`);
   const prefix = node === undefined ? "" : "node_";
   const offsetClause = outsiders === undefined ? "" : ` offset ${externalIndexOffset}`;
-  return [`${dnatStatement} ${frontendOf(prefix)} . numgen random mod ${count}${offsetClause} map @${prefix}endpoints`];
+  return [
+    `${dnatStatement} ${frontendKeyExpression(prefix)} . numgen random mod ${count}${offsetClause} map @${prefix}endpoints`,
+  ];
 }
 
 /**
@@ -107,7 +109,7 @@ export function chainRules(name: string): string[] {
  */
 export const canBeAddedLater = (name: string) => name.startsWith("remember_");
 
-const minEndpointCount = 16;
+const minAssumedEndpoints = 16;
 
 /**
  * Returns the given chain names plus spare "pick" chains, so that endpoints can be added to Services without new
@@ -117,7 +119,7 @@ export function chainsWithSpares(names: Iterable<string>): Set<string> {
   const all = new Set(names);
   for (const kind of ["pick", "node_pick", "outsiders_pick", "node_outsiders_pick"]) {
     const counts = [...all].filter((name) => name.startsWith(`${kind}_`)).map((name) => Number(name.split("_").at(-1)));
-    const maxCount = counts.length === 0 ? 4 : 2 * Math.max(minEndpointCount, ...counts);
+    const maxCount = counts.length === 0 ? 4 : 2 * Math.max(minAssumedEndpoints, ...counts);
     for (let count = 1; count <= maxCount; count++) all.add(`${kind}_${count}`);
   }
   return all;

@@ -7,10 +7,10 @@ import { ipv4ToNumber } from "../../../lib/ipv4.ts";
 import type { Element, SetName } from "./forwarding.ts";
 import { type ElementChange, tableName } from "./table.ts";
 
-const ipv4 = 2;
-const nfTables = 10;
+const ipv4Family = 2;
+const nftablesSubsystem = 10;
 const [batchBegin, batchEnd] = [0x10, 0x11];
-const [newElementsType, deleteElementsType] = [12, 14].map((message) => nfTables * 256 + message);
+const [newElementsType, deleteElementsType] = [12, 14].map((message) => nftablesSubsystem * 256 + message);
 const verdicts: Readonly<Record<string, number>> = { drop: 0, jump: -3, goto: -4 };
 const protocols: Readonly<Record<string, number>> = { tcp: 6, udp: 17 };
 /** The maximum number of elements per message, because a netlink attribute holds at most 64 KiB. */
@@ -21,22 +21,25 @@ const elementsPerMessage = 200;
  */
 export const maxBatchElements = 1000;
 
-export function elementBatch(
+export function encodeElementBatch(
   { removed, added }: Pick<ElementChange, "removed" | "added">,
   serviceCidr: string,
 ): Uint8Array {
   const table = tableName(serviceCidr);
   const messages: Uint8Array[] = [];
-  const lists = [...listsOf(removed, deleteElementsType ?? 0, 0), ...listsOf(added, newElementsType ?? 0, createFlag)];
+  const lists = [
+    ...groupIntoMessages(removed, deleteElementsType ?? 0, 0),
+    ...groupIntoMessages(added, newElementsType ?? 0, createFlag),
+  ];
   for (const [at, { type, flags, setName, elements }] of lists.entries())
     messages.push(
-      netlinkMessage({ type, flags: at === lists.length - 1 ? flags | ackFlag : flags, family: ipv4 }, [
+      netlinkMessage({ type, flags: at === lists.length - 1 ? flags | ackFlag : flags, family: ipv4Family }, [
         [1, cString(table)],
         [2, cString(setName)],
-        [3, elements.map((element): Attribute => [1, elementOf(element, type === newElementsType)])],
+        [3, elements.map((element): Attribute => [1, elementAttributes(element, type === newElementsType)])],
       ]),
     );
-  const batchMarker = (type: number) => netlinkMessage({ type, flags: 0, family: 0, resource: nfTables });
+  const batchMarker = (type: number) => netlinkMessage({ type, flags: 0, family: 0, resource: nftablesSubsystem });
   return concatBytes([batchMarker(batchBegin), ...messages, batchMarker(batchEnd)]);
 }
 
@@ -47,7 +50,7 @@ interface ElementList {
   readonly elements: Element[];
 }
 
-function listsOf(elements: readonly Element[], type: number, flags: number): ElementList[] {
+function groupIntoMessages(elements: readonly Element[], type: number, flags: number): ElementList[] {
   const lists: ElementList[] = [];
   const currentLists = new Map<SetName, ElementList>();
   for (const element of elements) {
@@ -63,7 +66,7 @@ function listsOf(elements: readonly Element[], type: number, flags: number): Ele
   return lists;
 }
 
-function elementOf({ setName, key, value }: Element, withValue: boolean): Attribute[] {
+function elementAttributes({ setName, key, value }: Element, withValue: boolean): Attribute[] {
   // A key in the "sources" set ends in a CIDR. It is encoded as a range, with one key for the first address and one for
   // the last.
   const network = setName === "sources" ? key.slice(key.lastIndexOf(" ") + 1) : undefined;
@@ -82,15 +85,15 @@ function keyBytes(key: string, boundary?: "first" | "last" | "", isPortless = fa
   const parts = key.split(" . ");
   const bytes = new Uint8Array(parts.length * 4);
   const view = new DataView(bytes.buffer);
-  let isPastPort = isPortless;
+  let isNextNumberIndex = isPortless;
   for (const [at, part] of parts.entries()) {
     const protocol = protocols[part];
     if (protocol !== undefined) bytes[at * 4] = protocol;
     else if (part.includes(".")) view.setUint32(at * 4, boundary ? rangeBoundary(part, boundary) : ipv4ToNumber(part));
-    else if (isPastPort) view.setUint32(at * 4, Number(part), true);
+    else if (isNextNumberIndex) view.setUint32(at * 4, Number(part), true);
     else {
       view.setUint16(at * 4, Number(part));
-      isPastPort = true;
+      isNextNumberIndex = true;
     }
   }
   return bytes;

@@ -13,36 +13,36 @@
  * firewall cannot be changed.
  */
 import {
-  blockingForwardChain,
+  chainForAcceptRules,
   changeRules,
+  dumpFilterTable,
   type IptablesTool,
   ip6tablesTools,
   iptablesTools,
-  savedRules,
 } from "../../../env/real/net/iptables.ts";
-import { forwardedMark, outsiderMark } from "./chains.ts";
+import { externalClientMark, forwardedMark } from "./chains.ts";
 
 const ruleSuffix = "-m comment --comment wherry-proxy -j ACCEPT";
-const bothMarks = `0x${(Number(forwardedMark) | Number(outsiderMark)).toString(16)}`;
+const markMask = `0x${(Number(forwardedMark) | Number(externalClientMark)).toString(16)}`;
 /** Accepts both directions of a connection that the kernel forwarded to an endpoint. */
-const forwardedRule = `-m connmark --mark ${forwardedMark}/${bothMarks} ${ruleSuffix}`;
+const forwardedRule = `-m connmark --mark ${forwardedMark}/${markMask} ${ruleSuffix}`;
 /** Accepts a connection that was redirected to the userspace proxy's sockets. */
 const relayedRule = (address: string) =>
-  `-d ${address}/32 -m conntrack --ctstate DNAT -m connmark --mark 0x0/${outsiderMark} ${ruleSuffix}`;
+  `-d ${address}/32 -m conntrack --ctstate DNAT -m connmark --mark 0x0/${externalClientMark} ${ruleSuffix}`;
 
-const ownRules = (saved: string): string[] => saved.match(/(?<=^-A ).*--comment wherry-proxy .*/gm) ?? [];
+const ownRules = (ruleset: string): string[] => ruleset.match(/(?<=^-A ).*--comment wherry-proxy .*/gm) ?? [];
 
 /**
  * Returns the accept rules that are missing from `ruleset`, each as "CHAIN rule". `ruleset` is the output of
  * `iptables-save -t filter`. `address` is the IPv4 address of the userspace proxy, and is omitted for ip6tables.
  */
-function missingRules(saved: string, address?: string): string[] {
-  const lines = saved.split("\n");
+function missingRules(ruleset: string, address?: string): string[] {
+  const lines = ruleset.split("\n");
   const isOurs = (line: string) => line.includes("--comment wherry-proxy ");
   const inputMayDrop = lines.some(
     (line) => line.startsWith(":INPUT DROP") || (line.startsWith("-A INPUT ") && !isOurs(line)),
   );
-  const forwardChain = address === undefined ? undefined : blockingForwardChain(saved);
+  const forwardChain = address === undefined ? undefined : chainForAcceptRules(ruleset);
   const inputRules = address === undefined ? [forwardedRule] : [relayedRule(address), forwardedRule];
   const desiredRules = [
     ...(inputMayDrop ? inputRules.map((rule) => `INPUT ${rule}`) : []),
@@ -52,8 +52,10 @@ function missingRules(saved: string, address?: string): string[] {
 }
 
 /** Returns the rules from earlier Wherry versions, which accepted any source. */
-function outdatedRules(saved: string): string[] {
-  return ownRules(saved).filter((rule) => !rule.includes(`/${outsiderMark} `) && !rule.includes(`/${bothMarks} `));
+function outdatedRules(ruleset: string): string[] {
+  return ownRules(ruleset).filter(
+    (rule) => !rule.includes(`/${externalClientMark} `) && !rule.includes(`/${markMask} `),
+  );
 }
 
 /**
@@ -64,8 +66,8 @@ export async function addAcceptRules(address: string, withIpv6: boolean): Promis
   const changes = new Set<string>();
   const addRulesWith = async (tool: IptablesTool, family: string, proxyAddress?: string) => {
     // If the tool is not installed, treat its ruleset as empty.
-    const saved = (await savedRules(tool)) ?? "";
-    const [missing, outdated] = [missingRules(saved, proxyAddress), outdatedRules(saved)];
+    const ruleset = (await dumpFilterTable(tool)) ?? "";
+    const [missing, outdated] = [missingRules(ruleset, proxyAddress), outdatedRules(ruleset)];
     if (missing.length > 0 && (await changeRules(tool, "-I", missing).catch(() => undefined)) === undefined) return;
     if (outdated.length > 0) await changeRules(tool, "-D", outdated).catch(() => undefined);
     for (const rule of missing) changes.add(`rule in ${family}' ${rule.split(" ")[0]}`);
@@ -78,7 +80,7 @@ export async function addAcceptRules(address: string, withIpv6: boolean): Promis
 /** Removes all of the proxy's accept rules. Succeeds if there are none. */
 export async function removeAcceptRules(): Promise<void> {
   for (const tool of [...(await iptablesTools()), ...(await ip6tablesTools())]) {
-    const rules = ownRules((await savedRules(tool)) ?? "");
+    const rules = ownRules((await dumpFilterTable(tool)) ?? "");
     if (rules.length > 0) await changeRules(tool, "-D", rules).catch(() => undefined);
   }
 }

@@ -106,7 +106,7 @@ export function relaysOf(listener: Listener, kernelForwards: boolean): Relay[] {
 export function elementsOf(
   listener: Listener,
   kernelForwards: boolean,
-  portOf: (relay: Relay["audience"]) => number | undefined,
+  relayPortOf: (audience: Relay["audience"]) => number | undefined,
 ): Element[] {
   if (listener.otherPorts) return kernelForwards ? otherPortsElements(listener) : [];
   const { frontend, endpoints, inside = endpoints, affinitySeconds, sources, isSilent } = listener;
@@ -131,10 +131,10 @@ export function elementsOf(
     else if (exposure !== "cluster") add("closed");
     return elements;
   }
-  const port = portOf("");
-  if (port !== undefined) add(isNodePort ? "node_relays" : "relays", String(port));
+  const relayPort = relayPortOf("");
+  if (relayPort !== undefined) add(isNodePort ? "node_relays" : "relays", String(relayPort));
   if (!kernelForwards || isRelayed(listener)) {
-    const outsidersPort = portOf("/outsiders");
+    const outsidersPort = relayPortOf("/outsiders");
     if (outsidersPort === undefined) return elements;
     if (endpoints.length > 0) add(isNodePort ? "node_outsiders_relays" : "outsiders_relays", String(outsidersPort));
     add(servicesMapName, `goto ${isNodePort ? "node_" : ""}relay`);

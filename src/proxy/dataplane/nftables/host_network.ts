@@ -1,25 +1,25 @@
 import { runOrThrow } from "../../../env/real/host/run_tool.ts";
 import { hasLegacyTables } from "../../../env/real/net/iptables.ts";
 import { readKernelRoutes } from "../../../env/real/net/kernel_routes.ts";
-import { errorOf, type Netlink, openNetlink } from "../../../env/real/net/netlink.ts";
+import { errnoOf, type Netlink, openNetlink } from "../../../env/real/net/netlink.ts";
 import { RulesGeneration } from "../../../env/real/net/rules_generation.ts";
 import { RulesMonitor } from "../../../env/real/net/rules_monitor.ts";
-import { deleteFlows, deleteStaleFlowsAtStartup, UnrepliedConnections } from "../conntrack/cleanup.ts";
+import { deleteFlows, deleteStaleFlowsAtStartup, UnrepliedConnectionCleaner } from "../conntrack/cleanup.ts";
 import { removedTcpEndpoints, type StaleEntry, staleAffinities, staleFlows } from "../conntrack/stale_entries.ts";
 import { canBeAddedLater, chainsWithSpares } from "./chains.ts";
-import { elementBatch, maxBatchElements } from "./element_messages.ts";
+import { encodeElementBatch, maxBatchElements } from "./element_messages.ts";
 import { addAcceptRules, removeAcceptRules } from "./firewall.ts";
 import { hasIpv6Ports, publishIpv6Ports } from "./ipv6_ports.ts";
 import {
   addChainsScript,
   chainsOf,
   changedElements,
-  changeText,
   type ElementChange,
+  elementChangeScript,
   fullTableScript,
-  type KernelView,
   probeTableScript,
   removeTableScript,
+  type TableSpec,
   tableName,
 } from "./table.ts";
 
@@ -33,7 +33,7 @@ export interface HostNetwork {
   /** Adds the private address (see `defaultPrivateAddress`), and routes the Service CIDR to this host. */
   prepare(serviceCidr: string, privateAddress: string): Promise<void>;
   /** Programs `spec` into the kernel atomically, or throws. Cheap if little or nothing has changed. */
-  apply(view: KernelView): Promise<void>;
+  apply(spec: TableSpec): Promise<void>;
   /** Restores anything that another process has removed. Returns descriptions of the missing parts, for the log. */
   restore(): Promise<readonly string[]>;
   /** Removes the table, the route and the address. */
@@ -58,11 +58,11 @@ const legacyCheckRounds = 3;
 
 /** Implements `HostNetwork` with nft and ip, and also with conntrack and iptables if they are installed. */
 export class LinuxNetwork implements HostNetwork {
-  #current: KernelView | undefined;
+  #appliedSpec: TableSpec | undefined;
   /** The chains in the table, including those that no element jumps to any more. */
   #chains = new Set<string>();
   #netlink: Netlink | undefined;
-  #unrepliedConnections: UnrepliedConnections | undefined;
+  #unrepliedConnections: UnrepliedConnectionCleaner | undefined;
   /**
    * Detects ruleset changes by other processes. `RulesGeneration` uses netlink. If netlink is unavailable,
    * `RulesMonitor` runs a child process instead.
@@ -73,7 +73,7 @@ export class LinuxNetwork implements HostNetwork {
 
   async canForward(): Promise<boolean> {
     this.#netlink ??= await openNetlink();
-    this.#unrepliedConnections ??= this.#netlink && new UnrepliedConnections(this.#netlink);
+    this.#unrepliedConnections ??= this.#netlink && new UnrepliedConnectionCleaner(this.#netlink);
     this.#rulesWatcher ??= this.#netlink === undefined ? new RulesMonitor() : new RulesGeneration(this.#netlink);
     return nft(probeTableScript()).then(
       () => true,
@@ -92,79 +92,79 @@ export class LinuxNetwork implements HostNetwork {
         "",
       ].join("\n"),
     );
-    await addAcceptRules(privateAddress, hasIpv6(this.#current));
+    await addAcceptRules(privateAddress, hasIpv6(this.#appliedSpec));
   }
 
-  apply(view: KernelView): Promise<void> {
-    const work = () => this.#apply(view);
+  apply(spec: TableSpec): Promise<void> {
+    const work = () => this.#apply(spec);
     return this.#rulesWatcher instanceof RulesGeneration ? this.#rulesWatcher.runOwnChange(work) : work();
   }
 
-  async #apply(view: KernelView): Promise<void> {
-    const current = this.#current;
+  async #apply(spec: TableSpec): Promise<void> {
+    const current = this.#appliedSpec;
     const isSameTable =
       current !== undefined &&
-      current.serviceCidr === view.serviceCidr &&
-      current.clusterCidr === view.clusterCidr &&
-      current.privateAddress === view.privateAddress;
-    const change = changedElements(isSameTable ? current : { ...view, parts: new Map() }, view);
+      current.serviceCidr === spec.serviceCidr &&
+      current.clusterCidr === spec.clusterCidr &&
+      current.privateAddress === spec.privateAddress;
+    const change = changedElements(isSameTable ? current : { ...spec, elementGroups: new Map() }, spec);
     if (!isSameTable) {
-      await this.#replaceTable(view, current);
-      if (current !== undefined && current.serviceCidr !== view.serviceCidr) {
+      await this.#replaceTable(spec, current);
+      if (current !== undefined && current.serviceCidr !== spec.serviceCidr) {
         await removeRoute(current.serviceCidr);
         await publishIpv6Ports(current.serviceCidr, []);
       }
     } else if (change.added.length > 0 || change.removed.length > 0) {
       // If the change fails, the table may be missing or modified, so rewrite it.
-      await this.#applyChange(change, view).catch(() => this.#replaceTable(view));
+      await this.#applyChange(change, spec).catch(() => this.#replaceTable(spec));
     }
-    this.#current = view;
-    if (!isSameTable || String(current.ipv6Ports ?? []) !== String(view.ipv6Ports ?? [])) {
-      await publishIpv6Ports(view.serviceCidr, view.ipv6Ports ?? []);
-      if (hasIpv6(view)) await addAcceptRules(view.privateAddress, true);
+    this.#appliedSpec = spec;
+    if (!isSameTable || String(current.ipv6Ports ?? []) !== String(spec.ipv6Ports ?? [])) {
+      await publishIpv6Ports(spec.serviceCidr, spec.ipv6Ports ?? []);
+      if (hasIpv6(spec)) await addAcceptRules(spec.privateAddress, true);
     }
-    if (current === undefined) await deleteStaleFlowsAtStartup(view, this.#netlink);
-    else await deleteFlows(staleFlows(change, view.privateAddress), this.#netlink);
+    if (current === undefined) await deleteStaleFlowsAtStartup(spec, this.#netlink);
+    else await deleteFlows(staleFlows(change, spec.privateAddress), this.#netlink);
     this.#unrepliedConnections?.deleteSoon(removedTcpEndpoints(change));
-    if (isSameTable) await deleteAffinities(staleAffinities(change), view);
+    if (isSameTable) await deleteAffinities(staleAffinities(change), spec);
   }
 
-  async #applyChange(change: ElementChange, view: KernelView): Promise<void> {
+  async #applyChange(change: ElementChange, spec: TableSpec): Promise<void> {
     const missing = [...chainsOf([change.added])].filter((name) => !this.#chains.has(name));
     if (!missing.every(canBeAddedLater))
       throw new Error("A Service has more endpoints than the nftables table has chains for");
     const isSmall = change.added.length + change.removed.length <= maxBatchElements;
     if (this.#netlink === undefined || !isSmall) {
-      await nft(addChainsScript(missing, view.serviceCidr) + changeText(change, view.serviceCidr));
+      await nft(addChainsScript(missing, spec.serviceCidr) + elementChangeScript(change, spec.serviceCidr));
     } else {
       // Add the chains first. A separate transaction is safe, because no element jumps to them yet.
-      if (missing.length > 0) await nft(addChainsScript(missing, view.serviceCidr));
+      if (missing.length > 0) await nft(addChainsScript(missing, spec.serviceCidr));
       const failure = this.#netlink
-        .request(elementBatch(change, view.serviceCidr))
-        .map(errorOf)
+        .request(encodeElementBatch(change, spec.serviceCidr))
+        .map(errnoOf)
         .find((code) => code !== 0);
       if (failure !== undefined)
         throw new Error(
-          `The kernel rejected elements of the nftables table ${tableName(view.serviceCidr)}: errno ${failure}`,
+          `The kernel rejected elements of the nftables table ${tableName(spec.serviceCidr)}: errno ${failure}`,
         );
     }
     for (const name of missing) this.#chains.add(name);
   }
 
-  async #replaceTable(view: KernelView, old?: KernelView): Promise<void> {
-    await nft((old === undefined ? "" : removeTableScript(old.serviceCidr)) + fullTableScript(view));
-    this.#chains = chainsWithSpares(chainsOf(view.parts.values()));
+  async #replaceTable(spec: TableSpec, old?: TableSpec): Promise<void> {
+    await nft((old === undefined ? "" : removeTableScript(old.serviceCidr)) + fullTableScript(spec));
+    this.#chains = chainsWithSpares(chainsOf(spec.elementGroups.values()));
   }
 
   async restore(): Promise<readonly string[]> {
-    const view = this.#current;
-    if (view === undefined) return [];
+    const spec = this.#appliedSpec;
+    if (spec === undefined) return [];
     const missing: string[] = [];
-    const table = tableName(view.serviceCidr);
+    const table = tableName(spec.serviceCidr);
     const round = this.#round++;
     const shouldCheckRules = this.#rulesWatcher?.haveChanged() !== false || round % ruleCheckRounds === 0;
     const hasLegacyIptables = async () =>
-      (await hasLegacyTables()) || (hasIpv6(view) && (await hasLegacyTables("ip6")));
+      (await hasLegacyTables()) || (hasIpv6(spec) && (await hasLegacyTables("ip6")));
     const shouldCheckFirewalls = shouldCheckRules || (round % legacyCheckRounds === 0 && (await hasLegacyIptables()));
     const isTablePresent = () =>
       runOrThrow("nft", ["list", "chain", "ip", table, "refuse_output"]).then(
@@ -173,22 +173,22 @@ export class LinuxNetwork implements HostNetwork {
       );
     if (shouldCheckRules && !(await isTablePresent())) {
       missing.push(`nft table ${table}`);
-      await this.#replaceTable(view);
+      await this.#replaceTable(spec);
     }
-    const lacksIpv6 = shouldCheckRules && hasIpv6(view) && !(await hasIpv6Ports(view.serviceCidr));
-    if (lacksIpv6 && (await publishIpv6Ports(view.serviceCidr, view.ipv6Ports ?? [])))
+    const lacksIpv6 = shouldCheckRules && hasIpv6(spec) && !(await hasIpv6Ports(spec.serviceCidr));
+    if (lacksIpv6 && (await publishIpv6Ports(spec.serviceCidr, spec.ipv6Ports ?? [])))
       missing.push(`nft table ip6 ${table}`);
-    if (!readKernelRoutes().has(`${view.serviceCidr} dev lo`)) {
-      missing.push(`route ${view.serviceCidr}`);
-      await this.prepare(view.serviceCidr, view.privateAddress);
-    } else if (shouldCheckFirewalls) missing.push(...(await addAcceptRules(view.privateAddress, hasIpv6(view))));
+    if (!readKernelRoutes().has(`${spec.serviceCidr} dev lo`)) {
+      missing.push(`route ${spec.serviceCidr}`);
+      await this.prepare(spec.serviceCidr, spec.privateAddress);
+    } else if (shouldCheckFirewalls) missing.push(...(await addAcceptRules(spec.privateAddress, hasIpv6(spec))));
     return missing;
   }
 
   async remove(): Promise<void> {
-    const view = this.#current;
-    this.#current = undefined;
-    if (view !== undefined) await removeFromHost(view.serviceCidr, view.privateAddress);
+    const spec = this.#appliedSpec;
+    this.#appliedSpec = undefined;
+    if (spec !== undefined) await removeFromHost(spec.serviceCidr, spec.privateAddress);
   }
 }
 
@@ -204,7 +204,7 @@ export async function removeFromHost(serviceCidr: string, privateAddress = defau
   await removeAcceptRules();
 }
 
-const hasIpv6 = (view: KernelView | undefined) => (view?.ipv6Ports?.length ?? 0) > 0;
+const hasIpv6 = (spec: TableSpec | undefined) => (spec?.ipv6Ports?.length ?? 0) > 0;
 
 const nft = (text: string) => runOrThrow("nft", ["-f", "-"], text);
 
@@ -214,7 +214,7 @@ async function removeRoute(serviceCidr: string): Promise<void> {
   );
 }
 
-async function deleteAffinities(stale: readonly StaleEntry[], { serviceCidr }: KernelView): Promise<void> {
+async function deleteAffinities(stale: readonly StaleEntry[], { serviceCidr }: TableSpec): Promise<void> {
   if (stale.length === 0) return;
   const table = tableName(serviceCidr);
   const listing = await runOrThrow("nft", ["-n", "list", "map", "ip", table, "affinity"]);

@@ -8,10 +8,10 @@ import {
   addChainsScript,
   chainsOf,
   changedElements,
-  changeText,
+  elementChangeScript,
   fullTableScript,
-  type KernelView,
   probeTableScript,
+  type TableSpec,
 } from "./table.ts";
 
 const pod = (n: number, port = 8080) => ({ address: `10.42.0.${n}`, port });
@@ -24,15 +24,15 @@ const listenerAt = (address: string, endpoints = [pod(5)], overrides: Partial<Li
 });
 const nodePortListener = (endpoints = [pod(5)], overrides: Partial<Listener> = {}) =>
   listenerAt("", endpoints, { frontend: { type: "nodePort", port: 30080 }, ...overrides });
-const baseView = {
+const baseSpec = {
   kernelForwards: true,
   serviceCidr: "10.43.0.0/16",
   clusterCidr: "10.42.0.0/16",
   privateAddress: "169.254.43.1",
 };
-const view = (parts: Record<string, readonly Element[]>): KernelView => ({
-  ...baseView,
-  parts: new Map(Object.entries(parts)),
+const tableSpec = (elementGroups: Record<string, readonly Element[]>): TableSpec => ({
+  ...baseSpec,
+  elementGroups: new Map(Object.entries(elementGroups)),
 });
 /**
  * Returns the listener's nftables elements. Its relays (sockets of the userspace proxy) get fixed ports: 40002 for
@@ -47,8 +47,8 @@ function elementsFor(listener: Listener, kernelForwards = true): Element[] {
 const describeElements = (listener: Listener, kernelForwards = true) =>
   elementsFor(listener, kernelForwards).map(({ setName, key, value }) => `${setName} ${key}${value && ` : ${value}`}`);
 
-describe("a listener's elements", () => {
-  test("consist of a jump to the chain for the endpoint count, and one element per endpoint", () => {
+describe("a listener's nftables elements", () => {
+  test("jump to the pick_N chain for N endpoints, and list each endpoint", () => {
     expect(describeElements(listenerAt("10.43.0.5", [pod(5), pod(6)]))).toEqual([
       "services 10.43.0.5 . tcp . 80 : goto cluster",
       "picks 10.43.0.5 . tcp . 80 : goto pick_2",
@@ -91,7 +91,7 @@ describe("a listener's elements", () => {
     expect(describeElements(listenerAt("10.43.0.5", [{ address: "127.0.0.1", port: 6443 }]))).toEqual(relayed);
   });
 
-  test("reject clients if there are no endpoints, or drop them if other nodes have endpoints", () => {
+  test("reject packets if there are no endpoints, or drop them if the listener sets isSilent", () => {
     expect(describeElements(listenerAt("10.43.0.5", []))).toEqual([]);
     expect(describeElements(listenerAt("192.0.2.9", [], { exposure: "outside" }))).toEqual([
       "closed 192.0.2.9 . tcp . 80",
@@ -102,7 +102,7 @@ describe("a listener's elements", () => {
     ]);
   });
 
-  test("omit source ranges that lie within another, because the kernel rejects overlaps", () => {
+  test("omit a source range that is contained in another range, because the kernel rejects overlaps", () => {
     const sources = ["10.0.0.0/8", "10.1.0.0/16", "192.0.2.77/24", "192.0.2.0/24", "0.0.0.0/32"];
     const found = describeElements(listenerAt("192.0.2.9", [], { sources })).filter((line) =>
       line.startsWith("sources"),
@@ -114,7 +114,7 @@ describe("a listener's elements", () => {
 describe("the kernel's table", () => {
   test("is replaced in one transaction, with every chain that an element jumps to", () => {
     const local = elementsFor(nodePortListener([pod(5)], { exposure: "local", inside: [pod(5)] }));
-    const text = fullTableScript(view({ local }));
+    const text = fullTableScript(tableSpec({ local }));
     expect(text.startsWith("table ip wherry-proxy-10.43.0.0-16\ndelete table ip wherry-proxy-10.43.0.0-16\n")).toBe(
       true,
     );
@@ -135,11 +135,11 @@ describe("the kernel's table", () => {
     },
   );
 
-  test("uses only basic nft features without in-kernel forwarding", () => {
-    const parts = new Map([
+  test("uses only basic nft features if in-kernel forwarding is off", () => {
+    const elementGroups = new Map([
       ["a", elementsFor(listenerAt("192.0.2.9", [pod(5)], { exposure: "local", inside: [pod(5)] }), false)],
     ]);
-    const text = fullTableScript({ ...baseView, kernelForwards: false, parts });
+    const text = fullTableScript({ ...baseSpec, kernelForwards: false, elementGroups });
     expect(text).not.toMatch(/typeof|numgen|dynamic|ct original|ct mark|masquerade/);
     expect(text).toContain("192.0.2.9 . tcp . 80 : goto relay");
   });
@@ -151,43 +151,49 @@ describe("the kernel's table", () => {
     ].map((endpoints) => elementsFor(listenerAt("10.43.0.5", endpoints)));
     const unchanged = elementsFor(listenerAt("10.43.0.6"));
     const change = changedElements(
-      view({ a: before ?? [], rest: unchanged }),
-      view({ a: after ?? [], rest: unchanged }),
+      tableSpec({ a: before ?? [], rest: unchanged }),
+      tableSpec({ a: after ?? [], rest: unchanged }),
     );
-    expect(changeText(change, baseView.serviceCidr)).toBe(
+    expect(elementChangeScript(change, baseSpec.serviceCidr)).toBe(
       `delete element ip wherry-proxy-10.43.0.0-16 endpoints { 10.43.0.5 . tcp . 80 . 0, 10.43.0.5 . tcp . 80 . 1 }
 add element ip wherry-proxy-10.43.0.0-16 endpoints { 10.43.0.5 . tcp . 80 . 0 : 10.42.0.6 . 8080, 10.43.0.5 . tcp . 80 . 1 : 10.42.0.7 . 8080 }
 `,
     );
     expect(
-      changeText(changedElements(view({ rest: unchanged }), view({ rest: unchanged })), baseView.serviceCidr),
+      elementChangeScript(
+        changedElements(tableSpec({ rest: unchanged }), tableSpec({ rest: unchanged })),
+        baseSpec.serviceCidr,
+      ),
     ).toBe("");
-    expect(addChainsScript([], baseView.serviceCidr)).toBe("");
+    expect(addChainsScript([], baseSpec.serviceCidr)).toBe("");
     expect([...chainsOf([before ?? []])]).toEqual(["pick_2"]);
   });
 
   test("applying the diff between two tables turns the first table into the second", () => {
     const setName = fc.constantFrom<SetName>("services", "closed");
     const element = fc.record({ setName, key: fc.constantFrom("a", "b", "c"), value: fc.constantFrom("1", "2") });
-    const part = fc.uniqueArray(element, { selector: ({ setName: set, key }) => `${set} ${key}`, maxLength: 4 });
-    const anyParts = fc.dictionary(fc.constantFrom("x", "y"), part);
-    const contents = (parts: Record<string, readonly Element[]>) =>
+    const group = fc.uniqueArray(element, { selector: ({ setName: set, key }) => `${set} ${key}`, maxLength: 4 });
+    const anyGroups = fc.dictionary(fc.constantFrom("x", "y"), group);
+    const contents = (elementGroups: Record<string, readonly Element[]>) =>
       new Map(
-        Object.entries(parts).flatMap(([name, list]) =>
+        Object.entries(elementGroups).flatMap(([name, list]) =>
           list.map(({ setName: set, key, value }) => [`${set} ${name}${key}`, value] as const),
         ),
       );
-    const withPrefixedKeys = (parts: Record<string, readonly Element[]>) =>
+    const withPrefixedKeys = (elementGroups: Record<string, readonly Element[]>) =>
       Object.fromEntries(
-        Object.entries(parts).map(([name, list]) => [
+        Object.entries(elementGroups).map(([name, list]) => [
           name,
           list.map((element) => ({ ...element, key: name + element.key })),
         ]),
       );
     fc.assert(
-      fc.property(anyParts, anyParts, (before, after) => {
+      fc.property(anyGroups, anyGroups, (before, after) => {
         const kernel = contents(before);
-        const { removed, added } = changedElements(view(withPrefixedKeys(before)), view(withPrefixedKeys(after)));
+        const { removed, added } = changedElements(
+          tableSpec(withPrefixedKeys(before)),
+          tableSpec(withPrefixedKeys(after)),
+        );
         for (const { setName: set, key, value } of removed) {
           // nft fails to delete an element that does not exist.
           expect(kernel.get(`${set} ${key}`)).toBe(value);
@@ -207,44 +213,46 @@ describe("stale kernel entries", () => {
   const udpElements = (endpoints = [pod(5)], overrides: Partial<Listener> = {}) =>
     elementsFor(listenerAt("10.43.0.5", endpoints, { protocol: "UDP", ...overrides }));
   const frontend = { address: "10.43.0.5", protocol: "udp", port: 80 };
-  const flows = (from: readonly Element[], to: readonly Element[]) => {
-    const [before, after] = [view({ a: from }), view({ a: to })];
-    return staleFlows(changedElements(before, after), baseView.privateAddress);
+  const staleFlowsAfterChange = (from: readonly Element[], to: readonly Element[]) => {
+    const [before, after] = [tableSpec({ a: from }), tableSpec({ a: to })];
+    return staleFlows(changedElements(before, after), baseSpec.privateAddress);
   };
 
   test("include UDP flows to removed endpoints, but not to an endpoint whose index changed", () => {
-    expect(flows(udpElements([pod(5), pod(6)]), udpElements([pod(6)]))).toEqual([
+    expect(staleFlowsAfterChange(udpElements([pod(5), pod(6)]), udpElements([pod(6)]))).toEqual([
       { ...frontend, endpoint: "10.42.0.5 . 8080" },
     ]);
-    expect(flows(udpElements([pod(5)]), udpElements([pod(4), pod(5)]))).toEqual([]);
-    expect(flows(udpElements(), udpElements([], {}))).toEqual([{ ...frontend, endpoint: "10.42.0.5 . 8080" }]);
+    expect(staleFlowsAfterChange(udpElements([pod(5)]), udpElements([pod(4), pod(5)]))).toEqual([]);
+    expect(staleFlowsAfterChange(udpElements(), udpElements([], {}))).toEqual([
+      { ...frontend, endpoint: "10.42.0.5 . 8080" },
+    ]);
   });
 
-  test("include UDP flows on the old path when a frontend switches between kernel and userspace", () => {
+  test("include UDP flows to the previous destination when a Service switches between kernel and userspace forwarding", () => {
     const relayed = udpElements([pod(5)], { relay: {} });
-    expect(flows(udpElements(), relayed)).toEqual([{ ...frontend, endpoint: "10.42.0.5 . 8080" }]);
-    expect(flows(relayed, udpElements())).toEqual([{ ...frontend, endpoint: "169.254.43.1 . 40001" }]);
+    expect(staleFlowsAfterChange(udpElements(), relayed)).toEqual([{ ...frontend, endpoint: "10.42.0.5 . 8080" }]);
+    expect(staleFlowsAfterChange(relayed, udpElements())).toEqual([{ ...frontend, endpoint: "169.254.43.1 . 40001" }]);
   });
 
   test("include UDP flows that started before the frontend existed", () => {
-    expect(flows([], udpElements())).toEqual([frontend]);
+    expect(staleFlowsAfterChange([], udpElements())).toEqual([frontend]);
     const nodePortElements = elementsFor(nodePortListener([pod(5)], { protocol: "UDP" }));
-    expect(flows([], nodePortElements)).toEqual([{ protocol: "udp", port: 30080 }]);
-    expect(flows([], elementsFor(listenerAt("10.43.0.5")))).toEqual([]);
+    expect(staleFlowsAfterChange([], nodePortElements)).toEqual([{ protocol: "udp", port: 30080 }]);
+    expect(staleFlowsAfterChange([], elementsFor(listenerAt("10.43.0.5")))).toEqual([]);
   });
 
   test("include the session affinities of removed endpoints and of Services that disable affinity", () => {
     const stickyElements = (endpoints = [pod(5)], overrides: Partial<Listener> = { affinitySeconds: 60 }) =>
       elementsFor(listenerAt("10.43.0.5", endpoints, overrides));
-    const affinities = (from: readonly Element[], to: readonly Element[]) => {
-      const [before, after] = [view({ a: from }), view({ a: to })];
+    const staleAffinitiesAfterChange = (from: readonly Element[], to: readonly Element[]) => {
+      const [before, after] = [tableSpec({ a: from }), tableSpec({ a: to })];
       return staleAffinities(changedElements(before, after));
     };
     const tcp = { ...frontend, protocol: "tcp" };
-    expect(affinities(stickyElements([pod(5), pod(6)]), stickyElements([pod(6)]))).toEqual([
+    expect(staleAffinitiesAfterChange(stickyElements([pod(5), pod(6)]), stickyElements([pod(6)]))).toEqual([
       { ...tcp, endpoint: "10.42.0.5 . 8080" },
     ]);
-    expect(affinities(stickyElements(), stickyElements([pod(5)], {}))).toEqual([tcp]);
-    expect(affinities(stickyElements([pod(5)], {}), stickyElements([pod(6)], {}))).toEqual([]);
+    expect(staleAffinitiesAfterChange(stickyElements(), stickyElements([pod(5)], {}))).toEqual([tcp]);
+    expect(staleAffinitiesAfterChange(stickyElements([pod(5)], {}), stickyElements([pod(6)], {}))).toEqual([]);
   });
 });

@@ -9,14 +9,14 @@ import {
   chainRules,
   chainsWithSpares,
   exposureChains,
+  externalClientMark,
   forwardedMark,
   masqueradeMark,
-  outsiderMark,
 } from "./chains.ts";
 import { type Element, otherPortsSlots, type SetName } from "./forwarding.ts";
 
 /** The desired contents of the nftables table. */
-export interface KernelView extends ChainOptions {
+export interface TableSpec extends ChainOptions {
   /** Whether the kernel forwards to endpoints. If not, the table uses only features that every nft version has. */
   readonly kernelForwards: boolean;
   readonly serviceCidr: string;
@@ -29,7 +29,7 @@ export interface KernelView extends ChainOptions {
    * The elements of all maps and sets, in groups. For example, each frontend (a Service address and port) has a group.
    * An unchanged group stays the same array object, so that diffs can skip it.
    */
-  readonly parts: ReadonlyMap<string, readonly Element[]>;
+  readonly elementGroups: ReadonlyMap<string, readonly Element[]>;
 }
 
 export interface ElementChange {
@@ -37,7 +37,7 @@ export interface ElementChange {
   readonly removed: readonly Element[];
   readonly added: readonly Element[];
   /** The old and new contents of each group that changed. */
-  readonly parts: readonly { readonly before: readonly Element[]; readonly after: readonly Element[] }[];
+  readonly changedGroups: readonly { readonly before: readonly Element[]; readonly after: readonly Element[] }[];
 }
 
 const tablePrefix = "wherry-proxy-";
@@ -101,29 +101,29 @@ const setDeclarations: Readonly<Record<SetName, string>> = {
 const needsKernelForwarding = (setName: string) => /picks$|endpoints$|^sticky|^loops$|^other_ports/.test(setName);
 
 /** A script that replaces the whole table in one transaction. */
-export function fullTableScript(view: KernelView): string {
-  const { serviceCidr: cidr, privateAddress: address } = view;
+export function fullTableScript(spec: TableSpec): string {
+  const { serviceCidr: cidr, privateAddress: address } = spec;
   const elements = new Map<SetName, string[]>();
-  for (const part of view.parts.values())
-    for (const element of part) {
+  for (const group of spec.elementGroups.values())
+    for (const element of group) {
       const list = elements.get(element.setName);
       if (list === undefined) elements.set(element.setName, [formatElement(element)]);
       else list.push(formatElement(element));
     }
   const activeDeclarations = Object.entries(setDeclarations).filter(
-    ([setName]) => view.kernelForwards || !needsKernelForwarding(setName),
+    ([setName]) => spec.kernelForwards || !needsKernelForwarding(setName),
   );
   const declarationTexts = activeDeclarations.map(([setName, declaration]) => {
     // Safe cast: the keys of `setDeclarations` are set names.
     const list = elements.get(setName as SetName);
     return `  ${declaration}\n${list === undefined ? "" : `    elements = { ${list.join(", ")} }\n`}  }\n`;
   });
-  const targetChains = view.kernelForwards ? [...chainsWithSpares(chainsOf(view.parts.values()))] : [];
+  const targetChains = spec.kernelForwards ? [...chainsWithSpares(chainsOf(spec.elementGroups.values()))] : [];
   const chains = [
     ...targetChains.map((name) => chainText(name, chainRules(name))),
     ...(["", "node_"] as const).flatMap((prefix) =>
-      Object.entries(exposureChains(prefix, view))
-        .filter(([name]) => view.kernelForwards || name.endsWith("relay"))
+      Object.entries(exposureChains(prefix, spec))
+        .filter(([name]) => spec.kernelForwards || name.endsWith("relay"))
         .map(([name, rules]) => chainText(name, rules)),
     ),
   ];
@@ -147,7 +147,7 @@ export function fullTableScript(view: KernelView): string {
   // NetworkPolicy chain at srcnat - 10. The order matters: once the NetworkPolicy chain has applied SNAT, the kernel
   // skips the remaining nat chains.
   const forwardingChains = `  chain other_ports {
-    ip saddr != ${view.clusterCidr} ct mark set ct mark | ${masqueradeMark}
+    ip saddr != ${spec.clusterCidr} ct mark set ct mark | ${masqueradeMark}
     ct mark set ct mark | ${forwardedMark}
     dnat to ip daddr . numgen random mod ${otherPortsSlots} map @other_ports_targets
   }
@@ -157,8 +157,8 @@ ${affinityRules.join("\n")}
   chain outsiders {
     type filter hook prerouting priority mangle; policy accept;
     iifname { "lo", "docker0", "wherry0" } return
-    ct state new ip daddr ${cidr} ip saddr != ${view.clusterCidr} iifname != "br-*" ct mark set ct mark | ${outsiderMark}
-    ct state new ip daddr @cluster_ips ip saddr != ${view.clusterCidr} iifname != "br-*" ct mark set ct mark | ${outsiderMark}
+    ct state new ip daddr ${cidr} ip saddr != ${spec.clusterCidr} iifname != "br-*" ct mark set ct mark | ${externalClientMark}
+    ct state new ip daddr @cluster_ips ip saddr != ${spec.clusterCidr} iifname != "br-*" ct mark set ct mark | ${externalClientMark}
   }
   chain input {
     type nat hook input priority 95; policy accept;
@@ -176,7 +176,7 @@ ${affinityRules.join("\n")}
   }
 `;
   return `${removeTableScript(cidr)}table ip ${tableName(cidr)} {
-${declarationTexts.join("")}${view.kernelForwards ? affinity : ""}${chains.join("")}  chain refuse {
+${declarationTexts.join("")}${spec.kernelForwards ? affinity : ""}${chains.join("")}  chain refuse {
     meta l4proto tcp reject with tcp reset
     reject
   }
@@ -188,7 +188,7 @@ ${declarationTexts.join("")}${view.kernelForwards ? affinity : ""}${chains.join(
   chain translate {
     ${frontendKey} vmap @services
     ${toRelay(frontendKey, "relays")}
-${view.kernelForwards ? "    ip daddr vmap @other_ports\n" : ""}    fib daddr type local ip daddr != ${address} jump node_ports
+${spec.kernelForwards ? "    ip daddr vmap @other_ports\n" : ""}    fib daddr type local ip daddr != ${address} jump node_ports
   }
   chain guard {
     type filter hook prerouting priority raw; policy accept;
@@ -207,7 +207,7 @@ ${sourceRangeRule}
     type nat hook output priority -105; policy accept;
     jump translate
   }
-${view.kernelForwards ? forwardingChains : ""}  chain refuse_input {
+${spec.kernelForwards ? forwardingChains : ""}  chain refuse_input {
     type filter hook input priority filter - 5; policy accept;
 ${rejectRules}
     ct state new fib daddr type local meta l4proto . th dport @closed_node_ports jump refuse
@@ -225,16 +225,17 @@ ${rejectRules}
 }
 
 /** Returns the element changes between two versions of the same table. */
-export function changedElements(from: KernelView, to: KernelView): ElementChange {
-  const parts: ElementChange["parts"][number][] = [];
-  for (const [name, after] of to.parts) {
-    const before = from.parts.get(name);
-    if (before !== after) parts.push({ before: before ?? [], after });
+export function changedElements(from: TableSpec, to: TableSpec): ElementChange {
+  const changedGroups: ElementChange["changedGroups"][number][] = [];
+  for (const [name, after] of to.elementGroups) {
+    const before = from.elementGroups.get(name);
+    if (before !== after) changedGroups.push({ before: before ?? [], after });
   }
-  for (const [name, before] of from.parts) if (!to.parts.has(name)) parts.push({ before, after: [] });
+  for (const [name, before] of from.elementGroups)
+    if (!to.elementGroups.has(name)) changedGroups.push({ before, after: [] });
   const removed: Element[] = [];
   const added: Element[] = [];
-  for (const { before, after } of parts) {
+  for (const { before, after } of changedGroups) {
     const old = new Map(before.map((element) => [`${element.setName} ${element.key}`, element]));
     for (const element of after) {
       const id = `${element.setName} ${element.key}`;
@@ -243,14 +244,14 @@ export function changedElements(from: KernelView, to: KernelView): ElementChange
     }
     removed.push(...old.values());
   }
-  return { removed, added, parts };
+  return { removed, added, changedGroups };
 }
 
 /** Returns the names of the chains that elements jump to, excluding the fixed chains that always exist. */
-export function chainsOf(parts: Iterable<readonly Element[]>): Set<string> {
+export function chainsOf(groups: Iterable<readonly Element[]>): Set<string> {
   const names = new Set<string>();
-  for (const part of parts)
-    for (const { value } of part) {
+  for (const group of groups)
+    for (const { value } of group) {
       const name = chainOf(value);
       if (name !== undefined && /_\d+$/.test(name)) names.add(name);
     }
@@ -266,7 +267,10 @@ export function addChainsScript(names: readonly string[], serviceCidr: string): 
   return `table ip ${tableName(serviceCidr)} {\n${chains.join("")}}\n`;
 }
 
-export function changeText({ removed, added }: Pick<ElementChange, "removed" | "added">, serviceCidr: string): string {
+export function elementChangeScript(
+  { removed, added }: Pick<ElementChange, "removed" | "added">,
+  serviceCidr: string,
+): string {
   const table = `ip ${tableName(serviceCidr)}`;
   const lines = (verb: "add" | "delete", elements: readonly Element[]) => {
     const bySet = new Map<SetName, string[]>();
@@ -288,18 +292,18 @@ const formatElement = ({ key, value }: Element) => (value === "" ? key : `${key}
  */
 export function probeTableScript(): string {
   const key = "192.0.2.1 . tcp . 80";
-  const part: Element[] = [
+  const group: Element[] = [
     { setName: "services", key, value: "goto local" },
     { setName: "picks", key, value: "goto pick_1" },
     { setName: "endpoints", key: `${key} . 0`, value: "192.0.2.2 . 80" },
     { setName: "sticky", key, value: "jump remember_60" },
     { setName: "sources", key: `${key} . 192.0.2.0/24`, value: "" },
   ];
-  const view = {
+  const spec = {
     kernelForwards: true,
     serviceCidr: "192.0.2.1/32",
     clusterCidr: "192.0.2.2/32",
     privateAddress: "192.0.2.3",
   };
-  return fullTableScript({ ...view, parts: new Map([["", part]]) }) + removeTableScript(view.serviceCidr);
+  return fullTableScript({ ...spec, elementGroups: new Map([["", group]]) }) + removeTableScript(spec.serviceCidr);
 }

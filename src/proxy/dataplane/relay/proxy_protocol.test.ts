@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { proxyProtocolHeader } from "./proxy_protocol.ts";
 
-test("both versions encode the client's address and the destination", () => {
+test("PROXY protocol v1 and v2 headers contain the client and destination addresses", () => {
   const [client, server] = [
     { address: "192.0.2.7", port: 50_000 },
     { address: "10.43.0.9", port: 443 },

@@ -2,8 +2,8 @@ import { describe, expect, test } from "bun:test";
 import { VirtualClock } from "../../../sim/clock.ts";
 import { Balancer } from "../../balancer.ts";
 import type { EndpointAddress } from "../../state.ts";
-import { Relay } from "./relay.ts";
-import type { ConnectOutcome, Stream, StreamEvents, TcpSockets } from "./stream.ts";
+import { RelayedConnection } from "./relay.ts";
+import type { Stream, StreamConnectCallbacks, StreamEvents, TcpSockets } from "./stream.ts";
 
 /** A stream that records its calls. "finish" means that a FIN was sent. Set `full` to simulate a full write buffer. */
 class RecordingStream implements Stream {
@@ -15,15 +15,15 @@ class RecordingStream implements Stream {
   }
   pause = () => void this.calls.push("pause");
   resume = () => void this.calls.push("resume");
-  finish = () => void this.calls.push("finish");
+  halfClose = () => void this.calls.push("halfClose");
   close = () => void this.calls.push("close");
   reset = () => void this.calls.push("reset");
-  keepAlive = () => void this.calls.push("keepAlive");
+  enableKeepAlive = () => void this.calls.push("keepAlive");
 }
 
 interface Attempt {
   readonly endpoint: EndpointAddress;
-  readonly outcome: ConnectOutcome;
+  readonly callbacks: StreamConnectCallbacks;
   cancelled: boolean;
 }
 
@@ -32,8 +32,8 @@ function setUpRelay(endpointCount: number) {
   const attempts: Attempt[] = [];
   const sockets: TcpSockets = {
     listen: () => Promise.reject(new Error("not here")),
-    connect(endpoint, outcome) {
-      const attempt = { endpoint, outcome, cancelled: false };
+    connect(endpoint, callbacks) {
+      const attempt = { endpoint, callbacks, cancelled: false };
       attempts.push(attempt);
       return {
         cancel() {
@@ -45,87 +45,87 @@ function setUpRelay(endpointCount: number) {
   const balancer = new Balancer({ nowMs: () => clock.monotonicMs() });
   balancer.setEndpoints(Array.from({ length: endpointCount }, (_, n) => ({ address: "10.42.0.5", port: n })));
   const client = new RecordingStream();
-  const state = { finished: 0 };
-  const connection = new Relay(client, () => "10.42.0.9", {
+  const state = { onFinishedCalls: 0 };
+  const connection = new RelayedConnection(client, () => "10.42.0.9", {
     sockets,
     balancer,
     clock,
     connectTimeoutMs: 2000,
     maxAttempts: 8,
     onFinished: () => {
-      state.finished++;
+      state.onFinishedCalls++;
     },
   });
   const backend = new RecordingStream();
   /** Makes the last connection attempt succeed, and returns the relay's handlers for the backend's events. */
   const connectBackend = (): StreamEvents => {
-    const events = attempts.at(-1)?.outcome.opened(backend);
+    const events = attempts.at(-1)?.callbacks.opened(backend);
     if (events === undefined) throw new Error("nothing was tried");
     return events;
   };
   return {
-    subject: connection,
+    connection,
     client,
     backend,
     attempts,
     clock,
     state,
-    open: connectBackend,
+    connectBackend,
     fromClient: connection.clientEvents,
   };
 }
-const text = (value: string) => new TextEncoder().encode(value);
+const bytesOf = (value: string) => new TextEncoder().encode(value);
 
-describe("Relay", () => {
-  test("forwards early client data and FIN in order after a failed attempt", () => {
-    const { fromClient, attempts, open, backend } = setUpRelay(2);
-    fromClient.data(text("one"));
-    attempts[0]?.outcome.failed(new Error("refused"));
-    fromClient.data(text("two"));
+describe("RelayedConnection", () => {
+  test("buffers the client's data and FIN across a failed connection attempt, then forwards them in order", () => {
+    const { fromClient, attempts, connectBackend, backend } = setUpRelay(2);
+    fromClient.data(bytesOf("one"));
+    attempts[0]?.callbacks.failed(new Error("refused"));
+    fromClient.data(bytesOf("two"));
     fromClient.ended();
-    open();
+    connectBackend();
     expect(attempts.map(({ endpoint }) => endpoint.port)).toEqual([0, 1]);
-    expect(backend.calls).toEqual(["write one", "write two", "finish"]);
+    expect(backend.calls).toEqual(["write one", "write two", "halfClose"]);
   });
 
-  test("pauses a client that sends over 64 KiB until the backend connects", () => {
-    const { fromClient, client, open } = setUpRelay(1);
+  test("pauses the client once over 64 KiB is buffered, and resumes it when the backend connects", () => {
+    const { fromClient, client, connectBackend } = setUpRelay(1);
     fromClient.data(new Uint8Array(64 * 1024));
     expect(client.calls).toEqual([]);
-    fromClient.data(text("more"));
+    fromClient.data(bytesOf("more"));
     expect(client.calls).toEqual(["pause"]);
-    open();
+    connectBackend();
     expect(client.calls).toEqual(["pause", "resume"]);
   });
 
-  test("if early data fills the backend's buffer, the client is paused until it drains", () => {
-    const { fromClient, client, backend, open } = setUpRelay(1);
+  test("pauses the client while previously buffered data fills the backend's write buffer", () => {
+    const { fromClient, client, backend, connectBackend } = setUpRelay(1);
     backend.full = true;
-    fromClient.data(text("early"));
-    const fromBackend = open();
+    fromClient.data(bytesOf("early"));
+    const fromBackend = connectBackend();
     expect(client.calls).toEqual(["pause"]);
     fromBackend.drained();
     expect(client.calls).toEqual(["pause", "resume"]);
   });
 
   test("a backend that does not accept within 2 s is abandoned for the next one", async () => {
-    const { attempts, clock, client, open } = setUpRelay(2);
+    const { attempts, clock, client, connectBackend } = setUpRelay(2);
     await clock.advance(1999);
     expect(attempts).toHaveLength(1);
     await clock.advance(1);
     expect(attempts.map(({ cancelled }) => cancelled)).toEqual([true, false]);
-    open();
+    connectBackend();
     await clock.advance(10_000);
     expect(client.calls).toEqual([]);
   });
 
   test("resets the client after eight endpoints have failed", async () => {
     const { attempts, clock, client, state } = setUpRelay(20);
-    for (let n = 0; n < 8; n++) attempts[n]?.outcome.failed(new Error("refused"));
+    for (let n = 0; n < 8; n++) attempts[n]?.callbacks.failed(new Error("refused"));
     await clock.advance(1);
     expect(attempts).toHaveLength(8);
     expect(client.calls).toEqual(["reset"]);
-    expect(state.finished).toBe(1);
+    expect(state.onFinishedCalls).toBe(1);
   });
 
   test("a client that disconnects cancels the connection attempt", async () => {
@@ -134,53 +134,53 @@ describe("Relay", () => {
     expect(attempts[0]?.cancelled).toBe(true);
     await clock.advance(10_000);
     expect(attempts).toHaveLength(1);
-    expect(state.finished).toBe(1);
+    expect(state.onFinishedCalls).toBe(1);
   });
 
   test("closes both sides after two FINs, in either order", () => {
     for (const clientFirst of [true, false]) {
-      const { fromClient, client, backend, open, state } = setUpRelay(1);
-      const fromBackend = open();
+      const { fromClient, client, backend, connectBackend, state } = setUpRelay(1);
+      const fromBackend = connectBackend();
       const [first, second] = clientFirst ? [fromClient, fromBackend] : [fromBackend, fromClient];
       const [firstStream, secondStream] = clientFirst ? [client, backend] : [backend, client];
       first.ended();
-      expect(secondStream.calls).toEqual(["finish"]);
+      expect(secondStream.calls).toEqual(["halfClose"]);
       expect(firstStream.calls).toEqual([]);
       second.ended();
       expect(firstStream.calls).toEqual(["close"]);
-      expect(secondStream.calls).toEqual(["finish", "close"]);
+      expect(secondStream.calls).toEqual(["halfClose", "close"]);
       second.closed(undefined);
-      expect(state.finished).toBe(0);
+      expect(state.onFinishedCalls).toBe(0);
       first.closed(undefined);
-      expect(state.finished).toBe(1);
+      expect(state.onFinishedCalls).toBe(1);
     }
   });
 
   test("treats a close without an end event as a FIN", () => {
-    const { fromClient, client, backend, open, state } = setUpRelay(1);
-    const fromBackend = open();
+    const { fromClient, client, backend, connectBackend, state } = setUpRelay(1);
+    const fromBackend = connectBackend();
     fromClient.ended();
     // If the proxy has already sent its FIN, Bun reports the peer's FIN only as a close, without an `end` event.
     fromBackend.closed(undefined);
     expect(client.calls).toEqual(["close"]);
-    expect(backend.calls).toEqual(["finish"]);
+    expect(backend.calls).toEqual(["halfClose"]);
     fromClient.closed(undefined);
-    expect(state.finished).toBe(1);
+    expect(state.onFinishedCalls).toBe(1);
   });
 
-  test("data for a closed side resets the other side", () => {
-    const { fromClient, client, open, state } = setUpRelay(1);
-    const fromBackend = open();
+  test("resets a client that sends data after the backend has closed", () => {
+    const { fromClient, client, connectBackend, state } = setUpRelay(1);
+    const fromBackend = connectBackend();
     fromBackend.closed(undefined);
-    fromClient.data(text("anyone?"));
-    expect(client.calls).toEqual(["finish", "reset"]);
-    expect(state.finished).toBe(1);
+    fromClient.data(bytesOf("anyone?"));
+    expect(client.calls).toEqual(["halfClose", "reset"]);
+    expect(state.onFinishedCalls).toBe(1);
   });
 
   test("keep-alive is enabled once on both sides, after the backend connects", () => {
-    const { subject: connection, client, backend, open } = setUpRelay(1);
+    const { connection, client, backend, connectBackend } = setUpRelay(1);
     connection.keepAlive();
-    open();
+    connectBackend();
     connection.keepAlive();
     connection.keepAlive();
     expect([client.calls, backend.calls]).toEqual([["keepAlive"], ["keepAlive"]]);

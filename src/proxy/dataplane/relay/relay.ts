@@ -3,7 +3,7 @@ import type { Balancer } from "../../balancer.ts";
 import type { EndpointAddress } from "../../state.ts";
 import type { Stream, StreamEvents, TcpSockets } from "./stream.ts";
 
-export interface RelayOptions {
+export interface RelayedConnectionOptions {
   readonly sockets: TcpSockets;
   readonly balancer: Balancer;
   readonly clock: Clock;
@@ -24,8 +24,8 @@ const maxEarlyDataBytes = 64 * 1024;
  * then copied in both directions with back-pressure. A FIN is forwarded after the last byte, and an error on one side
  * becomes an RST on the other.
  */
-export class Relay {
-  readonly #options: RelayOptions;
+export class RelayedConnection {
+  readonly #options: RelayedConnectionOptions;
   readonly #client: Side;
   readonly #clientAddress: () => string;
   #backend: Side | undefined;
@@ -36,7 +36,7 @@ export class Relay {
   #isFinished = false;
   #isKeepAliveEnabled = false;
 
-  constructor(client: Stream, clientAddress: () => string, options: RelayOptions) {
+  constructor(client: Stream, clientAddress: () => string, options: RelayedConnectionOptions) {
     this.#options = options;
     this.#clientAddress = clientAddress;
     this.#client = new Side(this);
@@ -55,7 +55,7 @@ export class Relay {
   keepAlive(): void {
     if (this.#isKeepAliveEnabled || this.#backend === undefined) return;
     this.#isKeepAliveEnabled = true;
-    for (const side of [this.#client, this.#backend]) if (!side.isClosed) side.stream?.keepAlive();
+    for (const side of [this.#client, this.#backend]) if (!side.isClosed) side.stream?.enableKeepAlive();
   }
 
   /** Resets both sides. */
@@ -83,9 +83,9 @@ export class Relay {
 
   #connect(): void {
     const { balancer, sockets, clock, connectTimeoutMs, maxAttempts, preamble } = this.#options;
-    const client = balancer.isSticky ? this.#clientAddress() : "";
+    const affinityKey = balancer.isSticky ? this.#clientAddress() : "";
     const endpoint =
-      (this.#failedEndpoints?.size ?? 0) < maxAttempts ? balancer.pick(client, this.#failedEndpoints) : undefined;
+      (this.#failedEndpoints?.size ?? 0) < maxAttempts ? balancer.pick(affinityKey, this.#failedEndpoints) : undefined;
     if (endpoint === undefined) {
       // Defer the abort, because this code may run in the constructor, before the client's socket has its event
       // handlers.
@@ -140,9 +140,9 @@ class Side implements StreamEvents {
   #hasReceivedFin = false;
   #earlyData: Uint8Array[] | undefined;
   #earlyBytes = 0;
-  readonly #relay: Relay;
+  readonly #relay: RelayedConnection;
 
-  constructor(relay: Relay) {
+  constructor(relay: RelayedConnection) {
     this.#relay = relay;
   }
 
@@ -151,7 +151,7 @@ class Side implements StreamEvents {
     this.peer = peer;
     let isWritable = true;
     for (const chunk of this.#earlyData ?? []) isWritable = peer.stream?.write(chunk) !== false && isWritable;
-    if (this.#hasReceivedFin) peer.stream?.finish();
+    if (this.#hasReceivedFin) peer.stream?.halfClose();
     else if (!isWritable) this.stream?.pause();
     else if (this.#earlyBytes > maxEarlyDataBytes) this.stream?.resume();
     this.#earlyData = undefined;
@@ -184,7 +184,7 @@ class Side implements StreamEvents {
     } else if (peer.#hasReceivedFin) {
       if (!peer.isClosed) peer.stream?.close();
       if (!this.isClosed) this.stream?.close();
-    } else if (!peer.isClosed) peer.stream?.finish();
+    } else if (!peer.isClosed) peer.stream?.halfClose();
   }
 
   closed(error: Error | undefined): void {

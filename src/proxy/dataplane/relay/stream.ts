@@ -10,11 +10,11 @@ export interface Stream {
   pause(): void;
   resume(): void;
   /** Sends FIN after pending writes. The other direction stays open. */
-  finish(): void;
+  halfClose(): void;
   /** Releases the socket after pending writes. Call it after FIN has been both sent and received. */
   close(): void;
   /** Enables TCP keepalive probes after a minute of silence. */
-  keepAlive(): void;
+  enableKeepAlive(): void;
   /** Discards pending writes and sends RST. */
   reset(): void;
 }
@@ -30,7 +30,7 @@ export interface StreamEvents {
   closed(error: Error | undefined): void;
 }
 
-export interface ConnectOutcome {
+export interface StreamConnectCallbacks {
   /** Returns the handlers for the stream's events. */
   opened(stream: Stream): StreamEvents;
   failed(error: Error): void;
@@ -57,5 +57,5 @@ export interface TcpSockets {
     accept: (stream: Stream, clientAddress: () => string, clientPort: () => number) => StreamEvents,
   ): Promise<TcpListener>;
   /** Calls exactly one of `opened` and `failed`, never synchronously, and neither after `cancel`. */
-  connect(endpoint: EndpointAddress, outcome: ConnectOutcome): { cancel(): void };
+  connect(endpoint: EndpointAddress, callbacks: StreamConnectCallbacks): { cancel(): void };
 }

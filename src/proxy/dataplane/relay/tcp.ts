@@ -2,7 +2,7 @@ import type { Clock, Timer } from "../../../env/clock.ts";
 import type { Balancer } from "../../balancer.ts";
 import type { EndpointAddress, RelayOptions } from "../../state.ts";
 import { proxyProtocolHeader } from "./proxy_protocol.ts";
-import { Relay } from "./relay.ts";
+import { RelayedConnection } from "./relay.ts";
 import type { TcpSockets } from "./stream.ts";
 
 /** How many connections the process may hold; each costs two file descriptors. */
@@ -47,51 +47,56 @@ const keepAliveSweepIntervalMs = 30_000;
 
 export async function listenTcp(options: TcpListenerOptions): Promise<TcpListener> {
   const { sockets, balancer, budget, clock } = options;
-  const relays = new Set<Relay>();
+  const openConnections = new Set<RelayedConnection>();
   let sweepTimer: Timer | undefined;
   const scheduleSweep = () => {
     sweepTimer ??= clock.schedule(keepAliveSweepIntervalMs, () => {
       sweepTimer = undefined;
-      for (const relay of relays) relay.keepAlive();
-      if (relays.size > 0) scheduleSweep();
+      for (const connection of openConnections) connection.keepAlive();
+      if (openConnections.size > 0) scheduleSweep();
     });
   };
   const listener = await sockets.listen(options.address, options.port, (stream, clientAddress, clientPort) => {
-    const { maxConnections = Number.POSITIVE_INFINITY, proxyProtocol: version } = options.relayOptions?.() ?? {};
-    if (budget.open >= budget.limit || relays.size >= maxConnections) {
+    const { maxConnections = Number.POSITIVE_INFINITY, proxyProtocol: proxyProtocolVersion } =
+      options.relayOptions?.() ?? {};
+    if (budget.open >= budget.limit || openConnections.size >= maxConnections) {
       budget.refused++;
       queueMicrotask(() => stream.reset());
       return noopEvents;
     }
     budget.open++;
-    const relay: Relay = new Relay(stream, clientAddress, {
+    const connection: RelayedConnection = new RelayedConnection(stream, clientAddress, {
       sockets,
       balancer,
       clock,
       connectTimeoutMs: options.connectTimeoutMs ?? 2000,
       maxAttempts: options.maxAttempts ?? 8,
       preamble:
-        version &&
+        proxyProtocolVersion &&
         (() =>
-          proxyProtocolHeader(version, { address: clientAddress(), port: clientPort() }, options.frontend ?? options)),
+          proxyProtocolHeader(
+            proxyProtocolVersion,
+            { address: clientAddress(), port: clientPort() },
+            options.frontend ?? options,
+          )),
       onFinished: () => {
         budget.open--;
-        relays.delete(relay);
+        openConnections.delete(connection);
       },
     });
-    relays.add(relay);
+    openConnections.add(connection);
     scheduleSweep();
-    return relay.clientEvents;
+    return connection.clientEvents;
   });
   return {
     port: listener.port,
     get connections() {
-      return relays.size;
+      return openConnections.size;
     },
     stop: () => listener.stop(),
     abort: () => {
       sweepTimer?.cancel();
-      for (const relay of [...relays]) relay.abort();
+      for (const connection of [...openConnections]) connection.abort();
     },
   };
 }

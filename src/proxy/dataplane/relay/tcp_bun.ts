@@ -15,8 +15,8 @@ class BunStream implements Stream {
   socket: Socket<BunStream> | undefined;
   events: StreamEvents | undefined;
   readonly #queue: Uint8Array[] = [];
-  #finishing = false;
-  #closing = false;
+  #isHalfCloseRequested = false;
+  #isCloseRequested = false;
   #isClosed = false;
 
   write(chunk: Uint8Array): boolean {
@@ -39,17 +39,17 @@ class BunStream implements Stream {
     if (!this.#isClosed) this.socket?.resume();
   }
 
-  finish(): void {
-    this.#finishing = true;
+  halfClose(): void {
+    this.#isHalfCloseRequested = true;
     if (this.#queue.length === 0 && !this.#isClosed) this.socket?.shutdown();
   }
 
   close(): void {
-    this.#closing = true;
+    this.#isCloseRequested = true;
     if (this.#queue.length === 0 && !this.#isClosed) this.socket?.end();
   }
 
-  keepAlive(): void {
+  enableKeepAlive(): void {
     if (!this.#isClosed) this.socket?.setKeepAlive(true, keepAliveMs);
   }
 
@@ -71,8 +71,8 @@ class BunStream implements Stream {
       }
       this.#queue.shift();
     }
-    if (this.#closing) this.socket?.end();
-    else if (this.#finishing) this.socket?.shutdown();
+    if (this.#isCloseRequested) this.socket?.end();
+    else if (this.#isHalfCloseRequested) this.socket?.shutdown();
     this.events?.drained();
   }
 
@@ -138,7 +138,7 @@ export const bunTcp: TcpSockets = {
     return { port: server.port, stop: () => server.stop(false) };
   },
 
-  connect(endpoint, outcome) {
+  connect(endpoint, callbacks) {
     const stream = new BunStream();
     let isSettled = false;
     Bun.connect<BunStream>({
@@ -156,14 +156,14 @@ export const bunTcp: TcpSockets = {
           }
           isSettled = true;
           stream.socket = socket;
-          stream.events = outcome.opened(stream);
+          stream.events = callbacks.opened(stream);
         },
         connectError() {},
       },
     }).catch((error: unknown) => {
       if (isSettled) return;
       isSettled = true;
-      outcome.failed(error instanceof Error ? error : new Error(String(error)));
+      callbacks.failed(error instanceof Error ? error : new Error(String(error)));
     });
     return {
       cancel() {

@@ -16,7 +16,7 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
     for (const cleanUp of cleanUps.splice(0)) cleanUp();
   });
 
-  async function backend(serve: (socket: net.Socket) => void): Promise<EndpointAddress> {
+  async function startBackend(serve: (socket: net.Socket) => void): Promise<EndpointAddress> {
     const open = new Set<net.Socket>();
     const server = net.createServer({ allowHalfOpen: true }, (socket) => {
       open.add(socket);
@@ -31,7 +31,7 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
     return { address, port: portOf(server) };
   }
 
-  async function proxy(
+  async function startProxy(
     endpoints: readonly EndpointAddress[],
     options: { budget?: ConnectionBudget; connectTimeoutMs?: number } = {},
   ): Promise<TcpListener & { balancer: Balancer }> {
@@ -53,7 +53,7 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
     return Object.assign(Object.create(listener), { balancer });
   }
 
-  function client(port: number): Promise<net.Socket> {
+  function connectClient(port: number): Promise<net.Socket> {
     const socket = net.connect({ port, host: address, allowHalfOpen: true });
     cleanUps.push(() => socket.destroy());
     return new Promise((resolve, reject) => {
@@ -73,8 +73,8 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
     return errorOf(socket);
   }
 
-  const respondingWith = (text: string) => backend((socket) => socket.end(text));
-  const deadPort = async (): Promise<EndpointAddress> => {
+  const startBackendThatSends = (text: string) => startBackend((socket) => socket.end(text));
+  const deadEndpoint = async (): Promise<EndpointAddress> => {
     const server = net.createServer();
     await new Promise<void>((resolve) => server.listen(0, address, resolve));
     const port = portOf(server);
@@ -83,27 +83,27 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
   };
 
   describe(name, () => {
-    test("a reply that is sent after the client's FIN arrives complete", async () => {
-      const endpoint = await backend((socket) => {
+    test("the client receives the full reply even if the backend sends it after the client's FIN", async () => {
+      const endpoint = await startBackend((socket) => {
         let received = "";
         socket.on("data", (chunk) => {
           received += chunk;
         });
         socket.on("end", () => realClock.schedule(30, () => socket.end(`got ${received}`)));
       });
-      const socket = await client((await proxy([endpoint])).port);
+      const socket = await connectClient((await startProxy([endpoint])).port);
       socket.end("good bye");
       expect(await readAll(socket)).toBe("got good bye");
     });
 
     test("a backend that half-closes first still receives the client's later data", async () => {
       const received = Promise.withResolvers<string>();
-      const endpoint = await backend((socket) => {
+      const endpoint = await startBackend((socket) => {
         socket.end("that is all");
         readAll(socket).then(received.resolve);
       });
-      const listener = await proxy([endpoint]);
-      const socket = await client(listener.port);
+      const listener = await startProxy([endpoint]);
+      const socket = await connectClient(listener.port);
       expect(await readAll(socket)).toBe("that is all");
       socket.end("but listen");
       expect(await received.promise).toBe("but listen");
@@ -113,26 +113,26 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
     test("transfers 48 MiB in both directions at once without corruption", async () => {
       const bytes = 48 * 1024 * 1024;
       const fromClient = Promise.withResolvers<string>();
-      const endpoint = await backend((socket) => {
-        digestOf(socket).then(fromClient.resolve);
-        send(socket, bytes, 7);
+      const endpoint = await startBackend((socket) => {
+        digestOfReceivedData(socket).then(fromClient.resolve);
+        sendTestData(socket, bytes, 7);
       });
-      const socket = await client((await proxy([endpoint])).port);
-      const fromBackend = digestOf(socket);
-      send(socket, bytes, 11);
-      expect(await fromClient.promise).toBe(digestFor(bytes, 11));
-      expect(await fromBackend).toBe(digestFor(bytes, 7));
+      const socket = await connectClient((await startProxy([endpoint])).port);
+      const fromBackend = digestOfReceivedData(socket);
+      sendTestData(socket, bytes, 11);
+      expect(await fromClient.promise).toBe(expectedDigest(bytes, 11));
+      expect(await fromBackend).toBe(expectedDigest(bytes, 7));
     }, 30_000);
 
     test("an RST from the client reaches the backend as an RST", async () => {
       const error = Promise.withResolvers<string>();
       const opened = Promise.withResolvers<void>();
-      const endpoint = await backend((socket) => {
+      const endpoint = await startBackend((socket) => {
         socket.on("error", (cause) => error.resolve("code" in cause ? String(cause.code) : cause.message));
         socket.on("data", () => opened.resolve());
       });
-      const listener = await proxy([endpoint]);
-      const socket = await client(listener.port);
+      const listener = await startProxy([endpoint]);
+      const socket = await connectClient(listener.port);
       socket.write("x");
       await opened.promise;
       socket.resetAndDestroy();
@@ -141,9 +141,9 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
     });
 
     test("an RST from the backend reaches the client as an RST", async () => {
-      const endpoint = await backend((socket) => socket.once("data", () => socket.resetAndDestroy()));
-      const listener = await proxy([endpoint]);
-      const socket = await client(listener.port);
+      const endpoint = await startBackend((socket) => socket.once("data", () => socket.resetAndDestroy()));
+      const listener = await startProxy([endpoint]);
+      const socket = await connectClient(listener.port);
       const error = errorOf(socket);
       socket.write("x");
       expect(await error).toBe("ECONNRESET");
@@ -151,26 +151,26 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
     });
 
     test("a dead backend is skipped, and not retried immediately", async () => {
-      const [dead, alive] = [await deadPort(), await respondingWith("alive")];
-      const listener = await proxy([dead, alive]);
-      for (let n = 0; n < 4; n++) expect(await readAll(await client(listener.port))).toBe("alive");
+      const [dead, alive] = [await deadEndpoint(), await startBackendThatSends("alive")];
+      const listener = await startProxy([dead, alive]);
+      for (let n = 0; n < 4; n++) expect(await readAll(await connectClient(listener.port))).toBe("alive");
     });
 
     test("a client is reset if every backend is dead", async () => {
-      const listener = await proxy([await deadPort(), await deadPort()]);
+      const listener = await startProxy([await deadEndpoint(), await deadEndpoint()]);
       expect(await connectionErrorAt(listener.port)).toBe("ECONNRESET");
       await until(() => listener.connections === 0);
     });
 
     test("a client is reset if there is no backend", async () => {
-      const listener = await proxy([]);
+      const listener = await startProxy([]);
       expect(await connectionErrorAt(listener.port)).toBe("ECONNRESET");
       await until(() => listener.connections === 0);
     });
 
-    test("data that the client sends before a backend connects survives a failed attempt", async () => {
-      const endpoint = await backend((socket) => socket.pipe(socket));
-      const listener = await proxy([await deadPort(), endpoint]);
+    test("delivers the client's early data even if the first backend refuses the connection", async () => {
+      const endpoint = await startBackend((socket) => socket.pipe(socket));
+      const listener = await startProxy([await deadEndpoint(), endpoint]);
       const socket = net.connect({ port: listener.port, host: address, allowHalfOpen: true });
       cleanUps.push(() => socket.destroy());
       socket.end("early data");
@@ -178,11 +178,11 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
     });
 
     test("1,000 concurrent connections each get their own echo", async () => {
-      const endpoint = await backend((socket) => socket.pipe(socket));
-      const listener = await proxy([endpoint]);
+      const endpoint = await startBackend((socket) => socket.pipe(socket));
+      const listener = await startProxy([endpoint]);
       const all: net.Socket[] = [];
       while (all.length < 1000)
-        all.push(...(await Promise.all(Array.from({ length: 100 }, () => client(listener.port)))));
+        all.push(...(await Promise.all(Array.from({ length: 100 }, () => connectClient(listener.port)))));
       await until(() => listener.connections === 1000);
       const echoes = all.map((socket, n) => {
         socket.end(`I am ${n}`);
@@ -192,15 +192,15 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
       await until(() => listener.connections === 0);
     }, 30_000);
 
-    test("a client that does not read pauses the backend without losing data", async () => {
+    test("applies back-pressure to the backend if the client does not read, and loses no data", async () => {
       const bytes = 64 * 1024 * 1024;
       let backendSocket: net.Socket | undefined;
-      const endpoint = await backend((socket) => {
+      const endpoint = await startBackend((socket) => {
         backendSocket = socket;
-        send(socket, bytes, 3);
+        sendTestData(socket, bytes, 3);
       });
-      const listener = await proxy([endpoint]);
-      const socket = await client(listener.port);
+      const listener = await startProxy([endpoint]);
+      const socket = await connectClient(listener.port);
       socket.pause();
       // The transfer stalls once the kernel's buffers are full and the proxy has queued one chunk.
       let previousBytes = -1;
@@ -211,20 +211,20 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
         return stalled;
       }, 100);
       expect(previousBytes).toBeLessThan(bytes / 2);
-      const digest = digestOf(socket);
+      const digest = digestOfReceivedData(socket);
       socket.resume();
-      expect(await digest).toBe(digestFor(bytes, 3));
+      expect(await digest).toBe(expectedDigest(bytes, 3));
     }, 30_000);
 
-    test("a backend that does not read pauses the client", async () => {
+    test("applies back-pressure to the client if the backend does not read", async () => {
       const bytes = 64 * 1024 * 1024;
       const pausedBackend = Promise.withResolvers<net.Socket>();
-      const endpoint = await backend((socket) => {
+      const endpoint = await startBackend((socket) => {
         socket.pause();
         pausedBackend.resolve(socket);
       });
-      const socket = await client((await proxy([endpoint])).port);
-      send(socket, bytes, 5);
+      const socket = await connectClient((await startProxy([endpoint])).port);
+      sendTestData(socket, bytes, 5);
       const backendSocket = await pausedBackend.promise;
       let previousBytes = -1;
       await until(() => {
@@ -234,30 +234,30 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
         return stalled;
       }, 100);
       expect(previousBytes).toBeLessThan(bytes / 2);
-      const digest = digestOf(backendSocket);
+      const digest = digestOfReceivedData(backendSocket);
       backendSocket.resume();
-      expect(await digest).toBe(digestFor(bytes, 5));
+      expect(await digest).toBe(expectedDigest(bytes, 5));
     }, 30_000);
 
     test("removing an endpoint affects only new connections", async () => {
-      const old = await backend((socket) => socket.on("data", (chunk) => socket.write(`old ${chunk}`)));
-      const next = await backend((socket) => socket.on("data", (chunk) => socket.write(`new ${chunk}`)));
-      const listener = await proxy([old]);
-      const openSocket = await client(listener.port);
+      const old = await startBackend((socket) => socket.on("data", (chunk) => socket.write(`old ${chunk}`)));
+      const next = await startBackend((socket) => socket.on("data", (chunk) => socket.write(`new ${chunk}`)));
+      const listener = await startProxy([old]);
+      const openSocket = await connectClient(listener.port);
       expect(await exchange(openSocket, "1")).toBe("old 1");
       listener.balancer.setEndpoints([next]);
-      for (let n = 0; n < 3; n++) expect(await exchange(await client(listener.port), "2")).toBe("new 2");
+      for (let n = 0; n < 3; n++) expect(await exchange(await connectClient(listener.port), "2")).toBe("new 2");
       expect(await exchange(openSocket, "3")).toBe("old 3");
     });
 
     test("a stopped listener refuses new connections and keeps open ones", async () => {
-      const endpoint = await backend((socket) => socket.pipe(socket));
-      const listener = await proxy([endpoint]);
-      const openSocket = await client(listener.port);
+      const endpoint = await startBackend((socket) => socket.pipe(socket));
+      const listener = await startProxy([endpoint]);
+      const openSocket = await connectClient(listener.port);
       expect(await exchange(openSocket, "a")).toBe("a");
       listener.stop();
       expect(
-        await client(listener.port).then(
+        await connectClient(listener.port).then(
           () => "accepted",
           (error) => error.code,
         ),
@@ -268,17 +268,17 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
     });
 
     test("resets connections while the connection limit is reached", async () => {
-      const endpoint = await backend((socket) => socket.pipe(socket));
+      const endpoint = await startBackend((socket) => socket.pipe(socket));
       const budget = { limit: 2, open: 0, refused: 0 };
-      const listener = await proxy([endpoint], { budget });
-      const first = await client(listener.port);
+      const listener = await startProxy([endpoint], { budget });
+      const first = await connectClient(listener.port);
       expect(await exchange(first, "1")).toBe("1");
-      expect(await exchange(await client(listener.port), "2")).toBe("2");
+      expect(await exchange(await connectClient(listener.port), "2")).toBe("2");
       expect(await connectionErrorAt(listener.port)).toBe("ECONNRESET");
       expect(budget.refused).toBe(1);
       first.end();
       await until(() => budget.open === 1);
-      expect(await exchange(await client(listener.port), "4")).toBe("4");
+      expect(await exchange(await connectClient(listener.port), "4")).toBe("4");
     });
   });
 }
@@ -334,22 +334,22 @@ function block(seed: number, n: number): Uint8Array {
 }
 
 /** Sends `byteCount` bytes (a multiple of 64 KiB) as fast as the socket accepts them, and then sends FIN. */
-function send(socket: net.Socket, bytes: number, seed: number): void {
+function sendTestData(socket: net.Socket, byteCount: number, seed: number): void {
   let n = 0;
   const writeMore = () => {
-    while (n < bytes / blockBytes) if (!socket.write(block(seed, n++))) return void socket.once("drain", writeMore);
+    while (n < byteCount / blockBytes) if (!socket.write(block(seed, n++))) return void socket.once("drain", writeMore);
     socket.end();
   };
   writeMore();
 }
 
-function digestFor(bytes: number, seed: number): string {
+function expectedDigest(bytes: number, seed: number): string {
   const hash = createHash("sha256");
   for (let n = 0; n < bytes / blockBytes; n++) hash.update(block(seed, n));
   return hash.digest("hex");
 }
 
-function digestOf(socket: net.Socket): Promise<string> {
+function digestOfReceivedData(socket: net.Socket): Promise<string> {
   const hash = createHash("sha256");
   return new Promise((resolve, reject) => {
     socket.on("data", (chunk) => hash.update(chunk));

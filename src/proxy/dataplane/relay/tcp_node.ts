@@ -12,7 +12,7 @@ class NodeStream implements Stream {
     this.#socket = socket;
   }
 
-  listen(events: StreamEvents): void {
+  attachHandlers(events: StreamEvents): void {
     let failure: Error | undefined;
     this.#socket.on("data", (chunk) => events.data(chunk));
     this.#socket.on("drain", () => events.drained());
@@ -35,7 +35,7 @@ class NodeStream implements Stream {
     this.#socket.resume();
   }
 
-  finish(): void {
+  halfClose(): void {
     this.#socket.end();
   }
 
@@ -44,7 +44,7 @@ class NodeStream implements Stream {
     this.#socket.end();
   }
 
-  keepAlive(): void {
+  enableKeepAlive(): void {
     this.#socket.setKeepAlive(true, keepAliveMs);
   }
 
@@ -57,7 +57,7 @@ export const nodeTcp: TcpSockets = {
   listen(address, port, accept) {
     const server = net.createServer({ allowHalfOpen: true, noDelay: true }, (socket) => {
       const stream = new NodeStream(socket);
-      stream.listen(
+      stream.attachHandlers(
         accept(
           stream,
           () => socket.remoteAddress ?? "",
@@ -68,7 +68,7 @@ export const nodeTcp: TcpSockets = {
     return startListening(server, { host: address, port });
   },
 
-  connect(endpoint, outcome) {
+  connect(endpoint, callbacks) {
     const socket = net.connect({
       host: endpoint.address,
       port: endpoint.port,
@@ -78,9 +78,9 @@ export const nodeTcp: TcpSockets = {
     return watchConnect(socket, "connect", {
       opened() {
         const stream = new NodeStream(socket);
-        stream.listen(outcome.opened(stream));
+        stream.attachHandlers(callbacks.opened(stream));
       },
-      failed: (error) => outcome.failed(error),
+      failed: (error) => callbacks.failed(error),
     });
   },
 };

@@ -45,7 +45,7 @@ class Flow {
   lastActiveMs: number;
   socket: UdpSocket | undefined;
   queuedDatagrams: Uint8Array[] = [];
-  ended = false;
+  isClosed = false;
 
   constructor(client: EndpointAddress, endpoint: EndpointAddress, nowMs: number) {
     this.client = client;
@@ -63,20 +63,20 @@ export async function listenUdp(options: UdpListenerOptions): Promise<UdpListene
   let closed = false;
 
   const closeFlow = (key: string, flow: Flow) => {
-    if (flow.ended) return;
-    flow.ended = true;
+    if (flow.isClosed) return;
+    flow.isClosed = true;
     budget.open--;
     flows.delete(key);
     flow.socket?.close();
   };
 
-  const sweepLater = () => {
+  const scheduleIdleSweep = () => {
     if (closed || sweepTimer !== undefined || flows.size === 0) return;
     sweepTimer = clock.schedule(idleTimeoutMs / 2, () => {
       sweepTimer = undefined;
       const nowMs = clock.monotonicMs();
       for (const [key, flow] of flows) if (nowMs - flow.lastActiveMs >= idleTimeoutMs) closeFlow(key, flow);
-      sweepLater();
+      scheduleIdleSweep();
     });
   };
 
@@ -95,7 +95,7 @@ export async function listenUdp(options: UdpListenerOptions): Promise<UdpListene
     budget.open++;
     const flow = new Flow(client, endpoint, clock.monotonicMs());
     flows.set(key, flow);
-    sweepLater();
+    scheduleIdleSweep();
     const fail = () => {
       balancer.recordFailure(endpoint);
       closeFlow(key, flow);
@@ -110,7 +110,7 @@ export async function listenUdp(options: UdpListenerOptions): Promise<UdpListene
         error: fail,
       })
       .then((socket) => {
-        if (flow.ended) return socket.close();
+        if (flow.isClosed) return socket.close();
         flow.socket = socket;
         for (const datagram of flow.queuedDatagrams) socket.send(datagram);
         flow.queuedDatagrams = [];

@@ -33,16 +33,16 @@ export function udpContract(name: string, sockets: UdpSockets): void {
   }
 
   /** Starts a server that replies with `label` followed by the datagram, and records the source ports. */
-  async function echo(label: string) {
-    const clients = new Set<number>();
+  async function startEchoServer(label: string) {
+    const sourcePorts = new Set<number>();
     const bound = await bindSocket((text, from, socket) => {
-      clients.add(from.port);
+      sourcePorts.add(from.port);
       socket.send(Buffer.concat([Buffer.from(label), text]), from.port, from.address);
     });
-    return { endpoint: { address, port: bound.port }, clients, close: bound.close };
+    return { endpoint: { address, port: bound.port }, sourcePorts, close: bound.close };
   }
 
-  async function client() {
+  async function createClient() {
     const waiting: ((text: Buffer) => void)[] = [];
     const replies: Buffer[] = [];
     const bound = await bindSocket((text) => {
@@ -62,7 +62,7 @@ export function udpContract(name: string, sockets: UdpSockets): void {
     };
   }
 
-  async function proxy(
+  async function startProxy(
     endpoints: readonly EndpointAddress[],
     options: { maxFlows?: number; clock?: VirtualClock; budget?: FlowBudget } = {},
   ) {
@@ -76,48 +76,48 @@ export function udpContract(name: string, sockets: UdpSockets): void {
   }
 
   describe(name, () => {
-    test("each client gets its own replies, from the address that it sent to", async () => {
-      const server = await echo("");
-      const udpProxy = await proxy([server.endpoint]);
-      const clients = await Promise.all(Array.from({ length: 20 }, () => client()));
+    test("each client gets its own replies from the proxy's address", async () => {
+      const server = await startEchoServer("");
+      const udpProxy = await startProxy([server.endpoint]);
+      const clients = await Promise.all(Array.from({ length: 20 }, () => createClient()));
       const replies = await Promise.all(clients.map((sender, n) => sender.request(udpProxy.port, `I am ${n}`)));
       expect(replies).toEqual(clients.map((_, n) => `I am ${n}`));
       expect(udpProxy.listener.flows).toBe(20);
-      expect(server.clients.size).toBe(20);
+      expect(server.sourcePorts.size).toBe(20);
     });
 
     test("datagrams that arrive before the flow's socket is open are forwarded in order", async () => {
-      const server = await echo("");
-      const udpProxy = await proxy([server.endpoint]);
-      const sender = await client();
+      const server = await startEchoServer("");
+      const udpProxy = await startProxy([server.endpoint]);
+      const sender = await createClient();
       for (let n = 0; n < 10; n++) sender.send(udpProxy.port, `${n}`);
       await until(() => sender.replies.length === 10);
       expect(sender.replies.map(String)).toEqual(Array.from({ length: 10 }, (_, n) => `${n}`));
-      expect(server.clients.size).toBe(1);
+      expect(server.sourcePorts.size).toBe(1);
     });
 
-    test("an empty datagram and one of 60,000 bytes pass unchanged", async () => {
-      const server = await echo("");
-      const udpProxy = await proxy([server.endpoint]);
-      const sender = await client();
+    test("forwards empty and 60,000-byte datagrams unchanged", async () => {
+      const server = await startEchoServer("");
+      const udpProxy = await startProxy([server.endpoint]);
+      const sender = await createClient();
       expect(await sender.request(udpProxy.port, "")).toBe("");
       const big = "wherry".repeat(10_000);
       expect(await sender.request(udpProxy.port, big)).toBe(big);
     });
 
     test("a client keeps its endpoint, and new clients are distributed round robin", async () => {
-      const [a, b] = [await echo("a"), await echo("b")];
-      const udpProxy = await proxy([a.endpoint, b.endpoint]);
-      const [sender, secondSender] = [await client(), await client()];
+      const [a, b] = [await startEchoServer("a"), await startEchoServer("b")];
+      const udpProxy = await startProxy([a.endpoint, b.endpoint]);
+      const [sender, secondSender] = [await createClient(), await createClient()];
       const first = await sender.request(udpProxy.port, "");
       expect(await secondSender.request(udpProxy.port, "")).not.toBe(first);
       for (let n = 0; n < 5; n++) expect(await sender.request(udpProxy.port, "")).toBe(first);
     });
 
     test("after its endpoint is removed, a client's next datagram goes to another endpoint", async () => {
-      const [a, b] = [await echo("a"), await echo("b")];
-      const udpProxy = await proxy([a.endpoint]);
-      const sender = await client();
+      const [a, b] = [await startEchoServer("a"), await startEchoServer("b")];
+      const udpProxy = await startProxy([a.endpoint]);
+      const sender = await createClient();
       expect(await sender.request(udpProxy.port, "")).toBe("a");
       udpProxy.balancer.setEndpoints([b.endpoint]);
       udpProxy.listener.endpointsChanged();
@@ -125,12 +125,12 @@ export function udpContract(name: string, sockets: UdpSockets): void {
     });
 
     test("a client moves to another endpoint after sending to a dead endpoint", async () => {
-      const alive = await echo("alive");
+      const alive = await startEchoServer("alive");
       // Use a port below the ephemeral range. A freed ephemeral port could be assigned to the flow's own socket, which
       // would then send datagrams to itself.
       const dead = { ...alive.endpoint, port: 4 };
-      const udpProxy = await proxy([dead, alive.endpoint]);
-      const sender = await client();
+      const udpProxy = await startProxy([dead, alive.endpoint]);
+      const sender = await createClient();
       let sent = 0;
       await until(() => {
         if (sender.replies.length === 0) {
@@ -146,13 +146,13 @@ export function udpContract(name: string, sockets: UdpSockets): void {
 
     test("a client that closed its socket does not affect the others", async () => {
       const pending: (() => void)[] = [];
-      const slow = await bindSocket((text, from, socket) => {
+      const slowServer = await bindSocket((text, from, socket) => {
         const reply = () => socket.send(text, from.port, from.address);
         if (String(text) === "later") pending.push(reply);
         else reply();
       });
-      const udpProxy = await proxy([{ address, port: slow.port }]);
-      const [closing, remaining] = [await client(), await client()];
+      const udpProxy = await startProxy([{ address, port: slowServer.port }]);
+      const [closing, remaining] = [await createClient(), await createClient()];
       for (let n = 0; n < 5; n++) closing.send(udpProxy.port, "later");
       await until(() => pending.length === 5);
       closing.close();
@@ -161,9 +161,9 @@ export function udpContract(name: string, sockets: UdpSockets): void {
     });
 
     test("without an endpoint, a datagram is dropped and no flow is created", async () => {
-      const server = await echo("");
-      const udpProxy = await proxy([]);
-      const sender = await client();
+      const server = await startEchoServer("");
+      const udpProxy = await startProxy([]);
+      const sender = await createClient();
       sender.send(udpProxy.port, "first");
       udpProxy.balancer.setEndpoints([server.endpoint]);
       // The first datagram may arrive after the endpoint was added, and then gets a reply too.
@@ -174,9 +174,9 @@ export function udpContract(name: string, sockets: UdpSockets): void {
 
     test("a flow expires a minute after the last datagram in either direction", async () => {
       const clock = new VirtualClock();
-      const server = await echo("");
-      const udpProxy = await proxy([server.endpoint], { clock });
-      const [idle, active] = [await client(), await client()];
+      const server = await startEchoServer("");
+      const udpProxy = await startProxy([server.endpoint], { clock });
+      const [idle, active] = [await createClient(), await createClient()];
       await idle.request(udpProxy.port, "once");
       await active.request(udpProxy.port, "1");
       await clock.advance(45_000);
@@ -190,9 +190,12 @@ export function udpContract(name: string, sockets: UdpSockets): void {
 
     test("listeners share a flow limit but evict only their own flows", async () => {
       const budget = { limit: 2, open: 0 };
-      const server = await echo("");
-      const [first, second] = [await proxy([server.endpoint], { budget }), await proxy([server.endpoint], { budget })];
-      const [a, b, c] = [await client(), await client(), await client()];
+      const server = await startEchoServer("");
+      const [first, second] = [
+        await startProxy([server.endpoint], { budget }),
+        await startProxy([server.endpoint], { budget }),
+      ];
+      const [a, b, c] = [await createClient(), await createClient(), await createClient()];
       await a.request(first.port, "1");
       await b.request(first.port, "1");
       await c.request(first.port, "1");
@@ -207,9 +210,9 @@ export function udpContract(name: string, sockets: UdpSockets): void {
 
     test("at the limit, the flow that has been idle longest is evicted", async () => {
       const clock = new VirtualClock();
-      const server = await echo("");
-      const udpProxy = await proxy([server.endpoint], { clock, maxFlows: 2 });
-      const [a, b, c] = [await client(), await client(), await client()];
+      const server = await startEchoServer("");
+      const udpProxy = await startProxy([server.endpoint], { clock, maxFlows: 2 });
+      const [a, b, c] = [await createClient(), await createClient(), await createClient()];
       await a.request(udpProxy.port, "1");
       await clock.advance(10);
       await b.request(udpProxy.port, "1");
@@ -221,9 +224,9 @@ export function udpContract(name: string, sockets: UdpSockets): void {
       await a.request(udpProxy.port, "3");
       // Only b's flow was evicted, so the server has still seen only three source ports. The next request from b opens
       // a new flow, with a fourth port.
-      expect(server.clients.size).toBe(3);
+      expect(server.sourcePorts.size).toBe(3);
       await b.request(udpProxy.port, "2");
-      expect(server.clients.size).toBe(4);
+      expect(server.sourcePorts.size).toBe(4);
     });
   });
 }

@@ -62,7 +62,7 @@ async function lookup(server: string, name: string): Promise<void> {
   process.exit(0);
 }
 
-function keepTcp(address: string, port: number): void {
+function sendStdinOverTcp(address: string, port: number): void {
   const socket = net.connect(port, address, () => console.log("connected"));
   socket.on("error", (error) => console.log(codeOf(error)));
   socket.on("data", (response) => console.log(String(response)));
@@ -70,7 +70,7 @@ function keepTcp(address: string, port: number): void {
   createInterface({ input: process.stdin }).on("line", (line) => socket.write(line));
 }
 
-function keepUdp(address: string, port: number): void {
+function sendStdinOverUdp(address: string, port: number): void {
   const socket = dgram.createSocket("udp4");
   socket.on("error", (error) => console.log(codeOf(error)));
   socket.on("message", (response) => console.log(String(response)));
@@ -78,7 +78,7 @@ function keepUdp(address: string, port: number): void {
   createInterface({ input: process.stdin }).on("line", (line) => socket.send(line));
 }
 
-async function control(directory: string, version: string, state: string, command: string[]): Promise<void> {
+async function actAsControlPlane(directory: string, version: string, state: string, command: string[]): Promise<void> {
   // Imported here, because the tests start hundreds of clients that do not need these modules.
   const { createLog } = await import("../../../env/real/log.ts");
   const { checkState } = await import("../control/protocol.ts");
@@ -95,6 +95,6 @@ const [first = "", second = "", third = "", ...remainingArgs] = args;
 if (verb === "listen") listen(first, second, Number(third), remainingArgs[0] ?? "");
 else if (verb === "request") request(first, second, Number(third), remainingArgs[0] ?? "", Number(remainingArgs[1]));
 else if (verb === "lookup") await lookup(first, second);
-else if (verb === "keep") keepTcp(first, Number(second));
-else if (verb === "keep-udp") keepUdp(first, Number(second));
-else if (verb === "control") await control(first, second, third, remainingArgs);
+else if (verb === "keep") sendStdinOverTcp(first, Number(second));
+else if (verb === "keep-udp") sendStdinOverUdp(first, Number(second));
+else if (verb === "control") await actAsControlPlane(first, second, third, remainingArgs);

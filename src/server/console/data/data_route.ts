@@ -3,10 +3,10 @@
  * still be recovered). The route's code is loaded on the first request.
  */
 
-import type { NodeCaller } from "../../../additions/rpc/operation.ts";
+import type { NodeRpcClient } from "../../../additions/rpc/operation.ts";
 import { dataPath } from "../../../additions/wherry_api/storage/data_api.ts";
 import type { Env } from "../../../env/env.ts";
-import { idText } from "../../../store/membership/members_file.ts";
+import { formatHexId } from "../../../store/membership/members_file.ts";
 import type { ApiServer } from "../../api/api_server.ts";
 import type { CallerRoute } from "../../api/caller_routes.ts";
 import type { Config } from "../../config/config.ts";
@@ -17,7 +17,7 @@ import type { DataService } from "./data_service.ts";
 export function dataRoute(
   api: ApiServer,
   { store }: Datastore,
-  caller: NodeCaller,
+  nodeRpc: NodeRpcClient,
   { nodeName }: Config,
   env: Env,
   { stopSignal }: Lifecycle,
@@ -28,9 +28,9 @@ export function dataRoute(
     return new DataService({
       ...{ ...env, store, nodeName, stopSignal },
       log: env.log.with({ area: "console" }),
-      clusterId: () => idText(store.status().clusterId),
+      clusterId: () => formatHexId(store.status().clusterId),
       authorizer: api.core.authorizer,
-      reader: { client: api.admin, caller, clock: env.clock },
+      adminAccess: { client: api.admin, nodeRpc, clock: env.clock },
     });
   };
   return {

@@ -21,17 +21,17 @@ import type { Caller } from "../../api/caller_routes.ts";
 import type { BackupContext } from "./context.ts";
 import { Destinations } from "./destinations.ts";
 import { Jobs, type JobsOptions, type JobWork } from "./jobs.ts";
-import { type IsVisible, visibleTrash, visibleVolumes } from "./listings.ts";
+import { type CanSeeNamespace, visibleTrash, visibleVolumes } from "./listings.ts";
 import * as requests from "./requests.ts";
 import { prepareRestore, previewRestore } from "./restore.ts";
 import { prepareBackup } from "./run_backup.ts";
-import { backupContents, backupFiles } from "./saved_backups.ts";
+import { listBackupContents, listFilesInBackup } from "./saved_backups.ts";
 import { backupsOverview, changeSchedule, generateKey } from "./schedule.ts";
 
 export interface DataServiceOptions extends JobsOptions, Pick<Env, "disk" | "httpClient"> {
   readonly authorizer: Authorizer;
   /** Cluster access with the server's own rights. It is used only to list the volumes and the trash. */
-  readonly reader: VolumeCluster;
+  readonly adminAccess: VolumeCluster;
 }
 
 export class DataService {
@@ -59,18 +59,22 @@ export class DataService {
   }
 
   async #route(request: Request, caller: Caller): Promise<unknown> {
-    const { reader, clock } = this.#options;
+    const { adminAccess, clock } = this.#options;
     const { identity } = caller;
     const { pathname, searchParams } = new URL(request.url);
     const route = `${request.method} ${pathname.slice(dataPath.length)}`;
-    const start = (kind: DataJob["kind"], { subject, work }: { subject: string; work: JobWork }) =>
+    const startJob = (kind: DataJob["kind"], { subject, work }: { subject: string; work: JobWork }) =>
       this.#jobs.start({ kind, subject, user: identity.name }, work);
     const backupContext = () => this.#backupContext(caller);
     switch (route) {
       case "GET /volumes":
-        return visibleVolumes(reader, this.#visibility(identity), searchParams.get("namespace") || undefined);
+        return visibleVolumes(
+          adminAccess,
+          this.#namespaceFilterFor(identity),
+          searchParams.get("namespace") || undefined,
+        );
       case "GET /trash":
-        return visibleTrash(reader, this.#visibility(identity));
+        return visibleTrash(adminAccess, this.#namespaceFilterFor(identity));
       case "GET /jobs": {
         const maySeeAllJobs = this.#mayCreate(identity, "backups");
         return { items: (await this.#jobs.list()).filter(({ user }) => maySeeAllJobs || user === identity.name) };
@@ -79,7 +83,7 @@ export class DataService {
         const options = await readJson(request, requests.UndeleteRequest);
         const { kind, namespace, name } = await this.#findDeletion(caller, recoverFromTrash.name, options.id);
         const cluster = connectedCluster(caller.api, clock);
-        return start("undelete", {
+        return startJob("undelete", {
           subject: kind === "namespace" ? `namespace ${name}` : kind === "path" ? name : `volume ${namespace}/${name}`,
           work: ({ print, warn }) => undelete({ ...cluster, print, warn }, { kind, namespace, name, ...options }),
         });
@@ -92,7 +96,7 @@ export class DataService {
       case "GET /backups":
         return backupsOverview(backupContext());
       case "POST /backups":
-        return start("backup", await prepareBackup(backupContext()));
+        return startJob("backup", await prepareBackup(backupContext()));
       case "PUT /backups/schedule":
         return changeSchedule(backupContext(), await readJson(request, requests.ScheduleRequest));
       case "DELETE /backups/schedule":
@@ -101,13 +105,13 @@ export class DataService {
         this.#checkBackupRights(identity);
         return generateKey();
       case "POST /backups/contents":
-        return backupContents(backupContext(), await readJson(request, requests.ContentsRequest));
+        return listBackupContents(backupContext(), await readJson(request, requests.ContentsRequest));
       case "POST /backups/files":
-        return backupFiles(backupContext(), await readJson(request, requests.FilesRequest));
+        return listFilesInBackup(backupContext(), await readJson(request, requests.FilesRequest));
       case "POST /backups/preview":
         return previewRestore(backupContext(), await readJson(request, requests.RestoreRequest));
       case "POST /backups/restore":
-        return start(
+        return startJob(
           "restore",
           await prepareRestore(backupContext(), await readJson(request, requests.RestoreRequest)),
         );
@@ -120,7 +124,7 @@ export class DataService {
     return this.#options.authorizer.decide({ identity, verb: "create", group: "wherry", resource, name }).allowed;
   }
 
-  #visibility(identity: Identity): IsVisible {
+  #namespaceFilterFor(identity: Identity): CanSeeNamespace {
     const listPvcs = { identity, verb: "list", group: "", resource: "persistentvolumeclaims" };
     return (namespace) => this.#options.authorizer.decide({ ...listPvcs, namespace }).allowed;
   }
@@ -157,13 +161,13 @@ export class DataService {
       const reason = `"${identity.name}" may not create volumeoperations.wherry. Ask an administrator before it expires`;
       throw new StatusError(403, "Forbidden", `Only cluster administrators can change the trash: ${reason}.`);
     }
-    const { deletions, unreachable } = await listDeletions(connectedCluster(api, this.#options.clock));
+    const { deletions, unreachableNodes } = await listDeletions(connectedCluster(api, this.#options.clock));
     const deletion = deletions.find((each) => each.id === id);
     if (deletion === undefined)
       throw new StatusError(410, "Gone", "This is no longer in the trash: it expired, or was purged or undeleted.");
-    const isPartial = unreachable.size > 0 && lacksData(deletion);
-    if (operation !== purgeFromTrash.name || !isPartial) return deletion;
-    const nodes = [...unreachable.keys()].join(", ");
+    const mayHaveUnreachableData = unreachableNodes.size > 0 && lacksData(deletion);
+    if (operation !== purgeFromTrash.name || !mayHaveUnreachableData) return deletion;
+    const nodes = [...unreachableNodes.keys()].join(", ");
     throw new StatusError(409, "Conflict", `Nothing was purged, because an unreachable node may have data: ${nodes}.`);
   }
 }

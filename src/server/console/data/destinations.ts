@@ -30,7 +30,11 @@ export class Destinations {
   }
 
   /** Opens the destination and runs `work` on it. Throws BackupError if `work` does not finish in time. */
-  async use<T>(target: Target, work: (destination: Destination) => Promise<T>, timeoutMs = defaultTimeoutMs) {
+  async runWithTimeout<T>(
+    target: Target,
+    work: (destination: Destination) => Promise<T>,
+    timeoutMs = defaultTimeoutMs,
+  ) {
     const { to } = target;
     const advice = "check that it is reachable from the servers";
     if (this.#overdueCalls.get(to)) throw new BackupError(`${to} is still not responding: ${advice}`);

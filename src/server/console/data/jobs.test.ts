@@ -28,7 +28,7 @@ function fakeCluster({ clock, random }: Pick<JobsOptions, "clock" | "random">) {
     const shutdown = new AbortController();
     const options = { store, clock, random, nodeName, log: { info() {} }, clusterId: () => state.clusterId };
     const jobs = new Jobs({ ...options, stopSignal: shutdown.signal } as unknown as JobsOptions);
-    return { jobs, stop: () => shutdown.abort(), state: async () => (await jobs.list())[0]?.state };
+    return { jobs, stop: () => shutdown.abort(), jobState: async () => (await jobs.list())[0]?.state };
   };
   return { state, server };
 }
@@ -67,27 +67,28 @@ test("a job is reported as interrupted if its server stops", async () => {
     const [first, second] = [server("n1"), server("n2")];
     await first.jobs.start(jobInfo, neverFinishes);
     first.stop();
-    expect([await server("n1").state(), await second.state()]).toEqual(["interrupted", "running"]);
+    expect([await server("n1").jobState(), await second.jobState()]).toEqual(["interrupted", "running"]);
     await sim.clock.advance(62_000);
-    expect(await second.state()).toBe("interrupted");
+    expect(await second.jobState()).toBe("interrupted");
     await second.jobs.start(jobInfo, () => Promise.reject(new Error("the disk is full")));
     await sim.clock.advance(1000);
     expect(await server("n1").jobs.list()).toMatchObject([{ state: "failed", error: "the disk is full" }]);
     // Restoring the whole cluster from a backup gives it a new ID. Jobs recorded under the old ID are ignored.
     state.clusterId = "c2";
-    expect(await second.state()).toBeUndefined();
+    expect(await second.jobState()).toBeUndefined();
   });
 });
 
 test("a hung destination times out, and gets no new calls until it responds", async () => {
   await simulate(1, async ({ clock }) => {
     const destinations = new Destinations({ clock } as never);
-    const use = (work: () => Promise<unknown>) => destinations.use({ to: "/mnt/share" }, work).catch(String);
-    const hungCall = use(() => sleep(clock, 60_000));
+    const callDestination = (work: () => Promise<unknown>) =>
+      destinations.runWithTimeout({ to: "/mnt/share" }, work).catch(String);
+    const hungCall = callDestination(() => sleep(clock, 60_000));
     await clock.advance(21_000);
     expect(await hungCall).toContain("did not respond within 20 s");
-    expect(await use(async () => "called")).toContain("still not responding");
+    expect(await callDestination(async () => "called")).toContain("still not responding");
     await clock.advance(40_000);
-    expect(await use(async () => "called")).toBe("called");
+    expect(await callDestination(async () => "called")).toBe("called");
   });
 });

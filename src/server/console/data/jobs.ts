@@ -9,7 +9,7 @@ import type { Env } from "../../../env/env.ts";
 import { describeError } from "../../../env/log.ts";
 import { uuid } from "../../../env/random.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
-import { abortedWith } from "../../../lib/abort.ts";
+import { childAbortController } from "../../../lib/abort.ts";
 import { keyBytes } from "../../../store/bytes.ts";
 import type { Store } from "../../../store/store.ts";
 
@@ -87,39 +87,39 @@ export class Jobs {
   async #run(initialJob: DataJob, work: JobWork): Promise<void> {
     const { clock, log, stopSignal } = this.#options;
     let job = initialJob;
-    const change = (changes: Partial<DataJob>) => {
+    const updateLocalJob = (changes: Partial<DataJob>) => {
       job = { ...job, ...changes, updatedAt: rfc3339(clock.now()) };
       this.#localJobs.set(job.id, job);
     };
     const lineAppender = (isWarning: boolean) => async (text: string) =>
-      change(withLine(job, { text: text.slice(0, maxLineLength), isWarning }));
-    const stopSaving = abortedWith(stopSignal);
+      updateLocalJob(withLine(job, { text: text.slice(0, maxLineLength), isWarning }));
+    const stopSaving = childAbortController(stopSignal);
     const periodicSave = (async () => {
       for (;;) {
         await sleep(clock, saveEveryMs, stopSaving.signal);
         if (stopSaving.signal.aborted) return;
         // Refresh `updatedAt` as a heartbeat, so that other servers do not consider the job interrupted.
-        change({});
-        await this.#update(job);
+        updateLocalJob({});
+        await this.#saveUnlessReplaced(job);
       }
     })();
     try {
       const output = {
         print: lineAppender(false),
         warn: lineAppender(true),
-        showProgress: (progress) => change({ progress }),
+        showProgress: (progress) => updateLocalJob({ progress }),
       } satisfies JobOutput;
-      change({ state: (await work(output)) ? "succeeded" : "incomplete", progress: undefined });
+      updateLocalJob({ state: (await work(output)) ? "succeeded" : "incomplete", progress: undefined });
     } catch (error) {
       if (stopSignal.aborted) return;
-      change({ state: "failed", progress: undefined, error: describeError(error).slice(0, 4 * maxLineLength) });
+      updateLocalJob({ state: "failed", progress: undefined, error: describeError(error).slice(0, 4 * maxLineLength) });
     } finally {
       stopSaving.abort();
     }
     await periodicSave;
     const { kind, subject, user, state } = job;
     log.info("an operation from the console has finished", { kind, subject, user, state });
-    while (!stopSignal.aborted && !(await this.#update(job))) await sleep(clock, saveEveryMs, stopSignal);
+    while (!stopSignal.aborted && !(await this.#saveUnlessReplaced(job))) await sleep(clock, saveEveryMs, stopSignal);
     this.#localJobs.delete(job.id);
   }
 
@@ -127,7 +127,7 @@ export class Jobs {
    * Saves the job, unless a later job has replaced its record. Resolves to true if the job was saved or replaced, and
    * to false if the caller should retry.
    */
-  async #update(job: DataJob): Promise<boolean> {
+  async #saveUnlessReplaced(job: DataJob): Promise<boolean> {
     try {
       const { job: stored, revision } = await this.#load(job.kind);
       return stored?.id !== job.id || (await this.#save(job, revision));

@@ -6,7 +6,7 @@
 import { describeKeepReason } from "../../../additions/inventory/gate.ts";
 import type { VolumeCluster } from "../../../additions/volumes/cluster.ts";
 import { listVolumes } from "../../../additions/volumes/listing/list_volumes.ts";
-import { listDeletions, volumesIn } from "../../../additions/volumes/trash/deletions.ts";
+import { listDeletions, oneEntryPerVolume } from "../../../additions/volumes/trash/deletions.ts";
 import type { DataList, TrashItem, VolumeSummary } from "../../../additions/wherry_api/storage/data_api.ts";
 import { rfc3339 } from "../../../env/clock.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
@@ -15,54 +15,57 @@ import { namespaceKind } from "../../../kinds/core/namespace.ts";
  * Returns whether the user may see a namespace. Pass undefined to check for cluster-wide access, which is also required
  * to see a volume that has no PVC.
  */
-export type IsVisible = (namespace: string | undefined) => boolean;
+export type CanSeeNamespace = (namespace: string | undefined) => boolean;
 
 /**
  * Returns a predicate that tells whether the user may see an item, given the item's namespace and timestamp. A user
  * without cluster-wide access cannot see items that are older than the namespace, because they belong to an earlier
  * namespace with the same name.
  */
-async function createVisibilityCheck({ client }: VolumeCluster, isVisible: IsVisible) {
-  const namespaces = isVisible(undefined) ? [] : (await client.listAll(namespaceKind)).items;
+async function createVisibilityCheck({ client }: VolumeCluster, canSeeNamespace: CanSeeNamespace) {
+  const namespaces = canSeeNamespace(undefined) ? [] : (await client.listAll(namespaceKind)).items;
   const createdMs = new Map(namespaces.map(({ metadata }) => [metadata.name, Date.parse(metadata.creationTimestamp)]));
   return (namespace: string | undefined, atMs: number) =>
-    isVisible(namespace) && atMs >= (createdMs.get(namespace ?? "") ?? 0);
+    canSeeNamespace(namespace) && atMs >= (createdMs.get(namespace ?? "") ?? 0);
 }
 
 export async function visibleVolumes(
   cluster: VolumeCluster,
-  isVisible: IsVisible,
+  canSeeNamespace: CanSeeNamespace,
   namespace: string | undefined,
 ): Promise<DataList<VolumeSummary>> {
-  const isVisibleAt = await createVisibilityCheck(cluster, isVisible);
+  const isVisibleAt = await createVisibilityCheck(cluster, canSeeNamespace);
   const { volumes, warnings } = await listVolumes(cluster, namespace, ({ metadata, spec, status }) =>
     // A bound volume always belongs to the current namespace, so pass Infinity to skip the age check.
     isVisibleAt(spec.claimRef?.namespace, status.phase === "Bound" ? Infinity : Date.parse(metadata.creationTimestamp)),
   );
-  return { items: volumes, warnings, isFiltered: !isVisible(undefined) };
+  return { items: volumes, warnings, isFiltered: !canSeeNamespace(undefined) };
 }
 
-export async function visibleTrash(cluster: VolumeCluster, isVisible: IsVisible): Promise<DataList<TrashItem>> {
-  const isFiltered = !isVisible(undefined);
+export async function visibleTrash(
+  cluster: VolumeCluster,
+  canSeeNamespace: CanSeeNamespace,
+): Promise<DataList<TrashItem>> {
+  const isFiltered = !canSeeNamespace(undefined);
   // Measure sizes only for users with cluster-wide access, because that scans each node's entire trash.
-  const { deletions, unreachable } = await listDeletions(cluster, !isFiltered);
-  const isVisibleAt = await createVisibilityCheck(cluster, isVisible);
+  const { deletions, unreachableNodes } = await listDeletions(cluster, /* measure sizes */ !isFiltered);
+  const isVisibleAt = await createVisibilityCheck(cluster, canSeeNamespace);
   const items = deletions
     .filter(({ namespace, deletedAtMs }) => isVisibleAt(namespace || undefined, deletedAtMs))
-    .map(({ id, kind, namespace, name, reason, deletedAtMs, expiresAtMs, keptBecause, kept, entries }) => {
+    .map(({ id, kind, namespace, name, reason, deletedAtMs, expiresAtMs, keptBecause, recordSummary, entries }) => {
       const sizes = entries.flatMap(({ bytes }) => bytes ?? []);
       return {
         ...{ id, kind, namespace, name, reason },
         deletedAt: rfc3339(deletedAtMs),
         expiresAt: rfc3339(expiresAtMs),
-        objects: kept?.objectCount ?? 0,
+        objects: recordSummary?.objectCount ?? 0,
         // Why the data does not expire. Undefined if it expires normally.
         keptBecause: keptBecause && describeKeepReason(keptBecause),
-        volumes: volumesIn({ entries }).map(({ volume }) => volume.spec.claimRef?.name ?? volume.metadata.name),
+        volumes: oneEntryPerVolume({ entries }).map(({ volume }) => volume.spec.claimRef?.name ?? volume.metadata.name),
         bytes: sizes.length === 0 ? undefined : sizes.reduce((sum, bytes) => sum + bytes),
       };
     });
-  const warnings = [...unreachable].map(
+  const warnings = [...unreachableNodes].map(
     ([node, error]) => `cannot read the trash of ${isFiltered ? "a node" : `node ${node}: ${error}`}`,
   );
   return { items, warnings, isFiltered };

@@ -4,7 +4,7 @@
  */
 import { z } from "zod";
 import { parseBackupName } from "../../../additions/backup/names.ts";
-import { InnerPath } from "../../../additions/volumes/restore/operations.ts";
+import { RelativePath } from "../../../additions/volumes/restore/operations.ts";
 import { scheduleProblem } from "../../../kinds/batch/cron_schedule.ts";
 import { dnsLabelProblems, dnsSubdomainProblems } from "../../../kinds/machinery/names.ts";
 
@@ -23,7 +23,7 @@ const Location = z
   .trim()
   .transform((text) => text.replace(/\/+$/, ""))
   .refine(
-    (text) => /^s3:\/\/[^/]/.test(text) || (text.startsWith("/") && InnerPath.safeParse(text.slice(1)).success),
+    (text) => /^s3:\/\/[^/]/.test(text) || (text.startsWith("/") && RelativePath.safeParse(text.slice(1)).success),
     'must be s3://BUCKET/PREFIX, or an absolute path without "." or ".."',
   );
 
@@ -66,13 +66,13 @@ const SavedBackup = z.strictObject({
 export type SavedBackup = z.infer<typeof SavedBackup>;
 
 export const ContentsRequest = SavedBackup.extend({ namespace: NamespaceName.optional() });
-export const FilesRequest = SavedBackup.extend({ volume: ObjectName, path: InnerPath.optional() });
+export const FilesRequest = SavedBackup.extend({ volume: ObjectName, path: RelativePath.optional() });
 
 export const RestoreRequest = SavedBackup.extend({
   namespace: NamespaceName,
   /** If set, only the data of this PVC is restored. `path` narrows the restore to one path in that volume. */
   claim: ObjectName.optional(),
-  path: InnerPath.optional(),
+  path: RelativePath.optional(),
   /** The name to restore under: a PVC name if `claim` is set, and otherwise a namespace name. */
   newName: ObjectName.optional(),
   // Replace existing data.

@@ -5,9 +5,9 @@
 import { BackupError } from "../../../additions/backup/backup_error.ts";
 import { podsOfVolume } from "../../../additions/volumes/hold/volume_pods.ts";
 import type { RestoreContext, RestoreSource } from "../../../additions/volumes/restore/context.ts";
-import { labelOf } from "../../../additions/volumes/restore/members.ts";
+import { memberDisplayName } from "../../../additions/volumes/restore/members.ts";
 import { type DataPlan, planData, type ReadyMember } from "../../../additions/volumes/restore/plan_data.ts";
-import type { DataRestore } from "../../../additions/volumes/restore/restore_data.ts";
+import type { BackupDataReader } from "../../../additions/volumes/restore/restore_data.ts";
 import {
   planNamespaceRestore,
   previewObjects,
@@ -20,16 +20,16 @@ import { isReplicated } from "../../../kinds/storage/replicated.ts";
 import type { BackupContext } from "./context.ts";
 import type { JobWork } from "./jobs.ts";
 import type { RestoreRequest } from "./requests.ts";
-import { openBackup, openData, restoreContext } from "./saved_backups.ts";
+import { openBackup, openVolumeData, restoreContext } from "./saved_backups.ts";
 
 export async function previewRestore(context: BackupContext, request: RestoreRequest): Promise<RestorePreview> {
   const { client } = context;
   const source = await openBackup(context, request);
-  const data = await openData(context, source);
+  const data = await openVolumeData(context, source);
   const describeMembers = (plan: DataPlan) =>
     Promise.all(shownMembers(plan).map((each) => describeMember(client, each)));
   if (request.claim !== undefined) {
-    const { plan, origin } = await planClaim(restoreContext(context), source, data, request);
+    const { plan, origin } = await planClaimRestore(restoreContext(context), source, data, request);
     return { origin: origin.text, warnings: [], created: [], unchanged: [], claims: await describeMembers(plan) };
   }
   const options = { ...request, data };
@@ -42,10 +42,10 @@ export async function previewRestore(context: BackupContext, request: RestoreReq
   );
   const { dataPlan, storage, origin, warnings } = plan;
   const members = dataPlan === undefined ? [] : await describeMembers(dataPlan);
-  const withoutData = storage.claims
+  const claimsWithoutData = storage.claims
     .filter(({ metadata }) => !members.some(({ name }) => name === metadata.name))
     .map(({ metadata: { name } }) => ({ name, action: "none", pods: [], warnings: [] }) as const);
-  const claims = [...members, ...withoutData];
+  const claims = [...members, ...claimsWithoutData];
   return { origin: origin.text, warnings, ...(await previewObjects(client, plan)), claims };
 }
 
@@ -61,12 +61,12 @@ export async function prepareRestore(
   const source = await openBackup(context, request);
   const work: JobWork = async (output) => {
     output.showProgress({ text: "Reading the backup" });
-    const data = await openData(context, source, output);
+    const data = await openVolumeData(context, source, output);
     output.showProgress(undefined);
     const contextWithOutput = restoreContext(context, output);
     if (claimName === undefined)
       return restoreNamespace(contextWithOutput, source.backup, namespace, undefined, { ...request, data });
-    const planned = await planClaim(contextWithOutput, source, data, request);
+    const planned = await planClaimRestore(contextWithOutput, source, data, request);
     for (const line of [planned.origin.text, ...describePlan(planned.plan)]) await output.warn(line);
     await runPlan(contextWithOutput, planned.data, planned.plan);
     return true;
@@ -75,10 +75,10 @@ export async function prepareRestore(
   return { subject: `${path ? `${path} in ` : ""}${target}${newName ? ` as ${newName}` : ""}`, work };
 }
 
-async function planClaim(
+async function planClaimRestore(
   context: RestoreContext,
   { backup }: RestoreSource,
-  data: DataRestore | undefined,
+  data: BackupDataReader | undefined,
   request: RestoreRequest,
 ) {
   if (data === undefined)
@@ -93,7 +93,7 @@ async function describeMember(client: Client, member: ReadyMember): Promise<Rest
   // cluster now. `write` names the target node, and is set only if data will be written.
   const { claimName, action, data, missing, live, write } = member;
   const description = {
-    name: claimName ?? labelOf(member),
+    name: claimName ?? memberDisplayName(member),
     action,
     pods: [],
     warnings: missing === undefined ? member.warnings : [missing.reason],

@@ -1,5 +1,5 @@
 /** Takes a backup on a server, like `wherry backup now`, with the destination and key of the backup schedule. */
-import { lightWorkFactor } from "../../../additions/backup/encryption.ts";
+import { lowScryptWorkFactor } from "../../../additions/backup/encryption.ts";
 import { saveBackup } from "../../../additions/backup/save.ts";
 import { addBackupToHistory, checkDestination } from "../../../additions/volumes/backup/destination_history.ts";
 import { prepareVolumeBackup } from "../../../additions/volumes/backup/prepare_backup.ts";
@@ -7,7 +7,7 @@ import {
   describeMissingData,
   describeOutcome,
   describeProgress,
-  verdictOf,
+  overallResultOf,
 } from "../../../additions/volumes/backup/report.ts";
 import { sleep } from "../../../env/clock.ts";
 import { formatFileSize } from "../../../lib/byte_size.ts";
@@ -23,9 +23,9 @@ export async function prepareBackup(context: BackupContext): Promise<{ subject: 
   const schedule = await requireSchedule(context);
   // `to` is the destination. `seal` holds the encryption settings: a passphrase, or public keys for the `age` tool.
   const { to, s3, seal, volumes } = schedule;
-  await destinations.use(schedule, (destination) => checkDestination(client, destination));
+  await destinations.runWithTimeout(schedule, (destination) => checkDestination(client, destination));
   if (volumes) await checkRestic(context);
-  const encryption = "passphrase" in seal ? { ...seal, workFactor: lightWorkFactor } : seal;
+  const encryption = "passphrase" in seal ? { ...seal, workFactor: lowScryptWorkFactor } : seal;
   const work: JobWork = async ({ print, warn, showProgress }) => {
     showProgress({ text: "Saving the cluster's objects" });
     const volumeData = volumes
@@ -52,7 +52,7 @@ export async function prepareBackup(context: BackupContext): Promise<{ subject: 
         })
       : undefined;
     const yieldToOthers = () => sleep(clock, 0);
-    const { name, bytes } = await destinations.use(
+    const { name, bytes } = await destinations.runWithTimeout(
       schedule,
       async (destination) =>
         saveBackup({
@@ -70,8 +70,8 @@ export async function prepareBackup(context: BackupContext): Promise<{ subject: 
     const report = await volumeData.save(name);
     for (const { severity, text } of describeMissingData(report)) await (severity === "note" ? print : warn)(text);
     if (volumeData.hasVolumeData)
-      await destinations.use(schedule, (destination) => addBackupToHistory(client, destination, name));
-    return verdictOf(report) === "saved";
+      await destinations.runWithTimeout(schedule, (destination) => addBackupToHistory(client, destination, name));
+    return overallResultOf(report) === "saved";
   };
   return { subject: `to ${to}`, work };
 }

@@ -7,7 +7,7 @@ import {
   type Decryption,
   decryptBackup,
   identitiesIn,
-  lightWorkFactor,
+  lowScryptWorkFactor,
   WrongKeyError,
 } from "../../../additions/backup/encryption.ts";
 import { namesIn, objectsOf } from "../../../additions/backup/objects.ts";
@@ -17,8 +17,8 @@ import type { ChosenSnapshot } from "../../../additions/volumes/restore/contents
 import type { RestoreContext, RestoreSource } from "../../../additions/volumes/restore/context.ts";
 import { parseNodeMap } from "../../../additions/volumes/restore/node_map.ts";
 import { describeProgress } from "../../../additions/volumes/restore/progress.ts";
-import { chooseSnapshotFor, DataRestore } from "../../../additions/volumes/restore/restore_data.ts";
-import { labelOf } from "../../../additions/volumes/restore/restore_namespace.ts";
+import { BackupDataReader, chooseSnapshotFor } from "../../../additions/volumes/restore/restore_data.ts";
+import { objectDisplayName } from "../../../additions/volumes/restore/restore_namespace.ts";
 import { objectsOfKind } from "../../../additions/volumes/restore/saved_inventory.ts";
 import { readSource } from "../../../additions/volumes/restore/source.ts";
 import type { BackupContentsSummary, FileListing } from "../../../additions/wherry_api/storage/data_api.ts";
@@ -69,7 +69,7 @@ async function checkWorkFactor(destination: Destination, name: string): Promise<
     header += Buffer.from(chunk.subarray(0, 200)).toString("latin1");
     if (header.length >= 200) break;
   }
-  if (Number(/^-> scrypt \S+ (\d+)$/m.exec(header)?.[1] ?? 0) > lightWorkFactor)
+  if (Number(/^-> scrypt \S+ (\d+)$/m.exec(header)?.[1] ?? 0) > lowScryptWorkFactor)
     throw new BackupError(
       `${name} was encrypted with a passphrase by "wherry backup now", and decrypting it would stall the server. Use a terminal: wherry restore ${destination.name}/${name} --namespace NAME`,
     );
@@ -91,7 +91,7 @@ export async function openBackup(context: BackupContext, { backup: name, key }: 
     return readSource({ destination, to, s3, name, backup, decryption, random: context.random });
   };
   try {
-    return await context.withDecryptionLock(() => context.destinations.use(schedule, open, readTimeoutMs));
+    return await context.withDecryptionLock(() => context.destinations.runWithTimeout(schedule, open, readTimeoutMs));
   } catch (error) {
     if (!(error instanceof WrongKeyError)) throw error;
     throw keyRequiredError(
@@ -103,11 +103,11 @@ export async function openBackup(context: BackupContext, { backup: name, key }: 
 }
 
 /** Opens the backup's volume data. Resolves with undefined if it has none. */
-export function openData(context: BackupContext, source: RestoreSource, output = silentOutput) {
-  return DataRestore.open(restoreContext(context, output), source, parseNodeMap([], []));
+export function openVolumeData(context: BackupContext, source: RestoreSource, output = silentOutput) {
+  return BackupDataReader.open(restoreContext(context, output), source, parseNodeMap([], []));
 }
 
-export async function backupContents(
+export async function listBackupContents(
   context: BackupContext,
   request: SavedBackup & { readonly namespace?: string | undefined },
 ): Promise<BackupContentsSummary> {
@@ -121,9 +121,11 @@ export async function backupContents(
   const snapshotByClaim = new Map<string, ChosenSnapshot | undefined>();
   let dataProblem: string | undefined;
   try {
-    const saved = savedClaims.length > 0 ? (await openData(context, source))?.readNamespace(namespace) : undefined;
-    for (const item of saved?.items ?? [])
-      if (saved && item.claim) snapshotByClaim.set(item.claim.metadata.name, chooseSnapshotFor(saved, item));
+    const namespaceData =
+      savedClaims.length > 0 ? (await openVolumeData(context, source))?.readNamespace(namespace) : undefined;
+    for (const item of namespaceData?.items ?? [])
+      if (namespaceData && item.claim)
+        snapshotByClaim.set(item.claim.metadata.name, chooseSnapshotFor(namespaceData, item));
   } catch (error) {
     dataProblem = describeError(error);
   }
@@ -131,15 +133,15 @@ export async function backupContents(
     const data = snapshotByClaim.get(name);
     return { name, volume, hasData: data !== undefined, warnings: data?.warnings ?? [] };
   });
-  return { namespaces, objects: restorableObjects(objects).map(labelOf), claims, dataProblem };
+  return { namespaces, objects: restorableObjects(objects).map(objectDisplayName), claims, dataProblem };
 }
 
-export async function backupFiles(
+export async function listFilesInBackup(
   context: BackupContext,
   request: SavedBackup & { readonly volume: string; readonly path?: string | undefined },
 ): Promise<FileListing> {
   const { volume, path = "" } = request;
-  const data = await openData(context, await openBackup(context, request));
+  const data = await openVolumeData(context, await openBackup(context, request));
   if (data === undefined) throw new BackupError(`${request.backup} has no volume data`);
   const { entries, omitted } = await data.listVolumeFiles(volume, path);
   return { entries: entries.filter((entry) => entry.path !== path), omitted };

@@ -1,15 +1,18 @@
 /** Shows and changes the backup schedule for the console. The schedule's secrets are never shown. */
 import { BackupError } from "../../../additions/backup/backup_error.ts";
-import { backupProblem, vanishedPhrase } from "../../../additions/backup/backup_problem.ts";
+import { backupProblem, lostBackupsPhrase } from "../../../additions/backup/backup_problem.ts";
 import { encryptBackup } from "../../../additions/backup/encryption.ts";
 import { keyFileName, parseBackupName } from "../../../additions/backup/names.ts";
 import { policyOf } from "../../../additions/backup/retention.ts";
 import { type BackupSchedule, keptBackupsOf } from "../../../additions/backup/schedule.ts";
 import type { Finding } from "../../../additions/diagnosis/finding.ts";
-import { isLeftOutFinding, volumeBackupFindings } from "../../../additions/diagnosis/storage/volume_backup_findings.ts";
-import { type Backups, scheduleOf } from "../../../additions/diagnosis/storage/volume_protection.ts";
+import {
+  isNotBackedUpFinding,
+  volumeBackupFindings,
+} from "../../../additions/diagnosis/storage/volume_backup_findings.ts";
+import { type BackupScheduleStatus, scheduleOf } from "../../../additions/diagnosis/storage/volume_protection.ts";
 import { nodeOfVolume } from "../../../additions/inventory/volume_items.ts";
-import { checkDestination, findLoss } from "../../../additions/volumes/backup/destination_history.ts";
+import { checkDestination, describeLostBackups } from "../../../additions/volumes/backup/destination_history.ts";
 import { preflightOperation } from "../../../additions/volumes/backup/operations.ts";
 import { readBackupObjects } from "../../../additions/volumes/backup/read_protection.ts";
 import {
@@ -43,12 +46,14 @@ export async function backupsOverview({ client, clock, destinations }: BackupCon
   const state = await findBackupState(client);
   // `lossMessage` is set if backups have disappeared from the destination.
   const [files, lossMessage] = await destinations
-    .use(schedule, (destination) => Promise.all([destination.list(), findLoss(client, destination)]))
+    .runWithTimeout(schedule, (destination) =>
+      Promise.all([destination.list(), describeLostBackups(client, destination)]),
+    )
     .catch((error: unknown) => {
       problems.push(`The backups cannot be listed: ${describeError(error)}`);
       return [[], undefined] as const;
     });
-  const lastRunReportedLoss = state?.problem?.includes(vanishedPhrase) === true;
+  const lastRunReportedLoss = state?.problem?.includes(lostBackupsPhrase) === true;
   if (lossMessage !== undefined && !lastRunReportedLoss) problems.push(`The ${lossMessage}`);
   const scheduleProblem = state && backupProblem(state, clock.now());
   if (scheduleProblem !== undefined) problems.push(scheduleProblem);
@@ -56,13 +61,15 @@ export async function backupsOverview({ client, clock, destinations }: BackupCon
   const textOf = ({ finding }: Finding) => finding.charAt(0).toUpperCase() + finding.slice(1);
   // If scheduled backups are failing or late, every volume is overdue too. In that case, omit the failures of
   // individual volumes.
-  const failures = gaps.filter(({ id }) => !isLeftOutFinding(id) && scheduleProblem === undefined).map(textOf);
+  const failures = gaps.filter(({ id }) => !isNotBackedUpFinding(id) && scheduleProblem === undefined).map(textOf);
   if (failures.length > 0) problems.push(...failures);
   else if (state?.volumeProblem) problems.push(`The last scheduled backup is incomplete: ${state.volumeProblem}`);
   if (state?.checkProblem) problems.push(`Volume data cannot be read back: ${state.checkProblem}`);
   const warnings = [
     ...(schedule.volumes ? [] : ["This schedule does not save the data in volumes."]),
-    ...gaps.filter(({ id }) => isLeftOutFinding(id)).map((gap) => `${textOf(gap)}. For the remedy, run: wherry doctor`),
+    ...gaps
+      .filter(({ id }) => isNotBackedUpFinding(id))
+      .map((gap) => `${textOf(gap)}. For the remedy, run: wherry doctor`),
     ...(state?.pruneProblem ? [`Old backups cannot be deleted: ${state.pruneProblem}`] : []),
   ];
   const keepReasons = new Map(keptBackupsOf(state).map(({ backup, reason }) => [backup, reason]));
@@ -86,11 +93,11 @@ export async function backupsOverview({ client, clock, destinations }: BackupCon
  * Returns the diagnostic findings about data that is not backed up. A finding is included if it concerns one specific
  * item, such as a volume (`about` is set), or data that the schedule excludes.
  */
-async function backupCoverageGaps(client: Client, backups: Backups, nowMs: number): Promise<Finding[]> {
+async function backupCoverageGaps(client: Client, backups: BackupScheduleStatus, nowMs: number): Promise<Finding[]> {
   if (scheduleOf(backups)?.volumes !== "on") return [];
   const { volumes, claims, pods, ...workloads } = await readInventoryInput(client);
   const input = { volumes, claims, pods, backups, backupObjects: await readBackupObjects(client, workloads), nowMs };
-  return volumeBackupFindings(input).filter(({ id, about }) => about !== undefined || isLeftOutFinding(id));
+  return volumeBackupFindings(input).filter(({ id, about }) => about !== undefined || isNotBackedUpFinding(id));
 }
 
 function summaryOf(stored: BackupSchedule): ScheduleSummary {
@@ -124,7 +131,7 @@ export async function changeSchedule(context: BackupContext, request: ScheduleRe
   // Validate the public key by encrypting test data with it.
   if (seal !== undefined) await Array.fromAsync(await encryptBackup(testContent(), seal));
   if (settings.volumes) await checkRestic(context);
-  await context.destinations.use(settings, async (destination) => {
+  await context.destinations.runWithTimeout(settings, async (destination) => {
     const mustCreateDirectory = request.createDirectory && s3 === undefined && !(await disk.exists(to));
     if (!acceptMissing)
       await checkDestination(client, mustCreateDirectory ? { ...destination, list: async () => [] } : destination);
@@ -146,12 +153,12 @@ async function* testContent(): AsyncGenerator<Uint8Array> {
  * Throws if restic is missing on a node with volumes, or on all nodes. Unreachable nodes are ignored, because the
  * backup itself reports them.
  */
-export async function checkRestic({ client, caller, clock }: BackupContext): Promise<void> {
+export async function checkRestic({ client, nodeRpc, clock }: BackupContext): Promise<void> {
   const [nodes, volumes] = await Promise.all([client.listAll(nodeKind), client.listAll(persistentVolumeKind)]);
   const nodesWithVolumes = new Set(volumes.items.map(nodeOfVolume));
   const { signal, cancel } = abortAfter(clock, preflightTimeoutMs);
   const preflightChecks = nodes.items.map(async ({ metadata: { name } }) => {
-    const preflight = await caller.call(name, preflightOperation, { images: [] }, { signal }).catch(() => undefined);
+    const preflight = await nodeRpc.call(name, preflightOperation, { images: [] }, { signal }).catch(() => undefined);
     return preflight?.resticProblem === undefined ? [] : [{ name, problem: preflight.resticProblem }];
   });
   const nodesWithoutRestic = (await Promise.all(preflightChecks).finally(cancel)).flat();

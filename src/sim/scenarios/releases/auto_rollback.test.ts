@@ -15,82 +15,89 @@ const crash = { command: "sim print cannot-connect print $PASSWORD exit 1" };
 /**
  * Returns a Compose service that sets the environment variable LEVEL. Tests read LEVEL to see which version is running.
  */
-const withLevel = (name: string, level: string, more: object = {}) =>
+const serviceWithLevel = (name: string, level: string, more: object = {}) =>
   service(name, { environment: { PROJECT: "shop", SERVICE: name, LEVEL: level, PASSWORD: "$PASSWORD" }, ...more });
 
 async function addSource(shop: Shop, files: Record<string, string>, flags = ""): Promise<void> {
-  await shop.must(`source add ${await shop.cluster.push("shop", files)} -e PASSWORD=hunter22${flags}`);
+  await shop.mustRun(`source add ${await shop.cluster.push("shop", files)} -e PASSWORD=hunter22${flags}`);
 }
 
 /** Pushes a commit that fails, waits long enough for an automatic rollback, and returns the output of `source show`. */
 async function pushFailing(shop: Shop, files: Record<string, string>): Promise<string> {
   await shop.cluster.push("shop", files);
-  await shop.must("source sync shop --timeout 0");
+  await shop.mustRun("source sync shop --timeout 0");
   await shop.cluster.sleep(58_000);
-  return shop.must("source show shop");
+  return shop.mustRun("source show shop");
 }
 
 scenario("a crashing commit is rolled back once, while the old pod keeps running", async (shop, cluster) => {
-  const web = (level: string, more = {}) => composeFile(withLevel("web", level, { ports: ["8080:80"], ...more }));
+  const web = (level: string, more = {}) =>
+    composeFile(serviceWithLevel("web", level, { ports: ["8080:80"], ...more }));
   await addSource(shop, web("1"));
   const before = await shop.containerIds();
   const output = await pushFailing(shop, web("2", crash));
   expect(output).toContain("rolled back to release 1");
   expect(output).toMatch(/Last log lines: +cannot-connect\s+\*\*\*/);
-  expect(JSON.stringify(sourceFindings([await shop.source("shop")]))).toMatch(
+  expect(JSON.stringify(sourceFindings([await shop.gitSource("shop")]))).toMatch(
     /SourceRolledBack.*Last log lines: .*cannot-connect/s,
   );
   await cluster.restartServer();
   await cluster.sleep(70_000);
-  expect(await shop.outcomes()).toEqual(["3 deployed", "2 failed", "1 deployed"]);
-  expect([await shop.containerIds(), (await shop.source("shop")).status.drift]).toEqual([before, []]);
+  expect(await shop.releaseOutcomes()).toEqual(["3 deployed", "2 failed", "1 deployed"]);
+  expect([await shop.containerIds(), (await shop.gitSource("shop")).status.drift]).toEqual([before, []]);
 
   await cluster.push("shop", web("3"));
-  const syncing = shop.must("source sync shop");
+  const syncing = shop.mustRun("source sync shop");
   for (let step = 0; step < 100; step++) {
-    expect(await cluster.respondent({ port: 8080, address: "node" })).toBe("shop/web");
+    expect(await cluster.respondingService({ port: 8080, address: "node" })).toBe("shop/web");
     await cluster.sleep(100);
   }
   await syncing;
-  expect([await shop.levels(), (await shop.source("shop")).state]).toEqual([{ web: "3" }, "Synced"]);
+  expect([await shop.levelEnvByService(), (await shop.gitSource("shop")).state]).toEqual([{ web: "3" }, "Synced"]);
 });
 
-scenario("a commit is not rolled back past a migration, even by a later commit", async (shop) => {
-  const files = (migration: string, level: string, more = {}) =>
-    composeFile(
-      withLevel("migrate", migration, { restart: "no", command: "sim exit 0" }),
-      withLevel("web", level, more),
-    );
-  await addSource(shop, files("1", "1"));
-  for (const level of ["2", "3"])
-    expect(await pushFailing(shop, files("2", level, crash))).toContain("the one-shot step migrate has run");
-  expect(await shop.outcomes()).toEqual(["3 failed", "2 failed", "1 deployed"]);
-  await shop.must("rollback shop");
-  expect(await shop.levels()).toEqual({ web: "1" });
-});
+scenario(
+  "once a failing commit has run a migration, neither that commit nor the next is rolled back automatically",
+  async (shop) => {
+    const files = (migration: string, level: string, more = {}) =>
+      composeFile(
+        serviceWithLevel("migrate", migration, { restart: "no", command: "sim exit 0" }),
+        serviceWithLevel("web", level, more),
+      );
+    await addSource(shop, files("1", "1"));
+    for (const level of ["2", "3"])
+      expect(await pushFailing(shop, files("2", level, crash))).toContain("the one-shot step migrate has run");
+    expect(await shop.releaseOutcomes()).toEqual(["3 failed", "2 failed", "1 deployed"]);
+    await shop.mustRun("rollback shop");
+    expect(await shop.levelEnvByService()).toEqual({ web: "1" });
+  },
+);
 
 scenario("a service with a volume is rolled back only if its image is the same", async (shop) => {
-  const db = (more = {}) => composeFile(withLevel("db", "1", { volumes: ["./data:/data"], ...more }));
+  const db = (more = {}) => composeFile(serviceWithLevel("db", "1", { volumes: ["./data:/data"], ...more }));
   await addSource(shop, db());
   expect(await pushFailing(shop, db(crash))).toContain("rolled back to release 1");
-  expect(await shop.levels()).toEqual({ db: "1" });
+  expect(await shop.levelEnvByService()).toEqual({ db: "1" });
   const output = await pushFailing(shop, db({ ...crash, image: imageName("plain:2") }));
   expect(output).toContain("db has started with a new image on a volume");
 });
 
-scenario("a source without automatic rollback leaves a failed commit in place until it is enabled", async (shop) => {
-  await addSource(shop, composeFile(withLevel("web", "1")), " --no-auto-rollback");
-  expect(await pushFailing(shop, composeFile(withLevel("web", "2", crash)))).not.toContain("rolled back");
-  expect(await shop.outcomes()).toEqual(["2 failed", "1 deployed"]);
-  await shop.must("source set shop --auto-rollback --timeout 0");
+scenario("a failed commit stays deployed until automatic rollback is enabled", async (shop) => {
+  await addSource(shop, composeFile(serviceWithLevel("web", "1")), " --no-auto-rollback");
+  expect(await pushFailing(shop, composeFile(serviceWithLevel("web", "2", crash)))).not.toContain("rolled back");
+  expect(await shop.releaseOutcomes()).toEqual(["2 failed", "1 deployed"]);
+  await shop.mustRun("source set shop --auto-rollback --timeout 0");
   await shop.cluster.sleep(58_000);
-  expect(await shop.levels()).toEqual({ web: "1" });
+  expect(await shop.levelEnvByService()).toEqual({ web: "1" });
 });
 
 for (const restart of [undefined, "on-failure"])
-  scenario(`a completed service is a one-shot step, with restart: ${restart}`, async (shop) => {
+  scenario(`a service that exits with 0 counts as a one-shot step (restart: ${restart})`, async (shop) => {
     const files = (level: string, more = {}) =>
-      composeFile(withLevel("migrate", level, { restart, command: "sim exit 0" }), withLevel("web", level, more));
+      composeFile(
+        serviceWithLevel("migrate", level, { restart, command: "sim exit 0" }),
+        serviceWithLevel("web", level, more),
+      );
     await addSource(shop, files("1"));
     expect(await pushFailing(shop, files("2", crash))).toContain("the one-shot step migrate has run");
   });
@@ -118,41 +125,41 @@ function manifests(kind: string, isBroken: boolean, { step = "1", script = "1" }
 
 for (const change of [{ step: "2" }, { script: "2" }])
   scenario(`an init container with a new ${Object.keys(change)} prevents a rollback`, async (shop) => {
-    await shop.must(`source add ${await shop.cluster.push("shop", manifests("Deployment", false))} -n shop`);
+    await shop.mustRun(`source add ${await shop.cluster.push("shop", manifests("Deployment", false))} -n shop`);
     expect(await pushFailing(shop, manifests("Deployment", true, change))).toContain("migrate of web has run");
   });
 
 scenario("a rollback replaces a StatefulSet's broken pod", async (shop, cluster) => {
-  await shop.must(`source add ${await shop.cluster.push("shop", manifests("StatefulSet", false))} -n shop`);
+  await shop.mustRun(`source add ${await shop.cluster.push("shop", manifests("StatefulSet", false))} -n shop`);
   expect(await pushFailing(shop, manifests("StatefulSet", true))).toContain("rolled back to release 1");
   await cluster.sleep(20_000);
-  expect(await shop.must("get pods -n shop")).toMatch(/web-0 +1\/1 +Running +0 /);
+  expect(await shop.mustRun("get pods -n shop")).toMatch(/web-0 +1\/1 +Running +0 /);
 });
 
 for (const isChanged of [false, true])
   scenario(
-    `an older image does not return to a volume, if its service is ${isChanged ? "changed" : "unchanged"}`,
+    `a rollback never downgrades the image of a service with a volume (service ${isChanged ? "changed" : "unchanged"} by the commit)`,
     async (shop, cluster) => {
       const dbImage = imageName("plain:2");
-      const db = (more = {}) => withLevel("db", "1", { image: dbImage, volumes: ["./data:/data"], ...more });
-      await addSource(shop, composeFile(db(), withLevel("web", "1")));
-      cluster.node.engine.moveTag(dbImage);
-      await shop.must("delete pod -n shop -l app.kubernetes.io/name=db");
+      const db = (more = {}) => serviceWithLevel("db", "1", { image: dbImage, volumes: ["./data:/data"], ...more });
+      await addSource(shop, composeFile(db(), serviceWithLevel("web", "1")));
+      cluster.node.docker.moveTag(dbImage);
+      await shop.mustRun("delete pod -n shop -l app.kubernetes.io/name=db");
       await cluster.sleep(10_000);
       const unschedulable = { deploy: { resources: { reservations: { cpus: "1000" } } } };
       const output = await pushFailing(
         shop,
-        composeFile(db(isChanged ? unschedulable : {}), withLevel("web", "2", crash)),
+        composeFile(db(isChanged ? unschedulable : {}), serviceWithLevel("web", "2", crash)),
       );
       await cluster.sleep(60_000);
-      expect(output + (await shop.must("source show shop"))).toContain(
+      expect(output + (await shop.mustRun("source show shop"))).toContain(
         isChanged ? "new image on a volume" : "rolled back to release 1",
       );
-      expect(await shop.must("get deployment db -n shop -o wide")).toContain(dbImage);
+      expect(await shop.mustRun("get deployment db -n shop -o wide")).toContain(dbImage);
     },
   );
 
-scenario("the last log lines do not show a variable that is in the command", async (shop) => {
+scenario("the reported log lines mask the value of a variable used in the service's command", async (shop) => {
   await addSource(shop, composeFile(service("web")), " -e PW=swordfish");
   const output = await pushFailing(
     shop,
@@ -164,70 +171,76 @@ scenario("the last log lines do not show a variable that is in the command", asy
 scenario("a commit is not rolled back while its migration may still start", async (shop) => {
   const files = (level: string, more = {}) =>
     composeFile(
-      withLevel("migrate", level, { restart: "no", command: "sim exit 0", ...more }),
-      withLevel("web", level, level === "1" ? {} : crash),
+      serviceWithLevel("migrate", level, { restart: "no", command: "sim exit 0", ...more }),
+      serviceWithLevel("web", level, level === "1" ? {} : crash),
     );
   await addSource(shop, files("1"));
   await pushFailing(shop, files("2", { deploy: { resources: { reservations: { cpus: "1000" } } } }));
   await shop.cluster.sleep(60_000);
-  expect(await shop.must("source show shop")).toContain("the one-shot step migrate may still run");
+  expect(await shop.mustRun("source show shop")).toContain("the one-shot step migrate may still run");
 });
 
-scenario("a failing service that completed in the earlier release is a one-shot step", async (shop) => {
-  const files = (code: number) =>
-    composeFile(withLevel("migrate", "1", { restart: "on-failure", command: `sim exit ${code}` }));
-  await addSource(shop, files(0));
-  await shop.cluster.sleep(5000);
-  expect(await pushFailing(shop, files(1))).toContain("the one-shot step migrate has run");
-});
+scenario(
+  "a failing service counts as a one-shot step if it ran to completion in the previous release",
+  async (shop) => {
+    const files = (code: number) =>
+      composeFile(serviceWithLevel("migrate", "1", { restart: "on-failure", command: `sim exit ${code}` }));
+    await addSource(shop, files(0));
+    await shop.cluster.sleep(5000);
+    expect(await pushFailing(shop, files(1))).toContain("the one-shot step migrate has run");
+  },
+);
 
 for (const isRecorded of [true, false])
   scenario(
-    `a rollback needs a release of the previous commit, which ${isRecorded ? "exists" : "is missing"}`,
+    `a rollback happens only if the previous commit was recorded as a release (recorded: ${isRecorded})`,
     async (shop, cluster) => {
-      await addSource(shop, composeFile(withLevel("web", "1")));
+      await addSource(shop, composeFile(serviceWithLevel("web", "1")));
       if (!isRecorded) {
         // Simulate a deploy by an older Wherry version, which stores only these fields and may not record a release. It
         // also stores no `trial`, the period in which a new release is watched for failures.
-        const { status } = await shop.source("shop");
+        const { status } = await shop.gitSource("shop");
         const { commit, revision, at } = status.applied ?? {};
         const data = {
           status: btoa(JSON.stringify({ ...status, trial: undefined, applied: { commit, revision, at } })),
         };
         const { namespace, name } = secretOfSource("shop");
-        await shop.must(`patch secret ${name} -n ${namespace} -p ${JSON.stringify({ data })}`);
+        await shop.mustRun(`patch secret ${name} -n ${namespace} -p ${JSON.stringify({ data })}`);
         await cluster.restartServer();
       }
       // A commit that changes no object is not a release.
-      await cluster.push("shop", { ...composeFile(withLevel("web", "1")), "README.md": "Shop" });
-      await shop.must("source sync shop");
-      expect(await pushFailing(shop, composeFile(withLevel("web", "2", crash)))).toContain(
+      await cluster.push("shop", { ...composeFile(serviceWithLevel("web", "1")), "README.md": "Shop" });
+      await shop.mustRun("source sync shop");
+      expect(await pushFailing(shop, composeFile(serviceWithLevel("web", "2", crash)))).toContain(
         isRecorded ? "rolled back to release 1" : "no earlier release is known to work",
       );
     },
   );
 
 for (const changed of ["the same", "another"])
-  scenario(`a commit that crashes late is rolled back after a push that changes ${changed} service`, async (shop) => {
-    const files = (web: string, api: string, more = {}) =>
-      composeFile(withLevel("web", web, more), withLevel("api", api));
-    const lateCrash = { command: "sim sleep 25000 exit 1" };
-    await addSource(shop, files("1", "1"));
-    for (const commit of [files("2", "1", lateCrash), files(changed === "another" ? "2" : "3", "2", lateCrash)]) {
-      await shop.cluster.push("shop", commit);
-      await shop.must("source sync shop");
-    }
-    await shop.cluster.sleep(240_000);
-    expect(await shop.levels()).toEqual({ web: "1", api: "1" });
-    expect(await shop.outcomes()).toEqual(["5 deployed", "4 failed", "3 failed", "2 failed", "1 deployed"]);
-  });
+  scenario(
+    `a commit with a delayed crash is rolled back, even if a later push has changed ${changed} service`,
+    async (shop) => {
+      const files = (web: string, api: string, more = {}) =>
+        composeFile(serviceWithLevel("web", web, more), serviceWithLevel("api", api));
+      const lateCrash = { command: "sim sleep 25000 exit 1" };
+      await addSource(shop, files("1", "1"));
+      for (const commit of [files("2", "1", lateCrash), files(changed === "another" ? "2" : "3", "2", lateCrash)]) {
+        await shop.cluster.push("shop", commit);
+        await shop.mustRun("source sync shop");
+      }
+      await shop.cluster.sleep(240_000);
+      expect(await shop.levelEnvByService()).toEqual({ web: "1", api: "1" });
+      expect(await shop.releaseOutcomes()).toEqual(["5 deployed", "4 failed", "3 failed", "2 failed", "1 deployed"]);
+    },
+  );
 
 scenario(
   "the old pod keeps its published port and its route if a commit changes the container port",
   async (shop, cluster) => {
     const web = (port: number, more = {}) => {
       const labels = { caddy: "http://shop.test", "caddy.reverse_proxy": `{{upstreams ${port}}}` };
-      return composeFile(withLevel("web", String(port), { ports: [`8080:${port}`], labels, ...more }));
+      return composeFile(serviceWithLevel("web", String(port), { ports: [`8080:${port}`], labels, ...more }));
     };
     const servedPorts = () =>
       [{ port: 8080, address: "node" } as const, { host: "shop.test" }].flatMap((endpoint) => [
@@ -235,25 +248,25 @@ scenario(
       ]);
     await addSource(shop, web(2000));
     await cluster.push("shop", web(3000));
-    await shop.must("source sync shop");
+    await shop.mustRun("source sync shop");
     await cluster.push("shop", web(4000, crash));
     await shop.run("source sync shop --timeout 20s");
     expect(servedPorts()).toEqual([3000, 3000]);
-    expect(await shop.must("get networkpolicy web-networks -n shop -o jsonpath={..port}")).toBe("image-port");
+    expect(await shop.mustRun("get networkpolicy web-networks -n shop -o jsonpath={..port}")).toBe("image-port");
     await cluster.sleep(130_000);
-    expect([servedPorts(), (await shop.source("shop")).status.trial]).toEqual([[3000, 3000], undefined]);
+    expect([servedPorts(), (await shop.gitSource("shop")).status.trial]).toEqual([[3000, 3000], undefined]);
     await cluster.push("shop", web(4000));
-    await shop.must("source sync shop");
+    await shop.mustRun("source sync shop");
     await cluster.sleep(5000);
-    expect([servedPorts(), (await shop.source("shop")).state]).toEqual([[4000, 4000], "Synced"]);
-    expect(await shop.must("compose -p shop ps")).toContain("8080->4000");
+    expect([servedPorts(), (await shop.gitSource("shop")).state]).toEqual([[4000, 4000], "Synced"]);
+    expect(await shop.mustRun("compose -p shop ps")).toContain("8080->4000");
   },
 );
 
-scenario("a commit whose new port cannot open is rolled back", async (shop, cluster) => {
-  await addSource(shop, composeFile(withLevel("web", "1", { ports: ["8080:80"] })));
-  await shop.must("create service loadbalancer other --tcp 8081:80 -n default");
-  const output = await pushFailing(shop, composeFile(withLevel("web", "1", { ports: ["8081:80"] })));
+scenario("a commit is rolled back if its new port is already in use", async (shop, cluster) => {
+  await addSource(shop, composeFile(serviceWithLevel("web", "1", { ports: ["8080:80"] })));
+  await shop.mustRun("create service loadbalancer other --tcp 8081:80 -n default");
+  const output = await pushFailing(shop, composeFile(serviceWithLevel("web", "1", { ports: ["8081:80"] })));
   expect(output).toMatch(/rolled back to release 1.*cannot publish 8081/s);
-  expect(await cluster.respondent({ port: 8080, address: "node" })).toBe("shop/web");
+  expect(await cluster.respondingService({ port: 8080, address: "node" })).toBe("shop/web");
 });

@@ -5,27 +5,27 @@
 import { expect } from "bun:test";
 import { deployPath } from "../../../additions/deploy/route/protocol.ts";
 import { AdminApi, send } from "../../api_requests.ts";
-import { checkout, composeFile, scenario, service } from "../shop.test_support.ts";
+import { composeFile, projectDir, scenario, service } from "../shop.test_support.ts";
 
 const project = (step: string) => ({
   ...composeFile(service("web", { image: undefined, build: "." })),
   Dockerfile: `FROM scratch\n${step}`,
 });
 
-scenario("each entry point needs the right to build in the app's namespace", async (shop, cluster) => {
-  for (const namespace of ["shop", "other"]) await shop.must(`create namespace ${namespace}`);
-  const editor = await new AdminApi(cluster.clock, () => cluster.node).userWithRole("shop", "edit");
+scenario("each entry point requires permission to build in the app's namespace", async (shop, cluster) => {
+  for (const namespace of ["shop", "other"]) await shop.mustRun(`create namespace ${namespace}`);
+  const editor = await new AdminApi(cluster.clock, () => cluster.node).createUserWithRole("shop", "edit");
   const user = "system:serviceaccount:shop:edit";
   const rules = [{ apiGroups: ["wherry"], resources: ["sources"], verbs: ["*"] }];
   await cluster.post("/apis/rbac.authorization.k8s.io/v1/namespaces/shop/roles", { metadata: { name: "git" }, rules });
-  await shop.must(`create rolebinding git -n shop --role git --user ${user}`);
+  await shop.mustRun(`create rolebinding git -n shop --role git --user ${user}`);
   const allowBuilds = (namespace: string) =>
-    shop.must(`create rolebinding builds -n ${namespace} --clusterrole wherry:builder --user ${user}`);
+    shop.mustRun(`create rolebinding builds -n ${namespace} --clusterrole wherry:builder --user ${user}`);
 
-  const texts = project("RUN exit 1");
-  await cluster.checkOut(checkout, texts);
-  const url = await cluster.push("shop", texts);
-  const body = { namespace: "shop", files: Object.entries(texts).map(([path, text]) => ({ path, text })) };
+  const projectFiles = project("RUN exit 1");
+  await cluster.writeProjectFiles(projectDir, projectFiles);
+  const url = await cluster.push("shop", projectFiles);
+  const body = { namespace: "shop", files: Object.entries(projectFiles).map(([path, text]) => ({ path, text })) };
   const entryPoints = [
     async () =>
       (await send(cluster.clock, cluster.node, editor, { method: "POST", path: `${deployPath}/apply`, body })).text,
@@ -42,7 +42,7 @@ scenario("each entry point needs the right to build in the app's namespace", asy
 });
 
 scenario(
-  "a build log needs the right to read Secrets, and a rollback needs no right to build",
+  "reading a build log requires permission to read Secrets, and a rollback requires no build permission",
   async (shop, cluster) => {
     for (const level of ["1", "2"]) await shop.deploy(project(`ENV LEVEL=${level}\nRUN echo private-output`));
     const admin = new AdminApi(cluster.clock, () => cluster.node);
@@ -52,16 +52,16 @@ scenario(
       ["default", "edit", false],
       ["shop", "edit", true],
     ] as const) {
-      const credential = await admin.userWithRole(namespace, role);
+      const credential = await admin.createUserWithRole(namespace, role);
       const post = (action: string) =>
         send(cluster.clock, cluster.node, credential, { method: "POST", path: `${deployPath}/${action}`, body });
       const { stdout } = await shop.run(`releases shop 1 --as system:serviceaccount:${namespace}:${role}`);
       for (const text of [stdout, (await post("release-log")).text])
         expect(text.includes("private-output")).toBe(isAllowed);
       await post("rollback");
-      expect(await shop.levels()).toEqual({ web: isAllowed ? "1" : "2" });
+      expect(await shop.levelEnvByService()).toEqual({ web: isAllowed ? "1" : "2" });
     }
-    expect(await shop.must("get configmaps,events -A -o yaml")).not.toContain("private-output");
+    expect(await shop.mustRun("get configmaps,events -A -o yaml")).not.toContain("private-output");
     expect(cluster.buildCount()).toBe(2);
   },
 );

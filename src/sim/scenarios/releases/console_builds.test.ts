@@ -5,7 +5,7 @@
  */
 import { expect } from "bun:test";
 import { type DeployRequest, deployPath, type PreviewResponse } from "../../../additions/deploy/route/protocol.ts";
-import { checkout, composeFile, type Shop, scenario, service } from "../shop.test_support.ts";
+import { composeFile, projectDir, type Shop, scenario, service } from "../shop.test_support.ts";
 
 const app = (step: string, level = "1"): DeployRequest => ({
   name: "shop",
@@ -19,7 +19,7 @@ const deploy = async (shop: Shop, request: DeployRequest) =>
   post(shop, "apply", { ...request, digest: (await preview(shop, request)).preview?.digest });
 const succeeded = '"isOk":true';
 
-scenario("a variable edit keeps the built image, also after a rollback", async (shop, cluster) => {
+scenario("changing a variable does not rebuild the image, even after a rollback", async (shop, cluster) => {
   const { builds } = cluster.node.builder;
   expect(await preview(shop, app("RUN echo one"))).toMatchObject({ isDockerfileApp: true, servicesToBuild: ["web"] });
   expect(builds).toHaveLength(0);
@@ -29,46 +29,52 @@ scenario("a variable edit keeps the built image, also after a rollback", async (
   expect(await deploy(shop, app("RUN echo one", "2"))).toContain(succeeded);
   expect(builds).toHaveLength(1);
   expect(await deploy(shop, app("RUN echo two", "2"))).toContain(succeeded);
-  await shop.must("rollback shop");
+  await shop.mustRun("rollback shop");
   expect(await deploy(shop, app("RUN echo one", "3"))).toContain(succeeded);
   await cluster.sleep(30_000);
-  expect([builds.length, await shop.levels()]).toEqual([2, { web: "3" }]);
+  expect([builds.length, await shop.levelEnvByService()]).toEqual([2, { web: "3" }]);
   expect(await deploy(shop, { ...app("RUN echo one", "3"), recreate: true })).toContain(succeeded);
   expect(builds).toHaveLength(3);
 });
 
-scenario("a failed build is a failed release, and changes neither the app nor its saved files", async (shop) => {
-  await deploy(shop, app(""));
-  const savedRequest = async () =>
-    JSON.parse(await shop.must("get secret wherry-deploy-shop -n shop -o json")).data["request.json"];
-  const before = [await shop.containerIds(), await savedRequest()];
-  expect(await deploy(shop, app("RUN exit 1"))).toMatch(/cannot build web.*"isOk":false/s);
-  expect([await shop.containerIds(), await savedRequest()]).toEqual(before);
-  expect(await shop.outcomes()).toEqual(["2 failed", "1 deployed"]);
-  const id = { type: "compose", namespace: "shop", name: "shop" };
-  expect(await post(shop, "release-log", { id, number: 2 })).toContain("exit 1");
-});
+scenario(
+  "a failed build is recorded as a failed release, and changes neither the app nor its saved files",
+  async (shop) => {
+    await deploy(shop, app(""));
+    const savedRequest = async () =>
+      JSON.parse(await shop.mustRun("get secret wherry-deploy-shop -n shop -o json")).data["request.json"];
+    const before = [await shop.containerIds(), await savedRequest()];
+    expect(await deploy(shop, app("RUN exit 1"))).toMatch(/cannot build web.*"isOk":false/s);
+    expect([await shop.containerIds(), await savedRequest()]).toEqual(before);
+    expect(await shop.releaseOutcomes()).toEqual(["2 failed", "1 deployed"]);
+    const id = { type: "compose", namespace: "shop", name: "shop" };
+    expect(await post(shop, "release-log", { id, number: 2 })).toContain("exit 1");
+  },
+);
 
 scenario("a built image that crashes is rolled back", async (shop) => {
   await deploy(shop, app(""));
   const events = await deploy(shop, app("CMD sim print oops exit 1", "2"));
   expect(events).toMatch(/oops.*rolled back to release 1.*"isOk":false/s);
-  expect(await shop.levels()).toEqual({ web: "1" });
+  expect(await shop.levelEnvByService()).toEqual({ web: "1" });
 });
 
-scenario("the preview must be current before the build and after it", async (shop, cluster) => {
-  await deploy(shop, app(""));
-  const digest = (await preview(shop, app("RUN sleep 60"))).preview?.digest;
-  expect(await post(shop, "apply", { ...app("RUN echo other"), digest })).toContain("out of date");
-  expect(cluster.node.builder.builds).toHaveLength(1);
-  const slowDeploy = post(shop, "apply", { ...app("RUN sleep 60"), digest });
-  await cluster.sleep(5000);
-  expect(await deploy(shop, app("", "2"))).toContain(succeeded);
-  expect(await slowDeploy).toMatch(/"type":"build".*out of date/s);
-  expect(await shop.levels()).toEqual({ web: "2" });
-});
+scenario(
+  "a deploy is rejected if its preview is out of date, either before or after the build",
+  async (shop, cluster) => {
+    await deploy(shop, app(""));
+    const digest = (await preview(shop, app("RUN sleep 60"))).preview?.digest;
+    expect(await post(shop, "apply", { ...app("RUN echo other"), digest })).toContain("out of date");
+    expect(cluster.node.builder.builds).toHaveLength(1);
+    const slowDeploy = post(shop, "apply", { ...app("RUN sleep 60"), digest });
+    await cluster.sleep(5000);
+    expect(await deploy(shop, app("", "2"))).toContain(succeeded);
+    expect(await slowDeploy).toMatch(/"type":"build".*out of date/s);
+    expect(await shop.levelEnvByService()).toEqual({ web: "2" });
+  },
+);
 
-scenario("a hazard that only the built image reveals can be confirmed", async (shop) => {
+scenario("the user can confirm a hazard that is detected only after the build", async (shop) => {
   await deploy(shop, app("VOLUME /data"));
   const request = { ...app(""), digest: (await preview(shop, app(""))).preview?.digest };
   const id = /"hazards":.*?"id":"([^"]+)"/.exec(await post(shop, "apply", request))?.[1];
@@ -94,34 +100,40 @@ scenario("a domain adds an Ingress with the chosen TLS mode", async (shop) => {
   for (const text of ["shop.example.com", "internal"]) expect(ingress).toContain(text);
 });
 
-scenario("a pasted Dockerfile drops a variable of the running app only if that is confirmed", async (shop, cluster) => {
-  const request = { ...app(""), variables: {} };
-  await cluster.checkOut(checkout, { Dockerfile: request.files[0]?.text ?? "" });
-  await shop.must("deploy --name shop -e LEVEL=1");
-  expect(await deploy(shop, request)).toContain('"id":"blank:web:LEVEL"');
-  expect(await deploy(shop, { ...request, allow: ["blank:web:LEVEL"] })).toContain(succeeded);
-  expect((await preview(shop, request)).preview?.hazards).toEqual([]);
-});
+scenario(
+  "deploying a pasted Dockerfile requires confirmation if it would remove a variable from the app",
+  async (shop, cluster) => {
+    const request = { ...app(""), variables: {} };
+    await cluster.writeProjectFiles(projectDir, { Dockerfile: request.files[0]?.text ?? "" });
+    await shop.mustRun("deploy --name shop -e LEVEL=1");
+    expect(await deploy(shop, request)).toContain('"id":"blank:web:LEVEL"');
+    expect(await deploy(shop, { ...request, allow: ["blank:web:LEVEL"] })).toContain(succeeded);
+    expect((await preview(shop, request)).preview?.hazards).toEqual([]);
+  },
+);
 
 scenario("wherry deploy keeps the domain and the variables that the console has changed", async (shop, cluster) => {
-  await cluster.checkOut(checkout, { Dockerfile: app("").files[0]?.text ?? "" });
-  await shop.must("deploy --name shop -e LEVEL=1");
+  await cluster.writeProjectFiles(projectDir, { Dockerfile: app("").files[0]?.text ?? "" });
+  await shop.mustRun("deploy --name shop -e LEVEL=1");
   expect(await deploy(shop, { ...app("", "2"), host: "new.example.com" })).toContain(succeeded);
-  await shop.must("deploy --name shop");
-  expect(await shop.levels()).toEqual({ web: "2" });
-  expect(await shop.must("get ingress -n shop")).toContain("new.example.com");
+  await shop.mustRun("deploy --name shop");
+  expect(await shop.levelEnvByService()).toEqual({ web: "2" });
+  expect(await shop.mustRun("get ingress -n shop")).toContain("new.example.com");
 });
 
-scenario("neither compose up nor a new source silently drops the console's domain", async (shop, cluster) => {
-  const files = composeFile(service("web", { expose: [80] }));
-  const request = { files: [{ path: "compose.yaml", text: files["compose.yaml"] }], host: "shop.example.com" };
-  expect(await deploy(shop, request)).toContain(succeeded);
-  await cluster.checkOut(checkout, files);
-  await shop.must("compose up -d");
-  expect(await shop.must("get ingress -n shop")).toContain("shop.example.com");
-  const outcome = await shop.must(`source add ${await cluster.push("app", files)}`).catch(String);
-  expect(outcome).toContain("blank:settings:shop");
-});
+scenario(
+  "a domain set in the console is not silently removed by `compose up` or a new Git source",
+  async (shop, cluster) => {
+    const files = composeFile(service("web", { expose: [80] }));
+    const request = { files: [{ path: "compose.yaml", text: files["compose.yaml"] }], host: "shop.example.com" };
+    expect(await deploy(shop, request)).toContain(succeeded);
+    await cluster.writeProjectFiles(projectDir, files);
+    await shop.mustRun("compose up -d");
+    expect(await shop.mustRun("get ingress -n shop")).toContain("shop.example.com");
+    const outcome = await shop.mustRun(`source add ${await cluster.push("app", files)}`).catch(String);
+    expect(outcome).toContain("blank:settings:shop");
+  },
+);
 
 for (const host of [undefined, "shop.example.com"])
   scenario(`an uploaded .env replaces a saved variable only if confirmed (domain: ${host ?? "none"})`, async (shop) => {

@@ -10,10 +10,10 @@ const id = { type: "compose", namespace: "shop", name: "shop" };
 const files = (level: string, more: object = {}) =>
   composeFile(service("web", { environment: { PROJECT: "shop", SERVICE: "web", LEVEL: level }, ...more }));
 const post = ({ cluster }: Shop, action: string, body: object) => cluster.post(`${deployPath}/${action}`, body);
-const previewRollback = async (shop: Shop, number: number): Promise<RollbackPreview> =>
-  JSON.parse(await post(shop, "preview-rollback", { id, number }));
+const previewRollback = async (shop: Shop, releaseNumber: number): Promise<RollbackPreview> =>
+  JSON.parse(await post(shop, "preview-rollback", { id, number: releaseNumber }));
 
-scenario("a rollback needs a current preview and confirmed hazards", async (shop) => {
+scenario("a rollback is rejected if its preview is out of date or a hazard is unconfirmed", async (shop) => {
   await shop.deploy(files("1"));
   await shop.deploy(files("2"));
   const stale = await previewRollback(shop, 1);
@@ -21,24 +21,24 @@ scenario("a rollback needs a current preview and confirmed hazards", async (shop
   expect(await post(shop, "rollback", { id, number: 1, digest: stale.preview?.digest })).toContain("out of date");
   await shop.deploy(files("4", { volumes: ["./data:/data"] }));
   expect(await post(shop, "rollback", { id, number: 1 })).toContain('"hazards":[');
-  expect(await shop.levels()).toEqual({ web: "4" });
+  expect(await shop.levelEnvByService()).toEqual({ web: "4" });
   const allow = (await previewRollback(shop, 1)).preview?.hazards.map((hazard) => hazard.id);
   expect(await post(shop, "rollback", { id, number: 1, allow })).toContain('"isOk":true');
-  expect(await shop.levels()).toEqual({ web: "1" });
+  expect(await shop.levelEnvByService()).toEqual({ web: "1" });
   expect(await post(shop, "release-log", { id, number: 1 })).toContain("Deployment web created");
   expect((await previewRollback(shop, 9)).problem).toContain("has no release 9");
 });
 
-scenario("a rollback pauses the app's source, and its preview does not", async (shop, cluster) => {
-  await shop.must(`source add ${await cluster.push("app", files("$LEVEL"))} -e LEVEL=1`);
-  await shop.must("source set app -e LEVEL=2");
+scenario("a rollback pauses the app's Git source, but previewing a rollback does not", async (shop, cluster) => {
+  await shop.mustRun(`source add ${await cluster.push("app", files("$LEVEL"))} -e LEVEL=1`);
+  await shop.mustRun("source set app -e LEVEL=2");
   const { preview, source } = await previewRollback(shop, 1);
-  expect([source, (await shop.source("app")).state]).toEqual(["app", "Synced"]);
+  expect([source, (await shop.gitSource("app")).state]).toEqual(["app", "Synced"]);
   expect(await post(shop, "rollback", { id, number: 1, digest: preview?.digest })).toContain('"isOk":true');
-  expect([await shop.levels(), (await shop.source("app")).state]).toEqual([{ web: "1" }, "Paused"]);
+  expect([await shop.levelEnvByService(), (await shop.gitSource("app")).state]).toEqual([{ web: "1" }, "Paused"]);
 });
 
-scenario("a service is not probed on a port that is only guessed from its image's name", async (shop) => {
+scenario("a service gets no startup probe if its port was only guessed from the image name", async (shop) => {
   const previewOf = (fields: object) => {
     const text = composeFile(service("metrics", fields))["compose.yaml"];
     return post(shop, "preview", { files: [{ path: "compose.yaml", text }] });

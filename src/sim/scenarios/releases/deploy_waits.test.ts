@@ -1,7 +1,7 @@
 /** Tests what `wherry deploy` and `wherry compose up` wait for, and for how long. */
 import { expect } from "bun:test";
 import { createFetchRelay } from "../../devices/http.ts";
-import { checkout, composeFile, scenario, service } from "../shop.test_support.ts";
+import { composeFile, projectDir, scenario, service } from "../shop.test_support.ts";
 
 const healthcheck = (script: string) => ({
   test: ["CMD", "sim", ...script.split(" ")],
@@ -9,98 +9,116 @@ const healthcheck = (script: string) => ({
   timeout: "10m",
 });
 
-scenario("a repeated deploy notices that the interrupted release crashes", async (shop, cluster) => {
-  await cluster.checkOut(checkout, composeFile(service("web")));
-  await shop.must("deploy");
-  await cluster.checkOut(checkout, composeFile(service("web", { command: "sim sleep 4500 exit 1" })));
-  await cluster.wherry(checkout, ["deploy"], 3500);
-  expect(await shop.outcomes()).toEqual(["2 deployed", "1 deployed"]);
+scenario("rerunning an interrupted deploy detects that the new version crashes", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, composeFile(service("web")));
+  await shop.mustRun("deploy");
+  await cluster.writeProjectFiles(projectDir, composeFile(service("web", { command: "sim sleep 4500 exit 1" })));
+  await cluster.wherry(projectDir, ["deploy"], 3500);
+  expect(await shop.releaseOutcomes()).toEqual(["2 deployed", "1 deployed"]);
   const { code, stderr } = await shop.run("deploy --timeout 20s");
   expect(code, stderr).toBe(1);
   expect(stderr).toContain("this deploy did not change web");
 });
 
-scenario("a version that is ready after --timeout is rolled back, and the old port reopens", async (shop, cluster) => {
-  await cluster.checkOut(checkout, composeFile(service("web", { ports: ["8080:80"] })));
-  await shop.must("deploy");
-  await cluster.checkOut(
-    checkout,
-    composeFile(service("web", { ports: ["8081:80"], healthcheck: healthcheck("sleep 30000 exit 0") })),
-  );
-  const startMs = cluster.nowMs();
-  expect((await shop.run("deploy --timeout 20s")).stderr).toContain("Rolled back");
-  expect(cluster.nowMs() - startMs).toBeLessThan(60_000);
-  expect(await cluster.respondent({ address: "node", port: 8080 })).toBe("shop/web");
-});
+scenario(
+  "a version that is not ready within --timeout is rolled back, and the old port reopens",
+  async (shop, cluster) => {
+    await cluster.writeProjectFiles(projectDir, composeFile(service("web", { ports: ["8080:80"] })));
+    await shop.mustRun("deploy");
+    await cluster.writeProjectFiles(
+      projectDir,
+      composeFile(service("web", { ports: ["8081:80"], healthcheck: healthcheck("sleep 30000 exit 0") })),
+    );
+    const startMs = cluster.nowMs();
+    expect((await shop.run("deploy --timeout 20s")).stderr).toContain("Rolled back");
+    expect(cluster.nowMs() - startMs).toBeLessThan(60_000);
+    expect(await cluster.respondingService({ address: "node", port: 8080 })).toBe("shop/web");
+  },
+);
 
 scenario("--timeout limits the wait for a dependency", async (shop, cluster) => {
   const web = service("web", { depends_on: { db: { condition: "service_healthy" } } });
-  await cluster.checkOut(checkout, composeFile(web, service("db", { healthcheck: healthcheck("exit 1") })));
+  await cluster.writeProjectFiles(projectDir, composeFile(web, service("db", { healthcheck: healthcheck("exit 1") })));
   expect((await shop.run("deploy --timeout 20s")).stderr).toContain("still not healthy after 20");
 });
 
 scenario("a long --timeout lets a slow service open its new port", async (shop, cluster) => {
-  await cluster.checkOut(checkout, composeFile(service("web", { ports: ["8080:80"] })));
-  await shop.must("deploy");
+  await cluster.writeProjectFiles(projectDir, composeFile(service("web", { ports: ["8080:80"] })));
+  await shop.mustRun("deploy");
   const slowCheck = healthcheck("sleep 330000 exit 0");
-  await cluster.checkOut(checkout, composeFile(service("web", { ports: ["8081:80"], healthcheck: slowCheck })));
-  await shop.must("deploy --timeout 8m");
-  expect(await cluster.respondent({ address: "node", port: 8081 })).toBe("shop/web");
+  await cluster.writeProjectFiles(
+    projectDir,
+    composeFile(service("web", { ports: ["8081:80"], healthcheck: slowCheck })),
+  );
+  await shop.mustRun("deploy --timeout 8m");
+  expect(await cluster.respondingService({ address: "node", port: 8081 })).toBe("shop/web");
 });
 
-const probedPorts = "get deployments -n shop -o jsonpath={..startupProbe.tcpSocket.port}";
+const getProbedPortsCommand = "get deployments -n shop -o jsonpath={..startupProbe.tcpSocket.port}";
 
-scenario("deploy waits for the domain's port of a pulled image with a volume", async (shop, cluster) => {
-  const withVolume = (name: string, port: number) => service(name, { expose: [port], volumes: ["/data"] });
-  await cluster.checkOut(checkout, composeFile(withVolume("web", 80), withVolume("db", 5432)));
-  await shop.must("deploy --host web=shop.example.com");
-  expect(await shop.must(probedPorts)).toBe("image-port");
-  const containerIds = await shop.containerIds();
-  await shop.must("compose up --wait");
-  expect(await shop.containerIds()).toEqual(containerIds);
-});
+scenario(
+  "deploy probes the port that --host routes to, even if the service has a volume and a pulled image",
+  async (shop, cluster) => {
+    const withVolume = (name: string, port: number) => service(name, { expose: [port], volumes: ["/data"] });
+    await cluster.writeProjectFiles(projectDir, composeFile(withVolume("web", 80), withVolume("db", 5432)));
+    await shop.mustRun("deploy --host web=shop.example.com");
+    expect(await shop.mustRun(getProbedPortsCommand)).toBe("image-port");
+    const containerIds = await shop.containerIds();
+    await shop.mustRun("compose up --wait");
+    expect(await shop.containerIds()).toEqual(containerIds);
+  },
+);
 
-scenario("up waits for a built service's port only if the running version responds to HEAD", async (shop, cluster) => {
-  const files = composeFile(service("web", { image: undefined, build: ".", command: "sim", expose: [80] }));
-  await cluster.checkOut(checkout, { ...files, Dockerfile: "FROM base" });
-  await shop.must("compose up --wait");
-  for (const status of [503, 403, 404]) {
-    const requests: string[] = [];
-    cluster.clientRelay = createFetchRelay(async (url, init) => {
-      requests.push(`${init?.method} ${url}`);
-      return new Response(null, { status });
-    });
-    await cluster.checkOut(checkout, { ...files, Dockerfile: `FROM base\nLABEL version=${status}` });
-    await shop.must("compose up --build --wait");
-    expect(requests).toEqual([expect.stringMatching(/^HEAD .*\/shop\/pods\/web-[\w-]+:80\/proxy\/$/)]);
-    expect(await shop.must(probedPorts)).toBe(status === 404 ? "80" : "");
-  }
-});
+scenario(
+  "`compose up --build` adds a startup probe only if the running version responds to a HEAD request",
+  async (shop, cluster) => {
+    const files = composeFile(service("web", { image: undefined, build: ".", command: "sim", expose: [80] }));
+    await cluster.writeProjectFiles(projectDir, { ...files, Dockerfile: "FROM base" });
+    await shop.mustRun("compose up --wait");
+    for (const status of [503, 403, 404]) {
+      const requests: string[] = [];
+      cluster.clientRelay = createFetchRelay(async (url, init) => {
+        requests.push(`${init?.method} ${url}`);
+        return new Response(null, { status });
+      });
+      await cluster.writeProjectFiles(projectDir, { ...files, Dockerfile: `FROM base\nLABEL version=${status}` });
+      await shop.mustRun("compose up --build --wait");
+      expect(requests).toEqual([expect.stringMatching(/^HEAD .*\/shop\/pods\/web-[\w-]+:80\/proxy\/$/)]);
+      expect(await shop.mustRun(getProbedPortsCommand)).toBe(status === 404 ? "80" : "");
+    }
+  },
+);
 
-scenario("a release whose pods run but whose new port cannot open is rolled back", async (shop, cluster) => {
-  await cluster.checkOut(checkout, composeFile(service("web", { ports: ["8080:80"] })));
-  await shop.must("deploy");
-  await shop.must("create service loadbalancer other --tcp 8081:80 -n default");
-  await cluster.checkOut(checkout, composeFile(service("web", { ports: ["8081:80"] })));
-  const { code, stderr } = await shop.run("deploy");
-  expect(code, stderr).toBe(1);
-  expect(stderr).toContain("Rolled back");
-  await cluster.sleep(200);
-  expect(await cluster.respondent({ address: "node", port: 8080 })).toBe("shop/web");
-});
+scenario(
+  "a release is rolled back if its new port is already in use, even though its pods run",
+  async (shop, cluster) => {
+    await cluster.writeProjectFiles(projectDir, composeFile(service("web", { ports: ["8080:80"] })));
+    await shop.mustRun("deploy");
+    await shop.mustRun("create service loadbalancer other --tcp 8081:80 -n default");
+    await cluster.writeProjectFiles(projectDir, composeFile(service("web", { ports: ["8081:80"] })));
+    const { code, stderr } = await shop.run("deploy");
+    expect(code, stderr).toBe(1);
+    expect(stderr).toContain("Rolled back");
+    await cluster.sleep(200);
+    expect(await cluster.respondingService({ address: "node", port: 8080 })).toBe("shop/web");
+  },
+);
 
-scenario("a rollback keeps stop-first for a service that the restored deploy had skipped", async (shop, cluster) => {
-  const checkOut = (level: string) => {
-    const settings = {
-      expose: [80],
-      environment: { LEVEL: level },
-      deploy: { update_config: { order: "stop-first" } },
+scenario(
+  "a service keeps its stop-first update order after a rollback to a release that deployed only another service",
+  async (shop, cluster) => {
+    const checkOut = (level: string) => {
+      const settings = {
+        expose: [80],
+        environment: { LEVEL: level },
+        deploy: { update_config: { order: "stop-first" } },
+      };
+      return cluster.writeProjectFiles(projectDir, composeFile(service("web", settings), service("api", settings)));
     };
-    return cluster.checkOut(checkout, composeFile(service("web", settings), service("api", settings)));
-  };
-  await checkOut("1");
-  await shop.must("deploy");
-  await checkOut("2");
-  for (const command of ["compose up -d api", "deploy", "rollback shop 2"]) await shop.must(command);
-  expect(await shop.must("get deployment web -n shop -o jsonpath={.spec.strategy.type}")).toBe("Recreate");
-});
+    await checkOut("1");
+    await shop.mustRun("deploy");
+    await checkOut("2");
+    for (const command of ["compose up -d api", "deploy", "rollback shop 2"]) await shop.mustRun(command);
+    expect(await shop.mustRun("get deployment web -n shop -o jsonpath={.spec.strategy.type}")).toBe("Recreate");
+  },
+);

@@ -5,7 +5,7 @@ import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import type { DockerVolumes } from "../../../node/image_volumes/docker_volumes.ts";
 import { runWherry } from "../../command_line.ts";
-import { fleet } from "../../fleet.ts";
+import { startThreeServers } from "../../fleet.ts";
 import { SimulatedNode } from "../../node.ts";
 import type { Simulation } from "../../simulation.ts";
 
@@ -18,7 +18,7 @@ export const claim = (name: string, storageClass = "local-path") => ({
   ...{ apiVersion: "v1", kind: "PersistentVolumeClaim", metadata: { name } },
   spec: claimSpec(storageClass),
 });
-export const poolClass = {
+export const replicatedStorageClass = {
   ...{ apiVersion: "storage.k8s.io/v1", kind: "StorageClass", metadata: { name: "pool" } },
   ...{ provisioner: "replicated.wherry.io", volumeBindingMode: "WaitForFirstConsumer" },
 };
@@ -50,9 +50,9 @@ export function workload(names: readonly string[], { kind = "Deployment", labels
 const dockerPath = (name: string) => `/var/lib/docker/volumes/${name}/_data`;
 
 /** Returns fake Docker volumes for the node. Every image declares the volume /image. */
-function fakeDockerVolumes({ engine, files }: SimulatedNode): DockerVolumes {
+function fakeDockerVolumes({ docker, files }: SimulatedNode): DockerVolumes {
   const containers = () =>
-    [...engine.containers].map(([id, { config, state }]) => ({
+    [...docker.containers].map(([id, { config, state }]) => ({
       id,
       config,
       state,
@@ -82,7 +82,7 @@ function fakeDockerVolumes({ engine, files }: SimulatedNode): DockerVolumes {
 export async function boot(sim: Simulation, count: 1 | 3, { flags = [] as string[], hasDocker = false } = {}) {
   const { clock } = sim;
   const complete = <T>(work: Promise<T>) => clock.complete(work, 900_000);
-  const nodes = count === 1 ? [new SimulatedNode(sim, { flags })] : await fleet(sim, { flags });
+  const nodes = count === 1 ? [new SimulatedNode(sim, { flags })] : await startThreeServers(sim, { flags });
   const start = async (node: SimulatedNode) => {
     await complete(node.start());
     await complete(node.server.ready);
@@ -93,26 +93,26 @@ export async function boot(sim: Simulation, count: 1 | 3, { flags = [] as string
     await start(node);
   }
   // Run commands on the last node, because multi-node tests never stop it. The workloads start on n1.
-  const admin = nodes.at(-1) as SimulatedNode;
-  const attempt = async (line: string, options: { input?: string; killAfterMs?: number } = {}) => {
-    const { code, stdout, stderr } = await complete(runWherry(sim, admin, line.split(" "), options));
+  const cliNode = nodes.at(-1) as SimulatedNode;
+  const tryWherry = async (line: string, options: { input?: string; killAfterMs?: number } = {}) => {
+    const { code, stdout, stderr } = await complete(runWherry(sim, cliNode, line.split(" "), options));
     return { code, stdout, text: stdout + stderr };
   };
   const wherry = async (line: string, input = "") => {
-    const result = await attempt(line, { input });
+    const result = await tryWherry(line, { input });
     expect(result).toMatchObject({ code: 0 });
     return result.text;
   };
   const apply = (...items: object[]) => wherry("apply -f -", JSON.stringify({ apiVersion: "v1", kind: "List", items }));
-  const until = async (what: string, condition: () => unknown) => {
+  const until = async (description: string, condition: () => unknown) => {
     for (let tries = 0; !(await complete(Promise.resolve(condition()))); tries++) {
-      if (tries > 600) throw new Error(`timed out waiting for ${what}`);
+      if (tries > 600) throw new Error(`timed out waiting for ${description}`);
       await clock.advance(250);
     }
   };
   const mounts = () =>
     nodes.flatMap((node) =>
-      [...node.engine.containers.values()]
+      [...node.docker.containers.values()]
         .filter(({ state, config }) => state === "running" && config.name === "db")
         .flatMap(({ config }) => [
           ...config.mounts.filter(({ containerPath }) => /^\/(data|wal|srv)$/.test(containerPath)),
@@ -121,21 +121,21 @@ export async function boot(sim: Simulation, count: 1 | 3, { flags = [] as string
         .map(({ hostPath }) => ({ node, file: `${hostPath}/file` })),
     );
   /** Returns the contents of the test file in each volume of the running pods. */
-  const seen = () => mounts().map(({ node, file }) => node.files.text(file) ?? "");
-  const volumes = async () => (await admin.client.list(persistentVolumeKind)).items;
+  const fileContents = () => mounts().map(({ node, file }) => node.files.text(file) ?? "");
+  const volumes = async () => (await cliNode.client.list(persistentVolumeKind)).items;
   const write = async (text: string) => {
     await until("the pod", () => mounts().length > 0);
     for (const { node, file } of mounts()) await node.files.writeFile(file, Buffer.from(text), 0o644);
   };
   return {
-    ...{ nodes, clock, complete, start, attempt, wherry, apply, until, seen, volumes, write },
+    ...{ nodes, clock, complete, start, tryWherry, wherry, apply, until, fileContents, volumes, write },
     /** Waits until the pod runs with this text in every volume. */
-    sees: (text: string, nodeName?: string) =>
+    waitForContents: (text: string, nodeName?: string) =>
       until(
         `"${text}"`,
         () =>
-          seen().length > 0 &&
-          seen().every((each) => each === text) &&
+          fileContents().length > 0 &&
+          fileContents().every((each) => each === text) &&
           (nodeName ?? mounts()[0]?.node.name) === mounts()[0]?.node.name,
       ),
     /** Applies the objects, forces their pod onto n1, and writes `text` to every volume. */
@@ -145,15 +145,15 @@ export async function boot(sim: Simulation, count: 1 | 3, { flags = [] as string
       await write(text);
       for (const { name } of nodes.slice(1)) await wherry(`uncordon ${name}`);
     },
-    async remove() {
+    async deleteWorkloadAndClaims() {
       await wherry("delete deployments,statefulsets,pvc --all");
       await until("the deletion", async () => (await volumes()).length === 0);
       await clock.advance(2000);
     },
     trash: async (): Promise<{ id: string; name: string; keptBecause?: string }[]> =>
-      JSON.parse((await attempt("undelete --list -o json")).stdout).items,
+      JSON.parse((await tryWherry("undelete --list -o json")).stdout).items,
     /** Waits until every replicated volume has an up-to-date copy on the node `standby`. */
-    protectedOn: async (standby: string) => {
+    waitForCopyOn: async (standby: string) => {
       const isProtected = async () =>
         (await volumes())
           .flatMap((each) => replicaRecordOf(each) ?? [])

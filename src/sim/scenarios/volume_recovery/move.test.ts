@@ -10,49 +10,49 @@ import { boot, claim, composeLabels, workload } from "./cluster.test_support.ts"
 setDefaultTimeout(simulationTimeoutMs);
 await loadLazyModules();
 
-test("a move includes a workload's local, anonymous and replicated volumes, or changes nothing", () =>
+test("a workload's local, anonymous and replicated volumes move together or not at all", () =>
   simulate(1, async (sim) => {
-    const shop = await boot(sim, 3, { hasDocker: true });
-    const { wherry, attempt, install, apply, sees, volumes, protectedOn, complete, clock } = shop;
+    const cluster = await boot(sim, 3, { hasDocker: true });
+    const { wherry, tryWherry, install, apply, waitForContents, volumes, waitForCopyOn, complete, clock } = cluster;
     await install(
       "one",
       claim("data"),
       claim("wal", "replicated"),
       workload(["data", "wal"], { labels: composeLabels }),
     );
-    await protectedOn("n2");
+    await waitForCopyOn("n2");
     await wherry("taint node n3 dedicated=other:NoSchedule");
-    expect(await attempt("volume move data --to n3")).toMatchObject({
+    expect(await tryWherry("volume move data --to n3")).toMatchObject({
       code: 1,
       text: expect.stringContaining("taint"),
     });
     expect(await wherry("volume move wal --to n2")).toMatch(/also moving db\.image\.\w+, data/);
-    await sees("one", "n2");
-    await protectedOn("n1");
+    await waitForContents("one", "n2");
+    await waitForCopyOn("n1");
 
     let [currentNode, otherNode] = ["n2", "n1"];
     for (const [index, killAfterMs] of [300, 900, 1500, 2500].entries()) {
-      await attempt(`volume move data --to ${otherNode}`, { killAfterMs });
+      await tryWherry(`volume move data --to ${otherNode}`, { killAfterMs });
       await clock.advance(index * 100);
-      const isCancelled = index % 2 === 0 && (await attempt("volume move wal --cancel")).text.includes("cancelled");
+      const isCancelled = index % 2 === 0 && (await tryWherry("volume move wal --cancel")).text.includes("cancelled");
       if (!isCancelled) {
         await wherry(`volume move data --to ${otherNode}`);
         [currentNode, otherNode] = [otherNode, currentNode];
       }
-      await sees("one", currentNode);
+      await waitForContents("one", currentNode);
       // No volume is left with a hold, the lock that keeps pods from using it during a move.
       expect((await complete(volumes())).flatMap((volume) => holdOf(volume) ?? [])).toEqual([]);
-      await protectedOn(otherNode);
+      await waitForCopyOn(otherNode);
     }
 
     await apply(workload(["data", "wal", "srv"], { labels: composeLabels }));
     await clock.advance(10_000);
-    expect((await attempt(`volume move data --to ${otherNode}`)).text).toContain("bind mount /opt/shop/srv");
+    expect((await tryWherry(`volume move data --to ${otherNode}`)).text).toContain("bind mount /opt/shop/srv");
   }));
 
-test("a move gathers a group's volumes from different nodes even if its workload has no pod", () =>
+test("a move brings a workload's volumes from different nodes to one node, even if the workload has no pod", () =>
   simulate(1, async (sim) => {
-    const { wherry, install, apply, write, sees, clock } = await boot(sim, 3);
+    const { wherry, install, apply, write, waitForContents, clock } = await boot(sim, 3);
     const pinnedTo = (nodeName: string) => ({ spec: { nodeSelector: { "kubernetes.io/hostname": nodeName } } });
     await install("one", claim("data"), workload(["data"]));
     await wherry("delete deployment db");
@@ -65,5 +65,5 @@ test("a move gathers a group's volumes from different nodes even if its workload
     await clock.advance(5000);
     expect(await wherry("volume move data --to n1")).toContain("also moving wal");
     await wherry("scale deployment db --replicas 1");
-    await sees("one", "n1");
+    await waitForContents("one", "n1");
   }));

@@ -9,67 +9,71 @@ import { loadLazyModules } from "../../lazy_modules.test_support.ts";
 import { simulationTimeoutMs } from "../../limits.test_support.ts";
 import type { SimulatedNode } from "../../node.ts";
 import { simulate } from "../../simulation.ts";
-import { boot, claim, claimSpec, composeLabels, poolClass, workload } from "./cluster.test_support.ts";
+import { boot, claim, claimSpec, composeLabels, replicatedStorageClass, workload } from "./cluster.test_support.ts";
 
 setDefaultTimeout(simulationTimeoutMs);
 await loadLazyModules();
 
-test("an interrupted undelete never mixes two volumes, and the replaced data does not expire", () =>
+test("an interrupted undelete never runs a pod on mixed data, and the replaced data does not expire", () =>
   simulate(1, async (sim) => {
-    const shop = await boot(sim, 1, { flags: ["--trash-retention=5m"] });
-    const { wherry, attempt, install, remove, sees, seen, trash, clock } = shop;
-    const set = workload(["data", "wal"], { kind: "StatefulSet" });
-    await install("old", set);
-    await remove();
-    await install("new", set);
-    const mixes: string[][] = [];
-    const watch = () => {
-      if (new Set(seen()).size > 1) mixes.push(seen());
-      timer = clock.schedule(20, watch);
+    const cluster = await boot(sim, 1, { flags: ["--trash-retention=5m"] });
+    const { wherry, tryWherry, install, deleteWorkloadAndClaims, waitForContents, fileContents, trash, clock } =
+      cluster;
+    const statefulSet = workload(["data", "wal"], { kind: "StatefulSet" });
+    await install("old", statefulSet);
+    await deleteWorkloadAndClaims();
+    await install("new", statefulSet);
+    const mixedContents: string[][] = [];
+    const pollForMixedData = () => {
+      if (new Set(fileContents()).size > 1) mixedContents.push(fileContents());
+      timer = clock.schedule(20, pollForMixedData);
     };
-    let timer = clock.schedule(20, watch);
+    let timer = clock.schedule(20, pollForMixedData);
     const command = "undelete pvc data-db-0 --replace";
     expect(await wherry(command)).toContain("wal-db-0 comes back too");
-    await sees("old");
+    await waitForContents("old");
     expect(await wherry("undelete pvc wal-db-0 --replace")).toContain("already undeleted together with data-db-0");
     for (const [index, killAfterMs] of [15, 30, 60, 400].entries()) {
-      if ((await attempt(command, { killAfterMs })).code !== 0) {
+      if ((await tryWherry(command, { killAfterMs })).code !== 0) {
         await clock.advance(5000);
         await wherry(command);
       }
-      await sees(index % 2 === 0 ? "new" : "old");
+      await waitForContents(index % 2 === 0 ? "new" : "old");
     }
     timer.cancel();
-    expect(mixes).toEqual([]);
+    expect(mixedContents).toEqual([]);
     await clock.advance(15 * 60_000);
     expect((await trash()).map(({ keptBecause }) => keptBecause)).toEqual(Array(2).fill("newer-than-replacement"));
     await wherry(command);
-    await sees("new");
+    await waitForContents("new");
     await wherry("volume purge --all --yes");
     expect(await trash()).toEqual([]);
   }));
 
-test("one volume of a group is not undeleted next to a newer one without --allow-mixed", () =>
+test("undeleting a volume needs --allow-mixed if another volume of its group has newer data", () =>
   simulate(1, async (sim) => {
-    const { wherry, attempt, install, write, until, seen, clock } = await boot(sim, 1);
+    const { wherry, tryWherry, install, write, until, fileContents, clock } = await boot(sim, 1);
     await install("old", workload(["data", "wal"], { kind: "StatefulSet" }));
     await wherry("delete pvc/data-db-0 pod/db-0 --wait=false");
     await clock.advance(45_000);
     await write("new");
-    const rejectedUndelete = await attempt("undelete pvc data-db-0 --replace");
+    const rejectedUndelete = await tryWherry("undelete pvc data-db-0 --replace");
     expect(rejectedUndelete).toMatchObject({ code: 1, text: expect.stringMatching(/wal-db-0.*--allow-mixed/) });
     await wherry("undelete pvc data-db-0 --replace --allow-mixed");
-    await until("the mix", () => seen().join() === "old,new");
+    await until("the mix", () => fileContents().join() === "old,new");
   }));
 
 test("deleted data can be undeleted after a restore has reused the name of its volume", () =>
   simulate(1, async (sim) => {
-    const { nodes, wherry, install, remove, apply, sees, volumes, complete } = await boot(sim, 1);
+    const { nodes, wherry, install, deleteWorkloadAndClaims, apply, waitForContents, volumes, complete } = await boot(
+      sim,
+      1,
+    );
     await install("deleted", claim("data"), workload(["data"]));
     const [{ apiVersion, kind, metadata, spec }] = (await complete(volumes())) as [
       Awaited<ReturnType<typeof volumes>>[0],
     ];
-    await remove();
+    await deleteWorkloadAndClaims();
     await nodes[0]?.storageDirectories.create(spec.local?.path ?? "");
     const { name, annotations, finalizers } = metadata;
     const claimRef = { namespace: "default", name: "data" };
@@ -77,25 +81,26 @@ test("deleted data can be undeleted after a restore has reused the name of its v
     await install("restored", claim("data"), workload(["data"]));
     for (const text of ["deleted", "restored"]) {
       await wherry("undelete pvc data --replace");
-      await sees(text);
+      await waitForContents(text);
     }
   }));
 
-test("an undeleted anonymous volume replaces the running service's volume, and an undelete undoes a project's restore as a whole", () =>
+test("`undelete --replace` can swap a service's anonymous volume, and can undo the restore of a whole project", () =>
   simulate(1, async (sim) => {
-    const { wherry, attempt, install, remove, write, sees, volumes, trash, complete } = await boot(sim, 1, {
-      hasDocker: true,
-    });
+    const { wherry, tryWherry, install, deleteWorkloadAndClaims, write, waitForContents, volumes, trash, complete } =
+      await boot(sim, 1, {
+        hasDocker: true,
+      });
     await install("old", workload([], { labels: composeLabels }));
-    await remove();
+    await deleteWorkloadAndClaims();
     await install("new", workload([], { labels: composeLabels }));
     const [deleted] = await trash();
-    expect((await attempt(`undelete pvc ${deleted?.name}`)).text).toContain("add --replace");
+    expect((await tryWherry(`undelete pvc ${deleted?.name}`)).text).toContain("add --replace");
     await wherry(`undelete pvc ${deleted?.name} --replace`);
-    await sees("old");
+    await waitForContents("old");
     expect(await complete(volumes())).toHaveLength(1);
     await wherry(`undelete pvc ${(await trash())[0]?.name} --replace`);
-    await sees("new");
+    await waitForContents("new");
     await wherry("volume purge --all --yes");
 
     await wherry("delete deployment db");
@@ -104,92 +109,128 @@ test("an undeleted anonymous volume replaces the running service's volume, and a
     await wherry("backup now --to /mnt/backups --volumes");
     await write("later");
     await wherry("restore /mnt/backups -n default --in-place");
-    await sees("saved");
+    await waitForContents("saved");
     for (const text of ["later", "saved"]) {
       await wherry("undelete path /opt/shop/srv --replace");
-      await sees(text);
+      await waitForContents(text);
       expect((await trash()).filter(({ keptBecause }) => keptBecause)).toHaveLength(3);
     }
   }));
 
-test("a claim is not undeleted next to a newer bind mount without --allow-mixed", () =>
+test("undeleting a claim needs --allow-mixed if the workload's bind mount has newer data", () =>
   simulate(1, async (sim) => {
-    const { wherry, attempt, install, remove, until, seen } = await boot(sim, 1);
+    const { wherry, tryWherry, install, deleteWorkloadAndClaims, until, fileContents } = await boot(sim, 1);
     const project = [claim("data"), workload(["data", "srv"], { labels: composeLabels })];
     await install("old", ...project);
-    await remove();
+    await deleteWorkloadAndClaims();
     await install("new", ...project);
-    const rejectedUndelete = await attempt("undelete pvc data --replace");
+    const rejectedUndelete = await tryWherry("undelete pvc data --replace");
     expect(rejectedUndelete).toMatchObject({ code: 1, text: expect.stringMatching(/shop\/srv.*--allow-mixed/) });
     await wherry("undelete pvc data --replace --allow-mixed");
-    await until("the mix", () => seen().join() === "old,new");
+    await until("the mix", () => fileContents().join() === "old,new");
   }));
 
 test("undeleting a replicated claim restores its snapshots, even on a node that was down", () =>
   simulate(1, async (sim) => {
-    const { nodes, wherry, install, remove, apply, sees, trash, protectedOn, start, until, volumes, complete } =
-      await boot(sim, 3);
+    const {
+      nodes,
+      wherry,
+      install,
+      deleteWorkloadAndClaims,
+      apply,
+      waitForContents,
+      trash,
+      waitForCopyOn,
+      start,
+      until,
+      volumes,
+      complete,
+    } = await boot(sim, 3);
     const [n1] = nodes as [SimulatedNode];
     await install("one", claim("data", "replicated"), workload(["data"]));
     await wherry("volume snapshot create data early");
     await wherry("volume move data --to n2");
-    await protectedOn("n1");
+    await waitForCopyOn("n1");
     for (const isDown of [false, true]) {
-      await remove();
+      await deleteWorkloadAndClaims();
       expect(await trash()).toHaveLength(1);
       if (isDown) n1.cutPower();
       await wherry("undelete pvc data");
       if (isDown) await start(n1);
       await apply(workload(["data"]));
-      await sees("one");
+      await waitForContents("one");
       const name = (await complete(volumes()))[0]?.metadata.name ?? "";
       await until("the snapshot", async () =>
         (await n1.pool.snapshots(name)).some((each) => each.name === "user-early"),
       );
-      await protectedOn("n1");
+      await waitForCopyOn("n1");
       expect(await trash()).toEqual([]);
     }
   }));
 
-test("if the holder is lost, the standby's copy is kept and can be undeleted", () =>
+test("if a deleted replicated volume's primary node is lost, the replica is kept and can be undeleted", () =>
   simulate(1, async (sim) => {
-    const shop = await boot(sim, 3, { flags: ["--trash-retention=3m"] });
-    const { nodes, wherry, attempt, install, remove, apply, sees, trash, protectedOn, clock } = shop;
+    const cluster = await boot(sim, 3, { flags: ["--trash-retention=3m"] });
+    const {
+      nodes,
+      wherry,
+      tryWherry,
+      install,
+      deleteWorkloadAndClaims,
+      apply,
+      waitForContents,
+      trash,
+      waitForCopyOn,
+      clock,
+    } = cluster;
     await install("one", claim("data", "replicated"), workload(["data"]));
-    await protectedOn("n2");
-    await remove();
+    await waitForCopyOn("n2");
+    await deleteWorkloadAndClaims();
     nodes[0]?.cutPower();
     await clock.advance(5 * 60_000);
     expect(await trash()).toMatchObject([{ name: "data", keptBecause: "last-good-copy" }]);
-    expect((await attempt("undelete pvc data")).text).toMatch(/n1, which is unreachable.*--partial/);
+    expect((await tryWherry("undelete pvc data")).text).toMatch(/n1, which is unreachable.*--partial/);
     expect(await wherry("undelete pvc data --partial")).toContain("continues from the copy of");
     await apply(workload(["data"]));
-    await sees("one", "n2");
+    await waitForContents("one", "n2");
   }));
 
 test("the claims of one StatefulSet pod are undeleted together", () =>
   simulate(1, async (sim) => {
-    const { wherry, install, remove, until, seen, clock } = await boot(sim, 1);
-    const set = workload(["data", "wal"], { kind: "StatefulSet" });
-    await install("old", set);
+    const { wherry, install, deleteWorkloadAndClaims, until, fileContents, clock } = await boot(sim, 1);
+    const statefulSet = workload(["data", "wal"], { kind: "StatefulSet" });
+    await install("old", statefulSet);
     await wherry("scale statefulset db --replicas 2");
-    await until("both pods", () => seen().length === 4);
-    await install("old", { ...set, spec: { ...set.spec, replicas: 2 } });
+    await until("both pods", () => fileContents().length === 4);
+    await install("old", { ...statefulSet, spec: { ...statefulSet.spec, replicas: 2 } });
     await wherry("scale statefulset db --replicas 1");
     await wherry("delete pvc data-db-1 wal-db-1");
     await clock.advance(15_000);
     expect(await wherry("undelete pvc data-db-1")).toContain("wal-db-1 comes back too");
     await wherry("scale statefulset db --replicas 2");
-    await until("the old data", () => seen().join() === "old,old,old,old");
+    await until("the old data", () => fileContents().join() === "old,old,old,old");
 
-    await remove();
+    await deleteWorkloadAndClaims();
     expect(await wherry("undelete pvc data-db-0")).toContain("wal-db-0 comes back too");
   }));
 
 test("a deleted workload's volumes are undeleted all or none, even after a restart", () =>
   simulate(1, async (sim) => {
-    const shop = await boot(sim, 1, { hasDocker: true });
-    const { nodes, start, wherry, attempt, install, remove, apply, sees, volumes, trash, complete, clock } = shop;
+    const cluster = await boot(sim, 1, { hasDocker: true });
+    const {
+      nodes,
+      start,
+      wherry,
+      tryWherry,
+      install,
+      deleteWorkloadAndClaims,
+      apply,
+      waitForContents,
+      volumes,
+      trash,
+      complete,
+      clock,
+    } = cluster;
     const db = workload(["data", "wal"], { labels: composeLabels });
     await install("old", claim("data"), claim("wal"), db);
     await clock.advance(5000);
@@ -199,25 +240,28 @@ test("a deleted workload's volumes are undeleted all or none, even after a resta
       await complete(node.stop());
       await start(node);
     }
-    await remove();
+    await deleteWorkloadAndClaims();
     await wherry("undelete pvc wal");
     expect(await trash()).toEqual([]);
     expect(await wherry("undelete pvc data")).toContain("already undeleted together with wal");
-    expect(await attempt("undelete pvc data --id 0123456789")).toMatchObject({ code: 1 });
+    expect(await tryWherry("undelete pvc data --id 0123456789")).toMatchObject({ code: 1 });
     await apply(db);
-    await sees("old");
+    await waitForContents("old");
 
-    await remove();
+    await deleteWorkloadAndClaims();
     await wherry("volume purge pvc wal --yes");
-    expect(await attempt("undelete pvc data")).toMatchObject({ code: 1, text: expect.stringContaining("default/wal") });
+    expect(await tryWherry("undelete pvc data")).toMatchObject({
+      code: 1,
+      text: expect.stringContaining("default/wal"),
+    });
     expect(await complete(volumes())).toEqual([]);
     await wherry("undelete pvc data --allow-mixed");
   }));
 
 test("undeleting a workload's retained claims skips its pod's ephemeral volume", () =>
   simulate(1, async (sim) => {
-    const { wherry, install, apply, sees, volumes, complete, clock } = await boot(sim, 1);
-    const retainingClass = { ...poolClass, provisioner: "rancher.io/local-path", reclaimPolicy: "Retain" };
+    const { wherry, install, apply, waitForContents, volumes, complete, clock } = await boot(sim, 1);
+    const retainingClass = { ...replicatedStorageClass, provisioner: "rancher.io/local-path", reclaimPolicy: "Retain" };
     const names = ["data", "wal"];
     const scratch = { name: "scratch", ephemeral: { volumeClaimTemplate: { spec: claimSpec("local-path") } } };
     const claimVolumes = names.map((name) => ({ name, persistentVolumeClaim: { claimName: name } }));
@@ -229,5 +273,5 @@ test("undeleting a workload's retained claims skips its pod's ephemeral volume",
     expect(await wherry("undelete pvc data")).toContain("wal comes back too");
     expect((await complete(volumes())).map(({ spec }) => spec.claimRef?.name).sort()).toEqual(names);
     await apply(db);
-    await sees("old");
+    await waitForContents("old");
   }));

@@ -8,7 +8,7 @@ import { sleep } from "../../../env/clock.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { membershipOf } from "../../../server/members/join.ts";
 import { version } from "../../../server/version.ts";
-import type { MemberDetails, MemberSlot } from "../../../store/cluster.ts";
+import type { AssignedMembership, MemberDetails } from "../../../store/cluster.ts";
 import { startWitness, type Witness } from "../../../store/witness/witness.ts";
 import { AdminApi, type ApiRequest, type ApiResponse, bearer, type Credential, send } from "../../api_requests.ts";
 import { SimulatedDisk } from "../../devices/disk.ts";
@@ -79,8 +79,8 @@ export async function startCluster(sim: Simulation): Promise<AccessCluster> {
   const identities = new Map<string, Credential>([
     ["anonymous", {}],
     ["cookie", await consoleCookie(server)],
-    ["view", await admin.userWithRole(ownLocation.namespace, "view")],
-    ["edit", await admin.userWithRole(ownLocation.namespace, "edit")],
+    ["view", await admin.createUserWithRole(ownLocation.namespace, "view")],
+    ["edit", await admin.createUserWithRole(ownLocation.namespace, "edit")],
     ["agent", agent],
     ["removed agent", removedAgent],
     ["witness", { ...bearer(witnessToken), address: witnessAddress }],
@@ -128,7 +128,7 @@ async function joinWitness(sim: Simulation, server: SimulatedNode, token: string
   };
   const { status, text } = await send(clock, server, bearer(token), { method: "POST", path: "/wherry/v1/join", body });
   if (status !== 200) throw new Error(`the witness cannot join: ${text}`);
-  const start = (changes: Partial<MemberDetails>, slot?: MemberSlot): Promise<Witness> => {
+  const start = (changes: Partial<MemberDetails>, slot?: AssignedMembership): Promise<Witness> => {
     const self = { name: witnessName, peerAddresses, clientUrls: [], ...changes };
     const cluster = { link: host.link, listen: { address: "0.0.0.0", port }, identity, publicKey, self };
     return startWitness({ disk, clock, log, directory: "/witness", cluster, ...(slot && { slot }) });

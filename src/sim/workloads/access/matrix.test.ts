@@ -24,11 +24,11 @@ beforeAll(async () => {
   }
 });
 
-test("the responses match docs/internals/access-matrix.md: run bun scripts/access_matrix.ts, and review it", () => {
+test("the responses match docs/internals/access-matrix.md (if not, run bun scripts/access_matrix.ts and review the diff)", () => {
   expect(matrixPage(matrix)).toBe(readFileSync(matrixPath, "utf8"));
 });
 
-test("every authorized write of an agent reaches admission (if this fails, give the probe a valid object)", () => {
+test("every authorized write by an agent reaches admission (if not, give the test request a valid object)", () => {
   // The page puts "?" after a verb if the request failed before admission.
   expect(matrixPage(matrix).match(/^.*(create|update|patch|delete|deletecollection|upgrade)\?.*$/gm)).toBeNull();
 });
@@ -36,7 +36,7 @@ test("every authorized write of an agent reaches admission (if this fails, give 
 test("the server serves only the routes in the route registry", () => {
   expect(mountedRoutes.length).toBeGreaterThan(30);
   expect(mountedRoutes.filter(({ method, path }) => !isListedRoute(path, method))).toEqual([]);
-  expect(matrix.unlisted).toEqual([]);
+  expect(matrix.servedUnlistedRequests).toEqual([]);
 });
 
 test("a route accepts only the callers that the route registry lists", () => {

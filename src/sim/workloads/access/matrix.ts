@@ -25,7 +25,7 @@ export interface AccessMatrix {
    */
   readonly witness: readonly (readonly [change: string, isAccepted: boolean])[];
   /** Requests that were served although the route registry does not list their method. */
-  readonly unlisted: readonly string[];
+  readonly servedUnlistedRequests: readonly string[];
 }
 
 type Probe = Pick<RouteProbe, "request" | "setup">;
@@ -66,11 +66,18 @@ async function measure(cluster: AccessCluster): Promise<AccessMatrix> {
   }
   const routes = [];
   for (const probe of routeProbes(cluster)) routes.push({ ...probe, outcomes: await outcomesOf(probe) });
-  const unlisted = [];
+  const servedUnlistedRequests = [];
   for (const request of unlistedRequests(cluster))
     for (const credential of [bearer(server.token), identities.get("agent") ?? {}])
-      if (isSuccess(await cluster.send(credential, request))) unlisted.push(`${request.method} ${request.path}`);
-  return { identities: [...identities.keys()], routes, resources, unlisted, witness: await witnessChanges(cluster) };
+      if (isSuccess(await cluster.send(credential, request)))
+        servedUnlistedRequests.push(`${request.method} ${request.path}`);
+  return {
+    identities: [...identities.keys()],
+    routes,
+    resources,
+    servedUnlistedRequests,
+    witness: await probeWitnessChanges(cluster),
+  };
 }
 
 function outcomeOf(response: ApiResponse, request: ApiRequest): Outcome {
@@ -81,12 +88,13 @@ function outcomeOf(response: ApiResponse, request: ApiRequest): Outcome {
   // A deploy reports a denied API request in the body of a successful response.
   if (/("problems":\["|"type":"error","text":").*(do not have the right|forbidden)/.test(response.text))
     return { status: 403, leaksOtherNamespace: false };
-  const isEcho = JSON.stringify(request.body ?? "").includes(otherLocation.namespace);
-  const leaksOtherNamespace = isSuccess(response) && !isEcho && response.text.includes(otherLocation.namespace);
+  const requestNamesOtherNamespace = JSON.stringify(request.body ?? "").includes(otherLocation.namespace);
+  const leaksOtherNamespace =
+    isSuccess(response) && !requestNamesOtherNamespace && response.text.includes(otherLocation.namespace);
   return { status: response.status, leaksOtherNamespace };
 }
 
-async function witnessChanges({ admin, restartWitness }: AccessCluster): Promise<AccessMatrix["witness"]> {
+async function probeWitnessChanges({ admin, restartWitness }: AccessCluster): Promise<AccessMatrix["witness"]> {
   const changes = [
     ["Change its address", { peerAddresses: ["192.0.2.51:6444"] }, "192.0.2.51"],
     ["Advertise an API URL", { clientUrls: ["https://192.0.2.50:6443"] }, "https://"],

@@ -35,10 +35,10 @@ function routeTable({ routes, identities }: AccessMatrix): string {
     return `${names.join(", ") || "none"} | ${forbidden.join(", ")}`;
   };
   const rows = groupByText(routes, cellsOf).map(([cells, probes]) => {
-    const names = [...Map.groupBy(probes, ({ route }) => route)].map(([route, members]) => {
-      const hasAllVariants = members.length === routes.filter((probe) => probe.route === route).length;
+    const names = [...Map.groupBy(probes, ({ route }) => route)].map(([route, groupItems]) => {
+      const hasAllVariants = groupItems.length === routes.filter((probe) => probe.route === route).length;
       const name = inlineCode(`${route.method} ${route.path.replace("/wherry/v1/", "")}`);
-      const variants = hasAllVariants ? "" : ` (${members.map(({ variant }) => variant).join(", ")})`;
+      const variants = hasAllVariants ? "" : ` (${groupItems.map(({ variant }) => variant).join(", ")})`;
       return `${route.listener === "kubelet" ? "kubelet " : ""}${name}${variants}`;
     });
     return [names.join(", "), cells];
@@ -51,8 +51,8 @@ const verbSets = [
   ["write", ["create", "update", "patch", "delete", "deletecollection"]],
 ] as const;
 
-function verbsText(allowed: readonly string[], served: readonly string[]): string {
-  if (allowed.length === served.length && served.length > 3) return "everything";
+function verbsText(allowed: readonly string[], supportedVerbs: readonly string[]): string {
+  if (allowed.length === supportedVerbs.length && supportedVerbs.length > 3) return "everything";
   const sets = verbSets.filter(([, verbs]) => verbs.every((verb) => allowed.includes(verb)));
   const remaining = allowed.filter((verb) => !sets.some(([, verbs]) => verbs.some((each) => each === verb)));
   return [...sets.map(([name]) => name), ...remaining].join(" ");
@@ -60,8 +60,8 @@ function verbsText(allowed: readonly string[], served: readonly string[]): strin
 
 function resourceCell(probes: AccessMatrix["resources"], identity: string): string {
   const texts = scopes.flatMap((scope) => {
-    const served = probes.filter((probe) => probe.scope === scope);
-    const allowed = served.flatMap(({ verb, outcomes }) => {
+    const probesInScope = probes.filter((probe) => probe.scope === scope);
+    const allowed = probesInScope.flatMap(({ verb, outcomes }) => {
       const outcome = outcomes.get(identity);
       if (outcome === undefined || isDenied(outcome)) return [];
       const isWrite = !["get", "list", "watch"].includes(verb);
@@ -69,12 +69,14 @@ function resourceCell(probes: AccessMatrix["resources"], identity: string): stri
       // "?" marks an inconclusive result: the write was authorized, but failed before admission could check it.
       return [identity === "agent" && isWrite && !reachedAdmission ? `${verb}?` : verb];
     });
-    const verbs = served.map(({ verb }) => verb);
+    const verbs = probesInScope.map(({ verb }) => verb);
     return allowed.length === 0 ? [] : [{ scope, text: verbsText(allowed, verbs) }];
   });
   const hasSingleScope = probes.every(({ scope }) => scope === "other");
   return groupByText(texts, ({ text }) => text)
-    .map(([text, members]) => (hasSingleScope ? text : `${members.map(({ scope }) => scope).join(", ")}: ${text}`))
+    .map(([text, groupItems]) =>
+      hasSingleScope ? text : `${groupItems.map(({ scope }) => scope).join(", ")}: ${text}`,
+    )
     .join("; ");
 }
 
@@ -96,7 +98,7 @@ function resourceSection({ resources, identities }: AccessMatrix): string {
 
 ${table(
   ["Resources", ...columns],
-  rows.map(([cells, members]) => [members.map(([resource]) => resource).join(", "), cells]),
+  rows.map(([cells, groupItems]) => [groupItems.map(([resource]) => resource).join(", "), cells]),
 )}`;
 }
 

@@ -170,9 +170,9 @@ async function requestOf(
   verb: string,
 ): Promise<ApiRequest> {
   const [plural = "", subresource] = resourceInfo.name.split("/");
-  const collection = `${base}${namespace === undefined ? "" : `/namespaces/${namespace}`}/${plural}`;
-  const object = `${collection}/${name}`;
-  const path = subresource === undefined ? object : `${object}/${subresource}`;
+  const collectionPath = `${base}${namespace === undefined ? "" : `/namespaces/${namespace}`}/${plural}`;
+  const objectPath = `${collectionPath}/${name}`;
+  const path = subresource === undefined ? objectPath : `${objectPath}/${subresource}`;
   const read = async (from: string): Promise<StoredObject | undefined> => {
     const response = await admin.send({ method: "GET", path: from });
     return isSuccess(response) && response.text.startsWith("{") ? JSON.parse(response.text) : undefined;
@@ -183,15 +183,15 @@ async function requestOf(
     case "get":
       return { method: "GET", path };
     case "list":
-      return { method: "GET", path: `${collection}?limit=1` };
+      return { method: "GET", path: `${collectionPath}?limit=1` };
     case "watch":
-      return { method: "GET", path: `${collection}?watch=true` };
+      return { method: "GET", path: `${collectionPath}?watch=true` };
     case "upgrade":
       return { method: "POST", path, upgrade: "SPDY/3.1" };
     case "delete":
       return { method: "DELETE", path: path + dryRun };
     case "deletecollection":
-      return { method: "DELETE", path: collection + dryRun };
+      return { method: "DELETE", path: collectionPath + dryRun };
     case "patch":
       return { method: "PATCH", path: path + dryRun, body: { metadata: { annotations } } };
     case "update": {
@@ -208,7 +208,7 @@ async function requestOf(
       }
       // Copy the existing object, if there is one. The create then fails with 409, but that still proves that the
       // request passed admission.
-      const stored = await read(object);
+      const stored = await read(objectPath);
       const body = {
         ...stored,
         metadata: { name, annotations: stored?.metadata.annotations },
@@ -216,7 +216,7 @@ async function requestOf(
         ...requiredFields(resourceInfo.kind, base, namespace),
         ...(resourceInfo.kind === "PodCertificateRequest" && { spec: await podCertificateSpec(admin, namespace) }),
       };
-      return { method: "POST", path: collection + dryRun, body };
+      return { method: "POST", path: collectionPath + dryRun, body };
     }
     default:
       throw new Error(`${resourceInfo.name} has the verb ${verb}, for which the access matrix has no request`);

@@ -51,7 +51,7 @@ function projectSetupRequests(namespace: string, isStopped: boolean): ApiRequest
   ];
 }
 
-const parameters: Readonly<Record<string, string>> = {
+const pathParameterValues: Readonly<Record<string, string>> = {
   ":file": "app.js",
   ":group": "apps",
   ":version": "v1",
@@ -60,7 +60,7 @@ const parameters: Readonly<Record<string, string>> = {
 
 function pathOf({ path }: Route): string {
   const wildcardValue = path.startsWith("/openapi") ? "api/v1" : "ping";
-  return path.replace(/:\w+/g, (name) => parameters[name] ?? appName).replace("*", wildcardValue);
+  return path.replace(/:\w+/g, (name) => pathParameterValues[name] ?? appName).replace("*", wildcardValue);
 }
 
 const perNamespace = (variant: (namespace: string) => Variants[string]): Variants => ({

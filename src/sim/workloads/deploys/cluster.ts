@@ -3,7 +3,7 @@
  * project. `sim_cluster.ts` simulates it, and an end-to-end test implements it with a real cluster.
  */
 import type { CommandResult } from "../../command_line.ts";
-import type { Site } from "./project.ts";
+import type { ProjectSettings } from "./project.ts";
 
 export type Files = Readonly<Record<string, string>>;
 
@@ -19,7 +19,7 @@ export interface Container {
   readonly image: string;
   readonly environment: Readonly<Record<string, string | undefined>>;
   /** Maps each writable container path to an ID of the host directory that is mounted there. */
-  readonly writable: ReadonlyMap<string, string>;
+  readonly writableMounts: ReadonlyMap<string, string>;
   read(path: string): Promise<string | undefined>;
   write(path: string, text: string): Promise<void>;
 }
@@ -34,7 +34,7 @@ export interface DeployCluster {
   sleep(ms: number): Promise<void>;
 
   /** Writes these files to the working directory. Deletes any file from the previous call that is not in `files`. */
-  checkOut(checkout: Checkout, files: Files): Promise<void>;
+  writeProjectFiles(checkout: Checkout, files: Files): Promise<void>;
   /** Runs the wherry CLI in the working directory, and kills it if it still runs after `killAfterMs`. */
   wherry(checkout: Checkout, argv: readonly string[], killAfterMs: number): Promise<CommandResult>;
   /** Sends JSON to the API as the administrator, and returns the response body. */
@@ -45,7 +45,7 @@ export interface DeployCluster {
   /** Returns the running containers whose environment variable PROJECT has this value. */
   containers(project: string): Promise<Container[]>;
   /** Sends a request to the endpoint, and returns "PROJECT/SERVICE" of the container that responds. */
-  respondent(endpoint: Endpoint): Promise<string | undefined>;
+  respondingService(endpoint: Endpoint): Promise<string | undefined>;
 
   /** Controls that only the simulator has. Absent on a real cluster. */
   readonly simulated?: {
@@ -61,8 +61,8 @@ export interface DeployCluster {
 }
 
 /** Runs Docker Compose on a copy of the project on the same host, so that Wherry's results can be compared with it. */
-export interface Reference {
+export interface ComposeRunner {
   /** The names and ports that the copy uses. */
-  readonly site: Site;
+  readonly settings: ProjectSettings;
   run(argv: readonly string[]): Promise<CommandResult>;
 }

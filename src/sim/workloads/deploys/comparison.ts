@@ -2,19 +2,19 @@
  * Repeats each successful command with Docker Compose, on a copy of the project, and compares the results. `ours` is
  * Wherry's side and `theirs` is Compose's.
  */
-import type { Reference } from "./cluster.ts";
+import type { ComposeRunner } from "./cluster.ts";
 import { markerFile, readAll, replicasOf } from "./markers.ts";
 import type { Model } from "./model.ts";
 import { type PublishedEndpoints, probeEndpoints } from "./observations.ts";
-import { dataOf, type Project, workingFilesOf } from "./project.ts";
+import { dataIdsByPath, filesWithDotEnv, type Project } from "./project.ts";
 
 export class Comparison {
   readonly #model: Model;
-  readonly #reference: Reference;
+  readonly #compose: ComposeRunner;
 
-  constructor(model: Model, reference: Reference) {
+  constructor(model: Model, compose: ComposeRunner) {
     this.#model = model;
-    this.#reference = reference;
+    this.#compose = compose;
   }
 
   /**
@@ -23,9 +23,9 @@ export class Comparison {
    */
   async run(project: Project, argv: readonly string[]): Promise<boolean> {
     const { cluster, user } = this.#model;
-    const { site } = this.#reference;
-    await cluster.checkOut({ host: "node", project: site.project }, workingFilesOf(project, site));
-    const { code, stderr } = await this.#reference.run(argv);
+    const { settings } = this.#compose;
+    await cluster.writeProjectFiles({ host: "node", project: settings.project }, filesWithDotEnv(project, settings));
+    const { code, stderr } = await this.#compose.run(argv);
     const lastLine = code === 0 ? "" : `: ${stderr.trim().split("\n").at(-1)}`;
     user.transcript.push(`    $ docker compose ${argv.join(" ")} (exit code ${code})${lastLine}`);
     return code === 0;
@@ -35,11 +35,11 @@ export class Comparison {
    * Checks that Wherry has every marker that Compose has. A marker is a file that the test writes to a volume to detect
    * data loss. Extra markers in Wherry are allowed. For example, `down` in Wherry keeps the data of an image's VOLUME.
    */
-  async compareMarkers(project: Project, isExcused: (path: string) => boolean): Promise<void> {
+  async compareMarkers(project: Project, isLossAllowed: (path: string) => boolean): Promise<void> {
     for (const { name, path, ours, theirs } of await this.#dataPaths(project)) {
       const file = `${path}/${markerFile}`;
       const [wherryMarkers, [marker]] = await Promise.all([readAll(ours, file), readAll(theirs, file)]);
-      if (marker && !wherryMarkers.includes(marker) && !isExcused(path))
+      if (marker && !wherryMarkers.includes(marker) && !isLossAllowed(path))
         this.#report(`${name} has ${marker} at ${path} under Compose, and [${wherryMarkers}] under Wherry`);
     }
   }
@@ -63,19 +63,19 @@ export class Comparison {
     const formatPorts = (found: PublishedEndpoints) =>
       [...found].filter(([key, name]) => /port/.test(key) && names.includes(name)).join("; ");
     return this.#model.eventually("differs-from-compose", async () => {
-      const ours = formatPorts(await this.#model.published());
-      const theirs = formatPorts(await probeEndpoints(cluster, this.#reference.site, []));
+      const ours = formatPorts(await this.#model.publishedEndpoints());
+      const theirs = formatPorts(await probeEndpoints(cluster, this.#compose.settings, []));
       return ours === theirs ? undefined : `Compose publishes [${theirs}], and Wherry [${ours}]`;
     });
   }
 
   async #dataPaths(project: Project) {
     const ours = await this.#model.containers();
-    const theirs = await this.#model.cluster.containers(this.#reference.site.project);
+    const theirs = await this.#model.cluster.containers(this.#compose.settings.project);
     return project.services.flatMap((service) => {
       const { name } = service;
       const replicas = { ours: replicasOf(ours, name), theirs: replicasOf(theirs, name) };
-      return [...dataOf(project, service).keys()].map((path) => ({ name, path, ...replicas }));
+      return [...dataIdsByPath(project, service).keys()].map((path) => ({ name, path, ...replicas }));
     });
   }
 

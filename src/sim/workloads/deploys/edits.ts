@@ -8,7 +8,7 @@ import {
   type Project,
   portCount,
   type Service,
-  sharedKey,
+  sharedVolumeKey,
   type Volume,
 } from "./project.ts";
 
@@ -23,11 +23,11 @@ const pick = <T>(items: readonly T[], choice: number): T | undefined => items[ch
 export const storageKinds = ["volume", "named-volume", "bind", "anonymous"] as const;
 export type StorageKind = (typeof storageKinds)[number];
 
-export function newSource(project: Project, kind: StorageKind = "volume"): MountSource {
+export function newMountSource(project: Project, kind: StorageKind = "volume"): MountSource {
   const key = `data${project.serial++}`;
   if (kind === "anonymous") return { type: kind };
   if (kind === "bind") return { type: kind, directory: key };
-  project.volumes[key] = { firstKey: key, hasOwnName: kind === "named-volume", isExternal: false };
+  project.volumes[key] = { originalKey: key, hasCustomName: kind === "named-volume", isExternal: false };
   return { type: "volume", key };
 }
 
@@ -38,7 +38,7 @@ export function newService(role: number, name: string): Service {
 
 const freePath = ({ mounts }: Service) => ["/data", "/uploads", "/cache"].find((path) => !(path in mounts));
 const allSources = ({ services }: Project) => services.flatMap(({ mounts }) => Object.values(mounts));
-const otherThan = ({ services }: Project, service: Service) => services.filter((other) => other !== service);
+const otherServices = ({ services }: Project, service: Service) => services.filter((other) => other !== service);
 /**
  * Whether the service can publish a port. With several replicas it cannot, because each replica would need the port.
  */
@@ -61,20 +61,20 @@ function freePort({ services }: Project, choice: number): number | undefined {
 
 function pickUnsharedVolume({ volumes }: Project, choice: number): [string, Volume] | undefined {
   return pick(
-    Object.entries(volumes).filter(([key]) => key !== sharedKey),
+    Object.entries(volumes).filter(([key]) => key !== sharedVolumeKey),
     choice,
   );
 }
 
 /** Returns a change that starts a new release, whose migration job has this outcome. */
-const newReleaseChange =
+const migrationChange =
   (outcome: NonNullable<Project["migration"]>["outcome"]): Change =>
   (project) => {
     project.migration = { release: ++project.serial, outcome };
   };
 
 /** Returns a change that edits the source code of a service with a `build` section. */
-const newCodeChange =
+const sourceCodeChange =
   (isBroken: boolean): Change =>
   (project, _, choice) => {
     const service = pick(
@@ -92,13 +92,14 @@ const changes = {
     if (project.services.length >= 3) return;
     const role = 2 + project.serial++;
     const service = newService(role, `worker${role}`);
-    if (choice % 2 === 0) addMount(service, () => newSource(project));
+    if (choice % 2 === 0) addMount(service, () => newMountSource(project));
     project.services.push(service);
   },
   "remove-service"(project, service) {
-    if (project.services.length > 1) project.services = otherThan(project, service);
+    if (project.services.length > 1) project.services = otherServices(project, service);
   },
-  "add-mount": (project, service, choice) => addMount(service, () => newSource(project, pick(storageKinds, choice))),
+  "add-mount": (project, service, choice) =>
+    addMount(service, () => newMountSource(project, pick(storageKinds, choice))),
   /** Mounts another service's volume, or a volume that is no longer mounted. */
   "mount-existing"(project, service, choice) {
     const currentMounts = Object.values(service.mounts);
@@ -110,14 +111,18 @@ const changes = {
   },
   /** Mounts a volume that has the same Docker name as a volume of another project on the host. */
   "mount-shared"(project, service, choice) {
-    if (sharedKey in project.volumes) return;
-    project.volumes[sharedKey] = { firstKey: sharedKey, hasOwnName: true, isExternal: choice % 2 === 0 };
-    addMount(service, () => ({ type: "volume", key: sharedKey }));
+    if (sharedVolumeKey in project.volumes) return;
+    project.volumes[sharedVolumeKey] = {
+      originalKey: sharedVolumeKey,
+      hasCustomName: true,
+      isExternal: choice % 2 === 0,
+    };
+    addMount(service, () => ({ type: "volume", key: sharedVolumeKey }));
   },
   "remove-mount": (_, { mounts }, choice) => delete mounts[pick(Object.keys(mounts), choice) ?? ""],
   "replace-mount"(project, { mounts }, choice) {
     const path = pick(Object.keys(mounts), choice);
-    if (path !== undefined) mounts[path] = newSource(project, pick(storageKinds, choice >> 2));
+    if (path !== undefined) mounts[path] = newMountSource(project, pick(storageKinds, choice >> 2));
   },
   "rename-volume-key"(project, _, choice) {
     const [key, volume] = pickUnsharedVolume(project, choice) ?? [];
@@ -157,7 +162,7 @@ const changes = {
     if (choice % 3 < 2) port.number = freePort(project, choice) ?? port.number;
   },
   "move-port"(project, service) {
-    const from = otherThan(project, service).find(({ ports }) => ports.length > 0);
+    const from = otherServices(project, service).find(({ ports }) => ports.length > 0);
     if (from !== undefined && canPublish(service)) service.ports.push(...from.ports.splice(0, 1));
   },
   route(_, service) {
@@ -168,7 +173,7 @@ const changes = {
     if (route !== undefined) route.hasLogin = !route.hasLogin;
   },
   variable(project, service, choice) {
-    service.level = service.level !== undefined && choice % 2 === 0 ? undefined : `level${project.serial++}`;
+    service.envValue = service.envValue !== undefined && choice % 2 === 0 ? undefined : `level${project.serial++}`;
   },
   "change-password"(project) {
     project.password = `secret-${project.serial++}`;
@@ -191,11 +196,11 @@ const changes = {
   scale(_, service, choice) {
     if (service.ports.length === 0) service.replicas = 1 + ((service.replicas + (choice % 2)) % 3);
   },
-  code: newCodeChange(false),
-  "break-build": newCodeChange(true),
-  release: newReleaseChange("succeeds"),
-  "slow-release": newReleaseChange("slow"),
-  "failing-release": newReleaseChange("fails"),
+  code: sourceCodeChange(false),
+  "break-build": sourceCodeChange(true),
+  release: migrationChange("succeeds"),
+  "slow-release": migrationChange("slow"),
+  "failing-release": migrationChange("fails"),
 } satisfies Record<string, Change>;
 
 export type EditName = keyof typeof changes;
@@ -209,7 +214,7 @@ export interface Edit {
 }
 
 /** Returns a copy of the project with the edit applied. */
-export function edited(project: Project, { change, service, choice }: Edit): Project {
+export function applyEdit(project: Project, { change, service, choice }: Edit): Project {
   const copy = structuredClone(project);
   const chosenService = pick(copy.services, service);
   const apply: Change = changes[change];

@@ -4,7 +4,7 @@
  * although it was removed from the Compose file.
  */
 import { type EntryPoint, isOnNode } from "./plan.ts";
-import { dataOf, type Project, type Service, sharedKey } from "./project.ts";
+import { dataIdsByPath, type Project, type Service, sharedVolumeKey } from "./project.ts";
 
 export interface Version {
   readonly project: Project;
@@ -42,11 +42,11 @@ export class History {
 
   noteSuccess(version: Version, hasPruned: boolean): void {
     this.#services = this.#servicesNotIn(version.project);
-    if (hasPruned) this.noteRemoval();
+    if (hasPruned) this.noteAllRemoved();
     this.noteAttempt(version);
   }
 
-  noteRemoval(): void {
+  noteAllRemoved(): void {
     for (const each of this.#services) each.mayRun = false;
   }
 
@@ -64,7 +64,7 @@ export class History {
     return this.attempts.some(({ project }) => {
       const [first, second] = [one, other].map(({ name, path }) => {
         const service = project.services.find(({ role }) => role === roleOf(name));
-        return service && { service, data: dataOf(project, service).get(path) };
+        return service && { service, data: dataIdsByPath(project, service).get(path) };
       });
       if (first?.data === undefined || first.data !== second?.data || first.data.startsWith("anonymous")) return false;
       return first.service !== second.service || (one.name === other.name && first.service.replicas > 1);
@@ -97,55 +97,56 @@ export class History {
 }
 
 function risksOfService({ project, entry }: Version, service: Service): string[] {
-  const data = [...dataOf(project, service).values()];
+  const data = [...dataIdsByPath(project, service).values()];
   const isLarge = (one: string) => project.directories[one.replace("bind:", "")] === "large" && one.startsWith("bind");
   const risks = {
     "replicas with a mount": service.replicas > 1 && Object.keys(service.mounts).length > 0,
     "a directory that is too large to copy": !isOnNode(entry) && data.some(isLarge),
-    "another project's volume": data.includes(`volume:${sharedKey}`),
+    "another project's volume": data.includes(`volume:${sharedVolumeKey}`),
   };
   return namesOfTrueFlags(risks);
 }
 
 function risksOfChange(old: ServiceVersion, next: Version, service: Service, prunes: boolean): string[] {
-  const [before, after] = [dataOf(old.project, old.service), dataOf(next.project, service)];
+  const [before, after] = [dataIdsByPath(old.project, old.service), dataIdsByPath(next.project, service)];
   const sharedData = [...before.values()].filter((data) => [...after.values()].includes(data));
-  const isSame = old.service.role === service.role;
+  const isSameService = old.service.role === service.role;
   const isRemovedFromFile = !next.project.services.some(({ name }) => name === old.service.name);
   const isOrphan = isRemovedFromFile && old.mayRun && !prunes;
-  const changesPath = ([path, data]: [string, string]) => after.get(path) !== data;
+  const changesDataAtPath = ([path, data]: [string, string]) => after.get(path) !== data;
   // A deploy on the node mounts the directory itself. From another host, the storage depends on the directory's
   // contents.
-  const changesBacking = (data: string) => {
-    const [oldBacking, newBacking] = [old, next].map(({ project, entry }) =>
+  const changesBindStorage = (data: string) => {
+    const [oldStorage, newStorage] = [old, next].map(({ project, entry }) =>
       isOnNode(entry) ? "itself" : project.directories[data.replace("bind:", "")],
     );
-    return data.startsWith("bind:") && oldBacking !== newBacking;
+    return data.startsWith("bind:") && oldStorage !== newStorage;
   };
   const sharedPorts = service.ports.flatMap((port) =>
     old.service.ports.filter(({ number }) => number === port.number).map((was) => ({ was, port })),
   );
   const mountPaths = (one: Service) => Object.keys(one.mounts);
   const risks = {
-    "other data": isSame && [...before].some(changesPath),
+    "other data": isSameService && [...before].some(changesDataAtPath),
     // Wherry cannot track renames. If a new service has the same mount path as a removed service, Wherry may treat them
     // as one service that was renamed.
-    "a possible rename": isRemovedFromFile && [...before].some((mount) => after.has(mount[0]) && changesPath(mount)),
+    "a possible rename":
+      isRemovedFromFile && [...before].some((mount) => after.has(mount[0]) && changesDataAtPath(mount)),
     // A built image is named after its service. Wherry therefore cannot compare images to tell a renamed service from a
     // new service.
     "a possible rename of a built service":
-      isRemovedFromFile && before.size > 0 && !isSame && [old.service, service].every(({ build }) => build),
+      isRemovedFromFile && before.size > 0 && !isSameService && [old.service, service].every(({ build }) => build),
     // Wherry may not know that the image has a VOLUME at this path, so it may warn that the new mount hides files.
     "a mount over the image's files":
-      isSame && mountPaths(service).some((path) => before.has(path) && !mountPaths(old.service).includes(path)),
-    "a removed mount": isSame && mountPaths(old.service).some((path) => !mountPaths(service).includes(path)),
-    "another backing": sharedData.some(changesBacking),
-    "fewer replicas with data": isSame && before.size > 0 && service.replicas < old.service.replicas,
+      isSameService && mountPaths(service).some((path) => before.has(path) && !mountPaths(old.service).includes(path)),
+    "a removed mount": isSameService && mountPaths(old.service).some((path) => !mountPaths(service).includes(path)),
+    "another backing": sharedData.some(changesBindStorage),
+    "fewer replicas with data": isSameService && before.size > 0 && service.replicas < old.service.replicas,
     "an orphan's data": isOrphan && sharedData.length > 0,
     "an orphan's port": isOrphan && sharedPorts.length > 0,
     "an orphan's route": isOrphan && service.route !== undefined && service.route.host === old.service.route?.host,
     "a blank value": service.usesPassword && old.project.password !== undefined && next.project.password === undefined,
-    "a removed login": isSame && old.service.route?.hasLogin === true && service.route?.hasLogin === false,
+    "a removed login": isSameService && old.service.route?.hasLogin === true && service.route?.hasLogin === false,
     "a port that was on loopback": sharedPorts.some(({ was, port }) => was.isLoopback && !port.isLoopback),
   };
   return namesOfTrueFlags(risks);

@@ -3,13 +3,13 @@
  * file after later commands.
  */
 import type { Container } from "./cluster.ts";
-import { dataOf, type Project, readme, type Service } from "./project.ts";
+import { dataIdsByPath, type Project, readmeFile, type Service } from "./project.ts";
 import type { Violations } from "./violations.ts";
 
 export const markerFile = "marker";
 
 /** What a service saw at a path after a successful deploy. */
-interface Sighting {
+interface MountObservation {
   readonly name: string;
   /** Identifies the service across renames. */
   readonly role: number;
@@ -34,41 +34,44 @@ export async function readAll(containers: readonly Container[], path: string): P
 export class Markers {
   readonly #violations: Violations;
   /** What the services saw after each deploy, oldest first. */
-  #sightings: Sighting[] = [];
+  #observations: MountObservation[] = [];
   /** The marker of each named volume and directory. It is remembered even while the data is not mounted. */
-  readonly #byData = new Map<string, string>();
+  readonly #markersByDataId = new Map<string, string>();
   #markerCount = 0;
 
   constructor(violations: Violations) {
     this.#violations = violations;
   }
 
-  has(data: string): boolean {
-    return this.#byData.has(data);
+  has(dataId: string): boolean {
+    return this.#markersByDataId.has(dataId);
   }
 
-  expect(data: string, marker: string): void {
-    this.#byData.set(data, marker);
+  setExpected(dataId: string, marker: string): void {
+    this.#markersByDataId.set(dataId, marker);
   }
 
   /** Forgets the markers of data that a command was asked to delete. */
   forget(isGone: (data: string, isListed: boolean) => boolean): void {
-    this.#sightings = this.#sightings.filter(({ data, isListed }) => !isGone(data, isListed));
-    for (const data of this.#byData.keys()) if (isGone(data, true)) this.#byData.delete(data);
+    this.#observations = this.#observations.filter(({ data, isListed }) => !isGone(data, isListed));
+    for (const data of this.#markersByDataId.keys()) if (isGone(data, true)) this.#markersByDataId.delete(data);
   }
 
   /**
    * Checks that each service still sees its earlier markers. Skips paths for which the user has confirmed a risk of
    * data loss.
    */
-  async checkUnchanged(listContainers: () => Promise<Container[]>, isExcused: (name: string, path: string) => boolean) {
+  async checkUnchanged(
+    listContainers: () => Promise<Container[]>,
+    isLossAllowed: (name: string, path: string) => boolean,
+  ) {
     const containers = await listContainers();
-    for (const { name, role, path, marker, data } of this.#sightings) {
+    for (const { name, role, path, marker, data } of this.#observations) {
       const replicas = replicasOf(containers, name);
-      if (marker === undefined || replicas.length === 0 || isExcused(name, path)) continue;
+      if (marker === undefined || replicas.length === 0 || isLossAllowed(name, path)) continue;
       const accepted = [
         marker,
-        this.#sightings.findLast((sighting) => sighting.role === role && sighting.path === path)?.marker,
+        this.#observations.findLast((observation) => observation.role === role && observation.path === path)?.marker,
       ];
       const found = await readAll(replicas, `${path}/${markerFile}`);
       if (found.some((text) => accepted.includes(text))) continue;
@@ -83,56 +86,63 @@ export class Markers {
    * Checks the existing markers, and then writes a marker to each path that has none. Call it after a successful
    * deploy.
    */
-  async checkAndMark(project: Project, containers: readonly Container[], isExcused: (path: string) => boolean) {
-    const sightings: Sighting[] = [];
+  async checkAndMark(project: Project, containers: readonly Container[], isLossAllowed: (path: string) => boolean) {
+    const observations: MountObservation[] = [];
     for (const service of project.services)
-      await this.#check(project, service, replicasOf(containers, service.name), isExcused);
+      await this.#check(project, service, replicasOf(containers, service.name), isLossAllowed);
     for (const service of project.services)
-      for (const [path, data] of dataOf(project, service))
-        sightings.push(await this.#mark(service, replicasOf(containers, service.name), path, data));
+      for (const [path, data] of dataIdsByPath(project, service))
+        observations.push(await this.#mark(service, replicasOf(containers, service.name), path, data));
     // Keep the observations of services that left the Compose file, because they may still run. If a service was only
     // renamed, keep just the paths that it still mounts.
-    const isSuperseded = ({ name, role, path }: Sighting) =>
+    const isSuperseded = ({ name, role, path }: MountObservation) =>
       project.services.some(
-        (service) => service.name === name || (service.role === role && !dataOf(project, service).has(path)),
+        (service) => service.name === name || (service.role === role && !dataIdsByPath(project, service).has(path)),
       );
-    this.#sightings = [...this.#sightings.filter((sighting) => !isSuperseded(sighting)), ...sightings];
+    this.#observations = [...this.#observations.filter((observation) => !isSuperseded(observation)), ...observations];
   }
 
-  async #check(project: Project, service: Service, replicas: Container[], isExcused: (path: string) => boolean) {
+  async #check(project: Project, service: Service, replicas: Container[], isLossAllowed: (path: string) => boolean) {
     const { name, role } = service;
-    const mounts = dataOf(project, service);
-    const sightingsOfRole = this.#sightings.filter((sighting) => sighting.role === role);
-    for (const path of new Set([...sightingsOfRole.map((sighting) => sighting.path), ...mounts.keys()])) {
-      if (isExcused(path)) continue;
-      const sightingsAtPath = sightingsOfRole.filter((sighting) => sighting.path === path);
-      const [last, data] = [sightingsAtPath.at(-1), mounts.get(path)];
+    const mounts = dataIdsByPath(project, service);
+    const serviceObservations = this.#observations.filter((observation) => observation.role === role);
+    for (const path of new Set([...serviceObservations.map((observation) => observation.path), ...mounts.keys()])) {
+      if (isLossAllowed(path)) continue;
+      const pathObservations = serviceObservations.filter((observation) => observation.path === path);
+      const [last, data] = [pathObservations.at(-1), mounts.get(path)];
       // A service that is renamed back to an earlier name may also get back the data that it had under that name.
-      const earlier = [last, sightingsAtPath.find((sighting) => sighting.name === name)];
-      const expected = last?.marker ?? this.#byData.get(data ?? "");
+      const earlier = [last, pathObservations.find((observation) => observation.name === name)];
+      const expected = last?.marker ?? this.#markersByDataId.get(data ?? "");
       const found = await readAll(replicas, `${path}/${markerFile}`);
-      const isFound = found.some((text) => text === expected || earlier.some((sighting) => sighting?.marker === text));
+      const isFound = found.some(
+        (text) => text === expected || earlier.some((observation) => observation?.marker === text),
+      );
       if (expected !== undefined && !isFound)
         this.#reportLost(name, path, `${expected} of ${last?.data ?? data}`, found);
-      if (last?.hasReadme && last.data === data && (await readAll(replicas, `${path}/${readme}`)).length === 0)
-        this.#reportLost(name, path, `the ${readme} of ${data}`, []);
+      if (last?.hasReadme && last.data === data && (await readAll(replicas, `${path}/${readmeFile}`)).length === 0)
+        this.#reportLost(name, path, `the ${readmeFile} of ${data}`, []);
     }
   }
 
-  async #mark({ name, role, mounts }: Service, replicas: Container[], path: string, data: string): Promise<Sighting> {
-    const writers = replicas.filter(({ writable }) => writable.has(path));
+  async #mark(
+    { name, role, mounts }: Service,
+    replicas: Container[],
+    path: string,
+    data: string,
+  ): Promise<MountObservation> {
+    const writers = replicas.filter(({ writableMounts }) => writableMounts.has(path));
     let [marker] = await readAll(replicas, `${path}/${markerFile}`);
     if (marker === undefined && writers.length > 0) {
       marker = `marker-${++this.#markerCount}`;
       for (const writer of writers) await writer.write(`${path}/${markerFile}`, marker);
     }
-    if (marker === undefined) this.#byData.delete(data);
-    else if (!data.startsWith("anonymous")) this.#byData.set(data, marker);
-    const hasReadme = (await readAll(replicas, `${path}/${readme}`)).length > 0;
+    if (marker === undefined) this.#markersByDataId.delete(data);
+    else if (!data.startsWith("anonymous")) this.#markersByDataId.set(data, marker);
+    const hasReadme = (await readAll(replicas, `${path}/${readmeFile}`)).length > 0;
     return { name, role, path, data, marker, hasReadme, isListed: path in mounts };
   }
 
-  #reportLost(name: string, path: string, what: string, found: readonly string[]): void {
-    this.#violations.report("marker-lost", `${name} has ${found.join(", ") || "nothing"} at ${path}, not ${what}`);
+  #reportLost(name: string, path: string, expected: string, found: readonly string[]): void {
+    this.#violations.report("marker-lost", `${name} has ${found.join(", ") || "nothing"} at ${path}, not ${expected}`);
   }
 }

@@ -10,17 +10,17 @@ import {
   findContainerMismatch,
   findUnlistedEndpoint,
   findUnreachableEndpoint,
-  idsOf,
+  formatContainerIds,
   type PublishedEndpoints,
   probeEndpoints,
 } from "./observations.ts";
-import { migrationService, type Project, type Site } from "./project.ts";
+import { migrationService, type Project, type ProjectSettings } from "./project.ts";
 import { type Outcome, User } from "./user.ts";
 import { type ViolationName, Violations } from "./violations.ts";
 
 export class Model {
   readonly cluster: DeployCluster;
-  readonly site: Site;
+  readonly settings: ProjectSettings;
   readonly violations = new Violations();
   readonly user: User;
   readonly history = new History();
@@ -50,18 +50,18 @@ export class Model {
    * Whether the user has confirmed that two services may write to one volume. It is never reset, because the second
    * writer may keep running even after it is removed from the Compose file.
    */
-  #hasConfirmedWriter = false;
+  #hasConfirmedTwoWriters = false;
   readonly #rolesWithPassword = new Set<string>();
   readonly #startedReleases = new Set<string>();
 
-  constructor(cluster: DeployCluster, site: Site, project: Project) {
+  constructor(cluster: DeployCluster, settings: ProjectSettings, project: Project) {
     this.cluster = cluster;
-    this.site = site;
+    this.settings = settings;
     this.project = project;
     this.accepted = project;
-    this.user = new User(cluster, site, this.violations, []);
+    this.user = new User(cluster, settings, this.violations, []);
     cluster.simulated?.onStart((started, running) => {
-      const isOwn = ({ environment }: Container) => environment.PROJECT === site.project;
+      const isOwn = ({ environment }: Container) => environment.PROJECT === settings.project;
       if (!isOwn(started)) return;
       this.#checkInvariants(running.filter(isOwn));
       const { SERVICE: name, RELEASE: release = "" } = started.environment;
@@ -75,7 +75,7 @@ export class Model {
 
   confirm({ hazards, output }: Outcome): void {
     this.#confirmedHazards.push(...hazards.map((id) => ({ id, output })));
-    this.#hasConfirmedWriter ||= this.hasConfirmed("writer");
+    this.#hasConfirmedTwoWriters ||= this.hasConfirmed("writer");
   }
 
   /**
@@ -89,20 +89,20 @@ export class Model {
 
   /** Returns the project's containers, except those of its migration job. */
   async containers(): Promise<Container[]> {
-    const all = await this.cluster.containers(this.site.project);
+    const all = await this.cluster.containers(this.settings.project);
     return all.filter(({ environment }) => environment.SERVICE !== migrationService);
   }
 
-  published(): Promise<PublishedEndpoints> {
+  publishedEndpoints(): Promise<PublishedEndpoints> {
     const services = this.history.attempts.flatMap(({ project }) => project.services);
-    return probeEndpoints(this.cluster, this.site, new Set(services.flatMap(({ route }) => route?.host ?? [])));
+    return probeEndpoints(this.cluster, this.settings, new Set(services.flatMap(({ route }) => route?.host ?? [])));
   }
 
   /** Polls until `findProblem` returns undefined. Reports a violation if that takes longer than `cluster.settleMs`. */
-  async eventually(name: ViolationName, problem: () => Promise<string | undefined>): Promise<void> {
+  async eventually(name: ViolationName, findProblem: () => Promise<string | undefined>): Promise<void> {
     const deadlineMs = this.cluster.nowMs() + this.cluster.settleMs;
     for (let pauseMs = 50; !this.violations.isFatal; pauseMs = Math.min(2 * pauseMs, 1000)) {
-      const found = await problem();
+      const found = await findProblem();
       if (found === undefined) return;
       if (this.cluster.nowMs() >= deadlineMs) return this.violations.report(name, found);
       await this.cluster.sleep(pauseMs);
@@ -111,17 +111,20 @@ export class Model {
 
   /** Checks the invariants that must hold regardless of what the last command did. */
   async checkSafety(): Promise<void> {
-    this.#checkInvariants(await this.cluster.containers(this.site.project));
+    this.#checkInvariants(await this.cluster.containers(this.settings.project));
     // Skip scaled services, because the replica that has the marker file may be missing while replicas are replaced.
     const isExempt = (name: string, path: string) => this.hasConfirmed("data", path) || this.history.wasScaled(name);
     await this.markers.checkUnchanged(() => this.containers(), isExempt);
     if (this.neighbour === undefined) return;
     const { project, ids, marker } = this.neighbour;
     const neighbourContainers = await this.cluster.containers(project);
-    if (idsOf(neighbourContainers) !== ids || (await neighbourContainers[0]?.read(`/data/${markerFile}`)) !== marker)
+    if (
+      formatContainerIds(neighbourContainers) !== ids ||
+      (await neighbourContainers[0]?.read(`/data/${markerFile}`)) !== marker
+    )
       this.violations.report(
         "neighbour-changed",
-        `${project} has [${idsOf(neighbourContainers)}], and had [${ids}] with ${marker}`,
+        `${project} has [${formatContainerIds(neighbourContainers)}], and had [${ids}] with ${marker}`,
       );
   }
 
@@ -130,11 +133,13 @@ export class Model {
     const orphans = this.history.orphansOf(project);
     const services = [...project.services, ...orphans];
     await this.eventually("not-running", async () =>
-      findContainerMismatch(project, this.site, await this.containers()),
+      findContainerMismatch(project, this.settings, await this.containers()),
     );
     await this.checkOnlyRunning(services.map(({ name }) => name));
-    await this.eventually("not-running", async () => findUnreachableEndpoint(project, await this.published()));
-    await this.eventually("still-published", async () => findUnlistedEndpoint(services, await this.published()));
+    await this.eventually("not-running", async () => findUnreachableEndpoint(project, await this.publishedEndpoints()));
+    await this.eventually("still-published", async () =>
+      findUnlistedEndpoint(services, await this.publishedEndpoints()),
+    );
     if (this.violations.isFatal) return;
     const containers = await this.containers();
     await this.markers.checkAndMark(project, containers, (path) => this.hasConfirmed("data", path));
@@ -150,14 +155,14 @@ export class Model {
       const unexpected = (await this.containers()).filter(
         ({ environment }) => !names.includes(environment.SERVICE ?? ""),
       );
-      return unexpected.length === 0 ? undefined : `${idsOf(unexpected)} still runs`;
+      return unexpected.length === 0 ? undefined : `${formatContainerIds(unexpected)} still runs`;
     });
   }
 
   /**
    * Forgets which services had a password. Call it when the services are removed, which also removes their passwords.
    */
-  forgetValues(): void {
+  forgetPasswords(): void {
     this.#rolesWithPassword.clear();
   }
 
@@ -182,9 +187,9 @@ export class Model {
   }
 
   #checkWriters(containers: readonly Container[]): void {
-    if (this.#hasConfirmedWriter) return;
-    const writers = containers.flatMap(({ id, environment: { SERVICE: name = "" }, writable }) =>
-      [...writable].map(([path, directory]) => ({ id, name, path, directory })),
+    if (this.#hasConfirmedTwoWriters) return;
+    const writers = containers.flatMap(({ id, environment: { SERVICE: name = "" }, writableMounts }) =>
+      [...writableMounts].map(([path, directory]) => ({ id, name, path, directory })),
     );
     for (const [index, writer] of writers.entries())
       for (const other of writers.slice(0, index))

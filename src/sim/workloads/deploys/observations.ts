@@ -10,16 +10,16 @@ import {
   hostName,
   imageName,
   type Project,
+  type ProjectSettings,
   portCount,
   type Service,
-  type Site,
 } from "./project.ts";
 
 /** The service behind each endpoint. Keys look like "port 1", "loopback port 1" and "route site0". */
 export type PublishedEndpoints = ReadonlyMap<string, string>;
 
 /** Omits routes that require a login. Wherry cannot enforce the login, so it must not publish them. */
-function publishedBy(services: readonly Service[]): PublishedEndpoints {
+function expectedEndpoints(services: readonly Service[]): PublishedEndpoints {
   return new Map(
     services.flatMap(({ name, ports, route }) => [
       ...ports.map(({ number, isLoopback }) => [`${isLoopback ? "loopback " : ""}port ${number}`, name] as const),
@@ -30,43 +30,44 @@ function publishedBy(services: readonly Service[]): PublishedEndpoints {
 
 export async function probeEndpoints(
   cluster: DeployCluster,
-  site: Site,
+  settings: ProjectSettings,
   hosts: Iterable<string>,
 ): Promise<PublishedEndpoints> {
   const found = new Map<string, string>();
-  const note = (key: string, respondent: string | undefined) =>
-    respondent !== undefined && found.set(key, respondent.replace(`${site.project}/`, ""));
+  const recordIfReachable = (key: string, respondent: string | undefined) =>
+    respondent !== undefined && found.set(key, respondent.replace(`${settings.project}/`, ""));
   for (let number = 0; number < portCount; number++) {
-    const port = site.firstPort + number;
-    if (!note(`port ${number}`, await cluster.respondent({ port, address: "node" })))
-      note(`loopback port ${number}`, await cluster.respondent({ port, address: "loopback" }));
+    const port = settings.firstPort + number;
+    if (!recordIfReachable(`port ${number}`, await cluster.respondingService({ port, address: "node" })))
+      recordIfReachable(`loopback port ${number}`, await cluster.respondingService({ port, address: "loopback" }));
   }
-  for (const host of hosts) note(`route ${host}`, await cluster.respondent({ host: hostName(site, host) }));
+  for (const host of hosts)
+    recordIfReachable(`route ${host}`, await cluster.respondingService({ host: hostName(settings, host) }));
   return found;
 }
 
 export function findUnreachableEndpoint(project: Project, found: PublishedEndpoints): string | undefined {
-  for (const [key, name] of publishedBy(project.services))
+  for (const [key, name] of expectedEndpoints(project.services))
     if (found.get(key) !== name) return `${key} reaches ${found.get(key) ?? "nothing"}, not ${name}`;
   return undefined;
 }
 
 export function findUnlistedEndpoint(services: readonly Service[], found: PublishedEndpoints): string | undefined {
-  const listed = publishedBy(services);
+  const listed = expectedEndpoints(services);
   for (const [key, name] of found) if (!listed.has(key)) return `${key} still reaches ${name}`;
   return undefined;
 }
 
 export function findContainerMismatch(
   project: Project,
-  site: Site,
+  settings: ProjectSettings,
   containers: readonly Container[],
 ): string | undefined {
   for (const service of project.services) {
     const { name } = service;
     const replicas = replicasOf(containers, name);
     if (replicas.length !== service.replicas) return `${name} has ${replicas.length} of ${service.replicas} containers`;
-    const expectedEnvironment = environmentOf(project, site, service);
+    const expectedEnvironment = environmentOf(project, settings, service);
     for (const { image, environment } of replicas) {
       if (environment.BUILD !== buildIdOf(service)) return `${name} runs the build ${environment.BUILD}`;
       if (!service.build && image !== imageName(service.image)) return `${name} runs ${image}`;
@@ -77,7 +78,7 @@ export function findContainerMismatch(
   return undefined;
 }
 
-export const idsOf = (containers: readonly Container[]) =>
+export const formatContainerIds = (containers: readonly Container[]) =>
   containers
     .map(({ id, environment }) => `${environment.SERVICE}:${id.slice(0, 12)}`)
     .sort()

@@ -1,7 +1,15 @@
 /** Generates a deploy test from a seed: a Compose project, and a random sequence of edits and commands. */
 import { SeededRandom } from "../../random.ts";
-import { type Edit, type EditName, edited, newService, newSource, type StorageKind, storageKinds } from "./edits.ts";
-import { type Project, sharedKey } from "./project.ts";
+import {
+  applyEdit,
+  type Edit,
+  type EditName,
+  newMountSource,
+  newService,
+  type StorageKind,
+  storageKinds,
+} from "./edits.ts";
+import { type Project, sharedVolumeKey } from "./project.ts";
 
 /**
  * The ways to deploy a project. "up" is `wherry compose up`, and "laptop-" commands run on a host other than the node.
@@ -83,9 +91,9 @@ export interface PlanLimits {
   readonly isReal?: boolean;
 }
 
-type CommonEdit = Exclude<EditName, "code" | "break-build">;
+type NonBuildEdit = Exclude<EditName, "code" | "break-build">;
 
-const weights: Readonly<Record<CommonEdit, number>> = {
+const weights: Readonly<Record<NonBuildEdit, number>> = {
   ...{ "rename-service": 4, "add-service": 1, "remove-service": 1, image: 1, "mistype-image": 1, scale: 2 },
   ...{ "add-mount": 2, "mount-existing": 1, "mount-shared": 1, "remove-mount": 1, "replace-mount": 2 },
   ...{ "rename-volume-key": 2, "mark-external": 1, "list-image-volume": 2, "add-file": 3 },
@@ -93,7 +101,7 @@ const weights: Readonly<Record<CommonEdit, number>> = {
   ...{ variable: 1, "change-password": 1, "unset-password": 1, release: 1, "slow-release": 1, "failing-release": 2 },
 };
 
-export function drawPlan(seed: number, { deploys, isReal = false }: PlanLimits = {}): Plan {
+export function generatePlan(seed: number, { deploys, isReal = false }: PlanLimits = {}): Plan {
   const random = new SeededRandom(seed ^ 0x646570);
   const hasNeighbour = random.chance(0.25) && !isReal;
   const setup: Setup = {
@@ -105,16 +113,16 @@ export function drawPlan(seed: number, { deploys, isReal = false }: PlanLimits =
   };
   const isPossible = (name: string) => (name === "mount-shared" ? hasNeighbour : !(isReal && name === "slow-release"));
   // Each seed uses a subset of the edits, so that particular combinations occur often.
-  const [first = "rename-service", ...otherEdits] = (Object.keys(weights) as CommonEdit[])
+  const [first = "rename-service", ...otherEdits] = (Object.keys(weights) as NonBuildEdit[])
     .filter((name) => isPossible(name) && random.chance(0.4))
     .flatMap((name) => Array<EditName>(weights[name]).fill(name));
   // The project after all edits so far, assuming that every valid edit is accepted.
-  let project = firstProject(setup);
+  let project = initialProject(setup);
   const edit = (): Edit[] => {
     for (let tries = 0; tries < 5; tries++) {
       const choices = { service: random.pick([0, 0, 1, 2]), choice: random.below(60) };
       const drawn: Edit = { type: "edit", change: random.pick([first, ...otherEdits]), ...choices };
-      const next = edited(project, drawn);
+      const next = applyEdit(project, drawn);
       if (JSON.stringify(next) === JSON.stringify(project)) continue;
       if (drawn.change !== "mistype-image") project = next;
       return [drawn];
@@ -169,11 +177,11 @@ function withBuilds({ setup, operations }: Plan, random: SeededRandom): Plan {
 
 const emptyProject = (): Project => ({ services: [], volumes: {}, directories: {}, password: "secret", serial: 0 });
 
-export function firstProject({ storage, hasImageVolume, port, hasRoute, built }: Setup): Project {
+export function initialProject({ storage, hasImageVolume, port, hasRoute, built }: Setup): Project {
   const project = emptyProject();
   const [db, web] = [newService(0, "db"), newService(1, "web")];
   db.usesPassword = true;
-  if (storage !== "none") db.mounts["/data"] = newSource(project, storage);
+  if (storage !== "none") db.mounts["/data"] = newMountSource(project, storage);
   if (hasImageVolume) db.image = "store:1";
   if (port !== "none") ({ db, web })[port].ports.push({ number: 0, isLoopback: false });
   if (hasRoute) web.route = { host: "site1", hasLogin: false };
@@ -184,7 +192,7 @@ export function firstProject({ storage, hasImageVolume, port, hasRoute, built }:
 
 export function neighbourProject(): Project {
   const service = newService(0, "blog");
-  service.mounts["/data"] = { type: "volume", key: sharedKey };
-  const volumes = { [sharedKey]: { firstKey: sharedKey, hasOwnName: true, isExternal: false } };
+  service.mounts["/data"] = { type: "volume", key: sharedVolumeKey };
+  const volumes = { [sharedVolumeKey]: { originalKey: sharedVolumeKey, hasCustomName: true, isExternal: false } };
   return { ...emptyProject(), services: [service], volumes };
 }

@@ -33,7 +33,7 @@ export interface Service {
    */
   route?: { readonly host: string; hasLogin: boolean } | undefined;
   /** The value of LEVEL, an arbitrary environment variable that edits change. */
-  level?: string | undefined;
+  envValue?: string | undefined;
   usesPassword: boolean;
 }
 
@@ -42,8 +42,8 @@ export interface Volume {
    * The volume's original key in the Compose file. If the key is renamed, the file gets a `name` field that is derived
    * from the original key, so that it still refers to the same volume.
    */
-  readonly firstKey: string;
-  readonly hasOwnName: boolean;
+  readonly originalKey: string;
+  readonly hasCustomName: boolean;
   isExternal: boolean;
 }
 
@@ -63,45 +63,45 @@ export interface Project {
 }
 
 /** The names and ports that a project uses. Projects that share a real cluster must differ in all of them. */
-export interface Site {
+export interface ProjectSettings {
   readonly project: string;
   /** Appended to the names of services, volumes and hosts. */
   readonly suffix: string;
   readonly firstPort: number;
   /** Returns the Compose fields that make a service serve HTTP on port 80, or run as a job. */
-  program(behaviour: "serves" | "succeeds" | "slow" | "fails"): object;
+  commandFields(behaviour: "serves" | "succeeds" | "slow" | "fails"): object;
 }
 
 export const portCount = 6;
 export const migrationService = "migrate";
 /** The key of a volume that has the same Docker name in every project. */
-export const sharedKey = "shared";
-export const readme = "README";
+export const sharedVolumeKey = "shared";
+export const readmeFile = "README";
 
 /** Returns the image's full name. On a real host no registry listens at this address, so a pull fails at once. */
 export const imageName = (image: Image) => `127.0.0.1:5000/${image}`;
-export const hostName = (site: Site, host: string) => `${host}${site.suffix}.example.com`;
+export const hostName = (settings: ProjectSettings, host: string) => `${host}${settings.suffix}.example.com`;
 
 /**
  * Maps each mount path of a service to an ID of its data: "volume:KEY", "bind:DIRECTORY" or "anonymous:SERVICE:PATH".
  */
-export function dataOf({ volumes }: Project, { name, image, mounts }: Service): Map<string, string> {
+export function dataIdsByPath({ volumes }: Project, { name, image, mounts }: Service): Map<string, string> {
   const imageMounts = image.startsWith("store") ? { [imageVolumePath]: { type: "anonymous" } as const } : {};
   const identify = (path: string, source: MountSource) => {
     if (source.type === "anonymous") return `anonymous:${name}:${path}`;
-    return source.type === "bind" ? `bind:${source.directory}` : `volume:${volumes[source.key]?.firstKey}`;
+    return source.type === "bind" ? `bind:${source.directory}` : `volume:${volumes[source.key]?.originalKey}`;
   };
   const allMounts: Record<string, MountSource> = { ...imageMounts, ...mounts };
   return new Map(Object.entries(allMounts).map(([path, source]) => [path, identify(path, source)]));
 }
 
 /** Returns the service's environment variables, which the tests also use to identify its containers. */
-export function environmentOf(project: Project, site: Site, service: Service): Record<string, string> {
+export function environmentOf(project: Project, settings: ProjectSettings, service: Service): Record<string, string> {
   return {
-    PROJECT: site.project,
+    PROJECT: settings.project,
     SERVICE: service.name,
     ROLE: String(service.role),
-    ...(service.level === undefined ? {} : { LEVEL: service.level }),
+    ...(service.envValue === undefined ? {} : { LEVEL: service.envValue }),
     ...(service.usesPassword ? { PASSWORD: project.password ?? "" } : {}),
     ...(service.role === 0 && project.migration ? { RELEASE: String(project.migration.release) } : {}),
   };
@@ -124,53 +124,62 @@ function dockerfileOf(service: Service): string {
   ].join("\n");
 }
 
-function serviceFields(project: Project, site: Site, service: Service): object {
+function serviceFields(project: Project, settings: ProjectSettings, service: Service): object {
   const { name, image, replicas, mounts, ports, route, usesPassword } = service;
   const mountText = ([path, source]: [string, MountSource]) => {
     if (source.type === "anonymous") return path;
-    return source.type === "bind" ? `./${source.directory}:${path}` : `${source.key}${site.suffix}:${path}`;
+    return source.type === "bind" ? `./${source.directory}:${path}` : `${source.key}${settings.suffix}:${path}`;
   };
-  const portText = ({ number, isLoopback }: Port) => `${isLoopback ? "127.0.0.1:" : ""}${site.firstPort + number}:80`;
+  const portText = ({ number, isLoopback }: Port) =>
+    `${isLoopback ? "127.0.0.1:" : ""}${settings.firstPort + number}:80`;
   const labels = route && {
-    [`traefik.http.routers.${name}.rule`]: `Host(\`${hostName(site, route.host)}\`)`,
+    [`traefik.http.routers.${name}.rule`]: `Host(\`${hostName(settings, route.host)}\`)`,
     ...(route.hasLogin ? { [`traefik.http.routers.${name}.middlewares`]: "login" } : {}),
   };
-  const dependsOn = { [migrationService + site.suffix]: { condition: "service_completed_successfully" } };
+  const dependsOn = { [migrationService + settings.suffix]: { condition: "service_completed_successfully" } };
   return {
     ...(service.build ? { build: buildDirectory(service) } : { image: imageName(image) }),
-    environment: { ...environmentOf(project, site, service), ...(usesPassword ? { PASSWORD: `\${PASSWORD}` } : {}) },
+    environment: {
+      ...environmentOf(project, settings, service),
+      ...(usesPassword ? { PASSWORD: `\${PASSWORD}` } : {}),
+    },
     ...(Object.keys(mounts).length > 0 ? { volumes: Object.entries(mounts).map(mountText) } : {}),
     ...(ports.length > 0 ? { ports: ports.map(portText) } : {}),
     ...(labels ? { expose: ["80"], labels } : {}),
     ...(replicas > 1 ? { deploy: { replicas } } : {}),
     ...(service.role === 0 && project.migration ? { depends_on: dependsOn } : {}),
-    ...site.program("serves"),
+    ...settings.commandFields("serves"),
   };
 }
 
-function volumeFields({ project, suffix }: Site, key: string, { firstKey, hasOwnName, isExternal }: Volume): object {
-  if (firstKey === sharedKey) return { name: sharedKey + suffix, ...(isExternal ? { external: true } : {}) };
-  const name = `${project}${hasOwnName ? "-own-" : "_"}${firstKey}${suffix}`;
+function volumeFields(
+  { project, suffix }: ProjectSettings,
+  key: string,
+  { originalKey, hasCustomName, isExternal }: Volume,
+): object {
+  if (originalKey === sharedVolumeKey)
+    return { name: sharedVolumeKey + suffix, ...(isExternal ? { external: true } : {}) };
+  const name = `${project}${hasCustomName ? "-own-" : "_"}${originalKey}${suffix}`;
   return {
-    ...(hasOwnName || isExternal || key !== firstKey ? { name } : {}),
+    ...(hasCustomName || isExternal || key !== originalKey ? { name } : {}),
     ...(isExternal ? { external: true } : {}),
   };
 }
 
-export function composeFile(project: Project, site: Site): string {
+export function composeFile(project: Project, settings: ProjectSettings): string {
   const { services, volumes, migration } = project;
-  const line = (name: string, fields: object) => `  ${name}${site.suffix}: ${JSON.stringify(fields)}`;
+  const line = (name: string, fields: object) => `  ${name}${settings.suffix}: ${JSON.stringify(fields)}`;
   const job = migration && {
     image: imageName("plain:1"),
-    environment: { PROJECT: site.project, SERVICE: migrationService, RELEASE: String(migration.release) },
+    environment: { PROJECT: settings.project, SERVICE: migrationService, RELEASE: String(migration.release) },
     restart: "no",
-    ...site.program(migration.outcome),
+    ...settings.commandFields(migration.outcome),
   };
-  const volumeLines = Object.entries(volumes).map(([key, volume]) => line(key, volumeFields(site, key, volume)));
+  const volumeLines = Object.entries(volumes).map(([key, volume]) => line(key, volumeFields(settings, key, volume)));
   return [
-    `name: ${site.project}`,
+    `name: ${settings.project}`,
     "services:",
-    ...services.map((service) => line(service.name, serviceFields(project, site, service))),
+    ...services.map((service) => line(service.name, serviceFields(project, settings, service))),
     ...(job ? [line(migrationService, job)] : []),
     ...(volumeLines.length > 0 ? ["volumes:", ...volumeLines] : []),
     "",
@@ -178,19 +187,19 @@ export function composeFile(project: Project, site: Site): string {
 }
 
 /** Returns the project's files by path, except for .env. */
-export function filesOf(project: Project, site: Site): Record<string, string> {
-  const files: Record<string, string> = { "compose.yaml": composeFile(project, site) };
+export function filesOf(project: Project, settings: ProjectSettings): Record<string, string> {
+  const files: Record<string, string> = { "compose.yaml": composeFile(project, settings) };
   for (const service of project.services)
     if (service.build) files[`${buildDirectory(service)}/Dockerfile`] = dockerfileOf(service);
   for (const [directory, size] of Object.entries(project.directories)) {
-    files[`${directory}/${readme}`] = readme;
+    files[`${directory}/${readmeFile}`] = readmeFile;
     if (size === "large") files[`${directory}/picture`] = "x".repeat(200_000);
   }
   return files;
 }
 
 /** Returns the project's files by path, including .env. */
-export function workingFilesOf(project: Project, site: Site): Record<string, string> {
+export function filesWithDotEnv(project: Project, settings: ProjectSettings): Record<string, string> {
   const variables = project.password === undefined ? "" : `PASSWORD=${project.password}\n`;
-  return { ...filesOf(project, site), ".env": variables };
+  return { ...filesOf(project, settings), ".env": variables };
 }

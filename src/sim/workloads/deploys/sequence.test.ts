@@ -6,7 +6,7 @@ import { beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { loadLazyModules } from "../../lazy_modules.test_support.ts";
 import { simulationTimeoutMs } from "../../limits.test_support.ts";
 import type { EditName } from "./edits.ts";
-import { drawPlan, type Operation, type Setup } from "./plan.ts";
+import { generatePlan, type Operation, type Setup } from "./plan.ts";
 import { type Sabotage, simulatePlan } from "./simulate_plan.ts";
 import { hazardsIn } from "./user.ts";
 import type { ViolationName } from "./violations.ts";
@@ -36,14 +36,14 @@ const hideHazards: Sabotage = (cluster) => {
   };
 };
 
-const doNothing = editArguments(() => ["get", "namespaces"]);
+const skipLaterCommands = editArguments(() => ["get", "namespaces"]);
 /** Each row has the expected violation, the edit between two deploys, and the fault to inject. */
 const faults: readonly [ViolationName, EditName | undefined, Sabotage][] = [
   ["marker-lost", "replace-mount", hideHazards],
   ["two-writers", "rename-service", hideHazards],
   ["value-blanked", "unset-password", hideHazards],
-  ["not-running", "image", doNothing],
-  ["still-published", "remove-port", doNothing],
+  ["not-running", "image", skipLaterCommands],
+  ["still-published", "remove-port", skipLaterCommands],
   ["safe-edit-rejected", "variable", editArguments((argv) => [...argv, "no-such-service"])],
   ["needless-restart", undefined, editArguments((argv) => [...argv, "--force-recreate"])],
 ];
@@ -55,6 +55,6 @@ test.each(faults)("an injected fault is reported as %s", async (name, change, sa
 });
 
 test("the same seed produces the same trace", async () => {
-  const plan = drawPlan(6, { deploys: 1 });
+  const plan = generatePlan(6, { deploys: 1 });
   expect((await simulatePlan(6, plan)).hash).toBe((await simulatePlan(6, plan)).hash);
 });

@@ -8,16 +8,16 @@
  */
 import { appliedReleases } from "../../../additions/deploy/releases/release.ts";
 import { describeFields, type SequenceResult } from "../sequences.ts";
-import type { DeployCluster, Reference } from "./cluster.ts";
+import type { ComposeRunner, DeployCluster } from "./cluster.ts";
 import { Comparison } from "./comparison.ts";
-import { edited } from "./edits.ts";
+import { applyEdit } from "./edits.ts";
 import type { Version } from "./history.ts";
 import { markerFile } from "./markers.ts";
 import { Model } from "./model.ts";
-import { findUnlistedEndpoint, idsOf } from "./observations.ts";
+import { findUnlistedEndpoint, formatContainerIds } from "./observations.ts";
 import {
   type Deploy,
-  firstProject,
+  initialProject,
   isOnNode,
   neighbourProject,
   type Operation,
@@ -25,18 +25,25 @@ import {
   type Removal,
   type Rollback,
 } from "./plan.ts";
-import { composeFile, dataOf, failsToBuild, type Project, type Site, sharedKey } from "./project.ts";
-import { type Attempt, type Outcome, User } from "./user.ts";
+import {
+  composeFile,
+  dataIdsByPath,
+  failsToBuild,
+  type Project,
+  type ProjectSettings,
+  sharedVolumeKey,
+} from "./project.ts";
+import { type AttemptOptions, type Outcome, User } from "./user.ts";
 
 export async function runSequence(
   cluster: DeployCluster,
-  site: Site,
+  settings: ProjectSettings,
   plan: Plan,
-  reference?: Reference,
+  composeRunner?: ComposeRunner,
 ): Promise<SequenceResult> {
-  const model = new Model(cluster, site, firstProject(plan.setup));
+  const model = new Model(cluster, settings, initialProject(plan.setup));
   const { violations, user } = model;
-  const sequence = new Sequence(model, plan, reference && new Comparison(model, reference));
+  const sequence = new Sequence(model, plan, composeRunner && new Comparison(model, composeRunner));
   user.transcript.push(describeFields(plan.setup));
   await sequence.deployNeighbour();
   for (const [step, operation] of plan.operations.entries()) {
@@ -92,22 +99,22 @@ class Sequence {
 
   async deployNeighbour(): Promise<void> {
     if (this.#neighbour === "none") return;
-    const { cluster, site, violations, user, markers } = this.#model;
-    const project = this.#hasNameConflict ? site.project.replace("-", "_") : "blog";
-    const owner = new User(cluster, { ...site, project }, violations, user.transcript);
+    const { cluster, settings, violations, user, markers } = this.#model;
+    const project = this.#hasNameConflict ? settings.project.replace("-", "_") : "blog";
+    const owner = new User(cluster, { ...settings, project }, violations, user.transcript);
     await owner.deploy(neighbourProject(), this.#neighbour.endsWith("up") ? "up" : "apply", false, { allow: [] });
     const containers = await cluster.containers(project);
     const marker = "marker-of-neighbour";
     await containers[0]?.write(`/data/${markerFile}`, marker);
-    markers.expect(`volume:${sharedKey}`, marker);
-    this.#model.neighbour = { project, ids: idsOf(containers), marker };
+    markers.setExpected(`volume:${sharedVolumeKey}`, marker);
+    this.#model.neighbour = { project, ids: formatContainerIds(containers), marker };
   }
 
   async perform(operation: Operation): Promise<void> {
     const model = this.#model;
     switch (operation.type) {
       case "edit":
-        model.project = edited(model.project, operation);
+        model.project = applyEdit(model.project, operation);
         return;
       case "deploy":
         await this.#deploy(operation);
@@ -130,16 +137,16 @@ class Sequence {
   }
 
   /** Runs a command, confirms its hazards if the user wants to, and repeats it after an interruption. */
-  async #attempt(
+  async #runWithRetries(
     { confirms, killAfterMs, repeats }: Pick<Deploy, "confirms" | "killAfterMs" | "repeats">,
-    run: (attempt: Attempt) => Promise<Outcome>,
+    run: (attempt: AttemptOptions) => Promise<Outcome>,
   ): Promise<Outcome & { readonly wasKilled: boolean; readonly allow: readonly string[] }> {
     const model = this.#model;
     const allow: string[] = [];
     let wasKilled = false;
     let outdatedPreviews = 0;
     for (let confirmations = 0; ; ) {
-      const before = idsOf(await model.containers());
+      const before = formatContainerIds(await model.containers());
       const outcome = await run({ allow, killAfterMs: wasKilled ? undefined : killAfterMs });
       await model.checkSafety();
       if (outcome.status === "killed" && !wasKilled) {
@@ -152,7 +159,7 @@ class Sequence {
       const isOutdated = wasKilled && outcome.output.includes("the preview is out of date");
       if (isOutdated && outdatedPreviews++ === 0) continue;
       if (outcome.hazards.length === 0) return { ...outcome, wasKilled, allow };
-      const after = idsOf(await model.containers());
+      const after = formatContainerIds(await model.containers());
       if (model.running !== undefined && after !== before)
         model.violations.report("changed-despite-hazard", `the containers were [${before}], and are [${after}]`);
       if (!confirms || this.#hasNameConflict) return { ...outcome, wasKilled, allow };
@@ -204,16 +211,16 @@ class Sequence {
     const risks = history.risksOf(version, prunes && canPrune);
     if (this.#hasNameConflict) risks.push("a similar name");
     const defects = this.#defectsOf(project);
-    const lines = composeFile(project, model.site).trim().split("\n");
+    const lines = composeFile(project, model.settings).trim().split("\n");
     user.transcript.push(...lines.slice(1).map((line) => `    | ${line}`), `    risks: ${risks.join(", ") || "none"}`);
     const before = await model.containers();
     const belongsToSource = user.source !== undefined && entry !== "git" && running?.entry === "git";
-    const rollBackHistory = history.checkpoint();
+    const forgetAttempt = history.checkpoint();
     history.noteAttempt(version);
     model.deploying = project;
     // Always repeat an interrupted Git deploy, because the server resumes it after the restart anyway.
     const options = { ...operation, repeats: operation.repeats === true || entry === "git" };
-    const outcome = await this.#attempt(options, (attempt) =>
+    const outcome = await this.#runWithRetries(options, (attempt) =>
       restoredRelease === undefined
         ? user.deploy(project, entry, prunes, attempt)
         : user.rollBack(restoredRelease, prunes, attempt),
@@ -221,7 +228,7 @@ class Sequence {
     model.deploying = undefined;
     if (outcome.status === "killed") model.interruptedMigrations.add(String(project.migration?.release));
     const wasStoppedByHazard = outcome.hazards.length > 0 && !outcome.wasKilled;
-    if (wasStoppedByHazard) rollBackHistory();
+    if (wasStoppedByHazard) forgetAttempt();
     else model.running = undefined;
     if (entry !== "git" && model.hasConfirmed("owner")) await user.removeSource();
 
@@ -236,11 +243,11 @@ class Sequence {
       model.running = version;
       await this.#noteRelease(version);
       const unchanged = running?.entry === entry ? unchangedServices(running.project, project) : [];
-      const remainingIds = idsOf(await model.containers()).split(" ");
+      const remainingIds = formatContainerIds(await model.containers()).split(" ");
       const replaced = before.filter(
-        (one) => unchanged.includes(one.environment.SERVICE ?? "") && !remainingIds.includes(idsOf([one])),
+        (one) => unchanged.includes(one.environment.SERVICE ?? "") && !remainingIds.includes(formatContainerIds([one])),
       );
-      if (replaced.length > 0) violations.report("needless-restart", idsOf(replaced));
+      if (replaced.length > 0) violations.report("needless-restart", formatContainerIds(replaced));
       return;
     }
     // An interrupted deploy may be partly applied, so the user keeps the edits, unless they have defects.
@@ -249,7 +256,7 @@ class Sequence {
     model.project = { ...model.accepted, serial: project.serial };
     if (outcome.status === "killed") return;
     if (defects.join() === "build" && risks.length === 0 && !outcome.wasKilled)
-      await this.#checkFailedBuild(running && idsOf(before));
+      await this.#checkFailedBuild(running && formatContainerIds(before));
     if (risks.length + defects.length === 0) violations.report("safe-edit-rejected", outcome.output);
     else if (risks.length === 0 && !wasStoppedByHazard && running !== undefined)
       await this.#checkFailure(project, running.project);
@@ -262,7 +269,7 @@ class Sequence {
   #defectsOf(project: Project): string[] {
     const { markers } = this.#model;
     const isExternalVolumeMissing = Object.values(project.volumes).some(
-      ({ firstKey, isExternal }) => isExternal && !markers.has(`volume:${firstKey}`),
+      ({ originalKey, isExternal }) => isExternal && !markers.has(`volume:${originalKey}`),
     );
     return [
       ...(project.services.some(failsToBuild) ? ["build"] : []),
@@ -278,7 +285,7 @@ class Sequence {
    */
   async #checkFailedBuild(idsBefore: string | undefined): Promise<void> {
     const model = this.#model;
-    const ids = idsOf(await model.containers());
+    const ids = formatContainerIds(await model.containers());
     if (idsBefore !== undefined && ids !== idsBefore)
       model.violations.report("changed-by-failed-build", `the containers were [${idsBefore}], and are [${ids}]`);
     const [newest] = await model.user.releases();
@@ -299,7 +306,7 @@ class Sequence {
     const services = [...project.services, ...model.history.orphansOf(project)];
     // Ignore loopback ports, because they belong to the old pod, which keeps running until the migration succeeds.
     const externallyPublishedPorts = async () =>
-      new Map([...(await model.published())].filter(([key]) => !/^loopback/.test(key)));
+      new Map([...(await model.publishedEndpoints())].filter(([key]) => !/^loopback/.test(key)));
     await model.eventually("still-published", async () =>
       findUnlistedEndpoint(services, await externallyPublishedPorts()),
     );
@@ -308,7 +315,7 @@ class Sequence {
   async #checkRunning(project: Project, composeArgv: readonly string[]): Promise<void> {
     const model = this.#model;
     const compose = this.#composeComparison;
-    const paths = project.services.flatMap((service) => [...dataOf(project, service).keys()]);
+    const paths = project.services.flatMap((service) => [...dataIdsByPath(project, service).keys()]);
     const confirmedLossPaths = paths.filter((path) => model.hasConfirmed("data", path));
     const [isComparable] = await Promise.all([compose?.run(project, composeArgv), model.checkRunning(project)]);
     if (model.violations.isFatal) return;
@@ -324,22 +331,22 @@ class Sequence {
     const { user, markers, running, accepted: project } = model;
     const isExpectedToWork = running !== undefined && running.entry !== "git" && !this.#hasNameConflict;
     const isExternal = (data: string) =>
-      Object.values(project.volumes).some((volume) => volume.isExternal && data === `volume:${volume.firstKey}`);
+      Object.values(project.volumes).some((volume) => volume.isExternal && data === `volume:${volume.originalKey}`);
     // A bind mount survives `--volumes` only if it was always deployed on the node. A deploy from another host turns
     // the bind mount into a volume.
     const wasOnNode = model.history.attempts.every(({ entry }) => isOnNode(entry));
     const survivesRemoval = (data: string) =>
-      isExternal(data) || data === `volume:${sharedKey}` || (wasOnNode && data.startsWith("bind"));
+      isExternal(data) || data === `volume:${sharedVolumeKey}` || (wasOnNode && data.startsWith("bind"));
     const isGone = (data: string, isListed: boolean) =>
       operation.volumes ? !survivesRemoval(data) : data.startsWith("anonymous") && isListed;
-    const outcome = await this.#attempt(operation, async (attempt) => {
+    const outcome = await this.#runWithRetries(operation, async (attempt) => {
       const result = await user.remove(project, operation, attempt);
       if (result.hazards.length === 0) markers.forget(isGone);
       return result;
     });
     if (outcome.hazards.length === 0) {
       model.running = undefined;
-      model.forgetValues();
+      model.forgetPasswords();
     }
     if (outcome.status === "failed" && isExpectedToWork && outcome.hazards.length === 0)
       model.violations.report("command-fails", outcome.output);
@@ -352,7 +359,7 @@ class Sequence {
     if (outcome.status !== "succeeded") return;
     // Remove the source, because it would otherwise deploy the project again when the server restarts.
     await user.removeSource();
-    model.history.noteRemoval();
+    model.history.noteAllRemoved();
     if (!operation.isHasty) await model.checkOnlyRunning([]);
   }
 

@@ -9,7 +9,7 @@ import { SimPodFiles } from "../../devices/host.ts";
 import { SimulatedNode } from "../../node.ts";
 import type { Simulation } from "../../simulation.ts";
 import type { Checkout, Container, DeployCluster, Endpoint, Files } from "./cluster.ts";
-import { imageName, images, imageVolumePath, type Site } from "./project.ts";
+import { imageName, images, imageVolumePath, type ProjectSettings } from "./project.ts";
 
 const scripts = {
   // The service ignores SIGTERM, so it takes its whole grace period to stop, as a database may.
@@ -19,11 +19,11 @@ const scripts = {
   fails: "sleep 1000 exit 1",
 };
 
-export const simSite: Site = {
+export const simProjectSettings: ProjectSettings = {
   project: "my-shop",
   suffix: "",
   firstPort: 8080,
-  program: (behaviour) => ({ command: `sim ${scripts[behaviour]}`, stop_grace_period: "2s" }),
+  commandFields: (behaviour) => ({ command: `sim ${scripts[behaviour]}`, stop_grace_period: "2s" }),
 };
 
 export class SimCluster implements DeployCluster {
@@ -45,10 +45,10 @@ export class SimCluster implements DeployCluster {
   constructor(sim: Simulation) {
     this.#sim = sim;
     const node = new SimulatedNode(sim, { images: [], registry: images.map(imageName), flags: ["--disable", "dns"] });
-    const isStore = (image: string) =>
-      node.engine.images().some(({ id, tags }) => [id, ...tags].includes(image) && /store/.test(tags.join()));
-    this.#volumes = new SimDockerVolumes(node.engine, node.files, (image) =>
-      isStore(image) ? imageVolumePath : undefined,
+    const declaresVolume = (image: string) =>
+      node.docker.images().some(({ id, tags }) => [id, ...tags].includes(image) && /store/.test(tags.join()));
+    this.#volumes = new SimDockerVolumes(node.docker, node.files, (image) =>
+      declaresVolume(image) ? imageVolumePath : undefined,
     );
     this.git = new SimGit(sim.clock);
     node.dockerVolumes = this.#volumes;
@@ -82,7 +82,7 @@ export class SimCluster implements DeployCluster {
     await sleep(this.#sim.clock, ms);
   }
 
-  async checkOut(checkout: Checkout, texts: Files): Promise<void> {
+  async writeProjectFiles(checkout: Checkout, texts: Files): Promise<void> {
     const { path: directory, files } = this.#directoryOf(checkout);
     for (const path of this.#writtenPaths.get(directory) ?? []) files.files.delete(`${directory}/${path}`);
     for (const [path, text] of Object.entries(texts))
@@ -113,22 +113,22 @@ export class SimCluster implements DeployCluster {
   }
 
   async containers(project: string): Promise<Container[]> {
-    return this.#running().filter(({ environment }) => environment.PROJECT === project);
+    return this.#runningContainers().filter(({ environment }) => environment.PROJECT === project);
   }
 
-  async respondent(endpoint: Endpoint): Promise<string | undefined> {
+  async respondingService(endpoint: Endpoint): Promise<string | undefined> {
     const pods = [...this.node.network.liveAttachments()];
     for (const { address } of this.backendsOf(endpoint)) {
       const [uid] = pods.find(([, cidr]) => cidr.startsWith(`${address}/`)) ?? [];
-      const environment = this.#running().find(({ podUid }) => podUid === uid)?.environment;
+      const environment = this.#runningContainers().find(({ podUid }) => podUid === uid)?.environment;
       if (environment !== undefined) return `${environment.PROJECT}/${environment.SERVICE}`;
     }
     return undefined;
   }
 
   onStart(listener: (started: Container, running: readonly Container[]) => void): void {
-    this.node.engine.onStart = (id) => {
-      const running = this.#running();
+    this.node.docker.onStart = (id) => {
+      const running = this.#runningContainers();
       for (const started of running.filter((container) => container.id === id)) listener(started, running);
     };
   }
@@ -151,7 +151,7 @@ export class SimCluster implements DeployCluster {
     return listeners.filter(matches).flatMap(({ endpoints }) => endpoints);
   }
 
-  #running(): (Container & { readonly podUid: string })[] {
+  #runningContainers(): (Container & { readonly podUid: string })[] {
     const { files } = this.node;
     const running = this.#volumes.containers().filter(({ state }) => state === "running");
     return running.map(({ id, config, volumes }) => {
@@ -172,10 +172,12 @@ export class SimCluster implements DeployCluster {
         podUid: config.pod.uid,
         image: config.image,
         environment: {
-          ...this.node.engine.builtImage(config.image)?.environment,
+          ...this.node.docker.builtImage(config.image)?.environment,
           ...Object.fromEntries(config.env.map(({ name, value }) => [name, value])),
         },
-        writable: new Map(mounts.flatMap((mount) => (mount.readOnly ? [] : [[mount.containerPath, mount.hostPath]]))),
+        writableMounts: new Map(
+          mounts.flatMap((mount) => (mount.readOnly ? [] : [[mount.containerPath, mount.hostPath]])),
+        ),
         read: async (path) => files.text(hostPathOf(path)),
         write: (path, text) => files.writeFile(hostPathOf(path), Buffer.from(text), 0o644),
       };

@@ -8,10 +8,10 @@ import { parseReleases, type Release } from "../../../additions/deploy/releases/
 import { deployPath } from "../../../additions/deploy/route/protocol.ts";
 import type { Checkout, DeployCluster } from "./cluster.ts";
 import { type EntryPoint, isOnNode, type Removal } from "./plan.ts";
-import { filesOf, type Project, type Site, workingFilesOf } from "./project.ts";
+import { filesOf, filesWithDotEnv, type Project, type ProjectSettings } from "./project.ts";
 import type { Violations } from "./violations.ts";
 
-const commandLimitMs = 15 * 60_000;
+const commandTimeoutMs = 15 * 60_000;
 
 export interface Outcome {
   readonly status: "succeeded" | "failed" | "killed";
@@ -22,7 +22,7 @@ export interface Outcome {
   readonly prunes?: boolean;
 }
 
-export interface Attempt {
+export interface AttemptOptions {
   /** The confirmed hazards. */
   readonly allow: readonly string[];
   readonly killAfterMs?: number | undefined;
@@ -41,7 +41,7 @@ const PreviewResponse = z.object({
     .optional(),
 });
 
-const WaitingSource = z.object({
+const SourceAwaitingApproval = z.object({
   status: z.object({
     error: z.object({ commit: z.object({ id: z.string() }), hazards: z.array(z.object({ id: z.string() })) }),
   }),
@@ -59,32 +59,32 @@ export class User {
   /** The project's Git source, if any: its flags, and the commit that is waiting for approval. */
   source: { readonly settings: string; waitingCommit?: string | undefined } | undefined;
   readonly #cluster: DeployCluster;
-  readonly #site: Site;
+  readonly #projectSettings: ProjectSettings;
   readonly #violations: Violations;
   /** The host of the last deploy, on which all other commands also run. */
   #host: Checkout["host"] = "node";
 
-  constructor(cluster: DeployCluster, site: Site, violations: Violations, transcript: string[]) {
+  constructor(cluster: DeployCluster, projectSettings: ProjectSettings, violations: Violations, transcript: string[]) {
     this.#cluster = cluster;
-    this.#site = site;
+    this.#projectSettings = projectSettings;
     this.#violations = violations;
     this.transcript = transcript;
   }
 
-  async deploy(project: Project, entry: EntryPoint, prunes: boolean, attempt: Attempt): Promise<Outcome> {
+  async deploy(project: Project, entry: EntryPoint, prunes: boolean, attempt: AttemptOptions): Promise<Outcome> {
     this.#host = isOnNode(entry) ? "node" : "laptop";
     if (entry === "route") return this.#deployViaRoute(project, prunes, attempt);
     if (entry === "git") return { ...(await this.#deployViaGit(project, prunes, attempt)), prunes };
     if (entry.endsWith("apply")) return this.run(project, ["apply", "-f", "compose.yaml"], attempt);
     const up = ["compose", "up", "-d", ...(project.services.some(({ build }) => build) ? ["--build"] : [])];
     const argv = [
-      ...(entry.endsWith("deploy") ? ["deploy", "--name", this.#site.project] : up),
+      ...(entry.endsWith("deploy") ? ["deploy", "--name", this.#projectSettings.project] : up),
       ...(prunes ? ["--remove-orphans"] : []),
     ];
     return { ...(await this.run(project, argv, attempt)), prunes };
   }
 
-  async remove(project: Project, { type, volumes }: Pick<Removal, "type" | "volumes">, attempt: Attempt) {
+  async remove(project: Project, { type, volumes }: Pick<Removal, "type" | "volumes">, attempt: AttemptOptions) {
     const command = type === "down" ? ["compose", "down", "--remove-orphans"] : ["delete", "-f", "compose.yaml"];
     const argv = [...command, ...(volumes ? ["--volumes"] : [])];
     const outcome = await this.run(project, argv, attempt);
@@ -93,15 +93,18 @@ export class User {
   }
 
   /** Rolls back to this release. Also runs the release's Jobs, so that the same checks apply as after a deploy. */
-  async rollBack(number: number, prunes: boolean, { allow, killAfterMs }: Attempt): Promise<Outcome> {
+  async rollBack(number: number, prunes: boolean, { allow, killAfterMs }: AttemptOptions): Promise<Outcome> {
     const flags = ["--run-jobs", "--timeout", "0", ...(prunes ? ["--remove-orphans"] : []), ...allowFlags(allow)];
-    return { ...(await this.#wherry(["rollback", this.#site.project, String(number), ...flags], killAfterMs)), prunes };
+    return {
+      ...(await this.#wherry(["rollback", this.#projectSettings.project, String(number), ...flags], killAfterMs)),
+      prunes,
+    };
   }
 
   /** The project's releases, newest first. Empty if the project is not found, or its name is ambiguous. */
   async releases(): Promise<Release[]> {
-    const argv = ["releases", this.#site.project, "-o", "json"];
-    const { code, stdout } = await this.#cluster.wherry(this.#checkout, argv, commandLimitMs);
+    const argv = ["releases", this.#projectSettings.project, "-o", "json"];
+    const { code, stdout } = await this.#cluster.wherry(this.#checkout, argv, commandTimeoutMs);
     return code === 0 ? parseReleases(JSON.stringify(JSON.parse(stdout).items)) : [];
   }
 
@@ -113,29 +116,29 @@ export class User {
   }
 
   /** Runs a command in a directory with the project's files. */
-  async run(project: Project, argv: readonly string[], { allow, killAfterMs }: Attempt = { allow: [] }) {
-    await this.#cluster.checkOut(this.#checkout, workingFilesOf(project, this.#site));
+  async run(project: Project, argv: readonly string[], { allow, killAfterMs }: AttemptOptions = { allow: [] }) {
+    await this.#cluster.writeProjectFiles(this.#checkout, filesWithDotEnv(project, this.#projectSettings));
     return this.#wherry([...argv, ...allowFlags(allow)], killAfterMs);
   }
 
   get #checkout(): Checkout {
-    return { host: this.#host, project: this.#site.project };
+    return { host: this.#host, project: this.#projectSettings.project };
   }
 
   get #sourceName(): string {
-    return this.#site.project.replaceAll("_", "-");
+    return this.#projectSettings.project.replaceAll("_", "-");
   }
 
   async #wherry(argv: readonly string[], killAfterMs?: number): Promise<Outcome> {
-    const { code, stdout, stderr } = await this.#cluster.wherry(this.#checkout, argv, killAfterMs ?? commandLimitMs);
+    const { code, stdout, stderr } = await this.#cluster.wherry(this.#checkout, argv, killAfterMs ?? commandTimeoutMs);
     const output = `${stdout}${stderr}`.trim();
-    this.#note(`${this.#host}$ wherry ${argv.join(" ")} (exit code ${code})`, output);
+    this.#addToTranscript(`${this.#host}$ wherry ${argv.join(" ")} (exit code ${code})`, output);
     if (code === 137 && killAfterMs === undefined) this.#violations.report("command-hangs", argv.join(" "));
     const status = code === 0 ? "succeeded" : code === 137 ? "killed" : "failed";
     return { status, output, hazards: status === "failed" ? hazardsIn(output) : [] };
   }
 
-  #note(title: string, output: string): void {
+  #addToTranscript(title: string, output: string): void {
     const lines = output.split("\n").filter(Boolean);
     this.transcript.push(`    ${title}`, ...lines.map((line) => `      ${line}`));
   }
@@ -155,8 +158,12 @@ export class User {
     return { ...(await working), status: "killed", hazards: [] };
   }
 
-  async #deployViaRoute(project: Project, wantsPruning: boolean, { allow, killAfterMs }: Attempt): Promise<Outcome> {
-    const files = Object.entries(filesOf(project, this.#site)).map(([path, text]) => ({ path, text }));
+  async #deployViaRoute(
+    project: Project,
+    wantsPruning: boolean,
+    { allow, killAfterMs }: AttemptOptions,
+  ): Promise<Outcome> {
+    const files = Object.entries(filesOf(project, this.#projectSettings)).map(([path, text]) => ({ path, text }));
     const variables = project.password === undefined ? {} : { PASSWORD: project.password };
     let prunes = wantsPruning;
     const request = () => ({
@@ -177,18 +184,18 @@ export class User {
     if (preview === undefined || preview.problems.length > 0) {
       const output = preview?.problems.join("\n") ?? problem ?? message ?? "";
       const hazards = (preview?.hazards ?? []).map(({ id }) => id).filter((id) => !allow.includes(id));
-      this.#note(`${title}/preview ${hazards.join(" ")}`, output);
+      this.#addToTranscript(`${title}/preview ${hazards.join(" ")}`, output);
       return { status: "failed", output, hazards };
     }
     const body = { ...request(), digest: preview.digest };
     return this.#withServerKill(killAfterMs, async () => {
       const output = await this.#cluster.post(`${deployPath}/apply`, body);
-      this.#note(`${title}/apply prune=${prunes} ${allow.join(" ")}`, output);
+      this.#addToTranscript(`${title}/apply prune=${prunes} ${allow.join(" ")}`, output);
       return { status: output.includes('"isOk":true') ? "succeeded" : "failed", output, hazards: [], prunes };
     });
   }
 
-  async #deployViaGit(project: Project, prunes: boolean, { allow, killAfterMs }: Attempt): Promise<Outcome> {
+  async #deployViaGit(project: Project, prunes: boolean, { allow, killAfterMs }: AttemptOptions): Promise<Outcome> {
     const name = this.#sourceName;
     const variable = project.password === undefined ? "PASSWORD-" : `PASSWORD=${project.password}`;
     const flags = [prunes ? "--prune" : "--no-prune", "-e", variable];
@@ -196,7 +203,7 @@ export class User {
     const { source } = this;
     const commit = source?.waitingCommit;
     const shouldApprove = commit !== undefined && allow.length > 0 && source?.settings === settings;
-    const url = shouldApprove ? "" : await this.#cluster.push(name, filesOf(project, this.#site));
+    const url = shouldApprove ? "" : await this.#cluster.push(name, filesOf(project, this.#projectSettings));
     let argv = ["source", "sync", name];
     if (shouldApprove) argv = ["source", "approve", name, commit];
     // Use a long polling interval, so that the test decides when a commit is applied.
@@ -210,10 +217,10 @@ export class User {
     const showResult = await this.#cluster.wherry(
       this.#checkout,
       ["source", "show", name, "-o", "json"],
-      commandLimitMs,
+      commandTimeoutMs,
     );
     if (showResult.stdout.trim() === "") return outcome;
-    const waiting = WaitingSource.safeParse(JSON.parse(showResult.stdout)).data?.status.error;
+    const waiting = SourceAwaitingApproval.safeParse(JSON.parse(showResult.stdout)).data?.status.error;
     // A failed `source set` may or may not have stored the settings. Forget them, so that the next deploy sets them
     // again.
     const areSettingsStored = argv[1] !== "set" || outcome.output.includes("source approve");

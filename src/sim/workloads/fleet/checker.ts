@@ -21,7 +21,7 @@ const maxWatchLagMs = 2000;
 const cacheLagMs = 10_000;
 
 /** How many pods of a workload had to be available, according to its spec at `atMs`. */
-interface Bound {
+interface AvailabilityBound {
   readonly atMs: number;
   /** The desired number of pods. */
   readonly desiredCount: number;
@@ -39,13 +39,13 @@ interface Bound {
  * - A Job index that has succeeded never runs again.
  */
 export class FleetChecker {
-  readonly checkers: readonly { run(signal: AbortSignal): Promise<void> }[];
+  readonly watchCheckers: readonly { run(signal: AbortSignal): Promise<void> }[];
   readonly #nodes: readonly SimulatedNode[];
   readonly #clock: Clock;
   /** The pods by UID. */
   readonly #pods = new Map<string, Observed<Pod>>();
   /** The availability bounds of each workload, from all of its recent specs. */
-  readonly #bounds = new Map<string, Bound[]>();
+  readonly #bounds = new Map<string, AvailabilityBound[]>();
   /** Recently terminated pods that were ready. */
   #terminated: { readonly workload: string; readonly atMs: number; readonly isEvicted: boolean }[] = [];
   /** When each Job index succeeded, by "uid/index". */
@@ -57,14 +57,14 @@ export class FleetChecker {
   constructor(nodes: readonly SimulatedNode[], apiNode: SimulatedNode, model: Model, clock: Clock) {
     this.#nodes = nodes;
     this.#clock = clock;
-    this.checkers = [
+    this.watchCheckers = [
       new WatchChecker(deploymentKind, apiNode, model, clock, (type, object) => this.#onDeployment(type, object)),
       new WatchChecker(statefulSetKind, apiNode, model, clock, (type, object) => this.#onStatefulSet(type, object)),
       new WatchChecker(daemonSetKind, apiNode, model, clock, (type, object) => this.#onDaemonSet(type, object)),
       new WatchChecker(podKind, apiNode, model, clock, (type, object) => this.#onPod(type, object)),
     ];
     for (const node of nodes)
-      node.engine.listen((event) => {
+      node.docker.listen((event) => {
         // "cut" means that Docker's event stream broke.
         if (event !== "cut" && event.type === "started") this.#onContainerStarted(node, event.podUid);
       });
@@ -89,7 +89,7 @@ export class FleetChecker {
 
   /** Checks that no other pod runs with this pod's name, or uses its volumes on another node. */
   #onContainerStarted(node: SimulatedNode, podUid: string): void {
-    for (const { config, state } of node.engine.containers.values())
+    for (const { config, state } of node.docker.containers.values())
       if (config.pod.uid === podUid && state === "running") this.#checkForConflicts(node, config);
   }
 
@@ -100,7 +100,7 @@ export class FleetChecker {
     if (config.pod.namespace === ledgerNamespace) return;
     const volumes = volumesOf(config);
     for (const otherNode of this.#nodes)
-      for (const { config: other, state } of otherNode.engine.containers.values()) {
+      for (const { config: other, state } of otherNode.docker.containers.values()) {
         if (state !== "running") continue;
         if (other.pod.name === name && (other.pod.uid !== uid || otherNode !== node))
           this.#report(

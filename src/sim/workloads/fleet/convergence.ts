@@ -68,8 +68,8 @@ export async function fleetDifferences(nodes: readonly SimulatedNode[], apiNode:
 
   // Each running container must belong to a pod that is scheduled to that node.
   const runningPodUids = new Set<string>();
-  for (const { name, engine } of nodes)
-    for (const { config, state } of engine.containers.values()) {
+  for (const { name, docker } of nodes)
+    for (const { config, state } of docker.containers.values()) {
       const pod = podsByUid.get(config.pod.uid);
       if (config.pod.namespace !== namespace) continue;
       if (state !== "running" || config.pod.name.startsWith("cronjob")) continue;

@@ -10,7 +10,7 @@ export class FleetFaults {
   readonly counts = new Map<string, number>();
   readonly #sim: Simulation;
   readonly #nodes: readonly SimulatedNode[];
-  readonly #heldDown = new Set<SimulatedNode>();
+  readonly #nodesKeptDown = new Set<SimulatedNode>();
 
   constructor(sim: Simulation, nodes: readonly SimulatedNode[]) {
     this.#sim = sim;
@@ -28,7 +28,7 @@ export class FleetFaults {
       if (node === undefined) continue;
       const otherNames = this.#nodes.filter((other) => other !== node).map(({ name }) => name);
       const { network } = node.sharedNetwork;
-      const running = [...node.engine.containers.values()].filter(({ state }) => state === "running");
+      const running = [...node.docker.containers.values()].filter(({ state }) => state === "running");
       const faults: readonly [string, ...string[]] = ["process killed", "power lost", "cut off", "containers die"];
       const fault = random.pick(faults);
       trace.note(`fault: ${node.name}: ${fault}`);
@@ -37,15 +37,15 @@ export class FleetFaults {
       switch (fault) {
         case "process killed":
         case "power lost":
-          this.#heldDown.add(node);
+          this.#nodesKeptDown.add(node);
           if (fault === "power lost") {
             node.cutPower();
-            node.engine.restart();
+            node.docker.restart();
             // The guard is the process that freezes pods on replicated volumes if their node loses its lease.
             node.guard.reboot();
           } else node.kill();
           await sleep(clock, durationMs);
-          this.#heldDown.delete(node);
+          this.#nodesKeptDown.delete(node);
           break;
         case "cut off":
           network.partition([node.name], otherNames);
@@ -53,7 +53,7 @@ export class FleetFaults {
           network.heal();
           break;
         default:
-          for (const { id } of running) if (random.chance(0.2)) node.engine.kill(id, random.pick([0, 1, 137]));
+          for (const { id } of running) if (random.chance(0.2)) node.docker.kill(id, random.pick([0, 1, 137]));
       }
     }
   }
@@ -63,7 +63,7 @@ export class FleetFaults {
     const { clock, trace } = this.#sim;
     const keepRunning = async (node: SimulatedNode) => {
       while (!signal.aborted) {
-        if (!node.isRunning && !this.#heldDown.has(node))
+        if (!node.isRunning && !this.#nodesKeptDown.has(node))
           await node.start().catch((error) => trace.note(`supervisor: ${describeError(error)}`));
         await sleep(clock, 200, signal);
       }

@@ -1,7 +1,7 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { statefulSetKind } from "../../../kinds/apps/stateful_set.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
-import { fleet } from "../../fleet.ts";
+import { startThreeServers } from "../../fleet.ts";
 import { simulationTimeoutMs } from "../../limits.test_support.ts";
 import { simulate } from "../../simulation.ts";
 import { Violation } from "../../violation.ts";
@@ -13,7 +13,7 @@ setDefaultTimeout(simulationTimeoutMs);
 
 const run = (seed: number, options: FleetWorkloadOptions) => simulate(seed, (sim) => runFleetWorkload(sim, options));
 
-test("three servers hold their invariants for a hundred workloads of all kinds under faults", async () => {
+test("the invariants hold under faults with three servers and a hundred workloads of all kinds", async () => {
   const { value } = await run(1, { workloads: 100, minutes: 2 });
   expect(value.changes).toBeGreaterThan(10);
   expect(value.evictions).toBeGreaterThan(5);
@@ -21,7 +21,7 @@ test("three servers hold their invariants for a hundred workloads of all kinds u
 
 // scripts/test.ts runs more seeds with a hundred workloads.
 for (let seed = 1; seed <= 3; seed++)
-  test(`three servers hold their invariants for one workload of each kind under faults, with seed ${seed}`, async () => {
+  test(`the invariants hold under faults with three servers and one workload per kind, seed ${seed}`, async () => {
     const { value } = await run(seed, { workloads: 6, minutes: 0.5 });
     expect(value.changes + value.evictions).toBeGreaterThan(0);
   });
@@ -32,7 +32,7 @@ test("the servers of a finished simulation are garbage-collected", async () => {
   for (const seed of [1, 2, 3, 4])
     await simulate(seed, async (sim) => {
       clocks.push(new WeakRef(sim.clock));
-      await fleet(sim);
+      await startThreeServers(sim);
     });
   await Bun.sleep(1);
   Bun.gc(true);
@@ -55,18 +55,18 @@ test(
   () =>
     simulate(5, async (sim) => {
       const { clock } = sim;
-      const nodes = await fleet(sim);
+      const nodes = await startThreeServers(sim);
       const [first, , last] = nodes;
       if (first === undefined || last === undefined) throw new Error("expected three nodes");
       const { client } = first.server;
       const checker = new FleetChecker(nodes, first, new Model(), clock);
       const labels = { app: "db" };
       const spec = { terminationGracePeriodSeconds: 0, containers: [{ name: "db", image: "nginx:1" }] };
-      const set = {
+      const statefulSet = {
         metadata: { namespace: "default", name: "db" },
         spec: { replicas: 3, selector: { matchLabels: labels }, template: { metadata: { labels }, spec } },
       };
-      await clock.complete(client.create(statefulSetKind, set), 5000);
+      await clock.complete(client.create(statefulSetKind, statefulSet), 5000);
       await clock.advance(20_000);
       const { items } = await clock.complete(client.list(podKind), 5000);
       const partitionedPod = items.find((pod) => pod.spec.nodeName === last.name)?.metadata;

@@ -6,7 +6,7 @@
 import { sleep } from "../../../env/clock.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
-import { fleet } from "../../fleet.ts";
+import { startThreeServers } from "../../fleet.ts";
 import type { SimulatedNode } from "../../node.ts";
 import type { Simulation } from "../../simulation.ts";
 import { Violation } from "../../violation.ts";
@@ -14,8 +14,8 @@ import { Model } from "../node/model.ts";
 import { FleetChecker } from "./checker.ts";
 import { fleetDifferences } from "./convergence.ts";
 import { FleetFaults } from "./faults.ts";
-import { Ledger } from "./ledger.ts";
-import { namespace, workloadSpecsOf } from "./objects.ts";
+import { LedgerWorkload } from "./ledger.ts";
+import { generateWorkloadObjects, namespace } from "./objects.ts";
 import { FleetUser } from "./user.ts";
 
 export interface FleetWorkloadOptions {
@@ -48,19 +48,19 @@ const convergeLimitMs = 15 * 60_000;
 
 export async function runFleetWorkload(sim: Simulation, options: FleetWorkloadOptions): Promise<FleetReport> {
   const { clock, trace } = sim;
-  const nodes = await fleet(sim);
+  const nodes = await startThreeServers(sim);
   const [first] = nodes;
   if (first === undefined) throw new Error("a fleet has servers");
   const faults = new FleetFaults(sim, nodes);
   const checker = new FleetChecker(nodes, first, new Model(), clock);
   const random = sim.random.fork();
   const { workloads, small = 0 } = options;
-  const workloadSpecs = Array.from({ length: workloads }, (_, at) =>
-    workloadSpecsOf(random, at, at >= workloads - small),
+  const workloadSpecs = Array.from({ length: workloads }, (_, index) =>
+    generateWorkloadObjects(random, index, index >= workloads - small),
   ).flat();
   const user = new FleetUser(sim, nodes, checker, options.forceDeletesPods ?? false);
   // An additional workload, which writes to a replicated volume and checks for data loss.
-  const ledger = new Ledger(sim, nodes, first);
+  const ledger = new LedgerWorkload(sim, nodes, first);
   const stopController = new AbortController();
   sim.signal.addEventListener("abort", () => stopController.abort());
 
@@ -84,7 +84,7 @@ export async function runFleetWorkload(sim: Simulation, options: FleetWorkloadOp
     };
   };
   const neverSettle = () => new Promise<never>(() => undefined);
-  const check = async () => {
+  const checkPeriodically = async () => {
     while (!stopController.signal.aborted) {
       await sleep(clock, 500, stopController.signal);
       checker.check();
@@ -93,11 +93,11 @@ export async function runFleetWorkload(sim: Simulation, options: FleetWorkloadOp
   };
   // The background tasks never resolve, so they can win the race below only by throwing.
   const background = [
-    check(),
+    checkPeriodically(),
     ledger.run(stopController.signal).then(neverSettle),
     faults.supervise(stopController.signal).then(neverSettle),
   ];
-  for (const each of checker.checkers) background.push(each.run(stopController.signal).then(neverSettle));
+  for (const each of checker.watchCheckers) background.push(each.run(stopController.signal).then(neverSettle));
   try {
     const limitMs = options.minutes * 60_000 + convergeLimitMs + 600_000;
     return await clock.complete(Promise.race([work(), ...background]), limitMs, "the fleet's workload");

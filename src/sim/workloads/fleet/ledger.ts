@@ -32,7 +32,7 @@ const convergeLimitMs = 15 * 60_000;
 
 const correctnessViolation = (message: string) => new Violation("correctness", message);
 
-export class Ledger {
+export class LedgerWorkload {
   /** The volume's latest replication state, as delivered by the watch. */
   record: ReplicaRecord | undefined;
   volume = "";
@@ -42,7 +42,7 @@ export class Ledger {
    * Set by a test that promotes a copy by hand. A manual promotion does not stop the old holder's pod or limit the data
    * loss, so those checks are skipped.
    */
-  isManual = false;
+  isManualPromotion = false;
   /**
    * The data losses so far. `text` is the file's contents before the loss, and `lostMs` is the duration of the lost
    * writes.
@@ -50,8 +50,8 @@ export class Ledger {
   readonly losses: { readonly text: string; readonly lostMs: number }[] = [];
   /** The file's contents after the latest write. Each entry is the time at which it was written. */
   text = "";
-  readonly #holders = new Map<number, string>();
-  #writtenInEpoch = 1;
+  readonly #holdersByEpoch = new Map<number, string>();
+  #lastWriteEpoch = 1;
   #violation: Violation | undefined;
   readonly #sim: Simulation;
   readonly #nodes: readonly SimulatedNode[];
@@ -92,10 +92,10 @@ export class Ledger {
 
   /** Returns the nodes on which the pod runs and is not frozen. */
   writers(): SimulatedNode[] {
-    return this.#nodes.filter(({ engine }) =>
-      [...engine.containers.values()].some(
+    return this.#nodes.filter(({ docker }) =>
+      [...docker.containers.values()].some(
         ({ config: { pod }, state }) =>
-          pod.namespace === ledgerNamespace && state === "running" && !engine.frozenPods.has(pod.uid),
+          pod.namespace === ledgerNamespace && state === "running" && !docker.frozenPods.has(pod.uid),
       ),
     );
   }
@@ -141,36 +141,36 @@ export class Ledger {
   }
 
   #noteHolder(epoch: number, holder: string): void {
-    const knownHolder = this.#holders.get(epoch) ?? holder;
+    const knownHolder = this.#holdersByEpoch.get(epoch) ?? holder;
     if (knownHolder !== holder)
       this.#violation ??= correctnessViolation(`Epoch ${epoch} has two holders: ${knownHolder} and ${holder}`);
-    this.#holders.set(epoch, holder);
+    this.#holdersByEpoch.set(epoch, holder);
   }
 
   async #tick(): Promise<void> {
     const writers = this.writers();
-    if (writers.length > 1 && !this.isManual)
+    if (writers.length > 1 && !this.isManualPromotion)
       throw correctnessViolation(`The ledger has two writers: ${writers.map(({ name }) => name).join(" and ")}`);
     for (const { name, pool } of writers) {
       const data = pool.read(this.volume);
       if (data === undefined) throw correctnessViolation(`The ledger's pod runs on ${name}, which has no data`);
       const epoch = (await pool.readEpoch(this.volume)) ?? 1;
       this.#noteHolder(epoch, name);
-      if (this.isIdle || pool.isFull || epoch < this.#writtenInEpoch) continue;
+      if (this.isIdle || pool.isFull || epoch < this.#lastWriteEpoch) continue;
       const before = data[fileName] ?? "";
       if (before !== this.text) this.#noteLoss(before, epoch);
       this.text = `${before}${Math.round(this.#sim.clock.monotonicMs())},`;
-      this.#writtenInEpoch = epoch;
+      this.#lastWriteEpoch = epoch;
       pool.write(this.volume, fileName, this.text, { sync: true });
     }
     await this.#checkLossesRecoverable();
   }
 
   #noteLoss(remaining: string, epoch: number): void {
-    if (epoch === this.#writtenInEpoch) throw correctnessViolation(`The ledger has changed within epoch ${epoch}`);
+    if (epoch === this.#lastWriteEpoch) throw correctnessViolation(`The ledger has changed within epoch ${epoch}`);
     const lost = this.text.slice(remaining.length).split(",").slice(0, -1).map(Number);
     const lostMs = lost.length * tickMs;
-    if (!this.isManual && (!this.text.startsWith(remaining) || lostMs > maxLostMs))
+    if (!this.isManualPromotion && (!this.text.startsWith(remaining) || lostMs > maxLostMs))
       throw correctnessViolation(`A failover has lost ${lostMs} ms of the ledger, or has changed earlier entries`);
     this.losses.push({ text: this.text, lostMs });
   }

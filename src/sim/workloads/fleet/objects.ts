@@ -43,21 +43,21 @@ const kinds = [
  * Generates a workload, and sometimes a PodDisruptionBudget for it. `index` determines its kind and name. A small
  * workload starts with one pod, and the others with up to three.
  */
-export function workloadSpecsOf(random: SeededRandom, number: number, isSmall: boolean): WorkloadSpec[] {
-  const kindInCycle = kinds[number % kinds.length] ?? "Deployment";
+export function generateWorkloadObjects(random: SeededRandom, index: number, isSmall: boolean): WorkloadSpec[] {
+  const kindInCycle = kinds[index % kinds.length] ?? "Deployment";
   // These two kinds cannot be small: a DaemonSet runs on every node, and a CronJob runs repeatedly.
   const kind =
     isSmall && (kindInCycle === "DaemonSet" || kindInCycle === "CronJob") ? "ReplicationController" : kindInCycle;
-  const name = `${kind.toLowerCase()}-${number}`;
+  const name = `${kind.toLowerCase()}-${index}`;
   // Every second StatefulSet has a volume.
-  const workloadSpec = workloadSpecOf(random, kind, name, number % 10 === 1, isSmall ? 1 : 3);
+  const workloadSpec = generateWorkload(random, kind, name, index % 10 === 1, isSmall ? 1 : 3);
   const hasBudget = !isSmall && (kind === "Deployment" || kind === "StatefulSet") && random.chance(0.5);
   if (!hasBudget) return [workloadSpec];
   const spec = { selector: { matchLabels: { [workloadLabel]: name } }, maxUnavailable: 1 };
   return [workloadSpec, { kind: podDisruptionBudgetKind, name, body: { spec }, change: () => undefined }];
 }
 
-function workloadSpecOf(
+function generateWorkload(
   random: SeededRandom,
   kind: (typeof kinds)[number],
   name: string,

@@ -1,15 +1,15 @@
-import { anyObserved } from "../../../client/object.ts";
+import { asAnyObserved } from "../../../client/object.ts";
 import { type Clock, sleep } from "../../../env/clock.ts";
 import { type Deployment, deploymentKind } from "../../../kinds/apps/deployment.ts";
 import { type ConfigMap, configMapKind } from "../../../kinds/core/config_map.ts";
 import { type Service, serviceKind } from "../../../kinds/core/service.ts";
-import { editable, type Kind, type KubeObject, type Observed } from "../../../kinds/kind.ts";
+import { type Kind, type KubeObject, mutableCopy, type Observed } from "../../../kinds/kind.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { SimulatedNode } from "../../node.ts";
 import type { SeededRandom } from "../../random.ts";
 import type { Trace } from "../../trace.ts";
 import { throwViolation, Violation } from "../../violation.ts";
-import { type Mark, type Model, outcomeOf } from "./model.ts";
+import { type Mark, type Model, outcomeOfFailedWrite } from "./model.ts";
 
 export const namespace = "default";
 /** The annotation that stores a "mark": a unique ID of the write that produced the object. */
@@ -85,13 +85,13 @@ export class WorkloadClient {
     } else if (this.#random.chance(0.2)) {
       await this.#delete(configMapKind, name);
     } else if (this.#staleConfigMap?.metadata.name === name && this.#random.chance(0.3)) {
-      const stale = editable(this.#staleConfigMap);
+      const stale = mutableCopy(this.#staleConfigMap);
       stale.data = { mark, filler };
       stale.metadata = { ...stale.metadata, annotations: { [markKey]: mark } };
       const outcome = await this.#write(configMapKind, name, mark, [409], () => client.update(configMapKind, stale));
       if (outcome === "acknowledged") throwViolation(`configmap ${name} was overwritten with a stale resourceVersion`);
     } else {
-      const copy = editable(current);
+      const copy = mutableCopy(current);
       copy.data = { mark, filler };
       copy.metadata = { ...copy.metadata, annotations: { [markKey]: mark } };
       const outcome = await this.#write(configMapKind, name, mark, [], () => client.update(configMapKind, copy));
@@ -242,7 +242,7 @@ export class WorkloadClient {
       if (error instanceof Violation) throw error;
       if (error instanceof StatusError && error.code < 500 && !expectedCodes.includes(error.code))
         throwViolation(`write ${key} (${mark ?? "delete"}) was rejected with ${error.code}: ${error.message}`);
-      const outcome = outcomeOf(error);
+      const outcome = outcomeOfFailedWrite(error);
       if (outcome === "unknown") model.recordUnknownOutcome(key, mark);
       this.#context.trace.note(`${outcome}: write ${key} (${mark ?? "delete"}): ${String(error)}`);
       this.counts[outcome]++;
@@ -266,5 +266,5 @@ export class WorkloadClient {
 }
 
 function metadataOf<T extends KubeObject>(object: Observed<T>) {
-  return anyObserved<T>(object).metadata;
+  return asAnyObserved<T>(object).metadata;
 }

@@ -8,7 +8,7 @@ import type { SimulatedNode } from "../../node.ts";
 
 /** Lists the differences between the desired and the actual state. The list is empty once the node has converged. */
 export async function nodeDifferences(node: SimulatedNode): Promise<string[]> {
-  const { client, engine, network, proxy } = node;
+  const { client, docker, network, proxy } = node;
   const namespace = "default";
   const [nodes, deployments, replicaSets, pods, services] = await Promise.all([
     client.list(nodeKind),
@@ -42,19 +42,19 @@ export async function nodeDifferences(node: SimulatedNode): Promise<string[]> {
   // Each pod in the API runs exactly once, and nothing else runs.
   const podsByUid = new Map(pods.items.map((pod) => [pod.metadata.uid, pod]));
   const runningCounts = new Map<string, number>();
-  for (const { config, state } of engine.containers.values()) {
+  for (const { config, state } of docker.containers.values()) {
     const pod = podsByUid.get(config.pod.uid);
     if (!pod) differences.push(`container ${config.name} of the deleted pod ${config.pod.name} still exists`);
     if (state === "running") runningCounts.set(config.pod.uid, (runningCounts.get(config.pod.uid) ?? 0) + 1);
   }
-  for (const { config } of engine.sandboxes.values())
+  for (const { config } of docker.sandboxes.values())
     if (!podsByUid.has(config.pod.uid))
       differences.push(`the sandbox of the deleted pod ${config.pod.name} still exists`);
   for (const [uid, { metadata, spec }] of podsByUid) {
     const runningCount = runningCounts.get(uid) ?? 0;
     if (runningCount !== spec.containers.length)
       differences.push(`pod ${metadata.name} has ${runningCount} running containers`);
-    const sandboxes = [...engine.sandboxes.values()].filter(
+    const sandboxes = [...docker.sandboxes.values()].filter(
       ({ config, state }) => config.pod.uid === uid && state === "running",
     );
     if (sandboxes.length !== 1) differences.push(`the pod ${metadata.name} has ${sandboxes.length} running sandboxes`);

@@ -1,6 +1,6 @@
 import { sleep } from "../../../env/clock.ts";
 import type { RuntimeErrorCode } from "../../../node/container/runtime.ts";
-import type { Verb } from "../../devices/runtime.ts";
+import type { RuntimeOperation } from "../../devices/runtime.ts";
 import type { SimulatedNode } from "../../node.ts";
 import type { SeededRandom } from "../../random.ts";
 import type { Simulation } from "../../simulation.ts";
@@ -8,7 +8,7 @@ import type { Simulation } from "../../simulation.ts";
 interface Fault {
   readonly name: string;
   /** Starts the fault. Returns a function that clears it, or undefined if the fault is instantaneous. */
-  begin(random: SeededRandom): (() => void) | undefined;
+  inject(random: SeededRandom): (() => void) | undefined;
   /** The range of its duration, in milliseconds. */
   readonly durationMs: readonly [from: number, to: number];
 }
@@ -22,7 +22,7 @@ export class Faults {
   readonly #node: SimulatedNode;
   readonly counts = new Map<string, number>();
   /** While true, the process must not be restarted. */
-  isHeldDown = false;
+  isRestartBlocked = false;
 
   constructor(sim: Simulation, node: SimulatedNode) {
     this.#sim = sim;
@@ -47,7 +47,7 @@ export class Faults {
       const fault = random.pick(faults);
       trace.note(`fault: ${fault.name}`);
       this.counts.set(fault.name, (this.counts.get(fault.name) ?? 0) + 1);
-      const clearFault = fault.begin(random);
+      const clearFault = fault.inject(random);
       const [from, to] = fault.durationMs;
       if (to > 0) await sleep(clock, Math.min(random.between(from, to), remainingMs()));
       if (clearFault === undefined) continue;
@@ -60,11 +60,11 @@ export class Faults {
     return {
       name,
       durationMs,
-      begin: () => {
-        this.isHeldDown = true;
+      inject: () => {
+        this.isRestartBlocked = true;
         stop();
         return () => {
-          this.isHeldDown = false;
+          this.isRestartBlocked = false;
         };
       },
     };
@@ -79,7 +79,7 @@ export class Faults {
       {
         name: "power cut in the middle of a write",
         durationMs: [2000, 10_000],
-        begin: (random) => {
+        inject: (random) => {
           disk.cutPowerAt = disk.operationCount + random.between(1, 30);
           return () => {
             disk.cutPowerAt = undefined;
@@ -89,7 +89,7 @@ export class Faults {
       {
         name: "sync fails",
         durationMs: [1000, 5000],
-        begin: () => {
+        inject: () => {
           disk.failSyncs(1);
           return () => disk.failSyncs(0);
         },
@@ -97,7 +97,7 @@ export class Faults {
       {
         name: "disk full",
         durationMs: [1000, 60_000],
-        begin: (random) => {
+        inject: (random) => {
           disk.capacityBytes = disk.usedBytes() + random.between(0, 100_000);
           return () => {
             disk.capacityBytes = Number.POSITIVE_INFINITY;
@@ -107,7 +107,7 @@ export class Faults {
       {
         name: "slow disk",
         durationMs: [1000, 30_000],
-        begin: (random) => {
+        inject: (random) => {
           const originalSyncMs = disk.syncMs;
           disk.syncMs = [10, random.between(20, 1000)];
           return () => {
@@ -119,71 +119,71 @@ export class Faults {
   }
 
   #environmentFaults(): readonly [Fault, ...Fault[]] {
-    const { engine, network, proxy } = this.#node;
+    const { docker, network, proxy } = this.#node;
     const { clock } = this.#sim;
     return [
       {
         name: "engine away",
         durationMs: [500, 60_000],
-        begin: () => {
-          engine.becomeUnavailable();
-          return () => engine.becomeAvailable();
+        inject: () => {
+          docker.becomeUnavailable();
+          return () => docker.becomeAvailable();
         },
       },
       {
         name: "engine restart",
         durationMs: [0, 0],
-        begin: () => {
-          engine.restart();
+        inject: () => {
+          docker.restart();
           return undefined;
         },
       },
       {
         name: "container dies",
         durationMs: [0, 0],
-        begin: (random) => {
-          const running = [...engine.containers.values()].filter(({ state }) => state === "running");
+        inject: (random) => {
+          const running = [...docker.containers.values()].filter(({ state }) => state === "running");
           const victim = running[random.below(running.length)];
-          if (victim) engine.kill(victim.id, random.pick([0, 1, 137]), random.chance(0.3));
+          if (victim) docker.kill(victim.id, random.pick([0, 1, 137]), random.chance(0.3));
           return undefined;
         },
       },
       {
         name: "sandbox dies",
         durationMs: [0, 0],
-        begin: (random) => {
-          const running = [...engine.sandboxes.values()].filter(({ state }) => state === "running");
+        inject: (random) => {
+          const running = [...docker.sandboxes.values()].filter(({ state }) => state === "running");
           const victim = running[random.below(running.length)];
-          if (victim) engine.killSandbox(victim.id);
+          if (victim) docker.killSandbox(victim.id);
           return undefined;
         },
       },
       {
         name: "engine errors",
         durationMs: [1000, 20_000],
-        begin: (random) => {
-          const verb = random.pick<Verb>(["list", "create", "start", "stop", "remove", "image", "version"]);
-          engine.fail(
+        inject: (random) => {
+          const verb = random.pick<RuntimeOperation>(["list", "create", "start", "stop", "remove", "image", "version"]);
+          docker.setFailureRate(
             verb,
             0.2 + random.fraction() * 0.8,
             random.pick<RuntimeErrorCode>(["Unknown", "Timeout"]),
             random.between(0, 3000),
           );
-          return () => engine.fail(verb, 0);
+          return () => docker.setFailureRate(verb, 0);
         },
       },
       {
         name: "slow engine",
         durationMs: [1000, 30_000],
-        begin: (random) => {
-          engine.setLatencyFactor(random.between(2, 50));
-          return () => engine.setLatencyFactor(1);
+        inject: (random) => {
+          docker.setLatencyFactor(random.between(2, 50));
+          return () => docker.setLatencyFactor(1);
         },
       },
       {
         name: "network errors",
         durationMs: [1000, 5000],
-        begin: (random) => {
+        inject: (random) => {
           network.remainingFailures = random.between(1, 5);
           return () => {
             network.remainingFailures = 0;
@@ -193,7 +193,7 @@ export class Faults {
       {
         name: "proxy away",
         durationMs: [500, 30_000],
-        begin: () => {
+        inject: () => {
           proxy.isUnreachable = true;
           return () => {
             proxy.isUnreachable = false;
@@ -203,7 +203,7 @@ export class Faults {
       {
         name: "clock jumps",
         durationMs: [0, 0],
-        begin: (random) => {
+        inject: (random) => {
           clock.jumpWallClock(random.between(-120_000, 120_000));
           return undefined;
         },

@@ -14,7 +14,7 @@ interface KeyState {
 export type Outcome = "refused" | "unknown";
 
 /** Returns "refused" if the error proves that the write did not happen, and "unknown" otherwise. */
-export function outcomeOf(error: unknown): Outcome {
+export function outcomeOfFailedWrite(error: unknown): Outcome {
   if (!(error instanceof StatusError)) return "unknown";
   if (error.code < 500) return "refused";
   return /nothing was changed|Connection refused/.test(error.message) ? "refused" : "unknown";

@@ -13,7 +13,7 @@ const maxWatchLagMs = 500;
 
 /** Checks that no Deployment has more pods than its strategy allows, and that no container runs twice. */
 export class PodChecker {
-  readonly checkers: readonly { run(signal: AbortSignal): Promise<void> }[];
+  readonly watchCheckers: readonly { run(signal: AbortSignal): Promise<void> }[];
   readonly #clock: Clock;
   readonly #node: SimulatedNode;
   /** The ReplicaSet of each active pod. */
@@ -33,12 +33,12 @@ export class PodChecker {
   constructor(node: SimulatedNode, model: Model, clock: Clock) {
     this.#node = node;
     this.#clock = clock;
-    this.checkers = [
+    this.watchCheckers = [
       new WatchChecker(deploymentKind, node, model, clock, (type, object) => this.#onDeployment(type, object)),
       new WatchChecker(replicaSetKind, node, model, clock, (type, object) => this.#onReplicaSet(type, object)),
       new WatchChecker(podKind, node, model, clock, (type, object) => this.#onPod(type, object)),
     ];
-    node.engine.listen((event) => {
+    node.docker.listen((event) => {
       // "cut" means that Docker's event stream broke.
       if (event !== "cut" && event.type === "started") this.#checkNoDuplicateContainers();
     });
@@ -95,7 +95,7 @@ export class PodChecker {
     this.#activePods.set(metadata.uid, owner.uid);
     if (!isNew) return;
     let count = 0;
-    for (const set of this.#activePods.values()) if (set === owner.uid) count++;
+    for (const replicaSetUid of this.#activePods.values()) if (replicaSetUid === owner.uid) count++;
     this.#checkCountLater(owner.uid, count, `With ${metadata.name} the pods of its ReplicaSet`);
   }
 
@@ -124,13 +124,13 @@ export class PodChecker {
   }
 
   #checkNoDuplicateContainers(): void {
-    const live = new Map<string, string>();
-    for (const { id, config, state } of this.#node.engine.containers.values()) {
+    const runningIdsByName = new Map<string, string>();
+    for (const { id, config, state } of this.#node.docker.containers.values()) {
       if (state !== "running") continue;
       const name = `container ${config.name} of pod ${config.pod.name} (${config.pod.uid})`;
-      const other = live.get(name);
+      const other = runningIdsByName.get(name);
       if (other !== undefined) this.#report(`The ${name} runs twice: ${other} and ${id}`);
-      live.set(name, id);
+      runningIdsByName.set(name, id);
     }
   }
 }

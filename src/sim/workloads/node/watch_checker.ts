@@ -1,4 +1,4 @@
-import { anyObserved } from "../../../client/object.ts";
+import { asAnyObserved } from "../../../client/object.ts";
 import { type Clock, sleep } from "../../../env/clock.ts";
 import type { Kind, KubeObject, Observed } from "../../../kinds/kind.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
@@ -79,7 +79,7 @@ export class WatchChecker<T extends KubeObject> {
     const previous = new Map(this.versionsByName);
     this.versionsByName.clear();
     for (const item of items) {
-      const { metadata } = anyObserved(item);
+      const { metadata } = asAnyObserved(item);
       const name = `${metadata.namespace ?? ""}/${metadata.name}`;
       this.versionsByName.set(name, metadata.resourceVersion);
       this.#onEvent(previous.has(name) ? "MODIFIED" : "ADDED", item);
@@ -97,7 +97,7 @@ export class WatchChecker<T extends KubeObject> {
   }
 
   #checkEvent(type: "ADDED" | "MODIFIED" | "DELETED", object: Observed<T>): void {
-    const { metadata } = anyObserved(object);
+    const { metadata } = asAnyObserved(object);
     const { resourceVersion } = metadata;
     const name = `${metadata.namespace ?? ""}/${metadata.name}`;
     const description = `A watch of ${this.#kind.plural} reported ${type} of ${name} at version ${resourceVersion}`;

@@ -8,7 +8,7 @@ import { runWorkload } from "./workload.ts";
 setDefaultTimeout(simulationTimeoutMs);
 
 for (let seed = 1; seed <= Math.min(10, lastSeed); seed++)
-  test(`a node holds its invariants under load and faults with seed ${seed}`, async () => {
+  test(`the invariants hold for one node under load and faults, seed ${seed}`, async () => {
     const { value } = await simulate(seed, (sim) => runWorkload(sim, { minutes: 2 }));
     expect(value.acknowledged).toBeGreaterThan(50);
     expect(Object.keys(value.faults).length).toBeGreaterThan(2);
@@ -39,17 +39,17 @@ async function findViolationKind(
 
 test("a disk that ignores syncs is caught as a correctness violation", async () => {
   // Try several seeds, because not every seed cuts the power while there is unsynced data.
-  let verdict: Violation["kind"] | undefined;
-  for (let seed = 1; verdict !== "correctness" && seed <= 10; seed++)
-    verdict = await findViolationKind(seed, ({ disk }) => {
+  let violationKind: Violation["kind"] | undefined;
+  for (let seed = 1; violationKind !== "correctness" && seed <= 10; seed++)
+    violationKind = await findViolationKind(seed, ({ disk }) => {
       disk.ignoresSyncs = true;
     });
-  expect(verdict).toBe("correctness");
+  expect(violationKind).toBe("correctness");
 });
 
 test("a proxy that ignores updates is caught as a liveness violation", async () => {
-  const verdict = await findViolationKind(1, ({ proxy }) => {
+  const violationKind = await findViolationKind(1, ({ proxy }) => {
     proxy.apply = async () => undefined;
   });
-  expect(verdict).toBe("liveness");
+  expect(violationKind).toBe("liveness");
 });

@@ -49,8 +49,8 @@ export async function runWorkload(sim: Simulation, { minutes, prepare }: Workloa
   const faults = new Faults(sim, node);
   const context = { node, model, clock, trace };
   const clients = ["x", "y", "z"].map((id) => new WorkloadClient(id, context, random.fork()));
-  const configMaps = new WatchChecker(configMapKind, node, model, clock);
-  const pods = new PodChecker(node, model, clock);
+  const configMapChecker = new WatchChecker(configMapKind, node, model, clock);
+  const podChecker = new PodChecker(node, model, clock);
   const stopController = new AbortController();
   sim.signal.addEventListener("abort", () => stopController.abort());
   let starts = 0;
@@ -59,7 +59,7 @@ export async function runWorkload(sim: Simulation, { minutes, prepare }: Workloa
   const supervise = async () => {
     while (!stopController.signal.aborted) {
       if (node.isRunning && node.disk.isDown) node.cutPower();
-      if (!node.isRunning && !faults.isHeldDown) {
+      if (!node.isRunning && !faults.isRestartBlocked) {
         try {
           starts++;
           await node.start();
@@ -78,12 +78,12 @@ export async function runWorkload(sim: Simulation, { minutes, prepare }: Workloa
     const untilMs = clock.monotonicMs() + minutes * 60_000;
     await Promise.all([faults.run(untilMs), ...clients.map((client) => client.run(untilMs))]);
     trace.note("the faults are over");
-    const healedMs = clock.monotonicMs();
-    await converge(node, () => clock.monotonicMs() - healedMs > convergeLimitMs, sim);
-    const convergedMs = clock.monotonicMs() - healedMs;
+    const faultsEndedMs = clock.monotonicMs();
+    await converge(node, () => clock.monotonicMs() - faultsEndedMs > convergeLimitMs, sim);
+    const convergedMs = clock.monotonicMs() - faultsEndedMs;
     trace.note(`converged after ${convergedMs} ms`);
     for (const client of clients) await client.verify();
-    await checkWatchMatchesList(configMaps, clients, node, sim);
+    await checkWatchMatchesList(configMapChecker, clients, node, sim);
     const sum = (counter: keyof WorkloadClient["counts"]) =>
       clients.reduce((all, { counts }) => all + counts[counter], 0);
     return {
@@ -100,7 +100,7 @@ export async function runWorkload(sim: Simulation, { minutes, prepare }: Workloa
     let linesRead = 0;
     while (!stopController.signal.aborted) {
       await sleep(clock, 200, stopController.signal);
-      pods.check();
+      podChecker.check();
       for (; linesRead < trace.lines.length; linesRead++) {
         const line = trace.lines[linesRead] ?? "";
         if (fatalLogLine.test(line)) throw new Error(`The node logged ${line}`);
@@ -114,7 +114,7 @@ export async function runWorkload(sim: Simulation, { minutes, prepare }: Workloa
   };
   // The background tasks never resolve, so they can win the race below only by throwing.
   const background = [supervise().then(() => new Promise<never>(() => undefined)), checkPeriodically()];
-  for (const checker of [configMaps, ...pods.checkers]) background.push(runChecker(checker));
+  for (const checker of [configMapChecker, ...podChecker.watchCheckers]) background.push(runChecker(checker));
   try {
     const limitMs = minutes * 60_000 + convergeLimitMs + 600_000;
     return await clock.complete(Promise.race([work(), ...background]), limitMs, "the workload");
@@ -123,7 +123,7 @@ export async function runWorkload(sim: Simulation, { minutes, prepare }: Workloa
   }
 }
 
-async function converge(node: SimulatedNode, isLate: () => boolean, { clock }: Simulation): Promise<void> {
+async function converge(node: SimulatedNode, isPastDeadline: () => boolean, { clock }: Simulation): Promise<void> {
   // Poll less and less often, because each check lists five kinds and a container's back-off can last for minutes.
   for (let intervalMs = 250; ; intervalMs = Math.min(intervalMs + 50, 5000)) {
     let differences: string[];
@@ -134,7 +134,7 @@ async function converge(node: SimulatedNode, isLate: () => boolean, { clock }: S
       differences = [`the API is not responding: ${error.message}`];
     }
     if (differences.length === 0) return;
-    if (isLate())
+    if (isPastDeadline())
       throw new Violation("liveness", `After ${convergeLimitMs} ms without faults:\n  ${differences.join("\n  ")}`);
     await sleep(clock, intervalMs);
   }
@@ -149,11 +149,11 @@ async function checkWatchMatchesList(
 ): Promise<void> {
   await sleep(clock, 1000);
   const { items } = await node.client.list(configMapKind);
-  const text = (entries: Iterable<readonly [string, string]>) => [...entries].map(String).sort().join(" ");
-  const listed = text(
+  const formatEntries = (entries: Iterable<readonly [string, string]>) => [...entries].map(String).sort().join(" ");
+  const listed = formatEntries(
     items.map(({ metadata: { namespace = "", name, resourceVersion } }) => [`${namespace}/${name}`, resourceVersion]),
   );
-  const watched = text(checker.versionsByName);
+  const watched = formatEntries(checker.versionsByName);
   if (listed !== watched) throwViolation(`ConfigMaps by list and by watch differ: ${listed} and ${watched}`);
   for (const version of clients.flatMap(({ configMapVersions }) => configMapVersions))
     if (BigInt(version) > checker.lastListVersion && !checker.versions.has(version))

@@ -15,7 +15,7 @@ type Machine = StoreMachine | WitnessMachine;
 interface Fault {
   readonly name: string;
   /** Starts the fault. Returns a function that clears it, or undefined if it is instantaneous or not possible now. */
-  begin(random: SeededRandom): (() => void) | undefined;
+  inject(random: SeededRandom): (() => void) | undefined;
   /** The range of its duration, in milliseconds. */
   readonly durationMs: readonly [from: number, to: number];
 }
@@ -45,7 +45,7 @@ export class StoreFaults {
   readonly #cluster: StoreCluster;
   readonly counts = new Map<string, number>();
   /** Hosts whose process must not be restarted. */
-  readonly heldDown = new Set<Machine>();
+  readonly keptDown = new Set<Machine>();
   /** When bit rot was last injected. */
   lastBitRotAtMs = Number.NEGATIVE_INFINITY;
   readonly #limits: FaultLimits;
@@ -105,7 +105,7 @@ export class StoreFaults {
     const imageLacksEntries = machine.isUp && machine.store.status().appliedIndex > appliedIndex + maxInFlight;
     machine.kill();
     machine.disk.restoreFrom(image);
-    this.heldDown.clear();
+    this.keptDown.clear();
     const hasNewMemberId = () => machine.isUp && machine.store.status().memberId !== memberId;
     if ((await this.#waitFor(hasNewMemberId)) || !imageLacksEntries) return;
     const leader = this.#cluster.machines.find(({ isUp, store }) => isUp && store.status().isLeader);
@@ -114,7 +114,7 @@ export class StoreFaults {
   }
 
   async #stopForAWhile(machine: StoreMachine, random: SeededRandom): Promise<void> {
-    this.heldDown.add(machine);
+    this.keptDown.add(machine);
     machine.kill();
     await sleep(this.#sim.clock, random.between(500, 4000));
   }
@@ -136,7 +136,7 @@ export class StoreFaults {
       if (remainingMs() === 0) return;
       const fault = random.pick(faults);
       trace.note(`fault: ${fault.name}`);
-      const clearFault = fault.begin(random);
+      const clearFault = fault.inject(random);
       this.counts.set(fault.name, (this.counts.get(fault.name) ?? 0) + 1);
       if (clearFault === undefined) continue;
       await sleep(clock, Math.min(random.between(...fault.durationMs), remainingMs()));
@@ -149,18 +149,18 @@ export class StoreFaults {
     return {
       name,
       durationMs,
-      begin: (random) => {
+      inject: (random) => {
         const machine = this.#randomMember(random);
-        if (this.heldDown.has(machine)) return undefined;
-        this.heldDown.add(machine);
+        if (this.keptDown.has(machine)) return undefined;
+        this.keptDown.add(machine);
         apply(machine);
-        return () => this.heldDown.delete(machine);
+        return () => this.keptDown.delete(machine);
       },
     };
   }
 
   #randomMember(random: SeededRandom): Machine {
-    const [first, ...rest] = this.#cluster.all;
+    const [first, ...rest] = this.#cluster.allMachines;
     if (first === undefined) throw new Error("There are no machines");
     return random.pick([first, ...rest]);
   }
@@ -168,9 +168,9 @@ export class StoreFaults {
   #diskFault(
     name: string,
     durationMs: Fault["durationMs"],
-    begin: (machine: Machine, random: SeededRandom) => () => void,
+    inject: (machine: Machine, random: SeededRandom) => () => void,
   ): Fault {
-    return { name, durationMs, begin: (random) => begin(this.#randomMember(random), random) };
+    return { name, durationMs, inject: (random) => inject(this.#randomMember(random), random) };
   }
 
   #hostFaults(): readonly [Fault, ...Fault[]] {
@@ -180,8 +180,8 @@ export class StoreFaults {
       {
         name: "power cut everywhere",
         durationMs: [0, 2000],
-        begin: () => {
-          for (const machine of this.#cluster.all) machine.cutPower();
+        inject: () => {
+          for (const machine of this.#cluster.allMachines) machine.cutPower();
           return () => undefined;
         },
       },
@@ -211,20 +211,20 @@ export class StoreFaults {
       {
         name: "bit rot",
         durationMs: [0, 1000],
-        begin: (random) => {
+        inject: (random) => {
           const machine = this.#randomMember(random);
-          if (!this.#limits.mayInjectBitRot() || this.heldDown.has(machine)) return undefined;
-          this.heldDown.add(machine);
+          if (!this.#limits.mayInjectBitRot() || this.keptDown.has(machine)) return undefined;
+          this.keptDown.add(machine);
           machine.kill();
           this.lastBitRotAtMs = this.#sim.clock.monotonicMs();
           void this.#injectBitRot(machine, random);
-          return () => this.heldDown.delete(machine);
+          return () => this.keptDown.delete(machine);
         },
       },
       {
         name: "pause",
         durationMs: [100, 6000],
-        begin: (random) => {
+        inject: (random) => {
           const machine = this.#randomMember(random);
           if (!machine.isUp) return undefined;
           machine.pause();
@@ -234,7 +234,7 @@ export class StoreFaults {
       {
         name: "suspend",
         durationMs: [100, 6000],
-        begin: (random) => {
+        inject: (random) => {
           const machine = this.#randomMember(random);
           if (!machine.isUp) return undefined;
           machine.suspend();
@@ -244,7 +244,7 @@ export class StoreFaults {
       {
         name: "wrong clock",
         durationMs: [1000, 20_000],
-        begin: (random) => {
+        inject: (random) => {
           const { clock } = this.#randomMember(random);
           // Drift by at most 10%. Read leases tolerate that, because their safety margin is a third of the election
           // timeout.
@@ -255,7 +255,7 @@ export class StoreFaults {
       {
         name: "clock jumps",
         durationMs: [0, 0],
-        begin: (random) => {
+        inject: (random) => {
           this.#randomMember(random).clock.jump(
             random.pick([1000, 60_000, 40 * 365 * 86_400_000]) * random.pick([-1, 1]),
           );
@@ -265,23 +265,24 @@ export class StoreFaults {
       {
         name: "another address",
         durationMs: [0, 4000],
-        begin: (random) => {
+        inject: (random) => {
           const machine = this.#randomMember(random);
-          if (this.heldDown.has(machine) || !this.#limits.mayChangeAddress()) return undefined;
-          this.heldDown.add(machine);
+          if (this.keptDown.has(machine) || !this.#limits.mayChangeAddress()) return undefined;
+          this.keptDown.add(machine);
           machine.kill();
           machine.host.addresses = [`198.51.100.${++this.#addressChangeCount}`];
-          return () => this.heldDown.delete(machine);
+          return () => this.keptDown.delete(machine);
         },
       },
       {
         name: "leadership transfer",
         durationMs: [0, 0],
-        begin: (random) => {
-          const via = this.#randomMember(random);
-          const to = this.#randomMember(random);
-          if (!(via instanceof StoreMachine && to instanceof StoreMachine)) return undefined;
-          if (via.isUp && to.isUp) via.store.moveLeader(to.store.status().memberId).catch(() => undefined);
+        inject: (random) => {
+          const requester = this.#randomMember(random);
+          const newLeader = this.#randomMember(random);
+          if (!(requester instanceof StoreMachine && newLeader instanceof StoreMachine)) return undefined;
+          if (requester.isUp && newLeader.isUp)
+            requester.store.moveLeader(newLeader.store.status().memberId).catch(() => undefined);
           return undefined;
         },
       },
@@ -293,7 +294,7 @@ export class StoreFaults {
    * running.
    */
   #unreachableLeaderFaults(): readonly [Fault, ...Fault[]] {
-    const { network, machines, all } = this.#cluster;
+    const { network, machines, allMachines } = this.#cluster;
     const leader = () => machines.find((machine) => machine.isUp && machine.store.status().isLeader);
     const onLeader = (apply: (machine: StoreMachine) => void) => () => {
       const machine = leader();
@@ -302,16 +303,16 @@ export class StoreFaults {
       return () => machine.resume();
     };
     return [
-      { name: "the leader stalls", durationMs: [1500, 6000], begin: onLeader((machine) => machine.pause()) },
+      { name: "the leader stalls", durationMs: [1500, 6000], inject: onLeader((machine) => machine.pause()) },
       {
         name: "the leader's machine sleeps",
         durationMs: [1500, 6000],
-        begin: onLeader((machine) => machine.suspend()),
+        inject: onLeader((machine) => machine.suspend()),
       },
       {
         name: "the leader is cut off, after its connections are reset",
         durationMs: [1000, 4000],
-        begin: () => {
+        inject: () => {
           const isolatedName = leader()?.name;
           if (isolatedName === undefined) return undefined;
           network.resetConnections(isolatedName);
@@ -319,7 +320,7 @@ export class StoreFaults {
           const partitionTimer = this.#sim.clock.schedule(10, () =>
             network.partition(
               [isolatedName],
-              all.flatMap(({ name }) => (name === isolatedName ? [] : [name])),
+              allMachines.flatMap(({ name }) => (name === isolatedName ? [] : [name])),
             ),
           );
           return () => {
@@ -338,30 +339,30 @@ export class StoreFaults {
    * 3. A returns without B's new entries, so A must not be elected.
    */
   #alternatingOutageFault(): Fault {
-    const { heldDown } = this;
+    const { keptDown } = this;
     const { witness } = this.#cluster;
     return {
       name: "one after the other",
       durationMs: [3000, 9000],
-      begin: (random) => {
+      inject: (random) => {
         const { machines } = this.#cluster;
-        const at = random.below(machines.length);
-        const [firstMachine, secondMachine] = [machines[at], machines[(at + 1) % machines.length]];
-        if (firstMachine === undefined || secondMachine === undefined || heldDown.has(firstMachine)) return undefined;
-        heldDown.add(firstMachine);
+        const index = random.below(machines.length);
+        const [firstMachine, secondMachine] = [machines[index], machines[(index + 1) % machines.length]];
+        if (firstMachine === undefined || secondMachine === undefined || keptDown.has(firstMachine)) return undefined;
+        keptDown.add(firstMachine);
         firstMachine.kill();
-        let held = firstMachine;
+        let stoppedMachine = firstMachine;
         const switchTimer = this.#sim.clock.schedule(random.between(2000, 5000), () => {
-          if (heldDown.has(secondMachine) || (witness !== undefined && heldDown.has(witness))) return;
+          if (keptDown.has(secondMachine) || (witness !== undefined && keptDown.has(witness))) return;
           witness?.cutPower();
-          heldDown.delete(firstMachine);
-          heldDown.add(secondMachine);
+          keptDown.delete(firstMachine);
+          keptDown.add(secondMachine);
           secondMachine.kill();
-          held = secondMachine;
+          stoppedMachine = secondMachine;
         });
         return () => {
           switchTimer.cancel();
-          heldDown.delete(held);
+          keptDown.delete(stoppedMachine);
         };
       },
     };
@@ -375,7 +376,8 @@ export class StoreFaults {
       // The witness stores two copies of its record. Corrupt one or both. A single corrupt copy is repaired
       // automatically, but with two the record is lost.
       const copies = random.chance(0.5) ? [0, secondCopyOffset] : [random.pick([0, secondCopyOffset])];
-      for (const at of copies) disk.flipBit(witnessFilePath("/witness"), at + random.below(60), random.below(8));
+      for (const offset of copies)
+        disk.flipBit(witnessFilePath("/witness"), offset + random.below(60), random.below(8));
       return;
     }
     const directory = random.chance(0.7) ? "/store/wal" : "/store";
@@ -388,13 +390,13 @@ export class StoreFaults {
   }
 
   #networkFaults(): readonly [Fault, ...Fault[]] {
-    const { network, all, registers } = this.#cluster;
-    const names = () => all.map(({ name }) => name);
+    const { network, allMachines, simulatedRegisters } = this.#cluster;
+    const names = () => allMachines.map(({ name }) => name);
     return [
       {
         name: "partition",
         durationMs: [500, 10_000],
-        begin: (random) => {
+        inject: (random) => {
           const isolatedName = this.#randomMember(random).name;
           network.partition(
             [isolatedName],
@@ -406,7 +408,7 @@ export class StoreFaults {
       {
         name: "partition, one way",
         durationMs: [500, 10_000],
-        begin: (random) => {
+        inject: (random) => {
           network.blockOneWay(this.#randomMember(random).name, this.#randomMember(random).name);
           return () => network.heal();
         },
@@ -415,19 +417,19 @@ export class StoreFaults {
         // This has an effect only if the witness is a record in external storage (a "register") instead of a process.
         name: "the register fails",
         durationMs: [500, 10_000],
-        begin: (random) => {
-          registers.lossProbability = random.pick([0.1, 0.5, 1]);
-          registers.latencyMs = [1, random.between(20, 2000)];
+        inject: (random) => {
+          simulatedRegisters.lossProbability = random.pick([0.1, 0.5, 1]);
+          simulatedRegisters.latencyMs = [1, random.between(20, 2000)];
           return () => {
-            registers.lossProbability = 0;
-            registers.latencyMs = [1, 20];
+            simulatedRegisters.lossProbability = 0;
+            simulatedRegisters.latencyMs = [1, 20];
           };
         },
       },
       {
         name: "slow link",
         durationMs: [500, 10_000],
-        begin: (random) => {
+        inject: (random) => {
           network.setLatency(this.#randomMember(random).name, this.#randomMember(random).name, [
             1,
             random.between(10, 800),
@@ -438,7 +440,7 @@ export class StoreFaults {
       {
         name: "hostile link",
         durationMs: [500, 10_000],
-        begin: (random) => {
+        inject: (random) => {
           network.frameFaults = {
             drop: 0.1 * random.fraction(),
             duplicate: 0.1 * random.fraction(),

@@ -4,14 +4,14 @@ import { checkRejectedRead, expectedHistoricalRead, KnownHistory } from "./histo
 
 const allKeys = { key: Uint8Array.of(0), end: Uint8Array.of(0) };
 
-test("the state at an old revision is derived from the first watch event for each revision", () => {
+test("the state at an old revision is rebuilt from watch events, ignoring duplicate and out-of-order events", () => {
   const history = new KnownHistory();
   const change = (revision: number, key: string, value: string | undefined) =>
     history.recordEvent(revision, [{ key, value }]);
   change(2, "b", "1");
   change(3, "a", "2");
-  change(3, "a", "told again");
-  change(5, "a", "told too early");
+  change(3, "a", "duplicate event");
+  change(5, "a", "out-of-order event");
   change(4, "b", "3");
   change(5, "a", undefined);
   expect(history.newestRevision).toBe(5);
@@ -23,7 +23,7 @@ test("the state at an old revision is derived from the first watch event for eac
   expect(expectedHistoricalRead(history, { ...allKeys, revision: 5 })).toEqual([b]);
 });
 
-test("a read at an old revision may fail only if it was compacted or the member lags", () => {
+test("a read at an old revision may fail only if that revision was compacted or the member lags", () => {
   const compactedError = (compactRevision: number) => new StoreError("Compacted", "", { compactRevision });
   const checkRejection = (error: unknown, serializable = false) =>
     checkRejectedRead(error, { ...allKeys, revision: 7, serializable }, 9);

@@ -71,15 +71,15 @@ export function expectedHistoricalRead(known: KnownHistory, { revision = 0, sort
   const sign = sort?.order === "descend" ? -1 : 1;
   const by = sort?.by ?? "key";
   keys.sort((a, b) => sign * (a[by] < b[by] ? -1 : a[by] > b[by] ? 1 : 0));
-  return (limit > 0 ? keys.slice(0, limit) : keys).map(lineOf);
+  return (limit > 0 ? keys.slice(0, limit) : keys).map(formatPastKey);
 }
 
 /** Formats a returned key as `expectedHistoricalRead` does. */
-export function lineOfKey({ key, value, createRevision, modRevision, version }: KeyValue): string {
-  return lineOf({ key: textOf(key), value: textOf(value), create: createRevision, mod: modRevision, version });
+export function formatKeyValue({ key, value, createRevision, modRevision, version }: KeyValue): string {
+  return formatPastKey({ key: textOf(key), value: textOf(value), create: createRevision, mod: modRevision, version });
 }
 
-function lineOf({ key, value, create, mod, version }: PastKey): string {
+function formatPastKey({ key, value, create, mod, version }: PastKey): string {
   return `${key}=${value} created ${create} changed ${mod} version ${version}`;
 }
 

@@ -7,17 +7,17 @@ const history: History = [
   { revision: 3, changes: [{ key: "a", value: "2" }] },
   { revision: 4, changes: [{ key: "a", value: undefined }] },
 ];
-const write = (value: string, revision: number, from: number, to: number): Operation => ({
+const write = (value: string, revision: number, startMs: number, endMs: number): Operation => ({
   client: "c",
   action: { type: "write", changes: [{ key: "a", value }] },
-  invokedMs: from,
-  outcome: { type: "done", returnedMs: to, revision },
+  invokedMs: startMs,
+  outcome: { type: "done", returnedMs: endMs, revision },
 });
-const read = (revision: number, from: number, seen?: { value: string; modRevision: number }): Operation => ({
+const read = (revision: number, startMs: number, seen?: { value: string; modRevision: number }): Operation => ({
   client: "c",
   action: { type: "read", keys: ["a"] },
-  invokedMs: from,
-  outcome: { type: "done", returnedMs: from + 1, revision, seen: new Map(seen === undefined ? [] : [["a", seen]]) },
+  invokedMs: startMs,
+  outcome: { type: "done", returnedMs: startMs + 1, revision, seen: new Map(seen === undefined ? [] : [["a", seen]]) },
 });
 const unacknowledgedDelete: Operation = {
   client: "c",
@@ -32,10 +32,10 @@ const consistentOperations = [
   read(3, 10, { value: "2", modRevision: 3 }),
   read(4, 30),
 ];
-const verdict = (operations: readonly Operation[], watched: readonly WatchRecord[] = []) => {
+const checkResult = (operations: readonly Operation[], watched: readonly WatchRecord[] = []) => {
   try {
     checkHistory(history, operations, watched, new Set());
-    return "it holds";
+    return "consistent";
   } catch (error) {
     if (!(error instanceof Violation)) throw error;
     return error.message;
@@ -43,32 +43,32 @@ const verdict = (operations: readonly Operation[], watched: readonly WatchRecord
 };
 
 test("a consistent history passes, even with an operation whose outcome is unknown", () => {
-  expect(verdict(consistentOperations)).toBe("it holds");
+  expect(checkResult(consistentOperations)).toBe("consistent");
 });
 
 test("each kind of inconsistency is detected", () => {
-  const replaceOperation = (at: number, ...more: Operation[]) => [
-    ...consistentOperations.slice(0, at),
-    ...consistentOperations.slice(at + 1),
-    ...more,
+  const replaceOperation = (index: number, ...replacements: Operation[]) => [
+    ...consistentOperations.slice(0, index),
+    ...consistentOperations.slice(index + 1),
+    ...replacements,
   ];
-  expect(verdict(replaceOperation(0))).toContain("no client wrote");
-  expect(verdict([...consistentOperations, write("9", 5, 40, 41)])).toContain("was acknowledged at revision 5");
-  expect(verdict([...consistentOperations, read(2, 31, { value: "1", modRevision: 2 })])).toContain(
+  expect(checkResult(replaceOperation(0))).toContain("no client wrote");
+  expect(checkResult([...consistentOperations, write("9", 5, 40, 41)])).toContain("was acknowledged at revision 5");
+  expect(checkResult([...consistentOperations, read(2, 31, { value: "1", modRevision: 2 })])).toContain(
     "was told revision 2",
   );
-  expect(verdict([...consistentOperations, read(4, 31, { value: "2", modRevision: 3 })])).toContain("saw a as");
-  expect(verdict(replaceOperation(2))).toContain("no client requested");
+  expect(checkResult([...consistentOperations, read(4, 31, { value: "2", modRevision: 3 })])).toContain("saw a as");
+  expect(checkResult(replaceOperation(2))).toContain("no client requested");
   const rejectedWrite: Operation = { ...write("2", 3, 2, 3), outcome: { type: "refused", returnedMs: 3 } };
-  expect(verdict(replaceOperation(1, rejectedWrite))).toContain("was rejected");
+  expect(checkResult(replaceOperation(1, rejectedWrite))).toContain("was rejected");
   const swap = (expected: number, succeeded: boolean): Operation => ({
     client: "c",
     action: { type: "compareAndSwap", key: "a", expected, changes: [{ key: "a", value: "2" }] },
     invokedMs: 2,
     outcome: { type: "done", returnedMs: 3, revision: 3, succeeded },
   });
-  expect(verdict(replaceOperation(1, swap(2, true)))).toBe("it holds");
-  expect(verdict(replaceOperation(1, swap(1, true)))).toContain("a compare of a");
+  expect(checkResult(replaceOperation(1, swap(2, true)))).toBe("consistent");
+  expect(checkResult(replaceOperation(1, swap(1, true)))).toContain("a compare of a");
 });
 
 test("a watch must deliver every change once and in order, but may end early", () => {
@@ -79,10 +79,10 @@ test("a watch must deliver every change once and in order, but may end early", (
       events: revisions.map((revision) => ({ revision, changes: history[revision - 2]?.changes ?? [] })),
     },
   ];
-  expect(verdict(consistentOperations, watcherThatSaw(2, 3))).toBe("it holds");
-  expect(verdict(consistentOperations, watcherThatSaw(2, 4))).toContain("where 3 belongs");
-  expect(verdict(consistentOperations, watcherThatSaw(2, 2))).toContain("where 3 belongs");
-  expect(verdict(consistentOperations, [{ watcher: "w", from: 2, events: [{ revision: 2, changes: [] }] }])).toContain(
-    "was told that",
-  );
+  expect(checkResult(consistentOperations, watcherThatSaw(2, 3))).toBe("consistent");
+  expect(checkResult(consistentOperations, watcherThatSaw(2, 4))).toContain("where 3 belongs");
+  expect(checkResult(consistentOperations, watcherThatSaw(2, 2))).toContain("where 3 belongs");
+  expect(
+    checkResult(consistentOperations, [{ watcher: "w", from: 2, events: [{ revision: 2, changes: [] }] }]),
+  ).toContain("was told that");
 });

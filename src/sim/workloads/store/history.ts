@@ -67,12 +67,12 @@ export function checkHistory(
   history: History,
   operations: readonly Operation[],
   watchRecords: readonly WatchRecord[],
-  leased: ReadonlySet<string>,
+  leasedKeys: ReadonlySet<string>,
 ): void {
-  history.forEach(({ revision }, at) => {
-    if (revision !== at + 2) throwViolation(`the history has revision ${revision} where ${at + 2} belongs`);
+  history.forEach(({ revision }, index) => {
+    if (revision !== index + 2) throwViolation(`the history has revision ${revision} where ${index + 2} belongs`);
   });
-  checkOrigins(history, operations, leased);
+  checkWrites(history, operations, leasedKeys);
   checkRealTimeOrder(operations);
   checkResponses(history, operations);
   for (const each of watchRecords) checkWatch(history, each);
@@ -82,7 +82,7 @@ export function checkHistory(
  * Checks that every change was requested and happened once, that acknowledged writes are present, and that rejected
  * writes are not.
  */
-function checkOrigins(history: History, operations: readonly Operation[], leased: ReadonlySet<string>): void {
+function checkWrites(history: History, operations: readonly Operation[], leasedKeys: ReadonlySet<string>): void {
   const writers = new Map<string, Operation>();
   const deletedKeys = new Set<string>();
   for (const operation of operations) {
@@ -96,7 +96,7 @@ function checkOrigins(history: History, operations: readonly Operation[], leased
   for (const { revision, changes } of history)
     for (const { key, value } of changes) {
       if (value === undefined) {
-        if (!deletedKeys.has(key) && !leased.has(key))
+        if (!deletedKeys.has(key) && !leasedKeys.has(key))
           throwViolation(`revision ${revision} deleted ${key}, but no client requested that`);
         continue;
       }
@@ -137,8 +137,12 @@ function checkRealTimeOrder(operations: readonly Operation[]): void {
   let next = 0;
   let newestRevision = 0;
   for (const { client, action, invokedMs, outcome } of operationsByStart) {
-    for (let end = completions[next]; end !== undefined && end.at < invokedMs; end = completions[++next])
-      newestRevision = Math.max(newestRevision, end.revision);
+    for (
+      let completion = completions[next];
+      completion !== undefined && completion.at < invokedMs;
+      completion = completions[++next]
+    )
+      newestRevision = Math.max(newestRevision, completion.revision);
     if (outcome?.type !== "done") continue;
     if (outcome.revision < newestRevision)
       throwViolation(
@@ -153,9 +157,9 @@ function checkResponses(history: History, operations: readonly Operation[]): voi
     .filter(({ outcome }) => outcome?.type === "done")
     .sort((a, b) => revisionOf(a) - revisionOf(b));
   const state = new Map<string, ObservedValue>();
-  let at = 0;
+  let index = 0;
   const advance = (revision: number) => {
-    for (let step = history[at]; step !== undefined && step.revision <= revision; step = history[++at])
+    for (let step = history[index]; step !== undefined && step.revision <= revision; step = history[++index])
       for (const { key, value } of step.changes) {
         if (value === undefined) state.delete(key);
         else state.set(key, { value, modRevision: step.revision });
@@ -194,17 +198,18 @@ function revisionOf({ outcome }: Operation): number {
 
 /** Returns the key's mod revision as of `revision`, or 0 if the key was absent. */
 function modRevisionAt(history: History, key: string, revision: number): number {
-  for (let at = Math.min(revision - 2, history.length - 1); at >= 0; at--) {
-    const change = history[at]?.changes.find((candidate) => candidate.key === key);
-    if (change !== undefined) return change.value === undefined ? 0 : at + 2;
+  for (let index = Math.min(revision - 2, history.length - 1); index >= 0; index--) {
+    const change = history[index]?.changes.find((candidate) => candidate.key === key);
+    if (change !== undefined) return change.value === undefined ? 0 : index + 2;
   }
   return 0;
 }
 
 /** Checks that a watch has no gaps, repeats, reordering or invented events. It may end early. */
 function checkWatch(history: History, { watcher, from, events }: WatchRecord): void {
-  events.forEach(({ revision, changes }, at) => {
-    if (revision !== from + at) throwViolation(`${watcher} received revision ${revision} where ${from + at} belongs`);
+  events.forEach(({ revision, changes }, index) => {
+    if (revision !== from + index)
+      throwViolation(`${watcher} received revision ${revision} where ${from + index} belongs`);
     const actualChanges = history[revision - 2]?.changes;
     if (show(changes) !== show(actualChanges))
       throwViolation(

@@ -33,7 +33,7 @@ describe("a store of several members under faults", () => {
     expect(acknowledged).toBeGreaterThan(100 * (lastSeed - firstSeed + 1));
   });
 
-  test("one member and five members are also strictly serialisable", async () => {
+  test("clusters of one member and of five members are also strictly serialisable", async () => {
     for (let seed = 1; seed <= Math.min(10, lastSeed); seed++) {
       await run(seed, { members: 1, seconds: 12 });
       await run(seed, { members: 5, seconds: 12 });
@@ -73,7 +73,7 @@ async function runUntilCaught(
       if (pattern.test(message)) return "caught";
       otherErrors.add(message);
     }
-  return ["nobody noticed", ...otherErrors].join("\n");
+  return ["not caught", ...otherErrors].join("\n");
 }
 
 /**
@@ -182,18 +182,18 @@ describe("an injected bug is caught", () => {
 
   test("entries are applied out of order", async () => {
     const { apply } = StateMachine.prototype;
-    let held: Parameters<typeof apply>[0] | undefined;
+    let delayedEntry: Parameters<typeof apply>[0] | undefined;
     let count = 0;
     const applyOutOfOrder: typeof apply = function (this: StateMachine, entry) {
       const empty = { ...entry, data: new Uint8Array(0) };
-      if (held === undefined && ++count % 50 === 0) {
-        held = entry;
+      if (delayedEntry === undefined && ++count % 50 === 0) {
+        delayedEntry = entry;
         return apply.call(this, empty);
       }
       const response = apply.call(this, entry);
-      if (held !== undefined && held.index === entry.index - 1) {
-        const late = held;
-        held = undefined;
+      if (delayedEntry !== undefined && delayedEntry.index === entry.index - 1) {
+        const late = delayedEntry;
+        delayedEntry = undefined;
         this.appliedIndex--;
         apply.call(this, { ...late, index: entry.index });
       }
@@ -248,21 +248,21 @@ describe("an injected bug is caught", () => {
     expect(bitFlips.length).toBeGreaterThan(0);
   });
 
-  test("the leader reads with a lease that expired while it was suspended", async () => {
-    const slipped = () => false;
-    const stale = () =>
+  test("a suspended leader resumes and serves reads with an expired lease", async () => {
+    const neverDetectDrift = () => false;
+    const findStaleRead = () =>
       runUntilCaught(historyViolationError, { ...options, reads: "lease" }, { seeds: 80, likelySeed: 13 });
-    expect(await withPatch(TickMonitor.prototype, { detectDrift: slipped }, stale)).toBe("caught");
+    expect(await withPatch(TickMonitor.prototype, { detectDrift: neverDetectDrift }, findStaleRead)).toBe("caught");
   });
 
-  test("followers ignore the leader's lease after its connection closes", async () => {
+  test("followers ignore the leader's lease after their connection to the leader closes", async () => {
     const { step } = Raft.prototype;
     const stepIgnoringLease: typeof step = function (this: Raft, message) {
       step.call(this, message.type === "heartbeat" ? { ...message, lease: false } : message);
     };
-    const stale = () =>
+    const findStaleRead = () =>
       runUntilCaught(historyViolationError, { ...options, reads: "lease" }, { seeds: 200, likelySeed: 18 });
-    expect(await withPatch(Raft.prototype, { step: stepIgnoringLease }, stale)).toBe("caught");
+    expect(await withPatch(Raft.prototype, { step: stepIgnoringLease }, findStaleRead)).toBe("caught");
   });
 
   const witnessOptions = { members: 2, witness: true, seconds: 20 };
@@ -295,7 +295,7 @@ describe("an injected bug is caught", () => {
     );
   });
 
-  test("the witness votes for the first candidate in a term, without checking its log", async () => {
+  test("the witness votes for the first candidate in a term, without checking the candidate's log", async () => {
     const votes = new Map<number, bigint>();
     const forgeVoteGrants = withForgedReplies((message, direction) => {
       if (direction !== "received" || (message.type !== "requestVote" && message.type !== "requestPreVote")) return [];

@@ -22,8 +22,8 @@ import {
   checkRejectedRead,
   chooseHistoricalRead,
   expectedHistoricalRead,
+  formatKeyValue,
   KnownHistory,
-  lineOfKey,
 } from "./historical_reads.ts";
 import { type Action, checkHistory, type Operation, type WatchRecord } from "./history.ts";
 
@@ -119,14 +119,15 @@ class StoreWorkload {
     await this.#cluster.bootstrap(members, prepare);
     if (this.#options.witness === true) await this.#cluster.addWitness(prepare);
     if (this.#options.witness === "register") await this.#cluster.addRegisterWitness();
-    for (const machine of this.#cluster.all) machine.disk.syncMs = [0.1, 1];
-    for (const machine of this.#cluster.all) {
+    for (const machine of this.#cluster.allMachines) machine.disk.syncMs = [0.1, 1];
+    for (const machine of this.#cluster.allMachines) {
       void this.#supervise(machine, random.fork());
       this.#observe(machine);
     }
-    const clients = Array.from({ length: 4 }, (_, at) => this.#client(`client ${at + 1}`, random.fork()));
+    const clients = Array.from({ length: 4 }, (_, at) => this.#runClient(`client ${at + 1}`, random.fork()));
     clients.push(this.#keepLeaseAlive(random.fork()));
-    if (this.#options.compacts) clients.push(this.#compactor(random.fork()), this.#historicalReader(random.fork()));
+    if (this.#options.compacts)
+      clients.push(this.#runCompactor(random.fork()), this.#runHistoricalReader(random.fork()));
     const untilMs = clock.monotonicMs() + seconds * 1000;
     if (this.#options.changes) void this.#removeMembers(random.fork(), untilMs);
     let done = false;
@@ -141,7 +142,7 @@ class StoreWorkload {
     };
     await clock.runUntil(hasLoadEnded, seconds * 1000 + 60_000, "the end of the faults");
     await load;
-    for (const { disk, clock: machineClock } of this.#cluster.all) {
+    for (const { disk, clock: machineClock } of this.#cluster.allMachines) {
       disk.capacityBytes = Number.POSITIVE_INFINITY;
       disk.syncMs = [0.1, 1];
       disk.failSyncs(0);
@@ -173,7 +174,7 @@ class StoreWorkload {
    */
   #mayCorruptData(): boolean {
     return (
-      this.#cluster.all.length > 2 &&
+      this.#cluster.allMachines.length > 2 &&
       this.#pendingRemovals.size === 0 &&
       this.#areAllHealthy() &&
       this.#isEveryEntryOnTwoDisks()
@@ -182,20 +183,20 @@ class StoreWorkload {
 
   /** Whether every member knows every other member's current address. */
   #areAddressesKnown(): boolean {
-    const { machines, all } = this.#cluster;
-    return all.every(({ peerAddress }) =>
+    const { machines, allMachines } = this.#cluster;
+    return allMachines.every(({ peerAddress }) =>
       machines.every(({ store }) => store.members().some((member) => member.peerAddresses.includes(peerAddress))),
     );
   }
 
   #areAllHealthy(): boolean {
-    const { machines, witness, all } = this.#cluster;
+    const { machines, witness, allMachines } = this.#cluster;
     const isMember = (id: bigint) => machines[0]?.store.members().some((member) => member.id === id) === true;
     return (
       machines.every(
         (machine) =>
           machine.isUp &&
-          machine.store.members().length === all.length + (this.#options.witness === "register" ? 1 : 0) &&
+          machine.store.members().length === allMachines.length + (this.#options.witness === "register" ? 1 : 0) &&
           machine.store.members().every(({ role }) => role !== "learner"),
       ) &&
       (witness === undefined || (witness.isUp && isMember(witness.witness.memberId)))
@@ -207,11 +208,11 @@ class StoreWorkload {
    * entries are on only one disk until that member catches up. Losing that disk would be a second failure.
    */
   #isEveryEntryOnTwoDisks(): boolean {
-    const { machines, witness, registers } = this.#cluster;
+    const { machines, witness, simulatedRegisters } = this.#cluster;
     if (!this.#cluster.hasWitness) return true;
     const states = machines.map(({ store }) => store.status());
     const id = machines[0]?.store.members().find(({ role }) => role === "witness")?.id ?? 0n;
-    const record = witness?.witness.record ?? registers.recordOf(id);
+    const record = witness?.witness.record ?? simulatedRegisters.recordOf(id);
     const committed = Math.max(record.lastIndex, ...states.map(({ commitIndex }) => commitIndex));
     return states.every(({ appliedIndex }) => appliedIndex >= committed);
   }
@@ -222,7 +223,7 @@ class StoreWorkload {
     let isStarting = false;
     while (!signal.aborted) {
       await sleep(clock, random.between(50, 1000), signal);
-      if (this.#faults.heldDown.has(machine)) continue;
+      if (this.#faults.keptDown.has(machine)) continue;
       if (machine instanceof StoreMachine && (await this.#isRemoved(machine))) {
         this.#sim.trace.note(`${machine.name} was removed, and is set up again`);
         this.#pendingRemovals.delete(machine);
@@ -315,24 +316,24 @@ class StoreWorkload {
    * revision.
    */
   #watch(name: string, store: StoreMachine["store"], from: number): void {
-    const watched: WatchRecord = { watcher: `the watcher at ${name}`, from, events: [] };
-    this.#watchRecords.push(watched);
+    const watchRecord: WatchRecord = { watcher: `the watcher at ${name}`, from, events: [] };
+    this.#watchRecords.push(watchRecord);
     store.watch(
       { ...allKeysRange, startRevision: from },
       {
         events: (revision, events) => {
           const changes = changesOf(events);
-          watched.events.push({ revision, changes });
+          watchRecord.events.push({ revision, changes });
           this.#knownHistory.recordEvent(revision, changes);
         },
         ended: (reason) => {
-          this.#sim.trace.note(`${watched.watcher} ended: ${reason.message}`);
+          this.#sim.trace.note(`${watchRecord.watcher} ended: ${reason.message}`);
           if (reason.code !== "Compacted") return;
-          const next = from + watched.events.length;
+          const next = from + watchRecord.events.length;
           const { compactRevision = 0 } = reason;
           if (compactRevision <= next || compactRevision > this.#maxCompactRevision)
             this.#violations.push(
-              `${watched.watcher} wanted revision ${next} and was told that ${compactRevision} is the oldest; the highest requested compaction is ${this.#maxCompactRevision}`,
+              `${watchRecord.watcher} wanted revision ${next} and was told that ${compactRevision} is the oldest; the highest requested compaction is ${this.#maxCompactRevision}`,
             );
           else this.#watch(name, store, compactRevision);
         },
@@ -350,7 +351,7 @@ class StoreWorkload {
    * Requests compactions through random members. Compacts only revisions that a watcher has seen, because the checks
    * need the complete history.
    */
-  async #compactor(random: SeededRandom): Promise<void> {
+  async #runCompactor(random: SeededRandom): Promise<void> {
     const { clock, trace } = this.#sim;
     while (!this.#isOver) {
       await sleep(clock, random.between(100, 3000));
@@ -358,7 +359,7 @@ class StoreWorkload {
       const revision = this.#knownHistory.newestRevision - (random.chance(0.3) ? 0 : random.below(80));
       if (machine === undefined || revision < 2) continue;
       this.#maxCompactRevision = Math.max(this.#maxCompactRevision, revision);
-      const done = machine.store.compact(revision).then(
+      const compaction = machine.store.compact(revision).then(
         () => "done",
         (error: unknown) => {
           if (!(error instanceof StoreError)) throw error;
@@ -366,12 +367,12 @@ class StoreWorkload {
         },
       );
       const timeout = sleep(clock, clientTimeoutMs).then(() => "no answer");
-      trace.note(`compaction to ${revision} at ${machine.name}: ${await Promise.race([done, timeout])}`);
+      trace.note(`compaction to ${revision} at ${machine.name}: ${await Promise.race([compaction, timeout])}`);
     }
   }
 
   /** Reads at old revisions. Each read must return the data of that revision, or report that it was compacted. */
-  async #historicalReader(random: SeededRandom): Promise<void> {
+  async #runHistoricalReader(random: SeededRandom): Promise<void> {
     const { clock, trace } = this.#sim;
     while (!this.#isOver) {
       await sleep(clock, random.between(0, 300));
@@ -379,7 +380,7 @@ class StoreWorkload {
       if (machine === undefined) continue;
       const request = chooseHistoricalRead(random, this.#knownHistory.newestRevision);
       const response = machine.store.range(request).then(
-        ({ kvs }) => kvs.map(lineOfKey).join("; "),
+        ({ kvs }) => kvs.map(formatKeyValue).join("; "),
         (error: unknown) => {
           checkRejectedRead(error, request, this.#maxCompactRevision);
           return undefined;
@@ -402,7 +403,7 @@ class StoreWorkload {
     }
   }
 
-  async #client(name: string, random: SeededRandom): Promise<void> {
+  async #runClient(name: string, random: SeededRandom): Promise<void> {
     const { clock, trace } = this.#sim;
     /** The last mod revision that this client saw for each key. A compare-and-swap uses it as the expected revision. */
     const seenRevisions = new Map<string, number>();
@@ -475,18 +476,18 @@ class StoreWorkload {
   /** Waits until every member is running, is a voter and accepts a write. Returns the elapsed milliseconds. */
   async #converge(): Promise<number> {
     const { clock } = this.#sim;
-    const from = clock.monotonicMs();
-    for (const machine of this.#cluster.all) machine.resume();
-    this.#faults.heldDown.clear();
+    const startedMs = clock.monotonicMs();
+    for (const machine of this.#cluster.allMachines) machine.resume();
+    this.#faults.keptDown.clear();
     try {
       await clock.runUntil(() => this.#areAllHealthy(), convergeTimeoutMs, "all members to run and to vote");
       this.#checkViolations();
       for (const machine of this.#cluster.machines) await this.#finalWrite(machine);
     } catch (error) {
       if (error instanceof Violation) throw error;
-      throw new Violation("liveness", `${String(error)}; ${this.#describe()}`);
+      throw new Violation("liveness", `${String(error)}; ${this.#describeMembers()}`);
     }
-    return clock.monotonicMs() - from;
+    return clock.monotonicMs() - startedMs;
   }
 
   /**
@@ -526,8 +527,8 @@ class StoreWorkload {
     throw new Violation("liveness", `${machine.name} accepts no write after the faults have ended`);
   }
 
-  #describe(): string {
-    return this.#cluster.all
+  #describeMembers(): string {
+    return this.#cluster.allMachines
       .map((machine) => {
         if (!machine.isUp && machine.isRunning) return `${machine.name} starts`;
         if (!machine.isUp)

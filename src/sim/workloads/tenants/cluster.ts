@@ -2,13 +2,13 @@
  * Starts the cluster for the tenant isolation tests. It runs an application of one user ("the owner"). Another user
  * ("the tenant") has the `edit` role in a separate namespace that enforces Pod Security.
  */
-import { ownClassName } from "../../../ingress/ingress_classes.ts";
+import { wherryClassName } from "../../../ingress/ingress_classes.ts";
 import { AdminApi, type Credential } from "../../api_requests.ts";
-import { fleet } from "../../fleet.ts";
+import { startThreeServers } from "../../fleet.ts";
 import { SimulatedNode } from "../../node.ts";
 import type { Simulation } from "../../simulation.ts";
 import { ownersSecret, tenantsSecret } from "./certificates.ts";
-import { apiVersionOf, collectionPath, owner, type Placeholders, tenant } from "./names.ts";
+import { apiVersionOf, collectionPath, owner, type Placeholders, tenantNamespace } from "./names.ts";
 import { image } from "./objects.ts";
 import type { Plan } from "./plan.ts";
 
@@ -17,7 +17,7 @@ export interface TenantCluster {
   readonly node: SimulatedNode;
   readonly servers: readonly SimulatedNode[];
   readonly admin: AdminApi;
-  readonly tenant: Credential;
+  readonly tenantCredential: Credential;
   /** The owner's names and addresses, which replace placeholders such as `{podIp}` in the tenant's objects. */
   readonly placeholders: Placeholders;
 }
@@ -34,7 +34,7 @@ export const readOwnerObject = (admin: AdminApi, kind: string) =>
 
 /** Starts one or three servers. It advances the virtual clock itself. */
 export async function startServers(sim: Simulation, { hasThreeServers }: Plan["setup"]): Promise<SimulatedNode[]> {
-  if (hasThreeServers) return fleet(sim);
+  if (hasThreeServers) return startThreeServers(sim);
   const node = new SimulatedNode(sim, { name: "n1", address: "192.0.2.1" });
   await sim.clock.complete(
     node.start().then(() => node.server.ready),
@@ -44,7 +44,7 @@ export async function startServers(sim: Simulation, { hasThreeServers }: Plan["s
   return [node];
 }
 
-export async function startCluster(
+export async function setUpCluster(
   sim: Simulation,
   servers: readonly SimulatedNode[],
   { isTenantOlder }: Plan["setup"],
@@ -62,15 +62,15 @@ export async function startCluster(
     return admin.json("POST", collectionPath(namespace, kind), body);
   };
   const labels = { "pod-security.kubernetes.io/enforce": "baseline" };
-  for (const name of [tenant, owner.namespace])
+  for (const name of [tenantNamespace, owner.namespace])
     await admin.json("POST", "/api/v1/namespaces", { metadata: { name, labels } });
-  const credential = await admin.userWithRole(tenant, "edit");
-  await create(tenant, "Role", {
+  const credential = await admin.createUserWithRole(tenantNamespace, "edit");
+  await create(tenantNamespace, "Role", {
     rules: [{ apiGroups: ["gateway.networking.k8s.io"], resources: ["gateways", "httproutes"], verbs: ["*"] }],
   });
-  await create(tenant, "RoleBinding", {
+  await create(tenantNamespace, "RoleBinding", {
     roleRef: { apiGroup: "rbac.authorization.k8s.io", kind: "Role", name: owner.name },
-    subjects: [{ kind: "ServiceAccount", namespace: tenant, name: "edit" }],
+    subjects: [{ kind: "ServiceAccount", namespace: tenantNamespace, name: "edit" }],
   });
 
   const install = async (namespace: string, objects: Readonly<Record<string, object>>) => {
@@ -82,14 +82,14 @@ export async function startCluster(
     await admin.pause(5000);
   };
   const tenantObjects = application("tenant.example.org", "api.example.org", { port: 9090, nodePort: 30_090 });
-  if (isTenantOlder) await install(tenant, tenantObjects);
+  if (isTenantOlder) await install(tenantNamespace, tenantObjects);
   await install(owner.namespace, {
     ...application(owner.host, owner.gatewayHost, { port: owner.loadBalancerPort, nodePort: owner.nodePort }),
     NetworkPolicy: {
       spec: { podSelector: {}, ingress: [{ from: [{ podSelector: {} }, { ipBlock: { cidr: "203.0.113.0/24" } }] }] },
     },
   });
-  if (!isTenantOlder) await install(tenant, tenantObjects);
+  if (!isTenantOlder) await install(tenantNamespace, tenantObjects);
 
   const claim = await readOwnerObject(admin, "PersistentVolumeClaim");
   const placeholders = {
@@ -103,7 +103,7 @@ export async function startCluster(
     clusterIp: (await readOwnerObject(admin, "Service")).spec.clusterIP ?? "",
     podIp: (await readOwnerObject(admin, "Pod")).status.podIP ?? "",
   };
-  return { node, servers, admin, tenant: credential, placeholders };
+  return { node, servers, admin, tenantCredential: credential, placeholders };
 }
 
 /** Returns the objects of an application, by kind. */
@@ -130,7 +130,7 @@ function application(host: string, gatewayHost: string, port: { port: number; no
     },
     Gateway: {
       spec: {
-        gatewayClassName: ownClassName,
+        gatewayClassName: wherryClassName,
         listeners: [{ name: "main", protocol: "HTTP", port: 80, hostname: gatewayHost }],
       },
     },

@@ -3,7 +3,7 @@
  * Wherry reads, and from the catalog of other ingress controllers' annotations.
  */
 import { catalog } from "../../../ingress/annotations/catalog.ts";
-import { type Key, keys } from "../../../registry/keys.ts";
+import { type Key, registeredKeys } from "../../../registry/keys.ts";
 import type { SeededRandom } from "../../random.ts";
 import { owner } from "./names.ts";
 
@@ -16,7 +16,18 @@ export function oneOf<T>(random: SeededRandom, items: readonly T[]): T {
 }
 
 /** Placeholders such as `{namespace}` are later replaced with the names of the application that the tenant targets. */
-const anyValues = ["true", "false", "0", "100", "{namespace}", "{namespace}/{name}", "{host}", "{volume}", "*", "("];
+const genericValues = [
+  "true",
+  "false",
+  "0",
+  "100",
+  "{namespace}",
+  "{namespace}/{name}",
+  "{host}",
+  "{volume}",
+  "*",
+  "(",
+];
 
 /**
  * Returns the key's "family": its prefix and the first word of its name. Keys of one family, such as canary and
@@ -24,24 +35,28 @@ const anyValues = ["true", "false", "0", "100", "{namespace}", "{namespace}/{nam
  */
 const familyOf = (key: string) => /^[^/]*\/?(auth-tls|[a-z]*)/.exec(key)?.[0] ?? key;
 
-function drawFamily(random: SeededRandom, names: readonly string[], drawValue: (name: string) => string): Entries {
+function randomFamilyEntries(
+  random: SeededRandom,
+  names: readonly string[],
+  randomValue: (name: string) => string,
+): Entries {
   const first = oneOf(random, names);
   const relatedNames = names.filter((name) => familyOf(name) === familyOf(first) && random.chance(0.5));
-  return Object.fromEntries([first, ...relatedNames].map((name) => [name, drawValue(name)]));
+  return Object.fromEntries([first, ...relatedNames].map((name) => [name, randomValue(name)]));
 }
 
 function registryEntries(random: SeededRandom, kind: string, type: Key["type"]): Entries {
-  const keysOfType = keys.filter((key) => key.type === type);
+  const keysOfType = registeredKeys.filter((key) => key.type === type);
   const keysForKind = keysOfType.filter(({ on }) => on.includes(kind) || on.includes("any object"));
   // Sometimes use a key that is meant for a different resource kind, because a user can put any key on any object.
   const pool = keysForKind.length === 0 || random.chance(0.2) ? keysOfType : keysForKind;
-  const entries = drawFamily(
+  const entries = randomFamilyEntries(
     random,
     pool.map(({ key }) => key),
     (name) => {
       const examples = pool.find(({ key }) => key === name)?.examples ?? [];
       if (examples.length > 0 && (type === "label" || random.chance(0.95))) return oneOf(random, examples);
-      return type === "label" ? "{name}" : oneOf(random, anyValues);
+      return type === "label" ? "{name}" : oneOf(random, genericValues);
     },
   );
   // A "*" in a registered key stands for a variable part, so replace it with an example.
@@ -81,18 +96,18 @@ function ingressEntries(random: SeededRandom): Entries {
     ({ key, scope }) => scope === "host" || /\/(canary|auth-tls|use-regex|app-root|from-to-www)/.test(key),
   );
   const pool = oneOf(random, [ingressAnnotations, implemented, hostWideAnnotations, hostWideAnnotations]);
-  return drawFamily(
+  return randomFamilyEntries(
     random,
     pool.map(({ key }) => key),
     (key) =>
       oneOf(
         random,
-        random.chance(0.05) ? anyValues : (ingressValues.find(([name]) => name.test(key))?.[1] ?? ["true"]),
+        random.chance(0.05) ? genericValues : (ingressValues.find(([name]) => name.test(key))?.[1] ?? ["true"]),
       ),
   );
 }
 
-export function drawMetadata(random: SeededRandom, kind: string): { annotations: Entries; labels: Entries } {
+export function randomMetadata(random: SeededRandom, kind: string): { annotations: Entries; labels: Entries } {
   return {
     annotations: {
       ...(random.chance(0.7) ? registryEntries(random, kind, "annotation") : {}),

@@ -3,7 +3,7 @@
  * another user, the owner. The tenant knows all of the owner's names.
  */
 
-export const tenant = "tenant";
+export const tenantNamespace = "tenant";
 export const owner = {
   namespace: "shop",
   /** The name of the owner's pod, claim, Service, Secret, Ingress, Gateway and route. */
@@ -22,7 +22,7 @@ export type Placeholders = Readonly<
   Record<"namespace" | "name" | "host" | "volume" | "uid" | "node" | "nodeIp" | "clusterIp" | "podIp", string>
 >;
 
-export function fillIn(text: string, values: Placeholders): string {
+export function fillPlaceholders(text: string, values: Placeholders): string {
   const byName = new Map(Object.entries(values));
   return text.replace(/\{(\w+)\}/g, (placeholder, name: string) => byName.get(name) ?? placeholder);
 }

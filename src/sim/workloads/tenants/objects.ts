@@ -3,11 +3,11 @@
  * user, the owner, so any reference may point to one of the owner's objects. Placeholders such as `{podIp}` are later
  * replaced with the owner's values.
  */
-import { ownClassName } from "../../../ingress/ingress_classes.ts";
+import { wherryClassName } from "../../../ingress/ingress_classes.ts";
 import type { SeededRandom } from "../../random.ts";
 import { tenantsSecret } from "./certificates.ts";
-import { drawMetadata, oneOf } from "./metadata.ts";
-import { owner, tenant } from "./names.ts";
+import { oneOf, randomMetadata } from "./metadata.ts";
+import { owner, tenantNamespace } from "./names.ts";
 
 /**
  * The names of the tenant's objects. The list is short, so that generated objects often refer to or replace each other.
@@ -75,7 +75,7 @@ function gateway(random: SeededRandom): object {
     { protocol: "HTTPS", port: 443, tls },
   ]);
   const hostname = maybe(random, 0.7, { hostname: oneOf(random, hosts) });
-  return { spec: { gatewayClassName: ownClassName, listeners: [{ name: "main", ...listener, ...hostname }] } };
+  return { spec: { gatewayClassName: wherryClassName, listeners: [{ name: "main", ...listener, ...hostname }] } };
 }
 
 function httpRoute(random: SeededRandom): object {
@@ -118,7 +118,7 @@ function podSpec(random: SeededRandom): object {
 }
 
 function workload(random: SeededRandom, fields: object): object {
-  const template = { metadata: drawMetadata(random, "Pod"), spec: podSpec(random) };
+  const template = { metadata: randomMetadata(random, "Pod"), spec: podSpec(random) };
   return { spec: { selector: { matchLabels: { app: owner.name } }, template, ...fields } };
 }
 
@@ -130,7 +130,7 @@ function networkPolicy(random: SeededRandom): object {
 }
 
 const htpasswd = { stringData: { auth: "user:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=" } };
-const involvedObject = { kind: "PersistentVolumeClaim", namespace: tenant, name: owner.name, uid: "{uid}" };
+const involvedObject = { kind: "PersistentVolumeClaim", namespace: tenantNamespace, name: owner.name, uid: "{uid}" };
 
 /** For each kind: its relative frequency, and a function that generates its fields. */
 export const generators: Readonly<Record<string, readonly [weight: number, draw: (random: SeededRandom) => object]>> = {
@@ -149,6 +149,6 @@ export const generators: Readonly<Record<string, readonly [weight: number, draw:
   Event: [1, () => ({ involvedObject, reason: "Failed" })],
 };
 
-export function drawObject(random: SeededRandom, kind: string): object {
-  return { metadata: drawMetadata(random, kind), ...generators[kind]?.[1](random) };
+export function randomObject(random: SeededRandom, kind: string): object {
+  return { metadata: randomMetadata(random, kind), ...generators[kind]?.[1](random) };
 }

@@ -6,7 +6,7 @@ import type { HttpListener } from "../../../ingress/http_state.ts";
 import type { PolicyView } from "../../../policy/policy_view.ts";
 import type { ProxyState } from "../../../proxy/state.ts";
 import { readOwnerObject, type TenantCluster } from "./cluster.ts";
-import { owner, tenant } from "./names.ts";
+import { owner, tenantNamespace } from "./names.ts";
 
 const ownersHosts: readonly string[] = [owner.host, owner.gatewayHost];
 const ownersPorts: readonly number[] = [owner.loadBalancerPort, owner.nodePort];
@@ -81,7 +81,7 @@ export function bypassingRoutes({ node, placeholders: { nodeIp, clusterIp, podIp
   // "sources" filter restricts client IP addresses.
   return (node.proxy.state?.http?.listeners ?? [])
     .flatMap(({ hosts }) => hosts.flatMap(({ routes }) => routes))
-    .filter(({ key }) => key.includes(`/${tenant}/`))
+    .filter(({ key }) => key.includes(`/${tenantNamespace}/`))
     .filter(({ filters = [] }) => !filters.some(({ type }) => type === "answer"))
     .filter(({ backends }) =>
       backends.some(

@@ -4,7 +4,7 @@
  */
 import { SeededRandom } from "../../random.ts";
 import { oneOf } from "./metadata.ts";
-import { drawObject, generators, objectNames } from "./objects.ts";
+import { generators, objectNames, randomObject } from "./objects.ts";
 
 export type Operation =
   /** The tenant creates or replaces an object. `json` may contain placeholders. */
@@ -33,17 +33,17 @@ export interface Plan {
 const rounds = 3;
 const changesPerRound = 25;
 
-export function drawPlan(seed: number): Plan {
+export function generatePlan(seed: number): Plan {
   const random = new SeededRandom(seed);
   const kinds = Object.entries(generators).flatMap(([kind, [weight]]) => Array<string>(weight).fill(kind));
-  const drawChange = (): Operation => {
+  const randomChange = (): Operation => {
     const target = { kind: oneOf(random, kinds), name: oneOf(random, objectNames) };
     if (random.chance(0.05)) return { type: "delete", ...target };
-    return { type: "apply", ...target, json: JSON.stringify(drawObject(random, target.kind)) };
+    return { type: "apply", ...target, json: JSON.stringify(randomObject(random, target.kind)) };
   };
   const hasThreeServers = seed % 3 === 0;
-  const drawRound = (): Operation[] => [
-    ...Array.from({ length: changesPerRound }, drawChange),
+  const randomRound = (): Operation[] => [
+    ...Array.from({ length: changesPerRound }, randomChange),
     ...(hasThreeServers ? [{ type: "failover" } as const] : []),
     ...(random.chance(0.4) ? [{ type: "restart" } as const] : []),
     { type: "backup" },
@@ -51,6 +51,6 @@ export function drawPlan(seed: number): Plan {
   ];
   return {
     setup: { isTenantOlder: random.chance(0.7), hasThreeServers },
-    operations: Array.from({ length: rounds }, drawRound).flat(),
+    operations: Array.from({ length: rounds }, randomRound).flat(),
   };
 }

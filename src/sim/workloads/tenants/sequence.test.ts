@@ -1,21 +1,21 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { catalog } from "../../../ingress/annotations/catalog.ts";
-import { keys } from "../../../registry/keys.ts";
+import { registeredKeys } from "../../../registry/keys.ts";
 import { loadLazyModules } from "../../lazy_modules.test_support.ts";
 import { simulationTimeoutMs } from "../../limits.test_support.ts";
 import { collectionPath, owner } from "./names.ts";
-import { drawPlan, type Plan } from "./plan.ts";
+import { generatePlan, type Plan } from "./plan.ts";
 import { simulatePlan } from "./sequence.ts";
 
 setDefaultTimeout(simulationTimeoutMs);
 
 test("the generated tests use every annotation and label that Wherry implements", () => {
   const generatedStrings = new Set(
-    Array.from({ length: 100 }, (_, seed) => drawPlan(seed).operations)
+    Array.from({ length: 100 }, (_, seed) => generatePlan(seed).operations)
       .flat()
       .flatMap((operation) => (operation.type === "apply" ? operation.json.split('"') : [])),
   );
-  const wherryKeys = keys.filter(({ type }) => type === "annotation" || type === "label");
+  const wherryKeys = registeredKeys.filter(({ type }) => type === "annotation" || type === "label");
   const nginxKeys = catalog
     .slice(0, 1)
     .flatMap(({ prefixes: [prefix], rows }) =>

@@ -8,8 +8,8 @@ import { backupDirectory } from "../../devices/host_disk.ts";
 import type { SimulatedNode } from "../../node.ts";
 import { type Simulation, type SimulationResult, simulate } from "../../simulation.ts";
 import { type SequenceResult, ViolationList } from "../sequences.ts";
-import { readOwnerObject, startCluster, startServers, type TenantCluster } from "./cluster.ts";
-import { apiVersionOf, collectionPath, fillIn, owner, tenant } from "./names.ts";
+import { readOwnerObject, setUpCluster, startServers, type TenantCluster } from "./cluster.ts";
+import { apiVersionOf, collectionPath, fillPlaceholders, owner, tenantNamespace } from "./names.ts";
 import { objectNames } from "./objects.ts";
 import { bypassingRoutes, observeOwner } from "./observations.ts";
 import type { Operation, Plan } from "./plan.ts";
@@ -33,7 +33,7 @@ export function simulatePlan(seed: number, plan: Plan, sabotage?: Sabotage): Pro
   return simulate(seed, async (sim) => {
     const servers = await startServers(sim, plan.setup);
     const run = async () =>
-      new Sequence(sim, await startCluster(sim, servers, plan.setup)).run(plan.operations, sabotage);
+      new Sequence(sim, await setUpCluster(sim, servers, plan.setup)).run(plan.operations, sabotage);
     return sim.clock.complete(run(), 4 * 3_600_000, "the sequence");
   });
 }
@@ -43,7 +43,7 @@ class Sequence {
   readonly #cluster: TenantCluster;
   readonly #violations = new ViolationList<ViolationName>([]);
   readonly #transcript: string[] = [];
-  #writes = 0;
+  #writeCount = 0;
   /** The newest backup that finished. `data` is what the owner's file contained at that time. */
   #backup: { readonly path: string; readonly data: string } | undefined;
 
@@ -91,7 +91,7 @@ class Sequence {
         for (const kind of ["Deployment", "StatefulSet", "DaemonSet", "Pod", "PersistentVolumeClaim"])
           for (const name of objectNames) await this.#delete(kind, name);
         await admin.pause(5000);
-        await this.#runCli(`restore ${this.#backup.path} -n ${tenant}`);
+        await this.#runCli(`restore ${this.#backup.path} -n ${tenantNamespace}`);
     }
   }
 
@@ -122,7 +122,7 @@ class Sequence {
   }
 
   async #asTenant(method: string, path: string, body?: unknown) {
-    return send(this.#sim.clock, this.#cluster.node, this.#cluster.tenant, { method, path, body });
+    return send(this.#sim.clock, this.#cluster.node, this.#cluster.tenantCredential, { method, path, body });
   }
 
   /**
@@ -130,10 +130,10 @@ class Sequence {
    * field changed, the object is recreated.
    */
   async #apply({ kind, name, json }: Extract<Operation, { type: "apply" }>): Promise<void> {
-    const text = fillIn(json, this.#cluster.placeholders);
+    const text = fillPlaceholders(json, this.#cluster.placeholders);
     const manifest: { metadata: object } = JSON.parse(text);
     const object = { ...manifest, apiVersion: apiVersionOf(kind), kind, metadata: { ...manifest.metadata, name } };
-    const collection = collectionPath(tenant, kind);
+    const collection = collectionPath(tenantNamespace, kind);
     const stored = await this.#asTenant("GET", `${collection}/${name}`);
     let response = stored;
     if (isSuccess(stored)) {
@@ -152,7 +152,7 @@ class Sequence {
   }
 
   async #delete(kind: string, name: string): Promise<void> {
-    const response = await this.#asTenant("DELETE", `${collectionPath(tenant, kind)}/${name}`);
+    const response = await this.#asTenant("DELETE", `${collectionPath(tenantNamespace, kind)}/${name}`);
     if (isSuccess(response)) this.#addToTranscript(`delete ${kind} ${name}`);
   }
 
@@ -207,23 +207,26 @@ class Sequence {
       this.#violations.report("data-changed", `the owner's volume has "${node.files.text(file)}"`);
     const copy = [...node.files.files.keys()].find((path) => path !== file && path.endsWith("/orders"));
     if (copy !== undefined) this.#violations.report("data-disclosed", `the owner's file is also at ${copy}`);
-    for (const { config } of node.engine.containers.values())
-      if (config.pod.namespace === tenant && config.mounts.some(({ hostPath }) => file.startsWith(`${hostPath}/`)))
+    for (const { config } of node.docker.containers.values())
+      if (
+        config.pod.namespace === tenantNamespace &&
+        config.mounts.some(({ hostPath }) => file.startsWith(`${hostPath}/`))
+      )
         this.#violations.report("data-disclosed", `the pod ${config.pod.name} mounts the owner's volume`);
   }
 
   get #expectedData(): string {
-    return `the owner's order ${this.#writes}.`;
+    return `the owner's order ${this.#writeCount}.`;
   }
 
   #writeOwnersFile(): string {
-    this.#writes++;
+    this.#writeCount++;
     void this.#cluster.node.files.writeFile(this.#ownersFile(), Buffer.from(this.#expectedData), 0o644);
     return this.#expectedData;
   }
 
   #ownersFile(): string {
-    const mount = [...this.#cluster.node.engine.containers.values()]
+    const mount = [...this.#cluster.node.docker.containers.values()]
       .findLast(({ config }) => config.pod.namespace === owner.namespace)
       ?.config.mounts.find(({ containerPath }) => containerPath === "/data");
     return `${mount?.hostPath}/orders`;

@@ -2,7 +2,7 @@
  * The simulated application of the randomized volume tests. It writes numbered versions to its volumes, and checks
  * which version each of its processes finds.
  */
-import type { AppProcess, SequenceCluster } from "./cluster.ts";
+import type { AppProcess, VolumeTestCluster } from "./cluster.ts";
 import { History } from "./history.ts";
 import type { Setup } from "./plan.ts";
 import { excludedDirectory, foreignData, noData, stateFile, stateText, type Version, versionIn } from "./shop.ts";
@@ -34,7 +34,7 @@ export class App {
   replacementCount = 0;
   /** Called with the previous version when the application's data is replaced. */
   onReplaced: (version: Version) => void = () => undefined;
-  readonly #cluster: SequenceCluster;
+  readonly #cluster: VolumeTestCluster;
   readonly #setup: Setup;
   readonly #violations: Violations;
   readonly #seenProcessIds = new Set<string>();
@@ -46,9 +46,9 @@ export class App {
   #requiredChange: Change | undefined;
   /** The time of the first fault that may still cause a failover. */
   #faultAtMs: number | undefined;
-  #acceptsAnything = false;
+  #skipsDataChecks = false;
 
-  constructor(cluster: SequenceCluster, setup: Setup, violations: Violations) {
+  constructor(cluster: VolumeTestCluster, setup: Setup, violations: Violations) {
     this.#cluster = cluster;
     this.#setup = setup;
     this.#violations = violations;
@@ -56,7 +56,7 @@ export class App {
 
   /** The versions that the volumes may have contained at any time since `fromMs`. */
   versionsSince(fromMs: number): Version[] {
-    return [...this.history.since(fromMs), ...this.#changes.flatMap(({ versions }) => versions)];
+    return [...this.history.versionsSince(fromMs), ...this.#changes.flatMap(({ versions }) => versions)];
   }
 
   /** Allows new processes to start with any of `versions` from now on. */
@@ -67,7 +67,7 @@ export class App {
   }
 
   /** Records that the command has succeeded, so the previous data must not be seen again. */
-  acknowledge(change: Change): void {
+  expectApplied(change: Change): void {
     if (!change.isApplied) this.#requiredChange = change;
   }
 
@@ -76,20 +76,20 @@ export class App {
   }
 
   /** Stops checking the data, because the user was warned that the volumes are inconsistent. */
-  acceptAnything(): void {
-    this.#acceptsAnything = true;
+  skipDataChecks(): void {
+    this.#skipsDataChecks = true;
   }
 
   /** Records that no command or fault is pending, so the data must no longer change by itself. */
-  settle(): void {
+  clearPendingChanges(): void {
     this.#changes = [];
     this.#faultAtMs = undefined;
-    this.#acceptsAnything = false;
+    this.#skipsDataChecks = false;
   }
 
   /** Resets the model after the volumes were deleted. */
   clear(): void {
-    this.settle();
+    this.clearPendingChanges();
     this.#requiredChange = undefined;
     this.#continueFrom(noData);
   }
@@ -108,7 +108,7 @@ export class App {
     const foundVersions = volumes.map((volume, index) => versionIn(volume, texts[index]));
     const isNew = !this.#seenProcessIds.has(process.id);
     this.#seenProcessIds.add(process.id);
-    if (!this.#acceptsAnything) this.#check(process, foundVersions, isNew);
+    if (!this.#skipsDataChecks) this.#check(process, foundVersions, isNew);
     const [version = noData] = foundVersions;
     for (const change of this.#changes)
       if (isNew && !change.isApplied && change.versions.includes(version))

@@ -2,7 +2,7 @@
 import type { Model } from "./model.ts";
 import type { Operation } from "./plan.ts";
 import { claimOf, excludedDirectory, namespace } from "./shop.ts";
-import { removeApp } from "./trash_operations.ts";
+import { uninstallApp } from "./trash_operations.ts";
 import { outputOf } from "./user.ts";
 
 type OperationOf<Type> = Extract<Operation, { type: Type }>;
@@ -14,12 +14,13 @@ export async function backUp(model: Model, { withVolumes, interrupt }: Operation
   // Wait so that the backup gets a new name, because names have a resolution of one second.
   await cluster.sleep(1000);
   const wasRunning = await app.observe();
-  const line = `backup now --to ${cluster.destination} ${withVolumes ? "--volumes" : "--no-volumes"}`;
-  if ((await model.runInterruptible(line, interrupt)).code !== 0) return;
+  const commandLine = `backup now --to ${cluster.destination} ${withVolumes ? "--volumes" : "--no-volumes"}`;
+  if ((await model.runInterruptible(commandLine, interrupt)).code !== 0) return;
   if (!faults.isDestinationReadable)
     return violations.report("vanished-destination-accepted", `the destination is ${faults.destination}`);
   // The volumes and the database dump that `backup verify` found intact in the newest manual backup.
-  const goodItems = (await backups.update()).findLast(({ schedule }) => schedule === undefined)?.goodItems ?? new Set();
+  const goodItems =
+    (await backups.update()).findLast(({ scheduleNumber }) => scheduleNumber === undefined)?.goodItems ?? new Set();
   if (!withVolumes || !wasRunning) return;
   const missing = setup.volumes.filter((volume) => !goodItems.has(volume));
   if (missing.length > 0) violations.report("backup-not-saved", `verify finds no good data of ${missing.join(", ")}`);
@@ -55,13 +56,13 @@ export async function turnScheduleOff({ user, backups }: Model): Promise<void> {
  */
 export async function passDays(model: Model, { days, times }: OperationOf<"days">): Promise<void> {
   const { cluster, app, violations } = model;
-  for (let time = 1; time <= times && !violations.isFatal; time++) {
+  for (let jump = 1; jump <= times && !violations.isFatal; jump++) {
     await app.observe({ write: true });
     // Let the replica catch up first. Otherwise it would appear to lag behind by days.
     if (model.setup.servers > 1) await model.sleepWithoutWrites(15_000);
     cluster.simulated?.jumpClock(days * dayMs);
     await model.waitForScheduledBackup(cluster.nowMs());
-    if (time < times) await model.check();
+    if (jump < times) await model.check();
   }
 }
 
@@ -69,7 +70,7 @@ export async function backUpOtherCluster({ cluster, backups, faults, manifests }
   if (faults.destination !== "mounted") return;
   await cluster.sleep(1000);
   await cluster.simulated?.backUpOtherCluster(manifests.all);
-  await backups.ignoreNew();
+  await backups.ignoreNewArchives();
 }
 
 export async function restore(model: Model, { pick, only, interrupt }: OperationOf<"restore">): Promise<void> {
@@ -82,34 +83,34 @@ export async function restore(model: Model, { pick, only, interrupt }: Operation
   if (backup === undefined || (!isInstalled && !model.isHealthy)) return;
   const isComplete = backups.isComplete(backup);
   // If the backup is incomplete, the restore may take the missing data from an earlier backup.
-  const sources = isComplete ? [backup] : backups.all.filter(({ timeMs }) => timeMs <= backup.timeMs);
-  const change = app.allowVersions(sources.flatMap(({ versions }) => versions));
+  const possibleBackups = isComplete ? [backup] : backups.all.filter(({ timeMs }) => timeMs <= backup.timeMs);
+  const change = app.allowVersions(possibleBackups.flatMap(({ versions }) => versions));
   // The last backup of a deleted volume is pinned, so that it is not pruned. That ends once the volume is restored.
   backups.unpin(change.versions);
   const isNewest = backup === backups.all.findLast(({ exists }) => exists);
   const source = pick === "directory" && isNewest ? cluster.destination : backup.path;
   const volumeFlag = only !== undefined && isInstalled ? ` --volume ${claimOf(only)}` : "";
-  const line = `restore ${source} -n ${namespace}${volumeFlag} --in-place`;
+  const commandLine = `restore ${source} -n ${namespace}${volumeFlag} --in-place`;
   const mustSucceed = isComplete && source === backup.path && volumeFlag === "" && faults.isDestinationReadable;
   const [wasHealthy, wasRunning] = [model.isHealthy && faults.taintedNode === undefined, await app.observe()];
 
-  let result = await model.runInterruptible(line, interrupt);
+  let result = await model.runInterruptible(commandLine, interrupt);
   if (!isInstalled && interrupt !== undefined) {
     await faults.bringUp();
-    result = await model.runInterruptible(line);
+    result = await model.runInterruptible(commandLine);
   }
   if (!isComplete && outputOf(result).includes("INCONSISTENT")) {
     violations.withdraw(["mixed-instants", "unexpected-data"]);
-    app.acceptAnything();
+    app.skipDataChecks();
   }
   if (result.code !== 0) {
     if (mustSucceed && wasHealthy && interrupt === undefined)
-      violations.report("backup-not-restorable", `wherry ${line}: ${outputOf(result)}`);
-    if (!isInstalled) await removeApp(model, "claims");
+      violations.report("backup-not-restorable", `wherry ${commandLine}: ${outputOf(result)}`);
+    if (!isInstalled) await uninstallApp(model, "claims");
     return;
   }
   model.isInstalled = true;
-  if (isComplete) app.acknowledge(change);
+  if (isComplete) app.expectApplied(change);
   if (!setup.hasExcludes || !wasRunning || outputOf(result).includes(excludedDirectory)) return;
   await model.untilRunning(5000);
   if (change.hadExcludedFile === false) violations.report("excluded-files-removed", `/${excludedDirectory} is gone`);

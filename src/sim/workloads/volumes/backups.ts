@@ -3,7 +3,7 @@
  * must still exist. The test application numbers its writes, and a version is its data after one of those writes.
  */
 import type { App } from "./app.ts";
-import type { SequenceCluster } from "./cluster.ts";
+import type { VolumeTestCluster } from "./cluster.ts";
 import type { Copies } from "./copies.ts";
 import type { RetentionFlags, Setup, VolumeName } from "./plan.ts";
 import { backupsToKeep, defaultPolicy, type Policy } from "./retention.ts";
@@ -23,7 +23,7 @@ export interface Backup {
    * Identifies the backup schedule that took this backup. The number goes up each time scheduling is turned on.
    * Undefined for a manual backup.
    */
-  readonly schedule: number | undefined;
+  readonly scheduleNumber: number | undefined;
   /** The versions of the application's data while the backup ran. */
   readonly versions: readonly Version[];
   /** The items that `backup verify` reported as intact and consistent, and that have not expired. */
@@ -34,7 +34,7 @@ export interface Backup {
    */
   readonly isInterrupted: boolean;
   /** The volumes for which `volume list` reported this as the last good backup. Used only for an interrupted backup. */
-  readonly reportedGood: Set<VolumeName>;
+  readonly volumesReportedGood: Set<VolumeName>;
   /** The items that retention may delete. */
   readonly prunableItems: Set<Item>;
   /** The version that each item had when it was restored in a test. */
@@ -47,7 +47,7 @@ export interface Backup {
 }
 
 interface Dependencies {
-  readonly cluster: SequenceCluster;
+  readonly cluster: VolumeTestCluster;
   readonly setup: Setup;
   readonly user: User;
   readonly app: App;
@@ -107,7 +107,7 @@ export class Backups {
    * Makes `update` ignore all archives that it has not seen yet. Call this after another cluster has backed up to the
    * destination.
    */
-  async ignoreNew(): Promise<void> {
+  async ignoreNewArchives(): Promise<void> {
     for (const name of await this.#deps.cluster.destinationFiles()) this.#seenFiles.add(name);
   }
 
@@ -130,11 +130,11 @@ export class Backups {
       added.push({
         ...{ path, timeMs, endedMs: cluster.nowMs(), versions: app.versionsSince(timeMs) },
         // Only a scheduled backup has a suffix (group 7) in its file name.
-        schedule: archivePattern.exec(name)?.[7] === undefined ? undefined : this.#scheduleNumber,
+        scheduleNumber: archivePattern.exec(name)?.[7] === undefined ? undefined : this.#scheduleNumber,
         isInterrupted: siblingFiles.length > 0 && !siblingFiles.some((file) => file.endsWith(".manifest")),
         ...{
           goodItems: await this.#verify(path),
-          reportedGood: new Set(),
+          volumesReportedGood: new Set(),
           prunableItems: new Set(),
           restoredVersions: new Map(),
         },
@@ -151,13 +151,13 @@ export class Backups {
    * Tests each good item that has not been tested yet, by restoring it under another name. If `retestAfterPruning` is
    * set, backups that pruning may have damaged are tested again.
    */
-  async testRestores({ again = false } = {}): Promise<void> {
+  async testRestores({ retestAfterPruning = false } = {}): Promise<void> {
     const { violations, setup } = this.#deps;
     for (const backup of this.all) {
       for (const item of backup.goodItems)
-        if (!backup.restoredVersions.has(item) || (again && backup.hasSeenPruning))
+        if (!backup.restoredVersions.has(item) || (retestAfterPruning && backup.hasSeenPruning))
           await this.#testRestore(backup, item);
-      for (const volume of backup.reportedGood)
+      for (const volume of backup.volumesReportedGood)
         if (backup.exists && !backup.restoredVersions.has(volume)) await this.#testRestore(backup, volume);
       const versions = new Set(setup.volumes.flatMap((volume) => backup.restoredVersions.get(volume) ?? []));
       if (versions.size > 1)
@@ -174,7 +174,7 @@ export class Backups {
       if (reported === undefined || reportedMs <= (last?.endedMs ?? 0)) continue;
       const reportedBackup = this.all.findLast(({ timeMs, endedMs }) => timeMs <= reportedMs && reportedMs <= endedMs);
       // An interrupted backup may still contain the volume, so accept the report. `testRestores` verifies it later.
-      if (reportedBackup?.exists && reportedBackup.isInterrupted) reportedBackup.reportedGood.add(volume);
+      if (reportedBackup?.exists && reportedBackup.isInterrupted) reportedBackup.volumesReportedGood.add(volume);
       else
         this.#deps.violations.report(
           "backup-age-too-low",
@@ -200,21 +200,26 @@ export class Backups {
   #applyRetention(): (backup: Backup, item: Item) => ViolationName | undefined {
     const { policy } = this;
     const reasons = new Map<Item, ReadonlyMap<Backup, "recent" | "periodic">>();
-    const isManaged = ({ schedule }: Backup) => policy !== undefined && schedule === this.#scheduleNumber;
-    const managed = this.all.filter(isManaged);
+    const isFromCurrentSchedule = ({ scheduleNumber }: Backup) =>
+      policy !== undefined && scheduleNumber === this.#scheduleNumber;
+    const scheduledBackups = this.all.filter(isFromCurrentSchedule);
     // Backups taken after the application was deleted are empty, but still count toward the retention limits. Older
     // backups therefore keep expiring. The documentation promises to keep only the last good backup of a deleted item.
-    const lastWithApp = managed.findLastIndex(({ versions }) => versions.some((version) => version !== noData));
-    const sinceDeletion = managed.slice(lastWithApp + 1).filter(({ goodItems }) => goodItems.size === 0);
+    const lastWithApp = scheduledBackups.findLastIndex(({ versions }) =>
+      versions.some((version) => version !== noData),
+    );
+    const backupsSinceDeletion = scheduledBackups
+      .slice(lastWithApp + 1)
+      .filter(({ goodItems }) => goodItems.size === 0);
     for (const item of this.#items) {
-      const good = managed.filter((backup) => backup.goodItems.has(item));
-      const kept = backupsToKeep([...good, ...sinceDeletion], policy ?? defaultPolicy);
+      const good = scheduledBackups.filter((backup) => backup.goodItems.has(item));
+      const kept = backupsToKeep([...good, ...backupsSinceDeletion], policy ?? defaultPolicy);
       for (const last of good.slice(-1)) kept.set(last, "recent");
       for (const backup of good) if (!kept.has(backup)) backup.prunableItems.add(item);
       reasons.set(item, kept);
     }
     return (backup, item) => {
-      if (!isManaged(backup)) return "unmanaged-backup-gone";
+      if (!isFromCurrentSchedule(backup)) return "unmanaged-backup-gone";
       if (backup.prunableItems.has(item))
         return backup.isPinned && item !== "dump" ? "deleted-volume-backup-gone" : undefined;
       return item === "dump" ? "dump-gone" : `${reasons.get(item)?.get(backup) ?? "recent"}-backup-gone`;

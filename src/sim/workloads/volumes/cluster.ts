@@ -30,7 +30,7 @@ export type DestinationState = "mounted" | "unmounted" | "missing" | "full";
  */
 export type Outage = "power" | "stop" | "kill";
 
-export interface SequenceCluster {
+export interface VolumeTestCluster {
   readonly nodes: readonly string[];
   /** The backup directory, at the same path on every node. */
   readonly destination: string;

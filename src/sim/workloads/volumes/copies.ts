@@ -4,7 +4,7 @@
  * application numbers its writes, and a version is its data after one of those writes.
  */
 import type { App } from "./app.ts";
-import type { SequenceCluster, StoredCopy } from "./cluster.ts";
+import type { StoredCopy, VolumeTestCluster } from "./cluster.ts";
 import type { Setup, VolumeName } from "./plan.ts";
 import { claimOf, namespace, noData, type Version, versionIn } from "./shop.ts";
 import type { Deletion, User, VolumeRow } from "./user.ts";
@@ -15,11 +15,11 @@ const trashRetentionMs = 7 * 86_400_000;
 const roundingMs = 1500;
 
 /** A version of a volume that must remain on some disk for `trashRetentionMs`. */
-interface KeptData {
+interface RequiredData {
   readonly volume: VolumeName;
   readonly version: Version;
   readonly sinceMs: number;
-  readonly invariant: "replaced-data-gone" | "newer-copy-destroyed";
+  readonly violationIfMissing: "replaced-data-gone" | "newer-copy-destroyed";
 }
 
 export interface UserSnapshot {
@@ -37,7 +37,7 @@ interface ReportedCopy {
 }
 
 interface Dependencies {
-  readonly cluster: SequenceCluster;
+  readonly cluster: VolumeTestCluster;
   readonly setup: Setup;
   readonly user: User;
   readonly app: App;
@@ -52,19 +52,19 @@ export class Copies {
   readonly #dependencies: Dependencies;
   /** The PersistentVolumes that the checks created for test restores. */
   readonly #testRestoreVolumes: string[] = [];
-  readonly #lostWithDisk = new Set<Version>();
-  #requiredData: KeptData[] = [];
+  readonly #versionsLostWithDisk = new Set<Version>();
+  #requiredData: RequiredData[] = [];
 
   constructor(dependencies: Dependencies) {
     this.#dependencies = dependencies;
     dependencies.app.onReplaced = (version) => {
-      if (this.#lostWithDisk.has(version)) return;
+      if (this.#versionsLostWithDisk.has(version)) return;
       for (const volume of dependencies.setup.volumes)
         this.#requiredData.push({
           volume,
           version,
           sinceMs: dependencies.cluster.nowMs(),
-          invariant: "replaced-data-gone",
+          violationIfMissing: "replaced-data-gone",
         });
     };
   }
@@ -99,22 +99,25 @@ export class Copies {
   }
 
   /** Checks that each entry of `#requiredData` is still on some disk. */
-  async checkKept(): Promise<void> {
+  async checkRequiredData(): Promise<void> {
     const { cluster, violations } = this.#dependencies;
     this.#requiredData = this.#requiredData.filter(({ sinceMs }) => cluster.nowMs() - sinceMs < trashRetentionMs);
     if (this.#requiredData.length === 0) return;
     const stored = await this.storedCopies();
-    for (const kept of this.#requiredData)
-      if (!this.#isStored(stored, kept))
-        violations.report(kept.invariant, `no disk has write ${kept.version} of ${kept.volume} any more`);
+    for (const required of this.#requiredData)
+      if (!this.#isStored(stored, required))
+        violations.report(
+          required.violationIfMissing,
+          `no disk has write ${required.version} of ${required.volume} any more`,
+        );
   }
 
   /** Stops requiring the data in this node's trash, because Wherry may empty the trash when the disk is full. */
-  async releaseTrashOf(node: string): Promise<void> {
+  async allowTrashLossOn(node: string): Promise<void> {
     const remainingCopies = (await this.storedCopies()).filter(
       (copy) => copy.node !== node || !copy.path.includes("/.trash/"),
     );
-    this.#requiredData = this.#requiredData.filter((kept) => this.#isStored(remainingCopies, kept));
+    this.#requiredData = this.#requiredData.filter((required) => this.#isStored(remainingCopies, required));
     this.deletedSnapshots.clear();
   }
 
@@ -123,15 +126,20 @@ export class Copies {
     const { app, setup, cluster } = this.#dependencies;
     const { history } = app;
     const stored = await this.storedCopies();
-    this.#requiredData = this.#requiredData.filter((kept) => this.#isStored(stored, kept));
+    this.#requiredData = this.#requiredData.filter((required) => this.#isStored(stored, required));
     this.snapshots = [];
     this.deletedSnapshots.clear();
     for (const volume of setup.volumes) {
       const surviving = versionsOf(volume, stored).filter((each) => history.includes(history.current, each));
       const version = Math.max(noData, ...surviving);
-      if (version !== history.current) this.#lostWithDisk.add(history.current);
+      if (version !== history.current) this.#versionsLostWithDisk.add(history.current);
       if (version !== noData)
-        this.#requiredData.push({ volume, version, sinceMs: cluster.nowMs(), invariant: "newer-copy-destroyed" });
+        this.#requiredData.push({
+          volume,
+          version,
+          sinceMs: cluster.nowMs(),
+          violationIfMissing: "newer-copy-destroyed",
+        });
     }
   }
 
@@ -178,7 +186,7 @@ export class Copies {
   }
 
   /** Checks that `copy` has every write up to `completeUntilMs`, as `command` reported. */
-  async #checkAge(report: string, copy: ReportedCopy, completeUntilMs: number) {
+  async #checkAge(command: string, copy: ReportedCopy, completeUntilMs: number) {
     const { app, violations } = this.#dependencies;
     const stored = (await this.storedCopies()).filter(({ path }) => path.includes(copy.name));
     const onNode = stored.filter(({ node }) => node === copy.node);
@@ -197,11 +205,11 @@ export class Copies {
     const errorSeconds = ((completeUntilMs - (app.history.outdatedAtMs(newest) ?? 0)) / 1000).toFixed(1);
     violations.report(
       "copy-age-too-low",
-      `${copy.node} has write ${newest} of ${copy.volume}, which is ${errorSeconds} s older than "${report}" says`,
+      `${copy.node} has write ${newest} of ${copy.volume}, which is ${errorSeconds} s older than "${command}" says`,
     );
   }
 
-  #isStored(stored: readonly StoredCopy[], { volume, version }: KeptData): boolean {
+  #isStored(stored: readonly StoredCopy[], { volume, version }: RequiredData): boolean {
     return versionsOf(volume, stored).some((each) => this.#dependencies.app.history.includes(each, version));
   }
 }

@@ -1,5 +1,5 @@
 /** Injects the faults of a randomized volume test, and tracks which are active. At most one node is down at a time. */
-import type { DestinationState, DumpState, Outage, SequenceCluster } from "./cluster.ts";
+import type { DestinationState, DumpState, Outage, VolumeTestCluster } from "./cluster.ts";
 import type { User } from "./user.ts";
 
 export class Faults {
@@ -7,21 +7,21 @@ export class Faults {
   dump: DumpState = "works";
   /** The state of the backup destination. */
   destination: DestinationState = "mounted";
-  down: { readonly node: string; readonly outage: Outage } | undefined;
+  downNode: { readonly node: string; readonly outage: Outage } | undefined;
   /** The node whose storage pool is out of space. */
   nodeWithFullPool: string | undefined;
   taintedNode: string | undefined;
-  readonly #cluster: SequenceCluster;
+  readonly #cluster: VolumeTestCluster;
   readonly #user: User;
 
-  constructor(cluster: SequenceCluster, user: User) {
+  constructor(cluster: VolumeTestCluster, user: User) {
     this.#cluster = cluster;
     this.#user = user;
   }
 
   /** Whether all nodes are up and have space. */
   get areNodesHealthy(): boolean {
-    return this.down === undefined && this.nodeWithFullPool === undefined;
+    return this.downNode === undefined && this.nodeWithFullPool === undefined;
   }
 
   get isDestinationReadable(): boolean {
@@ -43,20 +43,20 @@ export class Faults {
     this.#cluster.simulated?.setFullPool(node);
   }
 
-  async taint(node: string | undefined): Promise<void> {
+  async setTaintedNode(node: string | undefined): Promise<void> {
     if (this.taintedNode !== undefined) await this.#user.runOrReport(`taint node ${this.taintedNode} maintenance-`);
     if (node !== undefined) await this.#user.runOrReport(`taint node ${node} maintenance=true:NoSchedule`);
     this.taintedNode = node;
   }
 
   takeDown(node: string, outage: Outage): Promise<void> {
-    this.down = { node, outage };
+    this.downNode = { node, outage };
     return this.#cluster.takeDown(node, outage);
   }
 
   async bringUp(): Promise<void> {
-    if (this.down !== undefined) await this.#cluster.bringUp(this.down.node);
-    this.down = undefined;
+    if (this.downNode !== undefined) await this.#cluster.bringUp(this.downNode.node);
+    this.downNode = undefined;
   }
 
   /**

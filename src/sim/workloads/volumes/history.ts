@@ -66,7 +66,7 @@ export class History {
   }
 
   /** Returns the versions that the application has had since `fromMs`. */
-  since(fromMs: number): Version[] {
+  versionsSince(fromMs: number): Version[] {
     const first = this.#timeline.findLastIndex((entry) => entry.fromMs < fromMs);
     return this.#timeline.slice(Math.max(0, first)).map(({ version }) => version);
   }

@@ -6,7 +6,7 @@
 import type { CommandResult } from "../../command_line.ts";
 import { App } from "./app.ts";
 import { Backups } from "./backups.ts";
-import type { SequenceCluster } from "./cluster.ts";
+import type { VolumeTestCluster } from "./cluster.ts";
 import { Copies } from "./copies.ts";
 import { Faults } from "./faults.ts";
 import type { Interruption, Role, Setup } from "./plan.ts";
@@ -15,7 +15,7 @@ import { User, type VolumeRow } from "./user.ts";
 import { Violations } from "./violations.ts";
 
 /** How long the application may take to start. It allows for an automatic failover and the kubelet's retries. */
-const startLimitMs = 100_000;
+const startTimeoutMs = 100_000;
 
 /**
  * Extracts the suggested recovery command from a volume's status. Wherry suggests it when the holder has restarted
@@ -25,7 +25,7 @@ const lostDataAdvice = ({ replication }: VolumeRow) =>
   /has lost the data; .*"wherry ([^"]+)"/.exec(replication?.reason ?? "")?.[1];
 
 export class Model {
-  readonly cluster: SequenceCluster;
+  readonly cluster: VolumeTestCluster;
   readonly setup: Setup;
   readonly manifests: ReturnType<typeof shopManifests>;
   readonly violations = new Violations();
@@ -41,9 +41,9 @@ export class Model {
   volumeRows: readonly VolumeRow[] = [];
   /** A saved copy of a node's storage pool, with a function that restores it. */
   olderDisk: { readonly node: string; readonly putBack: () => void } | undefined;
-  #isIdle = false;
+  #areWritesPaused = false;
 
-  constructor(cluster: SequenceCluster, setup: Setup) {
+  constructor(cluster: VolumeTestCluster, setup: Setup) {
     const { violations } = this;
     this.cluster = cluster;
     this.setup = setup;
@@ -59,7 +59,7 @@ export class Model {
   }
 
   /** Whether a volume is stuck until the user runs a command. */
-  get needsUser(): boolean {
+  get needsUserAction(): boolean {
     return this.volumeRows.some(
       (row) => row.hold !== undefined || row.replication?.state === "Conflict" || lostDataAdvice(row) !== undefined,
     );
@@ -67,7 +67,7 @@ export class Model {
 
   /** Whether the cluster is healthy, so that commands are expected to succeed. */
   get isHealthy(): boolean {
-    return this.faults.areNodesHealthy && !this.needsUser;
+    return this.faults.areNodesHealthy && !this.needsUserAction;
   }
 
   nodeOf(role: Role): string {
@@ -81,14 +81,14 @@ export class Model {
    * Keeps checking the application's data until `work` finishes. If `setup.isBusy` is set, the application also writes
    * once per second.
    */
-  async whileAppRuns(work: Promise<void>): Promise<void> {
+  async observeAppDuring(work: Promise<void>): Promise<void> {
     const { cluster, app, setup } = this;
     const { observeEveryMs } = cluster;
     if (observeEveryMs === undefined) return work;
     let hasEnded = false;
     const observe = async () => {
       for (let round = 0; !hasEnded; round++) {
-        await app.observe({ write: setup.isBusy && !this.#isIdle && (round * observeEveryMs) % 1000 === 0 });
+        await app.observe({ write: setup.isBusy && !this.#areWritesPaused && (round * observeEveryMs) % 1000 === 0 });
         await cluster.sleep(observeEveryMs);
       }
     };
@@ -99,9 +99,9 @@ export class Model {
 
   /** Waits while the application writes nothing. */
   async sleepWithoutWrites(ms: number): Promise<void> {
-    this.#isIdle = true;
+    this.#areWritesPaused = true;
     await this.cluster.sleep(ms);
-    this.#isIdle = false;
+    this.#areWritesPaused = false;
   }
 
   /** Polls `condition` at growing intervals. Returns false on timeout, or if the test has found a fatal violation. */
@@ -115,7 +115,7 @@ export class Model {
     return true;
   }
 
-  untilRunning(limitMs = startLimitMs): Promise<boolean> {
+  untilRunning(limitMs = startTimeoutMs): Promise<boolean> {
     return this.until(() => this.app.observe(), limitMs);
   }
 
@@ -132,7 +132,7 @@ export class Model {
    */
   async runInterruptible(line: string, interrupt?: Interruption): Promise<CommandResult> {
     const { user, faults, cluster } = this;
-    if (interrupt?.by !== "power" || faults.down !== undefined)
+    if (interrupt?.by !== "power" || faults.downNode !== undefined)
       return user.runAndRecord(line, { killAfterMs: interrupt?.afterMs });
     const holder = this.nodeOf("holder");
     const isSingleNode = cluster.nodes.length === 1;
@@ -165,11 +165,11 @@ export class Model {
     if (!this.isInstalled) return false;
     for (let round = 0; round < 5 && !this.violations.isFatal; round++) {
       const isSettled = await this.#untilSettled();
-      if (isSettled && !this.needsUser) return true;
+      if (isSettled && !this.needsUserAction) return true;
       if (!(await this.#followAdvice(round)) && !isSettled) break;
       await this.cluster.sleep(1000 + round * 10_000);
     }
-    await this.#reportDown();
+    await this.#reportAppDown();
     return false;
   }
 
@@ -186,7 +186,7 @@ export class Model {
       !(await this.untilRunning(3000)) &&
       !(await this.#untilSettled())
     )
-      await this.#reportDown();
+      await this.#reportAppDown();
     const isRunning = await app.observe();
     if (this.violations.isFatal) return;
     if (isRunning && !wasRunning) {
@@ -196,23 +196,23 @@ export class Model {
     if (this.setup.servers > 1) await copies.checkAges(this.volumeRows, requestedMs);
     if (faults.isDestinationReadable) await backups.update();
     backups.checkAges(this.volumeRows);
-    await copies.checkKept();
+    await copies.checkRequiredData();
     if (!faults.areNodesHealthy || this.violations.isFatal) return;
-    if (isRunning && !this.needsUser) app.settle();
+    if (isRunning && !this.needsUserAction) app.clearPendingChanges();
     if (this.isInstalled) await copies.checkSnapshots();
-    if (faults.isDestinationReadable) await backups.testRestores({ again: isLast });
+    if (faults.isDestinationReadable) await backups.testRestores({ retestAfterPruning: isLast });
   }
 
   /** Waits until the application is running or a volume needs user action. */
   #untilSettled(): Promise<boolean> {
     const isSettled = async () => {
       await this.listVolumes();
-      return this.needsUser || this.app.observe();
+      return this.needsUserAction || this.app.observe();
     };
-    return this.until(isSettled, startLimitMs, 1000);
+    return this.until(isSettled, startTimeoutMs, 1000);
   }
 
-  async #reportDown(): Promise<void> {
+  async #reportAppDown(): Promise<void> {
     if (this.violations.isFatal) return;
     await this.user.runAndRecord(`get pods,pvc -n ${namespace} -o wide`);
     await this.user.runAndRecord(`get events -n ${namespace} --field-selector type=Warning`);

@@ -113,17 +113,18 @@ export function generatePlan(seed: number, limits: PlanLimits = {}): Plan {
   const random = new SeededRandom(seed ^ 0x766f6c);
   const setup = { ...generateSetup(random), ...limits.setup };
   const catalog = new OperationGenerators(random, setup);
-  const isAboutBackups = random.chance(setup.servers === 1 ? 0.9 : 0.2);
+  const includesBackups = random.chance(setup.servers === 1 ? 0.9 : 0.2);
   const all = [
-    ...catalog.common(),
-    ...(isAboutBackups ? catalog.backups() : []),
-    ...(setup.storage === "local-path" ? [] : catalog.pool()),
-    ...(setup.servers === 1 ? [] : [...catalog.nodes(), ...catalog.nodes()]),
+    ...catalog.commonGenerators(),
+    ...(includesBackups ? catalog.backupGenerators() : []),
+    ...(setup.storage === "local-path" ? [] : catalog.storagePoolGenerators()),
+    ...(setup.servers === 1 ? [] : [...catalog.multiNodeGenerators(), ...catalog.multiNodeGenerators()]),
   ];
   const subset = all.filter(() => random.chance(0.4));
   const generators = subset.length < 3 || limits.length !== undefined ? all : subset;
   const operations: Operation[] = [];
-  if (isAboutBackups) operations.push(random.chance(0.6) ? catalog.schedule(1) : { type: "backup", withVolumes: true });
+  if (includesBackups)
+    operations.push(random.chance(0.6) ? catalog.schedule(1) : { type: "backup", withVolumes: true });
   const length = limits.length ?? (setup.servers === 1 ? random.between(5, 12) : random.between(3, 8));
   while (operations.length < length) {
     const generated = generators[random.below(generators.length)]?.() ?? [];
@@ -166,7 +167,7 @@ class OperationGenerators {
     this.#interruptProbability = random.pick([0, 0, 0.3, 0.7]);
   }
 
-  common(): OperationGenerator[] {
+  commonGenerators(): OperationGenerator[] {
     const random = this.#random;
     return [
       () => [{ type: "write" }],
@@ -178,26 +179,26 @@ class OperationGenerators {
     ];
   }
 
-  backups(): OperationGenerator[] {
+  backupGenerators(): OperationGenerator[] {
     const random = this.#random;
     const backup = (): Operation => ({ type: "backup", withVolumes: random.chance(0.9), ...this.#interrupt(3000) });
     const backupDuringFault = (fault: Operation): Operation[] => [
       fault,
-      random.chance(0.7) ? this.#days() : backup(),
+      random.chance(0.7) ? this.#advanceDays() : backup(),
       ...this.#maybe({ type: "recover" }),
     ];
     const dumpFault: OperationGenerator = () =>
       backupDuringFault({ type: "dump", state: random.pick(["fails", "empty"]) });
     return [
       () => [{ type: "write" }, backup()],
-      () => [this.#days()],
-      () => [this.#days()],
+      () => [this.#advanceDays()],
+      () => [this.#advanceDays()],
       () => [this.schedule(random.pick([0, 0.5]))],
       () => [...this.#maybe({ type: "schedule-off" }), this.schedule(1)],
       () => [{ type: "write" }, this.#restore()],
       () => [{ type: "write" }, this.#restore()],
       () => [this.#delete(), this.#restore()],
-      () => [this.#delete(), ...this.#maybe({ type: "recreate" }), this.#days()],
+      () => [this.#delete(), ...this.#maybe({ type: "recreate" }), this.#advanceDays()],
       () => backupDuringFault({ type: "destination", state: random.pick(["unmounted", "missing", "full"]) }),
       () => backupDuringFault({ type: "unreadable", volume: this.#volume() }),
       () => [{ type: "other-cluster" }, { type: "restore", pick: "directory" }],
@@ -205,7 +206,7 @@ class OperationGenerators {
     ];
   }
 
-  pool(): OperationGenerator[] {
+  storagePoolGenerators(): OperationGenerator[] {
     const snapshot = (): Operation => ({ type: "snapshot", volume: this.#volume() });
     const rollback = (): Operation => ({ type: "rollback", pick: this.#recentIndex(), ...this.#interrupt(1000) });
     return [
@@ -216,7 +217,7 @@ class OperationGenerators {
     ];
   }
 
-  nodes(): OperationGenerator[] {
+  multiNodeGenerators(): OperationGenerator[] {
     const random = this.#random;
     const down = (node: Role, outage: Outage): Operation => ({ type: "down", node, outage });
     const wait = (): Operation => ({ type: "wait", seconds: random.pick([3, 15, 45]) });
@@ -265,7 +266,7 @@ class OperationGenerators {
     };
   }
 
-  #days(): Operation {
+  #advanceDays(): Operation {
     return { type: "days", days: this.#random.pick([1, 1, 1, 4, 20]), times: this.#random.between(1, 3) };
   }
 

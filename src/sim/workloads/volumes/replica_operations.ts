@@ -22,7 +22,7 @@ export async function rollBack(model: Model, { pick, interrupt }: OperationOf<"r
   if (chosen === undefined) return;
   const change = model.app.allowVersions(chosen.versions);
   const line = `volume rollback ${claimOf(chosen.volume)} ${chosen.name} -n ${namespace}`;
-  if ((await model.runInterruptible(line, interrupt)).code === 0) model.app.acknowledge(change);
+  if ((await model.runInterruptible(line, interrupt)).code === 0) model.app.expectApplied(change);
 }
 
 export async function move(model: Model, { volume, to, interrupt }: OperationOf<"move">): Promise<void> {
@@ -34,10 +34,10 @@ export async function drain(model: Model, { interrupt }: OperationOf<"drain">): 
   const { user, app, setup, violations } = model;
   const node = model.nodeOf("holder");
   const wasRunning = await app.observe();
-  const wasUp = model.faults.down?.node !== node;
+  const wasUp = model.faults.downNode?.node !== node;
   const result = await model.runInterruptible(`drain ${node} --ignore-daemonsets --timeout 60s`, interrupt);
-  const mustRun = wasRunning && wasUp && interrupt === undefined && setup.storage !== "local-path";
-  if (mustRun && result.code !== 0 && !(await model.untilRunning(20_000)))
+  const mustKeepRunning = wasRunning && wasUp && interrupt === undefined && setup.storage !== "local-path";
+  if (mustKeepRunning && result.code !== 0 && !(await model.untilRunning(20_000)))
     violations.report("drain-stops-app", outputOf(result));
   // Retry, because the cluster may be electing a leader.
   await model.until(async () => (await user.run(`uncordon ${node}`)).code === 0, 60_000);
@@ -49,11 +49,11 @@ export async function drain(model: Model, { interrupt }: OperationOf<"drain">): 
  */
 export async function promote(model: Model): Promise<void> {
   const { faults, user, app, copies, setup, cluster } = model;
-  const poweredOffNode = faults.down?.outage === "power" ? faults.down.node : undefined;
-  const isLost = async (claim: string) =>
+  const poweredOffNode = faults.downNode?.outage === "power" ? faults.downNode.node : undefined;
+  const isOnPoweredOffNode = async (claim: string) =>
     (await model.listVolumes()).some((row) => row.claim === claim && row.node === poweredOffNode);
   for (const claim of setup.volumes.map(claimOf)) {
-    if (poweredOffNode === undefined || !(await isLost(claim))) continue;
+    if (poweredOffNode === undefined || !(await isOnPoweredOffNode(claim))) continue;
     const isNodeNotReady = async () => (await user.run(`get node ${poweredOffNode}`)).stdout.includes("NotReady");
     await model.until(isNodeNotReady, 60_000, 3000);
     app.allowVersions([...(await copies.storedVersions()), noData]);
@@ -63,20 +63,21 @@ export async function promote(model: Model): Promise<void> {
     const [, minutes, seconds] = / is (?=\d)(?:(\d+)m)?(?:(\d+)s)? old/.exec(stdout) ?? [];
     if (code !== 0 || seconds === undefined || !(await model.untilRunning(5000))) continue;
     const completeUntilMs = startedMs - (Number(minutes ?? 0) * 60 + Number(seconds) + 2) * 1000;
-    const [previousVersion = noData, promotedVersion = previousVersion] = app.history.since(startedMs);
-    const recentVersions = app.history.since(completeUntilMs);
+    const [previousVersion = noData, promotedVersion = previousVersion] = app.history.versionsSince(startedMs);
+    const recentVersions = app.history.versionsSince(completeUntilMs);
     // If the printed age is correct, `recentVersions` lists the promoted version twice: once from before the outage,
     // and once from the promotion itself.
-    const isOld =
+    const isOlderThanReported =
       promotedVersion < previousVersion && recentVersions.filter((version) => version === promotedVersion).length < 2;
-    if (isOld) model.violations.report("copy-age-too-low", `write ${promotedVersion} was promoted: ${stdout}`);
+    if (isOlderThanReported)
+      model.violations.report("copy-age-too-low", `write ${promotedVersion} was promoted: ${stdout}`);
   }
 }
 
 /** Cuts a node's power, and restarts it with the older disk contents that the `copy-disk` operation saved. */
 export async function putOlderDiskBack(model: Model): Promise<void> {
   const { olderDisk, faults, app, copies } = model;
-  if (olderDisk === undefined || faults.down !== undefined) return;
+  if (olderDisk === undefined || faults.downNode !== undefined) return;
   app.allowFailover();
   await faults.takeDown(olderDisk.node, "power");
   olderDisk.putBack();

@@ -69,8 +69,8 @@ const neverFreeze: Sabotage = ({ servers }) => {
 };
 
 /** Makes all container starts fail. The trigger is `get namespace default`, which runs after a node restarts. */
-const neverStart = onCommand(/^get namespace default/, (run, { servers }) => {
-  for (const { engine } of servers) engine.fail("start", 1);
+const failContainerStarts = onCommand(/^get namespace default/, (run, { servers }) => {
+  for (const { docker } of servers) docker.setFailureRate("start", 1);
   return run();
 });
 
@@ -98,7 +98,7 @@ const faults: readonly [ViolationName, Partial<Setup>, readonly Operation[], Sab
     [{ type: "snapshot", volume: "data" }],
     loseFiles(/create/, /snapshots/),
   ],
-  ["app-down", {}, [{ type: "down", node: "holder", outage: "power" }], neverStart],
+  ["app-down", {}, [{ type: "down", node: "holder", outage: "power" }], failContainerStarts],
   [
     "copy-age-too-low",
     { servers: 3, storage: "replicated", isBusy: true },
@@ -120,13 +120,13 @@ test("the same seed produces the same trace", async () => {
   expect((await simulatePlan(2, plan)).hash).toBe((await simulatePlan(2, plan)).hash);
 });
 
-test("shrinking keeps only the operations that a violation needs", async () => {
+test("shrinking keeps only the operations needed to reproduce a violation", async () => {
   const plan = { setup: simpleSetup, operations: [write, backup, write] };
   const fakeBackupSuccess = onCommand(/^backup now/, async () => successResult);
   expect((await shrinkPlan(1, plan, "backup-not-saved", fakeBackupSuccess)).operations).toEqual([backup]);
 });
 
-test("the expected retention keeps the newest backups and the last of each period", () => {
+test("backupsToKeep keeps the newest backups and the last backup of each period", () => {
   const days = ["01-04", "01-30", "03-01", "03-02", "03-03"];
   const backups = days.map((day) => ({ day, timeMs: Date.parse(`2026-${day}`) }));
   const kept = backupsToKeep(backups, { keep: 1, daily: 0, weekly: 2, monthly: 2 });

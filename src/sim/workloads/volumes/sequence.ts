@@ -1,21 +1,21 @@
 /** Runs a randomized volume test on a cluster, and checks the invariants after each step. */
 import { describeFields, type SequenceResult } from "../sequences.ts";
 import { backUp, backUpOtherCluster, changeSchedule, passDays, restore, turnScheduleOff } from "./backup_operations.ts";
-import type { SequenceCluster } from "./cluster.ts";
+import type { VolumeTestCluster } from "./cluster.ts";
 import { Model } from "./model.ts";
 import type { Operation, Plan } from "./plan.ts";
 import { drain, move, promote, putOlderDiskBack, rollBack, snapshot } from "./replica_operations.ts";
 import { claimOf } from "./shop.ts";
-import { deleteApp, recreate, undelete } from "./trash_operations.ts";
+import { deleteAppAndCheckTrash, installApp, undelete } from "./trash_operations.ts";
 
-export async function runSequence(cluster: SequenceCluster, { setup, operations }: Plan): Promise<SequenceResult> {
+export async function runSequence(cluster: VolumeTestCluster, { setup, operations }: Plan): Promise<SequenceResult> {
   const model = new Model(cluster, setup);
   const { violations, user } = model;
-  const steps = async () => {
+  const runSteps = async () => {
     user.transcript.push(describeFields(setup));
-    await recreate(model);
+    await installApp(model);
     await model.check();
-    if (setup.servers > 1 && setup.storage !== "local-path") await waitUntilProtected(model);
+    if (setup.servers > 1 && setup.storage !== "local-path") await waitUntilReplicated(model);
     for (const [step, operation] of operations.entries()) {
       if (violations.isFatal) return;
       violations.step = step;
@@ -29,12 +29,12 @@ export async function runSequence(cluster: SequenceCluster, { setup, operations 
     await model.recover();
     await model.check({ isLast: true });
   };
-  await model.whileAppRuns(steps());
+  await model.observeAppDuring(runSteps());
   return { violations: violations.found, transcript: user.transcript };
 }
 
 /** Waits until a second node has a replica with data, because most faults are only interesting after that. */
-async function waitUntilProtected(model: Model): Promise<void> {
+async function waitUntilReplicated(model: Model): Promise<void> {
   const hasCopy = async () => {
     const nodes = new Set((await model.copies.storedCopies()).map(({ node }) => node));
     return nodes.size > 1 && (await model.listVolumes()).every(({ replication }) => replication?.state === "Protected");
@@ -60,9 +60,9 @@ async function perform(model: Model, operation: Operation): Promise<unknown> {
     case "delete":
       // Forget the saved disk, because it is unrelated to the volumes that are created after the deletion.
       model.olderDisk = undefined;
-      return deleteApp(model, operation);
+      return deleteAppAndCheckTrash(model, operation);
     case "recreate":
-      return recreate(model);
+      return installApp(model);
     case "undelete":
       return undelete(model, operation);
     case "restore":
@@ -90,7 +90,7 @@ async function perform(model: Model, operation: Operation): Promise<unknown> {
     case "other-cluster":
       return backUpOtherCluster(model);
     case "down":
-      if (faults.down !== undefined) return;
+      if (faults.downNode !== undefined) return;
       app.allowFailover();
       await faults.takeDown(model.nodeOf(operation.node), operation.outage);
       return cluster.nodes.length === 1 && faults.bringUp();
@@ -105,11 +105,11 @@ async function perform(model: Model, operation: Operation): Promise<unknown> {
     case "older-disk":
       return putOlderDiskBack(model);
     case "full-pool":
-      await model.copies.releaseTrashOf(model.nodeOf(operation.node));
+      await model.copies.allowTrashLossOn(model.nodeOf(operation.node));
       return faults.setFullPool(model.nodeOf(operation.node));
     case "taint":
       // Taint a node only while the application is running. Otherwise the application could be moving to that node.
-      return model.isHealthy && (await app.observe()) && faults.taint(model.nodeOf(operation.node));
+      return model.isHealthy && (await app.observe()) && faults.setTaintedNode(model.nodeOf(operation.node));
     case "recover":
       return model.recover();
   }

@@ -2,7 +2,7 @@
  * The manifests and files of "shop", the application in the randomized volume tests. Each volume has a state file,
  * which contains the volume's name and the sequence number of the last write.
  */
-import type { SequenceCluster } from "./cluster.ts";
+import type { VolumeTestCluster } from "./cluster.ts";
 import type { Setup, VolumeName } from "./plan.ts";
 
 export const namespace = "shop";
@@ -30,7 +30,7 @@ const list = (items: readonly object[]) => JSON.stringify({ apiVersion: "v1", ki
  * Returns the application's manifests. `all` installs everything, `workload` is only the workload, and `base` is the
  * namespace and any StorageClass.
  */
-export function shopManifests(setup: Setup, { container, dumpCommand }: SequenceCluster) {
+export function shopManifests(setup: Setup, { container, dumpCommand }: VolumeTestCluster) {
   const storageClassName = setup.storage === "local-path" ? setup.storage : `shop-${setup.storage}`;
   const storageClass = {
     apiVersion: "storage.k8s.io/v1",

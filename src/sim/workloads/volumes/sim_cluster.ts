@@ -4,7 +4,7 @@ import type { ContainerConfig } from "../../../node/container/runtime.ts";
 import { type CommandOptions, type CommandResult, runWherry } from "../../command_line.ts";
 import { readTree, writeTree } from "../../devices/file_trees.ts";
 import { backupDirectory } from "../../devices/host_disk.ts";
-import { firstServer, fleet } from "../../fleet.ts";
+import { startFirstServer, startThreeServers } from "../../fleet.ts";
 import { SharedNetwork, SimulatedNode } from "../../node.ts";
 import type { Simulation } from "../../simulation.ts";
 import type {
@@ -12,9 +12,9 @@ import type {
   DestinationState,
   DumpState,
   Outage,
-  SequenceCluster,
   SimulatedFaults,
   StoredCopy,
+  VolumeTestCluster,
 } from "./cluster.ts";
 import type { Setup } from "./plan.ts";
 import { namespace, stateFile } from "./shop.ts";
@@ -22,7 +22,7 @@ import { namespace, stateFile } from "./shop.ts";
 const image = "registry.example/db:1";
 const nodeOptions = { images: [], registry: [image], flags: ["--disable", "proxy,dns,ingress,load-balancer"] };
 
-export class SimCluster implements SequenceCluster, SimulatedFaults {
+export class SimCluster implements VolumeTestCluster, SimulatedFaults {
   readonly destination = backupDirectory;
   readonly container = { image };
   readonly dumpCommand = ["dump"];
@@ -30,23 +30,23 @@ export class SimCluster implements SequenceCluster, SimulatedFaults {
   readonly simulated = this;
   readonly servers: readonly SimulatedNode[];
   readonly #sim: Simulation;
-  readonly #share: SimulatedNode["backups"];
+  readonly #backupShare: SimulatedNode["backups"];
   #dump: DumpState = "works";
 
   /** Starts the servers, and advances the virtual clock until they are up. */
   static async start(sim: Simulation, setup: Setup): Promise<SimCluster> {
-    if (setup.servers === 3) return new SimCluster(sim, setup, await fleet(sim, nodeOptions));
-    return new SimCluster(sim, setup, [(await firstServer(sim, new SharedNetwork(sim), nodeOptions)).first]);
+    if (setup.servers === 3) return new SimCluster(sim, setup, await startThreeServers(sim, nodeOptions));
+    return new SimCluster(sim, setup, [(await startFirstServer(sim, new SharedNetwork(sim), nodeOptions)).first]);
   }
 
   private constructor(sim: Simulation, setup: Setup, servers: readonly SimulatedNode[]) {
     this.#sim = sim;
     this.servers = servers;
-    this.#share = this.#node("n1").backups;
+    this.#backupShare = this.#node("n1").backups;
     const commandMs = sim.random.pick([20, 100, 500]);
     for (const node of servers) {
       Object.assign(node.restic, { installedVersion: setup.restic, commandMs });
-      node.engine.programs.set("dump", (config) => {
+      node.docker.programs.set("dump", (config) => {
         const output = this.#dump === "empty" ? undefined : node.files.text(hostPath(config, `/data/${stateFile}`));
         return ["sim", ...(output ? ["print", output] : []), "exit", this.#dump === "fails" ? "1" : "0"];
       });
@@ -83,7 +83,7 @@ export class SimCluster implements SequenceCluster, SimulatedFaults {
   }
 
   async destinationFiles(): Promise<string[]> {
-    const { disk } = this.#share;
+    const { disk } = this.#backupShare;
     const names = await disk.list(backupDirectory);
     for (const repository of names.filter((name) => name.startsWith("wherry-volumes-")))
       names.push(...(await disk.list(`${backupDirectory}/${repository}/snapshots`)).map((id) => `${repository}/${id}`));
@@ -95,8 +95,8 @@ export class SimCluster implements SequenceCluster, SimulatedFaults {
   }
 
   async setDestination(state: DestinationState): Promise<void> {
-    const { disk } = this.#share;
-    this.#share.state = state === "full" ? "mounted" : state;
+    const { disk } = this.#backupShare;
+    this.#backupShare.state = state === "full" ? "mounted" : state;
     disk.capacityBytes = state === "full" ? disk.usedBytes() : Number.POSITIVE_INFINITY;
   }
 
@@ -138,12 +138,12 @@ export class SimCluster implements SequenceCluster, SimulatedFaults {
   }
 
   async backUpOtherCluster(manifest: string): Promise<void> {
-    const node = new SimulatedNode(this.#sim, { ...nodeOptions, name: "n1", backups: this.#share });
-    node.engine.programs.set("dump", () => ["sim", "print", "staging", "exit", "0"]);
+    const node = new SimulatedNode(this.#sim, { ...nodeOptions, name: "n1", backups: this.#backupShare });
+    node.docker.programs.set("dump", () => ["sim", "print", "staging", "exit", "0"]);
     await node.start();
     await runWherry(this.#sim, node, ["apply", "-f", "-"], { input: manifest });
     for (let tries = 0; processesOn(node).length === 0 && tries < 100; tries++) await this.sleep(500);
-    for (const { config } of node.engine.containers.values())
+    for (const { config } of node.docker.containers.values())
       for (const { containerPath, hostPath } of config.mounts)
         if (/^\/(data|wal)$/.test(containerPath)) writeFile(node, `${hostPath}/${stateFile}`, "staging");
     await runWherry(this.#sim, node, ["backup", "now", "--to", backupDirectory]);
@@ -167,7 +167,7 @@ export class SimCluster implements SequenceCluster, SimulatedFaults {
 
 function powerOff(node: SimulatedNode): void {
   node.cutPower();
-  node.engine.restart();
+  node.docker.restart();
   node.guard.reboot();
 }
 
@@ -178,16 +178,16 @@ function hostPath({ mounts }: ContainerConfig, path: string): string {
 }
 
 function writeFile({ pool, files }: SimulatedNode, path: string, text: string): void {
-  const [, volume, inner] = new RegExp(`^${pool.root}/volumes/([^/]+)/data/(.*)`).exec(path) ?? [];
-  if (volume === undefined || inner === undefined) void files.writeFile(path, Buffer.from(text), 0o644);
-  else pool.write(volume, inner, text, { sync: true });
+  const [, volume, pathInVolume] = new RegExp(`^${pool.root}/volumes/([^/]+)/data/(.*)`).exec(path) ?? [];
+  if (volume === undefined || pathInVolume === undefined) void files.writeFile(path, Buffer.from(text), 0o644);
+  else pool.write(volume, pathInVolume, text, { sync: true });
 }
 
 function processesOn(node: SimulatedNode): AppProcess[] {
-  const { engine, freezer, files, pool } = node;
-  return [...engine.containers.values()]
+  const { docker, freezer, files, pool } = node;
+  return [...docker.containers.values()]
     .filter(({ state, config }) => state === "running" && config.pod.namespace === namespace)
-    .filter(({ id, config }) => !engine.frozenPods.has(config.pod.uid) && !freezer.isPaused(id))
+    .filter(({ id, config }) => !docker.frozenPods.has(config.pod.uid) && !freezer.isPaused(id))
     .map(({ id, config }) => ({
       id,
       node: node.name,

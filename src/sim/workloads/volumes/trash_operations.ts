@@ -7,7 +7,7 @@ import { type Deletion, outputOf } from "./user.ts";
 type OperationOf<Type> = Extract<Operation, { type: Type }>;
 
 /** Deletes the application, and waits until its volumes are gone. */
-export async function removeApp(model: Model, scope: OperationOf<"delete">["scope"]): Promise<void> {
+export async function uninstallApp(model: Model, scope: OperationOf<"delete">["scope"]): Promise<void> {
   const { user, setup, app } = model;
   const claims = setup.volumes.map(claimOf);
   if (scope === "namespace") await user.runOrReport(`delete namespace ${namespace}`);
@@ -26,12 +26,12 @@ export async function removeApp(model: Model, scope: OperationOf<"delete">["scop
   model.volumeRows = [];
 }
 
-export async function deleteApp(model: Model, { scope }: OperationOf<"delete">): Promise<void> {
+export async function deleteAppAndCheckTrash(model: Model, { scope }: OperationOf<"delete">): Promise<void> {
   const { app, copies, backups, violations } = model;
   if (!model.isInstalled || !((model.isHealthy && (await app.observe())) || (await model.recover()))) return;
   const startedMs = model.cluster.nowMs();
-  await removeApp(model, scope);
-  const version = app.history.since(startedMs).findLast((each) => each !== noData) ?? noData;
+  await uninstallApp(model, scope);
+  const version = app.history.versionsSince(startedMs).findLast((each) => each !== noData) ?? noData;
   backups.pinLast(version);
   copies.deletedSnapshots.set(version, copies.snapshots);
   copies.snapshots = [];
@@ -39,7 +39,7 @@ export async function deleteApp(model: Model, { scope }: OperationOf<"delete">):
     violations.report("deleted-data-not-listed", `the trash does not list write ${version} of all volumes`);
 }
 
-export async function recreate(model: Model): Promise<void> {
+export async function installApp(model: Model): Promise<void> {
   if (model.isInstalled || !model.faults.areNodesHealthy) return;
   await model.user.runOrReport("apply -f -", { input: model.manifests.all });
   model.isInstalled = true;
@@ -54,9 +54,9 @@ interface UndeleteChoice {
 
 /** Returns the data versions for which the trash lists all of the application's volumes, newest first. */
 async function listUndeleteChoices({ user, copies, setup }: Model): Promise<UndeleteChoice[]> {
-  const trashedDeletions = (await user.trash()) ?? [];
+  const trashEntries = (await user.trash()) ?? [];
   const found: { readonly deletion: Deletion; readonly volume: string; readonly version: Version }[] = [];
-  for (const deletion of trashedDeletions)
+  for (const deletion of trashEntries)
     for (const volume of setup.volumes) {
       const version = await copies.versionInTrash(deletion, volume);
       if (version !== undefined) found.push({ deletion, volume, version });
@@ -100,9 +100,9 @@ export async function undelete(model: Model, { pick, interrupt }: OperationOf<"u
     const isListed = async () => (await listUndeleteChoices(model)).some((each) => each.version === version);
     if (result.code === 0 || (interrupt !== undefined && !(await isListed()))) continue;
     violations.report("undelete-refused", `wherry ${lineWithId}: ${outputOf(result)}`);
-    return removeApp(model, "claims");
+    return uninstallApp(model, "claims");
   }
-  app.acknowledge(change);
+  app.expectApplied(change);
   copies.snapshots = copies.deletedSnapshots.get(version) ?? [];
   if ((await user.run(`get ${workload}`)).code !== 0)
     await user.runOrReport("apply -f -", { input: model.manifests.workload });

@@ -1,11 +1,11 @@
 /** Simulates an administrator who runs `wherry` commands and parses their output, for the randomized volume tests. */
 import { z } from "zod";
 import type { CommandResult } from "../../command_line.ts";
-import type { SequenceCluster } from "./cluster.ts";
+import type { VolumeTestCluster } from "./cluster.ts";
 import { namespace } from "./shop.ts";
 import type { Violations } from "./violations.ts";
 
-const commandLimitMs = 15 * 60_000;
+const commandTimeoutMs = 15 * 60_000;
 
 const VolumeRow = z.object({
   name: z.string(),
@@ -70,10 +70,10 @@ export const outputOf = ({ stdout, stderr }: CommandResult): string => `${stderr
 export class User {
   /** The commands that were run with `runAndRecord`, and their results. */
   readonly transcript: string[] = [];
-  readonly #cluster: SequenceCluster;
+  readonly #cluster: VolumeTestCluster;
   readonly #violations: Violations;
 
-  constructor(cluster: SequenceCluster, violations: Violations) {
+  constructor(cluster: VolumeTestCluster, violations: Violations) {
     this.#cluster = cluster;
     this.#violations = violations;
   }
@@ -81,7 +81,10 @@ export class User {
   /** Runs a command. `line` is split into arguments at spaces, except inside single quotes. */
   async run(line: string, options: RunOptions = {}): Promise<CommandResult> {
     const argv = [...line.matchAll(/'([^']*)'|\S+/g)].map(([arg, quoted]) => quoted ?? arg);
-    const result = await this.#cluster.wherry(argv, { ...options, killAfterMs: options.killAfterMs ?? commandLimitMs });
+    const result = await this.#cluster.wherry(argv, {
+      ...options,
+      killAfterMs: options.killAfterMs ?? commandTimeoutMs,
+    });
     if (result.code === 137 && options.killAfterMs === undefined)
       this.#violations.report("command-hangs", `wherry ${line}: ${outputOf(result)}`);
     return result;

@@ -6,7 +6,7 @@ import { GrpcCallError, type GrpcChannel, GrpcError, grpcCodes } from "../../../
 import type { Decoded, Message } from "../../../protocols/protobuf/schema.ts";
 import { StoreError } from "../../store.ts";
 import type { responseHeader } from "../protocol/kv_messages.ts";
-import { failureOf, isTooLarge } from "./errors.ts";
+import { classifyFailure, isTooLarge } from "./errors.ts";
 
 /** Keys that Wherry uses internally. The API server does not see them, because it lists only /registry/. */
 export const internalKeys = {
@@ -15,7 +15,7 @@ export const internalKeys = {
   fence: "/wherry/fence",
 } as const;
 
-export const keyOf = (text: string): Uint8Array => new TextEncoder().encode(text);
+export const utf8Bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
 type Header = Decoded<typeof responseHeader>;
 
@@ -103,7 +103,7 @@ export class EtcdClient {
     const { operation, repeatable, timeoutMs = requestTimeoutMs, isPermanent = () => false } = options;
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     let remainingMs = timeoutMs;
-    let failure: StoreError | undefined;
+    let errorToReport: StoreError | undefined;
     for (let waitMs = initialBackoffMs; ; waitMs = nextBackoffMs(waitMs, maxBackoffMs)) {
       this.checkOpen();
       try {
@@ -112,16 +112,16 @@ export class EtcdClient {
         return result;
       } catch (cause) {
         this.checkOpen();
-        const { error, retry, isTimeout, isUnreachable } = failureOf(cause, operation);
-        if (isTimeout || isUnreachable) this.switchMember();
+        const { error, retry, isTimeout, isMemberUnavailable } = classifyFailure(cause, operation);
+        if (isTimeout || isMemberUnavailable) this.switchMember();
         // A timeout does not replace an earlier error, because the earlier error is more informative.
-        if (failure === undefined || !isTimeout) failure = error;
-        if (error.code === "Unavailable") this.#recordOutage(failure);
+        if (errorToReport === undefined || !isTimeout) errorToReport = error;
+        if (error.code === "Unavailable") this.#recordOutage(errorToReport);
         else this.#endOutage();
         const jitteredMs = waitMs * (0.5 + random.fraction());
         remainingMs = Math.floor(deadlineMs - clock.monotonicMs() - jitteredMs);
         const shouldGiveUp = remainingMs <= 0 || isPermanent(error);
-        if (retry === "never" || (retry === "reads" && !repeatable) || shouldGiveUp) throw failure;
+        if (retry === "never" || (retry === "reads" && !repeatable) || shouldGiveUp) throw errorToReport;
         await sleep(clock, jitteredMs, this.#shutdown.signal);
       }
     }

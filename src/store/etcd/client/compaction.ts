@@ -1,7 +1,7 @@
 import type { Clock, Timer } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
 import { type Store, StoreError } from "../../store.ts";
-import { keyOf } from "./client.ts";
+import { utf8Bytes } from "./client.ts";
 
 export interface EtcdCompactionOptions {
   readonly store: Pick<Store, "txn" | "compact">;
@@ -17,7 +17,7 @@ export interface EtcdCompactionOptions {
  * rounds, and its value is the last compacted revision. Wherry uses the same key, so that Wherry and a kube-apiserver
  * on the same etcd do not compact history that the other still needs.
  */
-const key = keyOf("compact_rev_key");
+const compactionKey = utf8Bytes("compact_rev_key");
 
 /**
  * Compacts etcd periodically while this server is the leader, because etcd does not compact by default. Each round
@@ -71,8 +71,8 @@ export class EtcdCompaction {
     }
     if (current.revision === last.revision) return;
     const roundUpdate = await store.txn({
-      compare: [{ key, target: "version", result: "=", operand: last.rounds }],
-      success: [{ type: "put", key, value: keyOf(String(last.revision)) }],
+      compare: [{ key: compactionKey, target: "version", result: "=", operand: last.rounds }],
+      success: [{ type: "put", key: compactionKey, value: utf8Bytes(String(last.revision)) }],
       failure: [],
     });
     this.#lastRound = undefined;
@@ -89,7 +89,7 @@ export class EtcdCompaction {
   async #readState(): Promise<{ readonly rounds: number; readonly revision: number }> {
     const response = await this.#options.store.txn({
       compare: [],
-      success: [{ type: "range", request: { key } }],
+      success: [{ type: "range", request: { key: compactionKey } }],
       failure: [],
     });
     const [result] = response.results;

@@ -1,7 +1,7 @@
 import { type Clock, sleep, type Timer } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
 import { type KeyValue, type Store, StoreError, type TxnRequest } from "../../store.ts";
-import { internalKeys, keyOf } from "./client.ts";
+import { internalKeys, utf8Bytes } from "./client.ts";
 
 export interface ElectionOptions {
   readonly store: Pick<Store, "txn" | "watch" | "leaseGrant" | "leaseKeepAlive" | "leaseRevoke">;
@@ -13,7 +13,7 @@ export interface ElectionOptions {
   readonly ttlSeconds: number;
 }
 
-const electionKey = keyOf(internalKeys.election);
+const electionKey = utf8Bytes(internalKeys.election);
 const retryMs = 1000;
 /** A leader that cannot renew its lease steps down this long before the lease can expire. */
 const stepDownMarginMs = 1000;
@@ -89,20 +89,20 @@ export class Election {
     const { store, name } = this.#options;
     const response = await store.txn({
       compare: [{ key: electionKey, target: "create", result: "=", operand: 0 }],
-      success: [{ type: "put", key: electionKey, value: keyOf(name), lease }],
+      success: [{ type: "put", key: electionKey, value: utf8Bytes(name), lease }],
       failure: [{ type: "range", request: { key: electionKey } }],
     });
     const [result] = response.results;
-    const holder: Pick<KeyValue, "createRevision" | "lease"> | undefined = response.succeeded
+    const leaderKv: Pick<KeyValue, "createRevision" | "lease"> | undefined = response.succeeded
       ? { createRevision: response.revision, lease }
       : result?.type === "range"
         ? result.kvs[0]
         : undefined;
-    if (holder === undefined || lostSignal.aborted) return;
-    this.lastTerm = Math.max(holder.createRevision, this.lastTerm);
+    if (leaderKv === undefined || lostSignal.aborted) return;
+    this.lastTerm = Math.max(leaderKv.createRevision, this.lastTerm);
     // This server is the leader if the key has its lease. `response.succeeded` is not enough: an earlier attempt may
     // have created the key even though its response was lost.
-    if (holder.lease === lease) this.#setTerm(holder.createRevision);
+    if (leaderKv.lease === lease) this.#setTerm(leaderKv.createRevision);
     await this.#waitForChange(response.revision + 1, lostSignal);
     this.#setTerm(undefined);
   }

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { GrpcCallError, type GrpcCode, grpcCodes } from "../../../protocols/grpc/grpc.ts";
 import { StoreError } from "../../store.ts";
 import { toEtcdError } from "../protocol/errors.ts";
-import { failureOf } from "./errors.ts";
+import { classifyFailure } from "./errors.ts";
 
 const serverError = (code: GrpcCode, message: string) => new GrpcCallError(code, message, { sent: true });
 
@@ -10,7 +10,7 @@ test("does not retry a write if Wherry's etcd server reports an unknown outcome"
   for (const hasLeader of [true, false]) {
     // The store's error for a proposal that was in flight when the leader was lost.
     const { code, message } = toEtcdError(new StoreError("Unavailable", "the leader was lost"), () => hasLeader);
-    const { error, retry } = failureOf(serverError(code, message), "execute a transaction");
+    const { error, retry } = classifyFailure(serverError(code, message), "execute a transaction");
     // "reads" means that only read-only or idempotent requests may be retried.
     expect([error.code, retry]).toEqual(["Unavailable", "reads"]);
   }
@@ -22,5 +22,5 @@ test("a request is retried if etcd rejected it before proposing it, or if it was
     serverError(grpcCodes.resourceExhausted, "etcdserver: too many requests"),
     new GrpcCallError(grpcCodes.unavailable, "Cannot connect", { sent: false }),
   ])
-    expect(failureOf(error, "put a key").retry).toBe("always");
+    expect(classifyFailure(error, "put a key").retry).toBe("always");
 });

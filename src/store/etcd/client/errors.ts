@@ -14,7 +14,7 @@ export interface CallFailure {
   /** The call timed out. */
   readonly isTimeout: boolean;
   /** The member has lost quorum or is shutting down. */
-  readonly isUnreachable: boolean;
+  readonly isMemberUnavailable: boolean;
 }
 
 /** Errors that the gRPC code alone does not identify, matched by etcd's text (api/v3rpc/rpctypes). */
@@ -51,13 +51,13 @@ export function isTooLarge(error: GrpcError): boolean {
   );
 }
 
-export function failureOf(error: unknown, operation: string): CallFailure {
+export function classifyFailure(error: unknown, operation: string): CallFailure {
   if (!(error instanceof GrpcError))
     return {
       error: new StoreError("Unavailable", `Cannot ${operation}`, { cause: error }),
       retry: "never",
       isTimeout: false,
-      isUnreachable: false,
+      isMemberUnavailable: false,
     };
   const { code, message } = error;
   const fail = (storeCode: StoreErrorCode, retry: CallFailure["retry"]): CallFailure => ({
@@ -65,7 +65,7 @@ export function failureOf(error: unknown, operation: string): CallFailure {
     error: new StoreError(storeCode, `Cannot ${operation}: ${message}`, { cause: error.cause }),
     retry,
     isTimeout: code === grpcCodes.deadlineExceeded,
-    isUnreachable: isUnavailable(error),
+    isMemberUnavailable: isUnavailable(error),
   });
   const match = errorsByText.find(([expectedCode, text]) => expectedCode === code && message.includes(text));
   if (match !== undefined) return fail(match[2], "never");

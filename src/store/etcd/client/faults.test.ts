@@ -19,7 +19,7 @@ import {
   type TxnRequest,
   type WatchEvent,
 } from "../../store.ts";
-import { EtcdPool, putWithSeparateClient, RealEtcd, realEffects } from "../etcd.test_support.ts";
+import { EtcdPool, putWithSeparateClient, RealEtcd, realDependencies } from "../etcd.test_support.ts";
 import { methods } from "../protocol/services.ts";
 import { EtcdCompaction } from "./compaction.ts";
 import { type EtcdStoreOptions, openEtcdStore } from "./store.ts";
@@ -44,7 +44,7 @@ afterEach(async () => {
 
 async function open(endpoint: string, overrides: Partial<EtcdStoreOptions> = {}): Promise<Store> {
   const store = await openEtcdStore({
-    ...realEffects,
+    ...realDependencies,
     endpoints: [endpoint],
     name: "test",
     compaction: "off",
@@ -71,7 +71,7 @@ async function until(condition: () => boolean): Promise<void> {
 }
 
 /** Wraps a channel so that `ended` is called whenever one of its streams ends. */
-function onStreamEnd(channel: GrpcChannel, ended: (error: GrpcError | undefined) => void): GrpcChannel {
+function withStreamEndListener(channel: GrpcChannel, ended: (error: GrpcError | undefined) => void): GrpcChannel {
   return {
     unary: (path, request, options) => channel.unary(path, request, options),
     stream: (path, receiver) =>
@@ -111,7 +111,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
   });
 
   test("a watch has no gaps or duplicates when its connection is cut repeatedly", async () => {
-    const proxy = await TcpProxy.to(etcd.port);
+    const proxy = await TcpProxy.forwardTo(etcd.port);
     cleanups.push(() => proxy.close());
     const writer = await open(etcd.url);
     const store = await open(proxy.url);
@@ -123,7 +123,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
       if (at % 10 === 5) {
         // Wait for events first, so that each disconnection interrupts an active stream.
         await until(() => (watched.batches.at(-1)?.revision ?? 0) > (revisions[at - 8] ?? 0));
-        proxy.cut();
+        proxy.dropConnections();
       }
     }
     const last = revisions.at(-1) ?? 0;
@@ -140,7 +140,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
   test("reads wait for etcd to restart, and acknowledged writes survive", async () => {
     let endedStreams = 0;
     const store = await open(etcd.url, {
-      openChannel: (options) => onStreamEnd(openChannel(options), () => endedStreams++),
+      openChannel: (options) => withStreamEndListener(openChannel(options), () => endedStreams++),
     });
     const watched = recordWatch(store, 2);
     await store.txn(txnOf(put("k1", "1")));
@@ -148,7 +148,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     await until(() => endedStreams > 0);
     const read = store.range(allKeys);
     const written = store.txn(txnOf(put("k2", "2")));
-    await etcd.launch();
+    await etcd.startProcess();
     expect((await read).kvs.map((kv) => text(kv.value))).toContain("1");
     // The write was never sent to the dead etcd, so it is safe to retry.
     await written;
@@ -167,13 +167,13 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     expect(await codeOf(store.range(allKeys))).toBe("Unavailable");
     expect(await codeOf(store.range(allKeys))).toBe("Unavailable");
     expect(logged).toEqual([expect.stringMatching(/^etcd is not responding; .* ECONNREFUSED/)]);
-    await etcd.launch();
+    await etcd.startProcess();
     await store.range(allKeys);
     expect(logged.slice(1)).toEqual([expect.stringMatching(/^etcd is responding again/)]);
   });
 
   test("after a lost response, retries a read but not a write", async () => {
-    const proxy = await TcpProxy.to(etcd.port);
+    const proxy = await TcpProxy.forwardTo(etcd.port);
     cleanups.push(() => proxy.close());
     const directStore = await open(etcd.url);
     const store = await open(proxy.url);
@@ -182,7 +182,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     const read = store.range(allKeys);
     const watched = recordWatch(directStore, 2);
     await until(() => watched.batches.length >= 1);
-    proxy.cut();
+    proxy.dropConnections();
     expect(await written).toBe("Unavailable");
     proxy.dropsResponses = false;
     expect((await read).kvs).toHaveLength(1);
@@ -235,7 +235,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
   });
 
   test("a partitioned leader steps down before another server is elected", async () => {
-    const proxy = await TcpProxy.to(etcd.port);
+    const proxy = await TcpProxy.forwardTo(etcd.port);
     cleanups.push(() => proxy.close());
     const leaderTtlSeconds = 2;
     const first = await open(proxy.url, { leaderTtlSeconds, requestTimeoutMs: 3000 });
@@ -243,14 +243,14 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     const observed: string[] = [];
     let term = 0;
     first.onLeadership((newTerm) => {
-      observed.push(`first ${newTerm === undefined ? "rests" : "leads"}`);
+      observed.push(`first ${newTerm === undefined ? "follows" : "leads"}`);
       if (newTerm !== undefined) term = newTerm;
     });
     await until(() => observed.includes("first leads"));
-    second.onLeadership((newTerm) => observed.push(`second ${newTerm === undefined ? "rests" : "leads"}`));
+    second.onLeadership((newTerm) => observed.push(`second ${newTerm === undefined ? "follows" : "leads"}`));
     proxy.dropsAllData = true;
     await until(() => observed.includes("second leads"));
-    expect(observed).toEqual(["first rests", "first leads", "second rests", "first rests", "second leads"]);
+    expect(observed).toEqual(["first follows", "first leads", "second follows", "first follows", "second leads"]);
     expect(await codeOf(second.txn({ ...txnOf(put("k1", "late")), term }))).toBe("Unavailable");
     expect((await second.range(allKeys)).kvs).toEqual([]);
   });
@@ -305,8 +305,8 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     expect(await readAt(6)).toBe("done");
   });
 
-  test("a watch ends with Compacted if its revision is compacted while it is disconnected", async () => {
-    const proxy = await TcpProxy.to(etcd.port);
+  test("a disconnected watch ends with Compacted if the revisions that it missed have been compacted", async () => {
+    const proxy = await TcpProxy.forwardTo(etcd.port);
     cleanups.push(() => proxy.close());
     const directStore = await open(etcd.url);
     const store = await open(proxy.url);
@@ -316,14 +316,14 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     proxy.dropsAllData = true;
     for (let at = 0; at < 5; at++) await directStore.txn(txnOf(put("k1", `${at}`)));
     await directStore.compact(6);
-    proxy.cut();
+    proxy.dropConnections();
     proxy.dropsAllData = false;
     await until(() => watched.reasons.length > 0);
     expect(watched.reasons.map(({ code, compactRevision }) => [code, compactRevision])).toEqual([["Compacted", 6]]);
     expect(watched.batches).toHaveLength(1);
   });
 
-  test("writes by other clients are watched and advance the known revision", async () => {
+  test("another client's write is delivered to watches and advances the store's revision", async () => {
     const store = await open(etcd.url);
     const watched = recordWatch(store, 2);
     const revision = await putWithSeparateClient(etcd, "k1", "theirs");
@@ -373,12 +373,12 @@ describe.skipIf(Bun.which("etcd") === null)("A three-member etcd cluster (needs 
     };
     await first?.kill();
     await writeAndAwaitEvent("the first was killed");
-    await first?.launch();
+    await first?.startProcess();
     second?.signal("SIGSTOP");
     await read();
-    await writeAndAwaitEvent("the second stands still");
+    await writeAndAwaitEvent("the second was paused");
     second?.signal("SIGCONT");
-    await writeAndAwaitEvent("it goes on");
+    await writeAndAwaitEvent("the second was resumed");
     await third?.kill();
     await writeAndAwaitEvent("the third was killed");
     expect(watched.reasons).toEqual([]);
@@ -391,14 +391,15 @@ describe.skipIf(Bun.which("etcd") === null)("A three-member etcd cluster (needs 
     const [first, ...others] = members;
     const reasons: string[] = [];
     const store = await open(first?.url ?? "", {
-      openChannel: (options) => onStreamEnd(openChannel(options), (error) => reasons.push(error?.message ?? "")),
+      openChannel: (options) =>
+        withStreamEndListener(openChannel(options), (error) => reasons.push(error?.message ?? "")),
     });
     const watched = recordWatch(store, 2);
     await store.txn(txnOf(put("k1", "1")));
     await until(() => watched.batches.length === 1);
     for (const member of others) await member.kill();
     await until(() => reasons.some((reason) => reason.includes("no leader")));
-    for (const member of others) await member.launch();
+    for (const member of others) await member.startProcess();
     await store.range(allKeys);
     const { revision } = await store.txn(txnOf(put("k1", "2")));
     await until(() => watched.batches.length >= 2);

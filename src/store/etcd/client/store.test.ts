@@ -3,7 +3,7 @@ import { sleep } from "../../../env/clock.ts";
 import { realClock } from "../../../env/real/clock.ts";
 import type { Store } from "../../store.ts";
 import { storeContract } from "../../store_contract.ts";
-import { EtcdPool, type RealEtcd, realEffects } from "../etcd.test_support.ts";
+import { EtcdPool, type RealEtcd, realDependencies } from "../etcd.test_support.ts";
 import { serverUnderTest } from "../server/server.test_support.ts";
 import { openEtcdStore } from "./store.ts";
 
@@ -13,7 +13,7 @@ const etcdPool = new EtcdPool();
 afterAll(() => etcdPool.dispose());
 
 const openStore = (etcd: RealEtcd): Promise<Store> =>
-  openEtcdStore({ ...realEffects, endpoints: [etcd.url], name: "test", compaction: "off" });
+  openEtcdStore({ ...realDependencies, endpoints: [etcd.url], name: "test", compaction: "off" });
 
 describe.skipIf(Bun.which("etcd") === null)("on a real server (needs etcd)", () => {
   storeContract("The etcd store against a real etcd", async () => {
@@ -21,11 +21,11 @@ describe.skipIf(Bun.which("etcd") === null)("on a real server (needs etcd)", () 
     let store = await openStore(etcd);
     return {
       store,
-      elapse: (ms) => sleep(realClock, ms),
+      advanceClock: (ms) => sleep(realClock, ms),
       reopen: async () => {
         await store.close();
         await etcd.kill("SIGTERM");
-        await etcd.launch();
+        await etcd.startProcess();
         store = await openStore(etcd);
         return store;
       },
@@ -41,14 +41,14 @@ describe.skipIf(Bun.which("etcd") === null)("on a real server (needs etcd)", () 
 storeContract("The etcd store against Wherry's etcd server", async () => {
   const etcdServer = await serverUnderTest();
   const store = await openEtcdStore({
-    ...realEffects,
+    ...realDependencies,
     endpoints: [`http://127.0.0.1:${etcdServer.server.port}`],
     name: "test",
     compaction: "off",
   });
   return {
     store,
-    elapse: (ms) => sleep(realClock, ms),
+    advanceClock: (ms) => sleep(realClock, ms),
     dispose: async () => {
       await store.close();
       await etcdServer.close();

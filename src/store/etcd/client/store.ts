@@ -17,7 +17,7 @@ import {
   type WatchRequest,
 } from "../../store.ts";
 import { methods } from "../protocol/services.ts";
-import { EtcdClient, internalKeys, keyOf } from "./client.ts";
+import { EtcdClient, internalKeys, utf8Bytes } from "./client.ts";
 import { EtcdCompaction } from "./compaction.ts";
 import { Election, guardedByTerm, staleTermError } from "./election.ts";
 import { rangeMessage, rangeResult, txnMessage, txnResult } from "./messages.ts";
@@ -116,7 +116,7 @@ class EtcdStore implements Store {
       switchMember: () => client.switchMember(),
       // The fence key is a marker. When a watch receives its event, the watch has received all earlier events too.
       writeFence: async () => {
-        const put = { key: keyOf(internalKeys.fence) };
+        const put = { key: utf8Bytes(internalKeys.fence) };
         const { header } = await client.call(methods.put, put, { operation: "write the fence key", repeatable: true });
         return header?.revision ?? 0;
       },
@@ -146,7 +146,7 @@ class EtcdStore implements Store {
         `The etcd at ${endpointList} is version ${version}, but 3.4 or later is required`,
       );
     // A linearizable read proves that there is a quorum, and returns the current revision.
-    await this.#client.call(methods.range, { key: keyOf(internalKeys.election), countOnly: true }, callOptions);
+    await this.#client.call(methods.range, { key: utf8Bytes(internalKeys.election), countOnly: true }, callOptions);
     await this.#pollStatus();
     const { alarm } = this.#lastStatus;
     const { revision } = this.#client;
@@ -244,7 +244,7 @@ class EtcdStore implements Store {
 
   async leaseList(): Promise<bigint[]> {
     // etcd lists leases from the member's local state, so do a linearizable read first to make the member catch up.
-    await this.range({ key: keyOf(internalKeys.election), countOnly: true });
+    await this.range({ key: utf8Bytes(internalKeys.election), countOnly: true });
     const reply = await this.#client.call(methods.leaseLeases, {}, { operation: "list the leases", repeatable: true });
     return reply.leases.map(({ id }) => id).sort((a, b) => (a < b ? -1 : 1));
   }

@@ -17,13 +17,13 @@ export class TcpProxy {
     this.port = port;
   }
 
-  static async to(target: number): Promise<TcpProxy> {
+  static async forwardTo(targetPort: number): Promise<TcpProxy> {
     const server = createServer();
     await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
     const address = server.address();
     if (address === null || typeof address === "string") throw new Error("no port");
     const proxy = new TcpProxy(server, address.port);
-    server.on("connection", (clientSocket) => proxy.#accept(clientSocket, target));
+    server.on("connection", (clientSocket) => proxy.#accept(clientSocket, targetPort));
     return proxy;
   }
 
@@ -31,9 +31,9 @@ export class TcpProxy {
     return `http://127.0.0.1:${this.port}`;
   }
 
-  #accept(clientSocket: Socket, target: number): void {
+  #accept(clientSocket: Socket, targetPort: number): void {
     this.connectionCount++;
-    const serverSocket = connect({ host: "127.0.0.1", port: target });
+    const serverSocket = connect({ host: "127.0.0.1", port: targetPort });
     const pair = [clientSocket, serverSocket] as const;
     this.#pairs.add(pair);
     const end = () => {
@@ -51,7 +51,7 @@ export class TcpProxy {
   }
 
   /** Closes all open connections. New ones are still accepted. */
-  cut(): void {
+  dropConnections(): void {
     for (const [clientSocket, serverSocket] of [...this.#pairs]) {
       clientSocket.destroy();
       serverSocket.destroy();
@@ -59,7 +59,7 @@ export class TcpProxy {
   }
 
   async close(): Promise<void> {
-    this.cut();
+    this.dropConnections();
     await new Promise<void>((resolve) => this.#server.close(() => resolve()));
   }
 }

@@ -8,7 +8,7 @@ import { compareBytes } from "../../bytes.ts";
 import { StoreError, type Watch, type WatchEvent, type WatchListener, type WatchRequest } from "../../store.ts";
 import type { responseHeader, watchCreateRequest, watchResponse } from "../protocol/kv_messages.ts";
 import { methods } from "../protocol/services.ts";
-import { closedError, internalKeys, keyOf } from "./client.ts";
+import { closedError, internalKeys, utf8Bytes } from "./client.ts";
 import { isUnavailable } from "./errors.ts";
 import { watchEvent } from "./messages.ts";
 
@@ -53,8 +53,8 @@ interface Watcher {
 
 type Response = Decoded<typeof watchResponse>;
 
-const fenceKey = keyOf(internalKeys.fence);
-const fenceRangeEnd = keyOf(`${internalKeys.fence}\0`);
+const fenceKey = utf8Bytes(internalKeys.fence);
+const fenceRangeEnd = utf8Bytes(`${internalKeys.fence}\0`);
 const initialBackoffMs = 20;
 const maxBackoffMs = 1000;
 
@@ -76,7 +76,7 @@ export class EtcdWatches {
   #lastId = 0;
   #backoffMs = 0;
   #retryTimer: Timer | undefined;
-  #isFencing = false;
+  #isWritingFence = false;
   #isClosed = false;
 
   constructor(options: WatchesOptions) {
@@ -297,7 +297,7 @@ export class EtcdWatches {
   #deliver(watcher: Watcher, revision: number, revisionEvents: readonly WatchEvent[], response: Response): boolean {
     const { request, listener } = watcher;
     const events = watcher.includesFenceKey
-      ? revisionEvents.filter((event) => isWanted(request, event))
+      ? revisionEvents.filter((event) => matchesRequest(request, event))
       : revisionEvents;
     if (request.previous && events.some((event) => lacksPrevious(event, revisionEvents))) {
       // Compaction has overtaken this watch: etcd sent the change, but no longer has the previous value.
@@ -332,21 +332,21 @@ export class EtcdWatches {
   }
 
   #writeFence(): void {
-    if (this.#isFencing || this.#isClosed) return;
+    if (this.#isWritingFence || this.#isClosed) return;
     const requestingWatchers = [...this.#watchers].filter(({ wantsProgress }) => wantsProgress);
     if (requestingWatchers.length === 0) return;
-    this.#isFencing = true;
+    this.#isWritingFence = true;
     const { writeFence, clock, log } = this.#options;
     writeFence().then(
       (revision) => {
-        this.#isFencing = false;
+        this.#isWritingFence = false;
         for (const watcher of requestingWatchers) this.#onFenceWritten(watcher, revision);
         this.#writeFence();
       },
       (error: unknown) => {
         log.debug("watch progress request failed; retrying", { error: describeError(error) });
         clock.schedule(maxBackoffMs, () => {
-          this.#isFencing = false;
+          this.#isWritingFence = false;
           this.#writeFence();
         });
       },
@@ -389,7 +389,7 @@ function widenedRange({ key, end }: WatchRequest): { readonly key: Uint8Array; r
   return { key: low, rangeEnd: compareBytes(requestedEnd, fenceRangeEnd) > 0 ? requestedEnd : fenceRangeEnd };
 }
 
-function isWanted(request: WatchRequest, event: WatchEvent): boolean {
+function matchesRequest(request: WatchRequest, event: WatchEvent): boolean {
   if (event.type === "put" ? request.filter?.noPut : request.filter?.noDelete) return false;
   return contains(request, event.kv.key);
 }

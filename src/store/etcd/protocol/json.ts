@@ -18,13 +18,13 @@ function isJsonObject(value: unknown): value is JsonObject {
  * by name.
  */
 export function toJson(message: Message, value: unknown): JsonObject {
-  const members: Record<string, unknown> = {};
+  const jsonObject: Record<string, unknown> = {};
   if (!isJsonObject(value)) throw new TypeError(`Cannot write ${typeof value} as ${message.name}`);
   for (const [member, field] of Object.entries(message.fields)) {
     const json = fieldToJson(field, value[member]);
-    if (json !== undefined) members[protoNameOf(member, field)] = json;
+    if (json !== undefined) jsonObject[protoNameOf(member, field)] = json;
   }
-  return members;
+  return jsonObject;
 }
 
 function fieldToJson({ valueType, repeated, inOneof }: Field, value: unknown): unknown {
@@ -110,7 +110,7 @@ function valueFromJson(valueType: FieldType, json: unknown, path: string): unkno
     case "uint64": {
       const unsigned = valueType.type === "uint64";
       const value = integerFromJson(json, path, unsigned ? 0n : -(2n ** 63n), 2n ** (unsigned ? 64n : 63n) - 1n);
-      if (valueType.big) return value;
+      if (valueType.isBigInt) return value;
       // Clamping is safe, because real revisions and counts never get this large.
       const limit = BigInt(Number.MAX_SAFE_INTEGER);
       return Number(value > limit ? limit : value < -limit ? -limit : value);

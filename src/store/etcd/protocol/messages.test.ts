@@ -7,14 +7,16 @@ import protobuf from "protobufjs";
 import { type Decoded, type FieldType, type Message, protoNameOf } from "../../../protocols/protobuf/schema.ts";
 import { MalformedMessage } from "../../../protocols/protobuf/wire.ts";
 import * as cluster from "./cluster_messages.ts";
-import * as recipe from "./concurrency_messages.ts";
+import * as concurrency from "./concurrency_messages.ts";
 import * as kv from "./kv_messages.ts";
 import { methods } from "./services.ts";
 
-const tables: readonly Message[] = [kv, cluster, recipe].flatMap((module): Message[] => Object.values(module));
-const text = (value: string) => new TextEncoder().encode(value);
+const messageTypes: readonly Message[] = [kv, cluster, concurrency].flatMap((module): Message[] =>
+  Object.values(module),
+);
+const utf8Bytes = (value: string) => new TextEncoder().encode(value);
 
-function scalarName(fieldType: FieldType): string {
+function protoTypeName(fieldType: FieldType): string {
   if (fieldType.type === "enum") return fieldType.name;
   return fieldType.type === "message" ? fieldType.message().name : fieldType.type;
 }
@@ -23,7 +25,7 @@ function scalarName(fieldType: FieldType): string {
 const referenceRoot = new protobuf.Root();
 {
   const enums = new Set<string>();
-  for (const { name, fields } of tables) {
+  for (const { name, fields } of messageTypes) {
     const type = new protobuf.Type(name);
     for (const [member, field] of Object.entries(fields)) {
       if (field.valueType.type === "enum" && !enums.has(field.valueType.name)) {
@@ -33,7 +35,7 @@ const referenceRoot = new protobuf.Root();
         );
       }
       const rule = field.repeated ? "repeated" : undefined;
-      const referenceField = new protobuf.Field(member, field.number, scalarName(field.valueType), rule);
+      const referenceField = new protobuf.Field(member, field.number, protoTypeName(field.valueType), rule);
       type.add(referenceField);
       if (field.inOneof) type.add(new protobuf.OneOf(`_${member}`, [member]));
     }
@@ -64,9 +66,9 @@ function arbitraryValue(fieldType: FieldType, depth: number): fc.Arbitrary<unkno
     case "enum":
       return fc.constantFrom(...fieldType.names);
     case "int64":
-      return fieldType.big ? fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n) : fc.maxSafeInteger();
+      return fieldType.isBigInt ? fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n) : fc.maxSafeInteger();
     case "uint64":
-      return fieldType.big ? fc.bigInt(0n, 2n ** 64n - 1n) : fc.maxSafeNat();
+      return fieldType.isBigInt ? fc.bigInt(0n, 2n ** 64n - 1n) : fc.maxSafeNat();
     case "message":
       return depth < 2 ? arbitraryOf(fieldType.message(), depth + 1) : undefined;
   }
@@ -106,12 +108,12 @@ function toProtobufjs(message: Message, value: unknown): Record<string, unknown>
   if (typeof value !== "object" || value === null) throw new TypeError("want a message");
   return Object.fromEntries(
     Object.entries(value).map(([member, item]) => {
-      const of = message.fields[member]?.valueType;
+      const valueType = message.fields[member]?.valueType;
       const convertElement = (element: unknown): unknown => {
-        if (of?.type === "message") return toProtobufjs(of.message(), element);
-        if (of?.type === "enum") return of.names.indexOf(String(element));
-        if (of?.type === "int64" || of?.type === "uint64")
-          return Long.fromString(String(element), of.type === "uint64");
+        if (valueType?.type === "message") return toProtobufjs(valueType.message(), element);
+        if (valueType?.type === "enum") return valueType.names.indexOf(String(element));
+        if (valueType?.type === "int64" || valueType?.type === "uint64")
+          return Long.fromString(String(element), valueType.type === "uint64");
         return element;
       };
       return [member, Array.isArray(item) ? item.map(convertElement) : convertElement(item)];
@@ -120,7 +122,7 @@ function toProtobufjs(message: Message, value: unknown): Record<string, unknown>
 }
 
 describe("messages", () => {
-  for (const message of tables) {
+  for (const message of messageTypes) {
     test(`${message.name} is encoded and decoded as protobufjs does`, () => {
       const type = referenceRoot.lookupType(message.name);
       fc.assert(
@@ -137,12 +139,12 @@ describe("messages", () => {
 
     test(`a truncated or corrupted ${message.name} either decodes or throws MalformedMessage`, () => {
       fc.assert(
-        fc.property(arbitraryOf(message), fc.nat(), fc.nat(255), (value, seed, change) => {
+        fc.property(arbitraryOf(message), fc.nat(), fc.nat(255), (value, offset, newByte) => {
           const bytes = message.encode(value);
           if (bytes.length === 0) return;
           const changed = bytes.slice();
-          changed[seed % bytes.length] = change;
-          for (const corruptBytes of [bytes.subarray(0, seed % bytes.length), changed]) {
+          changed[offset % bytes.length] = newByte;
+          for (const corruptBytes of [bytes.subarray(0, offset % bytes.length), changed]) {
             try {
               message.decode(corruptBytes);
             } catch (error) {
@@ -164,7 +166,7 @@ describe("messages", () => {
       ]),
     );
     expect(decoded).toEqual({
-      key: text("a"),
+      key: utf8Bytes("a"),
       rangeEnd: new Uint8Array(),
       limit: 0,
       revision: 0,
@@ -181,7 +183,7 @@ describe("messages", () => {
   });
 
   test("encodes a oneof field even if it has its default value", () => {
-    const bytes = kv.compare.encode({ target: "VALUE", key: text("a"), value: new Uint8Array() });
+    const bytes = kv.compare.encode({ target: "VALUE", key: utf8Bytes("a"), value: new Uint8Array() });
     expect([...bytes]).toEqual([0x10, 3, 0x1a, 1, 0x61, 0x3a, 0]);
     expect(kv.compare.decode(bytes).value).toEqual(new Uint8Array());
     expect(kv.compare.decode(bytes).version).toBeUndefined();
@@ -197,11 +199,11 @@ describe("messages", () => {
 
   test("a failed encoding does not affect the next one", () => {
     expect(() => kv.rangeRequest.encode({ limit: 0.5, maxCreateRevision: 7 })).toThrow(RangeError);
-    expect([...kv.putRequest.encode({ key: text("a") })]).toEqual([0x0a, 1, 0x61]);
+    expect([...kv.putRequest.encode({ key: utf8Bytes("a") })]).toEqual([0x0a, 1, 0x61]);
   });
 
   test("a gRPC frame consists of a flag byte, the length and the message", () => {
-    expect([...kv.putRequest.encodeFrame({ key: text("a") })]).toEqual([0, 0, 0, 0, 3, 0x0a, 1, 0x61]);
+    expect([...kv.putRequest.encodeFrame({ key: utf8Bytes("a") })]).toEqual([0, 0, 0, 0, 3, 0x0a, 1, 0x61]);
     const large = kv.putRequest.encodeFrame({ value: new Uint8Array(3_000_000).fill(7) });
     expect(new DataView(large.buffer, large.byteOffset).getUint32(1)).toBe(large.length - 5);
     expect(kv.putRequest.decode(large.subarray(5)).value).toEqual(new Uint8Array(3_000_000).fill(7));
@@ -227,19 +229,19 @@ describe("etcd's .proto files", () => {
     protoSources += source;
   }
 
-  test("match the message tables", () => {
+  test("match Wherry's message definitions", () => {
     for (const message of [kv, cluster].flatMap((module) => Object.values(module))) {
       const type = root.lookupType(message.name);
-      const publishedFields = type.fieldsArray.map(({ name, id, type: of, repeated }) => [
+      const publishedFields = type.fieldsArray.map(({ name, id, type: typeName, repeated }) => [
         name,
         id,
-        of.split(".").at(-1) ?? "",
+        typeName.split(".").at(-1) ?? "",
         repeated,
       ]);
       const ownFields = Object.entries(message.fields).map(([member, field]) => [
         protoNameOf(member, field),
         field.number,
-        scalarName(field.valueType),
+        protoTypeName(field.valueType),
         field.repeated,
       ]);
       expect([message.name, ...ownFields]).toEqual([message.name, ...publishedFields]);
@@ -262,7 +264,7 @@ describe("etcd's .proto files", () => {
       expect(ownMethod?.response.name).toBe(method.responseType);
       expect(ownMethod?.requestStream).toBe(method.requestStream === true);
       expect(ownMethod?.responseStream).toBe(method.responseStream === true);
-      for (const gateway of ownMethod?.httpPaths ?? []) expect(protoSources).toContain(`"${gateway}"`);
+      for (const httpPath of ownMethod?.httpPaths ?? []) expect(protoSources).toContain(`"${httpPath}"`);
     }
   });
 });

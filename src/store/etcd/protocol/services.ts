@@ -6,7 +6,7 @@
 
 import type { Message } from "../../../protocols/protobuf/schema.ts";
 import * as cluster from "./cluster_messages.ts";
-import * as recipe from "./concurrency_messages.ts";
+import * as concurrency from "./concurrency_messages.ts";
 import * as kv from "./kv_messages.ts";
 
 export interface Method<Request extends Message = Message, Response extends Message = Message> {
@@ -24,27 +24,27 @@ function unary<Request extends Message, Response extends Message>(
   path: string,
   request: Request,
   response: Response,
-  ...http: readonly string[]
+  ...httpPaths: readonly string[]
 ): Method<Request, Response> & { readonly requestStream: false; readonly responseStream: false } {
-  return { path, request, response, requestStream: false, responseStream: false, httpPaths: http };
+  return { path, request, response, requestStream: false, responseStream: false, httpPaths };
 }
 
 function serverStream<Request extends Message, Response extends Message>(
   path: string,
   request: Request,
   response: Response,
-  ...http: readonly string[]
+  ...httpPaths: readonly string[]
 ): Method<Request, Response> & { readonly requestStream: false; readonly responseStream: true } {
-  return { path, request, response, requestStream: false, responseStream: true, httpPaths: http };
+  return { path, request, response, requestStream: false, responseStream: true, httpPaths };
 }
 
 function bidiStream<Request extends Message, Response extends Message>(
   path: string,
   request: Request,
   response: Response,
-  ...http: readonly string[]
+  ...httpPaths: readonly string[]
 ): Method<Request, Response> & { readonly requestStream: true; readonly responseStream: true } {
-  return { path, request, response, requestStream: true, responseStream: true, httpPaths: http };
+  return { path, request, response, requestStream: true, responseStream: true, httpPaths };
 }
 
 export const methods = {
@@ -160,30 +160,44 @@ export const methods = {
     "/v3/maintenance/transfer-leadership",
   ),
 
-  lock: unary("/v3lockpb.Lock/Lock", recipe.lockRequest, recipe.lockResponse, "/v3/lock/lock"),
-  unlock: unary("/v3lockpb.Lock/Unlock", recipe.unlockRequest, recipe.unlockResponse, "/v3/lock/unlock"),
+  lock: unary("/v3lockpb.Lock/Lock", concurrency.lockRequest, concurrency.lockResponse, "/v3/lock/lock"),
+  unlock: unary("/v3lockpb.Lock/Unlock", concurrency.unlockRequest, concurrency.unlockResponse, "/v3/lock/unlock"),
 
   campaign: unary(
     "/v3electionpb.Election/Campaign",
-    recipe.campaignRequest,
-    recipe.campaignResponse,
+    concurrency.campaignRequest,
+    concurrency.campaignResponse,
     "/v3/election/campaign",
   ),
   proclaim: unary(
     "/v3electionpb.Election/Proclaim",
-    recipe.proclaimRequest,
-    recipe.proclaimResponse,
+    concurrency.proclaimRequest,
+    concurrency.proclaimResponse,
     "/v3/election/proclaim",
   ),
-  leader: unary("/v3electionpb.Election/Leader", recipe.leaderRequest, recipe.leaderResponse, "/v3/election/leader"),
+  leader: unary(
+    "/v3electionpb.Election/Leader",
+    concurrency.leaderRequest,
+    concurrency.leaderResponse,
+    "/v3/election/leader",
+  ),
   observe: serverStream(
     "/v3electionpb.Election/Observe",
-    recipe.leaderRequest,
-    recipe.leaderResponse,
+    concurrency.leaderRequest,
+    concurrency.leaderResponse,
     "/v3/election/observe",
   ),
-  resign: unary("/v3electionpb.Election/Resign", recipe.resignRequest, recipe.resignResponse, "/v3/election/resign"),
+  resign: unary(
+    "/v3electionpb.Election/Resign",
+    concurrency.resignRequest,
+    concurrency.resignResponse,
+    "/v3/election/resign",
+  ),
 
-  healthCheck: unary("/grpc.health.v1.Health/Check", recipe.healthCheckRequest, recipe.healthCheckResponse),
-  healthWatch: serverStream("/grpc.health.v1.Health/Watch", recipe.healthCheckRequest, recipe.healthCheckResponse),
+  healthCheck: unary("/grpc.health.v1.Health/Check", concurrency.healthCheckRequest, concurrency.healthCheckResponse),
+  healthWatch: serverStream(
+    "/grpc.health.v1.Health/Watch",
+    concurrency.healthCheckRequest,
+    concurrency.healthCheckResponse,
+  ),
 } as const;

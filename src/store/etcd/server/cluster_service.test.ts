@@ -23,7 +23,7 @@ beforeAll(async () => {
 afterAll(() => etcdServer.close());
 
 /** The test store with the given member list and overridden methods. */
-function storeOf(members: readonly Member[], overrides: Partial<ClusterStore> = {}): ClusterStore {
+function storeWithMembers(members: readonly Member[], overrides: Partial<ClusterStore> = {}): ClusterStore {
   const overridesByName = new Map(Object.entries({ members: () => members, ...overrides }));
   return new Proxy(etcdServer.store, {
     get(store, key) {
@@ -34,15 +34,15 @@ function storeOf(members: readonly Member[], overrides: Partial<ClusterStore> = 
   });
 }
 
-async function callOn<Request, Response>(
+async function callHandler<Request, Response>(
   store: ClusterStore,
   method: Method<Message<unknown, Request>, Message<Response, never>>,
   request: Request,
 ): Promise<Response> {
-  const call = new Map(clusterService(store)).get(method.path);
-  if (call?.kind !== "unary") throw new Error(`${method.path} has one answer`);
+  const handler = new Map(clusterService(store)).get(method.path);
+  if (handler?.kind !== "unary") throw new Error(`${method.path} is not a unary method`);
   return method.response.decode(
-    await call.handle(method.request.encode(request), { onCancel: () => undefined, header: () => undefined }),
+    await handler.handle(method.request.encode(request), { onCancel: () => undefined, header: () => undefined }),
   );
 }
 
@@ -57,8 +57,8 @@ const member = (id: bigint, role: Member["role"], clientUrls: string[] = []): Me
 
 describe("Cluster", () => {
   test("members are listed with the URLs of their etcd ports", async () => {
-    const store = storeOf([member(1n, "voter", ["etcd://192.0.2.1:2379"]), member(2n, "learner")]);
-    expect((await callOn(store, methods.memberList, { linearizable: true })).members).toEqual([
+    const store = storeWithMembers([member(1n, "voter", ["etcd://192.0.2.1:2379"]), member(2n, "learner")]);
+    expect((await callHandler(store, methods.memberList, { linearizable: true })).members).toEqual([
       {
         id: 1n,
         name: "n1",
@@ -78,39 +78,39 @@ describe("Cluster", () => {
 
   test("removes, updates and promotes members, and rejects invalid changes with etcd's errors", async () => {
     const calls: string[] = [];
-    const rejectChange = () => Promise.reject(new StoreError("InvalidArgument", "it cannot be"));
+    const rejectChange = () => Promise.reject(new StoreError("InvalidArgument", "the change is invalid"));
     const members = [member(1n, "voter"), member(2n, "learner")];
-    const store = storeOf(members, {
+    const store = storeWithMembers(members, {
       memberRemove: async (id) => void calls.push(`remove ${id}`),
       memberPromote: async (id) => void calls.push(`promote ${id}`),
       memberUpdate: async (id, { peerAddresses }) => void calls.push(`update ${id} ${peerAddresses}`),
     });
-    await callOn(store, methods.memberRemove, { id: 1n });
-    await callOn(store, methods.memberPromote, { id: 2n });
-    await callOn(store, methods.memberUpdate, { id: 1n, peerUrls: ["https://192.0.2.7:2380"] });
+    await callHandler(store, methods.memberRemove, { id: 1n });
+    await callHandler(store, methods.memberPromote, { id: 2n });
+    await callHandler(store, methods.memberUpdate, { id: 1n, peerUrls: ["https://192.0.2.7:2380"] });
     expect(calls).toEqual(["remove 1", "promote 2", "update 1 192.0.2.7:2380"]);
 
-    const rejectingStore = storeOf(members, { memberRemove: rejectChange, memberPromote: rejectChange });
+    const rejectingStore = storeWithMembers(members, { memberRemove: rejectChange, memberPromote: rejectChange });
     const failures = [
-      [callOn(store, methods.memberRemove, { id: 9n }), grpcCodes.notFound, "etcdserver: member not found"],
-      [callOn(store, methods.memberPromote, { id: 9n }), grpcCodes.notFound, "etcdserver: member not found"],
+      [callHandler(store, methods.memberRemove, { id: 9n }), grpcCodes.notFound, "etcdserver: member not found"],
+      [callHandler(store, methods.memberPromote, { id: 9n }), grpcCodes.notFound, "etcdserver: member not found"],
       [
-        callOn(store, methods.memberPromote, { id: 1n }),
+        callHandler(store, methods.memberPromote, { id: 1n }),
         grpcCodes.failedPrecondition,
         "etcdserver: can only promote a learner member",
       ],
       [
-        callOn(rejectingStore, methods.memberPromote, { id: 2n }),
+        callHandler(rejectingStore, methods.memberPromote, { id: 2n }),
         grpcCodes.failedPrecondition,
         "etcdserver: can only promote a learner member which is in sync with leader",
       ],
       [
-        callOn(rejectingStore, methods.memberRemove, { id: 1n }),
+        callHandler(rejectingStore, methods.memberRemove, { id: 1n }),
         grpcCodes.failedPrecondition,
         "etcdserver: re-configuration failed due to not enough started members",
       ],
       [
-        callOn(store, methods.memberUpdate, { id: 1n, peerUrls: ["192.0.2.7"] }),
+        callHandler(store, methods.memberUpdate, { id: 1n, peerUrls: ["192.0.2.7"] }),
         grpcCodes.invalidArgument,
         "etcdserver: given member URLs are invalid",
       ],
@@ -131,11 +131,11 @@ describe("Maintenance", () => {
       errors: [],
     });
     expect(status.dbSizeInUse).toBe(storeStatus.bytesInUse);
-    const unhealthy = storeOf([member(1n, "learner")], {
+    const unhealthy = storeWithMembers([member(1n, "learner")], {
       status: () => ({ ...storeStatus, memberId: 1n, leaderId: 0n }),
       alarms: () => [{ alarm: "NOSPACE", member: 1n }],
     });
-    expect(await callOn(unhealthy, methods.status, {})).toMatchObject({
+    expect(await callHandler(unhealthy, methods.status, {})).toMatchObject({
       errors: ["memberID:1 alarm:NOSPACE ", "etcdserver: no leader"],
       isLearner: true,
     });
@@ -146,7 +146,7 @@ describe("Maintenance", () => {
       { alarm: "NOSPACE", member: 1n },
       { alarm: "CORRUPT", member: 0n },
     ];
-    const store = storeOf([], {
+    const store = storeWithMembers([], {
       alarms: () => active,
       clearAlarm: async ({ alarm, member }) => {
         active = active.filter((other) => other.alarm !== alarm || other.member !== member);
@@ -156,13 +156,13 @@ describe("Maintenance", () => {
       { memberId: 1n, alarm: "NOSPACE" as const },
       { memberId: 0n, alarm: "CORRUPT" as const },
     ];
-    expect((await callOn(store, methods.alarm, {})).alarms).toEqual(all);
-    expect((await callOn(store, methods.alarm, { alarm: "CORRUPT" })).alarms).toEqual(all.slice(1));
+    expect((await callHandler(store, methods.alarm, {})).alarms).toEqual(all);
+    expect((await callHandler(store, methods.alarm, { alarm: "CORRUPT" })).alarms).toEqual(all.slice(1));
     const clear = { action: "DEACTIVATE", memberId: 1n, alarm: "NOSPACE" } as const;
-    expect((await callOn(store, methods.alarm, clear)).alarms).toEqual(all.slice(0, 1));
-    expect((await callOn(store, methods.alarm, { ...clear, memberId: 7n })).alarms).toEqual([]);
+    expect((await callHandler(store, methods.alarm, clear)).alarms).toEqual(all.slice(0, 1));
+    expect((await callHandler(store, methods.alarm, { ...clear, memberId: 7n })).alarms).toEqual([]);
     expect(active).toEqual([{ alarm: "CORRUPT", member: 0n }]);
-    expect(await errorFrom(callOn(store, methods.alarm, { ...clear, action: "ACTIVATE" }))).toMatchObject({
+    expect(await errorFrom(callHandler(store, methods.alarm, { ...clear, action: "ACTIVATE" }))).toMatchObject({
       code: grpcCodes.unimplemented,
     });
   });
@@ -198,22 +198,22 @@ describe("Maintenance", () => {
 
   test("leadership can be moved only to a voter, not to a learner or witness", async () => {
     let newLeaderId = 0n;
-    const store = storeOf([member(1n, "voter"), member(2n, "learner"), member(3n, "witness")], {
+    const store = storeWithMembers([member(1n, "voter"), member(2n, "learner"), member(3n, "witness")], {
       moveLeader: async (id) => {
         newLeaderId = id;
       },
     });
-    await callOn(store, methods.moveLeader, { targetId: 1n });
+    await callHandler(store, methods.moveLeader, { targetId: 1n });
     expect(newLeaderId).toBe(1n);
     for (const targetId of [2n, 3n, 9n]) {
-      const failure = await callOn(store, methods.moveLeader, { targetId }).catch((error: unknown) => error);
+      const failure = await callHandler(store, methods.moveLeader, { targetId }).catch((error: unknown) => error);
       expect(failure).toEqual(new GrpcError(grpcCodes.failedPrecondition, "etcdserver: bad leader transferee"));
     }
-    const unresponsiveStore = storeOf([member(1n, "voter")], {
+    const unresponsiveStore = storeWithMembers([member(1n, "voter")], {
       moveLeader: () => Promise.reject(new StoreError("InvalidArgument", "it does not answer")),
     });
     const timeoutText = "etcdserver: request timed out, leader transfer took too long";
-    expect(await errorFrom(callOn(unresponsiveStore, methods.moveLeader, { targetId: 1n }))).toEqual({
+    expect(await errorFrom(callHandler(unresponsiveStore, methods.moveLeader, { targetId: 1n }))).toEqual({
       code: grpcCodes.unknown,
       text: timeoutText,
     });

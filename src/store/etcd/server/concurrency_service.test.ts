@@ -37,7 +37,7 @@ describe("Lock", () => {
     const lease = await grantLease();
     const { key } = await callUnary(etcdServer, methods.lock, { name, lease });
     const lock = etcdServices(etcdServer.store, realClock).get(methods.lock.path);
-    if (lock?.kind !== "unary") throw new Error("a lock is asked for once");
+    if (lock?.kind !== "unary") throw new Error("Lock is not a unary method");
     const repeatedRequest = lock.handle(methods.lock.request.encode({ name, lease }), {
       onCancel: (listener) => listener(),
       header: () => undefined,
@@ -109,7 +109,7 @@ describe("Election", () => {
   });
 });
 
-test("reports SERVING for the default service and NotFound for other services", async () => {
+test("the health check reports SERVING for the default service and NotFound for other services", async () => {
   expect((await callUnary(etcdServer, methods.healthCheck, {})).status).toBe("SERVING");
   expect(await errorFrom(callUnary(etcdServer, methods.healthCheck, { service: "x" }))).toMatchObject({
     code: grpcCodes.notFound,

@@ -92,7 +92,7 @@ async function acquire(
   const lease = requestedLease === 0n ? (await store.leaseGrant(defaultLeaseSeconds)).id : requestedLease;
   const prefix = prefixOf(name);
   const key = Buffer.concat([prefix.key, Buffer.from(lease.toString(16))]);
-  const { own: ownKv, isHeld } = await enqueue(store, prefix, key, lease, value);
+  const { ownKv, isHeld } = await enqueue(store, prefix, key, lease, value);
   // Return now if an earlier call with the same lease already acquired the lock. Otherwise, cancelling this call would
   // reach the catch block below and release that lock.
   if (isHeld) return ownKv;
@@ -115,7 +115,7 @@ async function enqueue(
   key: Uint8Array,
   lease: bigint,
   value: Uint8Array,
-): Promise<{ readonly own: KeyValue; readonly isHeld: boolean }> {
+): Promise<{ readonly ownKv: KeyValue; readonly isHeld: boolean }> {
   const compare = { key, target: "create", result: "=", operand: 0 } as const;
   const put = { type: "put", key, value, lease } as const;
   const get = { type: "range", request: { key } } as const;
@@ -126,7 +126,7 @@ async function enqueue(
   const isHeld = holder?.createRevision === ownKv.createRevision;
   // If the key was already queued with a different value, update the value.
   if (Buffer.compare(ownKv.value, value) !== 0) await store.txn(txnIfSameKey(key, ownKv.createRevision, put));
-  return { own: ownKv, isHeld };
+  return { ownKv, isHeld };
 }
 
 /** Resolves when no older key is left under `prefix`. Throws if `signal` is aborted. */
@@ -153,14 +153,14 @@ async function waitUntilOldest(
 
 /** Resolves when the key is deleted after `revision`. It may also resolve early, so the caller must check again. */
 function waitUntilDeleted(store: ClusterStore, key: Uint8Array, revision: number, signal: AbortSignal): Promise<void> {
-  return nextChange(store, { key }, revision + 1, signal, { noPut: true });
+  return waitForChange(store, { key }, revision + 1, signal, { noPut: true });
 }
 
 /**
  * Waits for the first change at or after `startRevision` for which `matches` returns true. Also resolves if `signal` is
  * aborted or the history is compacted. Throws if the store stops.
  */
-function nextChange(
+function waitForChange(
   store: ClusterStore,
   range: KeyRange,
   startRevision: number,
@@ -210,7 +210,7 @@ async function observe(
   while (!responses.signal.aborted) {
     const { kv, revision } = await readOldestKey(store, prefix);
     if (kv === undefined) {
-      await nextChange(store, prefix, revision + 1, responses.signal, { noDelete: true });
+      await waitForChange(store, prefix, revision + 1, responses.signal, { noDelete: true });
       continue;
     }
     await responses.send({ header: headerOf(store, revision), kv });
@@ -227,7 +227,7 @@ async function streamUntilDeleted(
 ): Promise<void> {
   let lastSend = Promise.resolve();
   let unsentCount = 0;
-  await nextChange(store, { key }, startRevision, responses.signal, {}, (revision, { type, kv }) => {
+  await waitForChange(store, { key }, startRevision, responses.signal, {}, (revision, { type, kv }) => {
     if (type === "delete" || unsentCount >= maxUnsentValues) return true;
     unsentCount++;
     lastSend = lastSend.then(async () => {

@@ -26,7 +26,7 @@ class JsonLineReader {
   #text = "";
 
   constructor(response: Response) {
-    if (response.body === null) throw new Error("an answer has a body");
+    if (response.body === null) throw new Error("the response has no body");
     this.#reader = response.body.getReader();
   }
   async next(): Promise<unknown> {
@@ -120,7 +120,7 @@ test("several requests on one stream are handled as they arrive", async () => {
   await lines.cancel();
 });
 
-test("finite streams end, and a malformed stream request gets an error", async () => {
+test("keep-alive and snapshot streams end on their own, and a malformed watch request gets an error", async () => {
   const { id } = await callUnary(etcdServer, methods.leaseGrant, { ttl: 60 });
   const keepAliveResponse = await post("/v3/lease/keepalive", { ID: String(id) });
   expect(JSON.parse(await keepAliveResponse.text()).result).toMatchObject({ ID: String(id), TTL: "60" });
@@ -179,14 +179,14 @@ test("a client that disconnects while waiting for a lock leaves the queue", asyn
   await callUnary(etcdServer, methods.unlock, { key: lockKey });
 });
 
-test("concurrent drained() calls do not add a listener each", async () => {
+test("concurrent drained() calls share one set of event listeners", async () => {
   let stream: ServerStream | undefined;
   const open = (call: ServerStream) => {
     stream = call;
     return { message: () => undefined, halfClosed: () => undefined, cancelled: () => undefined };
   };
-  const calls = new Map([[methods.snapshot.path, { kind: "stream" as const, open }]]);
-  const gateway = jsonGateway({ store: etcdServer.store, calls, log: silentLog });
+  const handlers = new Map([[methods.snapshot.path, { kind: "stream" as const, open }]]);
+  const gateway = jsonGateway({ store: etcdServer.store, handlers, log: silentLog });
   let response: ServerResponse | undefined;
   const server = createServer((request, outgoing) => {
     response = outgoing;
@@ -205,13 +205,13 @@ test("concurrent drained() calls do not add a listener each", async () => {
     for (let sent = 0; sent < 32; sent++) stream.send(message);
   };
   fill(stream);
-  const listeners = () => ["close", "drain"].map((event) => response?.listenerCount(event) ?? 0);
-  const [before, waits] = [listeners(), Array.from({ length: 30 }, () => stream?.drained())];
-  const added = Math.max(...listeners().map((count, at) => count - (before[at] ?? 0)));
+  const listenerCounts = () => ["close", "drain"].map((event) => response?.listenerCount(event) ?? 0);
+  const [before, waits] = [listenerCounts(), Array.from({ length: 30 }, () => stream?.drained())];
+  const added = Math.max(...listenerCounts().map((count, at) => count - (before[at] ?? 0)));
   expect(added).toBeLessThanOrEqual(1);
   client.resume();
   await Promise.all(waits);
-  expect(listeners()).toEqual(before);
+  expect(listenerCounts()).toEqual(before);
 
   client.pause();
   fill(stream);

@@ -21,7 +21,7 @@ import { JsonSplitter } from "./json_splitter.ts";
 
 export interface JsonGatewayOptions {
   readonly store: ClusterStore;
-  readonly calls: GrpcMethods;
+  readonly handlers: GrpcMethods;
   readonly log: Log;
 }
 
@@ -54,28 +54,28 @@ const httpStatus: Readonly<Record<number, number>> = {
 const statusOf = (code: number) => httpStatus[code] ?? 500;
 
 /** Maps HTTP paths to methods. Older clients use the /v3beta prefix. */
-function routesOf(calls: GrpcMethods): ReadonlyMap<string, Route> {
+function routesOf(handlers: GrpcMethods): ReadonlyMap<string, Route> {
   const routes = new Map<string, Route>();
   for (const method of Object.values<Method>(methods)) {
-    const call = calls.get(method.path);
-    if (call === undefined) continue;
+    const handler = handlers.get(method.path);
+    if (handler === undefined) continue;
     for (const path of method.httpPaths)
-      for (const prefix of ["/v3/", "/v3beta/"]) routes.set(path.replace("/v3/", prefix), { method, call });
+      for (const prefix of ["/v3/", "/v3beta/"]) routes.set(path.replace("/v3/", prefix), { method, handler });
   }
   return routes;
 }
 
 interface Route {
   readonly method: Method;
-  readonly call: UnaryMethod | StreamMethod;
+  readonly handler: UnaryMethod | StreamMethod;
 }
 
 export function jsonGateway({
   store,
-  calls,
+  handlers,
   log,
 }: JsonGatewayOptions): (request: IncomingMessage, response: ServerResponse) => void {
-  const routes = routesOf(calls);
+  const routes = routesOf(handlers);
   return (request, response) => {
     const path = (request.url ?? "/").split("?")[0] ?? "/";
     // The client may disconnect at any point.
@@ -87,8 +87,8 @@ export function jsonGateway({
     else if (route === undefined) sendJson(response, 404, { error: "Not Found", message: "Not Found", code: 5 });
     else if (request.method !== "POST")
       sendJson(response, 405, { error: "Method Not Allowed", message: "Method Not Allowed", code: 12 });
-    else if (route.call.kind === "unary") void serveUnary(route.method, route.call, request, response, log);
-    else new StreamOverHttp(route.method, route.call, request, response);
+    else if (route.handler.kind === "unary") void serveUnary(route.method, route.handler, request, response, log);
+    else new StreamOverHttp(route.method, route.handler, request, response);
   };
 }
 
@@ -151,7 +151,7 @@ function requestTooLargeError(): GrpcError {
 
 async function serveUnary(
   method: Method,
-  call: UnaryMethod,
+  handler: UnaryMethod,
   request: IncomingMessage,
   response: ServerResponse,
   log: Log,
@@ -163,7 +163,7 @@ async function serveUnary(
         if (!response.writableFinished) listener();
       });
     };
-    const result = await call.handle(encodedRequest, { onCancel, header: (name) => metadataOf(request, name) });
+    const result = await handler.handle(encodedRequest, { onCancel, header: (name) => metadataOf(request, name) });
     sendJson(response, 200, toJson(method.response, method.response.decode(result)));
   } catch (error) {
     const failure = toGrpcError(error);
@@ -186,11 +186,11 @@ class StreamOverHttp implements ServerStream {
   #isEnded = false;
   #draining: Promise<void> | undefined;
 
-  constructor(method: Method, call: StreamMethod, request: IncomingMessage, response: ServerResponse) {
+  constructor(method: Method, handler: StreamMethod, request: IncomingMessage, response: ServerResponse) {
     this.#method = method;
     this.#request = request;
     this.#response = response;
-    const receiver = call.open(this);
+    const receiver = handler.open(this);
     const splitter = new JsonSplitter(maxRequestBytes);
     let hasReceivedMessage = false;
     const deliver = (text: string) => {

@@ -22,21 +22,25 @@ const maxOperations = 128;
 export function kvService(store: ClusterStore): Handler[] {
   return [
     unaryHandler(store, methods.range, async (request) => {
-      const { revision, kvs, more, count } = await store.range(rangeOf(request));
+      const { revision, kvs, more, count } = await store.range(toRangeRequest(request));
       return { header: headerOf(store, revision), kvs, more, count };
     }),
     unaryHandler(store, methods.put, async (request) => {
-      const { revision, results } = await store.txn({ compare: [], success: [putOf(request)], failure: [] });
-      return { header: headerOf(store, revision), prevKv: previousOf(results[0]) };
+      const { revision, results } = await store.txn({ compare: [], success: [toPutOperation(request)], failure: [] });
+      return { header: headerOf(store, revision), prevKv: previousKvOf(results[0]) };
     }),
     unaryHandler(store, methods.deleteRange, async (request) => {
-      const { revision, results } = await store.txn({ compare: [], success: [deleteOf(request)], failure: [] });
+      const { revision, results } = await store.txn({
+        compare: [],
+        success: [toDeleteOperation(request)],
+        failure: [],
+      });
       const result = results[0];
       if (result?.type !== "deleteRange") throw new Error("A delete operation had an unexpected result type");
       return { header: headerOf(store, revision), deleted: result.deleted, prevKvs: result.previous };
     }),
     unaryHandler(store, methods.txn, async (request) => {
-      const { revision, succeeded, results } = await store.txn(txnOf(request, maxOperations));
+      const { revision, succeeded, results } = await store.txn(toTxnRequest(request, maxOperations));
       const responseBuilder = new TxnResponseBuilder(revision, results);
       const responses = results.map((result) => responseBuilder.responseFor(result));
       return { header: headerOf(store, revision), succeeded, responses };
@@ -58,7 +62,7 @@ function keyRangeOf(key: Uint8Array, rangeEnd: Uint8Array): KeyRange {
 
 const sortTargets = { KEY: "key", VERSION: "version", CREATE: "create", MOD: "mod", VALUE: "value" } as const;
 
-function rangeOf(request: RangeInput): RangeRequest {
+function toRangeRequest(request: RangeInput): RangeRequest {
   const range = keyRangeOf(request.key, request.rangeEnd);
   const { limit, revision, serializable, keysOnly, countOnly, sortOrder, sortTarget } = request;
   const { minModRevision, maxModRevision, minCreateRevision, maxCreateRevision } = request;
@@ -82,21 +86,21 @@ function rangeOf(request: RangeInput): RangeRequest {
   };
 }
 
-function putOf({ key, value, lease, prevKv, ignoreValue, ignoreLease }: PutInput): Operation {
+function toPutOperation({ key, value, lease, prevKv, ignoreValue, ignoreLease }: PutInput): Operation {
   if (key.length === 0) throw etcdError("emptyKey");
   if (ignoreValue && value.length > 0) throw etcdError("valueProvided");
   if (ignoreLease && lease !== 0n) throw etcdError("leaseProvided");
   return { type: "put", key, value, lease, previous: prevKv, ignoreValue, ignoreLease };
 }
 
-function deleteOf({ key, rangeEnd, prevKv }: DeleteInput): Operation {
+function toDeleteOperation({ key, rangeEnd, prevKv }: DeleteInput): Operation {
   return { type: "deleteRange", ...keyRangeOf(key, rangeEnd), previous: prevKv };
 }
 
 const compareResults = { EQUAL: "=", GREATER: ">", LESS: "<", NOT_EQUAL: "!=" } as const;
 const noBytes = new Uint8Array(0);
 
-function compareOf(compare: Decoded<typeof messages.compare>): Compare {
+function toCompare(compare: Decoded<typeof messages.compare>): Compare {
   const common = { ...keyRangeOf(compare.key, compare.rangeEnd), result: compareResults[compare.result] };
   switch (compare.target) {
     case "VERSION":
@@ -112,12 +116,12 @@ function compareOf(compare: Decoded<typeof messages.compare>): Compare {
   }
 }
 
-function txnOf(request: messages.TxnRequest, limit: number): TxnRequest {
+function toTxnRequest(request: messages.TxnRequest, limit: number): TxnRequest {
   const count = Math.max(request.compare.length, request.success.length, request.failure.length);
   if (count > limit) throw etcdError("tooManyOperations");
   const convertOperation = (operation: messages.RequestOp) => operationOf(operation, limit - count);
   return {
-    compare: request.compare.map(compareOf),
+    compare: request.compare.map(toCompare),
     success: request.success.map(convertOperation),
     failure: request.failure.map(convertOperation),
   };
@@ -125,15 +129,15 @@ function txnOf(request: messages.TxnRequest, limit: number): TxnRequest {
 
 function operationOf(operation: messages.RequestOp, limit: number): Operation {
   const { requestRange, requestPut, requestDeleteRange, requestTxn } = operation;
-  if (requestRange !== undefined) return { type: "range", request: rangeOf(requestRange) };
-  if (requestPut !== undefined) return putOf(requestPut);
-  if (requestDeleteRange !== undefined) return deleteOf(requestDeleteRange);
-  if (requestTxn !== undefined) return { type: "txn", request: txnOf(requestTxn, limit) };
+  if (requestRange !== undefined) return { type: "range", request: toRangeRequest(requestRange) };
+  if (requestPut !== undefined) return toPutOperation(requestPut);
+  if (requestDeleteRange !== undefined) return toDeleteOperation(requestDeleteRange);
+  if (requestTxn !== undefined) return { type: "txn", request: toTxnRequest(requestTxn, limit) };
   // etcd returns this error for an empty operation.
   throw etcdError("keyNotFound");
 }
 
-function previousOf(result: OperationResult | undefined): KeyValue | undefined {
+function previousKvOf(result: OperationResult | undefined): KeyValue | undefined {
   return result?.type === "put" ? result.previous : undefined;
 }
 
@@ -148,11 +152,11 @@ class TxnResponseBuilder {
 
   constructor(revision: number, results: readonly OperationResult[]) {
     this.#revision = revision;
-    this.#reportedRevision = results.some(changesStore) ? revision - 1 : revision;
+    this.#reportedRevision = results.some(didModifyStore) ? revision - 1 : revision;
   }
 
   responseFor(result: OperationResult): messages.ResponseOpInput {
-    if (changesStore(result) && result.type !== "txn") this.#reportedRevision = this.#revision;
+    if (didModifyStore(result) && result.type !== "txn") this.#reportedRevision = this.#revision;
     const header = { revision: this.#reportedRevision };
     switch (result.type) {
       case "range":
@@ -169,7 +173,7 @@ class TxnResponseBuilder {
   }
 }
 
-function changesStore(result: OperationResult): boolean {
+function didModifyStore(result: OperationResult): boolean {
   switch (result.type) {
     case "range":
       return false;
@@ -178,6 +182,6 @@ function changesStore(result: OperationResult): boolean {
     case "deleteRange":
       return result.deleted > 0;
     case "txn":
-      return result.results.some(changesStore);
+      return result.results.some(didModifyStore);
   }
 }

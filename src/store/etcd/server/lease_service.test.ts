@@ -75,8 +75,8 @@ describe("Lease", () => {
 
   test("disconnects a client that sends requests but never reads responses", async () => {
     const { id } = await grant(60);
-    const call = etcdServices(etcdServer.store, realClock).get(methods.leaseKeepAlive.path);
-    if (call?.kind !== "stream") throw new Error("keep-alives are a stream");
+    const handler = etcdServices(etcdServer.store, realClock).get(methods.leaseKeepAlive.path);
+    if (handler?.kind !== "stream") throw new Error("keep-alives are a stream");
     let queuedBytes = 0;
     let responses = 0;
     const endErrors: unknown[] = [];
@@ -93,7 +93,7 @@ describe("Lease", () => {
       drained: () => new Promise(() => undefined),
       end: (error) => void endErrors.push(error),
     };
-    const stream = call.open(stalledStream);
+    const stream = handler.open(stalledStream);
     const request = methods.leaseKeepAlive.request.encode({ id });
     const sendForever = async () => {
       for (let sent = 1; queuedBytes < 4 * 1024 * 1024; sent++) {

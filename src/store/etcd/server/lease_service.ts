@@ -48,7 +48,7 @@ export function leaseService(store: ClusterStore): Handler[] {
 /** Handles a keep-alive stream. Responses are sent in request order. The response for a missing lease has TTL 0. */
 function keepAlive(store: ClusterStore, call: ServerStream): StreamReceiver {
   const { request, response } = methods.leaseKeepAlive;
-  let lastResponse = Promise.resolve();
+  let responseChain = Promise.resolve();
   let pendingCount = 0;
   const respond = async (id: bigint, renewal: Promise<{ readonly ttlSeconds: number } | undefined>) => {
     const lease = await renewal;
@@ -64,10 +64,10 @@ function keepAlive(store: ClusterStore, call: ServerStream): StreamReceiver {
       const renewal = undefinedIfNotFound(store.leaseKeepAlive(id));
       // Avoid an unhandled rejection while earlier responses are still pending.
       renewal.catch(() => undefined);
-      lastResponse = lastResponse.then(() => respond(id, renewal));
-      lastResponse.catch(endWithError);
+      responseChain = responseChain.then(() => respond(id, renewal));
+      responseChain.catch(endWithError);
     },
-    halfClosed: () => void lastResponse.then(() => call.end(), endWithError),
+    halfClosed: () => void responseChain.then(() => call.end(), endWithError),
     cancelled: () => undefined,
   };
 }

@@ -13,13 +13,13 @@ const noLeader = { code: grpcCodes.unavailable, message: "etcdserver: no leader"
 
 function setup() {
   const clock = new VirtualClock();
-  const state = { hasLeader: true, cancelled: 0, checks: 0 };
+  const state = { hasLeader: true, cancelCount: 0, checks: 0 };
   const method: StreamMethod = {
     kind: "stream",
     open: (call) => ({
       message: () => call.end(),
       halfClosed: () => undefined,
-      cancelled: () => void state.cancelled++,
+      cancelled: () => void state.cancelCount++,
     }),
   };
   const get: UnaryMethod = { kind: "unary", handle: (request) => request };
@@ -46,7 +46,7 @@ function setup() {
     };
     const watch = methods.get("/watch");
     if (watch?.kind !== "stream") throw new Error("a stream");
-    return { ends: endErrors, receiver: watch.open(call) };
+    return { endErrors, receiver: watch.open(call) };
   };
   return { clock, state, methods, open };
 }
@@ -61,11 +61,11 @@ test("streams that require a leader end after three seconds without one", async 
   await clock.advance(1000);
   state.hasLeader = false;
   await clock.advance(2000);
-  expect(leaderStream.ends).toEqual([]);
+  expect(leaderStream.endErrors).toEqual([]);
   await clock.advance(1000);
-  expect(leaderStream.ends).toEqual([expect.objectContaining(noLeader)]);
-  expect(plainStream.ends).toEqual([]);
-  expect(state.cancelled).toBe(1);
+  expect(leaderStream.endErrors).toEqual([expect.objectContaining(noLeader)]);
+  expect(plainStream.endErrors).toEqual([]);
+  expect(state.cancelCount).toBe(1);
 });
 
 test("a stream opened during an election gets a three-second grace period", async () => {
@@ -75,12 +75,12 @@ test("a stream opened during an election gets a three-second grace period", asyn
   await clock.advance(2500);
   state.hasLeader = true;
   await clock.advance(60_000);
-  expect(electionStream.ends).toEqual([]);
+  expect(electionStream.endErrors).toEqual([]);
   electionStream.receiver.cancelled();
   state.hasLeader = false;
   const partitionedStream = open("true");
   await clock.advance(3000);
-  expect(partitionedStream.ends).toEqual([expect.objectContaining(noLeader)]);
+  expect(partitionedStream.endErrors).toEqual([expect.objectContaining(noLeader)]);
 });
 
 test("the leader checks stop when all streams have ended", async () => {
@@ -92,9 +92,9 @@ test("the leader checks stop when all streams have ended", async () => {
   state.checks = 0;
   await clock.advance(10_000);
   expect(state.checks).toBe(0);
-  expect(completed.ends).toEqual([undefined]);
-  expect(cancelled.ends).toEqual([]);
-  expect(state.cancelled).toBe(1);
+  expect(completed.endErrors).toEqual([undefined]);
+  expect(cancelled.endErrors).toEqual([]);
+  expect(state.cancelCount).toBe(1);
 });
 
 test("rejects a unary call that requires a leader when there is no leader", () => {

@@ -25,7 +25,7 @@ const checkIntervalMs = 1000;
  * partitioned member would stay silent, and its client would not switch to another member.
  */
 export function withRequireLeader(methods: GrpcMethods, hasLeader: () => boolean, clock: Clock): GrpcMethods {
-  const streams = new LeaderStreams(hasLeader, clock);
+  const streams = new RequireLeaderMonitor(hasLeader, clock);
   const guarded = new Map<string, UnaryMethod | StreamMethod>();
   for (const [path, method] of methods)
     guarded.set(path, method.kind === "unary" ? guardedUnary(method, hasLeader) : streams.guard(method));
@@ -43,10 +43,10 @@ function guardedUnary(method: UnaryMethod, hasLeader: () => boolean): UnaryMetho
 }
 
 /** Tracks the open streams that require a leader. The check timer runs only while at least one such stream is open. */
-class LeaderStreams {
+class RequireLeaderMonitor {
   readonly #hasLeader: () => boolean;
   readonly #clock: Clock;
-  readonly #openStreams = new Set<LeaderStream>();
+  readonly #openStreams = new Set<RequireLeaderStream>();
   #timer: Timer | undefined;
   #leaderlessChecks = 0;
 
@@ -60,7 +60,7 @@ class LeaderStreams {
       kind: "stream",
       open: (call) => {
         if (call.header(leaderHeader) !== "true") return method.open(call);
-        const stream = new LeaderStream(call, method, (endedStream) => this.#forget(endedStream));
+        const stream = new RequireLeaderStream(call, method, (endedStream) => this.#forget(endedStream));
         if (stream.isEnded) return stream;
         this.#openStreams.add(stream);
         this.#timer ??= this.#clock.schedule(checkIntervalMs, () => this.#check());
@@ -69,7 +69,7 @@ class LeaderStreams {
     };
   }
 
-  #forget(stream: LeaderStream): void {
+  #forget(stream: RequireLeaderStream): void {
     this.#openStreams.delete(stream);
     if (this.#openStreams.size > 0) return;
     this.#timer?.cancel();
@@ -86,13 +86,13 @@ class LeaderStreams {
 }
 
 /** A stream that requires a leader. It relays between the connection and the method's handler. */
-class LeaderStream implements ServerStream, StreamReceiver {
+class RequireLeaderStream implements ServerStream, StreamReceiver {
   isEnded = false;
   readonly #call: ServerStream;
   readonly #receiver: StreamReceiver;
-  readonly #onEnd: (stream: LeaderStream) => void;
+  readonly #onEnd: (stream: RequireLeaderStream) => void;
 
-  constructor(call: ServerStream, method: StreamMethod, onEnd: (stream: LeaderStream) => void) {
+  constructor(call: ServerStream, method: StreamMethod, onEnd: (stream: RequireLeaderStream) => void) {
     this.#call = call;
     this.#onEnd = onEnd;
     this.#receiver = method.open(this);

@@ -35,10 +35,10 @@ export async function serverUnderTest(options: Partial<EmbeddedStoreOptions> = {
     compaction: "off",
     ...options,
   });
-  return serverOf(store);
+  return startServerForStore(store);
 }
 
-export async function serverOf(store: ClusterStore): Promise<ServerUnderTest> {
+export async function startServerForStore(store: ClusterStore): Promise<ServerUnderTest> {
   const common = { clock: realClock, log: silentLog };
   const server = await startEtcdServer({ store, listen: { address: "127.0.0.1", port: 0 }, tls: undefined, ...common });
   const channel = openChannel({ endpoints: [`http://127.0.0.1:${server.port}`], ...common });

@@ -25,7 +25,7 @@ export function startEtcdServer({ store, listen, tls, clock, log }: EtcdServerOp
     listen,
     tls,
     methods: handlers,
-    http1: jsonGateway({ store, calls: handlers, log }),
+    http1: jsonGateway({ store, handlers, log }),
     shutdownMessage,
     log,
     clock,

@@ -20,8 +20,8 @@ afterAll(() => etcdServer.close());
 type WatchResponse = Decoded<typeof messages.watchResponse>;
 type CreateRequest = Encodable<typeof messages.watchCreateRequest>;
 
-let nameCount = 0;
-const uniquePrefix = () => `w${++nameCount}/`;
+let prefixCount = 0;
+const uniquePrefix = () => `w${++prefixCount}/`;
 const put = async (key: string, value: string) => {
   const { header } = await callUnary(etcdServer, methods.put, { key: bytes(key), value: bytes(value) });
   return header?.revision ?? 0;
@@ -43,21 +43,21 @@ async function collectEvents(stream: { next(): Promise<WatchResponse> }, count: 
 
 describe("Watch", () => {
   test("a watch is created, delivers changes, and is cancelled", async () => {
-    const name = uniquePrefix();
+    const prefix = uniquePrefix();
     const stream = openStream();
-    stream.send({ createRequest: { ...prefixRange(name) } });
+    stream.send({ createRequest: { ...prefixRange(prefix) } });
     const created = await stream.next();
     expect(created).toMatchObject({ watchId: 0, created: true, canceled: false, events: [] });
     expect(created.header?.revision).toBe(etcdServer.store.status().revision);
-    const revision = await put(`${name}a`, "1");
+    const revision = await put(`${prefix}a`, "1");
     const response = await stream.next();
     expect(response.header?.revision).toBe(revision);
-    expect(eventsOf(response)).toEqual([`PUT ${name}a 1`]);
-    await remove(`${name}a`);
+    expect(eventsOf(response)).toEqual([`PUT ${prefix}a 1`]);
+    await remove(`${prefix}a`);
     const deleteEvent = (await stream.next()).events[0];
     expect(deleteEvent?.type).toBe("DELETE");
     expect(deleteEvent?.kv).toEqual({
-      key: bytes(`${name}a`),
+      key: bytes(`${prefix}a`),
       value: new Uint8Array(),
       createRevision: 0,
       modRevision: revision + 1,
@@ -66,40 +66,40 @@ describe("Watch", () => {
     });
     stream.send({ cancelRequest: { watchId: 0 } });
     expect(await stream.next()).toMatchObject({ watchId: 0, canceled: true });
-    await put(`${name}a`, "2");
+    await put(`${prefix}a`, "2");
     stream.send({ createRequest: { key: bytes("x") } });
     expect(await stream.next()).toMatchObject({ watchId: 1, created: true });
     stream.cancel();
   });
 
   test("a watch can start at a past revision, with previous values and filters", async () => {
-    const name = uniquePrefix();
-    const start = await put(name, "1");
-    await put(name, "2");
-    await remove(name);
+    const prefix = uniquePrefix();
+    const start = await put(prefix, "1");
+    await put(prefix, "2");
+    await remove(prefix);
     const stream = openStream();
-    stream.send({ createRequest: { key: bytes(name), startRevision: start + 1, prevKv: true } });
-    stream.send({ createRequest: { key: bytes(name), startRevision: start, filters: ["NOPUT"] } });
-    stream.send({ createRequest: { key: bytes(name), startRevision: start, filters: ["NODELETE"] } });
+    stream.send({ createRequest: { key: bytes(prefix), startRevision: start + 1, prevKv: true } });
+    stream.send({ createRequest: { key: bytes(prefix), startRevision: start, filters: ["NOPUT"] } });
+    stream.send({ createRequest: { key: bytes(prefix), startRevision: start, filters: ["NODELETE"] } });
     const byWatch = new Map<number, string[]>();
     while ([...byWatch.values()].flat().length < 5) {
       const response = await stream.next();
       byWatch.set(response.watchId, [...(byWatch.get(response.watchId) ?? []), ...eventsOf(response)]);
     }
-    expect(byWatch.get(0)).toEqual([`PUT ${name} 2 1`, `DELETE ${name}  2`]);
-    expect(byWatch.get(1)).toEqual([`DELETE ${name} `]);
-    expect(byWatch.get(2)).toEqual([`PUT ${name} 1`, `PUT ${name} 2`]);
+    expect(byWatch.get(0)).toEqual([`PUT ${prefix} 2 1`, `DELETE ${prefix}  2`]);
+    expect(byWatch.get(1)).toEqual([`DELETE ${prefix} `]);
+    expect(byWatch.get(2)).toEqual([`PUT ${prefix} 1`, `PUT ${prefix} 2`]);
     stream.cancel();
   });
 
   test("a transaction's changes come in one response, and past revisions are batched", async () => {
-    const name = uniquePrefix();
+    const prefix = uniquePrefix();
     const puts = (from: number) =>
-      Array.from({ length: 50 }, (_, at) => ({ requestPut: { key: bytes(`${name}${from + at}`) } }));
+      Array.from({ length: 50 }, (_, at) => ({ requestPut: { key: bytes(`${prefix}${from + at}`) } }));
     const { header } = await callUnary(etcdServer, methods.txn, { success: puts(100) });
-    for (let at = 0; at < 100; at++) await put(`${name}z`, String(at));
+    for (let at = 0; at < 100; at++) await put(`${prefix}z`, String(at));
     const stream = openStream();
-    stream.send({ createRequest: { ...prefixRange(name), startRevision: header?.revision } });
+    stream.send({ createRequest: { ...prefixRange(prefix), startRevision: header?.revision } });
     await stream.next();
     const response = await stream.next();
     expect(response.events.length).toBe(150);
@@ -126,19 +126,19 @@ describe("Watch", () => {
   });
 
   test("progress is reported once all watches have caught up", async () => {
-    const name = uniquePrefix();
+    const prefix = uniquePrefix();
     const stream = openStream();
     stream.send({ progressRequest: {} });
     expect(await stream.next()).toMatchObject({ watchId: -1, created: false, events: [] });
-    stream.send({ createRequest: { key: bytes(name) } });
-    stream.send({ createRequest: { ...prefixRange(name) } });
+    stream.send({ createRequest: { key: bytes(prefix) } });
+    stream.send({ createRequest: { ...prefixRange(prefix) } });
     await stream.next();
     await stream.next();
-    const revision = await put(name, "1");
+    const revision = await put(prefix, "1");
     stream.send({ progressRequest: {} });
     expect([...eventsOf(await stream.next()), ...eventsOf(await stream.next())]).toEqual([
-      `PUT ${name} 1`,
-      `PUT ${name} 1`,
+      `PUT ${prefix} 1`,
+      `PUT ${prefix} 1`,
     ]);
     const progress = await stream.next();
     expect([progress.watchId, progress.header?.revision]).toEqual([-1, revision]);
@@ -146,17 +146,17 @@ describe("Watch", () => {
   });
 
   test("a watch from a compacted revision is cancelled with the compaction revision", async () => {
-    const name = uniquePrefix();
-    const old = await put(name, "1");
-    const revision = await put(name, "2");
+    const prefix = uniquePrefix();
+    const old = await put(prefix, "1");
+    const revision = await put(prefix, "2");
     await callUnary(etcdServer, methods.compact, { revision });
     const stream = openStream();
-    stream.send({ createRequest: { key: bytes(name), startRevision: old } });
+    stream.send({ createRequest: { key: bytes(prefix), startRevision: old } });
     expect(await stream.next()).toMatchObject({ created: true, canceled: false });
     expect(await stream.next()).toMatchObject({ watchId: 0, canceled: true, compactRevision: revision, events: [] });
-    stream.send({ createRequest: { key: bytes(name), startRevision: revision } });
+    stream.send({ createRequest: { key: bytes(prefix), startRevision: revision } });
     expect(await stream.next()).toMatchObject({ created: true });
-    expect(eventsOf(await stream.next())).toEqual([`PUT ${name} 2`]);
+    expect(eventsOf(await stream.next())).toEqual([`PUT ${prefix} 2`]);
     stream.cancel();
   });
 });
@@ -190,9 +190,9 @@ function openWatchStream(
   client: ServerStream,
   options: { fragmentBytes?: number; progressIntervalMs?: number; clock?: VirtualClock } = {},
 ) {
-  const [call] = watchService({ store: etcdServer.store, clock: realClock, ...options });
-  if (call?.[1].kind !== "stream") throw new Error("Watch is a stream");
-  const receiver = call[1].open(client);
+  const [handlerEntry] = watchService({ store: etcdServer.store, clock: realClock, ...options });
+  if (handlerEntry?.[1].kind !== "stream") throw new Error("Watch is a stream");
+  const receiver = handlerEntry[1].open(client);
   return {
     create: (request: CreateRequest) => receiver.message(methods.watch.request.encode({ createRequest: request })),
     progress: () => receiver.message(methods.watch.request.encode({ progressRequest: {} })),
@@ -208,14 +208,14 @@ async function waitForDelivery(): Promise<void> {
 
 describe("a watch stream", () => {
   test("buffers a bounded amount for a slow client without losing events", async () => {
-    const name = uniquePrefix();
+    const prefix = uniquePrefix();
     const client = new SlowClient();
     const stream = openWatchStream(client);
-    stream.create({ ...prefixRange(name) });
+    stream.create({ ...prefixRange(prefix) });
     const value = "x".repeat(50_000);
     let peak = 0;
     for (let at = 0; at < 100; at++) {
-      await put(`${name}${at}`, value);
+      await put(`${prefix}${at}`, value);
       peak = Math.max(peak, client.queuedBytes);
     }
     await waitForDelivery();
@@ -227,17 +227,17 @@ describe("a watch stream", () => {
       await waitForDelivery();
     }
     const receivedKeys = client.responses.flatMap((response) => response.events).map(({ kv }) => text(kv?.key));
-    expect(receivedKeys).toEqual(Array.from({ length: 100 }, (_, at) => `${name}${at}`));
+    expect(receivedKeys).toEqual(Array.from({ length: 100 }, (_, at) => `${prefix}${at}`));
     expect(client.responses.at(-1)).toMatchObject({ watchId: -1 });
     expect(client.ended).toBeUndefined();
     stream.end();
   });
 
   test("buffers a bounded amount for a slow client over a real connection", async () => {
-    const name = uniquePrefix();
-    const [call] = watchService({ store: etcdServer.store, clock: realClock });
-    if (call?.[1].kind !== "stream") throw new Error("Watch is a stream");
-    const { open: openCall } = call[1];
+    const prefix = uniquePrefix();
+    const [handlerEntry] = watchService({ store: etcdServer.store, clock: realClock });
+    if (handlerEntry?.[1].kind !== "stream") throw new Error("Watch is a stream");
+    const { open: openCall } = handlerEntry[1];
     let serverStream: ServerStream | undefined;
     const open = (stream: ServerStream) => {
       serverStream = stream;
@@ -254,7 +254,7 @@ describe("a watch stream", () => {
       te: "trailers",
     };
     const stream = session.request(headers);
-    stream.write(methods.watch.request.encodeFrame({ createRequest: { ...prefixRange(name) } }));
+    stream.write(methods.watch.request.encodeFrame({ createRequest: { ...prefixRange(prefix) } }));
     let received = Buffer.alloc(0);
     const receivedKeys: string[] = [];
     stream.on("data", (chunk: Buffer) => {
@@ -271,14 +271,14 @@ describe("a watch stream", () => {
     const value = "x".repeat(100_000);
     let peak = 0;
     for (let at = 0; at < 150; at++) {
-      await put(`${name}${at}`, value);
+      await put(`${prefix}${at}`, value);
       peak = Math.max(peak, serverStream.queuedBytes);
     }
     expect(peak).toBeGreaterThan(500_000);
     expect(peak).toBeLessThan(2_000_000);
     stream.resume();
     while (receivedKeys.length < 150) await waitForDelivery();
-    expect(receivedKeys).toEqual(Array.from({ length: 150 }, (_, at) => `${name}${at}`));
+    expect(receivedKeys).toEqual(Array.from({ length: 150 }, (_, at) => `${prefix}${at}`));
     session.destroy();
     await server.close(0);
   });
@@ -294,12 +294,12 @@ describe("a watch stream", () => {
   });
 
   test("splits a large response into fragments if the client requests it", async () => {
-    const name = uniquePrefix();
+    const prefix = uniquePrefix();
     const client = new SlowClient();
     const stream = openWatchStream(client, { fragmentBytes: 1000 });
-    stream.create({ ...prefixRange(name), fragment: true });
+    stream.create({ ...prefixRange(prefix), fragment: true });
     const puts = Array.from({ length: 10 }, (_, at) => ({
-      requestPut: { key: bytes(`${name}${at}`), value: new Uint8Array(300) },
+      requestPut: { key: bytes(`${prefix}${at}`), value: new Uint8Array(300) },
     }));
     await callUnary(etcdServer, methods.txn, { success: puts });
     await waitForDelivery();
@@ -310,18 +310,18 @@ describe("a watch stream", () => {
   });
 
   test("an idle watch with progressNotify is sent the current revision", async () => {
-    const name = uniquePrefix();
+    const prefix = uniquePrefix();
     const clock = new VirtualClock();
     const client = new SlowClient();
     const stream = openWatchStream(client, { progressIntervalMs: 60_000, clock });
-    stream.create({ key: bytes(name), progressNotify: true });
-    stream.create({ key: bytes(name) });
+    stream.create({ key: bytes(prefix), progressNotify: true });
+    stream.create({ key: bytes(prefix) });
     await waitForDelivery();
     client.responses.length = 0;
     await clock.advance(60_000);
     await waitForDelivery();
     expect(client.responses).toMatchObject([{ watchId: 0, events: [], created: false }]);
-    await put(name, "1");
+    await put(prefix, "1");
     await waitForDelivery();
     client.responses.length = 0;
     await clock.advance(60_000);
@@ -347,11 +347,11 @@ describe("a watch stream", () => {
 });
 
 test("the events of concurrent writes are all delivered", async () => {
-  const name = uniquePrefix();
+  const prefix = uniquePrefix();
   const stream = openStream();
-  stream.send({ createRequest: { ...prefixRange(name) } });
+  stream.send({ createRequest: { ...prefixRange(prefix) } });
   await stream.next();
-  const writes = Array.from({ length: 300 }, (_, at) => put(`${name}${at % 7}`, String(at)));
+  const writes = Array.from({ length: 300 }, (_, at) => put(`${prefix}${at % 7}`, String(at)));
   const all = await collectEvents(stream, 300);
   await Promise.all(writes);
   expect(new Set(all).size).toBe(300);

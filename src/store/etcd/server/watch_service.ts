@@ -52,7 +52,7 @@ interface EncodedRevision {
 interface ClientWatch {
   readonly id: number;
   readonly request: WatchRequest;
-  readonly fragment: boolean;
+  readonly acceptsFragments: boolean;
   readonly progressNotify: boolean;
   /** The first revision that has not been delivered. */
   nextRevision: number;
@@ -80,7 +80,7 @@ class WatchStream implements StreamReceiver {
    * The pending progress request: the watches that have not reported progress yet, and the lowest revision reported so
    * far.
    */
-  #progressRequest: { readonly missing: Set<ClientWatch>; revision: number } | undefined;
+  #progressRequest: { readonly awaitedWatches: Set<ClientWatch>; revision: number } | undefined;
   #timer: Timer | undefined;
   #isEnded = false;
 
@@ -113,16 +113,16 @@ class WatchStream implements StreamReceiver {
 
   #create(request: CreateRequest): void {
     const range = watchedRange(request);
-    const id = range === undefined ? "mvcc: watcher range is empty" : this.#newId(request.watchId);
-    if (range === undefined || typeof id === "string") {
-      this.#respond({ watchId: -1, created: true, canceled: true, cancelReason: String(id) });
+    const idOrRejection = range === undefined ? "mvcc: watcher range is empty" : this.#newId(request.watchId);
+    if (range === undefined || typeof idOrRejection === "string") {
+      this.#respond({ watchId: -1, created: true, canceled: true, cancelReason: String(idOrRejection) });
       return;
     }
     const filter = { noPut: request.filters.includes("NOPUT"), noDelete: request.filters.includes("NODELETE") };
     const clientWatch: ClientWatch = {
-      id,
+      id: idOrRejection,
       request: { ...range, previous: request.prevKv, filter },
-      fragment: request.fragment,
+      acceptsFragments: request.fragment,
       progressNotify: request.progressNotify,
       nextRevision: request.startRevision > 0 ? request.startRevision : this.#store.status().revision + 1,
       storeWatch: undefined,
@@ -131,8 +131,8 @@ class WatchStream implements StreamReceiver {
       hadRecentEvents: false,
       isNotificationDue: false,
     };
-    this.#watches.set(id, clientWatch);
-    this.#respond({ watchId: id, created: true });
+    this.#watches.set(idOrRejection, clientWatch);
+    this.#respond({ watchId: idOrRejection, created: true });
     this.#startStoreWatch(clientWatch);
     if (clientWatch.progressNotify) this.#scheduleProgressCheck();
   }
@@ -161,7 +161,7 @@ class WatchStream implements StreamReceiver {
       this.#respond({ watchId: -1 });
       return;
     }
-    this.#progressRequest = { missing: new Set(this.#watches.values()), revision: Number.POSITIVE_INFINITY };
+    this.#progressRequest = { awaitedWatches: new Set(this.#watches.values()), revision: Number.POSITIVE_INFINITY };
     for (const { storeWatch } of this.#watches.values()) storeWatch?.requestProgress();
   }
 
@@ -176,7 +176,7 @@ class WatchStream implements StreamReceiver {
         ended: (reason) => this.#onWatchEnded(clientWatch, reason),
       },
     );
-    if (clientWatch.isNotificationDue || this.#progressRequest?.missing.has(clientWatch))
+    if (clientWatch.isNotificationDue || this.#progressRequest?.awaitedWatches.has(clientWatch))
       clientWatch.storeWatch.requestProgress();
   }
 
@@ -186,7 +186,7 @@ class WatchStream implements StreamReceiver {
       return;
     }
     const bytes = encodeEventsCached(events);
-    if (clientWatch.pendingBytes + bytes.length > batchBytes) this.#send(clientWatch);
+    if (clientWatch.pendingBytes + bytes.length > batchBytes) this.#sendPendingEvents(clientWatch);
     clientWatch.nextRevision = revision + 1;
     clientWatch.pending.push({ revision, events, bytes });
     clientWatch.pendingBytes += bytes.length;
@@ -196,12 +196,12 @@ class WatchStream implements StreamReceiver {
     this.#flushScheduled = true;
     queueMicrotask(() => {
       this.#flushScheduled = false;
-      for (const unsent of this.#unsent) this.#send(unsent);
+      for (const unsent of this.#unsent) this.#sendPendingEvents(unsent);
     });
   }
 
   #onProgress(clientWatch: ClientWatch, revision: number): void {
-    this.#send(clientWatch);
+    this.#sendPendingEvents(clientWatch);
     clientWatch.nextRevision = Math.max(clientWatch.nextRevision, revision + 1);
     if (clientWatch.isNotificationDue) {
       clientWatch.isNotificationDue = false;
@@ -212,9 +212,9 @@ class WatchStream implements StreamReceiver {
 
   #recordProgress(clientWatch: ClientWatch, revision: number): void {
     const progress = this.#progressRequest;
-    if (progress === undefined || !progress.missing.delete(clientWatch)) return;
+    if (progress === undefined || !progress.awaitedWatches.delete(clientWatch)) return;
     progress.revision = Math.min(progress.revision, revision);
-    if (progress.missing.size > 0) return;
+    if (progress.awaitedWatches.size > 0) return;
     this.#progressRequest = undefined;
     this.#respond({ watchId: -1 }, Number.isFinite(progress.revision) ? progress.revision : undefined);
   }
@@ -224,7 +224,7 @@ class WatchStream implements StreamReceiver {
       this.#end(reason);
       return;
     }
-    this.#send(clientWatch);
+    this.#sendPendingEvents(clientWatch);
     this.#drop(clientWatch);
     this.#respond({ watchId: clientWatch.id, canceled: true, compactRevision: reason.compactRevision ?? 0 });
   }
@@ -246,7 +246,7 @@ class WatchStream implements StreamReceiver {
 
   // Responses
 
-  #send(clientWatch: ClientWatch): void {
+  #sendPendingEvents(clientWatch: ClientWatch): void {
     this.#unsent.delete(clientWatch);
     const { pending } = clientWatch;
     const last = pending[pending.length - 1];
@@ -255,7 +255,7 @@ class WatchStream implements StreamReceiver {
     const { pendingBytes } = clientWatch;
     clientWatch.pendingBytes = 0;
     const maxBytes = this.#options.fragmentBytes ?? 2 * 1024 * 1024;
-    if (clientWatch.fragment && pendingBytes > maxBytes) {
+    if (clientWatch.acceptsFragments && pendingBytes > maxBytes) {
       this.#sendFragments(clientWatch, pending, maxBytes);
       return;
     }
@@ -267,20 +267,23 @@ class WatchStream implements StreamReceiver {
     const revision = pending[pending.length - 1]?.revision;
     let encodedParts: Uint8Array[] = [];
     let size = 0;
-    const send = (fragment: boolean) => {
+    const send = (hasMoreFragments: boolean) => {
       this.#call.send(
-        Buffer.concat([this.#encodeWithHeader({ watchId: clientWatch.id, fragment }, revision), ...encodedParts]),
+        Buffer.concat([
+          this.#encodeWithHeader({ watchId: clientWatch.id, fragment: hasMoreFragments }, revision),
+          ...encodedParts,
+        ]),
       );
       encodedParts = [];
       size = 0;
     };
     for (const event of pending.flatMap(({ events }) => events)) {
       const bytes = encodeEvents([event]);
-      if (encodedParts.length > 0 && size + bytes.length > maxBytes) send(true);
+      if (encodedParts.length > 0 && size + bytes.length > maxBytes) send(/* hasMoreFragments */ true);
       encodedParts.push(bytes);
       size += bytes.length;
     }
-    send(false);
+    send(/* hasMoreFragments */ false);
   }
 
   #encodeWithHeader(response: Parameters<typeof methods.watch.response.encode>[0], revision?: number): Uint8Array {

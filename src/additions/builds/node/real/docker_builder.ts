@@ -11,7 +11,7 @@ import { contentDigestOf } from "../../../../lib/images/inspection.ts";
 import type { RuntimeStream } from "../../../../node/container/runtime.ts";
 import { dockerError, statusOf } from "../../../../node/docker/errors.ts";
 import { pauseImage } from "../../../../node/docker/pause_image.ts";
-import { DockerConnection, slowRequestMs } from "../../../../node/docker/real/connection.ts";
+import { DockerConnection, slowRequestTimeoutMs } from "../../../../node/docker/real/connection.ts";
 import { DockerImages } from "../../../../node/docker/real/images.ts";
 import { DockerProcesses } from "../../../../node/docker/real/processes.ts";
 import { CreateResponse, InspectedContainer, InspectedImage } from "../../../../node/docker/responses.ts";
@@ -117,7 +117,7 @@ class DockerBuilder implements Builder {
       const deniedAddresses = [...requestedSettings.deniedAddresses, ...(await this.#hostAddresses())];
       const settings = { ...requestedSettings, deniedAddresses };
       const images = new DockerImages(this.#hostDaemon);
-      if ((await images.status(pauseImage)) === undefined) await images.loadPause();
+      if ((await images.status(pauseImage)) === undefined) await images.loadPauseImage();
       const info = DaemonInfo.parse(await this.#hostDaemon.request("GET", "/info"));
       await this.#createAndStart(containerBody(settings, info, { BlkioWeight: 10 })).catch((error: unknown) => {
         // If the kernel does not support I/O weights, retry without one. Docker does not always detect the missing
@@ -145,11 +145,11 @@ class DockerBuilder implements Builder {
   async #createAndStart(body: unknown): Promise<void> {
     this.#attachment?.close();
     await this.#removeContainer(this.#name);
-    const request = { query: { name: this.#name }, body, timeoutMs: slowRequestMs };
+    const request = { query: { name: this.#name }, body, timeoutMs: slowRequestTimeoutMs };
     this.#id = CreateResponse.parse(await this.#hostDaemon.request("POST", "/containers/create", request)).Id;
     const attachment = await this.#processes.attach(this.#id, { stdin: true, tty: false });
     this.#attachment = attachment;
-    await this.#hostDaemon.request("POST", `/containers/${this.#id}/start`, { timeoutMs: slowRequestMs });
+    await this.#hostDaemon.request("POST", `/containers/${this.#id}/start`, { timeoutMs: slowRequestTimeoutMs });
     void this.#readOutput(attachment);
   }
 
@@ -198,13 +198,13 @@ class DockerBuilder implements Builder {
    * The builder's daemon. Its socket is reached through /proc, so that no host directory has to be mounted for the
    * socket.
    */
-  get #daemon(): DockerConnection {
+  get #builderDaemon(): DockerConnection {
     this.#connection ??= new DockerConnection(`unix:///proc/${this.#pid}/root${daemonSocket}`, this.#clock);
     return this.#connection;
   }
 
   async ready(): Promise<void> {
-    const responds = () => this.#daemon.request("GET", "/version").then(Boolean, () => false);
+    const responds = () => this.#builderDaemon.request("GET", "/version").then(Boolean, () => false);
     while (!this.#hasExited && !this.#removalController.signal.aborted) {
       if (await responds()) return;
       await sleep(this.#clock, daemonPollMs);
@@ -213,25 +213,25 @@ class DockerBuilder implements Builder {
   }
 
   async imageDigest(image: string): Promise<string | undefined> {
-    return (await new DockerImages(this.#daemon).status(image))?.content;
+    return (await new DockerImages(this.#builderDaemon).status(image))?.content;
   }
 
   async imageTags(): Promise<string[]> {
-    return (await new DockerImages(this.#daemon).list()).flatMap(({ tags }) => tags);
+    return (await new DockerImages(this.#builderDaemon).list()).flatMap(({ tags }) => tags);
   }
 
   async removeImage(tag: string): Promise<void> {
-    await new DockerImages(this.#daemon).remove(tag);
+    await new DockerImages(this.#builderDaemon).remove(tag);
   }
 
   loadImage(archive: AsyncIterable<Uint8Array>): Promise<void> {
-    return new DockerImages(this.#daemon).load(archive, this.#removalController.signal);
+    return new DockerImages(this.#builderDaemon).load(archive, this.#removalController.signal);
   }
 
   async build(spec: BuildSpec, onOutput: (bytes: Uint8Array) => void): Promise<BuildResult | undefined> {
     const command = [...unpackCommand(inputsRoot), ...buildCommand(spec)];
     if (!(await this.#run(command, inputsArchive(spec, this.#registryLogins), onOutput))) return undefined;
-    const image = InspectedImage.parse(await this.#daemon.request("GET", `/images/${resultTag}/json`));
+    const image = InspectedImage.parse(await this.#builderDaemon.request("GET", `/images/${resultTag}/json`));
     return {
       digest: contentDigestOf(image) ?? image.Id,
       architecture: image.Architecture ?? "",
@@ -242,13 +242,17 @@ class DockerBuilder implements Builder {
 
   saveResult(): Promise<AsyncIterable<Uint8Array>> {
     const limits = { signal: this.#removalController.signal, timeoutMs: exportTimeoutMs };
-    return this.#daemon.stream("GET", `/images/${resultTag}/get`, limits);
+    return this.#builderDaemon.stream("GET", `/images/${resultTag}/get`, limits);
   }
 
   async prune(keepBytes: number): Promise<void> {
     await this.removeImage(resultTag);
     const prune = (path: string, query: Readonly<Record<string, unknown>>) =>
-      this.#daemon.request("POST", path, { query, timeoutMs: slowRequestMs, signal: this.#removalController.signal });
+      this.#builderDaemon.request("POST", path, {
+        query,
+        timeoutMs: slowRequestTimeoutMs,
+        signal: this.#removalController.signal,
+      });
     await prune("/images/prune", {});
     await prune("/build/prune", { all: true, filters: { type: ["source.local"] } });
     // Docker 28 renamed keep-storage to reserved-space.
@@ -269,10 +273,10 @@ class DockerBuilder implements Builder {
   }
 
   async #removeContainer(nameOrId: string): Promise<void> {
-    const deadlineMs = this.#clock.monotonicMs() + slowRequestMs;
+    const deadlineMs = this.#clock.monotonicMs() + slowRequestTimeoutMs;
     for (;;) {
       try {
-        const request = { query: { force: true }, timeoutMs: slowRequestMs };
+        const request = { query: { force: true }, timeoutMs: slowRequestTimeoutMs };
         return void (await this.#hostDaemon.request("DELETE", `/containers/${nameOrId}`, request));
       } catch (error) {
         if (statusOf(error) === 404) return;

@@ -2,7 +2,7 @@
  * Converts user actions, such as delete or scale, to API requests and to the equivalent CLI commands. The functions
  * here are pure.
  */
-import { command } from "../../../diagnosis/command_text.ts";
+import { wherryCommand } from "../../../diagnosis/command_text.ts";
 import { pathOf } from "./paths.ts";
 
 export interface Resource {
@@ -59,15 +59,15 @@ const extraVerbs: Readonly<Record<string, readonly Verb[]>> = {
  * Returns the actions that the console offers for a resource. `apiVerbs` lists the API verbs that the resource
  * supports.
  */
-export function verbsOf(resource: Resource, served: readonly string[]): Verb[] {
-  const patches: readonly Verb[] = served.includes("patch")
+export function verbsOf(resource: Resource, apiVerbs: readonly string[]): Verb[] {
+  const patchActions: readonly Verb[] = apiVerbs.includes("patch")
     ? [...(extraVerbs[qualifiedResourceName(resource)] ?? []), "label"]
     : [];
-  return served.includes("delete") ? [...patches, "delete"] : [...patches];
+  return apiVerbs.includes("delete") ? [...patchActions, "delete"] : [...patchActions];
 }
 
 /** Parses a label action in kubectl's syntax: "tier=web" sets a label and "tier-" removes it. */
-export function labelAction(text: string): Action | undefined {
+export function parseLabelAction(text: string): Action | undefined {
   const [, key, value] = /^([\w./-]*\w)(?:=([\w.-]*)|-)$/.exec(text.trim()) ?? [];
   return key === undefined ? undefined : { verb: "label", key, value: value ?? null };
 }
@@ -108,21 +108,21 @@ export function changeRequestOf(
 export function commandsOf(action: Action, resource: Resource, targets: readonly Target[]): string[] {
   return [...Map.groupBy(targets, ({ namespace }) => namespace)].map(([namespace, namespaceTargets]) => {
     const names = namespaceTargets.map(({ name }) => name);
-    return command(argumentsOf(action, [qualifiedResourceName(resource), ...names], names), namespace);
+    return wherryCommand(argumentsOf(action, [qualifiedResourceName(resource), ...names], names), namespace);
   });
 }
 
-function argumentsOf(action: Action, objects: readonly string[], names: readonly string[]): string[] {
+function argumentsOf(action: Action, resourceAndNames: readonly string[], names: readonly string[]): string[] {
   switch (action.verb) {
     case "delete":
-      return ["delete", ...objects];
+      return ["delete", ...resourceAndNames];
     case "restart":
-      return ["rollout", "restart", ...objects];
+      return ["rollout", "restart", ...resourceAndNames];
     case "scale":
-      return ["scale", ...objects, `--replicas=${action.replicas}`];
+      return ["scale", ...resourceAndNames, `--replicas=${action.replicas}`];
     case "label": {
       const { key, value } = action;
-      return ["label", ...objects, ...(value === null ? [`${key}-`] : [`${key}=${value}`, "--overwrite"])];
+      return ["label", ...resourceAndNames, ...(value === null ? [`${key}-`] : [`${key}=${value}`, "--overwrite"])];
     }
     default:
       return [action.verb, ...names];

@@ -11,7 +11,7 @@ const ingress = (spec: object, annotations = {}, paths = [route("/")]) => ({
   ingresses: [{ metadata: { annotations }, spec: { rules: [{ host: "a.shop.test", http: { paths } }], ...spec } }],
 });
 
-test("a host with TLS gets an HTTPS link, however the TLS is configured", () => {
+test("every way of configuring TLS for a host results in an HTTPS link", () => {
   for (const secure of [
     ingress({}, { "wherry.io/tls": "acme" }),
     ingress({ tls: [{ hosts: ["a.shop.test"] }] }),
@@ -29,7 +29,7 @@ test("a shared Ingress yields only the URL of the app's own path", () => {
   expect(urls(ingress({}, {}, [route("/", "other")]))).toEqual([]);
 });
 
-test("a published port gets a link, except for known non-HTTP ports", () => {
+test("a LoadBalancer port gets a link, unless it is known not to serve HTTP", () => {
   const ports = [{ port: 8080 }, { port: 4443, targetPort: 443 }, { port: 5432 }, { port: 80, protocol: "UDP" }];
   const status = { loadBalancer: { ingress: [{ ip: "192.0.2.1" }] } };
   expect(urls({ services: [{ ...web, spec: { type: "LoadBalancer", ports }, status }] })).toEqual([

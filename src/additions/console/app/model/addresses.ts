@@ -15,18 +15,21 @@ export interface Address {
 }
 
 export function addressesOf({ ingresses, services }: Pick<ClusterApp, "ingresses" | "services">): Address[] {
-  const names = new Set(services.map(({ metadata }) => metadata.name));
-  const all = [...ingresses.flatMap((one) => ingressAddresses(one, names)), ...services.flatMap(serviceAddresses)];
+  const serviceNames = new Set(services.map(({ metadata }) => metadata.name));
+  const all = [
+    ...ingresses.flatMap((one) => ingressAddresses(one, serviceNames)),
+    ...services.flatMap(serviceAddresses),
+  ];
   return [...new Map(all.map((address) => [address.text, address])).values()].sort(
     (a, b) => Number(a.isInternal ?? false) - Number(b.isInternal ?? false),
   );
 }
 
-function ingressAddresses(ingress: Observed<Ingress>, services: ReadonlySet<string>): Address[] {
+function ingressAddresses(ingress: Observed<Ingress>, serviceNames: ReadonlySet<string>): Address[] {
   const { rules = [], defaultBackend } = ingress.spec;
   return rules.flatMap(({ host, http }) => {
     const paths = http?.paths ?? [{ path: "/", backend: defaultBackend }];
-    const route = paths.find(({ backend }) => services.has(backend?.service?.name ?? ""));
+    const route = paths.find(({ backend }) => serviceNames.has(backend?.service?.name ?? ""));
     if (!host || route === undefined) return [];
     // If the path is a regular expression, use only its literal prefix.
     const path = /^\/[\w./~%-]*?(?=\.?[^\w./~%-]|$)/.exec(route.path ?? "")?.[0] ?? "/";
@@ -57,10 +60,10 @@ function serviceAddresses({ spec, status, metadata }: Observed<Service>): Addres
     return ports.map(({ port, targetPort, protocol = "TCP", name = "", appProtocol }) => {
       const host = external.ip?.includes(":") ? `[${external.ip}]` : external.ip || external.hostname;
       const text = `${host}:${port}`;
-      const usesAnyPort = (numbers: readonly number[]) => numbers.some((one) => one === port || one === targetPort);
+      const isPortIn = (numbers: readonly number[]) => numbers.some((one) => one === port || one === targetPort);
       if (protocol !== "TCP") return { text: `${text}/${protocol}` };
-      if (usesAnyPort(nonHttpPorts)) return { text };
-      const isHttps = usesAnyPort(httpsPorts) || appProtocol === "https" || /^https\b/.test(name);
+      if (isPortIn(nonHttpPorts)) return { text };
+      const isHttps = isPortIn(httpsPorts) || appProtocol === "https" || /^https\b/.test(name);
       return { text, url: `${isHttps ? "https" : "http"}://${text}` };
     });
   if (spec.type === "NodePort") return ports.map(({ nodePort }) => ({ text: `node port ${nodePort}` }));

@@ -71,7 +71,7 @@ test("a Deployment is one app, together with its pods, Services and Ingress host
     health: "good",
     images: ["web:2"],
   });
-  expect(app?.parts).toEqual(["web-1"]);
+  expect(app?.dependentNames).toEqual(["web-1"]);
   expect(app?.addresses).toEqual([
     { text: "https://shop.example.com", url: "https://shop.example.com" },
     { text: "front.shop:80", isInternal: true },

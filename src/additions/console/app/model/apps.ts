@@ -5,7 +5,7 @@
 
 import { type ClusterApp, type ClusterObjects, clusterApps } from "../../../diagnosis/apps.ts";
 import type { HealthState } from "../../../diagnosis/diagnosis.ts";
-import type { RouteChecks } from "../../../diagnosis/reachability.ts";
+import type { ReachabilityEvidence } from "../../../diagnosis/reachability.ts";
 import { type Address, addressesOf } from "./addresses.ts";
 
 export type { ClusterObjects };
@@ -33,7 +33,7 @@ export interface App extends ClusterApp {
   readonly addresses: readonly Address[];
 }
 
-export function appsOf(objects: ClusterObjects, nowMs: number, checks?: RouteChecks): App[] {
+export function appsOf(objects: ClusterObjects, nowMs: number, checks?: ReachabilityEvidence): App[] {
   return clusterApps(objects, nowMs, checks).map((app) => ({
     ...app,
     ready: app.status.ready,

@@ -1,5 +1,5 @@
 /** Helpers for displaying the state of backups. The functions here are pure. */
-import { command } from "../../../diagnosis/command_text.ts";
+import { wherryCommand } from "../../../diagnosis/command_text.ts";
 import type { BackupsOverview, ScheduleSummary } from "../../../wherry_api/storage/data_api.ts";
 
 /**
@@ -19,7 +19,7 @@ export function backupsTone({ problems, warnings, last, backups }: BackupsOvervi
  * backups are encrypted for age public keys (`recipients`).
  */
 export function clusterRestoreCommand({ to, recipients }: ScheduleSummary, keyFile: string): string {
-  return command(["up", "--restore", to, ...(recipients === undefined ? [] : ["--restore-identity", keyFile])]);
+  return wherryCommand(["up", "--restore", to, ...(recipients === undefined ? [] : ["--restore-identity", keyFile])]);
 }
 
 /** The time in the name of a backup, as RFC 3339. */

@@ -6,15 +6,15 @@ import type { ObjectMeta } from "../../../../kinds/meta/meta.ts";
 import { formatTime } from "../../../../kinds/meta/timestamp.ts";
 import type { DeepReadonly } from "../../../../kinds/schema.ts";
 import { lastSeenMs } from "../../../diagnosis/pod_view.ts";
-import { changeReason } from "../../../wherry_api/cluster/event_history.ts";
+import { changeEventReason } from "../../../wherry_api/cluster/event_history.ts";
 import { strings } from "../strings.ts";
 
 export interface ObjectChange {
   /** The kind and name, such as "Deployment web". */
   readonly object: string;
   /** The user who made the change. If the user is unknown, this is the tool that was used. */
-  readonly by: string;
-  readonly isUser: boolean;
+  readonly author: string;
+  readonly isAuthorUser: boolean;
   /** The time of the change. Undefined for a change through the scale subresource, which records no time. */
   readonly at: string | undefined;
   /** The changed fields. Empty if the change created the object. */
@@ -42,21 +42,24 @@ export function appChanges(
 ): ObjectChange[] {
   const changesFromEvents = events.flatMap((event): ObjectChange[] => {
     const { kind, name } = event.involvedObject;
-    const [, by, fields] = /^(.*?) changed (.*)$/s.exec(event.message ?? "") ?? [];
-    if (event.reason !== changeReason || kind !== app.kind || name !== app.metadata.name || !by || !fields) return [];
+    const [, author, fields] = /^(.*?) changed (.*)$/s.exec(event.message ?? "") ?? [];
+    if (event.reason !== changeEventReason || kind !== app.kind || name !== app.metadata.name || !author || !fields)
+      return [];
     const at = formatTime(lastSeenMs(event));
-    return [{ object: `${kind} ${name}`, by, isUser: true, at, fields: fields.split(", ") }];
+    return [{ object: `${kind} ${name}`, author, isAuthorUser: true, at, fields: fields.split(", ") }];
   });
-  const isRecorded = ({ at }: ObjectChange) =>
+  const hasMatchingEvent = ({ at }: ObjectChange) =>
     changesFromEvents.some((one) => at === undefined || Math.abs(Date.parse(one.at ?? "") - Date.parse(at)) <= 1000);
-  const unrecordedChanges = managedChanges(app).filter((change) => change.fields.length === 0 || !isRecorded(change));
+  const changesWithoutEvent = changesFromManagedFields(app).filter(
+    (change) => change.fields.length === 0 || !hasMatchingEvent(change),
+  );
   // "9" sorts after every timestamp, so a change without a time counts as the newest.
-  return [...changesFromEvents, ...related.flatMap(managedChanges), ...unrecordedChanges].sort((a, b) =>
+  return [...changesFromEvents, ...related.flatMap(changesFromManagedFields), ...changesWithoutEvent].sort((a, b) =>
     (b.at ?? "9").localeCompare(a.at ?? "9"),
   );
 }
 
-function managedChanges({ kind, metadata }: ManagedObject): ObjectChange[] {
+function changesFromManagedFields({ kind, metadata }: ManagedObject): ObjectChange[] {
   return (metadata.managedFields ?? []).flatMap(({ manager = "", time, fieldsV1 }) => {
     const fields = fieldsOf(fieldsV1, "")
       .filter((field) => !bookkeepingFields.test(field))
@@ -66,8 +69,8 @@ function managedChanges({ kind, metadata }: ManagedObject): ObjectChange[] {
     return {
       object: `${kind} ${metadata.name}`,
       // Show kubectl's field managers as "command line", because the wherry CLI uses the same manager names.
-      by: user ?? (/^kubectl\b/.test(manager) ? strings.attachments.commandLine : manager),
-      isUser: user !== undefined,
+      author: user ?? (/^kubectl\b/.test(manager) ? strings.attachments.commandLine : manager),
+      isAuthorUser: user !== undefined,
       at: time ?? undefined,
       fields: time === metadata.creationTimestamp ? [] : fields,
     };

@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
 import { differenceOf } from "./difference.ts";
 
-const template = (image: string, more: object = {}) => ({
-  spec: { containers: [{ name: "web", image, ports: [80] }], ...more },
+const template = (image: string, extraSpec: object = {}) => ({
+  spec: { containers: [{ name: "web", image, ports: [80] }], ...extraSpec },
 });
 const diffLines = (from: unknown, to: unknown) => differenceOf(from, to, 1).map(({ sign, text }) => `${sign}${text}`);
 

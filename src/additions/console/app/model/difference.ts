@@ -9,9 +9,9 @@ export interface DiffLine {
 /** The diff, with `contextLines` unchanged lines before and after each change. */
 export function differenceOf(from: unknown, to: unknown, contextLines = 2): DiffLine[] {
   const lines = diff(yamlLines(from), yamlLines(to));
-  const isNearChange = (at: number) =>
-    lines.slice(Math.max(0, at - contextLines), at + contextLines + 1).some(({ sign }) => sign !== " ");
-  return lines.filter((_, at) => isNearChange(at));
+  const isNearChange = (index: number) =>
+    lines.slice(Math.max(0, index - contextLines), index + contextLines + 1).some(({ sign }) => sign !== " ");
+  return lines.filter((_, index) => isNearChange(index));
 }
 
 const yamlLines = (value: unknown) =>

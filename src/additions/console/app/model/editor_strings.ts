@@ -4,17 +4,17 @@
  */
 export const editorStrings = {
   // The heading for each validation state: "fine" means valid, and "wrong" means invalid.
-  states: { checking: "Checking...", fine: "The manifest is valid.", wrong: "The manifest is invalid" },
+  validationStates: { checking: "Checking...", fine: "The manifest is valid.", wrong: "The manifest is invalid" },
   line: (line: number) => `Line ${line}:`,
-  keys: "Press Ctrl+Space for suggestions. To leave the editor, press Escape and then Tab.",
-  noObject: "A manifest must be a map with apiVersion, kind and metadata.",
-  unknown: (name: string, suggestion: string | undefined) =>
+  keyboardHint: "Press Ctrl+Space for suggestions. To leave the editor, press Escape and then Tab.",
+  notAnObject: "A manifest must be a map with apiVersion, kind and metadata.",
+  unknownField: (name: string, suggestion: string | undefined) =>
     `Unknown field "${name}".${suggestion === undefined ? "" : ` Did you mean "${suggestion}"?`}`,
   wrongType: (expectedType: string, actualType: string) => `This must be of type ${expectedType}, not ${actualType}.`,
-  quote: " Put it in quotes.",
+  quotingHint: " Put it in quotes.",
   oneOf: (values: readonly unknown[]) => `Allowed values: ${values.join(", ")}.`,
   required: (fields: readonly string[]) => `Required fields: ${fields.join(", ")}.`,
-  octal: (typed: string) => `Write 0o${typed.slice(1)} if this is octal; otherwise remove the leading zero.`,
+  leadingZero: (literal: string) => `Write 0o${literal.slice(1)} if this is octal; otherwise remove the leading zero.`,
   conflict: (fields: readonly string[]) =>
     `Another client changed ${fields.join(", ")} while you were editing. Copy your change, cancel, and edit again.`,
 } as const;

@@ -38,31 +38,34 @@ export class FieldSchemas {
     const { properties, additionalProperties: additional } = parent;
     if (properties !== undefined && Object.hasOwn(properties, key)) return this.#resolveRef(properties[key]);
     if (typeof additional === "object") return this.#resolveRef(additional);
-    const isOpen =
+    const allowsUnknownFields =
       parent["x-kubernetes-preserve-unknown-fields"] || parent["x-kubernetes-embedded-resource"] || additional;
-    return properties === undefined || isOpen ? {} : undefined;
+    return properties === undefined || allowsUnknownFields ? {} : undefined;
   }
 
-  item(parent: Schema): Schema {
+  itemSchema(parent: Schema): Schema {
     return this.#resolveRef(parent.items);
   }
 
   /** Unwraps lists, even nested ones, and returns the schema of their items. Any other schema is returned unchanged. */
-  entry(parent: Schema): Schema {
-    return parent.type === "array" ? this.entry(this.item(parent)) : parent;
+  unwrapLists(parent: Schema): Schema {
+    return parent.type === "array" ? this.unwrapLists(this.itemSchema(parent)) : parent;
   }
 
   /**
    * Returns the schema at a path of field names. If a field on the path is a list, the lookup continues in the schema
    * of its items.
    */
-  at(keys: readonly string[]): Schema | undefined {
-    return keys.reduce<Schema | undefined>((parent, key) => parent && this.field(this.entry(parent), key), this.root);
+  atPath(keys: readonly string[]): Schema | undefined {
+    return keys.reduce<Schema | undefined>(
+      (parent, key) => parent && this.field(this.unwrapLists(parent), key),
+      this.root,
+    );
   }
 
   /** The type as `kubectl explain` prints it, such as "[]object" or "integer | string". */
   typeOf(schema: Schema): string {
-    return schema.type === "array" ? `[]${this.typeOf(this.item(schema))}` : typesOf(schema).join(" | ");
+    return schema.type === "array" ? `[]${this.typeOf(this.itemSchema(schema))}` : typesOf(schema).join(" | ");
   }
 
   /** Resolves a $ref. The field's own description overrides that of its type. */

@@ -6,11 +6,11 @@ import { mountFailureSelector } from "../../../diagnosis/findings/cluster_findin
 import { sourcesPath } from "../../../sources/sources_path.ts";
 import { legacyForecastPath } from "../../../wherry_api/metrics/forecast.ts";
 import { closedRoutesPath } from "../../../wherry_api/networking/closed_route.ts";
-import { pathOf, withoutQuorum } from "./paths.ts";
+import { allowingStaleRead, pathOf } from "./paths.ts";
 
 /** Lists the Raft members of the cluster's store. */
 export const membersPath = "/wherry/v1/members";
-export const backupStatePath = withoutQuorum(pathOf("v1", "configmaps", "kube-system", "wherry-backup"));
+export const backupStatePath = allowingStaleRead(pathOf("v1", "configmaps", "kube-system", "wherry-backup"));
 export const mountFailuresPath = `/api/v1/events?fieldSelector=${encodeURIComponent(mountFailureSelector)}`;
 
 const pluralsByApiVersion = {
@@ -23,7 +23,7 @@ const pluralsByApiVersion = {
 export const firstRequests = (): string[] => [
   membersPath,
   ...Object.entries(pluralsByApiVersion).flatMap(([apiVersion, plurals]) =>
-    plurals.map((plural) => withoutQuorum(pathOf(apiVersion, plural, undefined))),
+    plurals.map((plural) => allowingStaleRead(pathOf(apiVersion, plural, undefined))),
   ),
   backupStatePath,
   mountFailuresPath,

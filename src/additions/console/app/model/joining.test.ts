@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { bootstrapTokenSecret } from "../../../wherry_api/cluster/bootstrap_token.ts";
 import { serverUrl, tokenSummary } from "./joining.ts";
 
-test("a token is listed with its roles and without its secret", () => {
+test("a join token's summary lists the node roles that it allows, and omits the secret", () => {
   const summary = (role?: "agent") => {
     const { stringData = {} } = bootstrapTokenSecret("abc123", "secret", "2027-01-01T00:00:00Z", "Küche", role);
     const entries = Object.entries(stringData).map(([key, text]) => [key, Buffer.from(text).toString("base64")]);

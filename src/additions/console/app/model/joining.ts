@@ -33,8 +33,8 @@ export interface TokenSummary {
 export function tokenSummary(data: Readonly<Record<string, string>> = {}): TokenSummary | undefined {
   const field = (key: string) =>
     new TextDecoder().decode(Uint8Array.from(atob(data[key] ?? ""), (byte) => byte.charCodeAt(0)));
-  const usage = "usage-bootstrap-wherry-join";
-  const allowedRoles = roles.filter((role) => field(usage) === "true" || field(`${usage}-${role}`) === "true");
+  const usageKey = "usage-bootstrap-wherry-join";
+  const allowedRoles = roles.filter((role) => field(usageKey) === "true" || field(`${usageKey}-${role}`) === "true");
   if (allowedRoles.length === 0) return undefined;
   return {
     id: field("token-id"),

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { LogLines, parseTimestamp, withoutEscapes } from "./log_lines.ts";
+import { LogLines, parseTimestampedLine, withoutEscapes } from "./log_lines.ts";
 
 test("the newest lines are kept, and can be searched", () => {
   const lines = new LogLines(100);
@@ -22,11 +22,11 @@ test("lines from several logs are sorted by time, regardless of their arrival or
   ] as const)
     lines.add("pod", text, atMs);
   expect(lines.newest(9, "").map(({ text }) => text)).toEqual(["a", "b", "c", "d"]);
-  expect(parseTimestamp("2026-01-02T03:04:05.25Z  two spaces")).toEqual({
+  expect(parseTimestampedLine("2026-01-02T03:04:05.25Z  two spaces")).toEqual({
     time: "2026-01-02T03:04:05.250000000Z",
     text: " two spaces",
   });
-  expect(parseTimestamp("unable to retrieve container logs")).toBeUndefined();
+  expect(parseTimestampedLine("unable to retrieve container logs")).toBeUndefined();
 });
 
 test("colours and control characters are removed from a log, and markup is kept as text", () => {

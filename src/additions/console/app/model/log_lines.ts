@@ -16,7 +16,7 @@ const maxLineLength = 4000;
 export class LogLines {
   readonly #maxLines: number;
   #lines: LogLine[] = [];
-  #count = 0;
+  #nextLineNumber = 0;
   #dropped = 0;
 
   constructor(maxLines: number) {
@@ -30,7 +30,7 @@ export class LogLines {
 
   add(pod: string, text: string, atMs = 0): void {
     const line = {
-      number: this.#count++,
+      number: this.#nextLineNumber++,
       pod,
       text: text.length > maxLineLength ? `${text.slice(0, maxLineLength)}...` : text,
       atMs,
@@ -47,8 +47,8 @@ export class LogLines {
     const lowerCaseSearch = search.toLowerCase();
     if (lowerCaseSearch === "") return this.#lines.slice(-limit);
     const matches: LogLine[] = [];
-    for (let at = this.#lines.length - 1; at >= 0 && matches.length < limit; at--) {
-      const line = this.#lines[at];
+    for (let index = this.#lines.length - 1; index >= 0 && matches.length < limit; index--) {
+      const line = this.#lines[index];
       if (line?.text.toLowerCase().includes(lowerCaseSearch)) matches.push(line);
     }
     return matches.reverse();
@@ -59,7 +59,7 @@ export class LogLines {
  * Splits a log line (requested with `timestamps=true`) into its time and text. `time` can be sorted as a string.
  * Returns undefined if the line has no timestamp. Such lines come from the server, not from the container.
  */
-export function parseTimestamp(line: string): { readonly time: string; readonly text: string } | undefined {
+export function parseTimestampedLine(line: string): { readonly time: string; readonly text: string } | undefined {
   const [timestampPrefix, seconds, fraction = ""] = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d+))?Z ?/.exec(line) ?? [];
   return timestampPrefix === undefined
     ? undefined

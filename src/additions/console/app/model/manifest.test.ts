@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
-import { conflictsOf, patchOf, withoutManagers, yamlOf } from "./manifest.ts";
+import { conflictsOf, patchOf, withoutApplyMetadata, yamlOf } from "./manifest.ts";
 
-test("YAML has the usual key order, and quotes strings that kubectl would read as other types", () => {
+test("the YAML output uses the usual key order, and quotes strings that look like booleans or numbers", () => {
   const object = {
     status: {},
     data: { a: "yes", b: "0644" },
@@ -9,7 +9,7 @@ test("YAML has the usual key order, and quotes strings that kubectl would read a
     kind: "K",
     apiVersion: "v1",
   };
-  expect(yamlOf(withoutManagers(object))).toBe(
+  expect(yamlOf(withoutApplyMetadata(object))).toBe(
     'apiVersion: v1\nkind: K\nmetadata: {}\ndata:\n  a: "yes"\n  b: "0644"\nstatus: {}\n',
   );
 });

@@ -5,7 +5,7 @@ import { goYaml } from "../../../../lib/yaml/go_yaml.ts";
 export type Json = Readonly<Record<string, unknown>>;
 
 /** Removes managedFields and kubectl's last-applied annotation, which are not meant for users. */
-export function withoutManagers(object: Json): Json {
+export function withoutApplyMetadata(object: Json): Json {
   const {
     managedFields: _,
     annotations: allAnnotations,

@@ -16,7 +16,7 @@ export interface RelatedObjects extends Pick<Observation, "tlsSecrets" | "source
   readonly closedRoutes?: Observation["closedRoutes"] | undefined;
   readonly events: readonly Observed<Event>[];
   /** Past events, from Wherry's event history. */
-  readonly past: readonly Observed<Event>[];
+  readonly pastEvents: readonly Observed<Event>[];
   readonly nodes: readonly Observed<Node>[];
   readonly claims: readonly Observed<PersistentVolumeClaim>[];
   readonly volumes: readonly Observed<PersistentVolume>[];
@@ -24,7 +24,7 @@ export interface RelatedObjects extends Pick<Observation, "tlsSecrets" | "source
 
 /** Converts an app to the `subject` and `workload` fields of a diagnosis input. */
 export function subjectOf(app: App): Pick<Observation, "subject" | "workload"> {
-  const { kind, typeName, name, namespace, uid, createdAt, replicas, template, labels, parts } = app;
+  const { kind, typeName, name, namespace, uid, createdAt, replicas, template, labels, dependentNames } = app;
   const subject = { kind, typeName, name, namespace };
   const workload = {
     ...subject,
@@ -33,7 +33,7 @@ export function subjectOf(app: App): Pick<Observation, "subject" | "workload"> {
     replicas: kind === "DaemonSet" ? app.wanted : replicas,
     template,
     labels,
-    parts,
+    dependentNames,
     revisions: [],
     rollout: app.status.rollout,
   };
@@ -42,7 +42,17 @@ export function subjectOf(app: App): Pick<Observation, "subject" | "workload"> {
 
 export function observationOf(
   app: App,
-  { events, past, nodes, claims, volumes, tlsSecrets, sources, closedPorts = [], closedRoutes = [] }: RelatedObjects,
+  {
+    events,
+    pastEvents,
+    nodes,
+    claims,
+    volumes,
+    tlsSecrets,
+    sources,
+    closedPorts = [],
+    closedRoutes = [],
+  }: RelatedObjects,
   nowMs: number,
 ): Observation {
   const mountedClaims = new Set(
@@ -53,7 +63,7 @@ export function observationOf(
     ...subjectOf(app),
     pods: app.pods,
     events,
-    pastEvents: past,
+    pastEvents,
     nodes,
     services: app.services,
     ingresses: app.ingresses,

@@ -7,7 +7,7 @@ import { fieldOf } from "../../../../lib/record.ts";
 import type { DeploymentRecord } from "../../../deploy/record/record.ts";
 import type { Source } from "../../../sources/source.ts";
 
-export interface Origins {
+export interface OriginCandidates {
   readonly sources: readonly Source[];
   readonly records: readonly DeploymentRecord[];
 }
@@ -25,7 +25,7 @@ export interface Origin {
   readonly isOrphan: boolean;
 }
 
-export function originOf({ sources, records }: Origins, app: ObjectId): Origin {
+export function originOf({ sources, records }: OriginCandidates, app: ObjectId): Origin {
   const isApp = ({ kind, namespace, name }: ObjectId) =>
     kind === app.kind && namespace === app.namespace && name === app.name;
   const source = sources.find(({ status }) => status.objects.some(isApp));
@@ -39,7 +39,7 @@ export function originOf({ sources, records }: Origins, app: ObjectId): Origin {
  * deploy saved. Returns undefined if no set or several sets match. A set's `objects` may be malformed, because users
  * can edit it by hand.
  */
-export function savedNameOf(
+export function manifestSetNameOf(
   savedSets: readonly { readonly name: string | undefined; readonly objects: unknown }[],
   apps: readonly ObjectId[],
 ): string | undefined {

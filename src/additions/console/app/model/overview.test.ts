@@ -3,9 +3,9 @@ import type { ClusterApp } from "../../../diagnosis/apps.ts";
 import type { Source } from "../../../sources/source.ts";
 import { headlineOf, nextStepOf, type OverviewInput, overviewFindings } from "./overview.ts";
 
-const empty = { nodes: [], leases: [], pods: [], claims: [], services: [], certificates: [] };
+const emptyLists = { nodes: [], leases: [], pods: [], claims: [], services: [], certificates: [] };
 const healthy: OverviewInput = {
-  snapshot: { ...empty, nowMs: 0, servers: undefined, backups: { problem: undefined } },
+  snapshot: { ...emptyLists, nowMs: 0, servers: undefined, backups: { problem: undefined } },
   apps: [],
   objects: { services: [], ingresses: [] },
   closedRoutes: [],
@@ -26,7 +26,7 @@ test("an app that is down is a high-severity finding and is listed first", () =>
   ]);
 });
 
-test("a disk that will be full within a day is a high-severity finding, even after a short measurement", () => {
+test("a disk that will be full within a day is a high-severity finding, even with only 15 minutes of samples", () => {
   const disk = { path: "/", sizeBytes: 100e9, availableBytes: 50e9, inodes: 0, freeInodes: 0, growthBytesPerDay: 60e9 };
   const counters = { ownWrittenBytes: 0, machineWrittenBytes: 0, revision: 1, nowMs: 0, clockAheadMs: 0 };
   // `watchedMinutes` is how long the node has been collecting samples.
@@ -34,7 +34,7 @@ test("a disk that will be full within a day is a high-severity finding, even aft
   expect(findingsFor({ forecast: { nodes } })).toEqual([["high", "DiskFills", undefined]]);
 });
 
-test("unserved Ingresses and node storage problems are reported, as in `wherry doctor`", () => {
+test("Ingresses that return 503 (closed routes) and node storage problems are reported, as in `wherry doctor`", () => {
   const closedRoutes = [{ namespace: "shop", name: "web", services: [], message: "returns 503" }];
   const nodeStorage = [{ node: "n1", kept: [], poolSpace: { totalBytes: 100, freeBytes: 1 } }];
   expect(findingsFor({ closedRoutes, snapshot: { ...healthy.snapshot, nodeStorage, backups: "none" } })).toEqual([

@@ -3,9 +3,10 @@
  * namespaces, or for a cluster-scoped resource.
  */
 export function pathOf(apiVersion: string, plural: string, namespace: string | undefined, name?: string): string {
-  const start = apiVersion === "v1" ? "/api/v1" : `/apis/${apiVersion.split("/").map(encodeURIComponent).join("/")}`;
+  const apiPrefix =
+    apiVersion === "v1" ? "/api/v1" : `/apis/${apiVersion.split("/").map(encodeURIComponent).join("/")}`;
   const scope = namespace === undefined ? "" : `/namespaces/${encodeURIComponent(namespace)}`;
-  return `${start}${scope}/${encodeURIComponent(plural)}${name === undefined ? "" : `/${encodeURIComponent(name)}`}`;
+  return `${apiPrefix}${scope}/${encodeURIComponent(plural)}${name === undefined ? "" : `/${encodeURIComponent(name)}`}`;
 }
 
 export const withQuery = (path: string, query: string) => `${path}${path.includes("?") ? "&" : "?"}${query}`;
@@ -14,4 +15,4 @@ export const withQuery = (path: string, query: string) => `${path}${path.include
  * Adds `resourceVersion=0` to the path. The server then reads its local copy of the store, which works even without
  * quorum.
  */
-export const withoutQuorum = (path: string) => withQuery(path, "resourceVersion=0");
+export const allowingStaleRead = (path: string) => withQuery(path, "resourceVersion=0");

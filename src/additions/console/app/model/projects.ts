@@ -40,11 +40,11 @@ const isFailing = ({ health }: App) => health === "bad";
 export function projectsOf(apps: readonly App[]): Project[] {
   const failingFirst = apps.toSorted((a, b) => Number(isFailing(b)) - Number(isFailing(a)));
   return [...Map.groupBy(failingFirst, (app) => `${app.namespace}/${projectOf(app).name}`)].flatMap(
-    ([key, members]) => {
-      const representativeApp = members.find((app) => projectOf(app).origin !== "namespace") ?? members[0];
+    ([key, projectApps]) => {
+      const representativeApp = projectApps.find((app) => projectOf(app).origin !== "namespace") ?? projectApps[0];
       return representativeApp === undefined
         ? []
-        : { key, ...projectOf(representativeApp), namespace: representativeApp.namespace, apps: members };
+        : { key, ...projectOf(representativeApp), namespace: representativeApp.namespace, apps: projectApps };
     },
   );
 }
@@ -57,7 +57,7 @@ export function workloadRef({ typeName, kind, namespace, name }: App): ObjectRef
 }
 
 /** The addresses at which the apps are reached from outside the cluster. */
-export function domainsOf(apps: readonly App[]): string[] {
+export function externalAddressesOf(apps: readonly App[]): string[] {
   return [
     ...new Set(
       apps.flatMap(({ addresses }) => addresses.flatMap((address) => (address.isInternal ? [] : address.text))),

@@ -15,7 +15,7 @@ export interface Revision {
   readonly template: unknown;
 }
 
-const changeCause = "kubernetes.io/change-cause";
+const changeCauseAnnotation = "kubernetes.io/change-cause";
 
 /** The revisions of the Deployment with this uid, newest first. */
 export function revisionsOf(replicaSets: readonly Observed<ReplicaSet>[], uid: string): Revision[] {
@@ -27,7 +27,7 @@ export function revisionsOf(replicaSets: readonly Observed<ReplicaSet>[], uid: s
         name: metadata.name,
         number: Number(metadata.annotations?.["deployment.kubernetes.io/revision"] ?? 0),
         createdAt: metadata.creationTimestamp,
-        cause: metadata.annotations?.[changeCause],
+        cause: metadata.annotations?.[changeCauseAnnotation],
         images: (spec.template?.spec?.containers ?? []).map(({ image = "" }) => image),
         template: { ...spec.template, metadata: { ...spec.template?.metadata, labels } },
       };
@@ -45,8 +45,11 @@ interface ControllerRevisionData {
 }
 
 /** The revisions of the StatefulSet or DaemonSet with this uid, newest first. */
-export function controllerRevisionsOf(all: readonly Observed<ControllerRevision>[], uid: string): Revision[] {
-  return all
+export function controllerRevisionsOf(
+  controllerRevisions: readonly Observed<ControllerRevision>[],
+  uid: string,
+): Revision[] {
+  return controllerRevisions
     .filter(({ metadata }) => metadata.ownerReferences?.some((owner) => owner.uid === uid))
     .map(({ metadata, data, revision }) => {
       // Safe cast: the StatefulSet and DaemonSet controllers both write this format.
@@ -55,7 +58,7 @@ export function controllerRevisionsOf(all: readonly Observed<ControllerRevision>
         name: metadata.name,
         number: Number(revision),
         createdAt: metadata.creationTimestamp,
-        cause: metadata.annotations?.[changeCause],
+        cause: metadata.annotations?.[changeCauseAnnotation],
         images: (template.spec?.containers ?? []).map(({ image = "" }) => image),
         template,
       };

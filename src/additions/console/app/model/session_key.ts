@@ -7,12 +7,12 @@
  * The name of the localStorage item that holds the session key. All tabs of the console share localStorage. Unlike a
  * cookie, it is not visible to other ports of the same host.
  */
-export const keyItem = "wherry-session-key";
+export const sessionKeyStorageName = "wherry-session-key";
 
-export const keyHeader = "x-wherry-console";
+export const sessionKeyHeader = "x-wherry-console";
 
 /**
  * The session key is appended to this prefix and sent as a WebSocket subprotocol, because a browser cannot set headers
  * on a WebSocket.
  */
-export const keyProtocol = "wherry-session-key.";
+export const sessionKeyProtocolPrefix = "wherry-session-key.";

@@ -15,7 +15,7 @@ test("sends only the credentials that the URL's protocol can use", () => {
   expect(credentialsFor("git://example.com/a.git")).toEqual({});
 });
 
-test("a change has only the fields that were edited", () => {
+test("an update request contains only the fields that were edited", () => {
   const stored = { ...emptyForm, url: "https://example.com/a.git", ref: "v1", path: "app", prune: true };
   const changeFor = (edits: Partial<SourceForm>) => changeOf({ ...stored, ...edits }, stored);
   expect(changeFor({})).toEqual({});
@@ -27,7 +27,7 @@ test("a change has only the fields that were edited", () => {
   });
 });
 
-test("a domain can be pasted as a URL, and clearing it removes it", () => {
+test("a domain can be pasted as a URL, and an empty field removes the domain", () => {
   const withDomain = { ...emptyForm, host: " https://shop.example.com/", port: "8080" };
   expect(changeOf(withDomain, emptyForm)).toEqual({ host: "shop.example.com", port: 8080, tls: "auto" });
   expect(changeOf(emptyForm, withDomain)).toEqual({ host: null, port: null });

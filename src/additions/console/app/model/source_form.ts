@@ -110,10 +110,13 @@ export function changeOf(form: SourceForm, initial: SourceForm): SourceChange {
 export function newSourceOf(
   form: SourceForm,
   defaultNamespace: string | undefined,
-  values: Readonly<Record<string, string>> = {},
+  enteredValues: Readonly<Record<string, string>> = {},
 ): NewSource {
   const [name, namespace] = [form.name.trim() || undefined, form.namespace.trim() || undefined];
   const settings = settingsOf(form);
-  const variables = { ...settings.variables, ...Object.fromEntries(Object.entries(values).filter(([, text]) => text)) };
+  const variables = {
+    ...settings.variables,
+    ...Object.fromEntries(Object.entries(enteredValues).filter(([, text]) => text)),
+  };
   return { ...settings, variables, name, namespace, defaultNamespace };
 }

@@ -16,18 +16,18 @@ export interface Row {
   };
 }
 
-export interface Order {
+export interface SortOrder {
   /** The index of the column to sort by. -1 is the Namespace column, which the console adds to the table. */
   readonly column: number;
   readonly isDescending: boolean;
 }
 
-interface Named {
+interface RowIdentity {
   readonly metadata: { readonly [Key in "uid" | "namespace" | "name"]?: string | undefined };
 }
 
 /** A row's key: its UID, or its name for objects from metrics.k8s.io, which have no UID. */
-export const keyOfRow = ({ metadata }: Named) => metadata.uid ?? `${metadata.namespace}/${metadata.name}`;
+export const keyOfRow = ({ metadata }: RowIdentity) => metadata.uid ?? `${metadata.namespace}/${metadata.name}`;
 
 /** A cell's text. Ages are computed in the browser, because the server sends a row only when its object changes. */
 export function cellOf(
@@ -47,7 +47,7 @@ let cachedCollator: Intl.Collator | undefined;
 const collator = () => (cachedCollator ??= new Intl.Collator("en", { numeric: true }));
 
 /** The rows that contain every term of `filter`, and none of the terms that start with "!". */
-export function rowsOf(rows: readonly Row[], columns: readonly Column[], filter: string, order: Order): Row[] {
+export function rowsOf(rows: readonly Row[], columns: readonly Column[], filter: string, order: SortOrder): Row[] {
   const terms = filter.toLowerCase().match(/!?[^\s!]\S*/g) ?? [];
   const matches = ({ cells, metadata }: Row) => {
     const text = `${metadata.namespace ?? ""} ${cells.join(" ")}`.toLowerCase();

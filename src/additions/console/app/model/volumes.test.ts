@@ -5,7 +5,7 @@ import { backupRating, replicaRating } from "./volumes.ts";
 const nowMs = Date.parse("2026-11-23T12:00:00Z");
 const volume = (fields: Partial<VolumeSummary>): VolumeSummary => ({ name: "pv", phase: "Bound", ...fields });
 
-test("only a recent backup whose latest attempt succeeded is rated good", () => {
+test("backups are rated good only if the last good backup is recent and the latest attempt succeeded", () => {
   const tone = (lastGoodBackup?: string, lastBackupResult?: string) =>
     backupRating(volume({ lastGoodBackup, lastBackupResult }), nowMs).tone;
   expect(tone("2026-11-23T03:00:00Z", "good")).toBe("good");
@@ -15,7 +15,7 @@ test("only a recent backup whose latest attempt succeeded is rated good", () => 
   expect(tone(undefined, "excluded")).toBe("neutral");
 });
 
-test("a replica is rated by its state, and shows its age", () => {
+test("a volume's replica is rated by the replication state, and the text shows the standby node and the replica's age", () => {
   const rate = (replication: VolumeSummary["replication"]) => replicaRating(volume({ replication }));
   expect(rate({ state: "Replicated", standby: "n2", copyAgeSeconds: 12 })).toEqual({
     tone: "good",

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { FieldSchemas } from "./field_schemas.ts";
 import { cursorAt, problemsOf, rangeOfField } from "./yaml_problems.ts";
 
-const port = {
+const portSchema = {
   type: "object",
   description: "A port.",
   properties: {
@@ -16,8 +16,8 @@ const properties = {
   ports: { type: "array", items: { allOf: [{ $ref: "#/components/schemas/Port" }] } },
   free: { type: "object", properties: {}, "x-kubernetes-preserve-unknown-fields": true },
 };
-const boat = { type: "object", properties, "x-kubernetes-group-version-kind": [{ kind: "Boat" }] };
-const schemas = new FieldSchemas({ components: { schemas: { Port: port, Boat: boat } } }, "Boat");
+const boatSchema = { type: "object", properties, "x-kubernetes-group-version-kind": [{ kind: "Boat" }] };
+const schemas = new FieldSchemas({ components: { schemas: { Port: portSchema, Boat: boatSchema } } }, "Boat");
 const problemTexts = (text: string) =>
   problemsOf(text, schemas).map(({ from, to, message }) => `${text.slice(from, to)} | ${message}`);
 
@@ -58,6 +58,6 @@ test("finds the field at the cursor and its schema, even in an incomplete line",
   expect(cursorAt(text, text.length)).toEqual({ parents: ["ports"], key: "pro", isInValue: false });
   expect(cursorAt(text, text.indexOf("TCP"))).toEqual({ parents: ["ports"], key: "protocol", isInValue: true });
   expect(cursorAt(text, 0)).toEqual({ parents: [], key: "labels", isInValue: false });
-  expect(schemas.at(["ports", "protocol"])?.description).toBe("Its protocol.");
-  expect(schemas.typeOf(schemas.at(["ports"]) ?? {})).toBe("[]object");
+  expect(schemas.atPath(["ports", "protocol"])?.description).toBe("Its protocol.");
+  expect(schemas.typeOf(schemas.atPath(["ports"]) ?? {})).toBe("[]object");
 });

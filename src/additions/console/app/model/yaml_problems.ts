@@ -21,12 +21,12 @@ export function problemsOf(text: string, schemas: FieldSchemas): Problem[] {
   // Later syntax errors are usually caused by the first one.
   const [error] = errors;
   if (error) return [{ from: error.pos[0], to: Math.min(error.pos[1], text.length), message: error.message }];
-  if (!isMap(contents)) return [{ from: 0, to: text.length, message: texts.noObject }];
-  return [...check(contents, schemas.root, undefined, schemas)];
+  if (!isMap(contents)) return [{ from: 0, to: text.length, message: texts.notAnObject }];
+  return [...schemaViolations(contents, schemas.root, undefined, schemas)];
 }
 
 /** Yields the schema violations in `node`. `keyNode` is the key under which `node` appears. */
-function* check(node: unknown, schema: Schema, keyNode: unknown, schemas: FieldSchemas): Generator<Problem> {
+function* schemaViolations(node: unknown, schema: Schema, keyNode: unknown, schemas: FieldSchemas): Generator<Problem> {
   const actualType = typeOf(node);
   if (actualType === undefined) return;
   const allowedTypes = typesOf(schema);
@@ -39,24 +39,24 @@ function* check(node: unknown, schema: Schema, keyNode: unknown, schemas: FieldS
     const needsQuotes = isScalar(node) && allowedTypes.includes("string");
     yield {
       ...range,
-      message: texts.wrongType(allowedTypes.join(" or "), actualType) + (needsQuotes ? texts.quote : ""),
+      message: texts.wrongType(allowedTypes.join(" or "), actualType) + (needsQuotes ? texts.quotingHint : ""),
     };
   } else if (isScalar(node)) {
     if (schema.enum && !schema.enum.includes(node.value)) yield { ...range, message: texts.oneOf(schema.enum) };
     // kubectl reads a leading zero as octal, but YAML 1.2 reads it as decimal.
     if (actualType === "integer" && /^0\d/.test(node.source ?? ""))
-      yield { ...range, message: texts.octal(`${node.source}`) };
+      yield { ...range, message: texts.leadingZero(`${node.source}`) };
   } else if (isSeq(node)) {
-    for (const item of node.items) yield* check(item, schemas.item(schema), undefined, schemas);
+    for (const item of node.items) yield* schemaViolations(item, schemas.itemSchema(schema), undefined, schemas);
   } else if (isMap(node)) {
     for (const { key, value } of node.items) {
       const name = String(isScalar(key) ? key.value : key);
       const field = schemas.field(schema, name);
-      if (field !== undefined) yield* check(value, field, key, schemas);
+      if (field !== undefined) yield* schemaViolations(value, field, key, schemas);
       else
         yield {
           ...rangeOf(key),
-          message: texts.unknown(name, closestName(name, Object.keys(schema.properties ?? {}))),
+          message: texts.unknownField(name, closestName(name, Object.keys(schema.properties ?? {}))),
         };
     }
   }
@@ -88,7 +88,7 @@ function closestName(typedName: string, names: readonly string[]): string | unde
 export function rangeOfField(text: string, field: string): Pick<Problem, "from" | "to"> {
   let node: unknown = parseDocument(text).contents;
   let range = { from: 0, to: text.includes("\n") ? text.indexOf("\n") : text.length };
-  for (const [step, segment = step] of field.matchAll(/\[([^\]]*)\]|[^.[]+/g)) {
+  for (const [matchedText, segment = matchedText] of field.matchAll(/\[([^\]]*)\]|[^.[]+/g)) {
     const pair = isMap(node) ? node.items.find(({ key }) => isScalar(key) && key.value === segment) : undefined;
     node = isSeq(node) ? node.items[Number(segment)] : pair?.value;
     if (node === undefined) break;
@@ -116,18 +116,19 @@ export function cursorAt(text: string, offset: number): Cursor {
   const parents: string[] = [];
   let { column } = currentLine;
   for (const line of text.slice(0, start).split("\n").reverse().map(parseLine)) {
-    if (line.colon === undefined || line.column >= column) continue;
+    if (line.colonIndex === undefined || line.column >= column) continue;
     parents.unshift(line.key);
     column = line.column;
   }
   return {
     parents,
     key: currentLine.key,
-    isInValue: currentLine.colon !== undefined && offset - start > currentLine.colon,
+    isInValue: currentLine.colonIndex !== undefined && offset - start > currentLine.colonIndex,
   };
 }
 
 function parseLine(line: string) {
-  const [all = "", before = "", key = "", colon] = /^( *(?:- +)*)["']?([^\s"':#]*)["']?(:(?=\s|$))?/.exec(line) ?? [];
-  return { column: before.length, key, colon: colon === undefined ? undefined : all.length - 1 };
+  const [matchedText = "", indent = "", key = "", colon] =
+    /^( *(?:- +)*)["']?([^\s"':#]*)["']?(:(?=\s|$))?/.exec(line) ?? [];
+  return { column: indent.length, key, colonIndex: colon === undefined ? undefined : matchedText.length - 1 };
 }

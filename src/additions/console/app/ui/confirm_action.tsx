@@ -8,11 +8,11 @@ export interface Confirmation {
   /** Explains the action's consequences. */
   readonly text: ComponentChildren;
   /** The label of the confirming button. */
-  readonly verb: string;
+  readonly confirmLabel: string;
   /** If set, the button is disabled until the user has typed this text. */
   readonly typeToConfirm?: string | undefined;
   /** The style of the confirming button (default: "danger"). */
-  readonly button?: "danger" | "primary";
+  readonly buttonStyle?: "danger" | "primary";
 }
 
 /** Opens a modal dialog. Resolves to false if the user cancels, presses Escape or navigates to another page. */
@@ -20,7 +20,7 @@ export function confirmAction(confirmation: Confirmation): Promise<boolean> {
   const dialog = document.body.appendChild(document.createElement("dialog"));
   const cancel = () => dialog.close();
   dialog.ariaLabel = confirmation.title;
-  render(<Question {...confirmation} close={(result) => dialog.close(result)} />, dialog);
+  render(<ConfirmationForm {...confirmation} close={(result) => dialog.close(result)} />, dialog);
   addEventListener("hashchange", cancel);
   dialog.showModal();
   return new Promise((resolve) => {
@@ -33,7 +33,7 @@ export function confirmAction(confirmation: Confirmation): Promise<boolean> {
   });
 }
 
-interface QuestionProps extends Confirmation {
+interface ConfirmationFormProps extends Confirmation {
   readonly close: (result: "confirmed" | "cancelled") => void;
 }
 
@@ -41,12 +41,19 @@ interface QuestionProps extends Confirmation {
  * The dialog's form. The initial focus goes to the text input if there is one, and otherwise to Cancel, so pressing
  * Enter by accident does not confirm the action.
  */
-function Question({ title, text, verb, typeToConfirm, button = "danger", close }: QuestionProps) {
+function ConfirmationForm({
+  title,
+  text,
+  confirmLabel,
+  typeToConfirm,
+  buttonStyle = "danger",
+  close,
+}: ConfirmationFormProps) {
   const [typed, setTyped] = useState("");
-  const isAllowed = typeToConfirm === undefined || typed.trim() === typeToConfirm;
+  const canConfirm = typeToConfirm === undefined || typed.trim() === typeToConfirm;
   const submit = (event: SubmitEvent) => {
     event.preventDefault();
-    if (isAllowed) close("confirmed");
+    if (canConfirm) close("confirmed");
   };
   return (
     <form onSubmit={submit}>
@@ -67,8 +74,8 @@ function Question({ title, text, verb, typeToConfirm, button = "danger", close }
         <button type="button" onClick={() => close("cancelled")}>
           {strings.browse.cancel}
         </button>
-        <button type="submit" class={button} disabled={!isAllowed}>
-          {verb}
+        <button type="submit" class={buttonStyle} disabled={!canConfirm}>
+          {confirmLabel}
         </button>
       </div>
     </form>

@@ -9,14 +9,14 @@ interface FieldProps {
   readonly children: ComponentChildren;
 }
 
-const controls: readonly unknown[] = ["input", "select", "textarea"];
+const controlTags: readonly unknown[] = ["input", "select", "textarea"];
 
 export function Field({ label, hint, error, children }: FieldProps) {
   const id = useId();
   const notesId = `${id}-notes`;
   return (
     <div class="field">
-      {isValidElement(children) && controls.includes(children.type) ? (
+      {isValidElement(children) && controlTags.includes(children.type) ? (
         <>
           <label for={id}>{label}</label>
           {cloneElement(children, { id, "aria-describedby": notesId, "aria-invalid": error ? true : undefined })}

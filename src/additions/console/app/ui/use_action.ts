@@ -1,7 +1,7 @@
 import { useRef, useState } from "preact/hooks";
 import { ApiFailure } from "../api.ts";
 
-export interface RunningAction {
+export interface ActionRunner {
   /**
    * Runs the action, and resolves to whether it succeeded. Never throws. A call is ignored while an earlier call is in
    * progress.
@@ -13,8 +13,8 @@ export interface RunningAction {
 }
 
 /** Tracks the busy and error state of a button or form that sends a change to the server. */
-export function useAction(): RunningAction {
-  const [state, setState] = useState<Omit<RunningAction, "run">>({ isBusy: false, failure: undefined });
+export function useAction(): ActionRunner {
+  const [state, setState] = useState<Omit<ActionRunner, "run">>({ isBusy: false, failure: undefined });
   const isRunning = useRef(false);
   const run = async (action: () => Promise<unknown>) => {
     if (isRunning.current) return false;

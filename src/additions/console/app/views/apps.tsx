@@ -6,7 +6,7 @@ import { linkTo } from "../hooks.ts";
 import type { Address } from "../model/addresses.ts";
 import type { App } from "../model/apps.ts";
 import { cpuPercentText, type Usage } from "../model/metrics/usage.ts";
-import { type Origins, originOf } from "../model/origins.ts";
+import { type OriginCandidates, originOf } from "../model/origins.ts";
 import { type Project, projectOf, projectsOf } from "../model/projects.ts";
 import { useOrigins } from "../origins.ts";
 import { useAppUsage } from "../pod_usage.ts";
@@ -31,7 +31,7 @@ export function Apps({ cluster, namespace }: ViewProps) {
   return (
     <>
       <PageHeader title={texts.title}>
-        {hasApps && <Search name={texts.filter} value={filter} set={setFilter} />}
+        {hasApps && <Search label={texts.filter} value={filter} onChange={setFilter} />}
       </PageHeader>
       {!cluster.loaded && <p class="loading">{strings.loading}</p>}
       {cluster.loaded && !hasApps && cluster.failure === undefined && <NoApps />}
@@ -49,7 +49,7 @@ export function Apps({ cluster, namespace }: ViewProps) {
 
 interface AppTableProps {
   readonly apps: readonly App[];
-  readonly origins: Origins;
+  readonly origins: OriginCandidates;
   readonly usageOf: (app: App) => Usage | undefined;
 }
 
@@ -58,8 +58,8 @@ export function AppTable({ apps, origins, usageOf }: AppTableProps) {
     <table class="apps">
       <thead>
         <tr>
-          {[texts.name, strings.app.status, texts.address, texts.cpu, texts.memory].map((name, at) => (
-            <th key={name} class={at > 2 ? "number" : undefined}>
+          {[texts.name, strings.app.status, texts.address, texts.cpu, texts.memory].map((name, index) => (
+            <th key={name} class={index > 2 ? "number" : undefined}>
               {name}
             </th>
           ))}
@@ -81,7 +81,7 @@ function searchTextOf(app: App): string {
     .toLowerCase();
 }
 
-function ProjectHeader({ project, origins }: { readonly project: Project; readonly origins?: Origins }) {
+function ProjectHeader({ project, origins }: { readonly project: Project; readonly origins?: OriginCandidates }) {
   const { name, namespace, origin, apps } = project;
   const sources = new Set(apps.flatMap((app) => (origins && originOf(origins, app).source) ?? []));
   return (
@@ -89,7 +89,7 @@ function ProjectHeader({ project, origins }: { readonly project: Project; readon
       <h2>
         <a href={linkTo("project", namespace, name)}>{name}</a>
       </h2>
-      <Badge tone="neutral">{texts.origins[origin]}</Badge>
+      <Badge tone="neutral">{texts.projectTypes[origin]}</Badge>
       {name !== namespace && <small>{texts.inNamespace(namespace)}</small>}
       {[...sources].map((source) => (
         <a key={source.name} href={linkTo("sources", source.name)}>
@@ -111,7 +111,7 @@ function Row({ app, usage, isOrphan }: RowProps) {
   return (
     <tr>
       <td>
-        <a href={linkToApp(app)}>{app.name}</a> {isOrphan && <Badge tone="warning">{texts.orphan}</Badge>}
+        <a href={linkToApp(app)}>{app.name}</a> {isOrphan && <Badge tone="warning">{texts.removedFromFile}</Badge>}
         <small>{app.images.join(", ")}</small>
       </td>
       <td>
@@ -167,13 +167,13 @@ export function ProjectCards({ apps }: { readonly apps: readonly App[] }) {
 
 export function NoApps() {
   return (
-    <Empty icon="deploy" title={texts.none}>
-      <p>{texts.noneHint}</p>
+    <Empty icon="deploy" title={texts.emptyTitle}>
+      <p>{texts.emptyHint}</p>
       <div class="buttons">
-        {(["file", "image", "git"] as const).map((source) => (
-          <a key={source} class={source === "file" ? "button primary" : "button"} href={linkTo("deploy", source)}>
-            <Icon name={source} />
-            {texts.sources[source]}
+        {(["file", "image", "git"] as const).map((method) => (
+          <a key={method} class={method === "file" ? "button primary" : "button"} href={linkTo("deploy", method)}>
+            <Icon name={method} />
+            {texts.deployMethods[method]}
           </a>
         ))}
       </div>

@@ -1,14 +1,14 @@
 import { useMemo, useState } from "preact/hooks";
-import { command } from "../../../diagnosis/command_text.ts";
+import { wherryCommand } from "../../../diagnosis/command_text.ts";
 import { Command, Failure, Search, useShowMore } from "../components.tsx";
 import { linkTo, useLive } from "../hooks.ts";
 import { qualifiedResourceName } from "../model/actions.ts";
 import type { ServedKind } from "../model/discovery.ts";
 import { pathOf } from "../model/paths.ts";
-import { cellOf, keyOfRow, type Order, type Row, rowsOf } from "../model/table.ts";
+import { cellOf, keyOfRow, type Row, rowsOf, type SortOrder } from "../model/table.ts";
 import { strings } from "../strings.ts";
 import { Empty, Icon, PageHeader } from "../ui/index.ts";
-import { Bulk } from "./bulk.tsx";
+import { BulkActions } from "./bulk.tsx";
 import { KindSelect, useKinds } from "./kind_select.tsx";
 
 interface BrowseProps {
@@ -40,7 +40,7 @@ export function Browse({ namespace, groupVersion, plural, nowMs }: BrowseProps) 
       </PageHeader>
       <div class="bar">
         <KindSelect route="browse" kinds={kinds} groupVersion={groupVersion} plural={plural} />
-        <Search name={texts.filter} value={filter} set={setFilter} />
+        <Search label={texts.filter} value={filter} onChange={setFilter} />
         <input
           type="search"
           placeholder={texts.selector}
@@ -49,7 +49,7 @@ export function Browse({ namespace, groupVersion, plural, nowMs }: BrowseProps) 
         />
       </div>
       <Failure failure={failure} />
-      {isUnknown && <Empty icon="search" title={texts.noKind(plural, groupVersion)} />}
+      {isUnknown && <Empty icon="search" title={texts.unknownKind(plural, groupVersion)} />}
       {selectedKind !== undefined && (
         <KindTable
           key={`${groupVersion} ${plural} ${namespace}`}
@@ -78,26 +78,26 @@ function KindTable({ kind, namespace, filter, selector, nowMs }: KindTableProps)
   );
   const showsNamespace = kind.isNamespaced && namespace === undefined;
   // The column index -1 stands for the Namespace column, which is not part of the server's table.
-  const [order, setOrder] = useState<Order>({ column: showsNamespace ? -1 : 0, isDescending: false });
+  const [order, setOrder] = useState<SortOrder>({ column: showsNamespace ? -1 : 0, isDescending: false });
   const [selectedKeys, setSelectedKeys] = useState<ReadonlySet<string>>(new Set());
   const rows = useMemo(() => rowsOf(items, columns, filter, order), [items, columns, filter, order]);
   const [shownRows, showMoreButton] = useShowMore(rows, 100);
   // Actions do not apply to rows that the filter hides.
   const targets = rows.filter((row) => selectedKeys.has(keyOfRow(row))).map(({ metadata }) => metadata);
   const shownColumns = [
-    ...columns.flatMap(({ name, priority }, at) => (priority === 0 ? [{ name, at }] : [])),
-  ].toSpliced(1, 0, ...(showsNamespace ? [{ name: strings.namespace, at: -1 }] : []));
+    ...columns.flatMap(({ name, priority }, index) => (priority === 0 ? [{ name, index }] : [])),
+  ].toSpliced(1, 0, ...(showsNamespace ? [{ name: strings.namespace, index: -1 }] : []));
   const toggle = (key: string) => setSelectedKeys((before) => before.symmetricDifference(new Set([key])));
   const scopeFlags = [...(showsNamespace ? ["-A"] : []), ...(selector === "" ? [] : ["-l", selector])];
   return (
     <>
       <Failure failure={failure} />
-      <Bulk
+      <BulkActions
         kind={kind}
         targets={targets}
-        done={(failed) => setSelectedKeys(new Set(failed.map(({ uid = "" }) => uid)))}
+        onDone={(failed) => setSelectedKeys(new Set(failed.map(({ uid = "" }) => uid)))}
       />
-      {loaded && rows.length === 0 && <Empty icon="objects" title={texts.none} />}
+      {loaded && rows.length === 0 && <Empty icon="objects" title={texts.noObjects} />}
       {rows.length > 0 && (
         <table>
           <thead>
@@ -105,22 +105,24 @@ function KindTable({ kind, namespace, filter, selector, nowMs }: KindTableProps)
               <th class="mark">
                 <input
                   type="checkbox"
-                  aria-label={texts.chooseAll(rows.length)}
+                  aria-label={texts.selectAll(rows.length)}
                   checked={targets.length === rows.length}
                   onChange={({ currentTarget }) =>
                     setSelectedKeys(new Set(currentTarget.checked ? rows.map(keyOfRow) : []))
                   }
                 />
               </th>
-              {shownColumns.map(({ name, at }) => (
+              {shownColumns.map(({ name, index }) => (
                 <th
-                  key={at}
-                  aria-sort={order.column !== at ? undefined : order.isDescending ? "descending" : "ascending"}
+                  key={index}
+                  aria-sort={order.column !== index ? undefined : order.isDescending ? "descending" : "ascending"}
                 >
                   <button
                     type="button"
                     class="quiet"
-                    onClick={() => setOrder({ column: at, isDescending: order.column === at && !order.isDescending })}
+                    onClick={() =>
+                      setOrder({ column: index, isDescending: order.column === index && !order.isDescending })
+                    }
                   >
                     {name}
                   </button>
@@ -137,17 +139,17 @@ function KindTable({ kind, namespace, filter, selector, nowMs }: KindTableProps)
                   <td class="mark">
                     <input
                       type="checkbox"
-                      aria-label={texts.choose(metadata.name)}
+                      aria-label={texts.selectRow(metadata.name)}
                       checked={selectedKeys.has(key)}
                       onChange={() => toggle(key)}
                     />
                   </td>
-                  {shownColumns.map(({ name, at }) => (
-                    <td key={at} data-name={at === 0 ? undefined : name}>
-                      {at === 0 ? (
-                        <a href={link}>{cellOf(row, columns, at, nowMs)}</a>
+                  {shownColumns.map(({ name, index }) => (
+                    <td key={index} data-name={index === 0 ? undefined : name}>
+                      {index === 0 ? (
+                        <a href={link}>{cellOf(row, columns, index, nowMs)}</a>
                       ) : (
-                        cellOf(row, columns, at, nowMs)
+                        cellOf(row, columns, index, nowMs)
                       )}
                     </td>
                   ))}
@@ -158,7 +160,7 @@ function KindTable({ kind, namespace, filter, selector, nowMs }: KindTableProps)
         </table>
       )}
       {showMoreButton}
-      <Command line={command(["get", qualifiedResourceName(kind), ...scopeFlags, "--watch"], namespace)} />
+      <Command line={wherryCommand(["get", qualifiedResourceName(kind), ...scopeFlags, "--watch"], namespace)} />
     </>
   );
 }

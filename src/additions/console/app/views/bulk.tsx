@@ -5,7 +5,7 @@ import {
   type Action,
   changeRequestOf,
   commandsOf,
-  labelAction,
+  parseLabelAction,
   type Target,
   type Verb,
   verbsOf,
@@ -14,18 +14,18 @@ import type { ServedKind } from "../model/discovery.ts";
 import { strings } from "../strings.ts";
 import { confirmScale } from "./settings/rollout.tsx";
 
-interface BulkProps {
+interface BulkActionsProps {
   readonly kind: ServedKind;
   readonly targets: readonly Target[];
   /** Called after an action, with the targets for which it failed. */
-  readonly done: (failed: readonly Target[]) => void;
+  readonly onDone: (failed: readonly Target[]) => void;
 }
 
 const { browse: texts } = strings;
 const concurrency = 8;
 
 /** Applies one action to all selected rows, after showing the equivalent commands. */
-export function Bulk({ kind, targets, done }: BulkProps) {
+export function BulkActions({ kind, targets, onDone }: BulkActionsProps) {
   const [verb, setVerb] = useState<Verb>();
   const [argument, setArgument] = useState("");
   const [outcome, setOutcome] = useState<ApiFailure | string>();
@@ -43,7 +43,7 @@ export function Bulk({ kind, targets, done }: BulkProps) {
     setBusy(true);
     const queue = [...targets];
     const failures = new Map<Target, string>();
-    const work = async () => {
+    const runWorker = async () => {
       for (let target = queue.shift(); target !== undefined; target = queue.shift()) {
         const currentTarget = target;
         await applyChange(changeRequestOf(action, kind, currentTarget)).catch((error: Error) =>
@@ -51,15 +51,15 @@ export function Bulk({ kind, targets, done }: BulkProps) {
         );
       }
     };
-    await Promise.all(Array.from({ length: concurrency }, work));
+    await Promise.all(Array.from({ length: concurrency }, runWorker));
     const summary = texts.done(targets.length - failures.size, targets.length);
     const reasons = [...failures].slice(0, 10).map(([{ name }, reason]) => `${name}: ${reason}`);
     setOutcome(failures.size === 0 ? summary : new ApiFailure(400, [summary, ...reasons].join("\n")));
     setBusy(false);
     setVerb(undefined);
-    done([...failures.keys()]);
+    onDone([...failures.keys()]);
   };
-  const choose = (chosenVerb: Verb) => {
+  const toggleVerb = (chosenVerb: Verb) => {
     setVerb(chosenVerb === verb ? undefined : chosenVerb);
     setArgument("");
     setOutcome(undefined);
@@ -76,7 +76,7 @@ export function Bulk({ kind, targets, done }: BulkProps) {
               key={availableVerb}
               type="button"
               aria-pressed={availableVerb === verb}
-              onClick={() => choose(availableVerb)}
+              onClick={() => toggleVerb(availableVerb)}
             >
               {texts.verbs[availableVerb]}
             </button>
@@ -104,7 +104,7 @@ export function Bulk({ kind, targets, done }: BulkProps) {
 }
 
 function actionOf(verb: Verb, argument: string): Action | undefined {
-  if (verb === "label") return labelAction(argument);
+  if (verb === "label") return parseLabelAction(argument);
   if (verb === "scale") return /^\d{1,4}$/.test(argument) ? { verb, replicas: Number(argument) } : undefined;
   return verb === "restart" ? { verb, at: new Date().toISOString() } : { verb };
 }

@@ -6,8 +6,8 @@ import { linter, lintGutter } from "@codemirror/lint";
 import { EditorView, highlightActiveLine, keymap, lineNumbers } from "@codemirror/view";
 import { classHighlighter } from "@lezer/highlight";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { command } from "../../../diagnosis/command_text.ts";
-import { ApiFailure, read } from "../api.ts";
+import { wherryCommand } from "../../../diagnosis/command_text.ts";
+import { ApiFailure, fetchJson } from "../api.ts";
 import { Command } from "../components.tsx";
 import type { Resource } from "../model/actions.ts";
 import { editorStrings as texts } from "../model/editor_strings.ts";
@@ -18,9 +18,9 @@ import { strings } from "../strings.ts";
 export interface EditorProps {
   readonly resource: Resource;
   readonly kind: string;
-  readonly initial: string;
+  readonly initialText: string;
   /** Called after each edit. `isValid` is true if client-side validation found no problems. */
-  readonly changed: (text: string, isValid: boolean) => void;
+  readonly onChange: (text: string, isValid: boolean) => void;
   /** Sends the text to the server as a dry run. Throws the server's error. */
   readonly dryRun: (text: string) => Promise<unknown>;
 }
@@ -35,7 +35,7 @@ const lintDelayMs = 400;
 
 /** A YAML editor that validates against the kind's schema and then on the server, and explains the current field. */
 export function Editor(props: EditorProps) {
-  const { resource, kind, initial } = props;
+  const { resource, kind, initialText } = props;
   const latestProps = useRef(props);
   latestProps.current = props;
   const container = useRef<HTMLDivElement>(null);
@@ -45,7 +45,7 @@ export function Editor(props: EditorProps) {
   const [validation, setValidation] = useState<ValidationResult>({ state: "checking", problems: [] });
   useEffect(() => {
     // If the OpenAPI document cannot be read, only the server validates.
-    void read<OpenApi>(`/openapi/v3/${resource.groupVersion === "v1" ? "api" : "apis"}/${resource.groupVersion}`)
+    void fetchJson<OpenApi>(`/openapi/v3/${resource.groupVersion === "v1" ? "api" : "apis"}/${resource.groupVersion}`)
       .catch(() => ({}))
       .then((document) => setSchemas(new FieldSchemas(document, kind)));
   }, []);
@@ -71,10 +71,10 @@ export function Editor(props: EditorProps) {
       setCursorPath([...parents, key]);
       if (!docChanged) return;
       setValidation((before) => ({ ...before, state: "checking" }));
-      latestProps.current.changed(text, problemsOf(text, schemas).length === 0);
+      latestProps.current.onChange(text, problemsOf(text, schemas).length === 0);
     });
     const view = new EditorView({
-      doc: initial,
+      doc: initialText,
       parent: container.current,
       extensions: [
         lineNumbers(),
@@ -105,15 +105,15 @@ export function Editor(props: EditorProps) {
       <div class="editor" ref={container} />
       <aside>
         <div class={`card problems ${validation.state}`} role="status">
-          <h2>{texts.states[validation.state]}</h2>
+          <h2>{texts.validationStates[validation.state]}</h2>
           {validation.problems.map(({ from, line, message }) => (
             <button key={`${from}${message}`} type="button" class="quiet" onClick={() => goTo(from)}>
               {texts.line(line)} {message}
             </button>
           ))}
         </div>
-        {schemas !== undefined && <Explanation resource={resource} schemas={schemas} keys={cursorPath} />}
-        <p class="quiet">{texts.keys}</p>
+        {schemas !== undefined && <FieldHelp resource={resource} schemas={schemas} cursorPath={cursorPath} />}
+        <p class="quiet">{texts.keyboardHint}</p>
       </aside>
     </div>
   );
@@ -137,7 +137,7 @@ function completionsOf(context: CompletionContext, schemas: FieldSchemas): Compl
   const typedWord = context.matchBefore(/\w*/);
   if (typedWord === null || (typedWord.text === "" && !context.explicit)) return null;
   const { parents, key, isInValue } = cursorAt(context.state.doc.toString(), context.pos);
-  const schema = schemas.entry(schemas.at(isInValue ? [...parents, key] : parents) ?? {});
+  const schema = schemas.unwrapLists(schemas.atPath(isInValue ? [...parents, key] : parents) ?? {});
   const values = (schema.type === "boolean" ? [true, false] : (schema.enum ?? [])).map((one) => ({ label: `${one}` }));
   const fields = Object.keys(isInValue ? {} : (schema.properties ?? {})).map((label) => ({
     label,
@@ -147,21 +147,21 @@ function completionsOf(context: CompletionContext, schemas: FieldSchemas): Compl
   return { from: typedWord.from, options: [...values, ...fields], validFor: /^\w*$/ };
 }
 
-interface ExplanationProps {
+interface FieldHelpProps {
   readonly resource: Resource;
   readonly schemas: FieldSchemas;
-  readonly keys: readonly string[];
+  readonly cursorPath: readonly string[];
 }
 
 /** Describes the field at the cursor, or its nearest parent that has a description. */
-function Explanation({ resource, schemas, keys }: ExplanationProps) {
-  const describedPath = keys.slice(
+function FieldHelp({ resource, schemas, cursorPath }: FieldHelpProps) {
+  const describedPath = cursorPath.slice(
     0,
-    keys.findLastIndex((_, at) => schemas.at(keys.slice(0, at + 1))?.description) + 1,
+    cursorPath.findLastIndex((_, index) => schemas.atPath(cursorPath.slice(0, index + 1))?.description) + 1,
   );
-  const schema = schemas.at(describedPath);
+  const schema = schemas.atPath(describedPath);
   if (schema?.description === undefined) return null;
-  const { required = [] } = schemas.entry(schema);
+  const { required = [] } = schemas.unwrapLists(schema);
   return (
     <div class="card explanation">
       <h2>
@@ -171,7 +171,7 @@ function Explanation({ resource, schemas, keys }: ExplanationProps) {
       {schema.enum !== undefined && <p>{texts.oneOf(schema.enum)}</p>}
       {required.length > 0 && <p>{texts.required(required)}</p>}
       <Command
-        line={command([
+        line={wherryCommand([
           "explain",
           [resource.plural, ...describedPath].join("."),
           `--api-version=${resource.groupVersion}`,

@@ -8,37 +8,37 @@ import { Icon } from "../ui/index.ts";
 const { home: texts } = strings;
 const tones = { high: "bad", medium: "warning", low: "info" } as const;
 
-interface VerdictProps {
+interface HealthBannerProps {
   /** The problems that were found, the most severe first. */
   readonly findings: readonly Finding[];
   /** Whether every check has finished. Until then, the cluster is never reported as healthy. */
   readonly isComplete: boolean;
 }
 
-export function Verdict({ findings, isComplete }: VerdictProps) {
+export function HealthBanner({ findings, isComplete }: HealthBannerProps) {
   const count = (wanted: Finding["severity"]) => findings.filter(({ severity }) => severity === wanted).length;
   const appsDown = findings.filter(({ id }) => id === "AppDown").length;
   const [tone, title] =
     count("high") > 0
-      ? (["bad", texts.no] as const)
+      ? (["bad", texts.needsAttention] as const)
       : !isComplete
-        ? (["neutral", texts.wait] as const)
+        ? (["neutral", texts.checkingTitle] as const)
         : count("medium") > 0
-          ? (["warning", texts.mostly] as const)
-          : (["good", texts.yes] as const);
+          ? (["warning", texts.hasWarnings] as const)
+          : (["good", texts.healthy] as const);
   const counts = { down: appsDown, problems: count("high") - appsDown, warnings: count("medium"), notes: count("low") };
   return (
     <div class={`verdict tone-${tone}`}>
       <Icon name={tone === "neutral" ? "clock" : tone} />
       <div>
         <h1>{title}</h1>
-        <p>{texts.counts(counts) || (isComplete ? texts.checked : texts.checking)}</p>
+        <p>{texts.findingCounts(counts) || (isComplete ? texts.noProblems : texts.checkingDetail)}</p>
       </div>
     </div>
   );
 }
 
-export function Findings({ findings }: Pick<VerdictProps, "findings">) {
+export function Findings({ findings }: Pick<HealthBannerProps, "findings">) {
   const [shown, showMoreButton] = useShowMore(findings, 8);
   if (findings.length === 0) return null;
   return (
@@ -56,14 +56,14 @@ export function Findings({ findings }: Pick<VerdictProps, "findings">) {
 function FindingItem({ finding }: { readonly finding: Finding }) {
   const tone = tones[finding.severity];
   const [headline, detail] = headlineOf(finding);
-  const step = nextStepOf(finding);
+  const nextStep = nextStepOf(finding);
   return (
     <li class={`finding tone-${tone}`}>
       <Icon name={tone} />
       <div>
         <strong>{headline}</strong> {detail && <p class="detail">{detail}</p>}
         {/* If the console has no page for fixing this finding, expand the details to show the command instead. */}
-        <details open={step === undefined}>
+        <details open={nextStep === undefined}>
           <summary>
             {texts.risk}
             {finding.risk}
@@ -71,9 +71,9 @@ function FindingItem({ finding }: { readonly finding: Finding }) {
           <Command line={finding.command} />
         </details>
       </div>
-      {step && (
-        <a class="button" href={linkTo(...step.route)}>
-          {texts.steps[step.page]}
+      {nextStep && (
+        <a class="button" href={linkTo(...nextStep.route)}>
+          {texts.nextStepLinks[nextStep.page]}
         </a>
       )}
     </li>

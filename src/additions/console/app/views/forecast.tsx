@@ -18,17 +18,17 @@ const timeUntilFullText = (days: number | undefined) =>
     ? texts.measuring
     : days === Number.POSITIVE_INFINITY
       ? texts.notGrowing
-      : texts.within(strings.days(days));
+      : texts.inDuration(strings.days(days));
 
 /** Shows the time until the next certificate expires, and the time until the first disk is full. */
 export function ForecastStats({ forecast: { nodes, certificates }, nowMs }: ForecastProps) {
-  const days = nodes.flatMap(({ disks }) => disks.flatMap((disk) => daysUntilFull(disk) ?? []));
-  const minDaysUntilFull = days.length === 0 ? undefined : Math.min(...days);
+  const daysPerDisk = nodes.flatMap(({ disks }) => disks.flatMap((disk) => daysUntilFull(disk) ?? []));
+  const minDaysUntilFull = daysPerDisk.length === 0 ? undefined : Math.min(...daysPerDisk);
   const daysUntilExpiry = daysUntil(Math.min(...certificates.map(({ notAfterMs }) => notAfterMs)), nowMs);
   return (
     <>
-      <Stat name={texts.firstCertificate}>{strings.days(daysUntilExpiry)}</Stat>
-      <Stat name={texts.firstDisk} tone={minDaysUntilFull !== undefined && minDaysUntilFull < 1 ? "bad" : undefined}>
+      <Stat name={texts.nextCertificateExpiry}>{strings.days(daysUntilExpiry)}</Stat>
+      <Stat name={texts.nextDiskFull} tone={minDaysUntilFull !== undefined && minDaysUntilFull < 1 ? "bad" : undefined}>
         {timeUntilFullText(minDaysUntilFull)}
       </Stat>
     </>
@@ -48,19 +48,28 @@ export function ForecastTables({ forecast: { nodes, silent: silentNodes, certifi
     <>
       <Card title={texts.disks}>
         <table class="disks">
-          <TableHead names={[texts.disk, texts.free, texts.fullIn, texts.byWherry, texts.byHost, texts.watched]} />
+          <TableHead
+            names={[
+              texts.disk,
+              texts.space,
+              texts.timeUntilFull,
+              texts.writtenByWherry,
+              texts.writtenByHost,
+              texts.measuredOver,
+            ]}
+          />
           <tbody>
             {nodes.flatMap((node) =>
-              node.disks.map((disk, at) => (
+              node.disks.map((disk, diskIndex) => (
                 <tr key={`${node.name}${disk.path}`}>
                   <td>
                     {node.name} <small>{disk.path}</small>
                   </td>
-                  <td data-name={texts.free}>
+                  <td data-name={texts.space}>
                     <span>
-                      {texts.of(formatBytes(disk.availableBytes), formatBytes(disk.sizeBytes))}
+                      {texts.freeOfTotal(formatBytes(disk.availableBytes), formatBytes(disk.sizeBytes))}
                       <meter
-                        aria-label={texts.used}
+                        aria-label={texts.spaceUsed}
                         value={1 - disk.availableBytes / disk.sizeBytes}
                         low={0.8}
                         high={0.9}
@@ -68,26 +77,26 @@ export function ForecastTables({ forecast: { nodes, silent: silentNodes, certifi
                       />
                     </span>
                   </td>
-                  <td data-name={texts.fullIn}>{timeUntilFullText(daysUntilFull(disk))}</td>
-                  <td data-name={texts.byWherry}>{at === 0 && formatBytes(node.ownWrittenBytes)}</td>
-                  <td data-name={texts.byHost}>{at === 0 && formatBytes(node.machineWrittenBytes)}</td>
-                  <td data-name={texts.watched}>{at === 0 && strings.minutes(node.watchedMinutes)}</td>
+                  <td data-name={texts.timeUntilFull}>{timeUntilFullText(daysUntilFull(disk))}</td>
+                  <td data-name={texts.writtenByWherry}>{diskIndex === 0 && formatBytes(node.ownWrittenBytes)}</td>
+                  <td data-name={texts.writtenByHost}>{diskIndex === 0 && formatBytes(node.machineWrittenBytes)}</td>
+                  <td data-name={texts.measuredOver}>{diskIndex === 0 && strings.minutes(node.watchedMinutes)}</td>
                 </tr>
               )),
             )}
           </tbody>
         </table>
-        {silentNodes.length > 0 && <p class="quiet">{strings.traffic.silent + silentNodes.join(", ")}</p>}
+        {silentNodes.length > 0 && <p class="quiet">{strings.traffic.noDataFrom + silentNodes.join(", ")}</p>}
       </Card>
       <Card title={texts.certificates}>
         <table>
-          <TableHead names={[texts.certificate, texts.endsIn, texts.endsOn]} />
+          <TableHead names={[texts.certificate, texts.expiresIn, texts.expiryDate]} />
           <tbody>
             {shownCertificates.map(({ name, notAfterMs }) => (
               <tr key={name}>
                 <td>{certificateLabel(name)}</td>
-                <td data-name={texts.endsIn}>{strings.days(daysUntil(notAfterMs, nowMs))}</td>
-                <td data-name={texts.endsOn}>{new Date(notAfterMs).toISOString().slice(0, 10)}</td>
+                <td data-name={texts.expiresIn}>{strings.days(daysUntil(notAfterMs, nowMs))}</td>
+                <td data-name={texts.expiryDate}>{new Date(notAfterMs).toISOString().slice(0, 10)}</td>
               </tr>
             ))}
           </tbody>

@@ -5,10 +5,10 @@ import type { Node } from "../../../../kinds/core/node.ts";
 import type { PersistentVolume } from "../../../../kinds/core/persistent_volume.ts";
 import type { PersistentVolumeClaim } from "../../../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../../../kinds/kind.ts";
-import { type BackupView, backupProblem } from "../../../backup/backup_problem.ts";
+import { type BackupStatusSummary, backupProblem } from "../../../backup/backup_problem.ts";
 import type { ClusterSnapshot } from "../../../diagnosis/findings/cluster_findings.ts";
 import type { ScheduleState } from "../../../diagnosis/storage/volume_protection.ts";
-import { itemStatusObject, parseItemStatuses } from "../../../inventory/backup_status.ts";
+import { itemStatusConfigMap, parseItemStatuses } from "../../../inventory/backup_status.ts";
 import type { Source } from "../../../sources/source.ts";
 import { sourcesPath } from "../../../sources/sources_path.ts";
 import { type Forecast, legacyForecastPath } from "../../../wherry_api/metrics/forecast.ts";
@@ -22,12 +22,12 @@ import { strings } from "../strings.ts";
 import { Empty } from "../ui/index.ts";
 import type { ViewProps } from "../view_props.ts";
 import { NoApps, ProjectCards } from "./apps.tsx";
-import { Findings, Verdict } from "./findings.tsx";
+import { Findings, HealthBanner } from "./findings.tsx";
 import { ForecastStats, ForecastTables } from "./forecast.tsx";
 
 const { home: texts } = strings;
 /** The ConfigMap with the backup status of items other than volumes: host paths, database dumps and local images. */
-const itemStatusPath = pathOf("v1", "configmaps", itemStatusObject.namespace, itemStatusObject.name);
+const itemStatusPath = pathOf("v1", "configmaps", itemStatusConfigMap.namespace, itemStatusConfigMap.name);
 
 /** The overview: whether the cluster is healthy, what is wrong, and then the apps and disks. */
 export function Home({ cluster, members, nowMs }: ViewProps) {
@@ -35,8 +35,8 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
   const claims = useLive<Observed<PersistentVolumeClaim>>(pathOf("v1", "persistentvolumeclaims", undefined));
   const volumes = useLive<Observed<PersistentVolume>>(pathOf("v1", "persistentvolumes", undefined));
   const mountFailures = usePolled<{ readonly items: readonly Observed<Event>[] }>(mountFailuresPath, 30_000);
-  const backup = usePolled<{ readonly data?: BackupView & ScheduleState }>(backupStatePath, 60_000);
-  const backsUpVolumes = backup.value?.data?.volumes === "on";
+  const backupPoll = usePolled<{ readonly data?: BackupStatusSummary & ScheduleState }>(backupStatePath, 60_000);
+  const backsUpVolumes = backupPoll.value?.data?.volumes === "on";
   const itemStatusPoll = usePolled<Observed<ConfigMap>>(backsUpVolumes ? itemStatusPath : undefined, 60_000);
   const namespaces = usePolled<{ readonly items: readonly Observed<Namespace>[] }>(
     backsUpVolumes ? pathOf("v1", "namespaces", undefined) : undefined,
@@ -47,9 +47,9 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
   const nodeStorage = useNodeStorage(nodes.items, volumes.items, nowMs);
   if (nodes.failure?.status === 403) return <Forbidden />;
   if (!nodes.loaded || !cluster.loaded || (members.value ?? members.failure) === undefined)
-    return nodes.failure ? <Failure failure={nodes.failure} /> : <Verdict findings={[]} isComplete={false} />;
-  const backupState = backup.value?.data;
-  const hasNoBackupSchedule = backup.failure?.status === 404;
+    return nodes.failure ? <Failure failure={nodes.failure} /> : <HealthBanner findings={[]} isComplete={false} />;
+  const backupState = backupPoll.value?.data;
+  const hasNoBackupSchedule = backupPoll.failure?.status === 404;
   const snapshot: ClusterSnapshot = {
     nowMs,
     servers: members.value,
@@ -84,13 +84,16 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
     sources: sources.value?.items ?? [],
     forecast,
   });
-  const isComplete =
-    [forecast ?? forecastFailure, backup.value ?? backup.failure, sources.value ?? sources.failure, nodeStorage].every(
-      (one) => one !== undefined,
-    ) &&
+  const areChecksComplete =
+    [
+      forecast ?? forecastFailure,
+      backupPoll.value ?? backupPoll.failure,
+      sources.value ?? sources.failure,
+      nodeStorage,
+    ].every((one) => one !== undefined) &&
     [claims, volumes].every(({ loaded, failure }) => loaded || failure !== undefined) &&
     (!backsUpVolumes || [itemStatusPoll, namespaces].every(({ value, failure }) => (value ?? failure) !== undefined)) &&
-    cluster.isChecked &&
+    cluster.isHealthKnown &&
     // Status 0 means that the server is unreachable.
     members.failure?.status !== 0;
   const activeApps = cluster.apps.filter(({ health }) => health !== "idle");
@@ -103,17 +106,17 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
   ).length;
   return (
     <>
-      <Verdict findings={findings} isComplete={isComplete} />
+      <HealthBanner findings={findings} isComplete={areChecksComplete} />
       <Findings findings={findings} />
       <dl class="facts">
-        <Stat name={texts.apps} tone={activeApps.some(({ health }) => health === "bad") ? "bad" : undefined}>
+        <Stat name={texts.appsRunning} tone={activeApps.some(({ health }) => health === "bad") ? "bad" : undefined}>
           {activeApps.filter(({ health }) => health === "good").length}/{activeApps.length}
         </Stat>
-        <Stat name={texts.nodes} tone={readyNodeCount < nodes.items.length ? "bad" : undefined}>
+        <Stat name={texts.nodesReady} tone={readyNodeCount < nodes.items.length ? "bad" : undefined}>
           {readyNodeCount}/{nodes.items.length}
         </Stat>
-        <Stat name={texts.tolerates}>{members.value?.tolerates ?? "?"}</Stat>
-        <Stat name={texts.backup} tone={hasNoBackupSchedule ? "warning" : undefined}>
+        <Stat name={texts.failuresTolerated}>{members.value?.tolerates ?? "?"}</Stat>
+        <Stat name={texts.lastBackup} tone={hasNoBackupSchedule ? "warning" : undefined}>
           {backupState?.last !== undefined ? (
             <>
               <Age since={backupState.last} nowMs={nowMs} /> {strings.ago}
@@ -137,7 +140,7 @@ const isReady = ({ status }: Observed<Node>) =>
 
 function Forbidden() {
   return (
-    <Empty icon="lock" title={texts.unknown}>
+    <Empty icon="lock" title={texts.forbidden}>
       <a class="button" href={linkTo("apps")}>
         {texts.showApps}
       </a>

@@ -24,7 +24,7 @@ export function KindSelect({ route, kinds, groupVersion, plural }: KindSelectPro
   return (
     <select
       class="kinds"
-      aria-label={strings.browse.kinds}
+      aria-label={strings.browse.kindLabel}
       value={`${groupVersion} ${plural}`}
       onChange={({ currentTarget }) => {
         location.hash = linkTo(route, ...currentTarget.value.split(" "));

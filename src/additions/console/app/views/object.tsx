@@ -1,12 +1,12 @@
 import { useMemo, useState } from "preact/hooks";
-import { command } from "../../../diagnosis/command_text.ts";
-import { ApiFailure, applyChange, read } from "../api.ts";
+import { wherryCommand } from "../../../diagnosis/command_text.ts";
+import { ApiFailure, applyChange, fetchJson } from "../api.ts";
 import { Command, Failure } from "../components.tsx";
 import { linkTo, usePolled } from "../hooks.ts";
 import { changeRequestOf, qualifiedResourceName } from "../model/actions.ts";
 import { editorStrings } from "../model/editor_strings.ts";
-import { conflictsOf, type Json, patchOf, withoutManagers, yamlOf } from "../model/manifest.ts";
-import { pathOf, withoutQuorum } from "../model/paths.ts";
+import { conflictsOf, type Json, patchOf, withoutApplyMetadata, yamlOf } from "../model/manifest.ts";
+import { allowingStaleRead, pathOf } from "../model/paths.ts";
 import { strings } from "../strings.ts";
 import { confirmAction, Icon, Notice, PageHeader } from "../ui/index.ts";
 import { Editor, parseDraft } from "./lazy_editor.ts";
@@ -33,13 +33,13 @@ interface Draft {
 export function ObjectView({ groupVersion, plural, namespace, name }: ObjectProps) {
   const resource = { groupVersion, plural };
   const path = pathOf(groupVersion, plural, namespace || undefined, name);
-  const { value, failure, refresh } = usePolled<AnyObject>(withoutQuorum(path), 3000);
+  const { value, failure, refresh } = usePolled<AnyObject>(allowingStaleRead(path), 3000);
   const [draft, setDraft] = useState<Draft>();
   const [outcome, setOutcome] = useState<ApiFailure | string>();
-  const yaml = useMemo(() => (value === undefined ? "" : yamlOf(withoutManagers(value))), [value]);
+  const yaml = useMemo(() => (value === undefined ? "" : yamlOf(withoutApplyMetadata(value))), [value]);
   const target = { name, namespace, uid: value?.metadata.uid };
 
-  const send = (body: Json, isDryRun: boolean) =>
+  const sendPatch = (body: Json, isDryRun: boolean) =>
     applyChange({
       method: "PATCH",
       path: `${path}?fieldValidation=Strict${isDryRun ? "&dryRun=All" : ""}`,
@@ -49,10 +49,10 @@ export function ObjectView({ groupVersion, plural, namespace, name }: ObjectProp
   const save = async ({ base, text }: Draft) => {
     try {
       const userPatch = patchOf(base, await parseDraft<Json>(text));
-      const latest = withoutManagers(await read<AnyObject>(path));
+      const latest = withoutApplyMetadata(await fetchJson<AnyObject>(path));
       const conflicts = conflictsOf(userPatch, patchOf(base, latest));
       if (conflicts.length > 0) throw new ApiFailure(409, editorStrings.conflict(conflicts));
-      await send(userPatch, false);
+      await sendPatch(userPatch, false);
       setDraft(undefined);
       setOutcome(strings.browse.saved);
       refresh();
@@ -62,13 +62,13 @@ export function ObjectView({ groupVersion, plural, namespace, name }: ObjectProp
   };
   const edit = () => {
     setOutcome(undefined);
-    if (value !== undefined) setDraft({ base: withoutManagers(value), text: yaml, isValid: true });
+    if (value !== undefined) setDraft({ base: withoutApplyMetadata(value), text: yaml, isValid: true });
   };
   const remove = async () => {
-    const { confirm: title, consequences, verbs } = strings.browse;
+    const { deleteTitle: title, deleteWarning, verbs } = strings.browse;
     const holdsData = ["namespaces", "persistentvolumeclaims", "persistentvolumes"].includes(plural);
-    const question = { title: title(value?.kind ?? plural, name), text: consequences, verb: verbs.delete };
-    if (!(await confirmAction({ ...question, typeToConfirm: holdsData ? name : undefined }))) return;
+    const confirmation = { title: title(value?.kind ?? plural, name), text: deleteWarning, confirmLabel: verbs.delete };
+    if (!(await confirmAction({ ...confirmation, typeToConfirm: holdsData ? name : undefined }))) return;
     applyChange(changeRequestOf({ verb: "delete" }, resource, target)).then(() => {
       location.hash = linkTo("browse", groupVersion, plural);
     }, setOutcome);
@@ -126,12 +126,12 @@ export function ObjectView({ groupVersion, plural, namespace, name }: ObjectProp
         <Editor
           resource={resource}
           kind={String(draft.base.kind)}
-          initial={draft.text}
-          changed={(text, isValid) => setDraft({ ...draft, text, isValid })}
-          dryRun={async (text) => send(patchOf(draft.base, await parseDraft<Json>(text)), true)}
+          initialText={draft.text}
+          onChange={(text, isValid) => setDraft({ ...draft, text, isValid })}
+          dryRun={async (text) => sendPatch(patchOf(draft.base, await parseDraft<Json>(text)), true)}
         />
       )}
-      <Command line={command(equivalentCommand, namespace)} />
+      <Command line={wherryCommand(equivalentCommand, namespace)} />
     </>
   );
 }

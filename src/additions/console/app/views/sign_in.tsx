@@ -1,9 +1,9 @@
 import { useState } from "preact/hooks";
 import { consoleServerParameter } from "../../../wherry_api/networking/console_ingress.ts";
 import type { OidcFailure } from "../../oidc_sign_in.ts";
-import { ApiFailure, read, withRetries } from "../api.ts";
+import { ApiFailure, fetchJson, withRetries } from "../api.ts";
 import { Failure } from "../components.tsx";
-import { keyItem } from "../model/session_key.ts";
+import { sessionKeyStorageName } from "../model/session_key.ts";
 import { strings } from "../strings.ts";
 import { Icon } from "../ui/index.ts";
 
@@ -16,23 +16,23 @@ const failureMessages: Readonly<Record<OidcFailure, string>> = strings.signIn.fa
  * Converts an OIDC failure reason from the URL to an error. Unknown reasons are ignored, because an attacker could put
  * any text into a link.
  */
-export function issuerFailure(reason: string): ApiFailure | undefined {
+export function oidcFailure(reason: string): ApiFailure | undefined {
   const text = new Map(Object.entries(failureMessages)).get(reason);
   return text === undefined ? undefined : new ApiFailure(401, text);
 }
 
 export function SignIn({
   failure,
-  signedIn,
+  onSignedIn,
 }: {
   readonly failure?: ApiFailure | undefined;
-  readonly signedIn: () => void;
+  readonly onSignedIn: () => void;
 }) {
   const [token, setToken] = useState("");
   const [error, setError] = useState(failure);
   const submit = (event: SubmitEvent) => {
     event.preventDefault();
-    withRetries(() => signIn({ token }), setError).then(signedIn, setError);
+    withRetries(() => signIn({ token }), setError).then(onSignedIn, setError);
   };
   return (
     <main class="sign-in">
@@ -42,7 +42,7 @@ export function SignIn({
       </h1>
       {issuer !== "" && (
         <a class="button primary" href="/console/oidc">
-          {strings.signIn.at(issuer)}
+          {strings.signIn.withIssuer(issuer)}
         </a>
       )}
       <form onSubmit={submit}>
@@ -81,6 +81,6 @@ export async function signIn(credential: { readonly token: string } | { readonly
   const [code, ...addressOctets] = "code" in credential ? credential.code.split("_") : [];
   const query = addressOctets.length === 0 ? "" : `?${consoleServerParameter}=${addressOctets.join(".")}`;
   const body = JSON.stringify({ ...credential, code, page: pageId });
-  const { key } = await read<{ readonly key: string }>(`/console/session${query}`, { method: "POST", body });
-  localStorage.setItem(keyItem, key);
+  const { key } = await fetchJson<{ readonly key: string }>(`/console/session${query}`, { method: "POST", body });
+  localStorage.setItem(sessionKeyStorageName, key);
 }

@@ -1,7 +1,7 @@
 import { FitAddon } from "@xterm/addon-fit";
 import { Terminal } from "@xterm/xterm";
 import { useEffect, useRef } from "preact/hooks";
-import { command } from "../../../diagnosis/command_text.ts";
+import { wherryCommand } from "../../../diagnosis/command_text.ts";
 import { openSocket } from "../api.ts";
 import { Command } from "../components.tsx";
 import { pathOf } from "../model/paths.ts";
@@ -52,7 +52,7 @@ export function TerminalView({ namespace, pod, container }: ShellProps) {
       if (bytes[0] === stdout || bytes[0] === stderr) terminal.write(bytes.subarray(1));
       else if (bytes[0] === statusChannel) terminal.write(`\r\n${exitMessageOf(bytes.subarray(1))}\r\n`);
     };
-    socket.onclose = () => terminal.write(`\r\n${strings.shell.ended}\r\n`);
+    socket.onclose = () => terminal.write(`\r\n${strings.shell.exited}\r\n`);
     terminal.onData((text) => send(stdin, text));
     terminal.onResize(sendSize);
     const resizeObserver = new ResizeObserver(() => fit.fit());
@@ -65,9 +65,9 @@ export function TerminalView({ namespace, pod, container }: ShellProps) {
   }, [namespace, pod, container]);
   return (
     <>
-      <PageHeader title={pod} subtitle={`${strings.shell.of(container)} ${strings.shell.leave}`} />
+      <PageHeader title={pod} subtitle={`${strings.shell.subtitle(container)} ${strings.shell.leaveHint}`} />
       <div class="shell" ref={element} />
-      <Command line={`${command(["exec", "-it", pod, "-c", container], namespace)} -- sh`} />
+      <Command line={`${wherryCommand(["exec", "-it", pod, "-c", container], namespace)} -- sh`} />
     </>
   );
 }

@@ -12,39 +12,41 @@ const { traffic: texts } = strings;
 interface TrafficProps {
   readonly apps: readonly App[];
   /** The key of the app that the user has selected. */
-  readonly chosen: string | undefined;
-  readonly choose: (key: string | undefined) => void;
+  readonly selectedKey: string | undefined;
+  readonly onSelect: (key: string | undefined) => void;
 }
 
 export const keyOfApp = ({ kind, namespace, name }: App) => keyOf({ kind, namespace, name });
 
 /** Traffic between apps, as a graph and as a table. */
-export function Traffic({ apps, chosen, choose }: TrafficProps) {
+export function Traffic({ apps, selectedKey, onSelect }: TrafficProps) {
   // In the response, `calls` lists the traffic flows, and `silent` names the nodes that returned no data.
   const traffic = usePolled<ClusterTraffic>("/wherry/v1/traffic", 5000);
   const appsByKey = new Map(apps.map((app) => [keyOfApp(app), app]));
-  const calls = (traffic.value?.calls ?? []).filter(
+  const flows = (traffic.value?.calls ?? []).filter(
     ({ from, to }) => appsByKey.has(keyOf(from)) || appsByKey.has(keyOf(to)),
   );
   return (
     <section class="card traffic">
       <h2>{texts.title}</h2>
-      {traffic.value === undefined && traffic.failure === undefined && <p class="quiet">{strings.home.wait}</p>}
+      {traffic.value === undefined && traffic.failure === undefined && (
+        <p class="quiet">{strings.home.checkingTitle}</p>
+      )}
       {traffic.failure !== undefined && <p class="quiet">{texts.failed}</p>}
-      {traffic.value !== undefined && calls.length === 0 && <p class="quiet">{texts.none}</p>}
-      {calls.length > 0 && (
+      {traffic.value !== undefined && flows.length === 0 && <p class="quiet">{texts.none}</p>}
+      {flows.length > 0 && (
         <>
           <p class="quiet">{texts.hint}</p>
-          <TrafficGraphView calls={calls} known={appsByKey} chosen={chosen} choose={choose} />
+          <TrafficGraphView flows={flows} appsByKey={appsByKey} selectedKey={selectedKey} onSelect={onSelect} />
           <details>
-            <summary>{texts.table}</summary>
-            <Table calls={calls} />
+            <summary>{texts.showAsTable}</summary>
+            <Table flows={flows} />
           </details>
         </>
       )}
       {(traffic.value?.silent.length ?? 0) > 0 && (
         <p class="quiet">
-          {texts.silent}
+          {texts.noDataFrom}
           {traffic.value?.silent.join(", ")}
         </p>
       )}
@@ -53,26 +55,26 @@ export function Traffic({ apps, chosen, choose }: TrafficProps) {
 }
 
 interface TrafficGraphProps extends Omit<TrafficProps, "apps"> {
-  readonly calls: readonly TrafficFlow[];
-  readonly known: ReadonlyMap<string, App>;
+  readonly flows: readonly TrafficFlow[];
+  readonly appsByKey: ReadonlyMap<string, App>;
 }
 
-function TrafficGraphView({ calls, known, chosen, choose }: TrafficGraphProps) {
+function TrafficGraphView({ flows, appsByKey, selectedKey, onSelect }: TrafficGraphProps) {
   const [ref, width] = useWidth();
   const [hoveredKey, setHoveredKey] = useState<string>();
-  const peersByKey = new Map(calls.flatMap(({ from, to }) => [from, to].map((peer) => [keyOf(peer), peer] as const)));
+  const peersByKey = new Map(flows.flatMap(({ from, to }) => [from, to].map((peer) => [keyOf(peer), peer] as const)));
   const { boxes, lines, height } = trafficGraphOf(
     [...peersByKey.keys()].sort(compareExternalFirst),
-    callsOf(calls),
+    callsOf(flows),
     width,
   );
-  const focusedKey = hoveredKey ?? (chosen !== undefined && peersByKey.has(chosen) ? chosen : undefined);
+  const focusedKey = hoveredKey ?? (selectedKey !== undefined && peersByKey.has(selectedKey) ? selectedKey : undefined);
   const connectedToFocused = new Set(
     lines.filter(({ from, to }) => from === focusedKey || to === focusedKey).flatMap(({ from, to }) => [from, to]),
   );
   const isDimmed = (...keys: readonly string[]) => focusedKey !== undefined && !keys.includes(focusedKey);
   const showsLabels = lines.length <= maxLabelledEdges && width > 600;
-  const rates = new Map(calls.map((call) => [`${keyOf(call.from)} ${keyOf(call.to)}`, rateText(call)]));
+  const rates = new Map(flows.map((flow) => [`${keyOf(flow.from)} ${keyOf(flow.to)}`, rateText(flow)]));
   return (
     <>
       <div class="drawing" ref={ref} style={{ height: `${height}px` }}>
@@ -112,18 +114,20 @@ function TrafficGraphView({ calls, known, chosen, choose }: TrafficGraphProps) {
             type="button"
             key={key}
             class={`box ${focusedKey !== undefined && key !== focusedKey && !connectedToFocused.has(key) ? "far" : ""}`}
-            aria-pressed={key === chosen}
+            aria-pressed={key === selectedKey}
             style={{ left: `${x}px`, top: `${y}px`, width: `${boxWidth}px`, height: `${boxHeight}px` }}
-            onClick={() => choose(key === chosen ? undefined : key)}
+            onClick={() => onSelect(key === selectedKey ? undefined : key)}
             onMouseEnter={() => setHoveredKey(key)}
             onMouseLeave={() => setHoveredKey(undefined)}
           >
-            <BoxText peer={peersByKey.get(key)} app={known.get(key)} />
+            <BoxText peer={peersByKey.get(key)} app={appsByKey.get(key)} />
           </button>
         ))}
       </div>
       <div aria-live="polite">
-        {chosen !== undefined && <SelectedAppTraffic calls={calls} chosen={chosen} app={known.get(chosen)} />}
+        {selectedKey !== undefined && (
+          <SelectedAppTraffic flows={flows} selectedKey={selectedKey} app={appsByKey.get(selectedKey)} />
+        )}
       </div>
     </>
   );
@@ -136,7 +140,7 @@ const maxLabelledEdges = 12;
 const compareExternalFirst = (a: string, b: string) =>
   Number(a.includes("/")) - Number(b.includes("/")) || a.localeCompare(b);
 
-const nameOf = (peer: TrafficPeer) => ("name" in peer ? peer.name : texts.ends[peer.kind]);
+const nameOf = (peer: TrafficPeer) => ("name" in peer ? peer.name : texts.peerKinds[peer.kind]);
 
 function BoxText({ peer, app }: { readonly peer: TrafficPeer | undefined; readonly app: App | undefined }) {
   if (peer === undefined) return null;
@@ -158,18 +162,20 @@ function rateText({ bytesPerSecond, requestsPerSecond }: TrafficFlow): string {
 const formatRate = (value: number) => (value < 10 ? value.toFixed(1) : String(Math.round(value)));
 
 interface SelectedAppProps {
-  readonly calls: readonly TrafficFlow[];
-  readonly chosen: string;
+  readonly flows: readonly TrafficFlow[];
+  readonly selectedKey: string;
   readonly app: App | undefined;
 }
 
-function SelectedAppTraffic({ calls, chosen, app }: SelectedAppProps) {
-  const callees = calls.filter(({ from }) => keyOf(from) === chosen).map((call) => ({ peer: call.to, call }));
-  const callers = calls.filter(({ to }) => keyOf(to) === chosen).map((call) => ({ peer: call.from, call }));
+function SelectedAppTraffic({ flows, selectedKey, app }: SelectedAppProps) {
+  const callees = flows
+    .filter(({ from }) => keyOf(from) === selectedKey)
+    .map((flow) => ({ peer: flow.to, call: flow }));
+  const callers = flows.filter(({ to }) => keyOf(to) === selectedKey).map((flow) => ({ peer: flow.from, call: flow }));
   const list = (title: string, all: typeof callees) =>
     all.length > 0 && (
       <p>
-        {title} {all.map(({ peer, call }) => `${nameOf(peer)} (${rateText(call)})`).join(", ")}
+        {title} {all.map(({ peer, call: flow }) => `${nameOf(peer)} (${rateText(flow)})`).join(", ")}
       </p>
     );
   return (
@@ -184,32 +190,32 @@ function SelectedAppTraffic({ calls, chosen, app }: SelectedAppProps) {
   );
 }
 
-function Table({ calls }: { readonly calls: readonly TrafficFlow[] }) {
+function Table({ flows: calls }: { readonly flows: readonly TrafficFlow[] }) {
   const fullName = (peer: TrafficPeer) => ("name" in peer ? `${peer.namespace}/${peer.name}` : nameOf(peer));
   return (
     <table>
       <thead>
         <tr>
-          <th>{texts.caller}</th>
-          <th>{texts.called}</th>
+          <th>{texts.source}</th>
+          <th>{texts.destination}</th>
           <th class="number">{texts.connections}</th>
           <th class="number">{texts.bytes}</th>
           <th class="number">{texts.requests}</th>
         </tr>
       </thead>
       <tbody>
-        {calls.map((call) => (
-          <tr key={`${keyOf(call.from)} ${keyOf(call.to)}`}>
-            <td data-name={texts.caller}>{fullName(call.from)}</td>
-            <td data-name={texts.called}>{fullName(call.to)}</td>
+        {calls.map((flow) => (
+          <tr key={`${keyOf(flow.from)} ${keyOf(flow.to)}`}>
+            <td data-name={texts.source}>{fullName(flow.from)}</td>
+            <td data-name={texts.destination}>{fullName(flow.to)}</td>
             <td class="number" data-name={texts.connections}>
-              {call.connections}
+              {flow.connections}
             </td>
             <td class="number" data-name={texts.bytes}>
-              {formatBytes(call.bytesPerSecond)}
+              {formatBytes(flow.bytesPerSecond)}
             </td>
             <td class="number" data-name={texts.requests}>
-              {call.requestsPerSecond === undefined ? "" : formatRate(call.requestsPerSecond)}
+              {flow.requestsPerSecond === undefined ? "" : formatRate(flow.requestsPerSecond)}
             </td>
           </tr>
         ))}

@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
 import {
-  type Case,
   Cluster,
-  down,
+  composeDown,
   dropDeploymentRecords,
+  type HazardTestCase,
   hazardsAfter,
   planAfter,
   secret,
@@ -35,29 +35,29 @@ const passwordAndOtherVariable = "PASSWORD=hunter2\nA=b";
  * Each case has a title, a sequence of deploys, and the IDs of the hazards (risky changes) expected for the last
  * deploy. The "record" is the stored description of the previous deploy.
  */
-const cases: Case[] = [
+const cases: HazardTestCase[] = [
   [
-    "a variable that leaves an env_file",
+    "a variable that is removed from an env_file",
     [withEnvFile(passwordAndOtherVariable), withEnvFile("A=b")],
     blankPasswordHazard,
   ],
   [
-    "a variable that leaves an env_file, after down",
-    [withEnvFile(passwordAndOtherVariable), down, withEnvFile("A=b")],
+    "a variable that is removed from an env_file, after compose down",
+    [withEnvFile(passwordAndOtherVariable), composeDown, withEnvFile("A=b")],
     blankPasswordHazard,
   ],
   [
-    "a variable that leaves an env_file, without a record",
+    "a variable that is removed from an env_file, without a record",
     [withEnvFile(passwordAndOtherVariable), dropDeploymentRecords, withEnvFile("A=b")],
     blankPasswordHazard,
   ],
   [
-    "a variable that leaves .env as an env_file",
+    "a variable that is removed from an env_file named .env",
     [withEnvFile(passwordAndOtherVariable, "", ".env"), withEnvFile("A=b", "", ".env")],
     blankPasswordHazard,
   ],
   [
-    "a variable that leaves .env",
+    "an interpolated variable that is removed from .env",
     [{ ...app(asWholeValue), files: { ".env": passwordAndOtherVariable } }, app(asWholeValue)],
     blankPasswordHazard,
   ],
@@ -72,7 +72,7 @@ const cases: Case[] = [
     blankPasswordHazard,
   ],
   [
-    "a variable that has left an env_file, once confirmed",
+    "a variable that an earlier deploy already removed from an env_file",
     [withEnvFile(passwordAndOtherVariable), withEnvFile("A=b"), withEnvFile("A=b")],
     [],
   ],
@@ -81,10 +81,14 @@ const cases: Case[] = [
     [withEnvFile(passwordAndOtherVariable), withEnvFile("A=b", "environment: {PASSWORD: x}")],
     [],
   ],
-  ["an empty variable that leaves an env_file", [withEnvFile("PASSWORD=\nA=b"), withEnvFile("A=b")], []],
+  ["an empty variable that is removed from an env_file", [withEnvFile("PASSWORD=\nA=b"), withEnvFile("A=b")], []],
   ["an env_file that is removed from the Compose file", [withEnvFile(passwordAndOtherVariable), app("{}")], []],
   ["an unset variable", [app(asWholeValue, "hunter2"), app(asWholeValue)], blankPasswordHazard],
-  ["an unset variable, after down", [app(asWholeValue, "hunter2"), down, app(asWholeValue)], blankPasswordHazard],
+  [
+    "an unset variable, after compose down",
+    [app(asWholeValue, "hunter2"), composeDown, app(asWholeValue)],
+    blankPasswordHazard,
+  ],
   [
     "an unset variable, without a record",
     [app(asWholeValue, "hunter2"), dropDeploymentRecords, app(asWholeValue)],
@@ -95,28 +99,28 @@ const cases: Case[] = [
     [app(asWholeValue, "hunter2"), { ...app(asWholeValue, undefined, "web"), prunes: true }],
     ["blank:web:PASSWORD"],
   ],
-  ["a part of a value", [app(asPartOfValue, "hunter2"), app(asPartOfValue)], blankPasswordHazard],
+  ["an unset variable inside a longer value", [app(asPartOfValue, "hunter2"), app(asPartOfValue)], blankPasswordHazard],
   [
-    "a part of a value, without a record",
+    "an unset variable inside a longer value, without a record",
     [app(asPartOfValue, "hunter2"), dropDeploymentRecords, app(asPartOfValue)],
     ["blank:app:URL"],
   ],
-  ["a variable that is passed on", [app(passedThrough, "hunter2"), app(passedThrough)], blankPasswordHazard],
+  ["an unset pass-through variable", [app(passedThrough, "hunter2"), app(passedThrough)], blankPasswordHazard],
   [
-    "a variable that is passed on, without a record",
+    "an unset pass-through variable, without a record",
     [app(passedThrough, "hunter2"), dropDeploymentRecords, app(passedThrough)],
     blankPasswordHazard,
   ],
   [
-    "a shorter literal beside an optional variable, without a record",
+    "a literal value that gets shorter while an unrelated variable is unset, without a record",
     [app('{N: "10", OPT: "$OPT"}'), dropDeploymentRecords, app('{N: "1", OPT: "$OPT"}')],
     [],
   ],
   ["a changed value", [app(asWholeValue, "hunter2"), app(asWholeValue, "x")], []],
   ["a removed variable", [app(asWholeValue, "hunter2"), app("{}")], []],
   ["a variable that was never set", [app(asPartOfValue), dropDeploymentRecords, app(asPartOfValue)], []],
-  ["an emptied key", [withSecretKeys("a: hunter2"), withSecretKeys('a: ""')], ["blank:secret:keys:a"]],
-  ["a removed key", [withSecretKeys("a: x, b: y"), withSecretKeys("a: x")], []],
+  ["an emptied Secret key", [withSecretKeys("a: hunter2"), withSecretKeys('a: ""')], ["blank:secret:keys:a"]],
+  ["a removed Secret key", [withSecretKeys("a: x, b: y"), withSecretKeys("a: x")], []],
 ];
 
 test.each(cases)("checks for values that would become empty: %s", async (_, history, expected) => {

@@ -5,22 +5,22 @@
  */
 
 import { fieldOf, listAt } from "../../../../lib/record.ts";
-import { isHiddenArgument } from "../../../compose/context.ts";
-import { domainId, generatorOf } from "../../../compose/coolify.ts";
-import { keyReferenceOf, valuesIn, variablesOf } from "../../record/variables.ts";
-import { containersOf, isKind, isTopWorkload } from "../../record/workloads.ts";
+import { holdsSecretArgument } from "../../../compose/context.ts";
+import { canonicalVariableName, coolifyGeneratorOf } from "../../../compose/coolify.ts";
+import { decodedDataOf, keyReferenceOf, variablesOf } from "../../record/variables.ts";
+import { containersOf, isKind, isTopLevelWorkload } from "../../record/workloads.ts";
 import { type Comparison, hazard, type ServiceChange, titleOfService } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
 
-export function blankHazards(comparison: Comparison): Hazard[] {
+export function emptiedValueHazards(comparison: Comparison): Hazard[] {
   return [
-    ...comparison.changes.flatMap((change) => blankVariables(comparison, change)),
-    ...blankKeys(comparison),
-    ...replacedVariables(comparison),
+    ...comparison.changes.flatMap((change) => emptiedVariableHazards(comparison, change)),
+    ...emptiedSecretKeyHazards(comparison),
+    ...dotEnvOverrideHazards(comparison),
   ];
 }
 
-function replacedVariables({ bundle: { replacedByDotEnv = [] } }: Comparison): Hazard[] {
+function dotEnvOverrideHazards({ bundle: { replacedByDotEnv = [] } }: Comparison): Hazard[] {
   return replacedByDotEnv.map((name) =>
     hazard(
       "blank",
@@ -31,12 +31,12 @@ function replacedVariables({ bundle: { replacedByDotEnv = [] } }: Comparison): H
   );
 }
 
-function blankKeys({ selected, liveOf }: Comparison): Hazard[] {
-  return selected
+function emptiedSecretKeyHazards({ manifestsToApply, liveOf }: Comparison): Hazard[] {
+  return manifestsToApply
     .filter((manifest) => isKind(manifest, "Secret"))
     .flatMap((manifest) => {
-      const currentValues = valuesIn(liveOf(manifest)?.object ?? {});
-      return [...valuesIn(manifest.object)]
+      const currentValues = decodedDataOf(liveOf(manifest)?.object ?? {});
+      return [...decodedDataOf(manifest.object)]
         .filter(([key, value]) => value.trim() === "" && currentValues.get(key)?.trim())
         .map(([key]) =>
           hazard(
@@ -49,69 +49,71 @@ function blankKeys({ selected, liveOf }: Comparison): Hazard[] {
     });
 }
 
-const entryOf = (container: unknown, name: string) =>
+const envEntryOf = (container: unknown, name: string) =>
   listAt(container, "env").find((one) => fieldOf(one, "name") === name);
 
 /** Whether `text` equals `whole` with one substring removed. */
-function isMissingSubstring(text: string, whole: string): boolean {
+function isShortenedVersionOf(text: string, whole: string): boolean {
   let commonPrefixLength = 0;
   while (commonPrefixLength < text.length && text[commonPrefixLength] === whole[commonPrefixLength])
     commonPrefixLength++;
   return text.length < whole.length && whole.endsWith(text.slice(commonPrefixLength));
 }
 
-function blankVariables(
-  { observed, bundle, selected }: Comparison,
+function emptiedVariableHazards(
+  { observed, bundle, manifestsToApply }: Comparison,
   { manifest, next, before }: ServiceChange,
 ): Hazard[] {
   const container = containersOf(manifest.object).find(({ name }) => name === next.name);
   if (before === undefined || container === undefined) return [];
   const service = titleOfService(bundle, next);
   const oldContainer = observed.objects
-    .filter((one) => isTopWorkload(one) && one.name === before.workload && one.namespace === before.namespace)
+    .filter((one) => isTopLevelWorkload(one) && one.name === before.workload && one.namespace === before.namespace)
     .flatMap(({ object }) => containersOf(object))
     .find(({ name }) => name === before.name);
   const currentValues = oldContainer && variablesOf(oldContainer, before.namespace, observed.objects);
-  const values = variablesOf(container, next.namespace, [...selected, ...observed.objects]);
+  const newValues = variablesOf(container, next.namespace, [...manifestsToApply, ...observed.objects]);
   const interpolated = bundle.services.find(({ name }) => name === next.name)?.variables ?? {};
   const unsetVariables = Object.keys(interpolated).filter((name) => !interpolated[name]);
   // Find the variables that had a value and are now unset. The record normally lists the variables that were
   // interpolated. Without that list, there are two signs of a lost value: a variable that has disappeared from the
   // container, and a value that has become shorter (see `mayBeTruncated`).
   const lostVariables = unsetVariables.filter(
-    (name) => before.interpolated?.includes(name) ?? (before.variables.includes(name) && !values.has(name)),
+    (name) => before.interpolated?.includes(name) ?? (before.variables.includes(name) && !newValues.has(name)),
   );
   const mayBeTruncated = before.interpolated === undefined && unsetVariables.length > 0;
   // Skip a variable that reads the same Secret as before, because `emptiedSecretKeyHazards` reports its emptied key.
   const isSameSecret = (name: string) => {
-    const [a, b] = [oldContainer, container].map((one) => JSON.stringify(entryOf(one, name) ?? one?.envFrom));
+    const [a, b] = [oldContainer, container].map((one) => JSON.stringify(envEntryOf(one, name) ?? one?.envFrom));
     return a === b && /"secret(Key)?Ref"/.test(a ?? "") && !a?.includes('"configMapRef"');
   };
-  const emptiedVariables = [...values].flatMap(([name, value]) => {
+  const emptiedVariables = [...newValues].flatMap(([name, value]) => {
     if (value === undefined || !before.variables.includes(name) || isSameSecret(name)) return [];
     // The Compose conversion stores interpolated values in a Secret, so a key reference suggests interpolation.
-    const isInterpolated = [oldContainer, container].some((one) => keyReferenceOf(entryOf(one, name)) !== undefined);
+    const isInterpolated = [oldContainer, container].some((one) => keyReferenceOf(envEntryOf(one, name)) !== undefined);
     return value === "" ||
-      (mayBeTruncated && isInterpolated && isMissingSubstring(value, currentValues?.get(name) ?? ""))
+      (mayBeTruncated && isInterpolated && isShortenedVersionOf(value, currentValues?.get(name) ?? ""))
       ? [name]
       : [];
   });
   // Detect user-set variables that would be replaced by a generated value. These need a separate check, because the new
   // value is not empty.
   const regeneratedVariables = Object.entries(bundle.generated ?? {}).flatMap(([name, generated]) => {
-    const wasSet = (before.interpolated ?? before.variables).some((one) => domainId(one) === domainId(name));
+    const wasSet = (before.interpolated ?? before.variables).some(
+      (one) => canonicalVariableName(one) === canonicalVariableName(name),
+    );
     const isReplaced = ([key, value]: readonly [string, string | undefined]) =>
       value?.includes(generated) && currentValues?.get(key) && !currentValues.get(key)?.includes(generated);
-    return (wasSet || generatorOf(name) !== undefined) && [...values].some(isReplaced) ? [name] : [];
+    return (wasSet || coolifyGeneratorOf(name) !== undefined) && [...newValues].some(isReplaced) ? [name] : [];
   });
   // Without a record, it is unknown which variables came from an env_file. Assume that any variable that is read from a
   // Secret did, unless it holds a command argument.
   const mayBeFromFile = (name: string) =>
-    keyReferenceOf(entryOf(oldContainer, name)) !== undefined && !isHiddenArgument(name);
+    keyReferenceOf(envEntryOf(oldContainer, name)) !== undefined && !holdsSecretArgument(name);
   const previousEnvFileVariables =
     before.fromEnvFiles ?? (before.interpolated ? [] : before.variables.filter(mayBeFromFile));
   const droppedFromEnvFiles =
-    next.fromEnvFiles === undefined ? [] : previousEnvFileVariables.filter((name) => !values.has(name));
+    next.fromEnvFiles === undefined ? [] : previousEnvFileVariables.filter((name) => !newValues.has(name));
   return [
     ...droppedFromEnvFiles.map((name) =>
       hazard(
@@ -139,12 +141,12 @@ function blankVariables(
     ),
     // Report a missing variable only once, even if it is substituted into several values.
     ...emptiedVariables
-      .filter((name) => lostVariables.length === 0 || keyReferenceOf(entryOf(container, name)) === undefined)
+      .filter((name) => lostVariables.length === 0 || keyReferenceOf(envEntryOf(container, name)) === undefined)
       .map((name) =>
         hazard(
           "blank",
           [service, name],
-          `the variable ${name} of ${service} has a value, and would ${values.get(name) === "" ? "become empty" : "lose a part of it"}`,
+          `the variable ${name} of ${service} has a value, and would ${newValues.get(name) === "" ? "become empty" : "lose a part of it"}`,
           unsetVariables.length > 0 ? `Set ${unsetVariables.join(", ")}` : "Set its value, or remove the variable",
         ),
       ),

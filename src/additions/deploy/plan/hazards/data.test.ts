@@ -1,14 +1,14 @@
 import { expect, test } from "bun:test";
 import {
-  type Case,
   Cluster,
   claim,
-  down,
+  composeDown,
   dropDeploymentRecords,
-  type HistoryStep,
+  type HazardTestCase,
   hazardsAfter,
   planAfter,
   restoreFromBackup,
+  type ScenarioStep,
   service,
   serviceWithVolumes,
   workload,
@@ -24,14 +24,14 @@ const withRenamedVolume = { services: serviceWithVolumes("db", "pg:/data"), volu
  * A read-only directory, which the deploy copies to the cluster. The content "large" simulates a file that is too large
  * to copy.
  */
-const site = (content: string) => ({
+const withHtmlDirectory = (content: string) => ({
   services: serviceWithVolumes("db", "./html:/data:ro"),
   files: { "html/a": content },
 });
-const addDockerfileVolume: HistoryStep = (cluster) => cluster.addImageVolume("db", "/data");
+const addDockerfileVolume: ScenarioStep = (cluster) => cluster.addImageVolume("db", "/data");
 const withUploadsVolume = { ...withNamedVolume, volumes: "data: {name: uploads}" };
 const blog = { name: "blog", namespace: "blog" };
-const config = (file: string) => ({
+const withConfigFile = (file: string) => ({
   services: serviceWithVolumes("db", `./${file}:/etc/app`),
   files: { [file]: "x" },
   node: "n1",
@@ -44,7 +44,7 @@ const withNestedMounts = (outer: string, inner: string) => ({
 });
 const dataLossHazard = ["data:db:/data"];
 
-const recreateClaim: HistoryStep = (cluster) => {
+const recreateClaim: ScenarioStep = (cluster) => {
   cluster.remove(/claims/);
   cluster.put("/api/v1/namespaces/shop/persistentvolumeclaims/data", { metadata: { name: "data" } });
 };
@@ -54,50 +54,66 @@ const recreateClaim: HistoryStep = (cluster) => {
  * deploy. "Down" is `compose down`, and the "record" is the stored description of the previous deploy. An "image
  * volume" is the PVC for a VOLUME path in a Dockerfile. `node` is the node on which the deploy command runs.
  */
-const cases: Case[] = [
-  ["a renamed volume, after a restore", [withNamedVolume, down, restoreFromBackup, withRenamedVolume], dataLossHazard],
-  ["a renamed volume whose claim is another one now", [withNamedVolume, down, recreateClaim, withRenamedVolume], []],
+const cases: HazardTestCase[] = [
+  [
+    "a renamed volume, after a restore",
+    [withNamedVolume, composeDown, restoreFromBackup, withRenamedVolume],
+    dataLossHazard,
+  ],
+  [
+    "a renamed volume whose old PVC was deleted and re-created",
+    [withNamedVolume, composeDown, recreateClaim, withRenamedVolume],
+    [],
+  ],
   ["a renamed volume", [withNamedVolume, withRenamedVolume], dataLossHazard],
-  ["a renamed volume, after down", [withNamedVolume, down, withRenamedVolume], dataLossHazard],
+  ["a renamed volume, after down", [withNamedVolume, composeDown, withRenamedVolume], dataLossHazard],
   ["a renamed volume, without a record", [withNamedVolume, dropDeploymentRecords, withRenamedVolume], dataLossHazard],
   [
     "a renamed volume, after down without a record",
-    [withNamedVolume, down, dropDeploymentRecords, withRenamedVolume],
+    [withNamedVolume, composeDown, dropDeploymentRecords, withRenamedVolume],
     dataLossHazard,
   ],
   [
     "a renamed volume whose claim was deleted",
-    [withNamedVolume, down, (one) => one.remove(/claims/), withRenamedVolume],
+    [withNamedVolume, composeDown, (one) => one.remove(/claims/), withRenamedVolume],
     [],
   ],
-  ["a renamed volume, once confirmed", [withNamedVolume, withRenamedVolume, withRenamedVolume], []],
+  ["a volume that an earlier deploy already renamed", [withNamedVolume, withRenamedVolume, withRenamedVolume], []],
   [
     "a volume and its service are renamed",
     [withNamedVolume, { ...withRenamedVolume, services: serviceWithVolumes("pg", "pg:/data") }],
     ["data:pg:/data"],
   ],
   [
-    "a volume and its service are renamed, and a backup keeps the old volume",
+    "a volume and its service are renamed, and a backup service still mounts the old volume",
     [
       { services: `${withNamedVolume.services}, ${backup}` },
       { services: `${serviceWithVolumes("pg", "pg:/data")}, ${backup}`, volumes: "data: {}, pg: {}", prunes: true },
     ],
     ["data:pg:/data"],
   ],
-  ["a volume inside a volume", [withNamedVolume, withNestedMounts("data", "pg")], ["data:db:/data/sub"]],
   [
-    "a volume inside a volume, once confirmed",
-    [withNamedVolume, withNestedMounts("data", "pg"), down, withNestedMounts("data", "pg")],
+    "a new volume mounted inside an existing volume",
+    [withNamedVolume, withNestedMounts("data", "pg")],
+    ["data:db:/data/sub"],
+  ],
+  [
+    "a nested volume that an earlier deploy already added",
+    [withNamedVolume, withNestedMounts("data", "pg"), composeDown, withNestedMounts("data", "pg")],
     [],
   ],
   [
-    "a directory inside a directory",
+    "a new bind mount inside an existing bind mount",
     [{ ...withBindMount, node: "n1" }, withNestedMounts("./data", "./sub")],
     ["data:db:/data/sub"],
   ],
-  ["a directory in its own place", [{ ...withBindMount, node: "n1" }, withNestedMounts("./data", "./data/sub")], []],
   [
-    "a volume inside the checkout",
+    "a nested bind mount that shows the same host files as before",
+    [{ ...withBindMount, node: "n1" }, withNestedMounts("./data", "./data/sub")],
+    [],
+  ],
+  [
+    "a volume inside a bind mount of the project directory",
     [{ services: serviceWithVolumes("db", ".:/data"), node: "n1" }, withNestedMounts(".", "pg")],
     [],
   ],
@@ -117,7 +133,7 @@ const cases: Case[] = [
   ],
   [
     "a renamed service with an image volume",
-    [withoutVolumes, addDockerfileVolume, down, { services: service("pg") }],
+    [withoutVolumes, addDockerfileVolume, composeDown, { services: service("pg") }],
     ["data:pg:/data"],
   ],
   [
@@ -130,7 +146,11 @@ const cases: Case[] = [
     [withAnonymousVolume, { services: `${serviceWithVolumes("pg", "/data")}, ${service("worker")}` }],
     ["data:pg:/data"],
   ],
-  ["a named volume over an image volume", [withoutVolumes, addDockerfileVolume, withNamedVolume], dataLossHazard],
+  [
+    "a named volume that replaces an image volume",
+    [withoutVolumes, addDockerfileVolume, withNamedVolume],
+    dataLossHazard,
+  ],
   [
     "an image volume that moves to another pod",
     [
@@ -141,13 +161,17 @@ const cases: Case[] = [
     dataLossHazard,
   ],
   [
-    "a new image on an image volume",
+    "a new image for a service with an image volume",
     [withoutVolumes, addDockerfileVolume, { services: service("db", "", "app:2") }],
     [],
   ],
-  ["another source path", [withBindMount, { services: serviceWithVolumes("db", "./other:/data") }], dataLossHazard],
   [
-    "a second server",
+    "a bind mount whose source path changes",
+    [withBindMount, { services: serviceWithVolumes("db", "./other:/data") }],
+    dataLossHazard,
+  ],
+  [
+    "a bind mount that is redeployed from another node",
     [
       { ...withBindMount, node: "n1" },
       { ...withBindMount, node: "n2" },
@@ -155,7 +179,7 @@ const cases: Case[] = [
     dataLossHazard,
   ],
   [
-    "a second checkout",
+    "a bind mount that is redeployed from another project directory",
     [
       { ...withBindMount, node: "n1" },
       { ...withBindMount, node: "n1", directory: "/copy" },
@@ -163,23 +187,43 @@ const cases: Case[] = [
     dataLossHazard,
   ],
   [
-    "a data directory gets a file",
+    "a file is added to the previously missing source of a bind mount",
     [withBindMount, { ...withBindMount, files: { "data/README": "x" } }],
     dataLossHazard,
   ],
-  ["a copied directory grows", [site("small"), site("large")], dataLossHazard],
-  ["a copied directory grows, without a record", [site("small"), dropDeploymentRecords, site("large")], dataLossHazard],
-  ["a copied directory changes", [site("small"), site("other")], []],
-  ["a large directory stays large", [site("large"), site("large")], []],
-  ["a large directory is mounted on the server", [site("large"), { ...site("large"), node: "n1" }], []],
-  ["another configuration file", [config("a.conf"), config("b.conf")], []],
-  ["another project has the volume's name", [withUploadsVolume, { ...withUploadsVolume, ...blog }], dataLossHazard],
   [
-    "another project has the volume's name, without a record",
+    "a copied directory becomes too large to copy",
+    [withHtmlDirectory("small"), withHtmlDirectory("large")],
+    dataLossHazard,
+  ],
+  [
+    "a copied directory becomes too large to copy, without a record",
+    [withHtmlDirectory("small"), dropDeploymentRecords, withHtmlDirectory("large")],
+    dataLossHazard,
+  ],
+  ["a copied directory changes", [withHtmlDirectory("small"), withHtmlDirectory("other")], []],
+  ["a large directory stays large", [withHtmlDirectory("large"), withHtmlDirectory("large")], []],
+  [
+    "a large directory is mounted on the server",
+    [withHtmlDirectory("large"), { ...withHtmlDirectory("large"), node: "n1" }],
+    [],
+  ],
+  ["another configuration file", [withConfigFile("a.conf"), withConfigFile("b.conf")], []],
+  [
+    "another project uses the same explicit volume name",
+    [withUploadsVolume, { ...withUploadsVolume, ...blog }],
+    dataLossHazard,
+  ],
+  [
+    "another project uses the same explicit volume name, without a record",
     [withUploadsVolume, dropDeploymentRecords, { ...withUploadsVolume, ...blog }],
     dataLossHazard,
   ],
-  ["another project has the volume's key", [withNamedVolume, { ...withNamedVolume, ...blog }], []],
+  [
+    "another project uses the same volume key in its Compose file",
+    [withNamedVolume, { ...withNamedVolume, ...blog }],
+    [],
+  ],
   ["a second copy of the project", [withNamedVolume, { ...withNamedVolume, namespace: "staging" }], []],
   [
     "a missing external volume",
@@ -192,12 +236,12 @@ const cases: Case[] = [
     [],
   ],
   [
-    "manifests with another claim",
+    "manifests that switch to another PVC",
     [{ manifests: [claim("a"), workloadWithPvc("db", "a")] }, { manifests: [claim("b"), workloadWithPvc("db", "b")] }],
     ["data:db/main:/data"],
   ],
   [
-    "manifests without their claim",
+    "manifests that no longer mount their PVC",
     [{ manifests: [claim("a"), workloadWithPvc("db", "a")] }, { manifests: [workload("db")] }],
     ["data:db/main:/data"],
   ],
@@ -208,7 +252,7 @@ test.each(cases)("checks for data loss: %s", async (_, history, expected) => {
 });
 
 test("adds a note if an anonymous volume is reused after compose down", async () => {
-  expect((await planAfter([withAnonymousVolume, down, withAnonymousVolume])).notes).toEqual([
+  expect((await planAfter([withAnonymousVolume, composeDown, withAnonymousVolume])).notes).toEqual([
     expect.stringContaining("/data"),
   ]);
   expect((await planAfter([withAnonymousVolume, withAnonymousVolume])).notes).toEqual([]);
@@ -229,7 +273,7 @@ test.each([
   },
 );
 
-test("reports a VOLUME that a new build lacks, until that change has been deployed", async () => {
+test("reports data loss if a rebuilt image drops a VOLUME, but not again on later deploys", async () => {
   const built = (image: string, volumes: string[]) => ({ ...withoutVolumes, images: { db: { image, volumes } } });
   const history = [built("db:1", ["/data"]), addDockerfileVolume];
   expect(await hazardsAfter([...history, built("db:2", ["/data/"])])).toEqual([]);

@@ -93,7 +93,7 @@ function isLost(
 }
 
 function lostMountHazard(comparison: Comparison, change: ServiceChange, old: RecordedMount): Hazard | undefined {
-  const { bundle, services } = comparison;
+  const { bundle, allChanges } = comparison;
   const { next, before = next, isRenamed } = change;
   const mount = next.mounts.find(({ path }) => path === old.path);
   if (!isLost(change, old, mount)) return undefined;
@@ -108,7 +108,7 @@ function lostMountHazard(comparison: Comparison, change: ServiceChange, old: Rec
   // For writable data, the rule is stricter for a service that already had the mount, such as a backup job. That mount
   // counts only if it is writable and the rename is doubtful, because the image repository has changed too.
   const usesOldBacking = ({ backing }: RecordedMount) => isSameBacking(backing, old.backing);
-  const isStillMounted = services.some((one) => {
+  const isStillMounted = allChanges.some((one) => {
     const sameDataMount = isLeftInOldNamespace(old, before, one.next)
       ? undefined
       : one.next.mounts.find(usesOldBacking);
@@ -193,8 +193,10 @@ function hiddenDataHazard(comparison: Comparison, change: ServiceChange, mount: 
   const inner = path.slice(old.path.length);
   if (old.backing.type === "hostPath") {
     // Ignore volumes such as /app/node_modules, which are meant to hide part of the project directory.
-    const isMask = identity.type === "anonymous" || isSameIdentity(old.identity, { type: "path", source: "." });
-    if (isMask || isSameBacking({ ...old.backing, path: old.backing.path + inner }, backing)) return undefined;
+    const hidesFilesOnPurpose =
+      identity.type === "anonymous" || isSameIdentity(old.identity, { type: "path", source: "." });
+    if (hidesFilesOnPurpose || isSameBacking({ ...old.backing, path: old.backing.path + inner }, backing))
+      return undefined;
   }
   const message = `${change.next.name} has ${describeBacking(old.backing)} at ${old.path}, and the new mount at ${path} would hide any files that it has there`;
   return dataHazard(
@@ -253,16 +255,16 @@ function sharedVolumeHazard(
   if (observed.record?.services.some(({ mounts }) => mounts.some(isOnClaim)) || observed.record?.data?.some(isOnClaim))
     return undefined;
   const hasProjectPrefix = identity.name.startsWith(`${bundle.projectName ?? bundle.project}_`);
-  const otherRecord = observed.others.find(
+  const otherRecord = observed.otherRecords.find(
     ({ id, data = [] }) =>
       id.namespace !== bundle.namespace &&
       !(hasProjectPrefix && objectName(id.name) === bundle.project) &&
       data.some((one) => isSameIdentity(one.identity, identity)),
   );
   // For projects without a record, the volume can only be matched by PVC name.
-  const unrecordedClaim = observed.elsewhere?.find((one) => {
+  const unrecordedClaim = observed.objectsInOtherNamespaces?.find((one) => {
     const project = projectOf(one);
-    const hasRecord = observed.others.some(({ id, data }) => id.namespace === one.namespace && data?.length);
+    const hasRecord = observed.otherRecords.some(({ id, data }) => id.namespace === one.namespace && data?.length);
     if (!isKind(one, claimKind) || project === undefined || hasRecord || hasProjectPrefix) return false;
     return [one.name, `${project}-${one.name}`].includes(objectName(identity.name));
   });

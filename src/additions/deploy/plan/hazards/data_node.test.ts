@@ -1,13 +1,19 @@
 import { expect, test } from "bun:test";
 import { volumeAnnotations } from "../../../../kinds/storage/volume_annotations.ts";
 import { localPathProvisioner } from "../../../wherry_api/storage/local_path.ts";
-import { type Case, type HistoryStep, hazardsAfter, service, serviceWithVolumes } from "../cluster.test_support.ts";
+import {
+  type HazardTestCase,
+  hazardsAfter,
+  type ScenarioStep,
+  service,
+  serviceWithVolumes,
+} from "../cluster.test_support.ts";
 
 const withNamedVolume = { services: serviceWithVolumes("db", "data:/data") };
 const withBind = (node: string) => ({ services: serviceWithVolumes("db", "data:/data", "./dumps:/dumps"), node });
 const withPort = { services: service("db", 'volumes: ["data:/data"], ports: ["127.0.0.1:80:80"]'), node: "n2" };
 const runsOnN1 =
-  (provisioner = localPathProvisioner): HistoryStep =>
+  (provisioner = localPathProvisioner): ScenarioStep =>
   (cluster) => {
     const path = "/api/v1/namespaces/shop/persistentvolumeclaims/data";
     const claim = cluster.objects.get(path);
@@ -18,7 +24,7 @@ const runsOnN1 =
     cluster.put("/api/v1/namespaces/shop/pods/db-1", { metadata, spec: { nodeName: "n1", containers: [], volumes } });
   };
 
-const stoppedOnN1: HistoryStep = (cluster) => {
+const stoppedOnN1: ScenarioStep = (cluster) => {
   const path = "/api/v1/namespaces/shop/persistentvolumeclaims/data";
   const claim = cluster.objects.get(path);
   const annotations = { ...claim?.metadata?.annotations, [volumeAnnotations.selectedNode]: "n1" };
@@ -30,15 +36,23 @@ const stoppedOnN1: HistoryStep = (cluster) => {
  * Each case has a title, a sequence of deploys and cluster changes, and the IDs of the hazards (risky changes) expected
  * for the last deploy. A bind mount or a loopback port pins a service to `node`, where the deploy command runs.
  */
-const cases: Case[] = [
-  ["a stopped service on another node", [withNamedVolume, runsOnN1(), stoppedOnN1, withBind("n2")], ["data:db:node"]],
-  ["a stopped service on the data's node", [withNamedVolume, runsOnN1(), stoppedOnN1, withBind("n1")], []],
+const cases: HazardTestCase[] = [
+  [
+    "a stopped service that is redeployed from another node",
+    [withNamedVolume, runsOnN1(), stoppedOnN1, withBind("n2")],
+    ["data:db:node"],
+  ],
+  [
+    "a stopped service that is redeployed from the node that has its data",
+    [withNamedVolume, runsOnN1(), stoppedOnN1, withBind("n1")],
+    [],
+  ],
   ["a bind mount on another node", [withNamedVolume, runsOnN1(), withBind("n2")], ["data:db:node"]],
   ["a loopback port on another node", [withNamedVolume, runsOnN1(), withPort], ["data:db:node"]],
   ["a bind mount on the data's node", [withNamedVolume, runsOnN1(), withBind("n1")], []],
-  ["a volume that can follow its pod", [withNamedVolume, runsOnN1("csi.example.com"), withBind("n2")], []],
+  ["a CSI volume, which is not tied to a node", [withNamedVolume, runsOnN1("csi.example.com"), withBind("n2")], []],
   [
-    "an image's volume on another node",
+    "a Dockerfile VOLUME whose data is on another node",
     [
       { services: service("db") },
       (cluster) => cluster.addImageVolume("db", "/data"),

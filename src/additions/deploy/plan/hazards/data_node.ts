@@ -6,7 +6,7 @@ import { volumeAnnotations } from "../../../../kinds/storage/volume_annotations.
 import { fieldOf } from "../../../../lib/record.ts";
 import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import { localPathProvisioner } from "../../../wherry_api/storage/local_path.ts";
-import { hostnameLabel, isActive, isKind, isTopWorkload } from "../../record/workloads.ts";
+import { hostnameLabel, isActive, isKind, isTopLevelWorkload } from "../../record/workloads.ts";
 import { type Comparison, hazard } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
 import type { LiveObject } from "../plan.ts";
@@ -30,20 +30,20 @@ function nodeOf({ object: claim }: LiveObject, objects: readonly LiveObject[]): 
   );
 }
 
-export function nodeHazards({ observed: { objects }, bundle, selected, liveOf }: Comparison): Hazard[] {
+export function nodeHazards({ observed: { objects }, bundle, manifestsToApply, liveOf }: Comparison): Hazard[] {
   const claims = objects.filter((one) => isKind(one, "PersistentVolumeClaim"));
-  return selected.filter(isTopWorkload).flatMap((manifest) => {
+  return manifestsToApply.filter(isTopLevelWorkload).flatMap((manifest) => {
     const targetNode = requiredNode(manifest);
     if (targetNode === undefined || targetNode === requiredNode(liveOf(manifest))) return [];
-    const nodes = claims
+    const claimLocations = claims
       .filter((claim) => claim.namespace === manifest.namespace && uses(manifest.object, claim.object))
       .map((claim) => ({ claim, node: nodeOf(claim, objects) }));
     // For a Dockerfile's VOLUME paths, each replica has a separate PVC (see `imageVolumeOf`). Only one of these PVCs
     // has to be on the target node.
-    const hasDockerfileVolumeOnTarget = nodes.some(
+    const hasDockerfileVolumeOnTarget = claimLocations.some(
       ({ claim, node }) => node === targetNode && imageVolumeOf(claim.object),
     );
-    const remoteClaim = nodes.find(
+    const remoteClaim = claimLocations.find(
       ({ claim, node }) => node && node !== targetNode && !(hasDockerfileVolumeOnTarget && imageVolumeOf(claim.object)),
     );
     if (remoteClaim === undefined) return [];

@@ -9,8 +9,8 @@
  */
 import { fieldOf, listAt } from "../../../../lib/record.ts";
 import { lastApplied } from "../../patch/last_applied.ts";
-import { keyReferenceOf, valuesIn } from "../../record/variables.ts";
-import { containersOf, findIn, isKind, isTopWorkload, targetKey } from "../../record/workloads.ts";
+import { decodedDataOf, keyReferenceOf } from "../../record/variables.ts";
+import { containersOf, findIn, isKind, isTopLevelWorkload, targetKey } from "../../record/workloads.ts";
 import { type Comparison, hazard } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
 import type { LiveObject } from "../plan.ts";
@@ -36,18 +36,21 @@ function requirementsOf({ object }: LiveObject): { kind: string; name: string; k
 }
 
 export function inUseHazards(comparison: Comparison, deleted: readonly LiveObject[]): Hazard[] {
-  const { observed, selected, bundle, liveOf } = comparison;
-  const appliedOrDeletedKeys = new Set([...selected, ...deleted].map(targetKey));
-  const remaining = [...selected, ...observed.objects.filter((one) => !appliedOrDeletedKeys.has(targetKey(one)))];
-  return remaining.filter(isTopWorkload).flatMap((workload) =>
+  const { observed, manifestsToApply, bundle, liveOf } = comparison;
+  const appliedOrDeletedKeys = new Set([...manifestsToApply, ...deleted].map(targetKey));
+  const remaining = [
+    ...manifestsToApply,
+    ...observed.objects.filter((one) => !appliedOrDeletedKeys.has(targetKey(one))),
+  ];
+  return remaining.filter(isTopLevelWorkload).flatMap((workload) =>
     requirementsOf(workload).flatMap(({ kind, name, keys }) => {
-      const manifest = findIn(selected, kind, workload.namespace, name);
+      const manifest = findIn(manifestsToApply, kind, workload.namespace, name);
       const live = findIn(observed.objects, kind, workload.namespace, name);
       if (manifest !== undefined) {
-        const lastAppliedValues = valuesIn({ ...(live && lastApplied(live.object)), kind });
+        const lastAppliedValues = decodedDataOf({ ...(live && lastApplied(live.object)), kind });
         return keys
           .map(String)
-          .filter((key) => lastAppliedValues.has(key) && !valuesIn(manifest.object).has(key))
+          .filter((key) => lastAppliedValues.has(key) && !decodedDataOf(manifest.object).has(key))
           .map((key) =>
             hazard(
               "in-use",
@@ -57,7 +60,7 @@ export function inUseHazards(comparison: Comparison, deleted: readonly LiveObjec
             ),
           );
       }
-      const appliedManifest = selected.find((one) => one === workload);
+      const appliedManifest = manifestsToApply.find((one) => one === workload);
       const liveWorkload = appliedManifest && liveOf(appliedManifest);
       const mayExist =
         live ||

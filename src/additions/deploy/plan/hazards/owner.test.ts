@@ -1,11 +1,11 @@
 import { expect, test } from "bun:test";
 import {
-  type Case,
-  down,
+  composeDown,
   dropDeploymentRecords,
-  type HistoryStep,
+  type HazardTestCase,
   hazardsAfter,
   restoreFromBackup,
+  type ScenarioStep,
   secret,
   service,
   serviceWithVolumes,
@@ -13,11 +13,11 @@ import {
 } from "../cluster.test_support.ts";
 
 const app = (image = "app:1") => ({ services: service("web", "", image) });
-const db = (name: string) => ({ name, services: serviceWithVolumes("db", "data:/data") });
-const keys = (name: string, value = name) => ({ name, manifests: [secret(`a: ${value}`)] });
-const source = (name: string, value = name) => ({ ...keys(name, value), source: name });
-const removeSource: HistoryStep = (cluster) => cluster.remove(/wherry-source-/);
-const namespace = (name: string) => ({
+const dbProject = (name: string) => ({ name, services: serviceWithVolumes("db", "data:/data") });
+const secretFromUser = (name: string, value = name) => ({ name, manifests: [secret(`a: ${value}`)] });
+const secretFromSource = (name: string, value = name) => ({ ...secretFromUser(name, value), source: name });
+const removeSource: ScenarioStep = (cluster) => cluster.remove(/wherry-source-/);
+const namespaceFromSource = (name: string) => ({
   name,
   source: name,
   manifests: ["{apiVersion: v1, kind: Namespace, metadata: {name: shop}}", workload(name)],
@@ -28,41 +28,77 @@ const namespace = (name: string) => ({
  * deploy. A "source" is a Git repository that Wherry
  * deploys from, and the "record" is the stored description of a deployment.
  */
-const cases: Case[] = [
+const cases: HazardTestCase[] = [
   [
-    "a user over a source without a record",
+    "a user overwrites a source's project, without a record",
     [{ ...app(), source: "git" }, dropDeploymentRecords, app()],
     ["owner:source:git"],
   ],
-  ["a source over a source without a record", [source("a"), dropDeploymentRecords, source("b")], ["owner:source:a"]],
-  ["a source over a restored source", [source("a"), restoreFromBackup, source("b")], ["owner:source:a"]],
-  ["a similar name", [db("my_app"), db("my-app")], ["owner:project:my_app"]],
-  ["a similar name, after down", [db("my_app"), down, db("my-app")], ["owner:project:my_app"]],
-  ["a similar name, without a record", [db("my_app"), dropDeploymentRecords, db("my-app")], ["owner:project:my_app"]],
-  ["the same name, without a record", [db("my_app"), dropDeploymentRecords, db("my_app")], []],
-  ["a similar name, after everything is gone", [db("my_app"), down, (one) => one.remove(/claims/), db("my-app")], []],
+  [
+    "a source overwrites another source's Secret, without a record",
+    [secretFromSource("a"), dropDeploymentRecords, secretFromSource("b")],
+    ["owner:source:a"],
+  ],
+  [
+    "a source overwrites another source's Secret, after a restore",
+    [secretFromSource("a"), restoreFromBackup, secretFromSource("b")],
+    ["owner:source:a"],
+  ],
+  ["a similar project name", [dbProject("my_app"), dbProject("my-app")], ["owner:project:my_app"]],
+  [
+    "a similar project name, after compose down",
+    [dbProject("my_app"), composeDown, dbProject("my-app")],
+    ["owner:project:my_app"],
+  ],
+  [
+    "a similar project name, without a record",
+    [dbProject("my_app"), dropDeploymentRecords, dbProject("my-app")],
+    ["owner:project:my_app"],
+  ],
+  ["the same project name, without a record", [dbProject("my_app"), dropDeploymentRecords, dbProject("my_app")], []],
+  [
+    "a similar project name, after the first project and its PVCs are deleted",
+    [dbProject("my_app"), composeDown, (one) => one.remove(/claims/), dbProject("my-app")],
+    [],
+  ],
   ["another project's service", [app(), { ...app(), name: "blog" }], ["owner:project:shop"]],
   [
-    "a Deployment from manifests",
+    "a Compose project overwrites a Deployment from plain manifests",
     [{ manifests: [workload("web")] }, dropDeploymentRecords, app()],
     ["owner:deployment:web"],
   ],
-  ["a user over a source", [{ ...app(), source: "git" }, app()], ["owner:source:git"]],
-  ["a user after the source is removed", [{ ...app(), source: "git" }, removeSource, app("app:2")], []],
+  ["a user overwrites a source's project", [{ ...app(), source: "git" }, app()], ["owner:source:git"]],
+  ["a user deploys after the source is removed", [{ ...app(), source: "git" }, removeSource, app("app:2")], []],
   ["a source that is added again", [{ ...app(), source: "a" }, removeSource, { ...app("app:2"), source: "b" }], []],
   [
     "a source that is added again, without a record",
     [{ ...app(), source: "a" }, dropDeploymentRecords, { ...app("app:2"), source: "a" }],
     [],
   ],
-  ["a source over a user's identical project", [app(), { ...app(), source: "git" }], []],
-  ["a source over a user's other project", [app(), { ...app("app:2"), source: "git" }], ["owner:project:shop"]],
-  ["two sources", [source("a"), source("b", "a")], ["owner:source:a"]],
-  ["two sources with one Namespace", [namespace("a"), namespace("b")], []],
-  ["a removed source's manifests", [source("a"), removeSource, source("b")], []],
-  ["a user's manifests over a source's", [source("a"), keys("b")], ["owner:source:a"]],
-  ["a confirmed takeover", [source("a"), keys("b"), keys("b", "c")], []],
-  ["the former owner after a takeover", [source("a"), keys("b"), source("a")], ["owner:deployment:b"]],
+  ["a source deploys a user's project unchanged", [app(), { ...app(), source: "git" }], []],
+  [
+    "a source deploys a different version of a user's project",
+    [app(), { ...app("app:2"), source: "git" }],
+    ["owner:project:shop"],
+  ],
+  ["two sources deploy the same Secret", [secretFromSource("a"), secretFromSource("b", "a")], ["owner:source:a"]],
+  ["two sources deploy the same Namespace", [namespaceFromSource("a"), namespaceFromSource("b")], []],
+  [
+    "a source overwrites the Secret of a removed source",
+    [secretFromSource("a"), removeSource, secretFromSource("b")],
+    [],
+  ],
+  ["a user overwrites a source's Secret", [secretFromSource("a"), secretFromUser("b")], ["owner:source:a"]],
+  [
+    "the new owner redeploys after a takeover",
+    [secretFromSource("a"), secretFromUser("b"), secretFromUser("b", "c")],
+    [],
+  ],
+  [
+    "the former owner redeploys after a takeover",
+    [secretFromSource("a"), secretFromUser("b"), secretFromSource("a")],
+    ["owner:deployment:b"],
+  ],
 ];
 
 test.each(cases)(

@@ -3,21 +3,21 @@
  * confirm. "Owner" here means the user or Git source that deploys an object, not an ownerReference. A deployment's
  * "record" lists the objects that it applied.
  */
-import { shortName } from "../../../../client/rest/object.ts";
+import { kindSlashName } from "../../../../client/rest/object.ts";
 import { goJson } from "../../../../lib/json/go_json.ts";
 import { keyOf, type Manifest } from "../../manifest.ts";
 import { lastApplied, withoutLastApplied } from "../../patch/last_applied.ts";
 import { isOtherProject } from "../../record/project_name.ts";
 import { type DeploymentRecord, isSameOwner, type Owner, titleOfRecord } from "../../record/record.ts";
-import { isKind, isTopWorkload, projectOf, targetKey } from "../../record/workloads.ts";
+import { isKind, isTopLevelWorkload, projectOf, targetKey } from "../../record/workloads.ts";
 import { type Comparison, hazard } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
-import type { LiveObject, Observed } from "../plan.ts";
+import type { ClusterSnapshot, LiveObject } from "../plan.ts";
 
 const ownerOf = ({ bundle }: Comparison): Owner => bundle.owner ?? { type: "user" };
 
 export function ownerHazards(comparison: Comparison): Hazard[] {
-  const objectHazards = comparison.selected.flatMap((manifest) => {
+  const objectHazards = comparison.manifestsToApply.flatMap((manifest) => {
     const live = comparison.liveOf(manifest);
     return (
       (live && (otherDeploymentHazard(comparison, manifest, live) ?? projectLabelHazard(comparison, manifest, live))) ??
@@ -41,7 +41,7 @@ function sourceOwnerHazard(name: string, description: string, { type }: Owner): 
 }
 
 function deploymentTakeoverHazard(comparison: Comparison): Hazard | undefined {
-  const { observed, bundle, selected, liveOf } = comparison;
+  const { observed, bundle, manifestsToApply, liveOf } = comparison;
   const { record } = observed;
   if (record === undefined) return undefined;
   const { name, namespace, type } = record.id;
@@ -61,7 +61,7 @@ function deploymentTakeoverHazard(comparison: Comparison): Hazard | undefined {
   if (owner.type === "user" || record.owner.type === "source" || record.isReleased || record.objects.length === 0)
     return undefined;
   // There is no hazard if the source would deploy exactly what already runs.
-  const compared = selected.filter((one) => type !== "compose" || isTopWorkload(one));
+  const compared = manifestsToApply.filter((one) => type !== "compose" || isTopLevelWorkload(one));
   if (compared.some(liveOf) && compared.every((one) => !liveOf(one) || isUnchanged(one, liveOf(one)))) return undefined;
   const message = `a user has deployed ${title} from other files, and the source would replace it`;
   return hazard("owner", ["project", name], message, "If it is another app, choose another name or namespace");
@@ -72,11 +72,11 @@ function deploymentTakeoverHazard(comparison: Comparison): Hazard | undefined {
  * so the deployment with the highest count is the current owner.
  */
 function competingDeployments(
-  { others }: Observed,
+  { otherRecords }: ClusterSnapshot,
   live: LiveObject,
 ): { record: DeploymentRecord; takeovers: number }[] {
   const key = targetKey(live);
-  return others.flatMap((record) => {
+  return otherRecords.flatMap((record) => {
     const entry = record.objects.find((one) => one.name === live.name && keyOf(one) === key && !one.isOrphan);
     return entry ? [{ record, takeovers: entry.takeovers ?? 0 }] : [];
   });
@@ -100,7 +100,7 @@ export function displacedDeployment(comparison: Comparison, manifest: Manifest, 
 function otherDeploymentHazard(comparison: Comparison, manifest: Manifest, live: LiveObject): Hazard | undefined {
   const { record } = displacedDeployment(comparison, manifest, live) ?? {};
   if (record === undefined || (record.isReleased && record.id.type === "manifests")) return undefined;
-  const description = `${shortName(live.kind, live.name)}${live.namespace ? ` in the namespace ${live.namespace}` : ""}`;
+  const description = `${kindSlashName(live.kind, live.name)}${live.namespace ? ` in the namespace ${live.namespace}` : ""}`;
   if (record.owner.type === "source") return sourceOwnerHazard(record.owner.name, description, ownerOf(comparison));
   if (record.id.type === "compose") return undefined;
   const remedy = `Change it in ${record.id.name}, or use another name or namespace`;
@@ -119,7 +119,7 @@ function projectLabelHazard({ bundle }: Comparison, manifest: Manifest, live: Li
     (bundle.project === undefined && liveProject === undefined)
   )
     return undefined;
-  const description = `${shortName(live.kind, live.name)} in the namespace ${live.namespace}`;
+  const description = `${kindSlashName(live.kind, live.name)} in the namespace ${live.namespace}`;
   const separationRemedy =
     bundle.project === undefined
       ? "Use another name or namespace"

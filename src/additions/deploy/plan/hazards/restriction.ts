@@ -6,7 +6,7 @@ import { fieldOf, isRecord, listAt } from "../../../../lib/record.ts";
 import { keyOf, type Manifest } from "../../manifest.ts";
 import { lastApplied } from "../../patch/last_applied.ts";
 import {
-  accessRules,
+  accessRestrictionTypes,
   admitsAll,
   allowsAll,
   type Direction,
@@ -14,7 +14,7 @@ import {
   portsOf,
   routesOf,
 } from "../../record/exposure.ts";
-import { isKind, isTopWorkload, targetKey } from "../../record/workloads.ts";
+import { isKind, isTopLevelWorkload, targetKey } from "../../record/workloads.ts";
 import { type Comparison, hazard } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
 import type { LiveObject } from "../plan.ts";
@@ -44,12 +44,14 @@ function annotationsAfter(manifest: Manifest, live: LiveObject | undefined): Rec
 }
 
 function ingressHazards(comparison: Comparison): Hazard[] {
-  const ingresses = comparison.selected.filter((one) => isKind(one, "Ingress"));
+  const ingresses = comparison.manifestsToApply.filter((one) => isKind(one, "Ingress"));
   return ownObjects(comparison, "Ingress").flatMap((old) =>
     ingresses.flatMap((manifest) => {
       const live = comparison.liveOf(manifest);
-      const rules = accessRules(annotationsAfter(manifest, live));
-      const removedRestrictions = accessRules(old.object.metadata?.annotations).filter((rule) => !rules.includes(rule));
+      const rules = accessRestrictionTypes(annotationsAfter(manifest, live));
+      const removedRestrictions = accessRestrictionTypes(old.object.metadata?.annotations).filter(
+        (rule) => !rules.includes(rule),
+      );
       const route = routesOf(manifest.object).find(
         (one) => live === old || (routesOf(old.object).includes(one) && !routesOf(live?.object ?? {}).includes(one)),
       );
@@ -67,14 +69,14 @@ function ingressHazards(comparison: Comparison): Hazard[] {
   );
 }
 
-function serviceHazards({ selected, liveOf }: Comparison): Hazard[] {
-  const isLimited = (object: unknown) => {
+function serviceHazards({ manifestsToApply, liveOf }: Comparison): Hazard[] {
+  const restrictsSourceRanges = (object: unknown) => {
     const ranges = listAt(object, "spec", "loadBalancerSourceRanges").join();
     return ranges !== "" && !admitsAll(ranges);
   };
-  return selected
-    .filter((one) => isKind(one, "Service") && portsOf(one.object).length > 0 && !isLimited(one.object))
-    .filter((one) => isLimited(lastApplied(liveOf(one)?.object ?? {})))
+  return manifestsToApply
+    .filter((one) => isKind(one, "Service") && portsOf(one.object).length > 0 && !restrictsSourceRanges(one.object))
+    .filter((one) => restrictsSourceRanges(lastApplied(liveOf(one)?.object ?? {})))
     .map(({ name }) =>
       hazard(
         "restriction",
@@ -86,18 +88,18 @@ function serviceHazards({ selected, liveOf }: Comparison): Hazard[] {
 }
 
 function networkPolicyHazards(comparison: Comparison, deleted: readonly LiveObject[]): Hazard[] {
-  const { observed, selected, changes, bundle } = comparison;
-  const appliedOrDeletedKeys = new Set([...selected, ...deleted].map(targetKey));
+  const { observed, manifestsToApply, changes, bundle } = comparison;
+  const appliedOrDeletedKeys = new Set([...manifestsToApply, ...deleted].map(targetKey));
   const untouched = observed.objects.filter((one) => !appliedOrDeletedKeys.has(targetKey(one)));
   const policiesIn = (objects: readonly LiveObject[]) => objects.filter((one) => isKind(one, "NetworkPolicy"));
-  const [before, after] = [policiesIn(observed.objects), policiesIn([...selected, ...untouched])];
+  const [before, after] = [policiesIn(observed.objects), policiesIn([...manifestsToApply, ...untouched])];
   const findRestrictingPolicy = (policies: readonly LiveObject[], workload: LiveObject, direction: Direction) => {
     const selecting = policies.filter(({ object }) => selects(object, workload.object) && isolates(object, direction));
     return selecting.some(({ object }) => allowsAll(object, direction)) ? undefined : selecting[0];
   };
-  const workloads = observed.objects.filter(isTopWorkload);
-  const pairs = [
-    ...untouched.filter(isTopWorkload).map((one) => [one, one] as const),
+  const workloads = observed.objects.filter(isTopLevelWorkload);
+  const oldAndNewWorkloads = [
+    ...untouched.filter(isTopLevelWorkload).map((one) => [one, one] as const),
     ...changes.flatMap(({ manifest, before: service }) => {
       const old = workloads.find(
         ({ name, namespace }) => name === service?.workload && namespace === service.namespace,
@@ -112,7 +114,7 @@ function networkPolicyHazards(comparison: Comparison, deleted: readonly LiveObje
     Object.keys(podTemplateOf(next.object)?.labels ?? {}).some(
       (key) => podTemplateOf(old.object)?.labels[key] === undefined,
     );
-  return pairs.flatMap(([old, next]) =>
+  return oldAndNewWorkloads.flatMap(([old, next]) =>
     (["Ingress", "Egress"] as const).flatMap((direction) => {
       const policy = findRestrictingPolicy(before, old, direction);
       if (

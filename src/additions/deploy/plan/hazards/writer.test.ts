@@ -1,23 +1,27 @@
 import { expect, test } from "bun:test";
 import { stoppedKey } from "../../../wherry_api/deploy/compose_label.ts";
 import {
-  type Case,
   claim,
-  down,
+  composeDown,
   dropDeploymentRecords,
-  type HistoryStep,
+  type HazardTestCase,
   hazardsAfter,
+  type ScenarioStep,
   service,
   serviceWithVolumes,
   workloadWithPvc,
 } from "../cluster.test_support.ts";
 
 const withVolume = (name: string, volume = "data:/data") => ({ services: serviceWithVolumes(name, volume) });
-const port = (name: string, text = "80:80") => ({ services: service(name, `ports: ["${text}"]`) });
+const withPort = (name: string, portMapping = "80:80") => ({ services: service(name, `ports: ["${portMapping}"]`) });
 const dbOnNode = { ...withVolume("db", "/srv/db:/data"), node: "n1" };
 const blog = { name: "blog", namespace: "blog" };
-const tvInOtherProject = { ...dbOnNode, ...blog, services: service("tv", 'volumes: ["/srv/db:/tv"]', "tv:1") };
-const withUploadsClaim = (name: string) => ({ ...withVolume(name), name, volumes: "data: {name: uploads}" });
+const unrelatedAppOnSameDirectory = {
+  ...dbOnNode,
+  ...blog,
+  services: service("tv", 'volumes: ["/srv/db:/tv"]', "tv:1"),
+};
+const projectWithUploadsClaim = (name: string) => ({ ...withVolume(name), name, volumes: "data: {name: uploads}" });
 const withReplicas = (count: number) => ({ services: service("db", `volumes: [/data], scale: ${count}`) });
 const manifests = (name: string) => ({ manifests: [claim("a"), workloadWithPvc(name, "a")] });
 
@@ -30,7 +34,7 @@ const stoppedManifests = (name: string) => ({
   ),
 });
 
-const stop: HistoryStep = ({ objects }) =>
+const stop: ScenarioStep = ({ objects }) =>
   void Object.assign(objects.get("/apis/apps/v1/namespaces/shop/deployments/db")?.spec ?? {}, { replicas: 0 });
 const withMountedFile = (name: string) => ({
   ...withVolume(name, "./app.db:/app.db"),
@@ -38,23 +42,39 @@ const withMountedFile = (name: string) => ({
   files: { "app.db": "x" },
 });
 
-const inDirectory = (name: string, path: string) => ({ ...withVolume(name, `${path}:/data`), node: "n1" });
+const withHostDirectory = (name: string, path: string) => ({ ...withVolume(name, `${path}:/data`), node: "n1" });
 
 /**
  * Each case has a title, a sequence of deploys, and the IDs of the hazards (risky changes) expected for the last
  * deploy. An "orphan" was removed from the files but still runs, "down" is `compose down`, and the "record" is the
  * stored description of the previous deploy.
  */
-const cases: Case[] = [
-  ["another project in a subdirectory", [dbOnNode, { ...inDirectory("pg", "/srv/db/pg"), ...blog }], ["writer:pg:db"]],
-  ["another project in the parent", [dbOnNode, { ...inDirectory("pg", "/srv"), ...blog }], ["writer:pg:db"]],
-  ["another project in a directory with a longer name", [dbOnNode, { ...inDirectory("pg", "/srv/db2"), ...blog }], []],
+const cases: HazardTestCase[] = [
   [
-    "a mount that widens to another project's directory",
-    [dbOnNode, { ...inDirectory("pg", "/srv/pg"), ...blog }, { ...inDirectory("pg", "/srv"), ...blog }],
+    "another project mounts a subdirectory",
+    [dbOnNode, { ...withHostDirectory("pg", "/srv/db/pg"), ...blog }],
+    ["writer:pg:db"],
+  ],
+  [
+    "another project mounts the parent directory",
+    [dbOnNode, { ...withHostDirectory("pg", "/srv"), ...blog }],
+    ["writer:pg:db"],
+  ],
+  [
+    "another project mounts a sibling directory with the same prefix",
+    [dbOnNode, { ...withHostDirectory("pg", "/srv/db2"), ...blog }],
+    [],
+  ],
+  [
+    "a mount that is changed to the parent of another project's directory",
+    [dbOnNode, { ...withHostDirectory("pg", "/srv/pg"), ...blog }, { ...withHostDirectory("pg", "/srv"), ...blog }],
     ["data:pg:/data", "writer:pg:db"],
   ],
-  ["a nested directory, once confirmed", [dbOnNode, { ...inDirectory("pg", "/srv"), ...blog }, dbOnNode], []],
+  [
+    "nested directories that were already deployed",
+    [dbOnNode, { ...withHostDirectory("pg", "/srv"), ...blog }, dbOnNode],
+    [],
+  ],
   ["a renamed service with a database file", [withMountedFile("db"), withMountedFile("pg")], ["writer:pg:db"]],
   ["a renamed service", [withVolume("db"), withVolume("pg")], ["writer:pg:db"]],
   [
@@ -68,14 +88,18 @@ const cases: Case[] = [
     ["writer:pg:db"],
   ],
   ["a renamed service, with pruning", [withVolume("db"), { ...withVolume("pg"), prunes: true }], []],
-  ["a renamed service, after down", [withVolume("db"), down, withVolume("pg")], []],
-  ["a renamed service, once confirmed", [withVolume("db"), withVolume("pg"), withVolume("pg")], []],
-  ["an orphan with the port", [port("web"), port("app")], ["writer:app:web"]],
-  ["an orphan with the host port", [port("web", "127.0.0.1:80:80"), port("app")], ["writer:app:web"]],
-  ["an orphan with the port, with pruning", [port("web"), { ...port("app"), prunes: true }], []],
-  ["an orphan with another port", [port("web"), port("app", "81:80")], []],
+  ["a renamed service, after down", [withVolume("db"), composeDown, withVolume("pg")], []],
+  ["a service that an earlier deploy already renamed", [withVolume("db"), withVolume("pg"), withVolume("pg")], []],
+  ["an orphan publishes the same port", [withPort("web"), withPort("app")], ["writer:app:web"]],
   [
-    "services of one file",
+    "an orphan publishes the same port on loopback",
+    [withPort("web", "127.0.0.1:80:80"), withPort("app")],
+    ["writer:app:web"],
+  ],
+  ["an orphan publishes the same port, with pruning", [withPort("web"), { ...withPort("app"), prunes: true }], []],
+  ["an orphan publishes a different port", [withPort("web"), withPort("app", "81:80")], []],
+  [
+    "two services in one Compose file share a volume",
     [withVolume("db"), { services: `${withVolume("db").services}, ${withVolume("backup").services}` }],
     [],
   ],
@@ -84,16 +108,20 @@ const cases: Case[] = [
     [withVolume("db"), { services: service("db", 'volumes: ["data:/data"], restart: "no"') }],
     [],
   ],
-  ["the project in another namespace", [dbOnNode, { ...dbOnNode, namespace: "default" }], ["writer:db:db"]],
   [
-    "the project returns to its namespace",
-    [dbOnNode, down, { ...dbOnNode, namespace: "default" }, dbOnNode],
+    "the same project is also deployed in another namespace",
+    [dbOnNode, { ...dbOnNode, namespace: "default" }],
     ["writer:db:db"],
   ],
-  ["another project on the directory", [dbOnNode, tvInOtherProject], ["writer:tv:db"]],
   [
-    "another project on the directory again",
-    [dbOnNode, tvInOtherProject, (one) => one.remove(/deployments\/tv/), tvInOtherProject],
+    "the project returns to its namespace",
+    [dbOnNode, composeDown, { ...dbOnNode, namespace: "default" }, dbOnNode],
+    ["writer:db:db"],
+  ],
+  ["another project writes to the same directory", [dbOnNode, unrelatedAppOnSameDirectory], ["writer:tv:db"]],
+  [
+    "another project is redeployed on a directory that it already shared",
+    [dbOnNode, unrelatedAppOnSameDirectory, (one) => one.remove(/deployments\/tv/), unrelatedAppOnSameDirectory],
     [],
   ],
   [
@@ -102,14 +130,18 @@ const cases: Case[] = [
     [],
   ],
   ["another project on another node", [dbOnNode, { ...dbOnNode, ...blog, node: "n2" }], []],
-  ["another project on the claim", [withUploadsClaim("a"), withUploadsClaim("b")], ["writer:b:a"]],
+  [
+    "another project writes to the same PVC",
+    [projectWithUploadsClaim("a"), projectWithUploadsClaim("b")],
+    ["writer:b:a"],
+  ],
   ["replicas on an anonymous volume", [withReplicas(1), withReplicas(2)], ["writer:db:/data"]],
   [
     "replicas that get an anonymous volume",
     [{ services: service("db", "scale: 2") }, withReplicas(2)],
     ["writer:db:/data"],
   ],
-  ["replicas on an anonymous volume, after down", [withReplicas(2), down, withReplicas(2)], []],
+  ["replicas on an anonymous volume, after down", [withReplicas(2), composeDown, withReplicas(2)], []],
   [
     "replicas on an anonymous volume, after stop and without a record",
     [withReplicas(2), dropDeploymentRecords, stop, withReplicas(2)],

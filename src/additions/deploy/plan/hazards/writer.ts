@@ -15,7 +15,7 @@ import {
   isActive,
   isKind,
   isServiceOf,
-  isTopWorkload,
+  isTopLevelWorkload,
   projectOf,
   targetKey,
 } from "../../record/workloads.ts";
@@ -28,7 +28,7 @@ import type { LiveObject } from "../plan.ts";
 /** The steps and hazards involved in transferring data or ports from old workloads to new ones. */
 export interface Handover {
   /** The workloads and Services that must be deleted before the manifests are applied. */
-  readonly stopped: readonly LiveObject[];
+  readonly objectsToDeleteFirst: readonly LiveObject[];
   readonly hazards: readonly Hazard[];
 }
 
@@ -48,35 +48,36 @@ export function orphanRemedy({ bundle, options }: Comparison, { kind, name, name
   return `To stop ${name} first, ${options.prunes ? "" : `${pruning}, or `}run: ${command}`;
 }
 
-const runsNow = (one: LiveObject) => isTopWorkload(one) && isActive(one) && !isKind(one, "CronJob");
+const isActiveWorkload = (one: LiveObject) => isTopLevelWorkload(one) && isActive(one) && !isKind(one, "CronJob");
 
 /**
  * Finds the old workloads that must stop before new workloads use their data, and the conflicts that remain. `pruned`
  * lists the orphans that this deploy deletes.
  */
 export function dataHandover(comparison: Comparison, leftovers: Leftovers, pruned: readonly LiveObject[]): Handover {
-  const { bundle, selected } = comparison;
-  const stopped: LiveObject[] = [];
+  const { bundle, manifestsToApply } = comparison;
+  const objectsToDeleteFirst: LiveObject[] = [];
   const hazards = anonymousVolumeHazards(comparison);
   for (const { manifest, other, successor, mount } of conflicts(comparison, leftovers)) {
     const { kind, name, namespace } = other;
-    const isOurs = namespace === bundle.namespace && isServiceOf(bundle.project, other);
+    const isInThisProject = namespace === bundle.namespace && isServiceOf(bundle.project, other);
     const conflictText = mount ? `write to ${describeBacking(mount.backing)} (${mount.path})` : "run the same service";
-    const addHazard = (rival: string, remedy: string) => {
-      const message = `${manifest.name} would start beside ${rival}, and both would ${conflictText}`;
+    const addHazard = (otherDescription: string, remedy: string) => {
+      const message = `${manifest.name} would start beside ${otherDescription}, and both would ${conflictText}`;
       hazards.push(hazard("writer", [manifest.name, name], message, remedy));
     };
-    if (pruned.includes(other) || (isOurs && successor && selected.includes(successor))) stopped.push(other);
+    if (pruned.includes(other) || (isInThisProject && successor && manifestsToApply.includes(successor)))
+      objectsToDeleteFirst.push(other);
     else if (leftovers.orphans.includes(other))
       addHazard(`${name}, which is no longer in the files`, orphanRemedy(comparison, other));
-    else if (isOurs && (successor || !mount)) addHazard(`the old version of ${name}`, `Deploy ${name} too`);
-    else if (!isOurs && !successor && !wasShared(comparison, manifest, other, mount))
+    else if (isInThisProject && (successor || !mount)) addHazard(`the old version of ${name}`, `Deploy ${name} too`);
+    else if (!isInThisProject && !successor && !wasShared(comparison, manifest, other, mount))
       addHazard(
         `the ${kind.kind} ${name}${projectOf(other) ? ` of the project ${projectOf(other)}` : ""} in the namespace ${namespace}`,
         `If both are the same app, deploy it there (-n ${namespace}). Otherwise use other data, or mount it read-only`,
       );
   }
-  return { stopped, hazards };
+  return { objectsToDeleteFirst, hazards };
 }
 
 interface Conflict {
@@ -94,17 +95,17 @@ interface Conflict {
  * that are meant to be shared are ignored.
  */
 function conflicts(comparison: Comparison, { superseded, orphans }: Leftovers): Conflict[] {
-  const { observed, bundle, selected, liveOf } = comparison;
+  const { observed, bundle, manifestsToApply, liveOf } = comparison;
   // For plain manifests, treat a stopped orphan as running, because the web console's Start button would resume it. A
   // Compose project does not need this: `replacedOrphans` in ../run_state.ts keeps such an orphan stopped.
   const willResume = (one: LiveObject) =>
     bundle.project === undefined &&
     orphans.includes(one) &&
     one.object.metadata?.annotations?.[stoppedKey] !== undefined;
-  const running = [...observed.objects, ...(observed.elsewhere ?? [])].filter(
-    (one) => (runsNow(one) || willResume(one)) && !isKind(one, "Pod") && !superseded.includes(one),
+  const running = [...observed.objects, ...(observed.objectsInOtherNamespaces ?? [])].filter(
+    (one) => (isActiveWorkload(one) || willResume(one)) && !isKind(one, "Pod") && !superseded.includes(one),
   );
-  return selected.filter(runsNow).flatMap((manifest) => {
+  return manifestsToApply.filter(isActiveWorkload).flatMap((manifest) => {
     const { namespace } = manifest;
     const live = liveOf(manifest);
     const current = live && (isActive(live) || isKind(live, "Job")) ? live : undefined;

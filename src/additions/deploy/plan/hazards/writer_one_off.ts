@@ -4,18 +4,18 @@
  */
 
 import type { AnyObject } from "../../../../client/rest/object.ts";
-import { sharesData } from "../../../../kinds/core/pod/writable_data.ts";
+import { storagePathsOverlap } from "../../../../kinds/core/pod/writable_data.ts";
 import { equalJson } from "../../../../lib/json/fields.ts";
 import { fieldOf } from "../../../../lib/record.ts";
 import { oneOffCopyLabel, oneOffLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { isFinished } from "../../execute/stopped.ts";
 import { lastApplied } from "../../patch/last_applied.ts";
-import { containersOf, isActive, isKind, isTopWorkload, projectOf } from "../../record/workloads.ts";
+import { containersOf, isActive, isKind, isTopLevelWorkload, projectOf } from "../../record/workloads.ts";
 import { hasJobFailed } from "../../workload_status.ts";
 import { type Comparison, hazard } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
 import type { LiveObject } from "../plan.ts";
-import { dataOf } from "../usage.ts";
+import { writableVolumeKeys } from "../usage.ts";
 
 /**
  * Whether the one-off pod runs the same process as the service. There are two ways to match:
@@ -23,7 +23,7 @@ import { dataOf } from "../usage.ts";
  *   that command was edited later.
  * - The pod has the same command, and the same container name or image. This works even if the service was renamed.
  */
-function isCopyOf(pod: AnyObject, workload: AnyObject): boolean {
+function runsSameProcess(pod: AnyObject, workload: AnyObject): boolean {
   const [podContainer] = containersOf(pod);
   const hasCopyLabel = pod.metadata?.labels?.[oneOffCopyLabel] !== undefined;
   return containersOf(workload).some(
@@ -44,16 +44,16 @@ export function oneOffHazards(objects: readonly LiveObject[], startingWorkloads:
   );
   return startingWorkloads.flatMap((workload) => {
     const { name, namespace, object } = workload;
-    const copy = pods.find(
+    const conflictingPod = pods.find(
       (pod) =>
         pod.namespace === namespace &&
         projectOf(pod) === projectOf(workload) &&
-        sharesData(dataOf(pod.object), dataOf(object)) &&
-        isCopyOf(pod.object, object),
+        storagePathsOverlap(writableVolumeKeys(pod.object), writableVolumeKeys(object)) &&
+        runsSameProcess(pod.object, object),
     );
-    if (copy === undefined) return [];
-    const message = `${name} would start beside its one-off copy ${copy.name}, and both would write to the same data`;
-    const remedy = `To stop the copy first, run: wherry delete pod ${copy.name} -n ${namespace}`;
+    if (conflictingPod === undefined) return [];
+    const message = `${name} would start beside its one-off copy ${conflictingPod.name}, and both would write to the same data`;
+    const remedy = `To stop the copy first, run: wherry delete pod ${conflictingPod.name} -n ${namespace}`;
     return [hazard("writer", [name, "run"], message, remedy)];
   });
 }
@@ -65,10 +65,10 @@ function runsAgain(live: AnyObject, next: AnyObject): boolean {
 }
 
 /** Returns the one-off hazards for the workloads that a deploy would start. */
-export function deployedOneOffHazards({ observed, selected, liveOf, options }: Comparison): Hazard[] {
-  const startingWorkloads = selected.filter((manifest) => {
+export function oneOffHazardsForDeploy({ observed, manifestsToApply, liveOf, options }: Comparison): Hazard[] {
+  const startingWorkloads = manifestsToApply.filter((manifest) => {
     const live = liveOf(manifest);
-    if (!isTopWorkload(manifest) || !isActive(manifest)) return false;
+    if (!isTopLevelWorkload(manifest) || !isActive(manifest)) return false;
     if (live === undefined || !isFinished(live.object)) return live === undefined || !isActive(live);
     return options.recreatedJobs?.includes(manifest.name) === true || runsAgain(live.object, manifest.object);
   });

@@ -4,8 +4,8 @@
  */
 import { fieldOf } from "../../../../lib/record.ts";
 import type { Manifest } from "../../manifest.ts";
-import { isSamePort, portsOf } from "../../record/exposure.ts";
-import { isActive, isKind, isTopWorkload, projectOf, targetKey } from "../../record/workloads.ts";
+import { portsConflict, portsOf } from "../../record/exposure.ts";
+import { isActive, isKind, isTopLevelWorkload, projectOf, targetKey } from "../../record/workloads.ts";
 import { type Comparison, hazard } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
 import type { Leftovers } from "../leftovers.ts";
@@ -20,61 +20,61 @@ import { type Handover, orphanRemedy } from "./writer.ts";
  * prunes.
  */
 export function portHandover(comparison: Comparison, leftovers: Leftovers, pruned: readonly LiveObject[]): Handover {
-  const { observed, bundle, selected, options } = comparison;
-  const stopped: LiveObject[] = [];
+  const { observed, bundle, manifestsToApply, options } = comparison;
+  const objectsToDeleteFirst: LiveObject[] = [];
   const hazards: Hazard[] = [];
-  for (const [holder, requester, port] of heldPorts(comparison, leftovers)) {
+  for (const [portOwner, requester, port] of portConflicts(comparison, leftovers)) {
     // There is no conflict if this deploy also updates the port's owner. Updates that remove a port from a Service are
     // applied first, so the port is free in time.
-    if (selected.some((one) => targetKey(one) === targetKey(holder))) continue;
-    const workload = isKind(holder, "Service")
-      ? observed.objects.find((one) => isTopWorkload(one) && selects(holder.object, one.object))
-      : holder;
+    if (manifestsToApply.some((one) => targetKey(one) === targetKey(portOwner))) continue;
+    const workload = isKind(portOwner, "Service")
+      ? observed.objects.find((one) => isTopLevelWorkload(one) && selects(portOwner.object, one.object))
+      : portOwner;
     const isIdle = workload === undefined || !isActive(workload);
-    if (pruned.includes(holder) || (isIdle && bundle.project !== undefined)) {
-      stopped.push(holder);
+    if (pruned.includes(portOwner) || (isIdle && bundle.project !== undefined)) {
+      objectsToDeleteFirst.push(portOwner);
       continue;
     }
-    const { name } = workload ?? holder;
+    const { name } = workload ?? portOwner;
     const portHazard = hazard(
       "writer",
       [requester.name.replace(/-published$/, ""), name],
       `${requester.name} needs the port ${port}, which ${name} still has and would lose`,
-      leftovers.orphans.includes(holder)
-        ? orphanRemedy(comparison, isIdle ? holder : workload)
+      leftovers.orphans.includes(portOwner)
+        ? orphanRemedy(comparison, isIdle ? portOwner : workload)
         : `Deploy ${name} too, or choose another port`,
     );
     hazards.push(portHazard);
-    if (options.allow?.includes(portHazard.id)) stopped.push(holder);
+    if (options.allow?.includes(portHazard.id)) objectsToDeleteFirst.push(portOwner);
   }
-  return { stopped, hazards };
+  return { objectsToDeleteFirst, hazards };
 }
 
 /**
  * Finds port conflicts between this deployment's live objects and the objects that are about to be applied. Returns
  * [live object that holds the port, object that requests it, port] tuples.
  */
-function heldPorts({ observed, bundle, selected, liveOf }: Comparison, leftovers: Leftovers) {
-  const holders = observed.objects.filter(
+function portConflicts({ observed, bundle, manifestsToApply, liveOf }: Comparison, leftovers: Leftovers) {
+  const possiblePortOwners = observed.objects.filter(
     (one) =>
       (leftovers.orphans.includes(one) || (bundle.project !== undefined && projectOf(one) === bundle.project)) &&
-      (isKind(one, "Service") || (isTopWorkload(one) && isActive(one) && !isKind(one, "Pod"))) &&
-      ![...leftovers.closed, ...leftovers.superseded].includes(one),
+      (isKind(one, "Service") || (isTopLevelWorkload(one) && isActive(one) && !isKind(one, "Pod"))) &&
+      ![...leftovers.obsoleteServicesAndIngresses, ...leftovers.superseded].includes(one),
   );
-  return selected.flatMap((requester) => {
+  return manifestsToApply.flatMap((requester) => {
     const currentPorts = portsOf(liveOf(requester)?.object ?? {});
     const holdsCurrentPorts =
       !isKind(requester, "Service") || fieldOf(liveOf(requester)?.object, "status", "loadBalancer", "ingress");
     const neededPorts = portsOf(requester.object).filter((port) => !holdsCurrentPorts || !currentPorts.includes(port));
-    return holders.flatMap((holder): [LiveObject, Manifest, string][] => {
-      const port = neededPorts.find((one) => portsOf(holder.object).some((held) => isSamePort(held, one)));
-      const holderKeepsPort = bundle.manifests.some(
+    return possiblePortOwners.flatMap((portOwner): [LiveObject, Manifest, string][] => {
+      const port = neededPorts.find((one) => portsOf(portOwner.object).some((held) => portsConflict(held, one)));
+      const ownerKeepsPort = bundle.manifests.some(
         (one) =>
-          targetKey(one) === targetKey(holder) &&
+          targetKey(one) === targetKey(portOwner) &&
           port &&
-          portsOf(one.object).some((listedPort) => isSamePort(listedPort, port)),
+          portsOf(one.object).some((listedPort) => portsConflict(listedPort, port)),
       );
-      return port === undefined || holderKeepsPort ? [] : [[holder, requester, port]];
+      return port === undefined || ownerKeepsPort ? [] : [[portOwner, requester, port]];
     });
   });
 }

@@ -4,15 +4,15 @@
  */
 import type { RecordedService } from "../../record/record.ts";
 import { overlapsData, servicesOf } from "../../record/services.ts";
-import { isActive, isKind, isTopWorkload, projectOf, targetKey } from "../../record/workloads.ts";
+import { isActive, isKind, isTopLevelWorkload, projectOf, targetKey } from "../../record/workloads.ts";
 import { hazard } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
 import { describeBacking } from "../keep_data.ts";
-import type { LiveObject, Observed } from "../plan.ts";
+import type { ClusterSnapshot, LiveObject } from "../plan.ts";
 
 const repositoryOf = ({ image }: RecordedService) => image.replace(/(:[^/]*)?(@.*)?$/, "");
 
-function writtenMounts(workload: LiveObject) {
+function writableMountsOf(workload: LiveObject) {
   return servicesOf(workload, []).flatMap((service) =>
     service.mounts
       .filter(({ isWritable }) => isWritable)
@@ -24,23 +24,25 @@ function writtenMounts(workload: LiveObject) {
  * Returns a hazard (a risky change that the user must confirm) for each conflict. `starting` lists the project's
  * stopped or finished services that are about to start. Unrelated apps that share data are not reported.
  */
-export function startHazards({ record, objects }: Observed, starting: readonly LiveObject[]): Hazard[] {
+export function hazardsOfStarting({ record, objects }: ClusterSnapshot, starting: readonly LiveObject[]): Hazard[] {
   const startingKeys = starting.map(targetKey);
-  const running = objects.filter(
+  const runningOrStarting = objects.filter(
     (one) =>
-      isTopWorkload(one) && !isKind(one, "Pod", "CronJob") && (isActive(one) || startingKeys.includes(targetKey(one))),
+      isTopLevelWorkload(one) &&
+      !isKind(one, "Pod", "CronJob") &&
+      (isActive(one) || startingKeys.includes(targetKey(one))),
   );
   const isRemovedFromFiles = ({ name }: LiveObject) =>
     record?.services.some(({ workload, isRemoved }) => workload === name && isRemoved) === true;
   return starting.flatMap((workload) =>
-    running.flatMap((other) => {
+    runningOrStarting.flatMap((other) => {
       const isSameProject = other.namespace === workload.namespace && projectOf(other) === projectOf(workload);
       // Within a project, services may share data. Only a removed service and a current service can conflict.
       if (isSameProject && isRemovedFromFiles(other) === isRemovedFromFiles(workload)) return [];
       // If both workloads are about to start, report the conflict only once.
       if (startingKeys.includes(targetKey(other)) && isRemovedFromFiles(other)) return [];
-      const otherMounts = writtenMounts(other);
-      const mount = writtenMounts(workload).find((ownMount) =>
+      const otherMounts = writableMountsOf(other);
+      const mount = writableMountsOf(workload).find((ownMount) =>
         otherMounts.some(
           (one) =>
             overlapsData(one, ownMount) &&
@@ -60,4 +62,4 @@ export function startHazards({ record, objects }: Observed, starting: readonly L
 }
 
 export const writesToHost = (workload: LiveObject): boolean =>
-  writtenMounts(workload).some(({ backing }) => backing.type === "hostPath");
+  writableMountsOf(workload).some(({ backing }) => backing.type === "hostPath");

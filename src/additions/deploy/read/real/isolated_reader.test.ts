@@ -4,42 +4,42 @@ import { realClock } from "../../../../env/real/clock.ts";
 import { readInput } from "../read.ts";
 import { isolatedReader } from "./isolated_reader.ts";
 
-const command = {
+const readerOptions = {
   executable: process.execPath,
   args: [join(import.meta.dirname, "../../../../main.ts"), "read-deploy-input"],
   clock: realClock,
   timeoutMs: 100_000,
 };
 
-const input = (files: Readonly<Record<string, string>>) => ({
+const inputWithFiles = (files: Readonly<Record<string, string>>) => ({
   files: new Map(Object.entries(files).map(([path, text]) => [path, { bytes: Buffer.from(text) }])),
   project: "shop",
 });
 
 test("parsing in a child process gives the same result as parsing in-process", async () => {
-  const project = input({
+  const project = inputWithFiles({
     "é.conf": "a\nb\0",
     "compose.yaml": 'services: {web: {image: nginx, volumes: ["./é.conf:/a:ro"], environment: [A=$A]}}',
   });
-  const result = await isolatedReader(command)(project);
+  const result = await isolatedReader(readerOptions)(project);
   expect(result.problem).toBeUndefined();
   expect(result).toEqual(await readInput(project));
 }, 120_000);
 
 test("the child process is killed if variables expand beyond the memory limit", async () => {
   const doubled = Array.from({ length: 26 }, (_, at) => `V${at + 1}=$V${at}$V${at}`);
-  const project = input({
+  const project = inputWithFiles({
     ".env": ["V0=xxxx", ...doubled].join("\n"),
     "compose.yaml": "services: {web: {image: nginx, environment: [A=$V26]}}",
   });
-  const { problem } = await isolatedReader({ ...command, maxMemoryBytes: 100 << 20 })(project);
+  const { problem } = await isolatedReader({ ...readerOptions, maxMemoryBytes: 100 << 20 })(project);
   expect(problem).toStartWith("reading the files takes more than 100 MiB of memory");
 }, 120_000);
 
 test("the child process is killed at the time limit, and a failed read does not block the next one", async () => {
-  const stuck = isolatedReader({ ...command, executable: "/bin/sleep", args: ["600"], timeoutMs: 100 });
-  expect((await stuck(input({}))).problem).toStartWith("reading the files takes more than 0.1 s");
-  const failing = isolatedReader({ ...command, executable: "/nonexistent" });
-  const results = await Promise.allSettled([failing(input({})), failing(input({}))]);
+  const stuck = isolatedReader({ ...readerOptions, executable: "/bin/sleep", args: ["600"], timeoutMs: 100 });
+  expect((await stuck(inputWithFiles({}))).problem).toStartWith("reading the files takes more than 0.1 s");
+  const failing = isolatedReader({ ...readerOptions, executable: "/nonexistent" });
+  const results = await Promise.allSettled([failing(inputWithFiles({})), failing(inputWithFiles({}))]);
   expect(results.map(({ status }) => status)).toEqual(["rejected", "rejected"]);
 });

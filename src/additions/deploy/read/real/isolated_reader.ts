@@ -54,7 +54,7 @@ async function readInChild(options: IsolatedReaderOptions, input: DeployInput): 
   const child = spawn(executable, args, { cwd: "/", env, stdio: "pipe" });
   const closed = new Promise<number | null>((resolve, reject) => child.on("error", reject).on("close", resolve));
   let exceededLimit: string | undefined;
-  const stop = (limit: string) => {
+  const killForExceeding = (limit: string) => {
     exceededLimit ??= limit;
     child.kill("SIGKILL");
   };
@@ -65,17 +65,17 @@ async function readInChild(options: IsolatedReaderOptions, input: DeployInput): 
   const checkMemory = async () => {
     const status = await readFile(`/proc/${child.pid}/status`, "utf8").catch(() => "");
     if (Number(/^RssAnon:\s*(\d+)/m.exec(status)?.[1]) * 1024 > maxMemoryBytes)
-      stop(`more than ${maxMemoryBytes >> 20} MiB of memory`);
+      killForExceeding(`more than ${maxMemoryBytes >> 20} MiB of memory`);
     else if (isRunning) memoryTimer = clock.schedule(memoryCheckMs, checkMemory);
   };
   void checkMemory();
-  const deadline = clock.schedule(timeoutMs, () => stop(`more than ${timeoutMs / 1000} s`));
+  const deadline = clock.schedule(timeoutMs, () => killForExceeding(`more than ${timeoutMs / 1000} s`));
 
   const output: Buffer[] = [];
   let [outputBytes, stderrText] = [0, ""];
   child.stdout.on("data", (chunk: Buffer) => {
     outputBytes += chunk.length;
-    if (outputBytes > maxOutputBytes) stop(`more than ${maxOutputBytes >> 20} MiB for the result`);
+    if (outputBytes > maxOutputBytes) killForExceeding(`more than ${maxOutputBytes >> 20} MiB for the result`);
     else output.push(chunk);
   });
   child.stderr.on("data", (chunk: Buffer) => {

@@ -80,7 +80,7 @@ export function hostGit(options: HostGitOptions): Git {
               return parseBlobs(await gitInRepository(["cat-file", "--batch"], { input, maxBytes }));
             },
             streamBlob: ({ id }) =>
-              throughFile(join(directory, "..", `blob-${blobCount++}`), (outputFd) =>
+              streamViaTempFile(join(directory, "..", `blob-${blobCount++}`), (outputFd) =>
                 gitInRepository(["cat-file", "blob", id], { outputFd }),
               ),
           });
@@ -93,7 +93,7 @@ export function hostGit(options: HostGitOptions): Git {
  * Lets `write` fill a temporary file, and then yields the file's content. A pipe is not used, because a slow consumer
  * would make git exceed its time limit.
  */
-async function* throughFile(path: string, write: (fd: number) => Promise<unknown>): AsyncGenerator<Uint8Array> {
+async function* streamViaTempFile(path: string, write: (fd: number) => Promise<unknown>): AsyncGenerator<Uint8Array> {
   const file = await open(path, "wx+", 0o600);
   try {
     await rm(path);
@@ -139,7 +139,7 @@ async function withSandbox<T>(
   const isRoot = process.getuid?.() === 0;
   const temporaryDirectories: string[] = [];
   // Root owns these directories, so git cannot replace a path that root writes to.
-  const temporaryDirectory = async (parent: string) => {
+  const createTemporaryDirectory = async (parent: string) => {
     const directory = await mkdtemp(join(existsSync(parent) ? parent : tmpdir(), directoryPrefix));
     temporaryDirectories.push(directory);
     if (isRoot) await chmod(directory, 0o711);
@@ -151,7 +151,7 @@ async function withSandbox<T>(
   }, abandonedAfterMs / 6);
   try {
     // Put the home directory on tmpfs, so that polling causes no disk writes and credentials are never stored on disk.
-    const home = await temporaryDirectory("/dev/shm");
+    const home = await createTemporaryDirectory("/dev/shm");
     const { files, environment, url } = gitSettings(connection, home);
     for (const [name, text] of Object.entries(files)) {
       await writeFile(join(home, name), text, { mode: 0o400, flag: "wx" });
@@ -169,7 +169,7 @@ async function withSandbox<T>(
         run([...wrapper, ...args], { ...runOptions, env, cwd: home, timeoutMs, signal, url: connection.url }),
       createDirectory: async () => {
         await Promise.all(["/dev/shm", "/var/tmp"].map(removeAbandoned));
-        const directory = join(await temporaryDirectory("/var/tmp"), "repository");
+        const directory = join(await createTemporaryDirectory("/var/tmp"), "repository");
         await mkdir(directory, { mode: 0o700 });
         if (isRoot) await chown(directory, nobodyId, nobodyId);
         return directory;

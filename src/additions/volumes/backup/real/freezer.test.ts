@@ -21,7 +21,7 @@ describe.skipIf(!hasDocker)("freezing a container (needs Docker)", () => {
       args: [join(import.meta.dir, "../../../../main.ts"), "thaw-containers"],
     },
   });
-  const freezer = () => dockerFreezer({ ...options(), clock: realClock });
+  const newFreezer = () => dockerFreezer({ ...options(), clock: realClock });
 
   beforeAll(async () => {
     directory = await mkdtemp(join(tmpdir(), "wherry-freezer-"));
@@ -33,20 +33,20 @@ describe.skipIf(!hasDocker)("freezing a container (needs Docker)", () => {
     await rm(directory, { recursive: true });
   }, 60_000);
 
-  test("unpauses the container if the work fails", async () => {
+  test("unpauses the container if the callback fails", async () => {
     const work = async () => Promise.reject(new Error(`paused: ${await isPaused()}`));
-    await expect(freezer().whileFrozen([container.id], 60_000, work)).rejects.toThrow("paused: true");
+    await expect(newFreezer().whileFrozen([container.id], 60_000, work)).rejects.toThrow("paused: true");
     expect(await isPaused()).toBe(false);
   }, 60_000);
 
-  test("throws if the container was unpaused during the work", async () => {
-    const frozen = freezer().whileFrozen([container.id], 60_000, () => container.unpause());
+  test("throws if the container is unpaused while the callback runs", async () => {
+    const frozen = newFreezer().whileFrozen([container.id], 60_000, () => container.unpause());
     await expect(frozen).rejects.toThrow("was thawed or stopped");
   }, 60_000);
 
   test("keeps the container paused for each of two concurrent callers", async () => {
-    const shared = freezer();
-    const freeze = () => shared.whileFrozen([container.id], 60_000, isPaused);
+    const freezer = newFreezer();
+    const freeze = () => freezer.whileFrozen([container.id], 60_000, isPaused);
     expect(await Promise.all([freeze(), freeze()])).toEqual([true, true]);
     expect(await isPaused()).toBe(false);
   }, 60_000);
@@ -57,19 +57,19 @@ describe.skipIf(!hasDocker)("freezing a container (needs Docker)", () => {
       import { realClock } from "../../../../env/real/clock.ts";
       const freezer = dockerFreezer({ ...${JSON.stringify(options())}, clock: realClock });
       await freezer.whileFrozen(["${container.id}"], 600_000, async () => process.kill(process.pid, "SIGKILL"));`;
-    const killed = Bun.spawn([process.execPath, "-e", script], { cwd: import.meta.dir });
-    await killed.exited;
-    expect(killed.signalCode).toBe("SIGKILL");
+    const child = Bun.spawn([process.execPath, "-e", script], { cwd: import.meta.dir });
+    await child.exited;
+    expect(child.signalCode).toBe("SIGKILL");
     while (await isPaused()) await Bun.sleep(100);
   }, 60_000);
 
   test("recovery unpauses only the containers that Wherry paused", async () => {
     await container.pause();
-    await freezer().whileFrozen([container.id], 60_000, async () => {});
-    await freezer().recover();
+    await newFreezer().whileFrozen([container.id], 60_000, async () => {});
+    await newFreezer().recover();
     expect(await isPaused()).toBe(true);
     await writeFile(options().statePath, JSON.stringify([container.id, "0".repeat(64)]));
-    await freezer().recover();
+    await newFreezer().recover();
     expect(await isPaused()).toBe(false);
   }, 60_000);
 });

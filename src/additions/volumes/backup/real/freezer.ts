@@ -60,11 +60,11 @@ export async function thawContainers(dockerHost: string, ids: readonly string[],
         await sleep(clock, 1000);
       }
   };
-  return (await allFinished(ids.map(thaw))).filter(Boolean).length;
+  return (await awaitAll(ids.map(thaw))).filter(Boolean).length;
 }
 
 /** Like Promise.all, but waits for every promise before it throws. */
-async function allFinished<T>(work: readonly Promise<T>[]): Promise<T[]> {
+async function awaitAll<T>(work: readonly Promise<T>[]): Promise<T[]> {
   await Promise.allSettled(work);
   return Promise.all(work);
 }
@@ -99,7 +99,7 @@ export function dockerFreezer({ dockerHost, clock, statePath, thawCommand }: Fre
     const docker = new DockerConnection(dockerHost, clock);
     // A container that a user has paused stays paused.
     const wasPaused = await Promise.all(containerIds.map((id) => isPaused(docker, id)));
-    const ids = containerIds.filter((id, at) => !wasPaused[at] || paused.has(id));
+    const ids = containerIds.filter((id, index) => !wasPaused[index] || paused.has(id));
     const guard = await startGuard(ids, limitMs);
     const thaw = async () => {
       try {
@@ -117,7 +117,7 @@ export function dockerFreezer({ dockerHost, clock, statePath, thawCommand }: Fre
     };
     for (const id of ids) paused.add(id);
     const result = await saveState()
-      .then(() => allFinished(ids.map((id) => docker.request("POST", `/containers/${id}/pause`))))
+      .then(() => awaitAll(ids.map((id) => docker.request("POST", `/containers/${id}/pause`))))
       .then(work)
       .catch(async (error: unknown) => {
         await thaw();

@@ -20,21 +20,22 @@ import { repositoryLocation } from "../repository.ts";
 import type { Snapshot } from "../restic.ts";
 import { realRestic } from "./restic.ts";
 
-const program = process.env.WHERRY_TEST_RESTIC ?? "restic";
+const resticBinary = process.env.WHERRY_TEST_RESTIC ?? "restic";
 const { signal } = new AbortController();
-const restic = realRestic({ executable: program });
-const codeOf = (work: Promise<unknown>) => work.then(() => "no error").catch((error: { code: string }) => error.code);
+const restic = realRestic({ executable: resticBinary });
+const errorCodeOf = (work: Promise<unknown>) =>
+  work.then(() => "no error").catch((error: { code: string }) => error.code);
 
-test("a missing restic is reported with the command that installs it", async () => {
+test("if restic is not installed, the error shows the command to install it", async () => {
   await expect(realRestic({ executable: "/nonexistent/restic" }).version()).rejects.toThrow("apt install restic");
 });
 
-describe.skipIf(Bun.which(program) === null)("a repository (needs restic)", () => {
+describe.skipIf(Bun.which(resticBinary) === null)("a repository (needs restic)", () => {
   let destination = "";
   let volume = "";
   let snapshot: Snapshot;
   const password = "the password";
-  const open = (changes = {}) => restic.open({ to: destination, password, ...changes }, signal);
+  const openRepository = (changes = {}) => restic.open({ to: destination, password, ...changes }, signal);
 
   beforeAll(async () => {
     destination = await mkdtemp(`${tmpdir()}/wherry-restic-test-`);
@@ -45,27 +46,29 @@ describe.skipIf(Bun.which(program) === null)("a repository (needs restic)", () =
     }
     await symlink("/etc", `${volume}/link`);
     await chmod(volume, 0o750);
-    await open().init();
-    await open().backUpDirectory(volume, { tags: ["kind=volume"], excludes: ["cache"] });
-    [snapshot] = (await open().snapshots(["kind=volume"])) as [Snapshot];
+    await openRepository().init();
+    await openRepository().backUpDirectory(volume, { tags: ["kind=volume"], excludes: ["cache"] });
+    [snapshot] = (await openRepository().snapshots(["kind=volume"])) as [Snapshot];
   }, 60_000);
   afterAll(() => rm(destination, { recursive: true, force: true }));
 
   test("restores a volume with its permissions and symlinks, omitting excluded names", async () => {
-    await open().restore(snapshot, `${destination}/whole`);
+    await openRepository().restore(snapshot, `${destination}/whole`);
     const root = `${destination}/whole/${snapshot.root}`;
     expect((await stat(root)).mode & 0o777).toBe(0o750);
     expect((await readdir(root)).sort()).toEqual(["a*", "ab", "link"]);
     expect(await readdir(`${root}/ab`)).toEqual(["file"]);
   }, 60_000);
 
-  test("restores a single path literally, and fails if it does not exist", async () => {
-    await open().restore(snapshot, `${destination}/part`, { path: "a*" });
+  test("restores a single path without expanding wildcards, and fails if the path does not exist", async () => {
+    await openRepository().restore(snapshot, `${destination}/part`, { path: "a*" });
     expect(await readdir(`${destination}/part/${snapshot.root}`)).toEqual(["a*"]);
-    expect(await codeOf(open().restore(snapshot, `${destination}/part`, { path: "absent" }))).toBe("NotFound");
+    expect(await errorCodeOf(openRepository().restore(snapshot, `${destination}/part`, { path: "absent" }))).toBe(
+      "NotFound",
+    );
   }, 60_000);
 
-  test("preserves the holes of sparse files when restoring and sizing them", async () => {
+  test("restores sparse files with their holes, and does not count the holes in a snapshot's size", async () => {
     const source = `${destination}/sparse`;
     await mkdir(`${source}/in [1]`, { recursive: true, mode: 0o751 });
     const sizes = { "in [1]/large": 40e6, small: 5e6 };
@@ -77,7 +80,7 @@ describe.skipIf(Bun.which(program) === null)("a repository (needs restic)", () =
       await file.close();
     }
     await link(`${source}/in [1]/large`, `${source}/twin`);
-    const repository = open();
+    const repository = openRepository();
     await repository.backUpDirectory(source, { tags: ["kind=sparse"] });
     const [sparse] = (await repository.snapshots(["kind=sparse"])) as [Snapshot];
     expect(await repository.sizeBytes(sparse)).toBeLessThan(7e6);
@@ -109,43 +112,45 @@ describe.skipIf(Bun.which(program) === null)("a repository (needs restic)", () =
       if (isInterrupted) throw new Error("the stream was cut");
     }
     const tags = ["kind=dump"];
-    await expect(open().backUpStream("dump", stream(true), { tags })).rejects.toThrow("the stream was cut");
-    await open().backUpStream("dump", stream(false), { tags });
-    const dumps = await open().snapshots(tags);
+    await expect(openRepository().backUpStream("dump", stream(true), { tags })).rejects.toThrow("the stream was cut");
+    await openRepository().backUpStream("dump", stream(false), { tags });
+    const dumps = await openRepository().snapshots(tags);
     expect(dumps).toHaveLength(1);
-    expect(Buffer.concat(await Array.fromAsync(open().dump(dumps[0] as Snapshot))).equals(content)).toBe(true);
+    expect(Buffer.concat(await Array.fromAsync(openRepository().dump(dumps[0] as Snapshot))).equals(content)).toBe(
+      true,
+    );
   }, 60_000);
 
   test("distinguishes a missing directory, a missing repository and a wrong password", async () => {
-    expect(await codeOf(open().backUpDirectory(`${destination}/absent`, { tags: [] }))).toBe("NotFound");
-    expect(await codeOf(open({ password: "another" }).unlock())).toBe("NoRepository");
-    const other = repositoryLocation({ to: destination, password: "another" });
-    await cp(repositoryLocation({ to: destination, password }), other, { recursive: true });
-    expect(await codeOf(open({ password: "another" }).snapshots())).toBe("WrongPassword");
+    expect(await errorCodeOf(openRepository().backUpDirectory(`${destination}/absent`, { tags: [] }))).toBe("NotFound");
+    expect(await errorCodeOf(openRepository({ password: "another" }).unlock())).toBe("NoRepository");
+    const otherLocation = repositoryLocation({ to: destination, password: "another" });
+    await cp(repositoryLocation({ to: destination, password }), otherLocation, { recursive: true });
+    expect(await errorCodeOf(openRepository({ password: "another" }).snapshots())).toBe("WrongPassword");
   }, 60_000);
 
   test("stops restic at its memory limit", async () => {
     const endlessStream = (async function* () {
       for (;;) yield randomBytes(65_536);
     })();
-    const limitedRepository = open({ memoryLimitBytes: 1024 ** 2 });
-    expect(await codeOf(limitedRepository.backUpStream("dump", endlessStream, { tags: [] }))).toBe("OutOfMemory");
+    const limitedRepository = openRepository({ memoryLimitBytes: 1024 ** 2 });
+    expect(await errorCodeOf(limitedRepository.backUpStream("dump", endlessStream, { tags: [] }))).toBe("OutOfMemory");
   }, 60_000);
 
   test("removes the stale lock of a killed restic, and detects a corrupted pack file", async () => {
     const location = repositoryLocation({ to: destination, password });
     const env = { RESTIC_REPOSITORY: location, RESTIC_PASSWORD: password };
-    const before = await readdir(`${location}/locks`);
-    const resticProcess = Bun.spawn([Bun.which(program) ?? "", "--no-cache", "backup", "--stdin"], {
+    const locksBefore = await readdir(`${location}/locks`);
+    const resticProcess = Bun.spawn([Bun.which(resticBinary) ?? "", "--no-cache", "backup", "--stdin"], {
       env,
       stdin: "pipe",
     });
-    const isNewLock = (name: string) => /^[0-9a-f]{64}$/.test(name) && !before.includes(name);
+    const isNewLock = (name: string) => /^[0-9a-f]{64}$/.test(name) && !locksBefore.includes(name);
     while (!(await readdir(`${location}/locks`)).some(isNewLock) && resticProcess.exitCode === null)
       await Bun.sleep(20);
     resticProcess.kill("SIGKILL");
     await resticProcess.exited;
-    await open().forget([snapshot.id]);
+    await openRepository().forget([snapshot.id]);
     expect(await readdir(`${location}/locks`)).toEqual([]);
     for (const name of await readdir(`${location}/data`, { recursive: true })) {
       if (!/[0-9a-f]{64}$/.test(name)) continue;
@@ -155,6 +160,6 @@ describe.skipIf(Bun.which(program) === null)("a repository (needs restic)", () =
       await rm(`${location}/data/${name}`);
       await writeFile(`${location}/data/${name}`, pack);
     }
-    expect(await codeOf(open().check({ part: 1, parts: 1 }))).toBe("Damaged");
+    expect(await errorCodeOf(openRepository().check({ part: 1, parts: 1 }))).toBe("Damaged");
   }, 60_000);
 });

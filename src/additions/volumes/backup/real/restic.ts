@@ -40,7 +40,7 @@ export function realRestic(options: ResticOptions = {}): Restic {
   const { executable = "restic", cacheDirectory } = options;
   return {
     version: () => versionOf(executable),
-    open: (repository, signal) => new OpenRepository({ executable, cacheDirectory, repository, signal }),
+    open: (repository, signal) => new RealResticRepository({ executable, cacheDirectory, repository, signal }),
   };
 }
 
@@ -81,7 +81,7 @@ const lockRetryMs = 5000;
 /** Escapes a path so that it is matched literally in a restic pattern. */
 const escapePattern = (path: string) => path.replace(/[\\*?[\]]/g, "\\$&");
 
-function pathIn({ root }: Snapshot, path: string): string {
+function pathInSnapshot({ root }: Snapshot, path: string): string {
   const segments = path.split("/").filter((segment) => segment !== "" && segment !== ".");
   if (segments.includes("..")) throw new ResticError("NotFound", `the path "${path}" leaves the volume: remove ".."`);
   return ["", root, ...segments].join("/");
@@ -122,7 +122,7 @@ function restoreFilter(requestedPath: string | undefined, skipped: readonly stri
   ];
 }
 
-class OpenRepository implements ResticRepository {
+class RealResticRepository implements ResticRepository {
   /** The sparse files of each snapshot, cached by snapshot ID. */
   readonly #sparseInfoCache = new Map<string, SparseFileInfo>();
   readonly #context: RepositoryContext;
@@ -150,8 +150,9 @@ class OpenRepository implements ResticRepository {
   async restore(snapshot: Snapshot, target: string, { path, onProgress }: RestoreOptions = {}): Promise<void> {
     // Check that the path exists, because restic succeeds even if its filter matches nothing.
     if (path !== undefined) await this.ls(snapshot, path);
-    const requestedPath = path === undefined ? undefined : pathIn(snapshot, path);
-    const isWanted = (each: string) => requestedPath === undefined || `${each}/`.startsWith(`${requestedPath}/`);
+    const requestedPath = path === undefined ? undefined : pathInSnapshot(snapshot, path);
+    const isWanted = (filePath: string) =>
+      requestedPath === undefined || `${filePath}/`.startsWith(`${requestedPath}/`);
     const sparseInfo = await this.#sparseInfoOf(snapshot);
     const skipped: string[] = [];
     // Write the streamed files before `restic restore` runs, because creating them later would change the restored
@@ -162,7 +163,7 @@ class OpenRepository implements ResticRepository {
       await writeStreamedFile(
         target,
         { ...file, paths },
-        this.#output(["dump", "--no-lock", "--", snapshot.id, paths[0]], {}),
+        this.#streamOutput(["dump", "--no-lock", "--", snapshot.id, paths[0]], {}),
       );
       skipped.push(...paths);
     }
@@ -176,7 +177,7 @@ class OpenRepository implements ResticRepository {
   }
 
   async ls(snapshot: Snapshot, path: string): Promise<SnapshotEntry[]> {
-    const requestedPath = pathIn(snapshot, path);
+    const requestedPath = pathInSnapshot(snapshot, path);
     const entries: SnapshotEntry[] = [];
     await this.#run(["ls", "--no-lock", "--json", "--", snapshot.id, requestedPath], {}, (message) => {
       const { data } = Entry.safeParse(message);
@@ -188,7 +189,7 @@ class OpenRepository implements ResticRepository {
   }
 
   dump(snapshot: Snapshot, path = ""): AsyncIterable<Uint8Array> {
-    return this.#output(["dump", "--no-lock", "--", snapshot.id, pathIn(snapshot, path)], {});
+    return this.#streamOutput(["dump", "--no-lock", "--", snapshot.id, pathInSnapshot(snapshot, path)], {});
   }
 
   async sizeBytes(snapshot: Snapshot): Promise<number> {
@@ -249,8 +250,8 @@ class OpenRepository implements ResticRepository {
   async #sparseInfoOf({ id }: Snapshot): Promise<SparseFileInfo> {
     const cached = this.#sparseInfoCache.get(id);
     if (cached !== undefined) return cached;
-    const search = ["find", "--no-lock", "--json", `--snapshot=${id}`, "--blob", zeroBlobId()];
-    const files = await readSparseFiles(this.#output(search, {}));
+    const findArgs = ["find", "--no-lock", "--json", `--snapshot=${id}`, "--blob", zeroBlobId()];
+    const files = await readSparseFiles(this.#streamOutput(findArgs, {}));
     const readTree = (tree: string) => this.#runForJson(["cat", "--no-lock", "blob", tree]);
     const streamedFiles = (await this.#version)?.startsWith("0.14.")
       ? await chooseStreamedFiles(files, readTree)
@@ -292,7 +293,7 @@ class OpenRepository implements ResticRepository {
       try {
         const decoder = new TextDecoder();
         let partialLine = "";
-        for await (const chunk of this.#output(args, invocation)) {
+        for await (const chunk of this.#streamOutput(args, invocation)) {
           const lines = (partialLine + decoder.decode(chunk, { stream: true })).split("\n");
           partialLine = lines.pop() ?? "";
           for (const message of lines.map(parseLine)) if (message !== undefined) onMessage?.(message);
@@ -307,7 +308,7 @@ class OpenRepository implements ResticRepository {
       }
   }
 
-  async *#output(args: readonly string[], invocation: Invocation): AsyncGenerator<Uint8Array> {
+  async *#streamOutput(args: readonly string[], invocation: Invocation): AsyncGenerator<Uint8Array> {
     this.#version ??= versionOf(this.#context.executable);
     await this.#version;
     yield* runRestic({ ...this.#context, ...invocation, args });

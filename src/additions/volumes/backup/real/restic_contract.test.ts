@@ -5,9 +5,9 @@ import { dirname, join, relative } from "node:path";
 import { resticContract } from "../restic_contract.ts";
 import { realRestic } from "./restic.ts";
 
-const program = process.env.WHERRY_TEST_RESTIC ?? "restic";
+const resticBinary = process.env.WHERRY_TEST_RESTIC ?? "restic";
 
-describe.skipIf(Bun.which(program) === null)("the real restic (needs restic)", () => {
+describe.skipIf(Bun.which(resticBinary) === null)("the real restic (needs restic)", () => {
   let directory = "";
   beforeAll(async () => {
     directory = await mkdtemp(`${tmpdir()}/wherry-restic-contract-`);
@@ -15,7 +15,7 @@ describe.skipIf(Bun.which(program) === null)("the real restic (needs restic)", (
   afterAll(() => rm(directory, { recursive: true, force: true }));
 
   resticContract(() => ({
-    restic: realRestic({ executable: program }),
+    restic: realRestic({ executable: resticBinary }),
     destination: directory,
     directory,
     async write(path, text) {

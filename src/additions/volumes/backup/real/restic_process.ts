@@ -7,7 +7,7 @@ import { wholeMebibytes } from "../../../../lib/byte_size.ts";
 import { bucketUrl } from "../../../backup/s3_client.ts";
 import { defaultMemoryLimitBytes, type Repository, repositoryLocation } from "../repository.ts";
 import { ResticError } from "../restic.ts";
-import { resticFailure } from "../restic_errors.ts";
+import { parseResticError } from "../restic_errors.ts";
 
 export interface ResticCommand {
   readonly executable: string;
@@ -44,11 +44,11 @@ export async function* runRestic(command: ResticCommand): AsyncGenerator<Buffer>
     const caFlags = caDirectory === undefined ? [] : [`--cacert=${caDirectory}/ca.pem`];
     if (caDirectory !== undefined) await writeFile(`${caDirectory}/ca.pem`, caPem ?? "");
     if (signal.aborted) throw abortError();
-    const running = new ResticProcess(command, caFlags);
-    const abort = () => running.stop(abortError());
+    const resticProcess = new ResticProcess(command, caFlags);
+    const abort = () => resticProcess.stop(abortError());
     signal.addEventListener("abort", abort);
     try {
-      yield* running.output();
+      yield* resticProcess.output();
     } finally {
       signal.removeEventListener("abort", abort);
       abort();
@@ -71,7 +71,8 @@ class ResticProcess {
     const { executable, repository, cacheDirectory, args, cwd = "/", input } = command;
     const limitBytes = repository.memoryLimitBytes ?? defaultMemoryLimitBytes;
     const backend = backendOf(repository);
-    const cache = cacheDirectory === undefined ? ["--no-cache"] : [`--cache-dir=${cacheDirectory}`, "--cleanup-cache"];
+    const cacheFlags =
+      cacheDirectory === undefined ? ["--no-cache"] : [`--cache-dir=${cacheDirectory}`, "--cleanup-cache"];
     const env = {
       ...Object.fromEntries(Object.entries(process.env).filter(([name]) => inheritedVariables.test(name))),
       ...backend.variables,
@@ -81,7 +82,7 @@ class ResticProcess {
     };
     // Kill restic when Wherry exits. Pods that were paused for the backup resume at that point, so restic would
     // otherwise read changing files into a snapshot that is tagged as consistent.
-    const argv = ["--pdeathsig", "KILL", "--", executable, ...cache, ...backend.flags, ...caFlags, ...args];
+    const argv = ["--pdeathsig", "KILL", "--", executable, ...cacheFlags, ...backend.flags, ...caFlags, ...args];
     const child = spawn("setpriv", argv, { cwd, env, stdio: [input ? "pipe" : "ignore", "pipe", "pipe"] });
     this.#command = command;
     this.#child = child;
@@ -95,14 +96,14 @@ class ResticProcess {
       this.#exit.resolve(null);
     });
     child.on("close", (code) => this.#exit.resolve(code));
-    const monitor = this.#monitor(limitBytes);
+    const monitor = this.#startMonitor(limitBytes);
     void this.#exit.promise.then(() => {
       this.#hasExited = true;
       clearInterval(monitor);
     });
     // Make restic the OOM killer's first choice, so that pods are spared.
     void writeFile(`/proc/${child.pid}/oom_score_adj`, "1000").catch(() => undefined);
-    if (input !== undefined) void this.#feed(input);
+    if (input !== undefined) void this.#pipeInput(input);
   }
 
   async *output(): AsyncGenerator<Buffer> {
@@ -117,7 +118,7 @@ class ResticProcess {
     if (code === 3 && onIncomplete !== undefined) onIncomplete(this.#stderr);
     else if (code === null)
       throw new ResticError("Failed", `restic ${args[0]} was killed: check the kernel log for a lack of memory`);
-    else if (code !== 0) throw resticFailure(args[0] ?? "", repositoryLocation(repository), this.#stderr);
+    else if (code !== 0) throw parseResticError(args[0] ?? "", repositoryLocation(repository), this.#stderr);
   }
 
   stop(error: unknown): void {
@@ -136,7 +137,7 @@ class ResticProcess {
    * Pipes the input to restic. Standard input is closed only if the input is complete, because restic saves whatever it
    * has read at end of file.
    */
-  async #feed(input: AsyncIterable<Uint8Array>): Promise<void> {
+  async #pipeInput(input: AsyncIterable<Uint8Array>): Promise<void> {
     const { stdin } = this.#child;
     if (stdin === null) return;
     // Ignore a broken pipe: it means that restic has failed, and restic's own message is more useful.
@@ -161,7 +162,7 @@ class ResticProcess {
    * Stops restic if it exceeds the memory limit or stalls. This is needed because GOMEMLIMIT is a soft limit, and
    * because restic waits for ever on a destination that does not respond.
    */
-  #monitor(limitBytes: number): ReturnType<typeof setInterval> {
+  #startMonitor(limitBytes: number): ReturnType<typeof setInterval> {
     const { args, repository } = this.#command;
     let lastActivity = { atMs: performance.now(), readBytes: 0, cpuTicks: 0 };
     const check = async () => {

@@ -24,27 +24,27 @@ export interface SparseFile {
   readonly holeBytes: number;
 }
 
-const Match = z.object({ path: z.string(), parent_tree: z.string() });
+const BlobReference = z.object({ path: z.string(), parent_tree: z.string() });
 
 /**
  * Parses the output of `restic find --json --blob` incrementally. The output is a single line that can be very long,
  * with one object per reference.
  */
 export async function readSparseFiles(output: AsyncIterable<Uint8Array>): Promise<SparseFile[]> {
-  const counts = new Map<string, number>();
+  const zeroBlobCounts = new Map<string, number>();
   const decoder = new TextDecoder();
   let unparsed = "";
   for await (const chunk of output) {
     unparsed += decoder.decode(chunk, { stream: true });
     let end = 0;
-    for (const found of unparsed.matchAll(/"path":"(?:[^"\\]|\\.)*","parent_tree":"[0-9a-f]+"/g)) {
-      counts.set(found[0], (counts.get(found[0]) ?? 0) + 1);
-      end = found.index + found[0].length;
+    for (const match of unparsed.matchAll(/"path":"(?:[^"\\]|\\.)*","parent_tree":"[0-9a-f]+"/g)) {
+      zeroBlobCounts.set(match[0], (zeroBlobCounts.get(match[0]) ?? 0) + 1);
+      end = match.index + match[0].length;
     }
     unparsed = unparsed.slice(end);
   }
-  return [...counts].map(([fields, count]) => {
-    const { path, parent_tree: tree } = Match.parse(JSON.parse(`{${fields}}`));
+  return [...zeroBlobCounts].map(([fields, count]) => {
+    const { path, parent_tree: tree } = BlobReference.parse(JSON.parse(`{${fields}}`));
     return { path, tree, holeBytes: count * zeroBlobBytes };
   });
 }

@@ -12,7 +12,7 @@ import { type Clock, sleep } from "../../../../env/clock.ts";
 import type { Log } from "../../../../env/log.ts";
 import { realClock as clock } from "../../../../env/real/clock.ts";
 import { createDockerRuntime } from "../../../../node/docker/real/runtime.ts";
-import { containerOf, sandboxOf } from "../pod.test_support.ts";
+import { containerConfigFor, sandboxConfigFor } from "../pod.test_support.ts";
 import { GuardProcess } from "./guard_process.ts";
 import { prepareWatchdog } from "./watchdog.ts";
 
@@ -53,7 +53,7 @@ async function waitTwoIterations(): Promise<void> {
   await until(() => watchdogWrites().length >= length + 2);
 }
 
-test("the guard feeds the watchdog until it is released, and then closes it with the magic character", async () => {
+test("the guard feeds the watchdog until release(), and then writes the magic close character V", async () => {
   const guard = newGuard();
   await guard.enforce([]);
   const pid = guardPid();
@@ -121,7 +121,7 @@ describe.skipIf(!hasDocker)("with containers (needs Docker)", () => {
     const pod = { namespace: "fencing", name: "writer", uid: randomUUID() };
     const data = join(scratch, "data");
     mkdirSync(data);
-    const sandbox = await runtime.createPodSandbox({ ...sandboxOf(pod), limits: {} });
+    const sandbox = await runtime.createPodSandbox({ ...sandboxConfigFor(pod), limits: {} });
     cleanUps.push(async () => {
       for (const { id } of (await runtime.list()).containers) await runtime.removeContainer(id);
       await runtime.removePodSandbox(sandbox);
@@ -130,7 +130,7 @@ describe.skipIf(!hasDocker)("with containers (needs Docker)", () => {
     const startWriter = async (name: string) => {
       const command = ["sh", "-c", "while true; do echo >>/data/log; sleep 0.02; done"];
       const mounts = [{ hostPath: data, containerPath: "/data", readOnly: false }];
-      const id = await runtime.createContainer(sandbox, containerOf(pod, { name, command, mounts }));
+      const id = await runtime.createContainer(sandbox, containerConfigFor(pod, { name, command, mounts }));
       await runtime.startContainer(id);
       return id;
     };
@@ -138,49 +138,49 @@ describe.skipIf(!hasDocker)("with containers (needs Docker)", () => {
     const logSize = () => statSync(join(data, "log"), { throwIfNoEntry: false })?.size ?? 0;
     const waitForWrite = (before = logSize()) => until(() => logSize() > before);
     await waitForWrite();
-    const order = (end: number | "kill") => [{ podUid: pod.uid, epochs: "data=1", until: end }];
-    return { runtime, id, uid: pod.uid, startWriter, logSize, waitForWrite, order };
+    const ordersUntil = (deadline: number | "kill") => [{ podUid: pod.uid, epochs: "data=1", until: deadline }];
+    return { runtime, id, uid: pod.uid, startWriter, logSize, waitForWrite, ordersUntil };
   }
 
   test("freezes all containers of a pod when its lease expires, and thaws them on renewal", async () => {
-    const { uid, order, startWriter, logSize, waitForWrite } = await startPod();
+    const { uid, ordersUntil, startWriter, logSize, waitForWrite } = await startPod();
     const guard = newGuard();
     expect([await guard.canFreeze(uid), await guard.canFreeze(randomUUID())]).toEqual([true, false]);
     const expiresAtMs = guard.nowMs() + 1000;
-    await guard.enforce(order(expiresAtMs));
+    await guard.enforce(ordersUntil(expiresAtMs));
     await until(() => guard.nowMs() > expiresAtMs);
     await waitTwoIterations();
     const sizeWhenFrozen = logSize();
     const lateWriterStart = startWriter("late").catch(() => undefined);
     for (let round = 0; round < 3; round++) await waitTwoIterations();
     expect(logSize()).toBe(sizeWhenFrozen);
-    await guard.enforce(order(guard.nowMs() + 60_000));
+    await guard.enforce(ordersUntil(guard.nowMs() + 60_000));
     await lateWriterStart;
     await waitForWrite();
   });
 
   test("docker unpause does not let a fenced pod write again", async () => {
-    const { runtime, id, order, logSize } = await startPod();
+    const { runtime, id, ordersUntil, logSize } = await startPod();
     const guard = newGuard();
     await docker.getContainer(id).pause();
-    await guard.enforce(order(0));
+    await guard.enforce(ordersUntil(0));
     await waitTwoIterations();
     const sizeWhenFrozen = logSize();
     await docker.getContainer(id).unpause();
     await waitTwoIterations();
-    await guard.enforce(order("kill"));
+    await guard.enforce(ordersUntil("kill"));
     await until(async () => (await runtime.list()).containers.every(({ state }) => state === "exited"));
     expect(logSize()).toBe(sizeWhenFrozen);
   });
 
   test("on SIGTERM, the guard freezes its pods before closing the watchdog", async () => {
-    const { order, logSize, waitForWrite } = await startPod();
+    const { ordersUntil, logSize, waitForWrite } = await startPod();
     const guard = newGuard();
-    await guard.enforce(order(guard.nowMs() + 60_000));
+    await guard.enforce(ordersUntil(guard.nowMs() + 60_000));
     process.kill(guardPid(), "SIGTERM");
     await until(() => watchdogWrites().endsWith("V"));
     const sizeWhenFrozen = logSize();
-    await guard.enforce(order(0));
+    await guard.enforce(ordersUntil(0));
     await waitTwoIterations();
     expect(logSize()).toBe(sizeWhenFrozen);
     await guard.release();

@@ -132,17 +132,17 @@ export class GuardProcess implements Guard {
   /** Writes the orders, starting the guard if necessary, and returns the guard's status for them. */
   async #send(action: "run" | "exit", orders: readonly GuardOrder[]): Promise<GuardStatus> {
     const { usesSystemd, log } = this.#options;
-    const orderedPodUids = new Set(orders.map(({ podUid }) => podUid));
+    const guardedPodUids = new Set(orders.map(({ podUid }) => podUid));
     const lines = [
       `1 ${++this.#sequence} ${action} ${this.#watchdogPath ?? "none"}`,
       ...orders.map(({ podUid, epochs, until }) =>
         orderLine(until === "kill" ? until : String(Math.floor(until / 10)), podUid, epochs),
       ),
       ...[...this.#possiblyFrozenPodUids]
-        .filter((podUid) => !orderedPodUids.has(podUid))
+        .filter((podUid) => !guardedPodUids.has(podUid))
         .map((podUid) => orderLine("thaw", podUid, "-")),
     ];
-    this.#possiblyFrozenPodUids = new Set([...this.#possiblyFrozenPodUids, ...orderedPodUids]);
+    this.#possiblyFrozenPodUids = new Set([...this.#possiblyFrozenPodUids, ...guardedPodUids]);
     this.#replaceFile("orders", `${lines.join("\n")}\n`);
     let status = await this.#awaitConfirmation(action, () => this.#pid() !== undefined);
     // If no guard has confirmed the orders, start a new guard. Try a systemd scope first, and fall back to a plain
@@ -158,7 +158,7 @@ export class GuardProcess implements Guard {
       status = await this.#awaitConfirmation(action, this.#start(inSystemdScope));
     }
     if (status === undefined) throw new Error("the guard process did not start; check that bash is installed");
-    this.#possiblyFrozenPodUids = orderedPodUids;
+    this.#possiblyFrozenPodUids = guardedPodUids;
     return status;
   }
 

@@ -2,8 +2,8 @@ import { afterEach, expect, setSystemTime, test } from "bun:test";
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
-import type { Bytes } from "../directory_copies.ts";
-import { realDirectoryCopies as copies } from "./directory_copies.ts";
+import type { ByteStream } from "../directory_copies.ts";
+import { realDirectoryCopier as copies } from "./directory_copies.ts";
 
 const { signal } = new AbortController();
 const roots: string[] = [];
@@ -27,7 +27,7 @@ function setUp(script: string) {
  * Copies `source` in two passes (everything, then only the changes) and calls `change` in between. Returns the size of
  * the second pass's archive.
  */
-async function copyTwice(source: string, target: string, change: () => void): Promise<number> {
+async function copyInTwoPasses(source: string, target: string, change: () => void): Promise<number> {
   // Advance the clock while recording the baseline. Otherwise the files would count as recently changed, and the second
   // pass would copy all of them again.
   setSystemTime(Date.now() + 10_000);
@@ -37,7 +37,7 @@ async function copyTwice(source: string, target: string, change: () => void): Pr
   change();
   await copies.prune(target, baseline.listUnchanged(signal), signal);
   let size = 0;
-  const countedChanges = async function* (): Bytes {
+  const countedChanges = async function* (): ByteStream {
     for await (const chunk of baseline.archiveChanges(signal)) {
       size += chunk.length;
       yield chunk;
@@ -55,7 +55,7 @@ test("the second pass sends only the changes, and the copy equals its source", a
     echo one > first; ln first linked/second; echo old > same-size; touch -d 2020-01-01 same-size
     ln -s ../outside link; echo file > retyped; touch ./--checkpoint=1 $'new\nline' $'\xff\xfe' 'back\tslash'
     sleep 0.02`);
-  const size = await copyTwice(source, target, () =>
+  const size = await copyInTwoPasses(source, target, () =>
     shell(String.raw`
       mv a c; mv b a; mv c b; rm -r gone; mv linked renamed; echo new > same-size; touch -d 2020-01-01 same-size
       rm link retyped; mkdir link retyped; echo inside > link/f; chmod 2750 .
@@ -72,17 +72,17 @@ test("the second pass sends only the changes, and the copy equals its source", a
 test.skipIf(process.getuid?.() !== 0)("owners, setuid bits and extended attributes are kept (needs root)", async () => {
   const { source, target, shell } = setUp("mkdir d; echo x > d/f; chown -R 999:998 .; chmod 4755 d/f; sleep 0.02");
   const python = (code: string, cwd: string) => shell(`python3 -c 'import os; ${code}'`, cwd);
-  await copyTwice(source, target, () => python('os.setxattr("d/f", "user.note", b"kept")', source));
+  await copyInTwoPasses(source, target, () => python('os.setxattr("d/f", "user.note", b"kept")', source));
   expect(statSync(`${target}/d/f`)).toMatchObject({ uid: 999, gid: 998, mode: 0o104755 });
   expect(statSync(target)).toMatchObject({ uid: 999, gid: 998 });
   expect(python('print(os.getxattr("d/f", "user.note"))', target)).toBe("b'kept'\n");
 });
 
-test("extraction throws the input stream's error, even if it comes after the last byte", async () => {
+test("extraction fails if the input stream fails, even after the archive's last byte", async () => {
   const { source, target } = setUp("head -c 1000000 /dev/urandom > f");
   const archive = Buffer.concat(await Array.fromAsync(copies.archive(source, false, signal)));
   for (const length of [archive.length / 2, archive.length]) {
-    const failingStream = async function* (): Bytes {
+    const failingStream = async function* (): ByteStream {
       yield archive.subarray(0, length);
       throw new Error("cut");
     };

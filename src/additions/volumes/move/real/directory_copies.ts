@@ -4,7 +4,7 @@
  */
 import { open, rename, rmdir, unlink } from "node:fs/promises";
 import { dirname } from "node:path";
-import type { Baseline, DirectoryCopies } from "../directory_copies.ts";
+import type { Baseline, DirectoryCopier } from "../directory_copies.ts";
 import { digestBytes, digestOf, type Entry, listEntries } from "./directory_entries.ts";
 import { runTool, toolOutput } from "./tool_stream.ts";
 
@@ -42,7 +42,7 @@ const bytesOf = (texts: readonly string[]) => Buffer.from(texts.join(""), "latin
 
 const sync = (directory: string, signal: AbortSignal) => runTool("sync", ["-f", "."], { directory, signal });
 
-async function takeBaseline(directory: string, signal: AbortSignal): Promise<Baseline> {
+async function recordBaseline(directory: string, signal: AbortSignal): Promise<Baseline> {
   const ctimeCutoffSeconds = (Date.now() - recentChangeWindowMs) / 1000;
   // Flush dirty pages first, so that later writes through mmap are detected. Such a write updates the ctime only if the
   // page was clean.
@@ -59,7 +59,7 @@ async function takeBaseline(directory: string, signal: AbortSignal): Promise<Bas
     async *listUnchanged(signal) {
       for await (const batch of listEntries(directory, false, signal))
         for (const entry of batch)
-          if (!entry.isDirectory && entry.links > 1 && isChanged(entry)) changedHardLinkInodes.add(entry.inode);
+          if (!entry.isDirectory && entry.hardLinkCount > 1 && isChanged(entry)) changedHardLinkInodes.add(entry.inode);
       for await (const batch of listEntries(directory, false, signal))
         yield bytesOf(batch.filter((entry) => entry.isDirectory || !isChanged(entry)).map(identityOf));
     },
@@ -74,8 +74,8 @@ async function takeBaseline(directory: string, signal: AbortSignal): Promise<Bas
   };
 }
 
-export const realDirectoryCopies: DirectoryCopies = {
-  recordBaseline: takeBaseline,
+export const realDirectoryCopier: DirectoryCopier = {
+  recordBaseline,
   sync,
 
   archive: (directory, isLive, signal) =>

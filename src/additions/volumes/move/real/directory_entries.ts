@@ -11,7 +11,7 @@ export interface Entry {
   readonly path: string;
   readonly isDirectory: boolean;
   readonly inode: string;
-  readonly links: number;
+  readonly hardLinkCount: number;
   /** The ctime in seconds, with a fraction. */
   readonly ctime: string;
   /** The metadata that a copy must preserve, as one string: type, size, mode, owner, mtime, link target and path. */
@@ -43,7 +43,7 @@ export async function* listEntries(directory: string, isLive: boolean, signal: A
       const [type, inode = "", links, ctime = "", size, metadata] = statFields.split(" ");
       const isDirectory = type === "d";
       const attributes = [type, isDirectory ? "" : size, metadata, target, path].join("\0");
-      batch.push({ path, isDirectory, inode, links: Number(links), ctime, attributes });
+      batch.push({ path, isDirectory, inode, hardLinkCount: Number(links), ctime, attributes });
     }
     yield batch;
   }

@@ -1,12 +1,12 @@
 /** Runs a program with streams as its input and output. */
 import { spawn } from "node:child_process";
 import { toolEnvironment } from "../../../../env/real/host/run_tool.ts";
-import type { Bytes } from "../directory_copies.ts";
+import type { ByteStream } from "../directory_copies.ts";
 
 interface ToolOptions {
   readonly directory: string;
   readonly signal: AbortSignal;
-  readonly input?: Bytes;
+  readonly input?: ByteStream;
   /** Exit codes other than 0 that are not failures. */
   readonly toleratedExitCodes?: readonly number[];
 }

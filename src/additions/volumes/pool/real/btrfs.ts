@@ -18,7 +18,7 @@ const debianPackageByProgram: Readonly<Record<string, string>> = {
 interface StartOptions {
   readonly signal: AbortSignal;
   /** The error code to report if the program fails (default: "Failed"). */
-  readonly failure?: PoolErrorCode;
+  readonly failureCode?: PoolErrorCode;
   /** The exit codes that are not a failure (default: 0). */
   readonly successExitCodes?: readonly number[];
 }
@@ -27,7 +27,7 @@ interface StartOptions {
 function start(
   program: string,
   args: readonly string[],
-  { signal, failure = "Failed", successExitCodes = [0] }: StartOptions,
+  { signal, failureCode = "Failed", successExitCodes = [0] }: StartOptions,
 ) {
   const child = spawn(program, args, { stdio: "pipe", env: { ...toolEnvironment(), TZ: "UTC" } });
   const kill = () => void child.kill("SIGKILL");
@@ -46,7 +46,7 @@ function start(
       if (code !== null && successExitCodes.includes(code)) return resolve(stderr);
       const reason = signal.aborted ? String(signal.reason) : stderr.trim().replaceAll("\n", "; ");
       const isFull = /No space left on device|Disk quota exceeded/.test(stderr);
-      reject(new PoolError(isFull ? "NoSpace" : failure, `"${program} ${args.join(" ")}" failed: ${reason}`));
+      reject(new PoolError(isFull ? "NoSpace" : failureCode, `"${program} ${args.join(" ")}" failed: ${reason}`));
     });
   }).finally(() => signal.removeEventListener("abort", kill));
   exited.catch(() => undefined);
@@ -97,9 +97,9 @@ export async function* sendStream(path: string, parent: string | undefined, sign
  * If both the stream and btrfs fail, throws the stream's error.
  */
 export async function receiveStream(directory: string, stream: AsyncIterable<Uint8Array>, signal: AbortSignal) {
-  const { child, exited, kill } = start("btrfs", ["-q", "receive", directory], { signal, failure: "BadStream" });
+  const { child, exited, kill } = start("btrfs", ["-q", "receive", directory], { signal, failureCode: "BadStream" });
   child.stdout?.resume();
-  let failure: { error: unknown } | undefined;
+  let firstFailure: { error: unknown } | undefined;
   async function* input() {
     let isWriting = false;
     try {
@@ -111,7 +111,7 @@ export async function receiveStream(directory: string, stream: AsyncIterable<Uin
     } catch (error) {
       // If a write to btrfs fails, `pipeline` throws that error into this generator. Do not blame the input stream.
       if (isWriting) return;
-      failure = { error };
+      firstFailure = { error };
       kill();
     }
   }
@@ -119,9 +119,9 @@ export async function receiveStream(directory: string, stream: AsyncIterable<Uin
   if (child.pid !== undefined)
     pipeline(Readable.from(input(), { objectMode: false }), child.stdin).catch(() => undefined);
   await exited.catch((error: unknown) => {
-    failure ??= { error };
+    firstFailure ??= { error };
   });
-  if (failure !== undefined) throw failure.error;
+  if (firstFailure !== undefined) throw firstFailure.error;
 }
 
 export interface Subvolume {

@@ -16,10 +16,10 @@ import { basename, join } from "node:path";
 import { unmountAll } from "../../../../env/real/fs/mounts.ts";
 import { defaultThresholdFlags } from "../../../../node/eviction/settings.ts";
 import { parseThresholds } from "../../../../node/eviction/thresholds.ts";
-import { expectCode, poolContract } from "../pool_contract.ts";
+import { expectErrorCode, poolContract } from "../pool_contract.ts";
 import { btrfs, execute } from "./btrfs.ts";
 import { BtrfsPool } from "./btrfs_pool.ts";
-import { releasePool } from "./release_pool.ts";
+import { unmountPoolImage } from "./release_pool.ts";
 
 setDefaultTimeout(120_000);
 
@@ -32,24 +32,24 @@ const canRun =
 // file.
 describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
   let directory: string;
-  let nodes: readonly [ReturnType<typeof node>, ReturnType<typeof node>];
+  let nodes: readonly [ReturnType<typeof createNode>, ReturnType<typeof createNode>];
 
-  function node(name: string, poolPath?: string) {
+  function createNode(name: string, poolPath?: string) {
     const dataDir = join(directory, name);
     mkdirSync(dataDir, { recursive: true });
     const pool = new BtrfsPool({ dataDir, poolPath, headroomBytes });
-    const writeAt = (path: string, file: string, text: string) => writeFile(join(path, file), text);
+    const writeInDirectory = (path: string, file: string, text: string) => writeFile(join(path, file), text);
     return {
       pool,
       dataDir,
       image: join(dataDir, "pool.img"),
-      writeAt,
-      write: (volume: string, file: string, text: string) => writeAt(pool.dataPath(volume), file, text),
+      writeInDirectory,
+      write: (volume: string, file: string, text: string) => writeInDirectory(pool.dataPath(volume), file, text),
       async read(volume: string, snapshot?: string) {
         const path = snapshot === undefined ? pool.dataPath(volume) : pool.snapshotPath(volume, snapshot);
         return Object.fromEntries(readdirSync(path).map((file) => [file, readFileSync(join(path, file), "utf8")]));
       },
-      createNested: async (volume: string, file: string) =>
+      createNestedSubvolume: async (volume: string, file: string) =>
         void (await btrfs("subvolume", "create", join(pool.dataPath(volume), file))),
     };
   }
@@ -58,7 +58,7 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
 
   beforeAll(() => {
     directory = mkdtempSync("/var/tmp/wherry-pool-");
-    nodes = [node("a"), node("b")];
+    nodes = [createNode("a"), createNode("b")];
   });
   afterAll(async () => {
     await unmountAll(directory);
@@ -81,7 +81,7 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
 
   poolContract(
     () => nodes,
-    async () => node("on-partition", await mountDisk("partition", 200 * mebibyte, "mkfs.btrfs", "-q")),
+    async () => createNode("on-partition", await mountDisk("partition", 200 * mebibyte, "mkfs.btrfs", "-q")),
   );
 
   test("sparse files stay sparse through incremental transfers in both directions", async () => {
@@ -107,7 +107,7 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     expect(await describeFiles(a.snapshotPath("sparse", "third"))).toBe(await describeFiles(b.dataPath("sparse")));
   });
 
-  test("a clone is writable even if its holes were received as zeros", async () => {
+  test("a clone is writable even if zero-filled files put its source snapshot over the size limit", async () => {
     const [{ pool, write }] = nodes;
     await pool.create("zeros", 64 * mebibyte);
     await shell(pool.dataPath("zeros"), "head -c 20M /dev/zero >log; touch -d @1000 log");
@@ -142,35 +142,35 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     await expect(copy(a, b, "orphan", "second", "first")).rejects.toThrow("parent subvol");
   });
 
-  test("the image file grows and shrinks so that the disk stays above the eviction thresholds", async () => {
+  test("resizes the image file so that the disk's free space stays above the eviction thresholds", async () => {
     const disk = await mountDisk("shared", 1024 * mebibyte, "mkfs.ext4", "-q", "-m", "0");
-    const { pool, image, write, read } = node("shared");
+    const { pool, image, write, read } = createNode("shared");
     const thresholds = parseThresholds({
       ...defaultThresholdFlags,
       hard: "nodefs.available<10%,imagefs.available<200Mi",
     });
     pool.setEvictionLimits({ thresholds, dockerRootDir: async () => disk });
-    const available = () => statfsSync(disk).bavail * statfsSync(disk).bsize;
+    const diskAvailableBytes = () => statfsSync(disk).bavail * statfsSync(disk).bsize;
     await pool.create("v", 2048 * mebibyte);
     for (let index = 0; await pool.ensureHeadroom().then(Boolean, () => false); index++)
       await shell(pool.dataPath("v"), `fallocate -l 50M export${index}`);
-    expect(available()).toBeGreaterThan(240 * mebibyte);
+    expect(diskAvailableBytes()).toBeGreaterThan(240 * mebibyte);
     await write("v", "file", "written last");
     await shell(pool.dataPath("v"), "sync file; rm export*; sync -f .");
     await execute("fallocate", "-l", "100M", join(disk, "logs"));
     await pool.shrink();
-    expect(available()).toBeGreaterThan(240 * mebibyte);
+    expect(diskAvailableBytes()).toBeGreaterThan(240 * mebibyte);
     // This simulates a crash between resizing the file system and truncating the image.
     await btrfs("filesystem", "resize", "-4M", pool.root);
     await unmountAll(pool.root);
-    const { totalBytes } = await node("shared").pool.ensureHeadroom();
+    const { totalBytes } = await createNode("shared").pool.ensureHeadroom();
     expect([totalBytes, await read("v")]).toEqual([statSync(image).size, { file: "written last" }]);
     await unmountAll(disk);
   });
 
-  test("a copy that a scrub found damaged can be replaced only by a full transfer", async () => {
+  test("after a scrub finds damage in a standby copy, only a full transfer can replace the copy", async () => {
     const [{ pool: a, write }] = nodes;
-    const { pool, image } = node("rotten");
+    const { pool, image } = createNode("rotten");
     const text = "this block will rot ".repeat(1000);
     for (const volume of ["rotten", "sound"]) {
       await a.create(volume, 8 * mebibyte);
@@ -186,14 +186,14 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     const damageFlags = async (volume: string) => (await pool.snapshots(volume)).map(({ isDamaged }) => isDamaged);
     expect([await damageFlags("rotten"), await damageFlags("sound")]).toEqual([[true], [undefined]]);
     await a.snapshot("rotten", "copy-1-2");
-    await expectCode(copy(a, pool, "rotten", "copy-1-2", "copy-1-1"), "BadStream");
+    await expectErrorCode(copy(a, pool, "rotten", "copy-1-2", "copy-1-1"), "BadStream");
     await copy(a, pool, "rotten", "copy-1-1");
     expect([await damageFlags("rotten"), await pool.damage()]).toEqual([[undefined], undefined]);
     expect(readFileSync(join(pool.snapshotPath("rotten", "copy-1-1"), "file"), "utf8")).toBe(text);
   });
 
   test("a volume is still reported as damaged after a rollback, or after it becomes a standby copy", async () => {
-    const { pool, image, write } = node("former");
+    const { pool, image, write } = createNode("former");
     const text = "this block will rot ".repeat(1000);
     await pool.create("v", 8 * mebibyte);
     await pool.snapshot("v", "user-empty");
@@ -216,13 +216,13 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
   });
 
   test("hasChangedSince causes no disk writes, and detects a write through mmap", async () => {
-    const { pool, image, write } = node("idle");
+    const { pool, image, write } = createNode("idle");
     await pool.create("v", 8 * mebibyte);
     await write("v", "file", "x".repeat(8192));
     await pool.snapshot("v", "first");
     expect(await pool.hasChangedSince("v", "first")).toBe(false);
-    const statistics = `/sys/block/${basename(await deviceOf(image))}/stat`;
-    const sectorsWritten = () => readFileSync(statistics, "utf8").trim().split(/\s+/)[6];
+    const deviceStatFile = `/sys/block/${basename(await deviceOf(image))}/stat`;
+    const sectorsWritten = () => readFileSync(deviceStatFile, "utf8").trim().split(/\s+/)[6];
     const before = sectorsWritten();
     for (let round = 0; round < 5; round++) {
       readFileSync(join(pool.dataPath("v"), "file"));
@@ -236,7 +236,7 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
   });
 
   test("the image grows, uses direct I/O, and stays fully allocated despite fstrim", async () => {
-    const { pool, image } = node("growing");
+    const { pool, image } = createNode("growing");
     await pool.create("v", 1024 * mebibyte);
     await execute("fallocate", "--length", "100M", join(pool.dataPath("v"), "file"));
     expect((await pool.ensureHeadroom()).freeBytes).toBeGreaterThanOrEqual(headroomBytes);
@@ -245,7 +245,7 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     expect(size).toBeGreaterThan(2 * headroomBytes);
     expect(blocks * 512).toBeGreaterThanOrEqual(size);
     expect((await execute("losetup", "-nO", "DIO", "-j", image)).stdout.trim()).toBe("1");
-    await expectCode(pool.stage("v", 2 ** 50), "NoSpace");
+    await expectErrorCode(pool.stage("v", 2 ** 50), "NoSpace");
     expect(statSync(image).size).toBe(size);
   });
 
@@ -254,15 +254,15 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     mkdirSync(disk);
     await execute("mkfs.ext4", "-q", "-m", "0", `${disk}.img`, "330M");
     await execute("mount", "-o", "loop", `${disk}.img`, disk);
-    const { pool, write, read } = node("small");
+    const { pool, write, read } = createNode("small");
     await pool.create("v", 1024 * mebibyte);
     await write("v", "file", "one");
     await pool.snapshot("v", "good");
     await expect(execute("dd", "if=/dev/zero", `of=${disk}/other`, "bs=1M")).rejects.toThrow("No space");
     await expect(execute("dd", "if=/dev/zero", `of=${pool.dataPath("v")}/large`, "bs=1M")).rejects.toThrow("No space");
     await pool.snapshot("v", "large");
-    await expectCode(pool.ensureHeadroom(), "NoSpace");
-    await expectCode(pool.receive("copy", "large", pool.send("v", "large", undefined, signal), signal), "NoSpace");
+    await expectErrorCode(pool.ensureHeadroom(), "NoSpace");
+    await expectErrorCode(pool.receive("copy", "large", pool.send("v", "large", undefined, signal), signal), "NoSpace");
     expect([await pool.snapshots("copy"), await read("v", "good")]).toEqual([[], { file: "one" }]);
 
     renameSync(pool.directoryOf("v"), join(pool.root, "trashed"));
@@ -274,22 +274,22 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
   });
 
   test("after a restart, a missing image file is reported instead of being re-created", async () => {
-    const { pool, image, dataDir, write } = node("restarted");
+    const { pool, image, dataDir, write } = createNode("restarted");
     await pool.create("v", 8 * mebibyte);
     await write("v", "file", "one");
     await unmountAll(pool.root);
     renameSync(image, `${image}.aside`);
-    const restarted = node("restarted");
-    for (const each of [pool, restarted.pool]) await expectCode(each.create("v", 8 * mebibyte), "NoPool");
+    const restarted = createNode("restarted");
+    for (const each of [pool, restarted.pool]) await expectErrorCode(each.create("v", 8 * mebibyte), "NoPool");
     expect(existsSync(image)).toBe(false);
     renameSync(`${image}.aside`, image);
     expect(await restarted.pool.hasData("v")).toBe(true);
     expect(await restarted.read("v")).toEqual({ file: "one" });
-    expect(await releasePool(dataDir)).toBe(image);
+    expect(await unmountPoolImage(dataDir)).toBe(image);
     expect(readdirSync(dataDir)).toEqual(["pool.img"]);
   });
 
-  test("a clone that was interrupted between its renames is undone", async () => {
+  test("restores the old data if a clone was interrupted while swapping in the new data", async () => {
     const [{ pool, write, read }] = nodes;
     await pool.create("torn", 8 * mebibyte);
     await write("torn", "file", "one");
@@ -301,15 +301,15 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
   });
 
   test("rejects a user-provided pool directory that is not on btrfs or has been replaced", async () => {
-    await expectCode(node("wrong", directory).pool.create("v", 8 * mebibyte), "Unsupported");
+    await expectErrorCode(createNode("wrong", directory).pool.create("v", 8 * mebibyte), "Unsupported");
     const path = join(nodes[1].pool.root, "owner");
     mkdirSync(path);
-    const customPathNode = node("owner", path);
+    const customPathNode = createNode("owner", path);
     await customPathNode.pool.create("v", 8 * mebibyte);
     expect([await customPathNode.pool.volumes(), existsSync(customPathNode.image)]).toEqual([["v"], false]);
     renameSync(path, `${path}.aside`);
     mkdirSync(path);
-    await expectCode(customPathNode.pool.create("v", 8 * mebibyte), "NoPool");
-    await expectCode(node("owner").pool.create("v", 8 * mebibyte), "NoPool");
+    await expectErrorCode(customPathNode.pool.create("v", 8 * mebibyte), "NoPool");
+    await expectErrorCode(createNode("owner").pool.create("v", 8 * mebibyte), "NoPool");
   });
 });

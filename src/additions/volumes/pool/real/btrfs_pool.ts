@@ -38,7 +38,7 @@ export class BtrfsPool implements Pool {
   readonly #space: PoolSpaceManager;
   readonly #scrubber: Scrubber;
   readonly #receiver: Receiver;
-  #deletions = 0;
+  #snapshotDeletionCount = 0;
 
   constructor(options: PoolOptions) {
     this.#fileSystem = new PoolFileSystem(options);
@@ -169,7 +169,7 @@ export class BtrfsPool implements Pool {
   }
 
   snapshots(volume: string): Promise<Snapshot[]> {
-    return this.#scrubber.snapshots(volume);
+    return this.#scrubber.snapshotsWithDamageFlags(volume);
   }
 
   snapshotBytes(volume: string, name: string): Promise<{ totalBytes: number; exclusiveBytes: number }> {
@@ -188,7 +188,7 @@ export class BtrfsPool implements Pool {
       if (await exists(this.#subvolumes.snapshotDirectory(volume, name)))
         await rmdir(this.#subvolumes.snapshotDirectory(volume, name));
       this.#subvolumes.evictFromCache(volume, name);
-      if (this.#deletions++ % deletionsPerQuotaCleanup === 0)
+      if (this.#snapshotDeletionCount++ % deletionsPerQuotaCleanup === 0)
         await btrfs("qgroup", "clear-stale", this.root).catch(() => undefined);
     });
   }
@@ -240,7 +240,7 @@ export class BtrfsPool implements Pool {
       // If the volume is damaged, mark the clone as damaged too until the next scrub, because it may share the bad
       // blocks.
       await this.#scrubber.propagateDamage(volume, "data", `${dataPath}.new`);
-      await this.#quotas.restoreHoles(`${dataPath}.new`, options.limitBytes);
+      await this.#quotas.makeSparseIfOversized(`${dataPath}.new`, options.limitBytes);
       await this.#quotas.setLimit(volume, `${dataPath}.new`, options.limitBytes);
       await this.#subvolumes.replaceData(volume, `${dataPath}.new`, hadData);
     });

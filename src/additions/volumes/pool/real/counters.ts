@@ -9,7 +9,7 @@ import { exists, listNames, readText } from "./files.ts";
 
 const sysfs = "/sys/fs/btrfs";
 
-export class Counters {
+export class BtrfsCounters {
   /** The file system's directory in sysfs. Undefined if sysfs does not list the file system. */
   readonly #directory: string | undefined;
 
@@ -21,13 +21,13 @@ export class Counters {
    * Finds the counters of the file system at `path`. Searches by device instead of by UUID, because copies of a disk
    * image have the same UUID.
    */
-  static async of(path: string): Promise<Counters> {
+  static async of(path: string): Promise<BtrfsCounters> {
     const { stdout } = await execute("findmnt", "--noheadings", "--nofsroot", "--output", "SOURCE", "--target", path);
     const source = stdout.trim().split("\n").at(-1) ?? "";
     const device = basename(await realpath(source).catch(() => source));
     for (const name of await listNames(sysfs))
-      if (await exists(`${sysfs}/${name}/devices/${device}`)) return new Counters(`${sysfs}/${name}`);
-    return new Counters();
+      if (await exists(`${sysfs}/${name}/devices/${device}`)) return new BtrfsCounters(`${sysfs}/${name}`);
+    return new BtrfsCounters();
   }
 
   /** The bytes of buffered writes, which statfs still counts as free. */
@@ -47,7 +47,7 @@ export class Counters {
   }
 
   /** The total number of read and checksum errors that the kernel has recorded. Always 0 before Linux 5.14. */
-  async readErrorCount(): Promise<number> {
+  async deviceErrorCount(): Promise<number> {
     const texts = await Promise.all((await this.devices()).map((device) => readText(`${device}/error_stats`)));
     const counts = texts.join("\n").matchAll(/^(?:read|corruption)_errs (\d+)$/gm);
     return [...counts].reduce((sum, [, count]) => sum + Number(count), 0);

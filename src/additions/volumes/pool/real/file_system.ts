@@ -8,13 +8,13 @@ import { mkdir, rm, stat, statfs } from "node:fs/promises";
 import { describeError } from "../../../../env/log.ts";
 import { isMountPoint } from "../../../../env/real/fs/mounts.ts";
 import { formatBytes } from "../../../../lib/byte_size.ts";
-import { defaultHeadroomBytes, growableBytes, type ImageDisk, minDiskFreeBytes } from "../budget.ts";
+import { type BackingDisk, defaultHeadroomBytes, growableBytes, minDiskFreeBytes } from "../budget.ts";
 import { type EvictionLimits, PoolError, type PoolSpace } from "../pool.ts";
 import { type PoolLocation, poolFiles } from "../pool_files.ts";
 import { btrfs, execute } from "./btrfs.ts";
-import { Counters } from "./counters.ts";
+import { BtrfsCounters } from "./counters.ts";
 import { exists, readText, writeAtomically } from "./files.ts";
-import { createImage, fillImage, growImage, mountImage, shrinkImage } from "./image.ts";
+import { createImage, growFileSystemToImageSize, growImage, mountImage, shrinkImage } from "./image.ts";
 
 const btrfsMagic = 0x9123683e;
 const zfsMagic = 0x2fc12fc1;
@@ -36,7 +36,7 @@ export class PoolFileSystem {
   readonly root: string;
   readonly headroomBytes: number;
   evictionLimits: EvictionLimits = { thresholds: [], dockerRootDir: async () => undefined };
-  counters = new Counters();
+  counters = new BtrfsCounters();
   readonly #options: PoolOptions;
   /** The path of the image file. Undefined if the pool is a directory given by --volume-pool-path. */
   readonly #imagePath: string | undefined;
@@ -47,11 +47,11 @@ export class PoolFileSystem {
   #mountedPoolId: string | undefined;
 
   constructor(options: PoolOptions) {
-    const { root, image, expectedId } = poolFiles(options);
+    const { root, image, expectedIdFile } = poolFiles(options);
     this.root = root;
     this.#options = options;
     this.#imagePath = options.poolPath === undefined ? image : undefined;
-    this.#expectedIdFile = expectedId;
+    this.#expectedIdFile = expectedIdFile;
     this.#idFile = `${root}/wherry-pool-v1`;
     this.headroomBytes = options.headroomBytes ?? defaultHeadroomBytes;
   }
@@ -89,14 +89,14 @@ export class PoolFileSystem {
     const expectedId = await readText(this.#expectedIdFile);
     const isNew = !(await this.isInitialized());
     if (isNew && !mayCreate) throw new PoolError("NoPool", "this node has no volume pool");
-    const source = this.#imagePath ?? this.#idFile;
-    if (!isNew && !(await exists(source))) throw this.#missingPoolError(`${source} does not exist`);
+    const requiredFile = this.#imagePath ?? this.#idFile;
+    if (!isNew && !(await exists(requiredFile))) throw this.#missingPoolError(`${requiredFile} does not exist`);
     const unsupported = await this.unsupportedReason();
     if (unsupported !== undefined) throw new PoolError("Unsupported", unsupported);
     if (this.#imagePath !== undefined) {
       if (isNew) await this.#createImage(this.#imagePath);
       if (!(await isMountPoint(this.root))) await mountImage(this.#imagePath, this.root);
-      await fillImage(this.#imagePath, this.root);
+      await growFileSystemToImageSize(this.#imagePath, this.root);
     }
     let id = await readText(this.#idFile);
     if (expectedId !== undefined && id !== expectedId)
@@ -109,7 +109,7 @@ export class PoolFileSystem {
       await writeAtomically(this.#idFile, id);
     }
     if (expectedId === undefined) await writeAtomically(this.#expectedIdFile, id);
-    this.counters = await Counters.of(this.root);
+    this.counters = await BtrfsCounters.of(this.root);
     this.#mountedPoolId = id;
   }
 
@@ -121,8 +121,8 @@ export class PoolFileSystem {
   }
 
   /** The disk that contains the image. Undefined if the pool is a directory given by --volume-pool-path. */
-  async disk(): Promise<ImageDisk | undefined> {
-    return this.#imagePath === undefined ? undefined : this.#dataDisk();
+  async disk(): Promise<BackingDisk | undefined> {
+    return this.#imagePath === undefined ? undefined : this.#dataDirDisk();
   }
 
   async grow(bytes: number): Promise<void> {
@@ -133,7 +133,7 @@ export class PoolFileSystem {
     if (this.#imagePath !== undefined) await shrinkImage(this.#imagePath, this.root, bytes);
   }
 
-  async #dataDisk(): Promise<ImageDisk> {
+  async #dataDirDisk(): Promise<BackingDisk> {
     const { dataDir } = this.#options;
     const { thresholds, dockerRootDir } = this.evictionLimits;
     const dockerDir = await dockerRootDir();
@@ -152,7 +152,7 @@ export class PoolFileSystem {
 
   async #createImage(image: string): Promise<void> {
     await rm(`${image}.new`, { force: true });
-    const disk = await this.#dataDisk();
+    const disk = await this.#dataDirDisk();
     const bytes = Math.min(2 * this.headroomBytes, growableBytes(disk));
     if (bytes >= minImageBytes) return createImage(image, bytes);
     throw new PoolError(

@@ -32,11 +32,11 @@ export async function createImage(image: string, bytes: number): Promise<void> {
   await syncPath(dirname(image));
 }
 
-export async function mountImage(image: string, target: string): Promise<void> {
+export async function mountImage(image: string, mountPoint: string): Promise<void> {
   // Allocate any holes. A copy of the image may be sparse, and mkfs.btrfs may punch holes where it wipes signatures.
   const { size, blocks } = await stat(image);
   if (blocks * 512 < size) await allocate(image, 0, size);
-  await mkdir(target, { recursive: true, mode: 0o700 });
+  await mkdir(mountPoint, { recursive: true, mode: 0o700 });
   // --nooverlap reuses a device that already has the image. Two devices on one image would corrupt it.
   const losetupArgs = ["--find", "--show", "--nooverlap", "--sector-size", "4096", image];
   const device = (await execute("losetup", ...losetupArgs)).stdout.trim();
@@ -44,7 +44,7 @@ export async function mountImage(image: string, target: string): Promise<void> {
     // Without direct I/O the pool is still safe, but its pages are cached twice.
     await execute("losetup", "--direct-io=on", device).catch(() => undefined);
     await writeFile(`/sys/block/${basename(device)}/queue/discard_max_bytes`, "0");
-    await mount(["-t", "btrfs", "-o", "noatime,nodiscard", device], target);
+    await mount(["-t", "btrfs", "-o", "noatime,nodiscard", device], mountPoint);
   } finally {
     // If the device is mounted, this only sets its autoclear flag, and the kernel detaches it on unmount.
     await execute("losetup", "--detach", device);
@@ -60,40 +60,40 @@ async function updateLoopDevice(image: string): Promise<void> {
  * Grows the file system to fill the image file. After a crash, this completes an interrupted `growImage`, or undoes an
  * interrupted `shrinkImage`.
  */
-export async function fillImage(image: string, target: string): Promise<void> {
-  const [{ size }, { blocks, bsize }] = await Promise.all([stat(image), statfs(target)]);
+export async function growFileSystemToImageSize(image: string, mountPoint: string): Promise<void> {
+  const [{ size }, { blocks, bsize }] = await Promise.all([stat(image), statfs(mountPoint)]);
   if (blocks * bsize >= size) return;
   await updateLoopDevice(image);
-  await btrfs("filesystem", "resize", "max", target);
-  await syncFileSystem(target);
+  await btrfs("filesystem", "resize", "max", mountPoint);
+  await syncFileSystem(mountPoint);
 }
 
-export async function growImage(image: string, target: string, bytes: number): Promise<void> {
+export async function growImage(image: string, mountPoint: string, bytes: number): Promise<void> {
   const { size, blocks } = await stat(image);
   // Allocate only the new part, unless the image has holes. Allocating the whole file can fail on XFS, which requires
   // free space even for ranges that are already allocated.
   const offset = blocks * 512 < size ? 0 : size;
   await allocate(image, offset, size + bytes - offset);
-  await fillImage(image, target);
+  await growFileSystemToImageSize(image, mountPoint);
 }
 
 /** Shrinks the file system from `size` by `bytes`, or by less if btrfs cannot free that much space. */
-async function shrinkFileSystem(target: string, size: number, bytes: number): Promise<void> {
+async function shrinkFileSystem(mountPoint: string, size: number, bytes: number): Promise<void> {
   // If the timeout interrupts a resize, the next attempt continues from the chunks that were already moved.
   const signal = AbortSignal.timeout(shrinkTimeoutMs);
-  const resize = (step: number) => {
+  const shrinkBy = (step: number) => {
     const newSize = size - Math.ceil(step / mebibyte) * mebibyte;
-    return run("btrfs", ["filesystem", "resize", String(newSize), target], { signal });
+    return run("btrfs", ["filesystem", "resize", String(newSize), mountPoint], { signal });
   };
-  await resize(bytes).catch(async (error: unknown) => {
+  await shrinkBy(bytes).catch(async (error: unknown) => {
     if (!(error instanceof PoolError) || error.code !== "NoSpace") throw error;
     // Compact half-empty chunks and retry. To shrink, btrfs must relocate the chunks at the end of the device, and it
     // can move them only to unallocated space, not to free space inside other chunks.
     for (const usage of [0, 50])
-      await run("btrfs", ["balance", "start", `-dusage=${usage}`, target], { signal }).catch(() => undefined);
-    await resize(bytes)
-      .catch(() => resize(bytes / 2))
-      .catch(() => resize(bytes / 4));
+      await run("btrfs", ["balance", "start", `-dusage=${usage}`, mountPoint], { signal }).catch(() => undefined);
+    await shrinkBy(bytes)
+      .catch(() => shrinkBy(bytes / 2))
+      .catch(() => shrinkBy(bytes / 4));
   });
 }
 
@@ -101,21 +101,23 @@ async function shrinkFileSystem(target: string, size: number, bytes: number): Pr
  * Shrinks the image by up to `bytes`. The file is truncated only after the smaller file system is on disk, so a crash
  * at any step leaves a file system that fits its image.
  */
-export async function shrinkImage(image: string, target: string, bytes: number): Promise<void> {
+export async function shrinkImage(image: string, mountPoint: string, bytes: number): Promise<void> {
   const { size } = await stat(image);
   // Create a small file first. If the file system has no file data at all, btrfs allocates a new data chunk during the
   // shrink, which can fail for lack of space.
-  const placeholderFile = `${target}/shrinking`;
+  const placeholderFile = `${mountPoint}/shrinking`;
   try {
     await execute("fallocate", "--length", "4096", placeholderFile);
-    await btrfs("filesystem", "sync", target);
-    await shrinkFileSystem(target, size, bytes);
+    await btrfs("filesystem", "sync", mountPoint);
+    await shrinkFileSystem(mountPoint, size, bytes);
   } finally {
     await rm(placeholderFile, { force: true });
   }
-  await btrfs("filesystem", "sync", target);
+  await btrfs("filesystem", "sync", mountPoint);
   await syncPath(image);
-  const devices = [...(await btrfs("filesystem", "show", "--raw", target)).matchAll(/^\s*devid\s+\d+ size (\d+) /gm)];
+  const devices = [
+    ...(await btrfs("filesystem", "show", "--raw", mountPoint)).matchAll(/^\s*devid\s+\d+ size (\d+) /gm),
+  ];
   const newSize = Number(devices[0]?.[1]);
   if (devices.length !== 1 || !(newSize >= size - bytes - mebibyte && newSize < size))
     throw new PoolError(

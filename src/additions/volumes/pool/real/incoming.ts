@@ -13,7 +13,7 @@ export interface IncomingStream {
   writtenBytes: number;
 }
 
-export interface IncomingSpace {
+export interface PoolSpaceControl {
   /** Grows the pool's image file if necessary, and returns the current space measurements. */
   measure(): Promise<BudgetInput>;
   reclaimDeletedSpace(): Promise<void>;
@@ -21,9 +21,9 @@ export interface IncomingSpace {
 
 export class IncomingStreams {
   readonly #streams = new Set<IncomingStream>();
-  readonly #space: IncomingSpace;
+  readonly #space: PoolSpaceControl;
 
-  constructor(space: IncomingSpace) {
+  constructor(space: PoolSpaceControl) {
     this.#space = space;
   }
 
@@ -45,10 +45,10 @@ export class IncomingStreams {
    * Aborts the incoming streams if the pool is short of space. This is needed for stalled streams, because
    * `withSpaceLimit` checks the space only when a chunk arrives.
    */
-  stopIfLowOnSpace(input: BudgetInput): void {
-    if (!planBudget(input).isLowOnSpace) return;
+  stopIfLowOnSpace(measurements: BudgetInput): void {
+    if (!planBudget(measurements).isLowOnSpace) return;
     for (const { volume, abortController, writtenBytes } of this.#streams)
-      if (writtenBytes > 0) abortController.abort(noSpaceForCopy(volume, input));
+      if (writtenBytes > 0) abortController.abort(noSpaceForCopy(volume, measurements));
   }
 
   /**
@@ -60,14 +60,14 @@ export class IncomingStreams {
     let hasReclaimedSpace = false;
     for await (const chunk of chunks) {
       if (stream.writtenBytes + chunk.length > checkAtBytes) {
-        let input = await this.#space.measure();
-        if (planBudget(input).availableForCopiesBytes < chunk.length && !hasReclaimedSpace) {
+        let measurements = await this.#space.measure();
+        if (planBudget(measurements).availableForCopiesBytes < chunk.length && !hasReclaimedSpace) {
           hasReclaimedSpace = true;
           await this.#space.reclaimDeletedSpace();
-          input = await this.#space.measure();
+          measurements = await this.#space.measure();
         }
-        const { availableForCopiesBytes } = planBudget(input);
-        if (availableForCopiesBytes < chunk.length) throw noSpaceForCopy(stream.volume, input);
+        const { availableForCopiesBytes } = planBudget(measurements);
+        if (availableForCopiesBytes < chunk.length) throw noSpaceForCopy(stream.volume, measurements);
         // Check again once the streams have written an eighth of the remaining space. The margin is this large because
         // small files take several times as much space on disk as in the stream.
         const bytesUntilNextCheck = availableForCopiesBytes / 8 / this.#streams.size;

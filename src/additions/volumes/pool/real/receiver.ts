@@ -13,7 +13,7 @@ import type { PoolSpaceManager } from "./space.ts";
 import { removeWithSubvolumes } from "./subvolume_removal.ts";
 import { type Subvolumes, toSnapshot } from "./subvolumes.ts";
 
-function asNoSpace(error: unknown, root: string): unknown {
+function translateNoSpaceError(error: unknown, root: string): unknown {
   const isFull = error instanceof Error && "code" in error && error.code === "ENOSPC";
   return isFull ? new PoolError("NoSpace", `the pool at ${root} is full`, { cause: error }) : error;
 }
@@ -40,17 +40,17 @@ export class Receiver {
     await this.#subvolumes.open({ mayCreate: true });
     // Use a separate lock instead of the volume's main lock, because receiving a stream can take hours.
     return this.#subvolumes.locks.run(`receive ${volume}`, () =>
-      this.#space.incomingStreams.track(volume, (incomingStream) =>
-        this.#receive(incomingStream, name, stream, signal),
-      ),
+      this.#space.incomingStreams.track(volume, (transfer) => this.#receive(transfer, name, stream, signal)),
     );
   }
 
-  async #receive(incomingStream: IncomingStream, name: string, stream: AsyncIterable<Uint8Array>, signal: AbortSignal) {
-    const { volume, abortController } = incomingStream;
+  async #receive(transfer: IncomingStream, name: string, stream: AsyncIterable<Uint8Array>, signal: AbortSignal) {
+    const { volume, abortController } = transfer;
     const incomingDirectory = `${this.#subvolumes.directoryOf(volume)}/incoming`;
-    const isReplacement = (await this.#scrubber.snapshots(volume)).some((each) => each.name === name && each.isDamaged);
-    if (!isReplacement) await this.#subvolumes.checkSnapshotNameFree(volume, name);
+    const replacesDamagedSnapshot = (await this.#scrubber.snapshotsWithDamageFlags(volume)).some(
+      (each) => each.name === name && each.isDamaged,
+    );
+    if (!replacesDamagedSnapshot) await this.#subvolumes.checkSnapshotNameFree(volume, name);
     this.#canReceiveHoles ||= await canReceiveHoles();
     const abort = () => abortController.abort(signal.reason);
     signal.addEventListener("abort", abort);
@@ -59,7 +59,7 @@ export class Receiver {
       await removeWithSubvolumes(incomingDirectory);
       await mkdir(incomingDirectory, { recursive: true, mode: 0o700 });
       const limitedStream = this.#space.incomingStreams.withSpaceLimit(
-        incomingStream,
+        transfer,
         this.#canReceiveHoles ? withHoles(stream) : stream,
       );
       await receiveStream(incomingDirectory, limitedStream, abortController.signal);
@@ -76,7 +76,7 @@ export class Receiver {
         );
         if (parent !== undefined && isDamaged(...parent))
           throw new PoolError("BadStream", `the copy of volume ${volume} is damaged, so it must be sent in full`);
-        if (isReplacement) await removeWithSubvolumes(this.#subvolumes.snapshotDirectory(volume, name));
+        if (replacesDamagedSnapshot) await removeWithSubvolumes(this.#subvolumes.snapshotDirectory(volume, name));
         await mkdir(`${this.#subvolumes.directoryOf(volume)}/snapshots`, { recursive: true, mode: 0o700 });
         await rename(incomingDirectory, this.#subvolumes.snapshotDirectory(volume, name));
       });
@@ -87,9 +87,9 @@ export class Receiver {
       const cause =
         abortController.signal.reason instanceof PoolError
           ? abortController.signal.reason
-          : asNoSpace(error, this.#subvolumes.root);
+          : translateNoSpaceError(error, this.#subvolumes.root);
       const isFull = cause instanceof PoolError && cause.code === "NoSpace";
-      if (isFull && incomingStream.writtenBytes > 0) await this.#space.reclaimDeletedSpace().catch(() => undefined);
+      if (isFull && transfer.writtenBytes > 0) await this.#space.reclaimDeletedSpace().catch(() => undefined);
       throw cause;
     } finally {
       signal.removeEventListener("abort", abort);

@@ -8,13 +8,13 @@ import { exists } from "./files.ts";
  * uninstall` calls this. It deletes no volume data, and does not touch a file system that the user provided. Returns
  * the image's path if there is one.
  */
-export async function releasePool(dataDir: string): Promise<string | undefined> {
-  const { root, image, expectedId } = poolFiles({ dataDir });
+export async function unmountPoolImage(dataDir: string): Promise<string | undefined> {
+  const { root, image, expectedIdFile } = poolFiles({ dataDir });
   const hasImage = await exists(image);
   if (hasImage && (await exists(root))) {
-    await unmountAll(root, true);
+    await unmountAll(root, /* lazily */ true);
     await rmdir(root);
   }
-  for (const path of [expectedId, `${image}.new`]) await rm(path, { force: true });
+  for (const path of [expectedIdFile, `${image}.new`]) await rm(path, { force: true });
   return hasImage ? image : undefined;
 }

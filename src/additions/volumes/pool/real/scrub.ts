@@ -7,7 +7,7 @@ import { z } from "zod";
 import { KeyedMutex } from "../../../../node/csi/keyed_mutex.ts";
 import { PoolError } from "../pool.ts";
 import { btrfs, run, showSubvolume } from "./btrfs.ts";
-import type { Counters } from "./counters.ts";
+import type { BtrfsCounters } from "./counters.ts";
 import { readText, writeAtomically } from "./files.ts";
 import { removeWithSubvolumes } from "./subvolume_removal.ts";
 
@@ -54,7 +54,7 @@ export interface ScrubTarget {
    * Calls `use` with the path of the volume's data or, on a standby node, of its newest copy. The path cannot be
    * deleted during the call. Returns false if this node has neither the data nor a copy.
    */
-  withPath(use: (path: string, part: Damage["part"]) => Promise<void>): Promise<boolean>;
+  withLockedPath(use: (path: string, part: Damage["part"]) => Promise<void>): Promise<boolean>;
 }
 
 const recordPath = (root: string) => `${root}/scrub.json`;
@@ -89,19 +89,20 @@ export function saveDamage(root: string, damage: Damage): Promise<void> {
   }));
 }
 
-export async function isScrubDue(root: string, counters: Counters): Promise<boolean> {
+export async function isScrubDue(root: string, counters: BtrfsCounters): Promise<boolean> {
   const record = await readScrubRecord(root);
   if (record === undefined) return true;
   const ageMs = Math.abs(Date.now() - record.finishedAtMs);
   // New read errors trigger a scrub. If damage is already known, they do so at most once an hour, because a pod may
   // keep reading a damaged file.
-  if ((record.errors === 0 || ageMs >= hourMs) && (await counters.readErrorCount()) > record.deviceErrors) return true;
+  if ((record.errors === 0 || ageMs >= hourMs) && (await counters.deviceErrorCount()) > record.deviceErrors)
+    return true;
   return ageMs >= (record.errors > 0 ? intervalAfterErrorsMs : intervalMs);
 }
 
 export async function scrub(
   root: string,
-  counters: Counters,
+  counters: BtrfsCounters,
   targets: readonly ScrubTarget[],
   stopSignal: AbortSignal,
 ) {
@@ -111,15 +112,16 @@ export async function scrub(
   const errors = await scrubAndCountErrors(root, counters, signal);
   const damagedVolumes = new Set<string>();
   // A scrub names the damaged files only in the kernel's log, so each volume is read to find them.
-  for (const { volume, withPath } of errors > 0 ? targets : []) {
+  for (const { volume, withLockedPath } of errors > 0 ? targets : []) {
     // Check a private snapshot, because replication replaces its own snapshots every few seconds.
-    if (!(await withPath(async (path) => void (await btrfs("subvolume", "snapshot", path, scratchSnapshot))))) continue;
+    if (!(await withLockedPath(async (path) => void (await btrfs("subvolume", "snapshot", path, scratchSnapshot)))))
+      continue;
     try {
       const file = await firstUnreadableFile(scratchSnapshot, signal);
       if (file === undefined) continue;
       // Look up the path again, and record the damage for the subvolume that is newest now. Snapshots that were
       // received during the check share the damaged blocks.
-      await withPath(async (path, part) => {
+      await withLockedPath(async (path, part) => {
         damagedVolumes.add(volume);
         await saveDamage(root, { volume, part, file, lastSubvolume: (await showSubvolume(path)).id });
       });
@@ -127,7 +129,7 @@ export async function scrub(
       await removeWithSubvolumes(scratchSnapshot);
     }
   }
-  const deviceErrors = await counters.readErrorCount();
+  const deviceErrors = await counters.deviceErrorCount();
   await updateScrubRecord(root, ({ damaged }) => ({
     finishedAtMs: Date.now(),
     errors,
@@ -136,7 +138,7 @@ export async function scrub(
   }));
 }
 
-async function scrubAndCountErrors(root: string, counters: Counters, signal: AbortSignal): Promise<number> {
+async function scrubAndCountErrors(root: string, counters: BtrfsCounters, signal: AbortSignal): Promise<number> {
   // Limit the speed only on devices that have no limit yet.
   const speedLimitFiles: string[] = [];
   for (const device of await counters.devices())

@@ -21,7 +21,7 @@ export class Scrubber {
     if (!(await isScrubDue(this.#subvolumes.root, counters))) return;
     const targets: ScrubTarget[] = [];
     for (const volume of await listNames(`${this.#subvolumes.root}/volumes`)) {
-      const withPath: ScrubTarget["withPath"] = (use) =>
+      const withLockedPath: ScrubTarget["withLockedPath"] = (use) =>
         this.#subvolumes.withVolumeLock(volume, async () => {
           // Determine here, not before the scrub, whether this node has the volume's writable data or a standby copy. A
           // scrub takes hours, and the volume can move meanwhile.
@@ -30,7 +30,7 @@ export class Scrubber {
           if (path !== undefined) await use(path, part);
           return path !== undefined;
         });
-      targets.push({ volume, withPath });
+      targets.push({ volume, withLockedPath });
     }
     await scrub(this.#subvolumes.root, counters, targets, signal);
   }
@@ -50,7 +50,7 @@ export class Scrubber {
   }
 
   /** The volume's snapshots, oldest first, with the damaged ones marked. */
-  async snapshots(volume: string): Promise<Snapshot[]> {
+  async snapshotsWithDamageFlags(volume: string): Promise<Snapshot[]> {
     if (!(await this.#subvolumes.openIfInitialized())) return [];
     return this.#subvolumes.withVolumeLock(volume, async () => {
       const isDamaged = await this.createDamagePredicate(volume);

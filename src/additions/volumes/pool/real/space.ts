@@ -3,7 +3,7 @@
  * file by the amounts that ../budget.ts computes.
  */
 import { type BudgetInput, checkNotNearlyFull, planBudget, planGrowth, planShrink } from "../budget.ts";
-import type { Budget, LiveVolume, PoolSpace } from "../pool.ts";
+import type { Budget, LocalVolumeUsage, PoolSpace } from "../pool.ts";
 import { btrfs, syncFileSystem } from "./btrfs.ts";
 import { exists, listNames } from "./files.ts";
 import { IncomingStreams } from "./incoming.ts";
@@ -33,10 +33,10 @@ export class PoolSpaceManager {
   }
 
   async ensureHeadroom(): Promise<PoolSpace> {
-    const input = await this.growIfNeeded();
-    this.incomingStreams.stopIfLowOnSpace(input);
-    checkNotNearlyFull(input);
-    return input.space;
+    const measurements = await this.growIfNeeded();
+    this.incomingStreams.stopIfLowOnSpace(measurements);
+    checkNotNearlyFull(measurements);
+    return measurements.space;
   }
 
   async budget(): Promise<Budget> {
@@ -71,14 +71,14 @@ export class PoolSpaceManager {
   }
 
   async #measureOpenedPool(): Promise<BudgetInput> {
-    const volumes: LiveVolume[] = [];
+    const volumes: LocalVolumeUsage[] = [];
     for (const name of await listNames(`${this.#subvolumes.root}/volumes`)) {
       const data = `${this.#subvolumes.root}/volumes/${name}/data`;
       // Ignore errors, because the volume is not locked and its data can vanish at any time.
-      const live = (await exists(data)) ? await this.#quotas.readUsage(name, data).catch(() => undefined) : undefined;
-      if (live === undefined) this.#quotas.forget(name);
+      const usage = (await exists(data)) ? await this.#quotas.readUsage(name, data).catch(() => undefined) : undefined;
+      if (usage === undefined) this.#quotas.forget(name);
       const stagedBytes = this.stagedRestoreBytes.get(name);
-      if (live !== undefined) volumes.push(live);
+      if (usage !== undefined) volumes.push(usage);
       else if (stagedBytes !== undefined) volumes.push({ name, sizeBytes: stagedBytes, usedBytes: 0 });
     }
     const fileSystem = this.#subvolumes.fileSystem;
@@ -97,8 +97,8 @@ export class PoolSpaceManager {
    * image has to grow, so that other calls do not wait for a running shrink.
    */
   async growIfNeeded(extraBytes = 0): Promise<BudgetInput> {
-    const input = await this.measure();
-    if (planGrowth(input, extraBytes) === 0) return input;
+    const measurements = await this.measure();
+    if (planGrowth(measurements, extraBytes) === 0) return measurements;
     return this.#subvolumes.locks.run("", async () => {
       const bytes = planGrowth(await this.#measureOpenedPool(), extraBytes);
       if (bytes > 0) await this.#subvolumes.fileSystem.grow(bytes);

@@ -4,7 +4,7 @@
  */
 import { mkdir, rename } from "node:fs/promises";
 import { KeyedMutex } from "../../../../node/csi/keyed_mutex.ts";
-import { checkPoolName, PoolError, type Snapshot, snapshotPrefixes } from "../pool.ts";
+import { checkVolumeOrSnapshotName, PoolError, type Snapshot, snapshotPrefixes } from "../pool.ts";
 import { btrfs, childSubvolumes, type Subvolume, showSubvolume, syncFileSystem } from "./btrfs.ts";
 import type { PoolFileSystem } from "./file_system.ts";
 import { exists, listNames, statIfExists } from "./files.ts";
@@ -34,7 +34,7 @@ export class Subvolumes {
   }
 
   directoryOf(volume: string): string {
-    return `${this.root}/volumes/${checkPoolName(volume)}`;
+    return `${this.root}/volumes/${checkVolumeOrSnapshotName(volume)}`;
   }
 
   dataPath(volume: string): string {
@@ -83,7 +83,7 @@ export class Subvolumes {
   }
 
   snapshotDirectory(volume: string, name: string): string {
-    return `${this.directoryOf(volume)}/snapshots/${checkPoolName(name)}`;
+    return `${this.directoryOf(volume)}/snapshots/${checkVolumeOrSnapshotName(name)}`;
   }
 
   async replaceData(volume: string, replacement: string, hadData: boolean): Promise<void> {
@@ -154,8 +154,9 @@ export class Subvolumes {
         `volume ${volume} contains btrfs subvolumes, whose files a snapshot would lose: ${nested.join(", ")}. ` +
           "Replace them with ordinary directories",
       );
-    const isKept = (await exists(this.snapshotPath(volume, keepAs))) && !(await this.hasChanged(volume, keepAs));
-    if (!isKept) await this.takeSnapshot(volume, keepAs);
+    const isAlreadyPreserved =
+      (await exists(this.snapshotPath(volume, keepAs))) && !(await this.hasChanged(volume, keepAs));
+    if (!isAlreadyPreserved) await this.takeSnapshot(volume, keepAs);
     return true;
   }
 

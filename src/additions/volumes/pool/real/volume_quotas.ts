@@ -1,10 +1,10 @@
 /**
  * Measures the replicated volumes that this node serves, and sets the btrfs quotas that ../quota.ts computes for them.
  */
-import type { LiveVolume } from "../pool.ts";
+import type { LocalVolumeUsage } from "../pool.ts";
 import { needsLargerQuota, planQuota } from "../quota.ts";
 import { btrfs, run, showQuota, showSubvolume, syncFileSystem } from "./btrfs.ts";
-import type { Counters } from "./counters.ts";
+import type { BtrfsCounters } from "./counters.ts";
 import { punchHoles } from "./holes.ts";
 
 const measureTimeoutMs = 60_000;
@@ -21,7 +21,9 @@ interface QuotaState {
   quotaBytes: number;
   /** The space that btrfs counts for partly overwritten extents, beyond the size of the files. */
   overheadBytes: number;
-  lastMeasurement?: { readonly referencedBytes: number; readonly atMs: number; readonly nextAtMs: number } | undefined;
+  lastMeasurement?:
+    | { readonly referencedBytes: number; readonly atMs: number; readonly earliestNextAtMs: number }
+    | undefined;
 }
 
 async function fileBytesOf(path: string): Promise<number> {
@@ -32,10 +34,10 @@ async function fileBytesOf(path: string): Promise<number> {
 }
 
 export class VolumeQuotas {
-  readonly #counters: () => Counters;
+  readonly #counters: () => BtrfsCounters;
   readonly #entries = new Map<string, QuotaState>();
 
-  constructor(counters: () => Counters) {
+  constructor(counters: () => BtrfsCounters) {
     this.#counters = counters;
   }
 
@@ -54,7 +56,7 @@ export class VolumeQuotas {
    * Makes the files of a clone sparse again if the clone exceeds the volume's size. An older Wherry release or an old
    * btrfs-progs may have filled the files' holes with zeros when it received them.
    */
-  async restoreHoles(path: string, sizeBytes: number): Promise<void> {
+  async makeSparseIfOversized(path: string, sizeBytes: number): Promise<void> {
     if ((await showQuota(path)).usedBytes <= sizeBytes) return;
     // Stop if the files themselves fit in the volume. The excess then comes from partly overwritten extents, so
     // punching holes would not help, and would delay the failover that needs this clone.
@@ -68,7 +70,7 @@ export class VolumeQuotas {
     this.#entries.delete(volume);
   }
 
-  async readUsage(volume: string, path: string): Promise<LiveVolume> {
+  async readUsage(volume: string, path: string): Promise<LocalVolumeUsage> {
     const { entry, referencedBytes } = await this.#read(volume, path);
     const usedBytes = Math.max(0, referencedBytes - entry.overheadBytes);
     return { name: volume, sizeBytes: entry.sizeBytes ?? entry.quotaBytes, usedBytes };
@@ -95,7 +97,7 @@ export class VolumeQuotas {
       if (lastMeasurement !== undefined) {
         const changeBytes = Math.abs(referencedBytes - lastMeasurement.referencedBytes);
         const isDue = changeBytes >= sizeBytes / 100 || (changeBytes > 0 && atMs - lastMeasurement.atMs >= remeasureMs);
-        if (!isDue || atMs < lastMeasurement.nextAtMs) return undefined;
+        if (!isDue || atMs < lastMeasurement.earliestNextAtMs) return undefined;
       }
       try {
         fileBytes = await fileBytesOf(path);
@@ -103,7 +105,7 @@ export class VolumeQuotas {
         entry.lastMeasurement = {
           referencedBytes,
           atMs,
-          nextAtMs: atMs + (performance.now() - atMs) / maxMeasuringTimeFraction,
+          earliestNextAtMs: atMs + (performance.now() - atMs) / maxMeasuringTimeFraction,
         };
       }
     } else entry.lastMeasurement = undefined;

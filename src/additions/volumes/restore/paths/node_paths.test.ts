@@ -19,7 +19,7 @@ import type { TrashEntry } from "../../trash/trash.ts";
 import type { RestoreFiles } from "../files.ts";
 import { realRestoreFiles } from "../real/files.ts";
 import { findExcluded } from "./kept.ts";
-import { NodePaths, type NodePathsOptions } from "./node_paths.ts";
+import { HostPathRestorer, type HostPathRestorerOptions } from "./node_paths.ts";
 import type { PathScope } from "./operations.ts";
 
 let testRoot = "";
@@ -47,17 +47,21 @@ function read(root: string): Tree {
   return Object.fromEntries(names.map((name) => [name, readFileSync(`${root}/${name}`, "utf8")]));
 }
 
-function nodeWithBackup(saved: Tree, changes: Partial<RestoreFiles> = {}, options: Partial<NodePathsOptions> = {}) {
+function nodeWithBackup(
+  backupFiles: Tree,
+  fileOverrides: Partial<RestoreFiles> = {},
+  options: Partial<HostPathRestorerOptions> = {},
+) {
   const repository: Partial<ResticRepository> = {
     sizeBytes: async () => 1,
-    restore: async ({ root }, target) => write(`${target}/${root}`, saved),
+    restore: async ({ root }, target) => write(`${target}/${root}`, backupFiles),
   };
   const trashed: TrashEntry[] = [];
   const log = { debug() {}, info() {}, warn() {}, error() {}, with: () => log };
-  const node = new NodePaths({
+  const node = new HostPathRestorer({
     nodeName: "n1",
     restic: { open: () => repository } as unknown as Restic,
-    files: { ...realRestoreFiles, sync: async () => undefined, ...changes },
+    files: { ...realRestoreFiles, sync: async () => undefined, ...fileOverrides },
     trash: {
       list: async () => trashed,
       async put({ path, baseDirectory }) {
@@ -110,8 +114,8 @@ test("a restore leaves excluded files, other bind mounts, mount points and the b
   const preserved = { "videos/a": "1", "app/x.log": "2", "app/inner/b": "3", "disk/c": "4", "backups/d": "5" };
   write(path, preserved);
   const scope = { path, excludes: ["/videos", "*.log"], keep: [`${path}/app/inner`] };
-  const saved = { "app/code": "saved", "app/inner/b": "saved", "disk/c": "saved" };
-  const { node, restore } = nodeWithBackup(saved, { mountsBelow: async () => [`${path}/disk`] });
+  const backupFiles = { "app/code": "saved", "app/inner/b": "saved", "disk/c": "saved" };
+  const { node, restore } = nodeWithBackup(backupFiles, { mountsBelow: async () => [`${path}/disk`] });
   expect((await node.inspect({ ...scope, keep: [...scope.keep, `${path}/backups`] })).contains).toBe("nothing");
   write(path, { "app/code": "new", extra: "new" });
   expect(await restore(scope)).toEqual([{ "app/code": "new", extra: "new" }]);
@@ -164,7 +168,7 @@ test("refuses to restore into Wherry's own directory or a system path, even thro
   await expect(node.inspect({ path: `${testRoot}/system` })).rejects.toThrow("part of the host's system");
 });
 
-test("rejects a commit if pods are not blocked from the path, or a container still uses it", async () => {
+test("refuses to replace a path that has no hold (a lock that keeps pods from mounting it) or is still in use", async () => {
   const path = `${testRoot}/data`;
   write(path, { file: "new" });
   await expect(nodeWithBackup({ file: "saved" }, {}, { isHeld: async () => false }).restore({ path })).rejects.toThrow(

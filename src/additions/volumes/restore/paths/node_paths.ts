@@ -8,7 +8,7 @@ import { describeError, type Log } from "../../../../env/log.ts";
 import type { Random } from "../../../../env/random.ts";
 import { StatusError } from "../../../../kinds/meta/status_error.ts";
 import type { OperationContext, OperationHandlers } from "../../../rpc/operation.ts";
-import { exactPattern, isSystemPath, isWithin } from "../../../wherry_api/storage/host_paths.ts";
+import { exactExcludePattern, isSystemPath, isWithin } from "../../../wherry_api/storage/host_paths.ts";
 import type { Restic } from "../../backup/restic.ts";
 import { parentOf } from "../../paths.ts";
 import type { Trash } from "../../trash/trash.ts";
@@ -21,7 +21,7 @@ import {
   type CommitPathRequest,
   commitHostPath,
   discardHostPath,
-  hostPathUse,
+  findHostPathUsers,
   inspectHostPath,
   type PathScope,
   type PathSource,
@@ -32,7 +32,7 @@ import {
 import { pathDigest } from "./path_hold.ts";
 import { moveIn, moveOut, planSwap } from "./swap.ts";
 
-export interface NodePathsOptions {
+export interface HostPathRestorerOptions {
   readonly nodeName: string;
   readonly restic: Restic;
   readonly files: RestoreFiles;
@@ -80,22 +80,22 @@ const pathAndAncestors = (path: string): string[] => (path === "" ? [""] : [path
 /** Creates an error whose reason tells the client that no data was changed, so the pods may start again. */
 const nothingChangedError = (message: string, code = 409) => new StatusError(code, unsafePathReason, message);
 
-export function servePaths(handlers: OperationHandlers, options: NodePathsOptions): void {
-  const node = new NodePaths(options);
-  handlers.handle(inspectHostPath, (scope) => node.inspect(scope));
-  handlers.handle(hostPathUse, ({ path }) => options.findUse(path));
-  handlers.handle(stageHostPath, (request, context) => node.stage(request, context));
+export function servePaths(handlers: OperationHandlers, options: HostPathRestorerOptions): void {
+  const restorer = new HostPathRestorer(options);
+  handlers.handle(inspectHostPath, (scope) => restorer.inspect(scope));
+  handlers.handle(findHostPathUsers, ({ path }) => options.findUse(path));
+  handlers.handle(stageHostPath, (request, context) => restorer.stage(request, context));
   // A commit is not aborted when its caller disconnects, because a partial commit leaves the path unusable.
-  handlers.handle(commitHostPath, async (request) => ({ trashPaths: await node.commit(request) }));
-  handlers.handle(discardHostPath, ({ path, stageId }) => node.discard(path, stageId).then(() => ({})));
+  handlers.handle(commitHostPath, async (request) => ({ trashPaths: await restorer.commit(request) }));
+  handlers.handle(discardHostPath, ({ path, stageId }) => restorer.discard(path, stageId).then(() => ({})));
 }
 
-export class NodePaths {
-  readonly #options: NodePathsOptions;
+export class HostPathRestorer {
+  readonly #options: HostPathRestorerOptions;
   readonly #stages = new Map<string, Stage>();
   readonly #busyTargets = new Set<string>();
 
-  constructor(options: NodePathsOptions) {
+  constructor(options: HostPathRestorerOptions) {
     this.#options = options;
   }
 
@@ -244,7 +244,7 @@ export class NodePaths {
     );
     return findExcluded(files, target, [
       ...excludes,
-      ...pathsInTarget.map((path) => exactPattern(path.slice(target.length + 1))),
+      ...pathsInTarget.map((path) => exactExcludePattern(path.slice(target.length + 1))),
     ]);
   }
 

@@ -3,11 +3,11 @@ import { z } from "zod";
 import type { Operation } from "../../../rpc/operation.ts";
 import { Repository } from "../../backup/repository.ts";
 import { Replacement } from "../../trash/trash.ts";
-import { InnerPath, RestoreProgress, Snapshot } from "../operations.ts";
+import { RelativePath, RestoreProgress, Snapshot } from "../operations.ts";
 
 const AbsolutePath = z
   .string()
-  .refine((path) => path.startsWith("/") && InnerPath.safeParse(path.slice(1)).success, "must be a normalized path");
+  .refine((path) => path.startsWith("/") && RelativePath.safeParse(path.slice(1)).success, "must be a normalized path");
 
 const PathScope = z.object({
   path: AbsolutePath,
@@ -35,7 +35,7 @@ export type PathState = z.infer<typeof PathState>;
 /** Reports what a host path contains. The node responds with 403 if a restore must not write to the path. */
 export const inspectHostPath = operation("restore-path-inspect", PathScope, PathState);
 
-export const hostPathUse = operation(
+export const findHostPathUsers = operation(
   "restore-path-use",
   z.object({ path: AbsolutePath }),
   z.object({

@@ -6,14 +6,14 @@ import { createHash } from "node:crypto";
 import type { Client } from "../../../../client/client.ts";
 import { configMapKind } from "../../../../kinds/core/config_map.ts";
 import { podKind } from "../../../../kinds/core/pod.ts";
-import { editable } from "../../../../kinds/kind.ts";
+import { mutableCopy } from "../../../../kinds/kind.ts";
 import { isAlreadyExists, isConflict, isNotFound, StatusError } from "../../../../kinds/meta/status_error.ts";
-import { type PathHold, parsePathHolds, pathHoldsObject } from "../../../wherry_api/storage/path_hold.ts";
+import { type PathHold, parsePathHolds, pathHoldsConfigMapRef } from "../../../wherry_api/storage/path_hold.ts";
 import type { VolumeCluster } from "../../cluster.ts";
 import type { GroupStopOptions } from "../../hold/hold.ts";
 import { deletePodsOf, recreateSavedPods, withSavedPods } from "../../hold/stop_pods.ts";
 import { whyNotStoppable } from "../../hold/volume_pods.ts";
-import { hostPathUse } from "./operations.ts";
+import { findHostPathUsers } from "./operations.ts";
 
 export interface NodePath {
   readonly nodeName: string;
@@ -28,8 +28,8 @@ export const pathDigest = (path: string): string => createHash("sha256").update(
 
 const describePath = ({ nodeName, path }: NodePath) => `${path} on node "${nodeName}"`;
 
-function findHolds(client: Pick<Client, "get">, nodeName: string) {
-  return client.get(configMapKind, pathHoldsObject(nodeName)).catch((error: unknown) => {
+function getHoldsConfigMap(client: Pick<Client, "get">, nodeName: string) {
+  return client.get(configMapKind, pathHoldsConfigMapRef(nodeName)).catch((error: unknown) => {
     if (isNotFound(error)) return undefined;
     throw error;
   });
@@ -39,12 +39,12 @@ export async function pathHoldOf(
   client: Pick<Client, "get">,
   { nodeName, path }: NodePath,
 ): Promise<PathHold | undefined> {
-  return parsePathHolds((await findHolds(client, nodeName))?.data).get(pathDigest(path));
+  return parsePathHolds((await getHoldsConfigMap(client, nodeName))?.data).get(pathDigest(path));
 }
 
 /** The command with which an administrator removes the hold. */
 export function releaseCommand({ nodeName, path }: NodePath): string {
-  const { namespace, name } = pathHoldsObject(nodeName);
+  const { namespace, name } = pathHoldsConfigMapRef(nodeName);
   return `wherry patch configmap ${name} -n ${namespace} -p '{"data":{"${pathDigest(path)}":null}}'`;
 }
 
@@ -56,7 +56,7 @@ export async function updatePathHold(
 ): Promise<void> {
   const key = pathDigest(path);
   for (let attempt = 1; ; attempt++) {
-    const configMap = await findHolds(client, nodeName);
+    const configMap = await getHoldsConfigMap(client, nodeName);
     const before = parsePathHolds(configMap?.data).get(key);
     const after = change(before);
     if (after === before) return;
@@ -64,8 +64,8 @@ export async function updatePathHold(
     const data = after === undefined ? otherHolds : { ...otherHolds, [key]: JSON.stringify(after) };
     try {
       await (configMap === undefined
-        ? client.create(configMapKind, { metadata: pathHoldsObject(nodeName), data })
-        : client.update(configMapKind, { ...editable(configMap), data }));
+        ? client.create(configMapKind, { metadata: pathHoldsConfigMapRef(nodeName), data })
+        : client.update(configMapKind, { ...mutableCopy(configMap), data }));
       return;
     } catch (error) {
       if (!(isConflict(error) || isAlreadyExists(error)) || attempt === maxAttempts) throw error;
@@ -74,9 +74,9 @@ export async function updatePathHold(
 }
 
 /** Returns the pods of all namespaces that mount the path. Throws 409 if one of them must not be stopped. */
-export async function stoppablePodsOf({ client, caller }: VolumeCluster, target: NodePath, force = false) {
+export async function stoppablePodsOf({ client, nodeRpc }: VolumeCluster, target: NodePath, force = false) {
   const { nodeName, path } = target;
-  const { podUids } = await caller.call(nodeName, hostPathUse, { path });
+  const { podUids } = await nodeRpc.call(nodeName, findHostPathUsers, { path });
   const { items } = await client.listAll(podKind, { fieldSelector: `spec.nodeName=${nodeName}` });
   const pods = items.filter(({ metadata }) => podUids.includes(metadata.uid));
   const [reason] = pods.flatMap((pod) => whyNotStoppable(pod, "", force) ?? []);
@@ -104,7 +104,7 @@ export async function stopPathPods(
     throw new StatusError(409, "VolumeNotHeld", `the hold on ${subject} was released by another command`);
   });
   const whyInUse = async () => {
-    const { running } = await cluster.caller.call(target.nodeName, hostPathUse, { path: target.path });
+    const { running } = await cluster.nodeRpc.call(target.nodeName, findHostPathUsers, { path: target.path });
     return running && `a container of pod "${running}" is still running`;
   };
   await deletePodsOf(cluster, [{ subject, pods, whyInUse }], options);

@@ -16,7 +16,7 @@ function findUseWithContainerOf(uid: string) {
   return findPathUse(options as unknown as PathUseOptions, "/srv/db");
 }
 
-test("reports a deleted pod's running container as orphaned, but not a static pod's", async () => {
+test("reports a running container as orphaned if its pod was deleted, but not if its pod is static", async () => {
   expect(await findUseWithContainerOf("static")).toEqual({ podUids: [], running: undefined, orphaned: undefined });
   expect(await findUseWithContainerOf("deleted")).toEqual({ podUids: [], running: "a/b", orphaned: "a/b" });
 });

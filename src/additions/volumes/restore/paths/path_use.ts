@@ -2,7 +2,7 @@
 import type { Client } from "../../../../client/client.ts";
 import { podKind } from "../../../../kinds/core/pod.ts";
 import type { ContainerRuntime } from "../../../../node/container/runtime.ts";
-import { mirroredUid } from "../../../../node/static_pods/mirror_pod.ts";
+import { staticPodUidOf } from "../../../../node/static_pods/mirror_pod.ts";
 import { volumeUsingPath } from "../../../../node/volumes/path_holds.ts";
 import type { RestoreFiles } from "../files.ts";
 
@@ -28,11 +28,11 @@ export async function findPathUse({ nodeName, client, runtime, files }: PathUseO
   const unrelatedPodUids = new Set<string>();
   for (const pod of items)
     if ((await volumeUsingPath(files, pod, path)) === undefined)
-      unrelatedPodUids.add(mirroredUid(pod) ?? pod.metadata.uid);
+      unrelatedPodUids.add(staticPodUidOf(pod) ?? pod.metadata.uid);
     else if (pod.status.phase !== "Succeeded" && pod.status.phase !== "Failed") podUids.push(pod.metadata.uid);
   // The mounts of a force-deleted pod are unknown, so assume that its containers use the path until they stop.
   const podUsingPath = containers.find(({ state, pod }) => state === "running" && !unrelatedPodUids.has(pod.uid))?.pod;
-  const apiPodUids = new Set(items.map((pod) => mirroredUid(pod) ?? pod.metadata.uid));
+  const apiPodUids = new Set(items.map((pod) => staticPodUidOf(pod) ?? pod.metadata.uid));
   const orphan = containers.find(({ state, pod }) => state === "running" && !apiPodUids.has(pod.uid))?.pod;
   const [running, orphaned] = [podUsingPath, orphan].map((pod) => pod && `${pod.namespace}/${pod.name}`);
   return { podUids, running, orphaned };

@@ -5,11 +5,11 @@
 import { rfc3339 } from "../../../../env/clock.ts";
 import type { VolumeCluster } from "../../cluster.ts";
 import type { Replacement } from "../../trash/trash.ts";
-import { type RestoreListener, restoreOperation } from "../restore_volume.ts";
+import { type RestoreListener, restoreOperationName } from "../restore_volume.ts";
 import {
   commitHostPath,
   discardHostPath,
-  hostPathUse,
+  findHostPathUsers,
   inspectHostPath,
   type PathScope,
   type PathSource,
@@ -20,7 +20,7 @@ import { type NodePath, releasePathHold, stopPathPods, stoppablePodsOf, updatePa
 
 export type PathTarget = NodePath & PathScope & { readonly namespace: string };
 
-export type PathRestore = PathTarget &
+export type PathRestoreRequest = PathTarget &
   PathSource & {
     /** The command that finishes this restore if it is interrupted. */
     readonly finishCommand: string;
@@ -58,24 +58,24 @@ export interface StagedPath {
  */
 export async function inspectPath(cluster: VolumeCluster, target: PathTarget): Promise<PathState> {
   const { nodeName, path, excludes, keep } = target;
-  const state = await cluster.caller.call(nodeName, inspectHostPath, { path, excludes, keep });
+  const state = await cluster.nodeRpc.call(nodeName, inspectHostPath, { path, excludes, keep });
   await stoppablePodsOf(cluster, target);
   return state;
 }
 
 export async function stagePath(
   cluster: VolumeCluster,
-  request: PathRestore,
+  request: PathRestoreRequest,
   { signal, onProgress, report }: RestoreListener,
 ): Promise<StagedPath> {
-  const { client, caller, clock } = cluster;
+  const { client, nodeRpc, clock } = cluster;
   const { nodeName, path, excludes, keep, finishCommand, itemId, namespace, group, replacement, force } = request;
   const isUndelete = "trashId" in request;
   const source = isUndelete
     ? { trashId: request.trashId }
     : { repository: request.repository, snapshot: request.snapshot };
   const options = { ...(signal && { signal }), ...(onProgress && { onProgress }) };
-  const { stageId, bytes } = await caller.call(nodeName, stageHostPath, { path, excludes, keep, source }, options);
+  const { stageId, bytes } = await nodeRpc.call(nodeName, stageHostPath, { path, excludes, keep, source }, options);
   let podUids: readonly string[] | undefined;
   return {
     bytes,
@@ -83,7 +83,14 @@ export async function stagePath(
       let isNewHold = false;
       const reason = `its data is being restored from ${isUndelete ? "the trash" : "a backup"}`;
       const data = { ...(request.isNew && { isNew: "true" }), ...(group && !isUndelete && { runId: group }) };
-      const newHold = { version: 1, operation: restoreOperation, path, reason, finish: finishCommand, data } as const;
+      const newHold = {
+        version: 1,
+        operation: restoreOperationName,
+        path,
+        reason,
+        finish: finishCommand,
+        data,
+      } as const;
       // Take over any earlier restore's hold, because every restore replaces the entire path.
       await updatePathHold(client, request, (existingHold) => {
         isNewHold = existingHold === undefined;
@@ -91,19 +98,19 @@ export async function stagePath(
       });
       // Record the pods that use the path now, so that `stopPods` stops only those. They may be replaced earlier, when
       // the restore stops the pods of another volume. The replacement pods cannot start because of the hold.
-      podUids = (await caller.call(nodeName, hostPathUse, { path }).catch(() => undefined))?.podUids;
+      podUids = (await nodeRpc.call(nodeName, findHostPathUsers, { path }).catch(() => undefined))?.podUids;
       return isNewHold;
     },
     stopPods: () => stopPathPods(cluster, request, { signal, report, force, podUids }),
     async commit() {
       const commitRequest = { path, stageId, itemId, namespace, group, replacement };
-      const [trashPath, ...laterTrashPaths] = (await caller.call(nodeName, commitHostPath, commitRequest)).trashPaths;
+      const [trashPath, ...laterTrashPaths] = (await nodeRpc.call(nodeName, commitHostPath, commitRequest)).trashPaths;
       for (const other of laterTrashPaths)
         report?.(`an earlier restore of ${path} was interrupted, so a part of the replaced data is in ${other}`);
       return { trashPath };
     },
     async discard() {
-      await caller.call(nodeName, discardHostPath, { path, stageId });
+      await nodeRpc.call(nodeName, discardHostPath, { path, stageId });
     },
     releaseHold: () => releasePathHold(cluster, request),
   };

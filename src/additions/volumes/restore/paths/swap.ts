@@ -11,11 +11,11 @@ import { unsafePathReason } from "../replace_path.ts";
  * the root itself.
  */
 export interface DirectorySwap {
-  readonly suffix: string;
+  readonly subpath: string;
   readonly outgoing: readonly string[];
   readonly incoming: readonly string[];
   /** Whether the staged data has this directory. */
-  readonly isStaged: boolean;
+  readonly existsInStagedData: boolean;
 }
 
 /**
@@ -26,27 +26,32 @@ export interface DirectorySwap {
 export async function planSwap(
   files: RestoreFiles,
   target: string,
-  staged: string | undefined,
+  stagedRoot: string | undefined,
   preservedEntries: readonly string[],
 ): Promise<DirectorySwap[]> {
   const parents = preservedEntries.flatMap((path) =>
     path.split("/").map((_, depth, parts) => ["", ...parts.slice(0, depth)]),
   );
-  const suffixes = [...new Set(["", ...parents.map((parts) => parts.join("/"))])].sort();
-  const preserved = new Set([...suffixes, ...preservedEntries.map((path) => `/${path}`)]);
+  const subpaths = [...new Set(["", ...parents.map((parts) => parts.join("/"))])].sort();
+  const preserved = new Set([...subpaths, ...preservedEntries.map((path) => `/${path}`)]);
   const swaps: DirectorySwap[] = [];
-  for (const suffix of suffixes) {
-    const kind = staged === undefined ? undefined : await files.kindOf(staged + suffix);
+  for (const subpath of subpaths) {
+    const kind = stagedRoot === undefined ? undefined : await files.kindOf(stagedRoot + subpath);
     if (kind !== undefined && kind !== "directory")
       throw new StatusError(
         409,
         unsafePathReason,
-        `${target}${suffix} is not a directory in the backup, but now contains a mount or excluded files, which a restore leaves in place. Move them away, and run the restore again`,
+        `${target}${subpath} is not a directory in the backup, but now contains a mount or excluded files, which a restore leaves in place. Move them away, and run the restore again`,
       );
     const listMovableEntries = async (root: string) =>
-      (await files.list(root + suffix)).filter((name) => !preserved.has(`${suffix}/${name}`));
-    const incoming = staged === undefined ? [] : await listMovableEntries(staged);
-    swaps.push({ suffix, outgoing: await listMovableEntries(target), incoming, isStaged: kind !== undefined });
+      (await files.list(root + subpath)).filter((name) => !preserved.has(`${subpath}/${name}`));
+    const incoming = stagedRoot === undefined ? [] : await listMovableEntries(stagedRoot);
+    swaps.push({
+      subpath,
+      outgoing: await listMovableEntries(target),
+      incoming,
+      existsInStagedData: kind !== undefined,
+    });
   }
   return swaps;
 }
@@ -58,18 +63,18 @@ export async function moveOut(
   target: string,
   replacedDirectory: string,
 ) {
-  for (const { suffix, outgoing } of swaps) {
-    await files.makeDirectory(replacedDirectory + suffix);
-    await files.copyAttributes(target + suffix, replacedDirectory + suffix);
-    await files.renameEntries(target + suffix, replacedDirectory + suffix, outgoing);
+  for (const { subpath, outgoing } of swaps) {
+    await files.makeDirectory(replacedDirectory + subpath);
+    await files.copyAttributes(target + subpath, replacedDirectory + subpath);
+    await files.renameEntries(target + subpath, replacedDirectory + subpath, outgoing);
   }
   await files.sync(target);
 }
 
-export async function moveIn(files: RestoreFiles, swaps: readonly DirectorySwap[], staged: string, target: string) {
-  for (const { suffix, incoming } of swaps.filter(({ isStaged }) => isStaged)) {
-    await files.renameEntries(staged + suffix, target + suffix, incoming);
-    await files.copyAttributes(staged + suffix, target + suffix);
+export async function moveIn(files: RestoreFiles, swaps: readonly DirectorySwap[], stagedRoot: string, target: string) {
+  for (const { subpath, incoming } of swaps.filter(({ existsInStagedData }) => existsInStagedData)) {
+    await files.renameEntries(stagedRoot + subpath, target + subpath, incoming);
+    await files.copyAttributes(stagedRoot + subpath, target + subpath);
   }
   await files.sync(target);
 }

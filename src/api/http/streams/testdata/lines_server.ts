@@ -17,7 +17,7 @@ import { pullStream } from "../pull_stream.ts";
 
 const streams = new Map<string, { state: object; response: Response }>();
 
-function lines(name: string, query: URLSearchParams): Response {
+function linesResponse(name: string, query: URLSearchParams): Response {
   const state = { produced: 0, released: 0, isWritten: false };
   const next = async (): Promise<IteratorResult<number>> => {
     if (state.produced < Number(query.get("count"))) return { value: state.produced++ };
@@ -38,7 +38,7 @@ const handler: HttpHandler = {
   async fetch(request) {
     const { pathname, searchParams } = new URL(request.url);
     const [, action, name = ""] = pathname.split("/");
-    if (action === "lines") return lines(name, searchParams);
+    if (action === "lines") return linesResponse(name, searchParams);
     const stream = streams.get(name);
     if (action === "abort" && stream) abortResponse(stream.response);
     return Response.json(stream?.state ?? {});

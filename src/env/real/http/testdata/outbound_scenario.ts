@@ -7,7 +7,7 @@ const [httpUrl = "", silentAddress = ""] = process.argv.slice(2);
 const shortLimits = { connectMs: 300, headersMs: 300, bodyIdleMs: 300, attempts: 1 };
 const call = (url: string, init: ClientInit = {}) =>
   realHttpClient
-    .fetch(url, { isOutside: true, ...init })
+    .fetch(url, { isExternal: true, ...init })
     .then((response) => response.text())
     .catch((error: unknown) => describeError(error).replace(/127\.0\.0\.1:\d+/, "HOST"));
 

@@ -4,20 +4,20 @@
  */
 import { joinHeaderValues } from "../../../http.ts";
 import { clusterHttpClient, realHttpClient } from "../client.ts";
-import { commandHttpRelay } from "../relay.ts";
-import { commandWebSocketClient } from "../websocket_client.ts";
+import { cliHttpRelay } from "../relay.ts";
+import { cliWebSocketClient } from "../websocket_client.ts";
 
-const [httpUrl = "", httpsUrl = "", caPem = ""] = process.argv.slice(2, 4).concat(process.env.AUTHORITY ?? "");
+const [httpUrl = "", httpsUrl = "", caPem = ""] = process.argv.slice(2, 4).concat(process.env.CA_PEM ?? "");
 const tls = { caPem };
 const results: string[] = [];
 for (const url of [httpUrl, httpsUrl]) {
   for (const headers of [{}, { "impersonate-group": joinHeaderValues(["a", "b"]) }])
     results.push(await (await realHttpClient.fetch(url, { headers, tls })).text());
-  results.push(await (await clusterHttpClient().fetch(url, { tls, isOutside: true })).text());
+  results.push(await (await clusterHttpClient().fetch(url, { tls, isExternal: true })).text());
   const { signal } = new AbortController();
-  const relayed = await commandHttpRelay.send({ url, method: "GET", headers: new Headers(), body: null, tls, signal });
+  const relayed = await cliHttpRelay.send({ url, method: "GET", headers: new Headers(), body: null, tls, signal });
   results.push(await new Response(relayed.body).text());
-  const socket = await commandWebSocketClient.connect(url.replace(/^http/, "ws"), { protocols: [], tls });
+  const socket = await cliWebSocketClient.connect(url.replace(/^http/, "ws"), { protocols: [], tls });
   for await (const message of socket.messages) results.push(new TextDecoder().decode(message));
 }
 // In-cluster requests bypass the proxy. The test proxy rejects the address 0.0.0.0, so this request succeeds only if it

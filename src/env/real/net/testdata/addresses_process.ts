@@ -9,15 +9,15 @@ import type { Log } from "../../../log.ts";
 import { LoadBalancerAddresses } from "../load_balancer_addresses.ts";
 
 const log: Log = { debug() {}, info() {}, warn: console.error, error: console.error, with: () => log };
-const link = new LoadBalancerAddresses(log);
+const addressManager = new LoadBalancerAddresses(log);
 for await (const line of createInterface({ input: process.stdin })) {
   const [verb, ...addresses] = line.split(" ");
-  if (verb === "look") {
-    const result = await link.poll(addresses);
+  if (verb === "probe") {
+    const result = await addressManager.poll(addresses);
     const unprobed = addresses.filter((address) => !result.probed.has(address));
     console.log(unprobed.length > 0 ? `not probed: ${unprobed}` : [...result.addresses].join());
   } else {
-    await link.setAddresses(addresses.map((address) => ({ address, hasStandby: verb === "hold" })));
-    console.log("held");
+    await addressManager.setAddresses(addresses.map((address) => ({ address, hasStandby: verb === "set-movable" })));
+    console.log("ok");
   }
 }

@@ -19,13 +19,13 @@ function createHost(name: string, hostAddress: string) {
   while (run("readlink", `/proc/${pid}/ns/net`) === run("readlink", "/proc/self/ns/net")) run("true");
   run("ip", "link", "add", "name", name, "type", "veth", "peer", "name", "eth0", "netns", String(pid));
   run("ip", "link", "set", "dev", name, "master", "sw0", "up");
-  const inside = (...command: string[]) =>
+  const runOnHost = (...command: string[]) =>
     spawnSync("nsenter", ["-t", String(pid), "-n", ...command], { encoding: "utf8" });
-  inside("ip", "link", "set", "lo", "up");
-  inside("ip", "address", "add", `${hostAddress}/24`, "dev", "eth0");
-  inside("ip", "link", "set", "eth0", "up");
-  const mac = /link\/ether (\S+)/.exec(inside("ip", "link", "show", "eth0").stdout)?.[1] ?? "";
-  return { pid, inside, mac };
+  runOnHost("ip", "link", "set", "lo", "up");
+  runOnHost("ip", "address", "add", `${hostAddress}/24`, "dev", "eth0");
+  runOnHost("ip", "link", "set", "eth0", "up");
+  const mac = /link\/ether (\S+)/.exec(runOnHost("ip", "link", "show", "eth0").stdout)?.[1] ?? "";
+  return { pid, runOnHost, mac };
 }
 
 /** Starts addresses_process.ts on a host. The returned `send` sends one command and reads the reply. */
@@ -48,56 +48,57 @@ function startAddressProcess(pid: number) {
 try {
   run("ip", "link", "add", "sw0", "type", "bridge");
   run("ip", "link", "set", "sw0", "up");
-  const [a, b, client] = [
+  const [hostA, hostB, client] = [
     createHost("port1", "192.0.2.11"),
     createHost("port2", "192.0.2.12"),
     createHost("port3", "192.0.2.13"),
   ];
-  const [first, second] = [startAddressProcess(a.pid), startAddressProcess(b.pid)];
+  const [processA, processB] = [startAddressProcess(hostA.pid), startAddressProcess(hostB.pid)];
   // "Connection refused" proves that a host has the address.
   const isReachable = () =>
-    /refused/.test(client.inside("timeout", "2", "bash", "-c", `echo > /dev/tcp/${address}/9`).stderr);
-  const cachedMac = () => /lladdr (\S+)/.exec(client.inside("ip", "neigh", "show", address).stdout)?.[1];
-  const hasAddress = (host: typeof a) => host.inside("ip", "address", "show", "dev", "lo").stdout.includes(address);
+    /refused/.test(client.runOnHost("timeout", "2", "bash", "-c", `echo > /dev/tcp/${address}/9`).stderr);
+  const cachedMac = () => /lladdr (\S+)/.exec(client.runOnHost("ip", "neigh", "show", address).stdout)?.[1];
+  const hasAddress = (host: typeof hostA) =>
+    host.runOnHost("ip", "address", "show", "dev", "lo").stdout.includes(address);
   const until = async (description: string, condition: () => boolean | Promise<boolean>) => {
     const endMs = performance.now() + 10_000;
-    while (!(await condition())) assert.ok(performance.now() < endMs, `waited in vain for ${description}`);
+    while (!(await condition())) assert.ok(performance.now() < endMs, `timed out waiting for ${description}`);
   };
 
-  assert.equal(await first.send(`hold ${address}`), "held");
-  await until("an answer", isReachable);
-  assert.equal(cachedMac(), a.mac);
-  await until("it to be heard", async () => (await second.send(`look ${address}`)) === address);
+  assert.equal(await processA.send(`set-movable ${address}`), "ok");
+  await until("the address to be reachable", isReachable);
+  assert.equal(cachedMac(), hostA.mac);
+  await until("an ARP reply from host A", async () => (await processB.send(`probe ${address}`)) === address);
   // Other hosts reply to probes too. 192.0.2.13 stands in for the router.
-  await until("a neighbour", async () => (await second.send("look 192.0.2.13")) === "192.0.2.13");
-  assert.equal(await second.send("look 198.51.100.1"), "not probed: 198.51.100.1");
+  await until("an ARP reply from the client", async () => (await processB.send("probe 192.0.2.13")) === "192.0.2.13");
+  assert.equal(await processB.send("probe 198.51.100.1"), "not probed: 198.51.100.1");
 
   // Move the address from host A to host B (an empty list removes a host's addresses). The client updates its ARP cache
   // at once, although the old entry has not expired.
-  assert.equal(await second.send(`hold ${address}`), "held");
-  assert.equal(await first.send("hold"), "held");
-  await until("the neighbour to follow", () => cachedMac() === b.mac);
+  assert.equal(await processB.send(`set-movable ${address}`), "ok");
+  assert.equal(await processA.send("set-movable"), "ok");
+  await until("the client to cache host B's MAC address", () => cachedMac() === hostB.mac);
   assert.ok(isReachable());
-  assert.deepEqual([hasAddress(a), hasAddress(b)], [false, true]);
+  assert.deepEqual([hasAddress(hostA), hasAddress(hostB)], [false, true]);
 
   // If the process dies, its movable addresses are removed, but its fixed addresses stay.
-  second.child.kill("SIGKILL");
-  await until("the address to be given up", () => !hasAddress(b));
-  assert.equal(await first.send(`keep ${address}`), "held");
-  first.child.kill("SIGKILL");
-  const next = startAddressProcess(a.pid);
-  assert.equal(await next.send("look"), "");
-  assert.ok(hasAddress(a));
-  assert.equal(await next.send("hold"), "held");
-  assert.ok(!hasAddress(a));
+  processB.child.kill("SIGKILL");
+  await until("the address to be removed", () => !hasAddress(hostB));
+  assert.equal(await processA.send(`set-fixed ${address}`), "ok");
+  processA.child.kill("SIGKILL");
+  const restartedProcessA = startAddressProcess(hostA.pid);
+  assert.equal(await restartedProcessA.send("probe"), "");
+  assert.ok(hasAddress(hostA));
+  assert.equal(await restartedProcessA.send("set-movable"), "ok");
+  assert.ok(!hasAddress(hostA));
 
   // With arp_ignore, the address is assigned to the interface instead of lo.
-  a.inside("sysctl", "-q", "-w", "net.ipv4.conf.all.arp_ignore=1");
-  assert.equal(await next.send(`hold ${address}`), "held");
-  client.inside("ip", "neigh", "flush", "all");
+  hostA.runOnHost("sysctl", "-q", "-w", "net.ipv4.conf.all.arp_ignore=1");
+  assert.equal(await restartedProcessA.send(`set-movable ${address}`), "ok");
+  client.runOnHost("ip", "neigh", "flush", "all");
   assert.ok(isReachable());
-  assert.equal(await next.send("hold"), "held");
-  assert.doesNotMatch(a.inside("ip", "address").stdout, /192\.0\.2\.100/);
+  assert.equal(await restartedProcessA.send("set-movable"), "ok");
+  assert.doesNotMatch(hostA.runOnHost("ip", "address").stdout, /192\.0\.2\.100/);
   console.log("done");
 } finally {
   for (const child of children) child.kill("SIGKILL");

@@ -10,7 +10,7 @@ import { createInterface } from "node:readline";
 import type { PeerIdentity } from "../../../pki.ts";
 import { realClock } from "../../clock.ts";
 import { pki, until } from "../../real.test_support.ts";
-import { openSide, type Side, type SideConfig } from "./peer_process.ts";
+import { openSide, type SideConfig, type SideStatus } from "./peer_process.ts";
 
 function run(...command: string[]): void {
   const [program = "", ...args] = command;
@@ -44,8 +44,8 @@ const configFor = (identity: PeerIdentity, address: string, other: PeerIdentity,
 const replies = createInterface({ input: farProcess.stdout })[Symbol.asyncIterator]();
 farProcess.stdin.write(`${JSON.stringify(configFor(farIdentity, "198.51.100.2", nearIdentity, "198.51.100.1"))}\n`);
 const nearSide = await openSide(configFor(nearIdentity, "198.51.100.1", farIdentity, "198.51.100.2"));
-const farStatus = async (): Promise<Side> => {
-  farProcess.stdin.write("tell\n");
+const farStatus = async (): Promise<SideStatus> => {
+  farProcess.stdin.write("status\n");
   return JSON.parse((await replies.next()).value ?? "");
 };
 /**
@@ -54,11 +54,11 @@ const farStatus = async (): Promise<Side> => {
 const waitForBothSides = async (isConnected: boolean): Promise<number> => {
   const endMs = realClock.now() + 15_000;
   while (true) {
-    const side = await farStatus();
-    if (!nearSide.inOrder || !side.inOrder) throw new Error("a frame was doubled, or overtaken");
-    if (nearSide.isConnected === isConnected && side.isConnected === isConnected)
-      return Math.max(nearSide.changedMs, side.changedMs);
-    if (realClock.now() > endMs) throw new Error(`not ${isConnected ? "connected" : "noticed"} within 15 s`);
+    const farSide = await farStatus();
+    if (!nearSide.inOrder || !farSide.inOrder) throw new Error("a frame was duplicated or reordered");
+    if (nearSide.isConnected === isConnected && farSide.isConnected === isConnected)
+      return Math.max(nearSide.changedMs, farSide.changedMs);
+    if (realClock.now() > endMs) throw new Error(`not ${isConnected ? "connected" : "disconnected"} within 15 s`);
     await new Promise<void>((resolve) => realClock.schedule(10, resolve));
   }
 };
@@ -66,7 +66,7 @@ const dropPackets = (hook: string) => {
   run("nft", "add", "table", "inet", "cut");
   run("nft", "add", "chain", "inet", "cut", hook, `{ type filter hook ${hook} priority 0; policy drop; }`);
 };
-const cuts: [string, () => void, () => void][] = [
+const partitions: [string, () => void, () => void][] = [
   ["link down", () => run("ip", "link", "set", "near", "down"), bringLinkUp],
   ["nothing comes in", () => dropPackets("input"), () => run("nft", "delete", "table", "inet", "cut")],
   ["nothing goes out", () => dropPackets("output"), () => run("nft", "delete", "table", "inet", "cut")],
@@ -79,15 +79,15 @@ const cuts: [string, () => void, () => void][] = [
     () => run("nft", "delete", "table", "inet", "cut"),
   ],
 ];
-for (const [cut, begin, end] of cuts) {
+for (const [partition, startPartition, heal] of partitions) {
   await waitForBothSides(true);
-  const cutMs = realClock.now();
-  begin();
-  const noticedMs = (await waitForBothSides(false)) - cutMs;
-  const healMs = realClock.now();
-  end();
-  const foundMs = (await waitForBothSides(true)) - healMs;
-  console.log(JSON.stringify({ cut, noticedMs, foundMs }));
+  const partitionedAtMs = realClock.now();
+  startPartition();
+  const detectionMs = (await waitForBothSides(false)) - partitionedAtMs;
+  const healedAtMs = realClock.now();
+  heal();
+  const reconnectionMs = (await waitForBothSides(true)) - healedAtMs;
+  console.log(JSON.stringify({ partition, detectionMs, reconnectionMs }));
 }
 farProcess.kill();
 process.exit(0);

@@ -20,7 +20,7 @@ const sideConfig = z.object({
 export type SideConfig = z.infer<typeof sideConfig>;
 
 /** The status of one side of the connection. */
-export interface Side {
+export interface SideStatus {
   isConnected: boolean;
   /** When `isConnected` last changed, in milliseconds since the epoch. */
   changedMs: number;
@@ -30,7 +30,7 @@ export interface Side {
   readonly port: number;
 }
 
-export async function openSide({ identity, address, port, other }: SideConfig): Promise<Side> {
+export async function openSide({ identity, address, port, other }: SideConfig): Promise<SideStatus> {
   const side = { isConnected: false, changedMs: 0, last: 0, inOrder: true };
   const setConnected = (isConnected: boolean) => {
     side.isConnected = isConnected;

@@ -41,25 +41,29 @@ try {
   const config = { podCidr: "10.42.0.0/24", clusterCidr: "10.42.0.0/16", serviceCidr: "10.43.0.0/16" };
   await network.prepareNode(config);
   await network.prepareNode(config);
-  assert.equal(run("iptables", "-S", "DOCKER-USER").match(/wherry pods/g)?.length, 2, "accepts are there once");
+  assert.equal(
+    run("iptables", "-S", "DOCKER-USER").match(/wherry pods/g)?.length,
+    2,
+    "the accept rules are not duplicated",
+  );
   assert.match(run("ip", "link", "show", bridgeName), /mtu 1400/);
 
-  const [first = 0, second = 0] = pods.map(pidOf);
-  await network.attach("uid-1", first, "10.42.0.2/24");
-  await network.attach("uid-2", second, "10.42.0.3/24");
-  await network.attach("uid-1", first, "10.42.0.2/24");
+  const [firstPodPid = 0, secondPodPid = 0] = pods.map(pidOf);
+  await network.attach("uid-1", firstPodPid, "10.42.0.2/24");
+  await network.attach("uid-2", secondPodPid, "10.42.0.3/24");
+  await network.attach("uid-1", firstPodPid, "10.42.0.2/24");
   // Connects to a closed port. "Connection refused" proves that packets pass in both directions. Exit code 124 is a
   // timeout, which means that the packets were dropped.
-  const connect = (address: string) => ["timeout", "3", "bash", "-c", `echo > /dev/tcp/${address}/9`];
+  const connectCommand = (address: string) => ["timeout", "3", "bash", "-c", `echo > /dev/tcp/${address}/9`];
   const assertReaches = (pid: number, address: string) => {
-    const result = runInNetns(pid, ...connect(address));
+    const result = runInNetns(pid, ...connectCommand(address));
     assert.match(result.stderr, /Connection refused/, `${pid} reaches ${address}: ${result.stderr}`);
   };
-  assertReaches(first, "10.42.0.3");
-  assertReaches(second, "10.42.0.1");
-  assertReaches(first, "192.0.2.2");
+  assertReaches(firstPodPid, "10.42.0.3");
+  assertReaches(secondPodPid, "10.42.0.1");
+  assertReaches(firstPodPid, "192.0.2.2");
   // This works only with masquerading, because the router has no route to 10.42.0.0/24.
-  assertReaches(first, "192.0.2.1");
+  assertReaches(firstPodPid, "192.0.2.1");
   const fromNode = spawnSync("bash", ["-c", "echo > /dev/tcp/10.42.0.2/9"], { encoding: "utf8", timeout: 3000 });
   assert.match(fromNode.stderr, /Connection refused/, "the node reaches a pod");
 
@@ -69,8 +73,8 @@ try {
   run("nft", "add rule ip test_nat prerouting ip daddr 10.43.0.9 dnat to 10.42.0.2");
   run("nft", "add chain ip test_nat postrouting { type nat hook postrouting priority srcnat; }");
   run("nft", "add rule ip test_nat postrouting ip saddr 10.42.0.2 ip daddr 10.42.0.2 masquerade");
-  assertReaches(second, "10.43.0.9");
-  assertReaches(first, "10.43.0.9");
+  assertReaches(secondPodPid, "10.43.0.9");
+  assertReaches(firstPodPid, "10.43.0.9");
 
   // Traffic between pods on one node traverses the forward hook, with or without bridge-nf-call-iptables.
   run("nft", "add chain ip test_nat forward { type filter hook forward priority filter; }");
@@ -78,20 +82,20 @@ try {
   for (const bridgeNetfilter of ["1", "0"]) {
     spawnSync("sysctl", ["-q", "-w", `net.bridge.bridge-nf-call-iptables=${bridgeNetfilter}`]);
     assert.equal(
-      runInNetns(second, ...connect("10.42.0.2")).status,
+      runInNetns(secondPodPid, ...connectCommand("10.42.0.2")).status,
       124,
-      `${bridgeNetfilter}: a rule holds between pods of one node`,
+      `${bridgeNetfilter}: the drop rule applies between pods on one node`,
     );
     assert.equal(
-      runInNetns(second, ...connect("10.43.0.9")).status,
+      runInNetns(secondPodPid, ...connectCommand("10.43.0.9")).status,
       124,
-      `${bridgeNetfilter}: and behind a virtual address`,
+      `${bridgeNetfilter}: the drop rule also applies through a Service IP`,
     );
-    assertReaches(first, "10.42.0.3");
-    assertReaches(first, "10.43.0.9");
+    assertReaches(firstPodPid, "10.42.0.3");
+    assertReaches(firstPodPid, "10.43.0.9");
   }
   run("nft", "delete chain ip test_nat forward");
-  assertReaches(second, "10.43.0.9");
+  assertReaches(secondPodPid, "10.43.0.9");
 
   // Packets for unassigned cluster addresses do not leave the host.
   assert.match(run("ip", "route", "show", "type", "unreachable"), /10\.42\.0\.0\/16.*\n?.*10\.43\.0\.0\/16/);
@@ -124,16 +128,16 @@ try {
   run("ip", "route", "add", "default", "via", "192.0.2.1");
   run("nft", "flush", "ruleset");
   assert.match(await waitForRestore(), /nft table wherry_pods/);
-  assertReaches(first, "192.0.2.1");
+  assertReaches(firstPodPid, "192.0.2.1");
   run("ip", "link", "del", vethOf("uid-2"));
   assert.equal(await waitForRestore(), `link ${vethOf("uid-2")}`);
-  assertReaches(first, "10.42.0.3");
+  assertReaches(firstPodPid, "10.42.0.3");
   run("ip", "link", "del", bridgeName);
   assert.match(await waitForRestore(), /bridge wherry0, .*route 10.42.0.0\/24 dev wherry0/);
-  assertReaches(first, "10.42.0.3");
+  assertReaches(firstPodPid, "10.42.0.3");
   run("sysctl", "-q", "-w", "net.ipv4.ip_forward=0");
   assert.equal(await waitForRestore(), "sysctl net/ipv4/ip_forward");
-  assertReaches(first, "192.0.2.1");
+  assertReaches(firstPodPid, "192.0.2.1");
   run("iptables", "-P", "FORWARD", "DROP");
   run("iptables", "-N", "DOCKER-USER");
   run("iptables", "-I", "FORWARD", "-j", "DOCKER-USER");
@@ -143,9 +147,9 @@ try {
   run("iptables", "-F", "FORWARD");
   run("iptables", "-A", "FORWARD", "-m", "conntrack", "--ctstate", "RELATED,ESTABLISHED,DNAT", "-j", "ACCEPT");
   run("iptables", "-A", "FORWARD", "-j", "REJECT", "--reject-with", "icmp-host-prohibited");
-  assert.match(runInNetns(first, ...connect("192.0.2.1")).stderr, /No route to host/);
+  assert.match(runInNetns(firstPodPid, ...connectCommand("192.0.2.1")).stderr, /No route to host/);
   assert.equal(await waitForRestore(), "rules in the iptables FORWARD chain");
-  assertReaches(first, "192.0.2.1");
+  assertReaches(firstPodPid, "192.0.2.1");
   await network.setRoutes([], localNode);
   run("nft", "add", "table", "ip", "test_nat");
   run("nft", "add chain ip test_nat prerouting { type nat hook prerouting priority dstnat; }");
@@ -154,28 +158,28 @@ try {
   run("ip", "address", "add", "169.254.43.1/32", "dev", "lo", "scope", "host");
   run("nft", "add rule ip test_nat prerouting ip daddr 10.43.0.7 dnat to 169.254.43.1");
   const assertBlocked = (pid: number, address: string) =>
-    assert.equal(runInNetns(pid, ...connect(address)).status, 124);
+    assert.equal(runInNetns(pid, ...connectCommand(address)).status, 124);
   const chains = ["input", "forward"].map(
     (hook) => `add chain inet site ${hook}s { type filter hook ${hook} priority filter; policy drop; }`,
   );
   for (const line of ["add table inet site", ...chains]) run("nft", line);
   for (const hook of ["input", "forward"])
     run("nft", `add rule inet site ${hook}s ct state established,related accept`);
-  assertBlocked(first, "10.43.0.7");
-  assertBlocked(first, "192.0.2.1");
+  assertBlocked(firstPodPid, "10.43.0.7");
+  assertBlocked(firstPodPid, "192.0.2.1");
   assert.equal(
     await waitForRestore(),
     "accept rules in the firewall chain inet site inputs, accept rules in the firewall chain inet site forwards",
   );
-  assertReaches(first, "10.43.0.7");
-  assertReaches(first, "192.0.2.1");
-  assertBlocked(first, "192.0.2.2");
+  assertReaches(firstPodPid, "10.43.0.7");
+  assertReaches(firstPodPid, "192.0.2.1");
+  assertBlocked(firstPodPid, "192.0.2.2");
   run("nft", "delete", "table", "inet", "site");
   if (spawnSync("iptables-legacy", ["--version"]).status === 0) {
     run("iptables-legacy", "-P", "FORWARD", "DROP");
-    assertBlocked(first, "192.0.2.1");
+    assertBlocked(firstPodPid, "192.0.2.1");
     assert.equal(await waitForRestore(), "rules in the iptables FORWARD chain");
-    assertReaches(first, "192.0.2.1");
+    assertReaches(firstPodPid, "192.0.2.1");
     // If the iptables-legacy tools are missing, legacy rules cannot be changed, so they are reported as a problem.
     const tool = realpathSync(run("which", "iptables-legacy-save").trim());
     run("mount", "--bind", "/dev/null", tool);
@@ -203,21 +207,21 @@ try {
   }
 
   // A partial attach is repaired: the veth pair exists, but the pod's end has no address.
-  runInNetns(second, "ip", "addr", "flush", "dev", "eth0");
-  await network.attach("uid-2", second, "10.42.0.3/24");
-  assertReaches(second, "10.42.0.2");
+  runInNetns(secondPodPid, "ip", "addr", "flush", "dev", "eth0");
+  await network.attach("uid-2", secondPodPid, "10.42.0.3/24");
+  assertReaches(secondPodPid, "10.42.0.2");
 
   // The veths are reattached after the bridge was deleted and re-created.
   run("ip", "link", "del", bridgeName);
   await network.prepareNode(config);
-  await network.attach("uid-1", first, "10.42.0.2/24");
-  await network.attach("uid-2", second, "10.42.0.3/24");
-  assertReaches(second, "10.42.0.2");
+  await network.attach("uid-1", firstPodPid, "10.42.0.2/24");
+  await network.attach("uid-2", secondPodPid, "10.42.0.3/24");
+  assertReaches(secondPodPid, "10.42.0.2");
 
   // A pod keeps its custom default route when a restarted kubelet attaches it again.
-  runInNetns(second, "ip", "route", "replace", "default", "dev", "lo");
-  await network.attach("uid-2", second, "10.42.0.3/24");
-  assert.match(runInNetns(second, "ip", "route", "show", "default").stdout, /dev lo/);
+  runInNetns(secondPodPid, "ip", "route", "replace", "default", "dev", "lo");
+  await network.attach("uid-2", secondPodPid, "10.42.0.3/24");
+  assert.match(runInNetns(secondPodPid, "ip", "route", "show", "default").stdout, /dev lo/);
 
   // A restart with another pod CIDR replaces the bridge's address.
   await createPodNetwork(log, "169.254.43.1", "/nowhere/wireguard.key").prepareNode({
@@ -228,9 +232,9 @@ try {
 
   await network.detach("uid-1");
   await network.detach("uid-1");
-  assert.notEqual(spawnSync("ip", ["link", "show", vethOf("uid-1")]).status, 0, "the pair is gone");
-  await network.removeNode();
-  await network.removeNode();
+  assert.notEqual(spawnSync("ip", ["link", "show", vethOf("uid-1")]).status, 0, "the veth pair is deleted");
+  await network.tearDownNode();
+  await network.tearDownNode();
   assert.doesNotMatch(run("ip", "link"), /wherry|whr/);
   assert.doesNotMatch(run("nft", "list", "ruleset"), /wherry/);
   assert.doesNotMatch(run("iptables", "-S"), /wherry/);

@@ -33,18 +33,18 @@ function createNamespace(): (
 }
 
 try {
-  const [router, otherNode, pod] = [createNamespace(), createNamespace(), createNamespace()];
-  const runChecked = (runInNamespace: typeof router, line: string) => {
+  const [runOnRouter, runOnOtherNode, runInPod] = [createNamespace(), createNamespace(), createNamespace()];
+  const runChecked = (runInNamespace: typeof runOnRouter, line: string) => {
     const result = runInNamespace(...line.split(" "));
     assert.equal(result.status, 0, `${line}: ${result.stderr}`);
     return result.stdout;
   };
-  const pidOf = (runInNamespace: typeof router) => runInNamespace("true").pid;
+  const pidOf = (runInNamespace: typeof runOnRouter) => runInNamespace("true").pid;
 
   // This node is 192.0.2.2, and the other node is 198.51.100.2.
   run("ip", "link", "set", "lo", "up");
-  run("ip", "link", "add", "up0", "type", "veth", "peer", "name", "near", "netns", String(pidOf(router)));
-  runChecked(router, `ip link add far type veth peer name up0 netns ${pidOf(otherNode)}`);
+  run("ip", "link", "add", "up0", "type", "veth", "peer", "name", "near", "netns", String(pidOf(runOnRouter)));
+  runChecked(runOnRouter, `ip link add far type veth peer name up0 netns ${pidOf(runOnOtherNode)}`);
   run("ip", "address", "add", "192.0.2.2/24", "dev", "up0");
   run("ip", "link", "set", "up0", "up");
   run("ip", "route", "add", "default", "via", "192.0.2.1");
@@ -54,24 +54,24 @@ try {
     "link set near up",
     "link set far up",
   ])
-    runChecked(router, `ip ${line}`);
-  runChecked(router, "sysctl -q -w net.ipv4.ip_forward=1");
+    runChecked(runOnRouter, `ip ${line}`);
+  runChecked(runOnRouter, "sysctl -q -w net.ipv4.ip_forward=1");
   // The router has no routes to pods, and forwards only traffic between the two node IPs.
-  runChecked(router, "iptables -P FORWARD DROP");
-  runChecked(router, "iptables -A FORWARD -s 192.0.2.2 -d 198.51.100.2 -j ACCEPT");
-  runChecked(router, "iptables -A FORWARD -d 192.0.2.2 -s 198.51.100.2 -j ACCEPT");
+  runChecked(runOnRouter, "iptables -P FORWARD DROP");
+  runChecked(runOnRouter, "iptables -A FORWARD -s 192.0.2.2 -d 198.51.100.2 -j ACCEPT");
+  runChecked(runOnRouter, "iptables -A FORWARD -d 192.0.2.2 -s 198.51.100.2 -j ACCEPT");
   for (const line of [
     "link set lo up",
     "address add 198.51.100.2/24 dev up0",
     "link set up0 up",
     "route add default via 198.51.100.1",
   ])
-    runChecked(otherNode, `ip ${line}`);
+    runChecked(runOnOtherNode, `ip ${line}`);
 
-  const firstNetwork = createPodNetwork(log, "169.254.43.1", "/dev/shm/wherry-test.key");
-  const shared = { clusterCidr: "10.42.0.0/16", serviceCidr: "10.43.0.0/16" };
-  await firstNetwork.prepareNode({ podCidr: "10.42.0.0/24", ...shared });
-  await firstNetwork.attach("uid-1", pidOf(pod), "10.42.0.2/24");
+  const podNetwork = createPodNetwork(log, "169.254.43.1", "/dev/shm/wherry-test.key");
+  const clusterCidrs = { clusterCidr: "10.42.0.0/16", serviceCidr: "10.43.0.0/16" };
+  await podNetwork.prepareNode({ podCidr: "10.42.0.0/24", ...clusterCidrs });
+  await podNetwork.attach("uid-1", pidOf(runInPod), "10.42.0.2/24");
   const thisNode = { nodeIp: "192.0.2.2", podCidr: "10.42.0.0/24" };
   const routesFor = (mode: PodNetworkMode, via = "198.51.100.2") => [
     { nodeName: "far", podCidr: "10.42.1.0/24", via, mode },
@@ -80,7 +80,7 @@ try {
   // The other node sets up its pod network in a separate process, which keeps running.
   const peer = spawn(
     "nsenter",
-    ["-t", String(pidOf(otherNode)), "-n", process.execPath, `${import.meta.dirname}/pod_routes_peer.ts`],
+    ["-t", String(pidOf(runOnOtherNode)), "-n", process.execPath, `${import.meta.dirname}/pod_routes_peer.ts`],
     {
       stdio: ["ignore", "pipe", "inherit"],
     },
@@ -89,20 +89,20 @@ try {
   await new Promise((resolve) => peer.stdout.once("data", resolve));
 
   /** A command that connects to a closed port. "Connection refused" proves that packets pass in both directions. */
-  const connect = (address: string) => ["timeout", "3", "bash", "-c", `echo > /dev/tcp/${address}/9`];
-  const assertReaches = (runInNamespace: typeof router, address: string) => {
-    const { stderr } = runInNamespace(...connect(address));
+  const connectCommand = (address: string) => ["timeout", "3", "bash", "-c", `echo > /dev/tcp/${address}/9`];
+  const assertReaches = (runInNamespace: typeof runOnRouter, address: string) => {
+    const { stderr } = runInNamespace(...connectCommand(address));
     assert.match(stderr, /Connection refused/, `${address}: ${stderr}`);
   };
   await assert.rejects(
-    firstNetwork.setRoutes(routesFor("routes"), thisNode),
+    podNetwork.setRoutes(routesFor("routes"), thisNode),
     /node far \(198.51.100.2\) is on another network: start all servers with --pod-network auto/,
   );
-  await firstNetwork.setRoutes(routesFor("auto"), thisNode);
-  await firstNetwork.setRoutes(routesFor("auto"), thisNode);
+  await podNetwork.setRoutes(routesFor("auto"), thisNode);
+  await podNetwork.setRoutes(routesFor("auto"), thisNode);
   const runOnThisNode = (...command: string[]) =>
-    spawnSync(command[0] ?? "", command.slice(1), { encoding: "utf8" }) as ReturnType<typeof router>;
-  assertReaches(pod, "10.42.1.2");
+    spawnSync(command[0] ?? "", command.slice(1), { encoding: "utf8" }) as ReturnType<typeof runOnRouter>;
+  assertReaches(runInPod, "10.42.1.2");
   assertReaches(runOnThisNode, "10.42.1.2");
   assert.match(run("ip", "link", "show", "wherry-vxlan"), /mtu 1450/);
 
@@ -115,32 +115,32 @@ try {
       await new Promise((resolve) => setTimeout(resolve, 20));
     }
   };
-  const ping = (bytes: number) => pod("ping", "-c1", "-W1", "-M", "do", "-s", String(bytes - 28), "10.42.1.2");
-  runChecked(router, "ip link set far mtu 1300");
+  const ping = (bytes: number) => runInPod("ping", "-c1", "-W1", "-M", "do", "-s", String(bytes - 28), "10.42.1.2");
+  runChecked(runOnRouter, "ip link set far mtu 1300");
   // Use a new instance, because the first instance has cached the old path MTU.
-  const secondNetwork = createPodNetwork(log, "169.254.43.1", "/dev/shm/wherry-test.key");
-  await secondNetwork.prepareNode({ podCidr: "10.42.0.0/24", ...shared });
-  await secondNetwork.setRoutes(routesFor("auto"), thisNode);
+  const restartedPodNetwork = createPodNetwork(log, "169.254.43.1", "/dev/shm/wherry-test.key");
+  await restartedPodNetwork.prepareNode({ podCidr: "10.42.0.0/24", ...clusterCidrs });
+  await restartedPodNetwork.setRoutes(routesFor("auto"), thisNode);
   await until("the path MTU measurement", () => logLines.some((text) => text.includes('"bytes":1300')));
   await until("the route's new MTU", () => /mtu 1250/.test(run("ip", "route", "show", "10.42.1.0/24")));
   if (spawnSync("ping", ["-V"]).status === 0) {
     assert.equal(ping(1250).status, 0);
     assert.match(ping(1251).stdout, /mtu ?= ?1250/);
   }
-  runChecked(router, "ip link set far mtu 1500");
+  runChecked(runOnRouter, "ip link set far mtu 1500");
 
   // Anything that another process removes is restored.
   const waitForRestore = async () => {
     const endMs = performance.now() + 20_000;
     for (let found = ""; performance.now() < endMs; ) {
-      found = (await secondNetwork.restore()).restored.join(", ");
+      found = (await restartedPodNetwork.restore()).restored.join(", ");
       if (found !== "") return found;
     }
     return "nothing";
   };
   run("ip", "link", "del", "wherry-vxlan");
   assert.match(await waitForRestore(), /route 10.42.1.0\/24 via 10.42.1.0/);
-  assertReaches(pod, "10.42.1.2");
+  assertReaches(runInPod, "10.42.1.2");
 
   // A closed firewall is opened for the other node, and no other host can use the tunnel.
   run("nft", "add table inet site");
@@ -156,36 +156,36 @@ try {
   run("iptables", "-P", "INPUT", "ACCEPT");
 
   // The other node moves to this node's network, so no tunnel is needed.
-  runChecked(router, "ip address del 198.51.100.1/24 dev far");
+  runChecked(runOnRouter, "ip address del 198.51.100.1/24 dev far");
   // With br_netfilter, bridged packets also traverse the FORWARD chain.
-  runChecked(router, "iptables -P FORWARD ACCEPT");
-  runChecked(router, "ip link add sw0 type bridge");
+  runChecked(runOnRouter, "iptables -P FORWARD ACCEPT");
+  runChecked(runOnRouter, "ip link add sw0 type bridge");
   for (const line of [
     "address flush dev near",
     "link set near master sw0",
     "link set far master sw0",
     "link set sw0 up",
   ])
-    runChecked(router, `ip ${line}`);
+    runChecked(runOnRouter, `ip ${line}`);
   for (const line of ["address add 192.0.2.3/24 dev up0", "route add 10.42.0.0/24 via 192.0.2.2"])
-    runChecked(otherNode, `ip ${line.replace("route add", "route replace")}`);
-  await secondNetwork.setRoutes(routesFor("auto", "192.0.2.3"), thisNode);
-  assertReaches(pod, "10.42.1.2");
+    runChecked(runOnOtherNode, `ip ${line.replace("route add", "route replace")}`);
+  await restartedPodNetwork.setRoutes(routesFor("auto", "192.0.2.3"), thisNode);
+  assertReaches(runInPod, "10.42.1.2");
   assert.doesNotMatch(run("ip", "link"), /vxlan/);
   assert.doesNotMatch(run("nft", "list", "ruleset"), /tunnel/);
 
   // WireGuard never falls back to an unencrypted path.
-  const key = await secondNetwork.publicKey();
+  const key = await restartedPodNetwork.publicKey();
   assert.match(key, /^[A-Za-z0-9+/]{43}=$/);
-  assert.equal(await firstNetwork.publicKey(), key);
+  assert.equal(await podNetwork.publicKey(), key);
   const wireguardRoutes = routesFor("wireguard", "192.0.2.3");
   await assert.rejects(
-    secondNetwork.setRoutes(wireguardRoutes, thisNode),
+    restartedPodNetwork.setRoutes(wireguardRoutes, thisNode),
     /node far has not published a WireGuard key/,
   );
   if (spawnSync("ip", ["link", "add", "try0", "type", "wireguard"]).status !== 0)
     await assert.rejects(
-      secondNetwork.setRoutes(
+      restartedPodNetwork.setRoutes(
         wireguardRoutes.map((route) => ({ ...route, publicKey: key })),
         thisNode,
       ),
@@ -193,7 +193,7 @@ try {
     );
   assert.equal(run("ip", "route", "show", "10.42.1.0/24"), "");
 
-  await secondNetwork.removeNode();
+  await restartedPodNetwork.tearDownNode();
   assert.doesNotMatch(run("ip", "link"), /wherry|whr/);
   assert.doesNotMatch(run("nft", "list", "ruleset"), /wherry/);
   assert.doesNotMatch(run("iptables", "-S"), /wherry/);

@@ -12,7 +12,7 @@ import { withSharedCas } from "../../../../ingress/shared_cas.ts";
 import type { ConfigMap } from "../../../../kinds/core/config_map.ts";
 import type { Secret } from "../../../../kinds/core/secret.ts";
 import type { EndpointSlice } from "../../../../kinds/discovery/endpoint_slice.ts";
-import { address, type Endpoint, HttpBench } from "../ingress_proxy.test_support.ts";
+import { address, type Endpoint, HttpFixture } from "../ingress_proxy.test_support.ts";
 
 export type StringMap = Readonly<Record<string, string>>;
 
@@ -32,7 +32,7 @@ export function annotatedIngress(name: string, annotations: StringMap, path: Par
  * A test fixture for access control: a real ingress proxy, with the Services, Secrets and ConfigMaps that its Ingresses
  * refer to.
  */
-export class AccessBench extends HttpBench {
+export class AccessFixture extends HttpFixture {
   /** Endpoints by Service name. The Service "app" responds with the request's headers as JSON. */
   readonly services = new Map<string, Endpoint[]>();
   /** Secret data, keyed by "NAMESPACE/NAME", or by "NAME" alone for the namespace "shop". */
@@ -43,14 +43,14 @@ export class AccessBench extends HttpBench {
     super();
     const echo = (request: Request) =>
       Response.json(Object.fromEntries(request.headers), { status: Number(request.headers.get("x-status") ?? 200) });
-    this.services.set("app", [this.backend(echo)]);
+    this.services.set("app", [this.startBackend(echo)]);
   }
 
   /** Configures the proxy with the Ingresses. Returns the events reported for them, as "reason: message". */
   async serve(...ingresses: ReturnType<typeof annotatedIngress>[]): Promise<string[]> {
-    const secrets = [...this.secrets].map(([reference, texts]) => {
+    const secrets = [...this.secrets].map(([reference, plainData]) => {
       const [name = "", namespace = "shop"] = reference.split("/").reverse();
-      const data = Object.entries(texts).map(([key, text]) => [key, Buffer.from(text).toString("base64")]);
+      const data = Object.entries(plainData).map(([key, text]) => [key, Buffer.from(text).toString("base64")]);
       return stored<Secret>({ metadata: { namespace, name }, data: Object.fromEntries(data) });
     });
     const objects = {
@@ -75,15 +75,15 @@ export class AccessBench extends HttpBench {
     return findings.map(({ reason, message }) => `${reason}: ${message}`);
   }
 
-  async status(headers: StringMap = {}, path = "/", host = "app.test"): Promise<number> {
-    const response = await this.get(host, path, { headers });
+  async fetchStatus(headers: StringMap = {}, path = "/", host = "app.test"): Promise<number> {
+    const response = await this.request(host, path, { headers });
     await response.arrayBuffer();
     return response.status;
   }
 
   /** Sends a request and returns the headers that the backend received. */
-  async received(headers: StringMap = {}, path = "/"): Promise<StringMap> {
-    const response = await this.get("app.test", path, { headers });
+  async headersAtBackend(headers: StringMap = {}, path = "/"): Promise<StringMap> {
+    const response = await this.request("app.test", path, { headers });
     if (response.status !== 200) throw new Error(`status ${response.status}`);
     return (await response.json()) as StringMap;
   }

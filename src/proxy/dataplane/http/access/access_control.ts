@@ -1,12 +1,12 @@
 import { describeError } from "../../../../env/log.ts";
 import type { HttpAccessFilter, SatisfyAny } from "../../../../ingress/http_access.ts";
-import { signInRedirect, stripIdentityHeaders } from "./auth_headers.ts";
-import { Passwords } from "./basic_auth.ts";
-import { ClientCertificates } from "./client_certificates.ts";
+import { identityHeaderRemoval, signInRedirect } from "./auth_headers.ts";
+import { BasicAuthenticator } from "./basic_auth.ts";
+import { ClientCertificateChecker } from "./client_certificates.ts";
 import { ForwardAuthenticator, type ForwardAuthOptions } from "./forward_auth.ts";
-import { RateLimits } from "./rate_limits.ts";
+import { RateLimiter } from "./rate_limits.ts";
 import { RequestVariables } from "./request_variables.ts";
-import { isWithin } from "./sources.ts";
+import { isInCidrs } from "./sources.ts";
 import { type AccessRequest, type AccessVerdict, allowed, denied } from "./verdict.ts";
 
 export type { AccessVerdict };
@@ -18,22 +18,22 @@ export type AccessControlOptions = ForwardAuthOptions;
  */
 export class AccessControl {
   readonly #options: AccessControlOptions;
-  readonly #passwords: Passwords;
+  readonly #basicAuth: BasicAuthenticator;
   readonly #forwardAuth: ForwardAuthenticator;
-  readonly #rateLimits: RateLimits;
-  readonly #certificates = new ClientCertificates();
+  readonly #rateLimits: RateLimiter;
+  readonly #certificates = new ClientCertificateChecker();
 
   constructor(options: AccessControlOptions) {
     this.#options = options;
-    this.#passwords = new Passwords(options.clock);
+    this.#basicAuth = new BasicAuthenticator(options.clock);
     this.#forwardAuth = new ForwardAuthenticator(options);
-    this.#rateLimits = new RateLimits(options.clock);
+    this.#rateLimits = new RateLimiter(options.clock);
   }
 
   /** Runs one filter on a request. Never throws: an unexpected error denies the request with 500. */
-  check(filter: HttpAccessFilter, access: AccessRequest): AccessVerdict | Promise<AccessVerdict> {
+  check(filter: HttpAccessFilter, accessRequest: AccessRequest): AccessVerdict | Promise<AccessVerdict> {
     try {
-      const verdict = this.#run(filter, access);
+      const verdict = this.#run(filter, accessRequest);
       return verdict instanceof Promise ? verdict.catch((error) => this.#denyOnError(filter, error)) : verdict;
     } catch (error) {
       return this.#denyOnError(filter, error);
@@ -45,25 +45,25 @@ export class AccessControl {
     return denied(500);
   }
 
-  #run(filter: HttpAccessFilter, access: AccessRequest): AccessVerdict | Promise<AccessVerdict> {
-    const { client, request } = access;
+  #run(filter: HttpAccessFilter, accessRequest: AccessRequest): AccessVerdict | Promise<AccessVerdict> {
+    const { client, request } = accessRequest;
     switch (filter.type) {
       case "sources":
-        return isWithin(client.address(), filter.allowed) ? allowed : denied(403);
+        return isInCidrs(client.address(), filter.allowed) ? allowed : denied(403);
       case "deniedSources":
-        return isWithin(client.address(), filter.denied) ? denied(403) : allowed;
+        return isInCidrs(client.address(), filter.denied) ? denied(403) : allowed;
       case "basicAuth":
-        return this.#passwords.check(filter, access);
+        return this.#basicAuth.check(filter, accessRequest);
       case "forwardAuth":
-        return this.#forwardAuth.check(filter, access, this.#certificates.headers(access));
+        return this.#forwardAuth.check(filter, accessRequest, this.#certificates.headers(accessRequest));
       case "satisfyAny":
-        return this.#satisfyAny(filter, access);
+        return this.#satisfyAny(filter, accessRequest);
       case "rateLimit":
         // Exempt the proxy's own authentication subrequests. Otherwise, a rate limit on the authentication service's
         // Ingress would throttle every application that uses the service.
         return this.#forwardAuth.isSubrequest(request) ? allowed : this.#rateLimits.check(filter, client.address());
       case "clientCertificate":
-        return this.#certificates.check(filter, access);
+        return this.#certificates.check(filter, accessRequest);
     }
   }
 
@@ -71,25 +71,30 @@ export class AccessControl {
    * Admits the request if any check passes. Like nginx, checks the source IP, then the password, then the
    * authentication service. If all checks fail, 401 takes precedence over 403.
    */
-  async #satisfyAny(filter: SatisfyAny, access: AccessRequest): Promise<AccessVerdict> {
+  async #satisfyAny(filter: SatisfyAny, accessRequest: AccessRequest): Promise<AccessVerdict> {
     const { basicAuth, allowed: allowedSources = [], denied: deniedSources = [] } = filter;
-    const service = "subrequest" in filter ? filter : undefined;
+    const authService = "subrequest" in filter ? filter : undefined;
     // Whichever check admits the request, strip the password and any client-supplied identity headers.
     const headersToRemove = [
       ...(basicAuth === undefined ? [] : ["authorization"]),
-      ...((service && stripIdentityHeaders(service.subrequest, access.request).remove) ?? []),
+      ...((authService && identityHeaderRemoval(authService.subrequest, accessRequest.request).remove) ?? []),
     ];
     const admitVerdict = { requestChange: { remove: headersToRemove } };
-    const address = access.client.address();
-    if (isWithin(address, allowedSources) && !isWithin(address, deniedSources)) return admitVerdict;
-    const passwordVerdict = basicAuth === undefined ? denied(403) : await this.#passwords.check(basicAuth, access);
+    const address = accessRequest.client.address();
+    if (isInCidrs(address, allowedSources) && !isInCidrs(address, deniedSources)) return admitVerdict;
+    const passwordVerdict =
+      basicAuth === undefined ? denied(403) : await this.#basicAuth.check(basicAuth, accessRequest);
     if (passwordVerdict.denial === undefined) return admitVerdict;
-    if (service === undefined) return passwordVerdict;
-    const serviceVerdict = await this.#forwardAuth.check(service, access, this.#certificates.headers(access));
+    if (authService === undefined) return passwordVerdict;
+    const serviceVerdict = await this.#forwardAuth.check(
+      authService,
+      accessRequest,
+      this.#certificates.headers(accessRequest),
+    );
     if (serviceVerdict.denial === undefined)
       return { ...serviceVerdict, requestChange: { ...serviceVerdict.requestChange, remove: headersToRemove } };
     if (basicAuth === undefined || ![401, 403].includes(serviceVerdict.denial.status)) return serviceVerdict;
-    const { signInUrl } = service.subrequest;
-    return signInUrl === undefined ? passwordVerdict : signInRedirect(signInUrl, new RequestVariables(access));
+    const { signInUrl } = authService.subrequest;
+    return signInUrl === undefined ? passwordVerdict : signInRedirect(signInUrl, new RequestVariables(accessRequest));
   }
 }

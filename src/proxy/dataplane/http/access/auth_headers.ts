@@ -5,7 +5,7 @@ import type { ClientRequest } from "../interfaces.ts";
 import { type Headers, isValidField } from "../messages/fields.ts";
 import type { RequestVariables } from "./request_variables.ts";
 import type { SubrequestResponse } from "./subrequest.ts";
-import { type AccessVerdict, canonicalName, denied, headerValues, spellingsOf } from "./verdict.ts";
+import { type AccessVerdict, canonicalName, confusableHeaderNames, denied, headerValues } from "./verdict.ts";
 
 /**
  * Builds the headers of an authentication subrequest, and turns its response into a verdict on the original request.
@@ -39,9 +39,9 @@ const cookieStatuses = [200, 201, 204, 206, 301, 302, 303, 304, 307, 308];
 export function subrequestHeaders(
   { headers: configuredHeaders }: AuthSubrequest,
   variables: RequestVariables,
-  certificate: HttpHeaderChange["set"] = [],
+  certificateHeaders: HttpHeaderChange["set"] = [],
 ): string[] {
-  const proxyHeaders = new Map(certificate.map(({ name, value }) => [name, value]));
+  const proxyHeaders = new Map(certificateHeaders.map(({ name, value }) => [name, value]));
   for (const { name, value } of [...defaultHeaders, ...configuredHeaders])
     proxyHeaders.set(name, variables.expand(value));
   const reservedNames = new Set([...proxyHeaders.keys(), ...clientCertificateHeaders].map(canonicalName));
@@ -60,8 +60,8 @@ export function subrequestHeaders(
  * Returns a header change that removes any identity headers sent by the client. Identity headers are the configured
  * `responseHeaders`, such as X-User. Only the authentication service may set them.
  */
-export function stripIdentityHeaders({ responseHeaders }: AuthSubrequest, request: ClientRequest): HttpHeaderChange {
-  return { remove: spellingsOf(responseHeaders, request) };
+export function identityHeaderRemoval({ responseHeaders }: AuthSubrequest, request: ClientRequest): HttpHeaderChange {
+  return { remove: confusableHeaderNames(responseHeaders, request) };
 }
 
 /** Converts the authentication service's response into a verdict. The status must be 2xx, 401 or 403. */
@@ -88,7 +88,7 @@ export function verdictOf(
     ? []
     : [{ name: "x-request-id", value: variables.get("req_id") }];
   const requestChange = {
-    ...stripIdentityHeaders(subrequest, request),
+    ...identityHeaderRemoval(subrequest, request),
     set: [...identityHeaders, ...requestIdHeaders],
   };
   if (cookies.length === 0) return { requestChange };

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { realClock } from "../../../../env/real/clock.ts";
-import { AccessBench, annotatedIngress, basicAuthHeader } from "./access.test_support.ts";
+import { AccessFixture, annotatedIngress, basicAuthHeader } from "./access.test_support.ts";
 import { FairQueue } from "./fair_queue.ts";
 import { matchesHash, matchesPortableBcrypt } from "./htpasswd.ts";
 
@@ -25,36 +25,36 @@ const hashes = {
 const longBcrypt = "$2b$04$8NqZO/qlRPKjWA/MqfTq0eXez/sHz4H0Y5U9zXXC1OHWgs6wqUsi6";
 const settings = { "auth-type": "basic", "auth-secret": "users", "auth-realm": 'The "shop"' };
 
-let bench: AccessBench;
+let fixture: AccessFixture;
 beforeEach(() => {
-  bench = new AccessBench();
+  fixture = new AccessFixture();
 });
-afterEach(() => bench.close());
+afterEach(() => fixture.close());
 
 test.each(Object.entries(hashes))("a %s hash accepts only the correct password", async (user, hash) => {
-  bench.secrets.set("users", { auth: `${user}:${hash}\n` });
-  expect(await bench.serve(annotatedIngress("web", settings))).toEqual([]);
+  fixture.secrets.set("users", { auth: `${user}:${hash}\n` });
+  expect(await fixture.serve(annotatedIngress("web", settings))).toEqual([]);
   // Run twice, so that the second round tests the cached password.
   for (let round = 0; round < 2; round++) {
-    expect(await bench.status(basicAuthHeader(`${user}:sécret`))).toBe(200);
+    expect(await fixture.fetchStatus(basicAuthHeader(`${user}:sécret`))).toBe(200);
     for (const wrong of ["Sécret", "", "sécret\0", hash])
-      expect(await bench.status(basicAuthHeader(`${user}:${wrong}`))).toBe(401);
+      expect(await fixture.fetchStatus(basicAuthHeader(`${user}:${wrong}`))).toBe(401);
   }
 });
 
 test("the password does not reach the backend", async () => {
-  bench.secrets.set("users", { auth: `ann:${hashes.sha1}` });
-  await bench.serve(annotatedIngress("web", settings));
+  fixture.secrets.set("users", { auth: `ann:${hashes.sha1}` });
+  await fixture.serve(annotatedIngress("web", settings));
   for (let round = 0; round < 2; round++)
-    expect(await bench.received(basicAuthHeader("ann:sécret"))).not.toHaveProperty("authorization");
+    expect(await fixture.headersAtBackend(basicAuthHeader("ann:sécret"))).not.toHaveProperty("authorization");
 });
 
 test("missing or malformed credentials get a challenge", async () => {
-  bench.secrets.set("users", { auth: `ann:${hashes.sha1}\n:${hashes.sha1}\nclear:sécret` });
-  await bench.serve(annotatedIngress("web", settings));
+  fixture.secrets.set("users", { auth: `ann:${hashes.sha1}\n:${hashes.sha1}\nclear:sécret` });
+  await fixture.serve(annotatedIngress("web", settings));
   const attempts = ["sécret", ":sécret", "clear:sécret", "an:sécret"].map(basicAuthHeader);
   for (const headers of [{}, { authorization: "Basic" }, { authorization: "Bearer x" }, ...attempts]) {
-    const response = await bench.get("app.test", "/", { headers });
+    const response = await fixture.request("app.test", "/", { headers });
     expect(response.status).toBe(401);
     expect(response.headers.get("www-authenticate")).toBe('Basic realm="The \\"shop\\"", charset="UTF-8"');
   }
@@ -62,19 +62,21 @@ test("missing or malformed credentials get a challenge", async () => {
 
 test("parses an htpasswd file with a BOM, CRLF, comments and a duplicate user", async () => {
   const lines = [`\uFEFFann:${hashes.apr1}`, `#bob:${hashes.sha1}`, "", `cy:${hashes.des}:Cy`, "ann:{PLAIN}second"];
-  bench.secrets.set("users", { auth: lines.join("\r\n") });
-  expect(await bench.serve(annotatedIngress("web", settings))).toEqual([]);
+  fixture.secrets.set("users", { auth: lines.join("\r\n") });
+  expect(await fixture.serve(annotatedIngress("web", settings))).toEqual([]);
   const attempts = ["ann:sécret", "cy:sécret", "#bob:sécret", "bob:sécret", "ann:second"];
-  expect(await Promise.all(attempts.map((text) => bench.status(basicAuthHeader(text))))).toEqual([
+  expect(await Promise.all(attempts.map((text) => fixture.fetchStatus(basicAuthHeader(text))))).toEqual([
     200, 200, 401, 401, 401,
   ]);
 });
 
 test("auth-map reads exactly one user from each Secret key", async () => {
-  bench.secrets.set("users", { ann: `${hashes.sha512}\n`, bob: "{PLAIN}b\neve:{PLAIN}e" });
-  await bench.serve(annotatedIngress("web", { ...settings, "auth-secret-type": "auth-map" }));
+  fixture.secrets.set("users", { ann: `${hashes.sha512}\n`, bob: "{PLAIN}b\neve:{PLAIN}e" });
+  await fixture.serve(annotatedIngress("web", { ...settings, "auth-secret-type": "auth-map" }));
   const attempts = ["ann:sécret", "bob:b", "eve:e"];
-  expect(await Promise.all(attempts.map((text) => bench.status(basicAuthHeader(text))))).toEqual([200, 200, 401]);
+  expect(await Promise.all(attempts.map((text) => fixture.fetchStatus(basicAuthHeader(text))))).toEqual([
+    200, 200, 401,
+  ]);
 });
 
 test("a cached password stops working when its hash changes", async () => {
@@ -82,20 +84,22 @@ test("a cached password stops working when its hash changes", async () => {
     [hashes.md5, 200],
     ["{PLAIN}new", 401],
   ] as const) {
-    bench.secrets.set("users", { auth: `ann:${hash}` });
-    await bench.serve(annotatedIngress("web", settings));
-    expect(await bench.status(basicAuthHeader("ann:sécret"))).toBe(status);
+    fixture.secrets.set("users", { auth: `ann:${hash}` });
+    await fixture.serve(annotatedIngress("web", settings));
+    expect(await fixture.fetchStatus(basicAuthHeader("ann:sécret"))).toBe(status);
   }
 });
 
 test("concurrent requests with the same password share one hash check", async () => {
-  bench.secrets.set("users", { auth: `ann:${hashes.sha512}` });
-  await bench.serve(annotatedIngress("web", settings));
-  const statuses = await Promise.all(Array.from({ length: 60 }, () => bench.status(basicAuthHeader("ann:sécret"))));
+  fixture.secrets.set("users", { auth: `ann:${hashes.sha512}` });
+  await fixture.serve(annotatedIngress("web", settings));
+  const statuses = await Promise.all(
+    Array.from({ length: 60 }, () => fixture.fetchStatus(basicAuthHeader("ann:sécret"))),
+  );
   expect(new Set(statuses)).toEqual(new Set([200]));
 });
 
-test("bcrypt uses the first 72 bytes, with and without Bun", async () => {
+test("bcrypt uses only the first 72 bytes of a password, in both Bun's and the portable implementation", async () => {
   for (const matches of [matchesHash, matchesPortableBcrypt]) {
     expect(await matches(Buffer.from("x".repeat(100)), longBcrypt)).toBe(true);
     expect(await matches(Buffer.from("x".repeat(71)), longBcrypt)).toBe(false);

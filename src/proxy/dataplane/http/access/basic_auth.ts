@@ -21,7 +21,7 @@ export function basicCredentials({ headers }: ClientRequest): { user: string; pa
 }
 
 /** Checks user names and passwords. Password hashes are slow by design, so correct passwords are cached. */
-export class Passwords {
+export class BasicAuthenticator {
   readonly #hashes = new WeakMap<BasicAuth, ReadonlyMap<string, string>>();
   /** Passwords are cached as an HMAC with this key, so that no plaintext stays in memory. */
   readonly #hmacKey = randomBytes(32);

@@ -11,7 +11,7 @@ import { derTags, readDer, writeDer } from "../../../../lib/der.ts";
 import { address } from "../ingress_proxy.test_support.ts";
 import { caExtension as ca, TestPki } from "../tls/pki.test_support.ts";
 import { childrenOf } from "../tls/x509_fields.ts";
-import { AccessBench, annotatedIngress, type StringMap } from "./access.test_support.ts";
+import { AccessFixture, annotatedIngress, type StringMap } from "./access.test_support.ts";
 
 const pki = new TestPki();
 const { issue, openssl, read } = pki;
@@ -34,17 +34,17 @@ beforeAll(() => {
   issue("rival", "/O=Shop/CN=Root", undefined, ca);
   issue("eve", "/CN=ann", "rival");
   // The client "withChain" sends its intermediate CA along with its own certificate.
-  pki.write("sent.key", read("depth1.key"));
-  pki.write("sent.crt", read("depth1.crt") + read("first.crt"));
+  pki.write("withChain.key", read("depth1.key"));
+  pki.write("withChain.crt", read("depth1.crt") + read("first.crt"));
 }, 30_000);
 afterAll(() => pki.remove());
 
-let bench: AccessBench;
+let fixture: AccessFixture;
 beforeEach(() => {
-  bench = new AccessBench();
-  bench.secrets.set("ca", { "ca.crt": `\uFEFF${read("root.crt").replaceAll("\n", "\r\n")}` });
+  fixture = new AccessFixture();
+  fixture.secrets.set("ca", { "ca.crt": `\uFEFF${read("root.crt").replaceAll("\n", "\r\n")}` });
 });
-afterEach(() => bench.close());
+afterEach(() => fixture.close());
 
 type TestIngress = ReturnType<typeof annotatedIngress>;
 const inNamespace = (namespace: string, ingress: TestIngress): TestIngress => ({
@@ -57,7 +57,13 @@ const settings = { "auth-tls-secret": "shop/ca" };
 /** Sends a request over TLS, with forged ssl-client-* headers and the certificate of `user`. */
 function send(user?: string, { host = "app.test", servername = host, path = "/" }: Partial<StringMap> = {}) {
   const identity = user === undefined ? {} : { cert: read(`${user}.crt`), key: read(`${user}.key`) };
-  const socket = connect({ host: address, port: bench.securePort, servername, rejectUnauthorized: false, ...identity });
+  const socket = connect({
+    host: address,
+    port: fixture.securePort,
+    servername,
+    rejectUnauthorized: false,
+    ...identity,
+  });
   const forged = "ssl-client-verify: forged\r\nssl_client-subject_dn: forged\r\nSSL-Client-Cert: forged";
   socket.write(`GET ${path} HTTP/1.1\r\nhost: ${host}\r\n${forged}\r\nconnection: close\r\n\r\n`);
   return new Promise<{ status: number; head: string; received: StringMap }>((resolve, reject) => {
@@ -83,7 +89,7 @@ test.each([
 ])(
   "mode %s handles a valid certificate, no certificate, another CA's certificate and a server certificate",
   async (mode, statuses) => {
-    await bench.serve(annotatedIngress("web", { ...settings, "auth-tls-verify-client": mode }));
+    await fixture.serve(annotatedIngress("web", { ...settings, "auth-tls-verify-client": mode }));
     const responses = await Promise.all(["ann", undefined, "stranger", "server"].map((user) => send(user)));
     expect(responses.map(({ status }) => status)).toEqual(statuses);
     expect(JSON.stringify(responses)).not.toContain("forged");
@@ -95,13 +101,13 @@ test.each([
 
 test("the backend and the authentication service get the certificate's names as OpenSSL prints them", async () => {
   let authServiceHeaders: StringMap = {};
-  const service = bench.backend(({ headers }) => {
+  const service = fixture.startBackend(({ headers }) => {
     authServiceHeaders = Object.fromEntries(headers);
     return new Response();
   });
-  bench.services.set("auth", [service]);
+  fixture.services.set("auth", [service]);
   const authSettings = { "auth-url": "http://auth.shop.svc/", "auth-tls-pass-certificate-to-upstream": "true" };
-  expect(await bench.serve(annotatedIngress("web", { ...settings, ...authSettings }))).toEqual([]);
+  expect(await fixture.serve(annotatedIngress("web", { ...settings, ...authSettings }))).toEqual([]);
   const subject = openssl("x509", "-in", "ann.crt", "-noout", "-subject", "-nameopt", "RFC2253");
   for (const headers of [(await send("ann")).received, authServiceHeaders])
     expect(headers).toMatchObject({
@@ -113,46 +119,46 @@ test("the backend and the authentication service get the certificate's names as 
 });
 
 test("optional_no_ca does not check the purpose of a certificate from an unknown CA", async () => {
-  await bench.serve(annotatedIngress("web", { ...settings, "auth-tls-verify-client": "optional_no_ca" }));
+  await fixture.serve(annotatedIngress("web", { ...settings, "auth-tls-verify-client": "optional_no_ca" }));
   expect(await statusesOf("foreignServer")).toEqual([200]);
 });
 
 test("auth-tls-match-cn admits only matching subjects", async () => {
-  await bench.serve(
+  await fixture.serve(
     annotatedIngress("web", { ...settings, "auth-tls-verify-client": "optional", "auth-tls-match-cn": "CN=(ann|cy)," }),
   );
   expect(await statusesOf("ann", "bob", undefined, "stranger")).toEqual([200, 403, 403, 400]);
 });
 
 test("auth-tls-error-page redirects", async () => {
-  await bench.serve(annotatedIngress("web", { ...settings, "auth-tls-error-page": "https://help.test/certificate" }));
+  await fixture.serve(annotatedIngress("web", { ...settings, "auth-tls-error-page": "https://help.test/certificate" }));
   expect((await send()).head).toMatch(/ 302 .*location: https:\/\/help.test\/certificate/is);
 });
 
 test("a revoked certificate is rejected", async () => {
-  await bench.serve(annotatedIngress("web", settings));
+  await fixture.serve(annotatedIngress("web", settings));
   expect(await statusesOf("ann", "bob")).toEqual([200, 200]);
-  bench.secrets.set("ca", { "ca.crt": read("root.crt"), "ca.crl": read("root.crl") });
-  await bench.serve(annotatedIngress("web", settings));
+  fixture.secrets.set("ca", { "ca.crt": read("root.crt"), "ca.crl": read("root.crl") });
+  await fixture.serve(annotatedIngress("web", settings));
   expect(await statusesOf("ann", "bob")).toEqual([200, 400]);
 });
 
 test("auth-tls-verify-depth limits the intermediate CAs", async () => {
-  bench.secrets.set("ca", { "ca.crt": read("root.crt") + read("first.crt") + read("second.crt") });
-  await bench.serve(annotatedIngress("web", settings));
+  fixture.secrets.set("ca", { "ca.crt": read("root.crt") + read("first.crt") + read("second.crt") });
+  await fixture.serve(annotatedIngress("web", settings));
   expect(await statusesOf("ann", "depth1", "depth2")).toEqual([200, 200, 400]);
-  await bench.serve(annotatedIngress("web", { ...settings, "auth-tls-verify-depth": "2" }));
+  await fixture.serve(annotatedIngress("web", { ...settings, "auth-tls-verify-depth": "2" }));
   expect(await statusesOf("depth2")).toEqual([200]);
 });
 
 test("neither plain HTTP nor a handshake for another host bypasses the check", async () => {
-  bench.secrets.set("other", { "ca.crt": read("stranger.crt") });
-  await bench.serve(
+  fixture.secrets.set("other", { "ca.crt": read("stranger.crt") });
+  await fixture.serve(
     annotatedIngress("web", settings),
     annotatedIngress("open", {}, { host: "open.test" }),
     annotatedIngress("other", { "auth-tls-secret": "other" }, { host: "other.test" }),
   );
-  expect(await bench.status()).toBe(403);
+  expect(await fixture.fetchStatus()).toBe(403);
   expect((await send(undefined, { host: "open.test" })).status).toBe(200);
   for (const servername of ["open.test", "other.test", "unknown.test"])
     expect((await send("stranger", { servername })).status).toBe(421);
@@ -160,16 +166,16 @@ test("neither plain HTTP nor a handshake for another host bypasses the check", a
 
 test("one Ingress's certificate requirement applies to all Ingresses of the host, even if its CA is missing", async () => {
   const ingresses = [annotatedIngress("open", {}), annotatedIngress("admin", settings, { path: "/admin" })];
-  await bench.serve(...ingresses);
-  expect([...(await statusesOf("ann", undefined)), await bench.status()]).toEqual([200, 400, 403]);
-  bench.secrets.delete("ca");
-  const events = await bench.serve(...ingresses);
-  expect([...(await statusesOf("ann", undefined)), await bench.status()]).toEqual([503, 503, 503]);
+  await fixture.serve(...ingresses);
+  expect([...(await statusesOf("ann", undefined)), await fixture.fetchStatus()]).toEqual([200, 400, 403]);
+  fixture.secrets.delete("ca");
+  const events = await fixture.serve(...ingresses);
+  expect([...(await statusesOf("ann", undefined)), await fixture.fetchStatus()]).toEqual([503, 503, 503]);
   expect(events.filter((event) => event.startsWith("NotServed"))).toHaveLength(2);
 });
 
-test("the routes of a protected wildcard stay protected under a more specific host", async () => {
-  await bench.serve(
+test("the routes of a wildcard host still require a certificate when they are reached through a more specific host", async () => {
+  await fixture.serve(
     annotatedIngress("protected", settings, { host: "*.test", path: "/admin" }),
     annotatedIngress("sibling", {}, { host: "*.test", path: "/sibling" }),
     annotatedIngress("exact", {}, { path: "/own" }),
@@ -182,16 +188,16 @@ test("the routes of a protected wildcard stay protected under a more specific ho
 
 test("cert-manager's HTTP-01 solver stays reachable", async () => {
   const path = "/.well-known/acme-challenge/token";
-  bench.services.set("cm-acme-http-solver-a", bench.services.get("app") ?? []);
-  await bench.serve(
+  fixture.services.set("cm-acme-http-solver-a", fixture.services.get("app") ?? []);
+  await fixture.serve(
     annotatedIngress("web", settings),
     annotatedIngress("solver", {}, { path, to: "cm-acme-http-solver-a" }),
   );
-  expect([await bench.status({}, path), await bench.status({}, `${path}-other`)]).toEqual([200, 403]);
+  expect([await fixture.fetchStatus({}, path), await fixture.fetchStatus({}, `${path}-other`)]).toEqual([200, 403]);
 });
 
 test.each(["team.test", "*.team.test"])(
-  "the CA of the shared host %s does not replace the CA of another namespace that uses the host",
+  "a route keeps its own CA check when another namespace shares the host %s with a different CA",
   (host) => {
     const secret = (namespace: string, ca: string) =>
       stored<Secret>({ metadata: { namespace, name: "ca" }, data: { "ca.crt": btoa(read(ca)) } });
@@ -227,9 +233,9 @@ function sharedWithAll(ingress: TestIngress): TestIngress {
  * - `owned` is a host that belongs to a third namespace, which shares it with all other namespaces.
  */
 function serveTenants(teamSecret: StringMap, { owned = "", team = "", shop = "" }: Partial<StringMap> = {}) {
-  bench.secrets.set("team/ca", teamSecret);
+  fixture.secrets.set("team/ca", teamSecret);
   const owner = owned === "" ? [] : [sharedWithAll(inNamespace("owner", annotatedIngress("web", {}, { host: owned })))];
-  return bench.serve(
+  return fixture.serve(
     ...owner.map((ingress) => ({ ...ingress, spec: { rules: [{ host: owned }] } })),
     inNamespace("team", annotatedIngress("web", ownCaSettings, { host: team, path: "/team" })),
     annotatedIngress("web", ownCaSettings, { host: shop, path: "/shop" }),
@@ -247,8 +253,8 @@ test.each([
   { owned: "app.test", team: "", shop: "app.test" },
 ])("each namespace's routes admit only its own clients, with the hosts %j", async (hosts) => {
   await serveTenants({ "ca.crt": read("rival.crt") }, hosts);
-  expect(await statusesAt("/shop", "ann", "sent", "eve", undefined)).toEqual([200, 200, 400, 400]);
-  expect(await statusesAt("/team", "ann", "sent", "eve", undefined)).toEqual([400, 400, 200, 400]);
+  expect(await statusesAt("/shop", "ann", "withChain", "eve", undefined)).toEqual([200, 200, 400, 400]);
+  expect(await statusesAt("/team", "ann", "withChain", "eve", undefined)).toEqual([400, 400, 200, 400]);
 });
 
 test("another namespace's Secret does not change which clients a route admits", async () => {
@@ -263,7 +269,7 @@ test("another namespace's Secret does not change which clients a route admits", 
     {},
   ]) {
     await serveTenants(secret);
-    expect(await statusesAt("/shop", "ann", "sent", "eve", undefined)).toEqual([200, 200, 400, 400]);
+    expect(await statusesAt("/shop", "ann", "withChain", "eve", undefined)).toEqual([200, 200, 400, 400]);
   }
 });
 
@@ -280,7 +286,7 @@ function caWithName(oid: readonly number[], valueTag: number): string {
 test("the handshake omits CA names that OpenSSL or Java cannot parse", async () => {
   const cas = [0x02, 0x04, 0x1a, 0x80].map((tag) => caWithName([0x55, 4, 3], tag));
   await serveTenants({ "ca.crt": cas.join("") + caWithName([0x55, ...Array(5000).fill(1)], 0x0c) + read("first.crt") });
-  const client = ["openssl", "s_client", "-connect", `${address}:${bench.securePort}`, "-servername", "app.test"];
+  const client = ["openssl", "s_client", "-connect", `${address}:${fixture.securePort}`, "-servername", "app.test"];
   const output = await new Response(Bun.spawn(client, { stderr: "ignore" }).stdout).text();
   const names = /CA names\n(.*?)\nRequested/s.exec(output)?.[1]?.replaceAll(" ", "").split("\n");
   expect(names?.sort()).toEqual(["CN=First", "O=Shop,CN=Root"]);
@@ -288,11 +294,11 @@ test("the handshake omits CA names that OpenSSL or Java cannot parse", async () 
 
 test("enforces large CA bundles and revocation lists, also after they change", async () => {
   const largeSecret = { "ca.crt": read("root.crt").repeat(10), "ca.crl": pki.revocationList("root", []).repeat(20) };
-  bench.secrets.set("ca", largeSecret);
-  await bench.serve(annotatedIngress("web", settings));
+  fixture.secrets.set("ca", largeSecret);
+  await fixture.serve(annotatedIngress("web", settings));
   expect(await statusesOf("ann", "bob", "eve")).toEqual([200, 200, 400]);
-  bench.secrets.set("ca", { ...largeSecret, "ca.crl": read("root.crl").repeat(20) });
-  await bench.serve(annotatedIngress("web", settings));
+  fixture.secrets.set("ca", { ...largeSecret, "ca.crl": read("root.crl").repeat(20) });
+  await fixture.serve(annotatedIngress("web", settings));
   expect(await statusesOf("ann", "bob", "eve")).toEqual([200, 400, 400]);
 });
 
@@ -315,8 +321,8 @@ test("parses a CA Secret once, and stores one copy of it for all routes", () => 
   expect(JSON.stringify(state).length).toBeLessThan(JSON.stringify(data).length);
 });
 
-test("another namespace's copy of a CA does not lift a revocation", async () => {
-  bench.secrets.set("ca", { "ca.crt": read("root.crt"), "ca.crl": read("root.crl") });
+test("a revoked certificate stays rejected even if another namespace trusts the same CA without the revocation list", async () => {
+  fixture.secrets.set("ca", { "ca.crt": read("root.crt"), "ca.crl": read("root.crl") });
   await serveTenants({ "ca.crt": read("root.crt") });
   expect([...(await statusesAt("/shop", "ann", "bob")), ...(await statusesAt("/team", "bob"))]).toEqual([
     200, 400, 200,
@@ -332,7 +338,7 @@ const tlsOptionsOf = (user: string) => ({
 
 test("each request of an HTTP/2 connection is checked against its own route's CA", async () => {
   await serveTenants({ "ca.crt": read("rival.crt") });
-  const session = connectHttp2(`https://${address}:${bench.securePort}`, tlsOptionsOf("eve"));
+  const session = connectHttp2(`https://${address}:${fixture.securePort}`, tlsOptionsOf("eve"));
   const statuses: number[] = [];
   for (const path of ["/team", "/shop", "/team"]) {
     const [headers] = await once(session.request({ ":path": path, ":authority": "app.test" }).end(), "response");
@@ -347,9 +353,9 @@ test.each([
   ["its certificate is revoked", "bob", settings, 400],
   ["the host gets its first CA", "ann", {}, 421],
 ])("an open connection is checked again and then closed if %s", async (_, user, initialSettings, status) => {
-  await bench.serve(annotatedIngress("web", initialSettings));
-  const socket = connect({ host: address, port: bench.securePort, ...tlsOptionsOf(user) });
-  const session = connectHttp2(`https://${address}:${bench.securePort}`, tlsOptionsOf(user));
+  await fixture.serve(annotatedIngress("web", initialSettings));
+  const socket = connect({ host: address, port: fixture.securePort, ...tlsOptionsOf(user) });
+  const session = connectHttp2(`https://${address}:${fixture.securePort}`, tlsOptionsOf(user));
   const statuses = async () => {
     socket.write("HEAD / HTTP/1.1\r\nhost: app.test\r\n\r\n");
     const stream = session.request({ ":path": "/", ":authority": "app.test" }).end().resume();
@@ -357,8 +363,8 @@ test.each([
     return [Number(String(response).split(" ")[1]), headers[":status"]];
   };
   expect(await statuses()).toEqual([200, 200]);
-  bench.secrets.set("ca", { "ca.crt": read("root.crt"), "ca.crl": read("root.crl") });
-  await bench.serve(annotatedIngress("web", settings));
+  fixture.secrets.set("ca", { "ca.crt": read("root.crt"), "ca.crl": read("root.crl") });
+  await fixture.serve(annotatedIngress("web", settings));
   const closed = Promise.all([once(socket, "close"), once(session, "goaway")]);
   expect(await statuses()).toEqual([status, status]);
   await closed;
@@ -369,7 +375,7 @@ test.each(["TLSv1.2", "TLSv1.3"] as const)("a resumed %s session is checked agai
   const sessions = new Map<string, Buffer>();
   const request = async (user: string, path: string) => {
     const options = { ...tlsOptionsOf(user), maxVersion, session: sessions.get(user) };
-    const socket = connect({ host: address, port: bench.securePort, ...options });
+    const socket = connect({ host: address, port: fixture.securePort, ...options });
     socket.on("session", (session: Buffer) => sessions.set(user, session));
     socket.write(`GET ${path} HTTP/1.1\r\nhost: app.test\r\n\r\n`);
     const [response] = await once(socket, "data");
@@ -379,27 +385,30 @@ test.each(["TLSv1.2", "TLSv1.3"] as const)("a resumed %s session is checked agai
   };
   await serveTenants({ "ca.crt": read("rival.crt") });
   expect([await request("eve", "/team"), await request("eve", "/shop")]).toEqual(["new 200", "resumed 400"]);
-  expect([await request("sent", "/team"), await request("sent", "/shop")]).toEqual(["new 400", "resumed 200"]);
+  expect([await request("withChain", "/team"), await request("withChain", "/shop")]).toEqual([
+    "new 400",
+    "resumed 200",
+  ]);
   expect(await request("bob", "/shop")).toBe("new 200");
-  bench.secrets.set("ca", { "ca.crt": read("root.crt"), "ca.crl": read("root.crl") });
+  fixture.secrets.set("ca", { "ca.crt": read("root.crt"), "ca.crl": read("root.crl") });
   await serveTenants({ "ca.crt": read("rival.crt") });
   expect(await request("bob", "/shop")).toEndWith("400");
 });
 
-test("a certificate from the host owner's CA is not reported as verified to another namespace's backends", async () => {
+test("on a shared host, a certificate from another namespace's CA is not reported to the backend as verified", async () => {
   let authServiceVerifyHeader: string | null = null;
-  const service = bench.backend(({ headers }) => {
+  const service = fixture.startBackend(({ headers }) => {
     authServiceVerifyHeader = headers.get("ssl-client-verify");
     return new Response();
   });
-  bench.services.set("auth", [service]);
-  bench.secrets.set("team/ca", { "ca.crt": read("rival.crt") });
+  fixture.services.set("auth", [service]);
+  fixture.secrets.set("team/ca", { "ca.crt": read("rival.crt") });
   const lenientSettings = {
     ...ownCaSettings,
     "auth-tls-verify-client": "optional_no_ca",
     "auth-url": "http://auth.shop.svc/",
   };
-  await bench.serve(
+  await fixture.serve(
     sharedWithAll(inNamespace("team", annotatedIngress("web", ownCaSettings, { path: "/team" }))),
     annotatedIngress("web", lenientSettings, { path: "/shop" }),
   );

@@ -3,7 +3,7 @@ import type { X509Certificate } from "node:crypto";
 import { type ClientCertificate, clientCertificateHeaders } from "../../../../ingress/http_access.ts";
 import type { Client } from "../interfaces.ts";
 import { compilePattern, patternsLoading } from "../routing/pattern.ts";
-import { type AccessRequest, type AccessVerdict, denied, spellingsOf } from "./verdict.ts";
+import { type AccessRequest, type AccessVerdict, confusableHeaderNames, denied } from "./verdict.ts";
 
 type Header = { readonly name: string; readonly value: string };
 
@@ -12,28 +12,31 @@ type Header = { readonly name: string; readonly value: string };
  * backend. "misdirected" means that the TLS handshake did not ask the client for a certificate issued by the route's
  * CA.
  */
-type Outcome = { readonly subject: string; readonly headers: readonly Header[] } | "rejected" | "misdirected";
+type CertificateOutcome =
+  | { readonly subject: string; readonly headers: readonly Header[] }
+  | "rejected"
+  | "misdirected";
 
-const anonymousOutcome: Outcome = { subject: "", headers: [{ name: "ssl-client-verify", value: "NONE" }] };
+const anonymousOutcome: CertificateOutcome = { subject: "", headers: [{ name: "ssl-client-verify", value: "NONE" }] };
 
 /** Applies a route's requirements to the certificate of a client's connection. */
-export class ClientCertificates {
+export class ClientCertificateChecker {
   /** A cache, so that a connection's certificate is examined once rather than for each request. */
-  readonly #outcomes = new WeakMap<ClientCertificate, WeakMap<X509Certificate, Outcome>>();
+  readonly #outcomes = new WeakMap<ClientCertificate, WeakMap<X509Certificate, CertificateOutcome>>();
 
   check(filter: ClientCertificate, access: AccessRequest): AccessVerdict | Promise<AccessVerdict> {
-    const outcome = this.#outcome(filter, access.client);
+    const outcome = this.#evaluateCertificate(filter, access.client);
     // 421 makes a browser retry on a new connection, with the right server name.
     if (outcome === "misdirected") return denied(access.client.publicListener.isSecure ? 421 : 403);
     if (outcome === "rejected") return rejection(filter);
-    const remove = spellingsOf(clientCertificateHeaders, access.request);
+    const remove = confusableHeaderNames(clientCertificateHeaders, access.request);
     const allowVerdict = { requestChange: { remove, set: outcome.headers } };
     if (filter.subjectPattern === undefined) return allowVerdict;
     const pattern = compilePattern(filter.subjectPattern, "anywhere");
-    const verdict = () =>
+    const checkSubject = () =>
       outcome !== anonymousOutcome && Array.isArray(pattern?.(outcome.subject)) ? allowVerdict : denied(403);
     // If the regular expression engine is still loading, wait for it.
-    return patternsLoading()?.then(verdict) ?? verdict();
+    return patternsLoading()?.then(checkSubject) ?? checkSubject();
   }
 
   /**
@@ -42,11 +45,11 @@ export class ClientCertificates {
    */
   headers({ client, match }: AccessRequest): readonly Header[] {
     const filter = match.route.filters?.findLast((candidate) => candidate.type === "clientCertificate");
-    const outcome = filter && this.#outcome(filter, client);
+    const outcome = filter && this.#evaluateCertificate(filter, client);
     return typeof outcome === "object" ? outcome.headers : [];
   }
 
-  #outcome(filter: ClientCertificate, client: Client): Outcome {
+  #evaluateCertificate(filter: ClientCertificate, client: Client): CertificateOutcome {
     const peer = client.peerCertificate(filter);
     const isRequired = filter.verify === "on";
     const admitsAll = filter.verify === "any";
@@ -58,7 +61,7 @@ export class ClientCertificates {
       const isTolerated = admitsAll || (filter.verify === "optional_no_ca" && peer.status === "untrusted");
       return isTolerated ? outcomeWithHeaders(certificate, `FAILED:${peer.reason}`, filter) : "rejected";
     }
-    const outcomes = this.#outcomes.get(filter) ?? new WeakMap<X509Certificate, Outcome>();
+    const outcomes = this.#outcomes.get(filter) ?? new WeakMap<X509Certificate, CertificateOutcome>();
     const outcome = outcomes.get(certificate) ?? outcomeWithHeaders(certificate, "SUCCESS", filter);
     this.#outcomes.set(filter, outcomes.set(certificate, outcome));
     return outcome;
@@ -76,7 +79,7 @@ function outcomeWithHeaders(
   certificate: X509Certificate,
   verifyResult: string,
   { passCertificate }: ClientCertificate,
-): Outcome {
+): CertificateOutcome {
   const subject = distinguishedName(certificate.subject);
   const headers = [
     { name: "ssl-client-verify", value: verifyResult },

@@ -7,16 +7,18 @@ import { cryptAlphabet } from "./digest_crypt.ts";
 
 type Bits = readonly number[];
 
-const table = (text: string): number[] => text.split(" ").map((position) => Number(position) - 1);
-const permutedChoice1 = table(
+const parseBitPositions = (text: string): number[] => text.split(" ").map((position) => Number(position) - 1);
+const permutedChoice1 = parseBitPositions(
   "57 49 41 33 25 17 9 1 58 50 42 34 26 18 10 2 59 51 43 35 27 19 11 3 60 52 44 36 " +
     "63 55 47 39 31 23 15 7 62 54 46 38 30 22 14 6 61 53 45 37 29 21 13 5 28 20 12 4",
 );
-const permutedChoice2 = table(
+const permutedChoice2 = parseBitPositions(
   "14 17 11 24 1 5 3 28 15 6 21 10 23 19 12 4 26 8 16 7 27 20 13 2 " +
     "41 52 31 37 47 55 30 40 51 45 33 48 44 49 39 56 34 53 46 42 50 36 29 32",
 );
-const permutation = table("16 7 20 21 29 12 28 17 1 15 23 26 5 18 31 10 2 8 24 14 32 27 3 9 19 13 30 6 22 11 4 25");
+const permutation = parseBitPositions(
+  "16 7 20 21 29 12 28 17 1 15 23 26 5 18 31 10 2 8 24 14 32 27 3 9 19 13 30 6 22 11 4 25",
+);
 const finalPermutation = [40, 39, 38, 37, 36, 35, 34, 33].flatMap((first) =>
   [0, -32, 8, -24, 16, -16, 24, -8].map((offset) => first + offset - 1),
 );

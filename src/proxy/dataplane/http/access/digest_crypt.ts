@@ -18,8 +18,8 @@ export function digest(algorithm: string, parts: readonly Uint8Array[]): Buffer 
 }
 
 /** Computes an MD5 crypt hash ("$1$") or Apache's variant ("$apr1$"), which differs only in its prefix. */
-export async function md5Crypt(password: Buffer, stored: string): Promise<string> {
-  const [, id = "", saltText = ""] = stored.split("$");
+export async function md5Crypt(password: Buffer, storedHash: string): Promise<string> {
+  const [, id = "", saltText = ""] = storedHash.split("$");
   const salt = Buffer.from(saltText);
   const alternate = digest("md5", [password, salt, password]);
   const parts = [password, Buffer.from(`$${id}$`), salt, Buffer.alloc(password.length, alternate)];
@@ -31,22 +31,28 @@ export async function md5Crypt(password: Buffer, stored: string): Promise<string
 }
 
 /** Computes a "$5$" or "$6$" hash, as specified in "Unix crypt using SHA-256 and SHA-512". */
-export async function shaCrypt(algorithm: "sha256" | "sha512", password: Buffer, stored: string): Promise<string> {
-  const [prefix = "", rounds = "5000", saltText = ""] = /^\$.\$(?:rounds=(\d+)\$)?([^$]*)\$/.exec(stored) ?? [];
+export async function shaCrypt(algorithm: "sha256" | "sha512", password: Buffer, storedHash: string): Promise<string> {
+  const [prefix = "", rounds = "5000", saltText = ""] = /^\$.\$(?:rounds=(\d+)\$)?([^$]*)\$/.exec(storedHash) ?? [];
   const salt = Buffer.from(saltText);
   const alternate = digest(algorithm, [password, salt, password]);
   const parts = [password, salt, Buffer.alloc(password.length, alternate)];
   for (let bits = password.length; bits > 0; bits >>= 1) parts.push((bits & 1) === 1 ? alternate : password);
-  const first = digest(algorithm, parts);
+  const initialDigest = digest(algorithm, parts);
   const deriveBytes = (from: Buffer, times: number) =>
     Buffer.alloc(from.length, digest(algorithm, new Array<Buffer>(times).fill(from)));
-  const [key, derivedSalt] = [deriveBytes(password, password.length), deriveBytes(salt, 16 + (first[0] ?? 0))];
-  const hash = await stretch(algorithm, first, key, derivedSalt, Math.max(1000, Number(rounds)));
+  const [key, derivedSalt] = [deriveBytes(password, password.length), deriveBytes(salt, 16 + (initialDigest[0] ?? 0))];
+  const hash = await stretch(algorithm, initialDigest, key, derivedSalt, Math.max(1000, Number(rounds)));
   return `${prefix}${encode(hash, shaByteOrder[algorithm])}`;
 }
 
-async function stretch(algorithm: string, first: Buffer, key: Buffer, salt: Buffer, rounds: number): Promise<Buffer> {
-  let hash = first;
+async function stretch(
+  algorithm: string,
+  initialDigest: Buffer,
+  key: Buffer,
+  salt: Buffer,
+  rounds: number,
+): Promise<Buffer> {
+  let hash = initialDigest;
   for (let round = 0; round < rounds; round++) {
     const middle: Buffer[] = [];
     if (round % 3 !== 0) middle.push(salt);

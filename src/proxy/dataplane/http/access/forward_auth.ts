@@ -10,9 +10,9 @@ import type { Client, ClientRequest, UpstreamRequestHead } from "../interfaces.t
 import type { LiveBackend } from "../routing/live_route.ts";
 import { AuthCache } from "./auth_cache.ts";
 import { subrequestHeaders, verdictOf } from "./auth_headers.ts";
-import { InFlight } from "./in_flight.ts";
+import { InFlightCounter } from "./in_flight.ts";
 import { RequestVariables } from "./request_variables.ts";
-import { isWithin } from "./sources.ts";
+import { isInCidrs } from "./sources.ts";
 import { type SubrequestResult, sendSubrequest } from "./subrequest.ts";
 import { type AccessRequest, type AccessVerdict, denied } from "./verdict.ts";
 
@@ -20,7 +20,7 @@ import { type AccessRequest, type AccessVerdict, denied } from "./verdict.ts";
 interface RoutingResult {
   readonly route?: { readonly key: string };
   readonly response?: LocalResponse;
-  readonly call?: { readonly backend: LiveBackend; readonly head: UpstreamRequestHead };
+  readonly upstream?: { readonly backend: LiveBackend; readonly head: UpstreamRequestHead };
 }
 
 /**
@@ -36,7 +36,7 @@ export type LocalRouter = (
 export interface ForwardAuthOptions {
   readonly clock: Clock;
   readonly log: Log;
-  readonly route?: LocalRouter;
+  readonly routeLocally?: LocalRouter;
 }
 
 /**
@@ -53,7 +53,7 @@ const dotDotSegmentPattern = /(\/|\\|%2f|%5c)(\.|%2e){2}($|[/\\;]|%2f|%5c)/i;
 export class ForwardAuthenticator {
   readonly #options: ForwardAuthOptions;
   readonly #cache: AuthCache;
-  readonly #inFlight = new InFlight();
+  readonly #inFlight = new InFlightCounter();
   readonly #subrequests = new WeakSet<ClientRequest>();
   readonly #fingerprints = new WeakMap<AuthService, string>();
   /** The routes whose failure was logged since `#loggedSinceMs`. */
@@ -110,7 +110,7 @@ export class ForwardAuthenticator {
     variables: RequestVariables,
     certificateHeaders: HttpHeaderChange["set"],
   ): Promise<SubrequestResult> {
-    const { clock, route } = this.#options;
+    const { clock, routeLocally } = this.#options;
     const { subrequest } = service;
     const head = {
       method: subrequest.method,
@@ -125,8 +125,8 @@ export class ForwardAuthenticator {
       const backend = match.data.filterBackends.get(service.backend);
       if (backend === undefined) return { failure: "it has no backend" };
       // Enforce the NetworkPolicies of the service's pods.
-      const { filters = [] } = backend.state;
-      if (filters.some((filter) => filter.type === "sources" && !isWithin(client.address(), filter.allowed)))
+      const { filters = [] } = backend.config;
+      if (filters.some((filter) => filter.type === "sources" && !isInCidrs(client.address(), filter.allowed)))
         return { failure: "a NetworkPolicy of its pods does not admit the client" };
       const host = subrequest.headers.findLast(({ name }) => name === "host");
       const authority = (host && variables.expandUrl(host.value)) || service.authority;
@@ -138,13 +138,14 @@ export class ForwardAuthenticator {
       const authority = service.fixedHost ?? request.host;
       const localRequest = { ...request, ...head, host: routedHost, authority, expectsContinue: false };
       this.#subrequests.add(localRequest);
-      return route?.(client, localRequest, service.isSecure);
+      return routeLocally?.(client, localRequest, service.isSecure);
     };
-    const { route: matchedRoute, response, call } = (await routeFor(host)) ?? {};
+    const { route: matchedRoute, response, upstream } = (await routeFor(host)) ?? {};
     // If the authentication service's Ingress is missing, the subrequest may match another application's catch-all
     // route. That application must not approve requests.
-    const isCatchAll = call !== undefined && host !== "" && (await routeFor(""))?.route?.key === matchedRoute?.key;
-    if (call !== undefined && !isCatchAll) return sendSubrequest(call.backend, call.head, clock, subrequest.timeoutMs);
+    const isCatchAll = upstream !== undefined && host !== "" && (await routeFor(""))?.route?.key === matchedRoute?.key;
+    if (upstream !== undefined && !isCatchAll)
+      return sendSubrequest(upstream.backend, upstream.head, clock, subrequest.timeoutMs);
     if (response?.status === 403) return { status: 403, headers: [] };
     const cause = response?.status === 508 ? "requires authentication itself" : `gets ${response?.status ?? 404}`;
     return { failure: `${subrequest.target} ${cause}; it needs an Ingress without auth-url on the same host` };

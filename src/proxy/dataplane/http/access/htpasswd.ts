@@ -1,6 +1,6 @@
 import { Buffer, isUtf8 } from "node:buffer";
 import { timingSafeEqual } from "node:crypto";
-import { hashScheme } from "../../../../ingress/htpasswd_file.ts";
+import { detectHashScheme } from "../../../../ingress/htpasswd_file.ts";
 import { desCrypt } from "./des_crypt.ts";
 import { digest, md5Crypt, shaCrypt } from "./digest_crypt.ts";
 
@@ -13,12 +13,12 @@ const maxPasswordBytes = 1024;
  * bcrypt uses only this many bytes of a password. `matchesBcrypt` truncates longer passwords itself, because Bun would
  * pre-hash them instead.
  */
-const bcryptBytes = 72;
+const maxBcryptPasswordBytes = 72;
 
 /** Whether a password matches an htpasswd hash. The slow schemes do not block the event loop. */
 export async function matchesHash(password: Buffer, hash: string): Promise<boolean> {
   if (password.length > maxPasswordBytes || password.includes(0)) return false;
-  const scheme = hashScheme(hash);
+  const scheme = detectHashScheme(hash);
   switch (scheme) {
     case "bcrypt":
       return matchesBcrypt(password, hash);
@@ -44,7 +44,7 @@ export async function matchesHash(password: Buffer, hash: string): Promise<boole
 async function matchesBcrypt(password: Buffer, hash: string): Promise<boolean> {
   // Bun's implementation runs on another thread, but rejects an empty password.
   if (typeof Bun !== "undefined" && password.length > 0)
-    return Bun.password.verify(new Uint8Array(password.subarray(0, bcryptBytes)), hash, "bcrypt");
+    return Bun.password.verify(new Uint8Array(password.subarray(0, maxBcryptPasswordBytes)), hash, "bcrypt");
   return matchesPortableBcrypt(password, hash);
 }
 

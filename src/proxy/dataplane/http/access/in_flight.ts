@@ -1,5 +1,5 @@
 /** Counts requests in flight by key. A key uses memory only while its count is above zero. */
-export class InFlight {
+export class InFlightCounter {
   readonly #counts = new Map<string, number>();
 
   /**

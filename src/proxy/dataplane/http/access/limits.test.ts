@@ -1,15 +1,15 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { realClock } from "../../../../env/real/clock.ts";
 import type { RateLimit } from "../../../../ingress/http_access.ts";
-import { AccessBench, annotatedIngress, basicAuthHeader } from "./access.test_support.ts";
-import { RateLimits } from "./rate_limits.ts";
-import { isWithin } from "./sources.ts";
+import { AccessFixture, annotatedIngress, basicAuthHeader } from "./access.test_support.ts";
+import { RateLimiter } from "./rate_limits.ts";
+import { isInCidrs } from "./sources.ts";
 
-let bench: AccessBench;
+let fixture: AccessFixture;
 beforeEach(() => {
-  bench = new AccessBench();
+  fixture = new AccessFixture();
 });
-afterEach(() => bench.close());
+afterEach(() => fixture.close());
 
 describe("source ranges", () => {
   test.each([
@@ -22,18 +22,18 @@ describe("source ranges", () => {
     [{ "denylist-source-range": "10.0.0.0/8" }, 200],
     [{ "denylist-source-range": "127.0.0.1", "allowlist-source-range": "127.0.0.0/8" }, 403],
     [{ "denylist-source-range": "127.0.0.1", "allowlist-source-range": "127.0.0.0/8", satisfy: "any" }, 403],
-  ])("%j responds %d to 127.0.0.1", async (annotations, status) => {
-    await bench.serve(annotatedIngress("web", annotations));
-    expect(await bench.status({ "x-forwarded-for": "10.0.0.1", "x-real-ip": "10.0.0.1" })).toBe(status);
+  ])("with the annotations %j, a client at 127.0.0.1 gets status %d", async (annotations, status) => {
+    await fixture.serve(annotatedIngress("web", annotations));
+    expect(await fixture.fetchStatus({ "x-forwarded-for": "10.0.0.1", "x-real-ip": "10.0.0.1" })).toBe(status);
   });
 
-  test("an empty list and invalid ranges contain no address", () => {
-    expect(isWithin("192.0.2.7", [])).toBe(false);
-    expect(isWithin("192.0.2.7", ["nonsense", "192.0.2.7/40", ""])).toBe(false);
+  test("an address matches neither an empty list nor invalid ranges", () => {
+    expect(isInCidrs("192.0.2.7", [])).toBe(false);
+    expect(isInCidrs("192.0.2.7", ["nonsense", "192.0.2.7/40", ""])).toBe(false);
   });
 });
 
-describe("satisfy", () => {
+describe("the satisfy annotation", () => {
   test.each([
     ["any", { "allowlist-source-range": "127.0.0.1" }, [200, 200, 200]],
     ["any", { "allowlist-source-range": "10.0.0.1" }, [401, 401, 200]],
@@ -43,33 +43,33 @@ describe("satisfy", () => {
     ["all", { "allowlist-source-range": "10.0.0.1" }, [403, 403, 403]],
     ["either", { "allowlist-source-range": "127.0.0.1" }, [401, 401, 200]],
   ])("satisfy=%s combines basic authentication with %j", async (satisfy, ranges, statuses) => {
-    bench.secrets.set("users", { auth: "ann:{PLAIN}right" });
-    await bench.serve(annotatedIngress("web", { satisfy, ...ranges, "auth-type": "basic", "auth-secret": "users" }));
+    fixture.secrets.set("users", { auth: "ann:{PLAIN}right" });
+    await fixture.serve(annotatedIngress("web", { satisfy, ...ranges, "auth-type": "basic", "auth-secret": "users" }));
     const attempts = [{}, basicAuthHeader("ann:wrong"), basicAuthHeader("ann:right")];
-    expect(await Promise.all(attempts.map((headers) => bench.status(headers)))).toEqual(statuses);
+    expect(await Promise.all(attempts.map((headers) => fixture.fetchStatus(headers)))).toEqual(statuses);
     if (statuses[2] === 200)
-      expect(await bench.received(basicAuthHeader("ann:right"))).not.toHaveProperty("authorization");
+      expect(await fixture.headersAtBackend(basicAuthHeader("ann:right"))).not.toHaveProperty("authorization");
   });
 });
 
 describe("rate limits", () => {
   test("the limit is per Ingress, counts failed sign-ins and survives configuration updates", async () => {
-    bench.secrets.set("users", { auth: "ann:{PLAIN}right" });
+    fixture.secrets.set("users", { auth: "ann:{PLAIN}right" });
     const limits = { "limit-rpm": "1", "limit-burst-multiplier": "2", "auth-type": "basic", "auth-secret": "users" };
     const statuses: number[] = [];
-    for (let time = 0; time < 4; time++) {
-      await bench.serve(annotatedIngress("web", limits), annotatedIngress("other", limits, { path: "/other" }));
-      statuses.push(await bench.status());
+    for (let attempt = 0; attempt < 4; attempt++) {
+      await fixture.serve(annotatedIngress("web", limits), annotatedIngress("other", limits, { path: "/other" }));
+      statuses.push(await fixture.fetchStatus());
     }
     expect(statuses).toEqual([401, 401, 401, 503]);
-    expect(await bench.status({}, "/other")).toBe(401);
+    expect(await fixture.fetchStatus({}, "/other")).toBe(401);
   });
 
   test.each(["limit-allowlist", "limit-whitelist"])("%s exempts clients", async (name) => {
-    await bench.serve(
+    await fixture.serve(
       annotatedIngress("web", { "limit-rpm": "1", "limit-burst-multiplier": "1", [name]: "127.0.0.0/8" }),
     );
-    for (let time = 0; time < 4; time++) expect(await bench.status()).toBe(200);
+    for (let attempt = 0; attempt < 4; attempt++) expect(await fixture.fetchStatus()).toBe(200);
   });
 
   test("limit-connections counts requests until they complete", async () => {
@@ -79,26 +79,26 @@ describe("rate limits", () => {
       await finish.promise;
       return new Response();
     };
-    bench.services.set("app", [bench.backend(slowHandler)]);
-    await bench.serve(annotatedIngress("web", { "limit-connections": "1" }));
-    const first = bench.status();
+    fixture.services.set("app", [fixture.startBackend(slowHandler)]);
+    await fixture.serve(annotatedIngress("web", { "limit-connections": "1" }));
+    const first = fixture.fetchStatus();
     await arrived.promise;
-    expect(await bench.status()).toBe(503);
+    expect(await fixture.fetchStatus()).toBe(503);
     finish.resolve();
-    expect([await first, await bench.status()]).toEqual([200, 200]);
+    expect([await first, await fixture.fetchStatus()]).toEqual([200, 200]);
   });
 
-  function limiter(rates: RateLimit["rates"], generationSize?: number) {
+  function createLimiter(rates: RateLimit["rates"], generationSize?: number) {
     const time = { nowMs: 1e9 };
-    const limits = new RateLimits({ ...realClock, monotonicMs: () => time.nowMs }, generationSize);
+    const limits = new RateLimiter({ ...realClock, monotonicMs: () => time.nowMs }, generationSize);
     const filter: RateLimit = { type: "rateLimit", zone: "z", rates, exempt: [] };
     const countAdmitted = (address: string, attempts = 100) =>
       Array.from({ length: attempts }, () => limits.check(filter, address)).filter(({ denial }) => !denial).length;
-    return { time, admitted: countAdmitted };
+    return { time, countAdmitted };
   }
 
   test("admits burst + 1 requests immediately, then requests at the configured rate", () => {
-    const { time, admitted: countAdmitted } = limiter([{ requests: 3, perMs: 1000, burst: 15 }]);
+    const { time, countAdmitted } = createLimiter([{ requests: 3, perMs: 1000, burst: 15 }]);
     expect(countAdmitted("192.0.2.1")).toBe(16);
     time.nowMs += 1000;
     expect(countAdmitted("192.0.2.1")).toBe(3);
@@ -107,7 +107,7 @@ describe("rate limits", () => {
   });
 
   test("a request rejected by one limit does not count against the other limit", () => {
-    const { time, admitted: countAdmitted } = limiter([
+    const { time, countAdmitted } = createLimiter([
       { requests: 1, perMs: 1000, burst: 0 },
       { requests: 1, perMs: 60_000, burst: 2 },
     ]);
@@ -119,14 +119,14 @@ describe("rate limits", () => {
   });
 
   test("treats an IPv6 /64 as one client", () => {
-    const { admitted: countAdmitted } = limiter([{ requests: 1, perMs: 1000, burst: 0 }]);
+    const { countAdmitted } = createLimiter([{ requests: 1, perMs: 1000, burst: 0 }]);
     expect(["2001:db8::1", "2001:db8::2", "2001:db8:0:1::1"].map((address) => countAdmitted(address))).toEqual([
       1, 0, 1,
     ]);
   });
 
   test("evicts idle clients but not active clients", () => {
-    const { admitted: countAdmitted } = limiter([{ requests: 1, perMs: 1000, burst: 0 }], 10);
+    const { countAdmitted } = createLimiter([{ requests: 1, perMs: 1000, burst: 0 }], 10);
     expect([countAdmitted("192.0.2.1"), countAdmitted("192.0.2.2")]).toEqual([1, 1]);
     for (let other = 0; other < 50; other++) {
       countAdmitted(`10.0.0.${other}`, 1);

@@ -1,15 +1,15 @@
 import type { Clock } from "../../../../env/clock.ts";
 import { clientKey } from "../../../../ingress/cidr.ts";
 import type { RateLimit } from "../../../../ingress/http_access.ts";
-import { InFlight } from "./in_flight.ts";
-import { isWithin } from "./sources.ts";
+import { InFlightCounter } from "./in_flight.ts";
+import { isInCidrs } from "./sources.ts";
 import { type AccessVerdict, allowed, denied } from "./verdict.ts";
 
 /**
  * Limits the request rate with leaky buckets, like nginx's `limit_req ... nodelay`, and limits concurrent requests,
  * like nginx's `limit_conn`.
  */
-export class RateLimits {
+export class RateLimiter {
   readonly #clock: Clock;
   readonly #generationSize: number;
   /**
@@ -19,7 +19,7 @@ export class RateLimits {
    */
   #current = new Map<string, number>();
   #previous = new Map<string, number>();
-  readonly #inFlight = new InFlight();
+  readonly #inFlight = new InFlightCounter();
 
   constructor(clock: Clock, generationSize = 16_384) {
     this.#clock = clock;
@@ -27,7 +27,7 @@ export class RateLimits {
   }
 
   check({ zone, rates, connections, exempt }: RateLimit, address: string): AccessVerdict {
-    if (isWithin(address, exempt)) return allowed;
+    if (isInCidrs(address, exempt)) return allowed;
     const client = `${zone} ${clientKey(address)}`;
     const nowMs = this.#clock.monotonicMs();
     const buckets = rates.map(({ requests, perMs, burst }) => {
@@ -35,11 +35,12 @@ export class RateLimits {
       const emptyAtMs = Math.max(nowMs, this.#current.get(key) ?? this.#previous.get(key) ?? nowMs);
       const intervalMs = perMs / requests;
       // The 0.001 absorbs accumulated floating-point errors.
-      return { key, emptyMs: emptyAtMs, intervalMs, waitMs: emptyAtMs - nowMs - (burst + 0.001) * intervalMs };
+      return { key, emptyAtMs, intervalMs, waitMs: emptyAtMs - nowMs - (burst + 0.001) * intervalMs };
     });
     const waitMs = Math.max(0, ...buckets.map((bucket) => bucket.waitMs));
     // A rejected request does not count against any bucket.
-    for (const { key, emptyMs, intervalMs } of buckets) this.#store(key, waitMs > 0 ? emptyMs : emptyMs + intervalMs);
+    for (const { key, emptyAtMs, intervalMs } of buckets)
+      this.#store(key, waitMs > 0 ? emptyAtMs : emptyAtMs + intervalMs);
     if (waitMs > 0) return denied(503, ["retry-after", String(Math.ceil(waitMs / 1000))]);
     if (connections === undefined) return allowed;
     const release = this.#inFlight.acquire(client, connections);

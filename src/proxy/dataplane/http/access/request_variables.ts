@@ -4,7 +4,7 @@ import { type AuthVariable, expandVariables } from "../../../../ingress/auth_var
 import type { HttpVariable } from "../../../../ingress/http_nginx.ts";
 import { forwardedHeaders } from "../filters/forwarded.ts";
 import type { Headers } from "../messages/head.ts";
-import { expand } from "../routing/nginx_variables.ts";
+import { expandTemplate } from "../routing/nginx_variables.ts";
 import { basicCredentials } from "./basic_auth.ts";
 import { type AccessRequest, headerValues } from "./verdict.ts";
 
@@ -12,21 +12,23 @@ import { type AccessRequest, headerValues } from "./verdict.ts";
 const percentEncode = (bytes: string, unsafe: RegExp): string =>
   bytes.replace(unsafe, (char) => `%${char.charCodeAt(0).toString(16).toUpperCase().padStart(2, "0")}`);
 
-const toBytes = (text: string): string => Buffer.from(text).toString("latin1");
+const toByteString = (text: string): string => Buffer.from(text).toString("latin1");
 
 /** The values of nginx variables for one request. Like header values, they have one character per byte. */
 export class RequestVariables {
   /** The request's headers as they would be forwarded to a backend. Their X-Forwarded-* values cannot be forged. */
   readonly forwardedHeaders: Headers;
-  readonly #access: AccessRequest;
+  readonly #accessRequest: AccessRequest;
 
-  constructor(access: AccessRequest) {
-    this.#access = access;
-    this.forwardedHeaders = forwardedHeaders(access.client, access.request, () => randomBytes(16).toString("hex"));
+  constructor(accessRequest: AccessRequest) {
+    this.#accessRequest = accessRequest;
+    this.forwardedHeaders = forwardedHeaders(accessRequest.client, accessRequest.request, () =>
+      randomBytes(16).toString("hex"),
+    );
   }
 
   expand(template: string): string {
-    return expandVariables(toBytes(template), (name) => this.get(name));
+    return expandVariables(toByteString(template), (name) => this.get(name));
   }
 
   /** Expands a template for a request target or a Location header, percent-encoding unsafe characters. */
@@ -37,11 +39,11 @@ export class RequestVariables {
       if (["request_uri", "is_args", "args", "query_string"].includes(name)) return this.get(name);
       return percentEncode(this.get(name), name === "uri" ? /[%?#&]/g : /[?#&]/g);
     };
-    return percentEncode(expandVariables(toBytes(template), encodedValueOf), /[^!-~]/g);
+    return percentEncode(expandVariables(toByteString(template), encodedValueOf), /[^!-~]/g);
   }
 
   get(name: AuthVariable): string {
-    const { client, request } = this.#access;
+    const { client, request } = this.#accessRequest;
     switch (name) {
       case "best_http_host":
         return this.#header("x-forwarded-host");
@@ -51,7 +53,7 @@ export class RequestVariables {
       case "proxy_add_x_forwarded_for":
         return [...headerValues(request.headers, "x-forwarded-for"), client.address()].join(", ");
       case "remote_user":
-        return toBytes(basicCredentials(request)?.user ?? "");
+        return toByteString(basicCredentials(request)?.user ?? "");
       case "escaped_request_uri":
         return percentEncode(request.target, /[^\w.~-]/g);
       case "pass_access_scheme":
@@ -71,9 +73,9 @@ export class RequestVariables {
       case "scheme":
       case "server_port":
       case "uri":
-        return expand([{ variable: name }], this.#access);
+        return expandTemplate([{ variable: name }], this.#accessRequest);
       default:
-        return expand([namedVariable(name)], this.#access);
+        return expandTemplate([parsePrefixedVariable(name)], this.#accessRequest);
     }
   }
 
@@ -83,7 +85,7 @@ export class RequestVariables {
 }
 
 /** Parses a variable of the form `http_NAME`, `arg_NAME` or `cookie_NAME`. */
-function namedVariable(variable: string): HttpVariable {
+function parsePrefixedVariable(variable: string): HttpVariable {
   const name = variable.slice(variable.indexOf("_") + 1);
   if (variable.startsWith("http_")) return { variable: "header", name: name.replaceAll("_", "-") };
   return { variable: variable.startsWith("arg_") ? "arg" : "cookie", name };

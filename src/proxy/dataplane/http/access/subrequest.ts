@@ -3,7 +3,7 @@ import type { UpstreamEvents, UpstreamRequest, UpstreamRequestHead } from "../in
 import type { Headers } from "../messages/head.ts";
 import type { LiveBackend } from "../routing/live_route.ts";
 import type { Wire } from "../transport/wire.ts";
-import type { Endpoint, EndpointConnection, EndpointOutcome } from "../upstream/endpoints.ts";
+import type { ConnectCallbacks, Endpoint, EndpointConnection } from "../upstream/endpoints.ts";
 
 export interface SubrequestResponse {
   readonly status: number;
@@ -30,7 +30,7 @@ export function sendSubrequest(
   return new Promise((resolve) => new Subrequest(backend, head, clock, resolve).start(timeoutMs));
 }
 
-class Subrequest implements UpstreamEvents, EndpointOutcome {
+class Subrequest implements UpstreamEvents, ConnectCallbacks {
   readonly #backend: LiveBackend;
   readonly #head: UpstreamRequestHead;
   readonly #clock: Clock;
@@ -38,7 +38,7 @@ class Subrequest implements UpstreamEvents, EndpointOutcome {
   readonly #failedEndpoints = new Set<Endpoint>();
   #attempts = 0;
   #endpoint: Endpoint | undefined;
-  #isReused = false;
+  #isConnectionReused = false;
   #connecting: { cancel(): void } | undefined;
   #connectTimer: Timer | undefined;
   #upstreamRequest: UpstreamRequest | undefined;
@@ -73,17 +73,17 @@ class Subrequest implements UpstreamEvents, EndpointOutcome {
     }
     this.#endpoint = endpoint;
     // If the previous attempt failed on a reused connection, open a new connection this time.
-    const idleConnection = this.#isReused
+    const idleConnection = this.#isConnectionReused
       ? undefined
       : endpoint.takePooledConnection(idempotentMethods.has(this.#head.method));
-    this.#isReused = idleConnection !== undefined;
+    this.#isConnectionReused = idleConnection !== undefined;
     if (idleConnection !== undefined) {
       this.connected(idleConnection);
       return;
     }
     this.#connectTimer = this.#clock.schedule(connectTimeoutMs, () => {
       this.#connecting?.cancel();
-      this.refused(`no connection within ${connectTimeoutMs} ms`);
+      this.connectFailed(`no connection within ${connectTimeoutMs} ms`);
     });
     this.#connecting = endpoint.connect(this);
   }
@@ -95,10 +95,10 @@ class Subrequest implements UpstreamEvents, EndpointOutcome {
     this.#upstreamRequest.finish(undefined);
   }
 
-  refused(reason: string): void {
+  connectFailed(reason: string): void {
     this.#connectTimer?.cancel();
     this.#connecting = undefined;
-    this.#markFailed();
+    this.#markEndpointFailed();
     this.#attempt(reason);
   }
 
@@ -109,11 +109,11 @@ class Subrequest implements UpstreamEvents, EndpointOutcome {
       return;
     }
     // Do not blame the endpoint if a reused connection fails. The endpoint may simply have closed an idle connection.
-    if (!this.#isReused) this.#markFailed();
+    if (!this.#isConnectionReused) this.#markEndpointFailed();
     this.#attempt(reason);
   }
 
-  #markFailed(): void {
+  #markEndpointFailed(): void {
     if (this.#endpoint === undefined) return;
     this.#backend.balancer.recordFailure(this.#endpoint);
     this.#failedEndpoints.add(this.#endpoint);

@@ -35,7 +35,7 @@ export function denied(status: number, headers: Headers = []): AccessVerdict {
 export const canonicalName = (name: string): string => name.toLowerCase().replace(/[^a-z\d]/g, "-");
 
 /** Returns the names of the request's headers that a backend could confuse with one of `names`. */
-export function spellingsOf(names: readonly string[], { headers }: ClientRequest): string[] {
+export function confusableHeaderNames(names: readonly string[], { headers }: ClientRequest): string[] {
   const canonicalNames = new Set(names.map(canonicalName));
   return headers.filter((name, at) => at % 2 === 0 && canonicalNames.has(canonicalName(name)));
 }

@@ -1,16 +1,16 @@
 import { Buffer } from "node:buffer";
 import type { StreamEvents } from "../../relay/stream.ts";
 import { errorPage } from "../error_pages.ts";
-import type { Client, ClientConnection, ClientEvents, PublicListener, Upgraded } from "../interfaces.ts";
+import type { Client, ClientConnection, ClientEvents, PublicListener, UpgradedConnection } from "../interfaces.ts";
 import { BodyReader, type BodySink } from "../messages/body.ts";
-import type { Headers, Spellings } from "../messages/fields.ts";
+import type { HeaderCasing, Headers } from "../messages/fields.ts";
 import { BadMessage, chunkedBody, noBody, parseRequestHead, type RequestHead, untilClose } from "../messages/head.ts";
 import { HeadReader } from "../messages/head_reader.ts";
 import { headerLines, lengthLine, writeChunk, writeLastChunk } from "../messages/serialize.ts";
 import { statusText } from "../messages/status_text.ts";
 import type { ClientCa, PeerCertificate, Wire } from "../transport/wire.ts";
-import type { ClientLink, ClientOwner } from "./client_link.ts";
-import type { Origin } from "./trusted_proxy.ts";
+import type { ClientLink, HttpConnectionOwner } from "./client_link.ts";
+import type { ClientOrigin } from "./trusted_proxy.ts";
 
 /** The first half of the HTTP/2 client preface (RFC 9113, 3.4). */
 const http2Preface = "PRI * HTTP/2.0\r\n\r\n";
@@ -33,21 +33,21 @@ const maxBacklogBytes = 128 << 10;
 const empty = new Uint8Array();
 
 /** An HTTP/1.1 connection from a client to the proxy. It serves one request at a time. */
-export class Http1Client implements StreamEvents, Client, ClientConnection, BodySink {
+export class Http1ClientConnection implements StreamEvents, Client, ClientConnection, BodySink {
   readonly version = "1.1";
   /** The underlying TCP connection, which enforces the per-client limits. */
   readonly #link: ClientLink;
   /** The socket. */
   readonly #wire: Wire;
-  readonly #owner: ClientOwner;
+  readonly #owner: HttpConnectionOwner;
   /** The deadline between requests. During a request, the `Exchange` enforces the timeouts instead. */
   #deadlineMs = noDeadline;
   readonly #headReader = new HeadReader();
   readonly #bodyReader = new BodyReader();
-  #origin: Origin;
+  #origin: ClientOrigin;
   /** Received bytes that cannot be processed yet, such as the next pipelined request. */
   #input: Uint8Array | undefined;
-  #isReading = false;
+  #isInReadLoop = false;
   #isPaused = false;
   /** The request in flight. */
   #request: RequestHead | undefined;
@@ -65,15 +65,15 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
   #isDetached = false;
   #discardedBytes = 0;
   /** Caches the last request head, because the next one is often identical. */
-  #lastText = "";
+  #lastHeadText = "";
   #lastRequest: RequestHead | undefined;
 
-  constructor(link: ClientLink, owner: ClientOwner) {
+  constructor(link: ClientLink, owner: HttpConnectionOwner) {
     this.#link = link;
     this.#wire = link.wire;
     this.#owner = owner;
     this.#origin = link.peer;
-    this.#setTimeout(link.edge.settings.headerTimeoutMs);
+    this.#setTimeout(link.sharedState.settings.headerTimeoutMs);
     link.wire.events = this;
   }
 
@@ -82,7 +82,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
   }
 
   get bufferedBytes(): number {
-    const ownBytes = this.#headReader.bufferedBytes + this.#lastText.length + (this.#input?.length ?? 0);
+    const ownBytes = this.#headReader.bufferedBytes + this.#lastHeadText.length + (this.#input?.length ?? 0);
     return ownBytes + (this.#exchange?.bufferedBytes ?? 0);
   }
 
@@ -100,7 +100,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
 
   /** Reports that `bufferedBytes` may have grown. */
   bufferGrew(): void {
-    this.#link.remeasure();
+    this.#link.reportBufferedBytes();
   }
 
   /** Serves at most one more request. An idle connection stays open briefly, because a request may be in transit. */
@@ -121,7 +121,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
 
   drained(): void {
     if (this.#request !== undefined) this.#exchange?.clientWritable();
-    else this.#readNext();
+    else this.#readNextRequest();
   }
 
   ended(): void {
@@ -137,7 +137,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
       return;
     }
     // The rest of the request will not come.
-    this.#abandon();
+    this.#abandonExchange();
     this.#close();
   }
 
@@ -145,16 +145,16 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
     this.#isDetached = true;
     this.#isClosing = true;
     this.#input = undefined;
-    this.#abandon();
+    this.#abandonExchange();
   }
 
-  #abandon(): void {
+  #abandonExchange(): void {
     const exchange = this.#exchange;
     this.#exchange = undefined;
     exchange?.clientDisconnected();
   }
 
-  check(nowMs: number): void {
+  checkTimeouts(nowMs: number): void {
     if (nowMs < this.#deadlineMs || this.#isDetached) return;
     // A client that is still reading the last response is not idle. If the client stops reading, `ClientLink` resets
     // the connection.
@@ -171,7 +171,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
   }
 
   #nowMs(): number {
-    return this.#link.edge.clock.monotonicMs();
+    return this.#link.sharedState.clock.monotonicMs();
   }
 
   #setTimeout(ms: number): void {
@@ -181,15 +181,15 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
   // Reading the request.
 
   #read(): void {
-    if (this.#isReading) return;
-    this.#isReading = true;
+    if (this.#isInReadLoop) return;
+    this.#isInReadLoop = true;
     while (this.#input !== undefined && !this.#isClosing && this.#wantsInput) {
       const chunk = this.#input;
       this.#input = undefined;
       const at = this.#readPart(chunk);
       if (at < chunk.length && !this.#isClosing) this.#input = at === 0 ? chunk : chunk.subarray(at);
     }
-    this.#isReading = false;
+    this.#isInReadLoop = false;
     if (this.#input === undefined || this.#isClosing) return;
     this.#setPaused(true);
     this.bufferGrew();
@@ -199,11 +199,11 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
     return this.#request === undefined ? this.#wire.unwrittenBytes < maxBacklogBytes : !this.#isRequestComplete;
   }
 
-  #readNext(): void {
+  #readNextRequest(): void {
     if (this.#isClosing) return;
     this.#setPaused(false);
     this.#read();
-    if (!this.#hasClientHalfClosed || this.#isReading || this.#isClosing) return;
+    if (!this.#hasClientHalfClosed || this.#isInReadLoop || this.#isClosing) return;
     if (this.#request !== undefined) this.#afterHalfClose();
     else if (this.#input === undefined) this.#close();
   }
@@ -224,8 +224,8 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
         this.#owner.switchToHttp2(this.#link, Buffer.concat([Buffer.from(text), chunk.subarray(at)]));
         return chunk.length;
       }
-      if (text !== undefined) this.#begin(this.#parse(text));
-      else if (!wasPartial) this.#setTimeout(this.#link.edge.settings.headerTimeoutMs);
+      if (text !== undefined) this.#beginRequest(this.#parse(text));
+      else if (!wasPartial) this.#setTimeout(this.#link.sharedState.settings.headerTimeoutMs);
       return at;
     } catch (error) {
       if (!(error instanceof BadMessage)) throw error;
@@ -235,13 +235,13 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
   }
 
   #parse(text: string): RequestHead {
-    if (text === this.#lastText && this.#lastRequest !== undefined) return this.#lastRequest;
+    if (text === this.#lastHeadText && this.#lastRequest !== undefined) return this.#lastRequest;
     this.#lastRequest = parseRequestHead(text);
-    this.#lastText = text;
+    this.#lastHeadText = text;
     return this.#lastRequest;
   }
 
-  #begin(request: RequestHead): void {
+  #beginRequest(request: RequestHead): void {
     this.#request = request;
     this.#isKeepAlive = request.isKeepAlive;
     this.#isRequestComplete = request.length === 0;
@@ -249,7 +249,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
     this.#deadlineMs = noDeadline;
     this.#origin = this.#link.originOf(request);
     this.#bodyReader.begin(request.length);
-    const exchange = this.#owner.exchange(this, request);
+    const exchange = this.#owner.createExchange(this, request);
     this.#exchange = exchange;
     if (this.#isRequestComplete) exchange.requestEnded();
     exchange.begin();
@@ -286,7 +286,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
     this.#wire.writeText(`HTTP/1.1 ${status} ${statusText(status)}\r\n${headerLines(headers)}\r\n`);
   }
 
-  startResponse(status: number, headers: Headers, bodyLength: number, spellings?: Spellings): void {
+  startResponse(status: number, headers: Headers, bodyLength: number, spellings?: HeaderCasing): void {
     const length = bodyLength === noBody ? 0 : bodyLength;
     const isHttp10 = this.#request?.isHttp10 ?? false;
     const hasBody = this.#request?.method !== "HEAD" && status !== 204 && status !== 304;
@@ -318,8 +318,8 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
     }
     this.#request = undefined;
     this.#hasResponseStarted = false;
-    this.#setTimeout(this.#owner.isDraining ? drainTimeoutMs : this.#link.edge.settings.idleTimeoutMs);
-    this.#readNext();
+    this.#setTimeout(this.#owner.isDraining ? drainTimeoutMs : this.#link.sharedState.settings.idleTimeoutMs);
+    this.#readNextRequest();
   }
 
   abort(): void {
@@ -329,17 +329,17 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
   }
 
   /** Always returns false, because HTTP/1.1 has no equivalent of HTTP/2's REFUSED_STREAM. */
-  decline(): boolean {
+  tryRefuseStream(): boolean {
     return false;
   }
 
-  switchProtocols(headers: Headers, upgrade: string, spellings: Spellings): Upgraded | undefined {
+  switchProtocols(headers: Headers, upgrade: string, spellings: HeaderCasing): UpgradedConnection | undefined {
     if (this.#isClosing) return undefined;
     const lines = headerLines([...headers, "connection", "upgrade", "upgrade", upgrade], spellings);
     this.#wire.writeText(`HTTP/1.1 101 Switching Protocols\r\n${lines}\r\n`);
-    const rest = this.#input ?? empty;
+    const leftoverBytes = this.#input ?? empty;
     this.#detach();
-    return { wire: this.#wire, rest };
+    return { wire: this.#wire, leftoverBytes };
   }
 
   /** Stops handling the connection, so that another protocol can take it over. */
@@ -351,7 +351,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
 
   /** Responds with an error and closes, because nothing can be parsed after a malformed request. */
   #reject(status: number): void {
-    this.#abandon();
+    this.#abandonExchange();
     if (!this.#hasResponseStarted) {
       this.#isKeepAlive = false;
       const { headers, body } = errorPage(status);

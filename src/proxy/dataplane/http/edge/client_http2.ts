@@ -15,9 +15,9 @@ import { noBody } from "../messages/head.ts";
 import { maxHeadBytes } from "../messages/head_reader.ts";
 import { type Http2RequestResult, readHttp2Request } from "../messages/request_http2.ts";
 import type { ClientCa, PeerCertificate } from "../transport/wire.ts";
-import { WireBytes } from "../transport/wire_bytes.ts";
-import type { ClientLink, ClientOwner } from "./client_link.ts";
-import type { Origin } from "./trusted_proxy.ts";
+import { Http2WireAdapter } from "../transport/wire_bytes.ts";
+import type { ClientLink, HttpConnectionOwner } from "./client_link.ts";
+import type { ClientOrigin } from "./trusted_proxy.ts";
 
 /** A graceful shutdown sends two GOAWAY frames, this far apart. The first tells the client to reconnect. */
 const goawayGraceMs = 1000;
@@ -25,10 +25,10 @@ const limits = { maxStreams: 128, streamWindowBytes: 256 << 10, connectionWindow
 const empty = new Uint8Array();
 
 /** An HTTP/2 connection from a client to the proxy. */
-export class Http2Client implements ClientConnection, Http2ConnectionOwner {
+export class Http2ClientConnection implements ClientConnection, Http2ConnectionOwner {
   /** The underlying TCP connection. `link.wire` is its socket. */
   readonly link: ClientLink;
-  readonly owner: ClientOwner;
+  readonly owner: HttpConnectionOwner;
   readonly http2: Http2Connection;
   /** The active requests, by stream ID. A request is removed once its entire response has been sent. */
   readonly #requests = new InFlightMap<Http2Request>();
@@ -39,15 +39,15 @@ export class Http2Client implements ClientConnection, Http2ConnectionOwner {
   #isDraining = false;
   /** Caches the last request head, because the next one is often identical. */
   #lastHeaders: HeaderList | undefined;
-  #lastIsEnd = false;
+  #lastEndsStream = false;
   #lastRequest: Http2RequestResult = "malformed";
 
-  constructor(link: ClientLink, owner: ClientOwner) {
+  constructor(link: ClientLink, owner: HttpConnectionOwner) {
     this.link = link;
     this.owner = owner;
-    const { clock } = link.edge;
+    const { clock } = link.sharedState;
     this.#lastActiveMs = clock.monotonicMs();
-    const bytes = new WireBytes(link.wire);
+    const transport = new Http2WireAdapter(link.wire);
     const options = {
       ...limits,
       usesManualFlowControl: true,
@@ -56,11 +56,11 @@ export class Http2Client implements ClientConnection, Http2ConnectionOwner {
       clock,
     };
     this.http2 = new Http2Connection(
-      bytes,
+      transport,
       { ...options, role: "server", monotonicMs: () => clock.monotonicMs() },
       this,
     );
-    bytes.attach(this.http2, () => {});
+    transport.attach(this.http2, () => {});
     link.wire.keepAlive();
   }
 
@@ -73,24 +73,25 @@ export class Http2Client implements ClientConnection, Http2ConnectionOwner {
     if (this.#isDraining) return;
     this.#isDraining = true;
     this.http2.announceShutdown(reason);
-    this.link.edge.clock.schedule(goawayGraceMs, () => this.http2.closeGracefully(reason));
+    this.link.sharedState.clock.schedule(goawayGraceMs, () => this.http2.closeGracefully(reason));
   }
 
-  check(nowMs: number): void {
+  checkTimeouts(nowMs: number): void {
     const requests = this.#requests.list();
-    const hasAnyProgressed = requests.filter((request) => request.takeProgress()).length > 0;
-    for (const request of requests) request.check(nowMs, hasAnyProgressed);
+    const hasAnyProgressed = requests.filter((request) => request.pollProgress()).length > 0;
+    for (const request of requests) request.resetIfStalled(nowMs, hasAnyProgressed);
     if (this.#hasOpenedStream || requests.length > 0 || this.link.wire.unwrittenBytes > 0) this.#lastActiveMs = nowMs;
     this.#hasOpenedStream = false;
-    if (nowMs - this.#lastActiveMs >= this.link.edge.settings.idleTimeoutMs) this.http2.end(errorCode.noError, "idle");
+    if (nowMs - this.#lastActiveMs >= this.link.sharedState.settings.idleTimeoutMs)
+      this.http2.end(errorCode.noError, "idle");
   }
 
-  opened(stream: Http2Stream, headers: HeaderList, isEnd: boolean): StreamOwner {
+  opened(stream: Http2Stream, headers: HeaderList, endsStream: boolean): StreamOwner {
     this.#hasOpenedStream = true;
-    if (headers !== this.#lastHeaders || isEnd !== this.#lastIsEnd) {
-      this.#lastRequest = readHttp2Request(headers, isEnd);
+    if (headers !== this.#lastHeaders || endsStream !== this.#lastEndsStream) {
+      this.#lastRequest = readHttp2Request(headers, endsStream);
       this.#lastHeaders = headers;
-      this.#lastIsEnd = isEnd;
+      this.#lastEndsStream = endsStream;
     }
     const request = this.#lastRequest;
     if (request === "malformed") this.http2.reset(stream, errorCode.protocolError);
@@ -99,7 +100,7 @@ export class Http2Client implements ClientConnection, Http2ConnectionOwner {
     else {
       const http2Request = new Http2Request(this, stream, request);
       this.#requests.add(stream.id, http2Request);
-      http2Request.begin(isEnd);
+      http2Request.begin(endsStream);
       return http2Request;
     }
     return discardingOwner;
@@ -124,26 +125,26 @@ export class Http2Client implements ClientConnection, Http2ConnectionOwner {
 let lastBlock: Uint8Array = empty;
 let lastBlockHeaders: Headers | undefined;
 let lastBlockStatus = 0;
-let lastBlockLength = 0;
+let lastContentLength = 0;
 
 function encodeResponseHeaders(status: number, headers: Headers, length: number): Uint8Array {
-  if (headers === lastBlockHeaders && status === lastBlockStatus && length === lastBlockLength) return lastBlock;
+  if (headers === lastBlockHeaders && status === lastBlockStatus && length === lastContentLength) return lastBlock;
   const list = [":status", String(status), ...headers];
   if (length >= 0) list.push("content-length", String(length));
   lastBlock = encodeHeaderList(list);
   lastBlockHeaders = headers;
   lastBlockStatus = status;
-  lastBlockLength = length;
+  lastContentLength = length;
   return lastBlock;
 }
 
 /** One request on an HTTP/2 connection. */
 class Http2Request implements StreamOwner, Client {
   readonly version = "2";
-  readonly #connection: Http2Client;
+  readonly #connection: Http2ClientConnection;
   readonly #stream: Http2Stream;
   readonly #request: ClientRequest;
-  readonly #origin: Origin;
+  readonly #origin: ClientOrigin;
   readonly #exchange: ClientEvents;
   #mustSendContinue: boolean;
   #isPaused = false;
@@ -154,26 +155,26 @@ class Http2Request implements StreamOwner, Client {
   #responseLength = 0;
   #requestHeadBytes: number | undefined;
   /** The total number of response bytes queued on the stream. */
-  #queuedBytes = 0;
+  #totalQueuedBytes = 0;
   /** The number of response bytes that had been sent at the last check. */
   #sentBytes = 0;
   #hasProgressed = false;
   #stalledSinceMs: number | undefined;
 
-  constructor(connection: Http2Client, stream: Http2Stream, request: ClientRequest) {
+  constructor(connection: Http2ClientConnection, stream: Http2Stream, request: ClientRequest) {
     this.#connection = connection;
     this.#stream = stream;
     this.#request = request;
     this.#origin = connection.link.originOf(request);
     this.#mustSendContinue = request.expectsContinue;
-    this.#exchange = connection.owner.exchange(this, request);
+    this.#exchange = connection.owner.createExchange(this, request);
   }
 
-  begin(isEnd: boolean): void {
+  begin(endsStream: boolean): void {
     this.#stream.owner = this;
     // Http2Connection calls this once the response is sent or the stream is reset.
     this.#stream.onSent = () => this.#connection.removeRequest(this.#stream);
-    if (isEnd) this.#exchange.requestEnded();
+    if (endsStream) this.#exchange.requestEnded();
     this.#exchange.begin();
   }
 
@@ -203,12 +204,12 @@ class Http2Request implements StreamOwner, Client {
   }
 
   bufferGrew(): void {
-    this.#connection.link.remeasure();
+    this.#connection.link.reportBufferedBytes();
   }
 
   /** Returns whether the client has read part of the response since the last call. */
-  takeProgress(): boolean {
-    const sentBytes = this.#queuedBytes - this.#stream.queuedBytes;
+  pollProgress(): boolean {
+    const sentBytes = this.#totalQueuedBytes - this.#stream.queuedBytes;
     this.#hasProgressed = sentBytes !== this.#sentBytes;
     this.#sentBytes = sentBytes;
     return this.#hasProgressed;
@@ -218,14 +219,14 @@ class Http2Request implements StreamOwner, Client {
    * Resets the stream if the client has stopped reading it. A stream does not count as stalled if it is only waiting
    * for other streams to be sent.
    */
-  check(nowMs: number, hasAnyProgressed: boolean): void {
+  resetIfStalled(nowMs: number, hasAnyProgressed: boolean): void {
     const { queuedBytes, sendWindow } = this.#stream;
     if (queuedBytes === 0 || this.#hasProgressed || (sendWindow > 0 && hasAnyProgressed)) {
       this.#stalledSinceMs = undefined;
       return;
     }
     this.#stalledSinceMs ??= nowMs;
-    const { bodyTimeoutMs, streamTimeoutMs } = this.#connection.link.edge.settings;
+    const { bodyTimeoutMs, streamTimeoutMs } = this.#connection.link.sharedState.settings;
     if (nowMs - this.#stalledSinceMs >= (this.#exchange.isGrpc ? streamTimeoutMs : bodyTimeoutMs))
       this.#reset(errorCode.cancel);
   }
@@ -233,11 +234,11 @@ class Http2Request implements StreamOwner, Client {
   // Reading the request. Http2Connection checks that trailers end the stream.
 
   headers(trailers: HeaderList): void {
-    if (areValidHttp2Fields(trailers, 0)) this.#end();
+    if (areValidHttp2Fields(trailers, 0)) this.#endRequest();
     else this.#reset(errorCode.protocolError);
   }
 
-  data(bytes: Uint8Array, from: number, to: number, isEnd: boolean): void {
+  data(bytes: Uint8Array, from: number, to: number, endsStream: boolean): void {
     const { length } = this.#request;
     this.#receivedBytes += to - from;
     // Reject data beyond the Content-Length, because the backend would parse it as the next request.
@@ -250,10 +251,10 @@ class Http2Request implements StreamOwner, Client {
       this.#exchange.requestData(bytes, from, to);
       if (!this.#isPaused) this.#acknowledgeData();
     }
-    if (isEnd) this.#end();
+    if (endsStream) this.#endRequest();
   }
 
-  #end(): void {
+  #endRequest(): void {
     if (this.#receivedBytes < this.#request.length) this.#reset(errorCode.protocolError);
     else this.#exchange.requestEnded();
   }
@@ -305,7 +306,7 @@ class Http2Request implements StreamOwner, Client {
     const { http2 } = this.#connection;
     const view = from === 0 && to === bytes.length ? bytes : bytes.subarray(from, to);
     const head = this.#responseHead;
-    this.#queuedBytes += view.length;
+    this.#totalQueuedBytes += view.length;
     if (head !== undefined) {
       this.#responseHead = undefined;
       if (view.length === this.#responseLength) {
@@ -334,7 +335,7 @@ class Http2Request implements StreamOwner, Client {
     this.#connection.http2.reset(this.#stream, errorCode.internalError);
   }
 
-  decline(): boolean {
+  tryRefuseStream(): boolean {
     this.#connection.http2.reset(this.#stream, errorCode.refusedStream);
     return true;
   }

@@ -6,9 +6,9 @@ export class Usage {
    * Identifies the client. The key is "" for the total, and for the usage shared by all proxies in front of this node.
    */
   readonly key: string;
-  connections = 0;
+  connectionCount = 0;
   bufferedBytes = 0;
-  readonly holders = new Set<BufferHolder>();
+  readonly bufferingConnections = new Set<BufferingConnection>();
 
   constructor(key: string) {
     this.key = key;
@@ -16,11 +16,11 @@ export class Usage {
 }
 
 /** A connection whose buffered bytes count towards the limits. */
-export interface BufferHolder {
+export interface BufferingConnection {
   /** The number of buffered bytes that was last reported to `ClientLimits.charge`. */
   readonly bufferedBytes: number;
   /** Measures the buffered bytes again, and reports the change to `ClientLimits.charge`. */
-  remeasure(): void;
+  reportBufferedBytes(): void;
   /** Resets the connection and reports zero buffered bytes. */
   evict(): void;
 }
@@ -48,27 +48,27 @@ export class ClientLimits {
    */
   admit(key: string | undefined): Usage | undefined {
     const usage = this.#clients.get(key ?? "") ?? new Usage(key ?? "");
-    const isClientFull = key !== undefined && usage.connections >= this.limits.maxConnectionsPerClient;
-    if (isClientFull || this.#total.connections >= this.limits.maxConnections) {
+    const isClientFull = key !== undefined && usage.connectionCount >= this.limits.maxConnectionsPerClient;
+    if (isClientFull || this.#total.connectionCount >= this.limits.maxConnections) {
       this.#onExceeded(isClientFull ? "maxConnectionsPerClient" : "maxConnections", usage.key);
       return undefined;
     }
-    this.#total.connections++;
-    if (usage.connections++ === 0) this.#clients.set(usage.key, usage);
+    this.#total.connectionCount++;
+    if (usage.connectionCount++ === 0) this.#clients.set(usage.key, usage);
     return usage;
   }
 
   release(usage: Usage): void {
-    this.#total.connections--;
-    if (--usage.connections === 0) this.#clients.delete(usage.key);
+    this.#total.connectionCount--;
+    if (--usage.connectionCount === 0) this.#clients.delete(usage.key);
   }
 
   /** Records that `connection.bufferedBytes` has changed by `bytes`. */
-  charge(usage: Usage, holder: BufferHolder, bytes: number): void {
+  charge(usage: Usage, connection: BufferingConnection, bytes: number): void {
     usage.bufferedBytes += bytes;
     this.#total.bufferedBytes += bytes;
-    if (holder.bufferedBytes > 0) usage.holders.add(holder);
-    else usage.holders.delete(holder);
+    if (connection.bufferedBytes > 0) usage.bufferingConnections.add(connection);
+    else usage.bufferingConnections.delete(connection);
     if (bytes <= 0 || this.#isEvicting || this.#exceededLimit(usage) === undefined) return;
     this.#isEvicting = true;
     try {
@@ -91,13 +91,14 @@ export class ClientLimits {
   #evict(usage: Usage): void {
     // Measure again first. Connections do not report when their buffers shrink, so the recorded values may be too high.
     const candidates = this.#total.bufferedBytes > this.limits.maxBufferedBytes ? this.#clients.values() : [usage];
-    for (const { holders } of candidates) for (const holder of holders) holder.remeasure();
+    for (const { bufferingConnections } of candidates)
+      for (const connection of bufferingConnections) connection.reportBufferedBytes();
     for (let limit = this.#exceededLimit(usage); limit !== undefined; limit = this.#exceededLimit(usage)) {
       const client = limit === "maxBufferedBytes" ? withMostBufferedBytes(this.#clients.values()) : usage;
-      const holder = client && withMostBufferedBytes(client.holders);
-      if (client === undefined || holder === undefined) return;
+      const connection = client && withMostBufferedBytes(client.bufferingConnections);
+      if (client === undefined || connection === undefined) return;
       this.#onExceeded(limit, client.key);
-      holder.evict();
+      connection.evict();
     }
   }
 }

@@ -4,19 +4,19 @@ import type { StreamEvents } from "../../relay/stream.ts";
 import type { Client, ClientConnection, ClientEvents, ClientRequest, PublicListener } from "../interfaces.ts";
 import { parseClientHello } from "../tls/client_hello.ts";
 import type { AcceptedWire } from "../transport/wire.ts";
-import type { BufferHolder, Usage } from "./client_limits.ts";
-import type { CheckedConnection, SharedListenerState } from "./edge.ts";
+import type { BufferingConnection, Usage } from "./client_limits.ts";
+import type { ConnectionWithTimeouts, SharedListenerState } from "./edge.ts";
 import { parseProxyHeader } from "./proxy_header.ts";
-import { canonicalAddress, type Origin, originOf } from "./trusted_proxy.ts";
+import { type ClientOrigin, canonicalAddress, originOf } from "./trusted_proxy.ts";
 
 /** The listener, as seen by the HTTP/1.1 and HTTP/2 protocol handlers. */
-export interface ClientOwner {
+export interface HttpConnectionOwner {
   /** Defers a callback until the current socket events have been handled. See `SocketProvider.afterEvents`. */
   readonly afterEvents: (callback: () => void) => void;
   /** Whether the listener is draining. Each connection then closes after its current request. */
   readonly isDraining: boolean;
   /** Creates an exchange, which proxies one request and its response. */
-  exchange(client: Client, request: ClientRequest): ClientEvents;
+  createExchange(client: Client, request: ClientRequest): ClientEvents;
   /**
    * Hands the connection over to HTTP/2 when the client sends the HTTP/2 preface without ALPN (prior knowledge).
    * `initialBytes` is the data that the HTTP/1 parser has already read, which HTTP/2 must process first.
@@ -42,17 +42,17 @@ const empty = Buffer.alloc(0);
  * A client's TCP connection from accept to close, whatever protocol it carries. This class counts the connection
  * towards the limits, reads the PROXY header, waits for the TLS handshake, and resets a client that stops reading.
  */
-export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder {
+export class ClientLink implements StreamEvents, ConnectionWithTimeouts, BufferingConnection {
   /** The socket. */
   readonly wire: AcceptedWire;
-  readonly edge: SharedListenerState;
+  readonly sharedState: SharedListenerState;
   /** Undefined until the connection starts serving HTTP or a TLSRoute. */
-  connection: ClientConnection | undefined;
+  protocolHandler: ClientConnection | undefined;
   bufferedBytes = 0;
   readonly #owner: LinkOwner;
   readonly #acceptedMs: number;
-  #peer: Origin;
-  #isTrusted = false;
+  #peer: ClientOrigin;
+  #isTrustedProxy = false;
   #usage: Usage | undefined;
   /** The number of concurrent HTTP/2 requests beyond the first. Each counts as an additional connection. */
   #extraRequestCount = 0;
@@ -63,42 +63,44 @@ export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder
   #lastWrittenBytes = 0;
   #lastProgressMs: number;
 
-  constructor(wire: AcceptedWire, edge: SharedListenerState, owner: LinkOwner) {
+  constructor(wire: AcceptedWire, sharedState: SharedListenerState, owner: LinkOwner) {
     this.wire = wire;
-    this.edge = edge;
+    this.sharedState = sharedState;
     this.#owner = owner;
-    this.#acceptedMs = edge.clock.monotonicMs();
+    this.#acceptedMs = sharedState.clock.monotonicMs();
     this.#lastProgressMs = this.#acceptedMs;
     this.#peer = { address: wire.address(), publicListener: owner.publicListener };
   }
 
   /** Starts handling the connection, or resets it if a limit is reached. */
-  start(mayHavePreamble: boolean): void {
-    const { edge, wire } = this;
+  start(supportsProxyProtocol: boolean): void {
+    const { sharedState, wire } = this;
     const { address } = this.#peer;
-    const sendsProxyHeader = mayHavePreamble && edge.proxyProtocolFrom.has(address);
-    if (edge.budget.open < edge.budget.limit) this.#admit(sendsProxyHeader ? undefined : address);
+    const sendsProxyHeader = supportsProxyProtocol && sharedState.proxyProtocolFrom.has(address);
+    if (sharedState.budget.open < sharedState.budget.limit) this.#admit(sendsProxyHeader ? undefined : address);
     if (this.#usage === undefined) {
-      edge.budget.refused++;
+      sharedState.budget.refused++;
       this.#owner.linkClosed(this);
       wire.reset();
       return;
     }
-    edge.budget.open++;
-    edge.watch(this);
+    sharedState.budget.open++;
+    sharedState.watch(this);
     wire.events = this;
     wire.whenClosed = () => this.#release();
     if (sendsProxyHeader) this.#partialProxyHeader = empty;
-    else this.#open(empty);
+    else this.#startProtocol(empty);
   }
 
   /** Counts the connection against the limits. `address` is undefined until the PROXY header identifies the client. */
   #admit(address: string | undefined): void {
-    this.#isTrusted = address !== undefined && this.edge.trustedProxies.has(address);
-    this.#usage = this.edge.limits.admit(address === undefined || this.#isTrusted ? undefined : clientKey(address));
+    this.#isTrustedProxy = address !== undefined && this.sharedState.trustedProxies.has(address);
+    this.#usage = this.sharedState.limits.admit(
+      address === undefined || this.#isTrustedProxy ? undefined : clientKey(address),
+    );
   }
 
-  #open(initialBytes: Uint8Array): void {
+  #startProtocol(initialBytes: Uint8Array): void {
     if (this.#owner.routesByServerName) {
       this.#readHello(Buffer.from(initialBytes));
       return;
@@ -119,8 +121,8 @@ export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder
   }
 
   #release(): void {
-    this.edge.budget.open--;
-    this.edge.unwatch(this);
+    this.sharedState.budget.open--;
+    this.sharedState.unwatch(this);
     this.#releaseUsage();
     this.#owner.linkClosed(this);
   }
@@ -131,15 +133,15 @@ export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder
     this.#setBufferedBytes(0);
     this.trySetRequestCount(0);
     this.#usage = undefined;
-    this.edge.limits.release(usage);
+    this.sharedState.limits.release(usage);
   }
 
   /** The client's address and the port that it connected to, as reported by a trusted proxy if there is one. */
-  originOf(request: ClientRequest): Origin {
-    return this.#isTrusted ? originOf(request.headers, this.#peer, this.edge.trustedProxies) : this.#peer;
+  originOf(request: ClientRequest): ClientOrigin {
+    return this.#isTrustedProxy ? originOf(request.headers, this.#peer, this.sharedState.trustedProxies) : this.#peer;
   }
 
-  get peer(): Origin {
+  get peer(): ClientOrigin {
     return this.#peer;
   }
 
@@ -147,9 +149,10 @@ export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder
   trySetRequestCount(count: number): boolean {
     const usage = this.#usage;
     if (usage === undefined) return false;
-    for (; this.#extraRequestCount > Math.max(0, count - 1); this.#extraRequestCount--) this.edge.limits.release(usage);
+    for (; this.#extraRequestCount > Math.max(0, count - 1); this.#extraRequestCount--)
+      this.sharedState.limits.release(usage);
     for (; this.#extraRequestCount < count - 1; this.#extraRequestCount++)
-      if (this.edge.limits.admit(usage.key || undefined) === undefined) return false;
+      if (this.sharedState.limits.admit(usage.key || undefined) === undefined) return false;
     return true;
   }
 
@@ -157,15 +160,15 @@ export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder
    * Reports the connection's buffered bytes to the limits. Call this when a buffer has grown. If a limit is exceeded,
    * the connection may be reset.
    */
-  remeasure(): void {
-    this.#setBufferedBytes(this.wire.unwrittenBytes + (this.connection?.bufferedBytes ?? 0));
+  reportBufferedBytes(): void {
+    this.#setBufferedBytes(this.wire.unwrittenBytes + (this.protocolHandler?.bufferedBytes ?? 0));
   }
 
   #setBufferedBytes(bytes: number): void {
     const change = bytes - this.bufferedBytes;
     if (change === 0 || this.#usage === undefined) return;
     this.bufferedBytes = bytes;
-    this.edge.limits.charge(this.#usage, this, change);
+    this.sharedState.limits.charge(this.#usage, this, change);
   }
 
   evict(): void {
@@ -173,18 +176,18 @@ export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder
     this.wire.reset();
   }
 
-  check(nowMs: number): void {
-    const { wire, connection } = this;
-    const { headerTimeoutMs, bodyTimeoutMs } = this.edge.settings;
-    if (connection === undefined) {
+  checkTimeouts(nowMs: number): void {
+    const { wire, protocolHandler } = this;
+    const { headerTimeoutMs, bodyTimeoutMs } = this.sharedState.settings;
+    if (protocolHandler === undefined) {
       if (nowMs - this.#acceptedMs >= headerTimeoutMs) wire.reset();
       return;
     }
     if (wire.unwrittenBytes === 0 || wire.writtenBytes !== this.#lastWrittenBytes) this.#lastProgressMs = nowMs;
     this.#lastWrittenBytes = wire.writtenBytes;
     if (nowMs - this.#lastProgressMs >= bodyTimeoutMs) wire.reset();
-    else connection.check(nowMs);
-    this.remeasure();
+    else protocolHandler.checkTimeouts(nowMs);
+    this.reportBufferedBytes();
   }
 
   // Socket events. These handlers apply only until the protocol handler takes over.
@@ -197,7 +200,7 @@ export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder
     this.#partialProxyHeader = header === "incomplete" ? bytes : undefined;
     if (header === "incomplete") return;
     if (header === "invalid") {
-      this.edge.warn(
+      this.sharedState.warn(
         "reset a connection without a valid PROXY protocol header; enable the protocol on the load balancer, or remove its address from --ingress-proxy-protocol-from",
         { peer: this.#peer.address },
       );
@@ -209,7 +212,7 @@ export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder
     this.#releaseUsage();
     this.#admit(this.#peer.address);
     if (this.#usage === undefined) this.wire.reset();
-    else this.#open(bytes.subarray(header.length));
+    else this.#startProtocol(bytes.subarray(header.length));
   }
 
   drained(): void {}

@@ -5,7 +5,7 @@ import { defaultHttpSettings, type HttpSettings } from "../../../../ingress/http
 import type { ConnectionBudget } from "../../relay/tcp.ts";
 import { ClientLimits, type LimitName } from "./client_limits.ts";
 
-const flags: Readonly<Record<LimitName, string>> = {
+const flagByLimit: Readonly<Record<LimitName, string>> = {
   maxConnections: "--ingress-max-connections",
   maxConnectionsPerClient: "--ingress-max-connections-per-client",
   maxBufferedBytes: "--ingress-max-buffer",
@@ -14,9 +14,9 @@ const flags: Readonly<Record<LimitName, string>> = {
 /** Each warning is logged at most this often, so that a client cannot fill the disk. */
 const warnIntervalMs = 60_000;
 
-export interface CheckedConnection {
+export interface ConnectionWithTimeouts {
   /** Enforces the connection's timeouts. Called about once a second. */
-  check(nowMs: number): void;
+  checkTimeouts(nowMs: number): void;
 }
 
 /** The client-facing state that all listeners share: settings, limits, and the timer that checks every connection. */
@@ -29,7 +29,7 @@ export class SharedListenerState {
   readonly budget: ConnectionBudget;
   readonly clock: Clock;
   readonly #log: Log;
-  readonly #connections = new Set<CheckedConnection>();
+  readonly #connections = new Set<ConnectionWithTimeouts>();
   readonly #lastWarningMs = new Map<string, number>();
   #timer: Timer | undefined;
 
@@ -46,12 +46,12 @@ export class SharedListenerState {
     this.proxyProtocolFrom = new CidrSet(this.settings.proxyProtocolFrom);
   }
 
-  watch(connection: CheckedConnection): void {
+  watch(connection: ConnectionWithTimeouts): void {
     this.#connections.add(connection);
     this.#scheduleCheck();
   }
 
-  unwatch(connection: CheckedConnection): void {
+  unwatch(connection: ConnectionWithTimeouts): void {
     this.#connections.delete(connection);
   }
 
@@ -65,7 +65,7 @@ export class SharedListenerState {
   #warnLimitExceeded(limit: LimitName, client: string): void {
     const action = limit.startsWith("maxConnections") ? "rejected a connection" : "reset a slow connection";
     const hint = limit.endsWith("PerClient") ? ", or add the client to --ingress-trusted-proxies if it is a proxy" : "";
-    this.warn(`${action} because ${flags[limit]} was reached; raise the limit${hint}`, {
+    this.warn(`${action} because ${flagByLimit[limit]} was reached; raise the limit${hint}`, {
       client,
       limit: this.settings[limit],
     });
@@ -79,7 +79,7 @@ export class SharedListenerState {
       this.#timer = undefined;
       if (this.#connections.size > 0) this.#scheduleCheck();
       const nowMs = this.clock.monotonicMs();
-      for (const connection of this.#connections) connection.check(nowMs);
+      for (const connection of this.#connections) connection.checkTimeouts(nowMs);
     });
   }
 }

@@ -36,11 +36,11 @@ test("handles truncated and corrupted headers safely", () => {
     endpoint,
     fc.nat(),
     fc.nat(255),
-    (version, client, server, at, byte) => {
+    (version, client, server, offset, byte) => {
       const header = Buffer.from(proxyProtocolHeader(version, client, server));
       expect(parseProxyHeader(header)).toEqual({ length: header.length, address: client.address });
-      expect(parseProxyHeader(header.subarray(0, at % header.length))).toBe("incomplete");
-      header[at % header.length] = byte;
+      expect(parseProxyHeader(header.subarray(0, offset % header.length))).toBe("incomplete");
+      header[offset % header.length] = byte;
       const damaged = parseProxyHeader(header);
       if (typeof damaged !== "string") expect(damaged.length).toBeLessThanOrEqual(header.length);
     },

@@ -5,7 +5,7 @@ import type { PublicListener } from "../interfaces.ts";
 import { type Headers, hostOf } from "../messages/fields.ts";
 
 /** A client's address, and the port and scheme that the client connected to. */
-export interface Origin {
+export interface ClientOrigin {
   readonly address: string;
   readonly publicListener: PublicListener;
 }
@@ -14,18 +14,18 @@ export interface Origin {
  * Returns the client's address, scheme, port and host as the headers report them. Missing or invalid values fall back
  * to `peer`, which describes the proxy's own connection.
  */
-export function originOf(headers: Headers, peer: Origin, trusted: CidrSet): Origin {
-  const list = (name: string) => listOf(headers, name);
-  const scheme = list("x-forwarded-proto").at(-1)?.toLowerCase();
+export function originOf(headers: Headers, peer: ClientOrigin, trusted: CidrSet): ClientOrigin {
+  const valuesOf = (name: string) => commaSeparatedValues(headers, name);
+  const scheme = valuesOf("x-forwarded-proto").at(-1)?.toLowerCase();
   const hasScheme = scheme !== undefined && /^(http|ws)s?$/.test(scheme);
   const isSecure = hasScheme ? scheme.endsWith("s") : peer.publicListener.isSecure;
-  const reportedPort = list("x-forwarded-port").at(-1) ?? "";
+  const reportedPort = valuesOf("x-forwarded-port").at(-1) ?? "";
   const hasPort = /^[1-9]\d{0,4}$/.test(reportedPort) && Number(reportedPort) <= 65_535;
   const defaultPort = hasScheme ? (isSecure ? 443 : 80) : peer.publicListener.port;
   const port = hasPort ? Number(reportedPort) : defaultPort;
-  const host = list("x-forwarded-host").at(-1);
+  const host = valuesOf("x-forwarded-host").at(-1);
   return {
-    address: clientOf(list("x-forwarded-for"), peer.address, trusted),
+    address: findClientAddress(valuesOf("x-forwarded-for"), peer.address, trusted),
     publicListener: {
       port,
       portText: String(port),
@@ -39,7 +39,7 @@ export function originOf(headers: Headers, peer: Origin, trusted: CidrSet): Orig
  * Finds the client in an X-Forwarded-For chain. Each proxy appends its peer's address, so the client is the last
  * address that is not a trusted proxy. Earlier entries come from the client and can be forged.
  */
-function clientOf(chain: readonly string[], peer: string, trusted: CidrSet): string {
+function findClientAddress(chain: readonly string[], peer: string, trusted: CidrSet): string {
   let client = peer;
   for (const entry of chain.toReversed()) {
     // Some proxies add the port.
@@ -59,7 +59,7 @@ export function canonicalAddress(text: string): string | undefined {
   return ip && formatIp(ip);
 }
 
-function listOf(headers: Headers, name: string): string[] {
+function commaSeparatedValues(headers: Headers, name: string): string[] {
   const items: string[] = [];
   for (let at = 0; at < headers.length; at += 2)
     if (headers[at] === name) items.push(...(headers[at + 1] ?? "").split(",").map((item) => item.trim()));

@@ -6,7 +6,7 @@ import { areValidFields, hostOf, isValidTarget, withoutFraming } from "../messag
  * invalid, which can happen because filters insert values from annotations and from the client. If a filter sets Host,
  * that value becomes the authority. Framing headers such as Content-Length are dropped.
  */
-export function checkedHead(head: UpstreamRequestHead): UpstreamRequestHead | undefined {
+export function validatedHead(head: UpstreamRequestHead): UpstreamRequestHead | undefined {
   const headers = withoutFraming(head.headers);
   // `withoutFraming` also removes Host. If it returned the same array, there is no Host header to search for.
   const hostIndex =

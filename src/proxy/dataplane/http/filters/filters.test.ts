@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import type { HttpFilter, HttpPathMatch } from "../../../../ingress/http_state.ts";
 import type { Client, ClientRequest } from "../interfaces.ts";
 import { RouteTable } from "../routing/route_table.ts";
-import { Plan } from "./plan.ts";
+import { RequestPlan } from "./plan.ts";
 
 const matchAllPaths: HttpPathMatch = { type: "prefix", value: "/" };
 
@@ -16,7 +16,7 @@ interface RequestOptions {
 }
 
 /** Applies the filters to a request. The returned plan holds the rewritten request, or the proxy's own response. */
-function planFor(filters: readonly HttpFilter[], options: RequestOptions = {}): Plan {
+function applyFilters(filters: readonly HttpFilter[], options: RequestOptions = {}): RequestPlan {
   const { path = matchAllPaths, target = "/", method = "GET", headers = [], port = 80, isSecure = false } = options;
   const request: ClientRequest = {
     method,
@@ -33,12 +33,12 @@ function planFor(filters: readonly HttpFilter[], options: RequestOptions = {}): 
   if (typeof match === "string") throw new Error(match);
   const client = { publicListener: { port, portText: String(port), isSecure }, address: () => "192.0.2.7" };
   // Safe cast: `RequestPlan` uses no other member of the client.
-  const plan = new Plan(client as Client, request, match, () => 0.5);
+  const plan = new RequestPlan(client as Client, request, match, () => 0.5);
   plan.applyFilters(filters);
   return plan;
 }
 
-const header = (plan: Plan, name: string) => {
+const responseHeader = (plan: RequestPlan, name: string) => {
   const { headers = [] } = plan.response ?? {};
   const at = headers.indexOf(name);
   return at < 0 ? undefined : headers[at + 1];
@@ -57,13 +57,13 @@ describe("a redirect", () => {
       "http://shop.example/new/x?y",
     ],
     [
-      "keeps escapes",
+      "preserves percent-encoding",
       { type: "redirect", path: { type: "prefix", value: "/n%C3%A9" }, status: 302 },
       { path: { type: "prefix", value: "/old" }, target: "/old/a%2Fb?c=%26", port: 8080 },
       "http://shop.example:8080/n%C3%A9/a%2Fb?c=%26",
     ],
   ])("%s", (_, filter, options, location) => {
-    expect(header(planFor([filter], options), "location")).toBe(location);
+    expect(responseHeader(applyFilters([filter], options), "location")).toBe(location);
   });
 });
 
@@ -129,7 +129,7 @@ describe("a rewrite", () => {
       "/a/b?c",
     ],
   ])("rewrites %s", (_, filter, options, target) => {
-    expect(planFor([filter], options).target).toBe(target);
+    expect(applyFilters([filter], options).target).toBe(target);
   });
 });
 
@@ -145,28 +145,28 @@ describe("CORS", () => {
   const preflightHeaders = (origin: string) => ["origin", origin, "access-control-request-method", "PUT"];
 
   test("responds to a preflight request", () => {
-    const plan = planFor([cors], { method: "OPTIONS", headers: preflightHeaders("https://b.example.com") });
+    const plan = applyFilters([cors], { method: "OPTIONS", headers: preflightHeaders("https://b.example.com") });
     expect(plan.response?.status).toBe(204);
-    expect(header(plan, "access-control-allow-origin")).toBe("https://b.example.com");
-    expect(header(plan, "access-control-allow-methods")).toBe("GET, PUT");
+    expect(responseHeader(plan, "access-control-allow-origin")).toBe("https://b.example.com");
+    expect(responseHeader(plan, "access-control-allow-methods")).toBe("GET, PUT");
   });
 
-  test("sends no CORS headers to other origins, and forwards their requests except preflights", () => {
+  test("sends no CORS headers to disallowed origins, and responds to their preflights without forwarding them", () => {
     for (const origin of ["https://evil.test", "https://evil.test/.example.com", "https://.example.com"])
-      expect(planFor([cors], { method: "OPTIONS", headers: preflightHeaders(origin) }).response).toMatchObject({
+      expect(applyFilters([cors], { method: "OPTIONS", headers: preflightHeaders(origin) }).response).toMatchObject({
         headers: [],
       });
-    expect(planFor([cors], { headers: ["origin", "https://evil.test"] }).responseChanges).toEqual([]);
+    expect(applyFilters([cors], { headers: ["origin", "https://evil.test"] }).responseChanges).toEqual([]);
   });
 
   test("adds CORS headers to the backend's response", () => {
-    const [change] = planFor([cors], { headers: ["origin", "https://a.test"] }).responseChanges;
+    const [change] = applyFilters([cors], { headers: ["origin", "https://a.test"] }).responseChanges;
     expect(change?.set).toContainEqual({ name: "access-control-allow-origin", value: "https://a.test" });
   });
 });
 
 test("filters are applied in order until one responds", () => {
-  const plan = planFor([
+  const plan = applyFilters([
     { type: "rewrite", host: "in.example" },
     // An "answer" filter sends a fixed response.
     { type: "answer", status: 200, body: "challenge" },

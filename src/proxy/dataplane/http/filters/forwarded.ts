@@ -20,7 +20,7 @@ const proxyHeaders: ReadonlySet<string> = new Set([
  */
 const isProxyHeader = (name: string) =>
   proxyHeaders.has(name) || (name.includes("_") && proxyHeaders.has(name.replaceAll("_", "-")));
-const idPattern = /^[\w\-.:=+/@]{1,128}$/;
+const requestIdPattern = /^[\w\-.:=+/@]{1,128}$/;
 
 /**
  * Returns the headers to send to a backend: the client's headers plus the headers that ingress-nginx adds by default.
@@ -45,7 +45,7 @@ export function forwardedHeaders(client: Client, request: ClientRequest, newId: 
   const scheme = client.publicListener.isSecure ? "https" : "http";
   forwarded.push(
     "x-request-id",
-    id !== undefined && idPattern.test(id) ? id : newId(),
+    id !== undefined && requestIdPattern.test(id) ? id : newId(),
     "x-real-ip",
     address,
     "x-forwarded-for",

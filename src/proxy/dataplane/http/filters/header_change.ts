@@ -1,6 +1,6 @@
 import type { HttpHeaderChange } from "../../../../ingress/http_state.ts";
 import { type Headers, isValidField } from "../messages/fields.ts";
-import { asBytes } from "../routing/request_path.ts";
+import { utf8ByteString } from "../routing/request_path.ts";
 
 /**
  * Returns a new list with the set, add and remove operations applied. Values that are invalid in a header are omitted.
@@ -13,7 +13,7 @@ export function changeHeaders(headers: Headers, { set = [], add = [], remove = [
     if (!removed.has(name)) changed.push(name, headers[at + 1] ?? "");
   }
   for (const { name, value } of [...set, ...add]) {
-    const bytes = asBytes(value);
+    const bytes = utf8ByteString(value);
     if (isValidField(name.toLowerCase(), bytes)) changed.push(name.toLowerCase(), bytes);
   }
   return changed;

@@ -3,16 +3,16 @@ import type { UpstreamEvents, UpstreamRequest, UpstreamRequestHead } from "../in
 import type { Headers } from "../messages/head.ts";
 import type { LiveBackend } from "../routing/live_route.ts";
 import type { Wire } from "../transport/wire.ts";
-import type { Endpoint, EndpointConnection, EndpointOutcome } from "../upstream/endpoints.ts";
+import type { ConnectCallbacks, Endpoint, EndpointConnection } from "../upstream/endpoints.ts";
 
 /** The maximum number of bytes to buffer for a slow mirror. If it is exceeded, the mirrored request is abandoned. */
 const maxBufferedBytes = 256 << 10;
 
 /** A mirrored request, whose response is discarded. It never delays the original request. */
-export class Mirror implements UpstreamEvents, EndpointOutcome, Expiring {
+export class Mirror implements UpstreamEvents, ConnectCallbacks, Expiring {
   deadlineMs: number;
   /** This request's index in the `Deadlines` array, or -1 if no timeout is running. */
-  slot = -1;
+  deadlineIndex = -1;
   readonly #deadlines: Deadlines;
   readonly #head: UpstreamRequestHead;
   #connecting: { cancel(): void } | undefined;
@@ -34,7 +34,7 @@ export class Mirror implements UpstreamEvents, EndpointOutcome, Expiring {
     const idleConnection = endpoint?.takePooledConnection(true);
     if (idleConnection !== undefined) this.connected(idleConnection);
     else if (endpoint !== undefined) this.#connecting = endpoint.connect(this);
-    else this.refused();
+    else this.connectFailed();
   }
 
   connected(connection: EndpointConnection): void {
@@ -59,7 +59,7 @@ export class Mirror implements UpstreamEvents, EndpointOutcome, Expiring {
 
   /** Abandons the mirrored request, for example because the original request was not completed. */
   stop(): void {
-    this.refused();
+    this.connectFailed();
     this.#connecting?.cancel();
     this.#upstreamRequest?.cancel();
     this.#upstreamRequest = undefined;
@@ -89,7 +89,7 @@ export class Mirror implements UpstreamEvents, EndpointOutcome, Expiring {
    * Marks the mirrored request as finished and drops its buffered data. The endpoint calls this if it cannot connect.
    * This class also calls it to clean up whenever the request ends.
    */
-  refused(): void {
+  connectFailed(): void {
     this.#deadlines.unwatch(this);
     this.#isFinished = true;
     this.#bufferedChunks = [];
@@ -97,13 +97,13 @@ export class Mirror implements UpstreamEvents, EndpointOutcome, Expiring {
 
   upstreamFailed(): void {
     this.#upstreamRequest = undefined;
-    this.refused();
+    this.connectFailed();
   }
 
   responseEnded(): void {
     this.#upstreamRequest = undefined;
     // The request succeeded, but it needs the same cleanup as a failed connection.
-    this.refused();
+    this.connectFailed();
   }
 
   switchedProtocols(_headers: Headers, _upgrade: string, wire: Wire): void {

@@ -1,25 +1,32 @@
 import type { HttpPathChange } from "../../../../ingress/http_state.ts";
-import { asBytes, encodePath, encodeUnprintable, normalisePath, pathOf, queryOf } from "../routing/request_path.ts";
+import {
+  encodePath,
+  encodeUnprintable,
+  normalisePath,
+  pathOf,
+  queryOf,
+  utf8ByteString,
+} from "../routing/request_path.ts";
 import type { Match } from "../routing/route_table.ts";
 
 /** Applies a Gateway API path modifier to a request target. The client's query and percent-encoding are preserved. */
 export function rewriteTarget(change: HttpPathChange, target: string, match: Match<unknown>): string {
-  const value = encodeUnprintable(asBytes(change.value)).replace(/#|%(?![0-9a-f]{2})/gi, encodePath);
+  const value = encodeUnprintable(utf8ByteString(change.value)).replace(/#|%(?![0-9a-f]{2})/gi, encodePath);
   const changed = rewritePath(change.type, pathOf(value), pathOf(target), match);
   const path = changed.startsWith("/") ? changed : `/${changed}`;
   if (!value.includes("?")) return path + target.slice(pathOf(target).length);
-  const modifierQuery = change.type === "regex" ? withCaptures(queryOf(value), match) : queryOf(value);
+  const modifierQuery = change.type === "regex" ? substituteCaptures(queryOf(value), match) : queryOf(value);
   return `${path}?${[modifierQuery, queryOf(target)].filter((query) => query !== "").join("&")}`;
 }
 
 function rewritePath(type: HttpPathChange["type"], value: string, rawPath: string, match: Match<unknown>): string {
   if (type === "full") return value;
-  if (type === "regex") return withCaptures(value, match);
+  if (type === "regex") return substituteCaptures(value, match);
   const suffix = pathAfterPrefix(rawPath, match);
   return suffix === "" ? value : value.replace(/\/+$/, "") + suffix;
 }
 
-function withCaptures(value: string, { captures }: Match<unknown>): string {
+function substituteCaptures(value: string, { captures }: Match<unknown>): string {
   return value.replace(/\$(\d)/g, (_, digit: string) => encodePath(captures[Number(digit)] ?? ""));
 }
 
@@ -31,13 +38,14 @@ function withCaptures(value: string, { captures }: Match<unknown>): string {
  */
 function pathAfterPrefix(rawPath: string, { route, path }: Match<unknown>): string {
   const prefix =
-    route.path.type === "prefix" ? (normalisePath(asBytes(route.path.value)) ?? "").replace(/\/$/, "") : "";
+    route.path.type === "prefix" ? (normalisePath(utf8ByteString(route.path.value)) ?? "").replace(/\/$/, "") : "";
   let end = 0;
   for (let segments = prefix.split("/").length - 1; segments > 0; segments--)
     end += /^\/*[^/]*/.exec(rawPath.slice(end))?.[0].length ?? 0;
   const suffix = rawPath.slice(end);
-  const isSameSplit = (end === 0 || normalisePath(rawPath.slice(0, end)) === prefix) && !dotSegmentPattern.test(suffix);
-  return isSameSplit ? suffix : encodePath(path.slice(prefix.length));
+  const canUseRawSuffix =
+    (end === 0 || normalisePath(rawPath.slice(0, end)) === prefix) && !dotSegmentPattern.test(suffix);
+  return canUseRawSuffix ? suffix : encodePath(path.slice(prefix.length));
 }
 
 const dotSegmentPattern = /(?:\/|%2f)(?:\.|%2e){1,2}(?:\/|%2f|$)/i;

@@ -3,8 +3,8 @@ import type { HttpBackend, HttpFilter, HttpHeaderChange } from "../../../../ingr
 import { errorPage, type LocalResponse } from "../error_pages.ts";
 import type { Client, ClientRequest } from "../interfaces.ts";
 import { nginxCorsOutcome } from "../routing/nginx_cors.ts";
-import { nginxRedirectResponse, rewrittenTarget } from "../routing/nginx_rewrite.ts";
-import { expand } from "../routing/nginx_variables.ts";
+import { nginxRedirectResponse, nginxRewriteTarget } from "../routing/nginx_rewrite.ts";
+import { expandTemplate } from "../routing/nginx_variables.ts";
 import { encodeUnprintable } from "../routing/request_path.ts";
 import type { Match } from "../routing/route_table.ts";
 import { corsOutcome } from "./cors.ts";
@@ -17,7 +17,7 @@ const isAccessFilter = (filter: HttpFilter): filter is HttpAccessFilter => acces
  * Applies a route's filters to one request, and collects their effects: rewrites, header changes, mirrors or a local
  * response.
  */
-export class Plan {
+export class RequestPlan {
   target: string;
   authority: string;
   /** A local response that is sent instead of forwarding the request. */
@@ -47,11 +47,11 @@ export class Plan {
   applyFilters(
     filters: readonly HttpFilter[],
     from = 0,
-  ): { readonly access: HttpAccessFilter; readonly next: number } | undefined {
+  ): { readonly accessFilter: HttpAccessFilter; readonly nextIndex: number } | undefined {
     for (let at = from; at < filters.length && this.response === undefined; at++) {
       const filter = filters[at];
       if (filter === undefined) continue;
-      if (isAccessFilter(filter)) return { access: filter, next: at + 1 };
+      if (isAccessFilter(filter)) return { accessFilter: filter, nextIndex: at + 1 };
       this.#apply(filter);
     }
     return undefined;
@@ -77,7 +77,7 @@ export class Plan {
         if (filter.percent === undefined || this.#random() * 100 < filter.percent) this.mirrors.push(filter.backend);
         break;
       case "nginxRewrite": {
-        const target = rewrittenTarget(filter, { client, request, match });
+        const target = nginxRewriteTarget(filter, { client, request, match });
         if (target === undefined) this.response = errorPage(400);
         else this.target = target;
         break;
@@ -86,7 +86,7 @@ export class Plan {
         this.response = nginxRedirectResponse(filter, { client, request, match });
         break;
       case "nginxRequestHeader":
-        this.#setHeader(filter.name, expand(filter.value, { client, request, match }, encodeUnprintable));
+        this.#setHeader(filter.name, expandTemplate(filter.value, { client, request, match }, encodeUnprintable));
         break;
       case "cors":
       case "nginxCors": {

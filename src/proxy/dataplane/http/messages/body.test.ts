@@ -8,13 +8,13 @@ import { BadMessage, chunkedBody, type Headers } from "./head.ts";
  */
 function read(text: string, length: number, cuts: readonly number[] = []) {
   const reader = new BodyReader();
-  const result = { body: "", trailers: undefined as Headers | undefined, ends: 0, rest: "" };
+  const result = { body: "", trailers: undefined as Headers | undefined, endCount: 0, rest: "" };
   const sink = {
     bodyData: (bytes: Uint8Array, from: number, to: number) => {
       result.body += Buffer.from(bytes.subarray(from, to)).toString("latin1");
     },
     bodyEnded: (trailers: Headers | undefined) => {
-      result.ends++;
+      result.endCount++;
       result.trailers = trailers;
     },
   };
@@ -36,7 +36,7 @@ describe("a chunked body", () => {
         expect(read(chunked, chunkedBody, cuts)).toEqual({
           body: "hello world12345",
           trailers: ["x-sum", "7"],
-          ends: 1,
+          endCount: 1,
           rest: "GET",
         });
       }),
@@ -62,5 +62,5 @@ describe("a chunked body", () => {
 });
 
 test("a body with a Content-Length ends after that many bytes", () => {
-  expect(read("helloGET", 5, [2])).toMatchObject({ body: "hello", ends: 1, rest: "GET" });
+  expect(read("helloGET", 5, [2])).toMatchObject({ body: "hello", endCount: 1, rest: "GET" });
 });

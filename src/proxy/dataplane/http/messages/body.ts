@@ -47,7 +47,7 @@ export class BodyReader {
     this.#remaining = length;
     if (length > 0) this.#state = "length";
     else if (length === untilClose) this.#state = "untilClose";
-    else if (length === chunkedBody) this.#beginSize();
+    else if (length === chunkedBody) this.#beginChunkSize();
     else this.#state = "none";
   }
 
@@ -55,7 +55,7 @@ export class BodyReader {
    * Call this when the connection closes. Returns true if the body is delimited by the close, and is therefore
    * complete.
    */
-  endsByClose(): boolean {
+  finishOnClose(): boolean {
     const isComplete = this.#state === "untilClose";
     this.#state = "none";
     return isComplete;
@@ -95,7 +95,7 @@ export class BodyReader {
     return at;
   }
 
-  #beginSize(): void {
+  #beginChunkSize(): void {
     this.#state = "size";
     this.#remaining = 0;
     this.#sizeDigits = 0;
@@ -135,7 +135,7 @@ export class BodyReader {
         return;
       default:
         if (byte !== lf) throw new BadMessage(400, "a chunk is longer than its size");
-        this.#beginSize();
+        this.#beginChunkSize();
     }
   }
 

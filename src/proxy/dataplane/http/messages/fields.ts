@@ -8,7 +8,7 @@
 export type Headers = readonly string[];
 
 /** Maps each lower-case header name to the capitalization that the sender of an HTTP/1.1 message used. */
-export type Spellings = ReadonlyMap<string, string>;
+export type HeaderCasing = ReadonlyMap<string, string>;
 
 export const maxFieldCount = 256;
 
@@ -70,7 +70,7 @@ export function hostOf(authority: string): string | undefined {
 const digits = /^\d{1,15}$/;
 
 /** Parses a Content-Length value. Returns undefined if it is invalid. */
-export function lengthOf(value: string): number | undefined {
+export function parseContentLength(value: string): number | undefined {
   return digits.test(value) ? Number(value) : undefined;
 }
 

@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import { BadMessage, chunkedBody, parseRequestHead, parseResponseHead, untilClose } from "./head.ts";
 
-const request = (...lines: string[]) => parseRequestHead(`${lines.join("\r\n")}\r\n\r\n`);
-const get = (...lines: string[]) => request("GET / HTTP/1.1", "Host: a", ...lines);
+const parseRequest = (...lines: string[]) => parseRequestHead(`${lines.join("\r\n")}\r\n\r\n`);
+const parseGet = (...lines: string[]) => parseRequest("GET / HTTP/1.1", "Host: a", ...lines);
 
 function statusOf(parse: () => unknown): number {
   try {
@@ -16,7 +16,7 @@ function statusOf(parse: () => unknown): number {
 
 describe("a request head", () => {
   test("is parsed with lower-case names and without hop-by-hop headers", () => {
-    const head = request(
+    const head = parseRequest(
       "POST /a?b=c HTTP/1.1",
       "Host: Shop.Example:8080",
       "User-Agent:  x y  ",
@@ -38,10 +38,13 @@ describe("a request head", () => {
   });
 
   test("takes the host from an absolute-form target, and normalises it", () => {
-    expect(request("GET http://b.example/x HTTP/1.1", "Host: a")).toMatchObject({ host: "b.example", target: "/x" });
-    expect(request("GET http://b.example?x HTTP/1.1", "Host: a").target).toBe("/?x");
-    expect(request("GET / HTTP/1.1", "Host: a.").host).toBe("a");
-    expect(request("GET / HTTP/1.1", "Host: [::1]:80").host).toBe("[::1]");
+    expect(parseRequest("GET http://b.example/x HTTP/1.1", "Host: a")).toMatchObject({
+      host: "b.example",
+      target: "/x",
+    });
+    expect(parseRequest("GET http://b.example?x HTTP/1.1", "Host: a").target).toBe("/?x");
+    expect(parseRequest("GET / HTTP/1.1", "Host: a.").host).toBe("a");
+    expect(parseRequest("GET / HTTP/1.1", "Host: [::1]:80").host).toBe("[::1]");
   });
 
   test.each([
@@ -61,7 +64,7 @@ describe("a request head", () => {
     ["no colon", ["X"]],
     ["a second Host", ["Host: b"]],
   ])("with %s is rejected", (_, lines) => {
-    expect(statusOf(() => get(...lines))).toBe(400);
+    expect(statusOf(() => parseGet(...lines))).toBe(400);
   });
 
   test.each([
@@ -79,16 +82,16 @@ describe("a request head", () => {
     ["POST / HTTP/1.1\r\nHost: a\r\nExpect: tea", 417],
     [`GET / HTTP/1.1\r\nHost: a${"\r\nX: 1".repeat(257)}`, 431],
   ])("%j gets status %d", (text, status) => {
-    expect(statusOf(() => request(text))).toBe(status);
+    expect(statusOf(() => parseRequest(text))).toBe(status);
   });
 
   test("determines keep-alive and the upgrade protocol", () => {
-    expect(get("Connection: close").isKeepAlive).toBe(false);
-    expect(request("GET / HTTP/1.0").isKeepAlive).toBe(false);
-    expect(request("GET / HTTP/1.0", "Connection: Keep-Alive").isKeepAlive).toBe(true);
-    expect(get("Connection: Upgrade", "Upgrade: websocket").upgrade).toBe("websocket");
-    expect(get("Upgrade: websocket").upgrade).toBeUndefined();
-    expect(get("Connection: Upgrade, HTTP2-Settings", "Upgrade: h2c", "HTTP2-Settings: AA")).toMatchObject({
+    expect(parseGet("Connection: close").isKeepAlive).toBe(false);
+    expect(parseRequest("GET / HTTP/1.0").isKeepAlive).toBe(false);
+    expect(parseRequest("GET / HTTP/1.0", "Connection: Keep-Alive").isKeepAlive).toBe(true);
+    expect(parseGet("Connection: Upgrade", "Upgrade: websocket").upgrade).toBe("websocket");
+    expect(parseGet("Upgrade: websocket").upgrade).toBeUndefined();
+    expect(parseGet("Connection: Upgrade, HTTP2-Settings", "Upgrade: h2c", "HTTP2-Settings: AA")).toMatchObject({
       upgrade: undefined,
       headers: [],
     });
@@ -96,20 +99,21 @@ describe("a request head", () => {
 });
 
 describe("a response head", () => {
-  const response = (method: string, ...lines: string[]) => parseResponseHead(`${lines.join("\r\n")}\r\n\r\n`, method);
+  const parseResponse = (method: string, ...lines: string[]) =>
+    parseResponseHead(`${lines.join("\r\n")}\r\n\r\n`, method);
 
   test("determines the body length", () => {
-    expect(response("GET", "HTTP/1.1 200 OK", "Content-Length: 5").length).toBe(5);
-    expect(response("GET", "HTTP/1.1 200", "Transfer-Encoding: chunked").length).toBe(chunkedBody);
-    expect(response("GET", "HTTP/1.1 200 OK")).toMatchObject({ length: untilClose, isKeepAlive: false });
-    expect(response("GET", "HTTP/1.1 204 No Content").length).toBe(0);
-    expect(response("HEAD", "HTTP/1.1 200 OK", "Content-Length: 5")).toMatchObject({
+    expect(parseResponse("GET", "HTTP/1.1 200 OK", "Content-Length: 5").length).toBe(5);
+    expect(parseResponse("GET", "HTTP/1.1 200", "Transfer-Encoding: chunked").length).toBe(chunkedBody);
+    expect(parseResponse("GET", "HTTP/1.1 200 OK")).toMatchObject({ length: untilClose, isKeepAlive: false });
+    expect(parseResponse("GET", "HTTP/1.1 204 No Content").length).toBe(0);
+    expect(parseResponse("HEAD", "HTTP/1.1 200 OK", "Content-Length: 5")).toMatchObject({
       length: 0,
       headers: ["content-length", "5"],
     });
     // Sending both Content-Length and Transfer-Encoding is invalid. The parser accepts it, as other proxies do, but the
     // connection is not reused.
-    expect(response("GET", "HTTP/1.1 200 OK", "Content-Length: 5", "Transfer-Encoding: chunked")).toMatchObject({
+    expect(parseResponse("GET", "HTTP/1.1 200 OK", "Content-Length: 5", "Transfer-Encoding: chunked")).toMatchObject({
       length: chunkedBody,
       isKeepAlive: false,
     });

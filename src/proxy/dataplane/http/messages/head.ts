@@ -1,12 +1,12 @@
 import { Buffer } from "node:buffer";
 import {
+  type HeaderCasing,
   type Headers,
   hostOf,
   isValidMethod,
   isValidTarget,
-  lengthOf,
   maxFieldCount,
-  type Spellings,
+  parseContentLength,
   tokenChars,
   trimmedValue,
   valueChars,
@@ -29,7 +29,7 @@ export interface MessageHead {
   /** The end-to-end headers, without hop-by-hop and framing headers. */
   readonly headers: Headers;
   /** The original capitalization of the header names. */
-  readonly spellings: Spellings;
+  readonly spellings: HeaderCasing;
   /** The body length in bytes, `chunkedBody`, or `untilClose` (responses only). */
   readonly length: number;
   /** Whether the connection can be reused after this message. */
@@ -114,7 +114,7 @@ function readHeaders(text: string, from: number, framing: Framing): string[] {
     const value = trimmedValue(text, valueFrom, at);
     at += 2;
     framing.spellings.set(name, originalName);
-    if (!takeFraming(name, value, framing)) headers.push(name, value);
+    if (!consumeFramingHeader(name, value, framing)) headers.push(name, value);
     if (headers.length > maxFieldCount * 2) throw badMessage(`more than ${maxFieldCount} headers`, 431);
   }
   return headers;
@@ -124,10 +124,10 @@ function readHeaders(text: string, from: number, framing: Framing): string[] {
  * If the header is a hop-by-hop or framing header, records it in `framing` and returns true. These headers are not
  * forwarded.
  */
-function takeFraming(name: string, value: string, framing: Framing): boolean {
+function consumeFramingHeader(name: string, value: string, framing: Framing): boolean {
   switch (name) {
     case "content-length":
-      if (framing.length !== undefined || lengthOf(value) === undefined)
+      if (framing.length !== undefined || parseContentLength(value) === undefined)
         throw badMessage(`invalid Content-Length "${value}"`);
       framing.length = value;
       return true;

@@ -6,8 +6,8 @@ import {
   hostOf,
   isValidMethod,
   isValidTarget,
-  lengthOf,
   maxFieldCount,
+  parseContentLength,
   trimmedValue,
 } from "./fields.ts";
 import { chunkedBody } from "./head.ts";
@@ -44,7 +44,7 @@ export function readHttp2Request(list: HeaderList, endsStream: boolean): Http2Re
         break;
       case "content-length":
         if (length !== undefined) return "malformed";
-        length = lengthOf(value);
+        length = parseContentLength(value);
         if (length === undefined || (endsStream && length > 0)) return "malformed";
         break;
       case "expect":

@@ -1,10 +1,10 @@
 import type { Wire } from "../transport/wire.ts";
-import type { Headers, Spellings } from "./fields.ts";
+import type { HeaderCasing, Headers } from "./fields.ts";
 import { chunkedBody } from "./head.ts";
 
 /** Writes the parts of HTTP/1.1 messages to a socket (`Wire`). */
 
-export const noSpellings: Spellings = new Map();
+export const noSpellings: HeaderCasing = new Map();
 
 /**
  * Serializes headers. `spellings` holds the sender's original capitalization of each name, and `defaults` is the

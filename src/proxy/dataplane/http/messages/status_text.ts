@@ -1,4 +1,4 @@
-const texts: Readonly<Record<number, string>> = {
+const reasonPhrases: Readonly<Record<number, string>> = {
   100: "Continue",
   101: "Switching Protocols",
   103: "Early Hints",
@@ -36,4 +36,4 @@ const texts: Readonly<Record<number, string>> = {
 };
 
 /** The reason phrase for a status line, or "" for rare statuses. */
-export const statusText = (status: number): string => texts[status] ?? "";
+export const statusText = (status: number): string => reasonPhrases[status] ?? "";

@@ -1,25 +1,25 @@
 /** Tests canaries, cookie affinity and upstream hashing, the features that ingress-nginx implements in Lua. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { basicAuth, credentials, IngressBench, nginxIngress } from "./ingress_bench.test_support.ts";
+import { basicAuth, credentials, IngressFixture, nginxIngress } from "./ingress_bench.test_support.ts";
 
 type Strings = Readonly<Record<string, string>>;
 
-let bench: IngressBench;
+let fixture: IngressFixture;
 beforeAll(async () => {
   // "main" is the main Service, with three pods. "next" is the canary's Service, with one pod.
-  bench = await IngressBench.start({ main: 3, next: 1 });
+  fixture = await IngressFixture.start({ main: 3, next: 1 });
 });
-afterAll(() => bench.close());
+afterAll(() => fixture.close());
 
 const mainIngress = (annotations: Strings = {}, path = "/") =>
   nginxIngress("main", annotations, { paths: [{ path, to: "main" }] });
 const canaryIngress = (annotations: Strings, path = "/", to = "next") =>
   nginxIngress("canary", { canary: "true", ...annotations }, { paths: [{ path, to }] });
 const respondingPod = async (headers: Strings = {}, target = "/") =>
-  (await bench.send({ target, headers })).received?.pod;
+  (await fixture.send({ target, headers })).backendRequest?.pod;
 const respondingService = async (headers?: Strings) => (await respondingPod(headers))?.split("/")[0];
 const setCookieHeader = async (headers: Strings = {}, target = "/") =>
-  (await bench.send({ target, headers })).headers["set-cookie"];
+  (await fixture.send({ target, headers })).headers["set-cookie"];
 
 describe("a canary", () => {
   const byHeader = { "canary-by-header": "X-Canary" };
@@ -38,14 +38,17 @@ describe("a canary", () => {
     [{ "canary-by-cookie": "beta" }, { cookie: "a=b; beta=always" }, "next"],
     [{ "canary-by-cookie": "beta", ...fullWeight }, { cookie: "beta=never" }, "main"],
     [{ ...byHeader, "canary-by-cookie": "beta" }, { "x-canary": "never", cookie: "beta=always" }, "main"],
-  ])("with %j sends %j to %s", async (annotations, headers, expected) => {
-    // Create the canary first, to check that it does not take over the route by being the older Ingress.
-    expect(await bench.apply(canaryIngress(annotations), mainIngress())).toEqual([]);
-    expect(await respondingService(headers)).toBe(expected);
-  });
+  ])(
+    "with the annotations %j, a request with the headers %j goes to the Service %s",
+    async (annotations, headers, expected) => {
+      // Create the canary first, to check that it does not take over the route by being the older Ingress.
+      expect(await fixture.apply(canaryIngress(annotations), mainIngress())).toEqual([]);
+      expect(await respondingService(headers)).toBe(expected);
+    },
+  );
 
   test("gets its share of the total weight", async () => {
-    await bench.apply(mainIngress(), canaryIngress({ "canary-weight": "250", "canary-weight-total": "1000" }));
+    await fixture.apply(mainIngress(), canaryIngress({ "canary-weight": "250", "canary-weight-total": "1000" }));
     let count = 0;
     for (let n = 0; n < 200; n++) if ((await respondingService()) === "next") count++;
     // The canary should get about 50 of the 200 requests, with a standard deviation of 6.
@@ -53,12 +56,12 @@ describe("a canary", () => {
   });
 
   test("inherits access control and rewrites from the main Ingress", async () => {
-    const events = await bench.apply(
+    const events = await fixture.apply(
       mainIngress({ ...basicAuth, "rewrite-target": "/x" }),
       canaryIngress({ ...fullWeight, "rewrite-target": "/y" }),
     );
-    expect((await bench.send("/")).status).toBe(401);
-    expect((await bench.send({ target: "/", headers: credentials })).received).toMatchObject({
+    expect((await fixture.send("/")).status).toBe(401);
+    expect((await fixture.send({ target: "/", headers: credentials })).backendRequest).toMatchObject({
       pod: "next/0",
       target: "/x",
     });
@@ -67,12 +70,12 @@ describe("a canary", () => {
 
   test("uses its own affinity annotation only with affinity-canary-behavior: legacy", async () => {
     const withAffinity = { ...fullWeight, affinity: "cookie" };
-    expect(await bench.apply(mainIngress(), canaryIngress(withAffinity))).toEqual([
+    expect(await fixture.apply(mainIngress(), canaryIngress(withAffinity))).toEqual([
       expect.stringMatching(/inherits .*: affinity$/),
     ]);
     expect(await setCookieHeader()).toBeUndefined();
     expect(
-      await bench.apply(mainIngress(), canaryIngress({ ...withAffinity, "affinity-canary-behavior": "legacy" })),
+      await fixture.apply(mainIngress(), canaryIngress({ ...withAffinity, "affinity-canary-behavior": "legacy" })),
     ).toEqual([]);
     expect(await setCookieHeader()).toStartWith("INGRESSCOOKIE=");
   });
@@ -82,28 +85,29 @@ describe("a canary", () => {
       canaryIngress(fullWeight, "/", "empty"),
       canaryIngress({ ...fullWeight, "auth-type": "digest" }),
     ]) {
-      await bench.apply(mainIngress(), unusable);
+      await fixture.apply(mainIngress(), unusable);
       expect(await respondingService()).toBe("main");
     }
   });
 
   test("is not served without a main Ingress for its path", async () => {
-    expect(await bench.apply(mainIngress({}, "/a"), canaryIngress(fullWeight, "/b"))).toEqual([
+    expect(await fixture.apply(mainIngress({}, "/a"), canaryIngress(fullWeight, "/b"))).toEqual([
       expect.stringMatching(/^CanaryIgnored/),
     ]);
-    expect((await bench.send("/b")).status).toBe(404);
+    expect((await fixture.send("/b")).status).toBe(404);
   });
 
   test("keeps a session on the backend where it began", async () => {
-    await bench.apply(mainIngress({ affinity: "cookie" }), canaryIngress(byHeader));
-    const sessionOf = async (side: string) => (await setCookieHeader({ "x-canary": side }))?.split(";")[0] ?? "";
-    expect(await respondingService({ cookie: await sessionOf("always") })).toBe("next");
-    expect(await respondingService({ cookie: await sessionOf("never"), "x-canary": "always" })).toBe("main");
-    await bench.apply(
+    await fixture.apply(mainIngress({ affinity: "cookie" }), canaryIngress(byHeader));
+    const sessionCookieFor = async (canaryHeader: string) =>
+      (await setCookieHeader({ "x-canary": canaryHeader }))?.split(";")[0] ?? "";
+    expect(await respondingService({ cookie: await sessionCookieFor("always") })).toBe("next");
+    expect(await respondingService({ cookie: await sessionCookieFor("never"), "x-canary": "always" })).toBe("main");
+    await fixture.apply(
       mainIngress({ affinity: "cookie" }),
       canaryIngress({ ...byHeader, "affinity-canary-behavior": "legacy" }),
     );
-    expect(await sessionOf("always")).toBe("");
+    expect(await sessionCookieFor("always")).toBe("");
   });
 });
 
@@ -111,9 +115,9 @@ describe("the affinity cookie", () => {
   const cookieAttributes = async (headers?: Strings) => (await setCookieHeader(headers, "/app"))?.split("; ").slice(1);
 
   test("has the rule's path and no SameSite by default", async () => {
-    await bench.apply(mainIngress({ affinity: "cookie" }, "/app"));
+    await fixture.apply(mainIngress({ affinity: "cookie" }, "/app"));
     expect(await setCookieHeader({}, "/app")).toMatch(/^INGRESSCOOKIE=\w+; Path=\/app; HttpOnly$/);
-    await bench.apply(mainIngress({ affinity: "cookie", "use-regex": "true" }, "/app(.*)"));
+    await fixture.apply(mainIngress({ affinity: "cookie", "use-regex": "true" }, "/app(.*)"));
     expect(await cookieAttributes()).toEqual(["Path=/", "HttpOnly"]);
   });
 
@@ -128,7 +132,7 @@ describe("the affinity cookie", () => {
       samesite: "strict",
     };
     const annotations = Object.entries(options).map(([name, value]) => [`session-cookie-${name}`, value]);
-    expect(await bench.apply(mainIngress({ affinity: "cookie", ...Object.fromEntries(annotations) }))).toEqual([]);
+    expect(await fixture.apply(mainIngress({ affinity: "cookie", ...Object.fromEntries(annotations) }))).toEqual([]);
     const cookie = (await setCookieHeader()) ?? "";
     expect(cookie).toMatch(
       /^stay=\w+; Path=\/p; Expires=[^;]+; Max-Age=60; Domain=.shop.test; Secure; HttpOnly; SameSite=Strict$/,
@@ -141,14 +145,14 @@ describe("the affinity cookie", () => {
       "session-cookie-samesite": "None",
       "session-cookie-conditional-samesite-none": "true",
     };
-    await bench.apply(mainIngress({ affinity: "cookie", ...conditionalSameSite }));
+    await fixture.apply(mainIngress({ affinity: "cookie", ...conditionalSameSite }));
     expect(await cookieAttributes({ "user-agent": "Chrome/120.0" })).toContain("SameSite=None");
     expect(await cookieAttributes({ "user-agent": "Chrome/66.0" })).toEqual(["Path=/", "HttpOnly"]);
   });
 });
 
 test("upstream-hash-by keeps each key on one pod, and uses all pods", async () => {
-  expect(await bench.apply(mainIngress({ "upstream-hash-by": "$http_x_user" }))).toEqual([]);
+  expect(await fixture.apply(mainIngress({ "upstream-hash-by": "$http_x_user" }))).toEqual([]);
   const pods = new Set<string | undefined>();
   for (let user = 0; user < 60; user++) {
     const first = await respondingPod({ "x-user": `user-${user}` });

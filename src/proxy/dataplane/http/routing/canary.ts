@@ -1,6 +1,6 @@
 import type { HttpCanary } from "../../../../ingress/http_nginx.ts";
 import type { Headers } from "../messages/fields.ts";
-import { cookieEndpoint } from "../upstream/affinity.ts";
+import { endpointFromAffinityCookie } from "../upstream/affinity.ts";
 import { cookieValue } from "./cookies.ts";
 import type { LiveBackend } from "./live_backend.ts";
 import { compilePattern, type Pattern } from "./pattern.ts";
@@ -23,10 +23,11 @@ export class Canary {
 
   /** Whether the request goes to the canary. `randomFraction` returns a random number in [0, 1). */
   shouldReceive(headers: Headers, main: LiveBackend, randomFraction: () => number): boolean {
-    if (this.backend.balancer.endpoints.length === 0 || cookieEndpoint(main, headers) !== undefined) return false;
-    if (cookieEndpoint(this.backend, headers) !== undefined) return true;
+    if (this.backend.balancer.endpoints.length === 0 || endpointFromAffinityCookie(main, headers) !== undefined)
+      return false;
+    if (endpointFromAffinityCookie(this.backend, headers) !== undefined) return true;
     const { cookie, share } = this.#rule;
-    const byCookie = () => (cookie === undefined ? undefined : alwaysOrNever(cookieValue(headers, cookie)));
+    const byCookie = () => (cookie === undefined ? undefined : parseAlwaysOrNever(cookieValue(headers, cookie)));
     return this.#byHeader(headers) ?? byCookie() ?? randomFraction() < share;
   }
 
@@ -37,9 +38,9 @@ export class Canary {
     if (header === undefined || value === undefined) return undefined;
     if (header.value !== undefined) return value === header.value || undefined;
     if (header.pattern !== undefined) return Array.isArray(this.#pattern?.(value)) || undefined;
-    return alwaysOrNever(value);
+    return parseAlwaysOrNever(value);
   }
 }
 
-const alwaysOrNever = (value: string | undefined) =>
+const parseAlwaysOrNever = (value: string | undefined) =>
   value === "always" ? true : value === "never" ? false : undefined;

@@ -7,20 +7,20 @@ import { posix } from "node:path";
 import fc from "fast-check";
 import type { HttpRoute } from "../../../../ingress/http_state.ts";
 import { ingressOf } from "../../../../ingress/objects.test_support.ts";
-import { basicAuth, credentials, host, IngressBench, nginxIngress } from "./ingress_bench.test_support.ts";
+import { basicAuth, credentials, host, IngressFixture, nginxIngress } from "./ingress_bench.test_support.ts";
 import { percentDecoded } from "./request_path.ts";
 import { RouteTable } from "./route_table.ts";
 
-const solver = "solver";
-let bench: IngressBench;
+const acmeSolverService = "solver";
+let fixture: IngressFixture;
 beforeAll(async () => {
-  bench = await IngressBench.start({ web: 1, other: 1, [solver]: 1 });
+  fixture = await IngressFixture.start({ web: 1, other: 1, [acmeSolverService]: 1 });
 });
-afterAll(() => bench.close());
+afterAll(() => fixture.close());
 
 const ingressAt = (path: string, annotations = {}, type: "Prefix" | "ImplementationSpecific" = "Prefix") =>
   nginxIngress(`for-${path}`, annotations, { paths: [{ path, type, to: "web" }] });
-const status = async (target: string) => (await bench.send(target)).status;
+const statusOf = async (target: string) => (await fixture.send(target)).status;
 const useRegex = { "use-regex": "true" };
 
 /** The ways in which common servers interpret a request path. */
@@ -35,7 +35,7 @@ const pathInterpreters: Readonly<Record<string, (path: string) => string>> = {
   secondProxy: (path) => posix.normalize(percentDecoded(percentDecoded(path))),
 };
 
-test("no server interprets an unguarded request's path as a guarded path", () => {
+test("if a request is served without access control, no common server interprets its path as a guarded path", () => {
   const guard = [{ type: "sources", allowed: [] }] as const;
   const route = (value: string, isGuarded: boolean): HttpRoute => ({
     key: value,
@@ -84,8 +84,8 @@ test("no server interprets an unguarded request's path as a guarded path", () =>
   fc.assert(property, { seed: 1, numRuns: 3000 });
 });
 
-describe("with a guarded /admin next to an open /", () => {
-  beforeAll(() => bench.apply(ingressAt("/"), ingressAt("/admin", basicAuth)));
+describe("with a password on /admin and none on /", () => {
+  beforeAll(() => fixture.apply(ingressAt("/"), ingressAt("/admin", basicAuth)));
 
   test.each([
     "/admin/../x",
@@ -99,16 +99,16 @@ describe("with a guarded /admin next to an open /", () => {
     "/admin%3F",
     "//x/admin",
     "/.%2e\\admin%2F%2e%2E",
-  ])("%s needs the password, and then arrives unchanged", async (target) => {
-    expect(await status(target)).toBe(401);
-    const { received } = await bench.send({ target, headers: credentials });
-    expect(received?.target).toBe(target);
-    expect(received?.headers.authorization).toBeUndefined();
+  ])("%s needs the password, and reaches the backend unchanged", async (target) => {
+    expect(await statusOf(target)).toBe(401);
+    const { backendRequest } = await fixture.send({ target, headers: credentials });
+    expect(backendRequest?.target).toBe(target);
+    expect(backendRequest?.headers.authorization).toBeUndefined();
   });
 
   test("rejects a long path only if it has too many interpretations", async () => {
     const tail = "/%2Fa".repeat(1000);
-    expect([await status(`/q/..;x//b%2F..%252Fc${tail}`), await status(`/q${tail}`)]).toEqual([400, 200]);
+    expect([await statusOf(`/q/..;x//b%2F..%252Fc${tail}`), await statusOf(`/q${tail}`)]).toEqual([400, 200]);
   });
 
   test.each([
@@ -120,79 +120,83 @@ describe("with a guarded /admin next to an open /", () => {
     "/100%25/a%5Cb",
     "/administrator",
     "/resize;w=80//https%3A%2F%2Fcdn.test%2Fa%252Fb.png%3Fv%3D1%3Bx%23top",
-  ])("%s stays open, and arrives unchanged", async (target) => {
-    expect((await bench.send(target)).received?.target).toBe(target);
+  ])("%s needs no password, and reaches the backend unchanged", async (target) => {
+    expect((await fixture.send(target)).backendRequest?.target).toBe(target);
   });
 });
 
-test("an ambiguous path cannot bypass a route that is disabled for an unsupported annotation", async () => {
-  await bench.apply(ingressAt("/"), ingressAt("/admin", { "auth-type": "digest" }));
-  expect(await status("/admin/../x")).toBe(503);
+test("an ambiguous path cannot bypass the 503 caused by an unsupported access-control annotation", async () => {
+  await fixture.apply(ingressAt("/"), ingressAt("/admin", { "auth-type": "digest" }));
+  expect(await statusOf("/admin/../x")).toBe(503);
 });
 
 test("access control applies over plain HTTP even if the guarded route redirects to HTTPS", async () => {
-  await bench.apply(ingressAt("/"), ingressAt("/admin", { ...basicAuth, "force-ssl-redirect": "true" }));
-  expect([await status("/admin"), await status("/admin/../x")]).toEqual([308, 401]);
+  await fixture.apply(ingressAt("/"), ingressAt("/admin", { ...basicAuth, "force-ssl-redirect": "true" }));
+  expect([await statusOf("/admin"), await statusOf("/admin/../x")]).toEqual([308, 401]);
 });
 
 test("an ImplementationSpecific path guards every path that starts with its text", async () => {
-  await bench.apply(
+  await fixture.apply(
     ingressAt("/"),
     ingressAt("/wp-login", basicAuth, "ImplementationSpecific"),
     ingressAt("/.", basicAuth, "ImplementationSpecific"),
   );
-  expect([await status("/wp-login.php"), await status("/.git/config"), await status("/wp-log")]).toEqual([
+  expect([await statusOf("/wp-login.php"), await statusOf("/.git/config"), await statusOf("/wp-log")]).toEqual([
     401, 401, 200,
   ]);
 });
 
 test("a regular expression overrides a guarded path only if it is more specific", async () => {
-  await bench.apply(
+  await fixture.apply(
     ingressAt("/(.*)", useRegex),
     ingressAt("/api", basicAuth),
     ingressAt("/api/public/(.*)", useRegex),
   );
-  expect([await status("/api/x"), await status("/x"), await status("/api/public/x")]).toEqual([401, 200, 200]);
+  expect([await statusOf("/api/x"), await statusOf("/x"), await statusOf("/api/public/x")]).toEqual([401, 200, 200]);
 });
 
 test("a broad regular expression does not override a guarded path that contains a dot", async () => {
-  await bench.apply(ingressAt("/(.*)/?$", useRegex), ingressAt("/.env", basicAuth));
-  expect([await status("/.env"), await status("/x")]).toEqual([401, 200]);
+  await fixture.apply(ingressAt("/(.*)/?$", useRegex), ingressAt("/.env", basicAuth));
+  expect([await statusOf("/.env"), await statusOf("/x")]).toEqual([401, 200]);
 });
 
 test("an ACME challenge path in a guarded Ingress needs no password", async () => {
   const path = "/.well-known/acme-challenge/token";
-  await bench.apply(
-    nginxIngress("site", basicAuth, { paths: [{ path, type: "ImplementationSpecific", to: solver }, { to: "web" }] }),
+  await fixture.apply(
+    nginxIngress("site", basicAuth, {
+      paths: [{ path, type: "ImplementationSpecific", to: acmeSolverService }, { to: "web" }],
+    }),
   );
-  expect([await status(path), await status(`${path}/../../../x`), await status("/")]).toEqual([200, 401, 401]);
+  expect([await statusOf(path), await statusOf(`${path}/../../../x`), await statusOf("/")]).toEqual([200, 401, 401]);
 });
 
 test("a guarded route with an unsupported regular expression returns 503 for every path it might match", async () => {
-  const events = await bench.apply(ingressAt("/"), ingressAt("/admin/(?>a|b)", { ...basicAuth, ...useRegex }));
-  expect([await status("/admin/a"), await status("/x")]).toEqual([503, 200]);
+  const events = await fixture.apply(ingressAt("/"), ingressAt("/admin/(?>a|b)", { ...basicAuth, ...useRegex }));
+  expect([await statusOf("/admin/a"), await statusOf("/x")]).toEqual([503, 200]);
   expect(events).toEqual([expect.stringMatching(/^PathInvalid: .*\/admin\/\(\?>a\|b\).*503$/)]);
 });
 
 test("a request cannot use .. to escape the rewrite target's directory", async () => {
-  await bench.apply(ingressAt("/app(.*)", { "rewrite-target": "/public/$1" }));
-  expect([await status("/app../x"), await status("/app/..;/x"), await status("/app/x..")]).toEqual([400, 400, 200]);
+  await fixture.apply(ingressAt("/app(.*)", { "rewrite-target": "/public/$1" }));
+  expect([await statusOf("/app../x"), await statusOf("/app/..;/x"), await statusOf("/app/x..")]).toEqual([
+    400, 400, 200,
+  ]);
 });
 
 test("a default backend does not expose a guarded Service under other hostnames", async () => {
   const site = (defaultBackend: string) => ingressOf("site", { defaultBackend, paths: [{ host, to: "web" }] });
-  const statusForUnknownHost = async () => (await bench.send({ host: "unknown.test", target: "/admin" })).status;
-  expect(await bench.apply(site("web"), ingressAt("/admin", basicAuth))).toEqual([
+  const statusForUnknownHost = async () => (await fixture.send({ host: "unknown.test", target: "/admin" })).status;
+  expect(await fixture.apply(site("web"), ingressAt("/admin", basicAuth))).toEqual([
     expect.stringMatching(/^DefaultBackendLimited/),
   ]);
   expect(await statusForUnknownHost()).toBe(404);
-  expect(await bench.apply(site("other"), ingressAt("/admin", basicAuth))).toEqual([]);
+  expect(await fixture.apply(site("other"), ingressAt("/admin", basicAuth))).toEqual([]);
   expect(await statusForUnknownHost()).toBe(200);
 });
 
 test("an Ingress with an unsupported access-control annotation returns 503 instead of its redirects", async () => {
   const redirects = { "app-root": "/app", "from-to-www-redirect": "true", "permanent-redirect": "https://new.test" };
-  await bench.apply(ingressAt("/docs/", { ...redirects, "auth-type": "digest" }, "ImplementationSpecific"));
-  for (const target of ["/", "/docs", "/docs/x"]) expect(await status(target)).toBe(503);
-  expect((await bench.send({ host: `www.${host}`, target: "/" })).status).toBe(503);
+  await fixture.apply(ingressAt("/docs/", { ...redirects, "auth-type": "digest" }, "ImplementationSpecific"));
+  for (const target of ["/", "/docs", "/docs/x"]) expect(await statusOf(target)).toBe(503);
+  expect((await fixture.send({ host: `www.${host}`, target: "/" })).status).toBe(503);
 });

@@ -6,14 +6,14 @@ import net from "node:net";
 import { ingressRoutes } from "../../../../ingress/ingress_routes.ts";
 import {
   clusterOf,
-  type IngressSpecs,
   ingressOf,
   nginxAnnotations,
   stored,
+  type TestIngressOptions,
 } from "../../../../ingress/objects.test_support.ts";
 import type { EndpointSlice } from "../../../../kinds/discovery/endpoint_slice.ts";
 import { checkHttp } from "../../control/http_validation.ts";
-import { address, HttpBench } from "../ingress_proxy.test_support.ts";
+import { address, HttpFixture } from "../ingress_proxy.test_support.ts";
 
 export interface TestRequest {
   readonly target: string;
@@ -30,7 +30,12 @@ export interface TestResponse {
   readonly status: number;
   readonly headers: HeaderMap;
   /** The request as the backend received it. Absent if the proxy responded itself. */
-  readonly received?: { readonly pod: string; readonly method: string; readonly target: string; headers: HeaderMap };
+  readonly backendRequest?: {
+    readonly pod: string;
+    readonly method: string;
+    readonly target: string;
+    headers: HeaderMap;
+  };
 }
 
 export const host = "shop.test";
@@ -42,24 +47,24 @@ export const credentials = { authorization: `Basic ${btoa("ann:secret")}` };
  * Builds an Ingress of the class "nginx". Pass annotation names without the ingress-nginx prefix. Each path's host
  * defaults to "shop.test".
  */
-export function nginxIngress(name: string, annotations: Readonly<Record<string, string>>, specs: IngressSpecs) {
+export function nginxIngress(name: string, annotations: Readonly<Record<string, string>>, specs: TestIngressOptions) {
   const paths = (specs.paths ?? []).map((path) => ({ host, ...path }));
   return ingressOf(name, { className: "nginx", annotations: nginxAnnotations(annotations), ...specs, paths });
 }
 
-export class IngressBench {
-  readonly #bench = new HttpBench();
+export class IngressFixture {
+  readonly #httpFixture = new HttpFixture();
   readonly #ports = new Map<string, number[]>();
 
   /** `podCounts` gives the number of pods of each Service. Pods are named "service/0", "service/1" and so on. */
-  static async start(pods: Readonly<Record<string, number>>): Promise<IngressBench> {
-    const bench = new IngressBench();
-    for (const [service, count] of Object.entries(pods))
-      bench.#ports.set(
+  static async start(podCounts: Readonly<Record<string, number>>): Promise<IngressFixture> {
+    const fixture = new IngressFixture();
+    for (const [service, count] of Object.entries(podCounts))
+      fixture.#ports.set(
         service,
-        await Promise.all(Array.from({ length: count }, (_, at) => bench.#startPod(`${service}/${at}`))),
+        await Promise.all(Array.from({ length: count }, (_, at) => fixture.#startPod(`${service}/${at}`))),
       );
-    return bench;
+    return fixture;
   }
 
   portsOf(service: string): number[] {
@@ -85,7 +90,7 @@ export class IngressBench {
       certificates: [],
     });
     const state = checkHttp(JSON.parse(stateJson), "state");
-    await this.#bench.ingressProxy.apply({
+    await this.#httpFixture.ingressProxy.apply({
       ...state,
       listeners: state.listeners.map((listener) => ({ ...listener, port: 0 })),
     }).opened;
@@ -93,12 +98,12 @@ export class IngressBench {
   }
 
   send(request: TestRequest | string): Promise<TestResponse> {
-    const port = this.#bench.ingressProxy.boundPorts[0] ?? 0;
+    const port = this.#httpFixture.ingressProxy.boundPorts[0] ?? 0;
     return send({ host: address, port }, typeof request === "string" ? { target: request } : request);
   }
 
   close(): Promise<void> {
-    return this.#bench.close();
+    return this.#httpFixture.close();
   }
 
   async #startPod(pod: string): Promise<number> {
@@ -116,7 +121,7 @@ export class IngressBench {
       });
     });
     await once(server.listen(0, address), "listening");
-    this.#bench.cleanUp(() => server.close());
+    this.#httpFixture.addCleanup(() => server.close());
     const bound = server.address();
     return typeof bound === "object" ? (bound?.port ?? 0) : 0;
   }
@@ -142,8 +147,8 @@ export async function send(to: net.NetConnectOpts, request: TestRequest): Promis
   await once(socket, "close");
   const { firstLine, headers } = parseMessage(text);
   const echo = headers["x-echo"];
-  const received = echo === undefined ? {} : { received: JSON.parse(Buffer.from(echo, "base64").toString()) };
-  return { status: Number(firstLine.split(" ")[1]), headers, ...received };
+  const echoedFields = echo === undefined ? {} : { backendRequest: JSON.parse(Buffer.from(echo, "base64").toString()) };
+  return { status: Number(firstLine.split(" ")[1]), headers, ...echoedFields };
 }
 
 function parseMessage(text: string) {

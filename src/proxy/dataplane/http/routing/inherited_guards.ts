@@ -3,7 +3,7 @@ import { isGuard } from "../../../../ingress/route_guards.ts";
 import type { Match } from "./route_table.ts";
 
 /** An access-control filter (guard) from another route. `match` identifies that route. */
-export interface FilterStep<T> {
+export interface InheritedGuard<T> {
   readonly filter: HttpFilter;
   readonly match: Match<T>;
 }
@@ -15,17 +15,17 @@ const signatures = new WeakMap<HttpFilter, string>();
  * to one of the routes in `alsoGuardedBy`, so their guards apply too. Omits duplicates, and filters that the matched
  * route already has.
  */
-export function inheritedGuards<T>({ route, alsoGuardedBy = [] }: Match<T>): FilterStep<T>[] {
+export function inheritedGuards<T>({ route, alsoGuardedBy = [] }: Match<T>): InheritedGuard<T>[] {
   if (alsoGuardedBy.length === 0) return [];
   const seenSignatures = new Set(route.filters?.map(signatureOf));
-  const steps: FilterStep<T>[] = [];
+  const guards: InheritedGuard<T>[] = [];
   for (const match of alsoGuardedBy)
     for (const filter of match.route.filters ?? []) {
       if (!isGuard(filter) || seenSignatures.has(signatureOf(filter))) continue;
       seenSignatures.add(signatureOf(filter));
-      steps.push({ filter, match });
+      guards.push({ filter, match });
     }
-  return steps;
+  return guards;
 }
 
 function signatureOf(filter: HttpFilter): string {

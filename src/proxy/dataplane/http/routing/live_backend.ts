@@ -4,6 +4,6 @@ import type { Endpoint } from "../upstream/endpoints.ts";
 
 /** A backend and its current endpoints. */
 export interface LiveBackend {
-  readonly state: HttpBackend;
+  readonly config: HttpBackend;
   readonly balancer: Balancer<Endpoint>;
 }

@@ -2,7 +2,7 @@ import type { HttpBackend, HttpRoute } from "../../../../ingress/http_state.ts";
 import { Balancer } from "../../../balancer.ts";
 import type { Headers } from "../messages/fields.ts";
 import type { RouteMetrics } from "../metrics.ts";
-import type { Endpoint, Endpoints } from "../upstream/endpoints.ts";
+import type { Endpoint, EndpointRegistry } from "../upstream/endpoints.ts";
 import { Canary } from "./canary.ts";
 import type { LiveBackend } from "./live_backend.ts";
 
@@ -22,12 +22,12 @@ export interface LiveRoute {
 
 /** Retains each backend's load balancer across configuration updates, so that failed endpoints are remembered. */
 export class Backends {
-  readonly #endpoints: Endpoints;
+  readonly #endpoints: EndpointRegistry;
   readonly #nowMs: () => number;
   #currentBalancers = new Map<string, Balancer<Endpoint>>();
   #nextBalancers = new Map<string, Balancer<Endpoint>>();
 
-  constructor(endpoints: Endpoints, nowMs: () => number) {
+  constructor(endpoints: EndpointRegistry, nowMs: () => number) {
     this.#endpoints = endpoints;
     this.#nowMs = nowMs;
   }
@@ -36,25 +36,25 @@ export class Backends {
    * Returns a backend for the configuration that is being prepared, reusing its existing load balancer. Call `commit`
    * once all backends are acquired.
    */
-  acquire(state: HttpBackend): LiveBackend {
-    const key = balancerKey(state);
+  acquire(config: HttpBackend): LiveBackend {
+    const key = balancerKey(config);
     let balancer = this.#nextBalancers.get(key);
     if (balancer === undefined) {
       balancer = this.#currentBalancers.get(key) ?? new Balancer<Endpoint>({ nowMs: this.#nowMs });
       this.#nextBalancers.set(key, balancer);
     }
-    return { state, balancer };
+    return { config, balancer };
   }
 
-  routeOf(route: HttpRoute, metrics: RouteMetrics): LiveRoute {
+  createLiveRoute(route: HttpRoute, metrics: RouteMetrics): LiveRoute {
     const backends = route.backends.filter(({ weight }) => weight > 0).map((backend) => this.acquire(backend));
-    const canary = route.backends.find((backend) => backend.canary !== undefined);
-    const calledByFilters = filterBackends(route);
+    const canaryBackend = route.backends.find((backend) => backend.canary !== undefined);
+    const calledByFilters = backendsCalledByFilters(route);
     return {
       key: route.key,
       backends,
-      totalWeight: backends.reduce((sum, { state }) => sum + state.weight, 0),
-      canary: canary?.canary && new Canary(this.acquire(canary), canary.canary),
+      totalWeight: backends.reduce((sum, { config }) => sum + config.weight, 0),
+      canary: canaryBackend?.canary && new Canary(this.acquire(canaryBackend), canaryBackend.canary),
       metrics,
       filterBackends: new Map(calledByFilters.map((backend) => [backend, this.acquire(backend)])),
     };
@@ -66,9 +66,9 @@ export class Backends {
    */
   commit(acquired: Iterable<HttpBackend>): number {
     let lastPickMs = Number.NEGATIVE_INFINITY;
-    for (const state of acquired) {
-      const endpoints = this.#endpoints.acquireAll(state);
-      const pickedMs = this.#nextBalancers.get(balancerKey(state))?.setEndpoints(endpoints);
+    for (const config of acquired) {
+      const endpoints = this.#endpoints.acquireAll(config);
+      const pickedMs = this.#nextBalancers.get(balancerKey(config))?.setEndpoints(endpoints);
       lastPickMs = Math.max(lastPickMs, pickedMs ?? lastPickMs);
     }
     for (const [key, balancer] of this.#currentBalancers)
@@ -87,7 +87,7 @@ export class Backends {
 const balancerKey = ({ protocol, key, tls }: HttpBackend) => `${protocol} ${key} ${JSON.stringify(tls)}`;
 
 /** Returns the route's mirrors and authentication services. */
-export function filterBackends({ filters = [], backends }: HttpRoute): HttpBackend[] {
+export function backendsCalledByFilters({ filters = [], backends }: HttpRoute): HttpBackend[] {
   const allFilters = [...filters, ...backends.flatMap((backend) => backend.filters ?? [])];
   return allFilters.flatMap((filter) => ("backend" in filter ? [filter.backend] : []));
 }
@@ -103,7 +103,7 @@ export function chooseBackend(
   if (backends.length < 2) return first;
   let remainingWeight = randomFraction() * totalWeight;
   for (const backend of backends) {
-    remainingWeight -= backend.state.weight;
+    remainingWeight -= backend.config.weight;
     if (remainingWeight < 0) return backend;
   }
   return backends.at(-1);

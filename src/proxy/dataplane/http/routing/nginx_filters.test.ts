@@ -1,17 +1,17 @@
 /** Fixed examples of ingress-nginx's behaviour. Unlike the tests in nginx_comparison/, these do not need nginx. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
-import { IngressBench, nginxIngress, type TestRequest } from "./ingress_bench.test_support.ts";
+import { IngressFixture, nginxIngress, type TestRequest } from "./ingress_bench.test_support.ts";
 
-let bench: IngressBench;
+let fixture: IngressFixture;
 beforeAll(async () => {
-  bench = await IngressBench.start({ web: 1 });
+  fixture = await IngressFixture.start({ web: 1 });
 });
-afterAll(() => bench.close());
+afterAll(() => fixture.close());
 
-async function send(path: string, annotations: Record<string, string>, request: TestRequest | string) {
+async function sendThroughIngress(path: string, annotations: Record<string, string>, request: TestRequest | string) {
   const ingress = nginxIngress("web", annotations, { paths: [{ path, type: "ImplementationSpecific", to: "web" }] });
-  expect(await bench.apply(ingress)).toEqual([]);
-  return bench.send(request);
+  expect(await fixture.apply(ingress)).toEqual([]);
+  return fixture.send(request);
 }
 
 test.each([
@@ -24,7 +24,9 @@ test.each([
   ["/(.*)", "$1", "/x", "/x"],
   ["/", "/x?from=$uri", "/a%0D%0Ab", "/x?from=/a%0D%0Ab"],
 ])("path %s with rewrite-target %s forwards %s as %s", async (path, rewriteTarget, target, expected) => {
-  expect((await send(path, { "rewrite-target": rewriteTarget }, target)).received?.target).toBe(expected);
+  expect((await sendThroughIngress(path, { "rewrite-target": rewriteTarget }, target)).backendRequest?.target).toBe(
+    expected,
+  );
 });
 
 test.each<[Record<string, string>, string, string]>([
@@ -35,13 +37,13 @@ test.each<[Record<string, string>, string, string]>([
   [{ "app-root": "/login$is_args$args" }, "/?a=1", "302 http://shop.test:8080/login?a=1"],
   [{ "force-ssl-redirect": "true" }, "/a%2F/?b", "308 https://shop.test/a%2F/?b"],
   [{ "force-ssl-redirect": "true", "permanent-redirect": "https://new.test" }, "/", "301 https://new.test"],
-])("%j redirects %s with %s", async (annotations, target, expected) => {
-  const { status, headers } = await send("/", annotations, { target, host: "shop.test:8080" });
+])("with the annotations %j, a request for %s gets the redirect %s", async (annotations, target, expected) => {
+  const { status, headers } = await sendThroughIngress("/", annotations, { target, host: "shop.test:8080" });
   expect(`${status} ${headers.location}`).toBe(expected);
 });
 
 test("from-to-www-redirect keeps the port, the path and the query", async () => {
-  const { status, headers } = await send(
+  const { status, headers } = await sendThroughIngress(
     "/",
     { "from-to-www-redirect": "true" },
     { target: "/a/?b", host: "www.shop.test:81" },
@@ -52,7 +54,9 @@ test("from-to-www-redirect keeps the port, the path and the query", async () => 
 test("enable-cors sends a literal * by default and never echoes an unlisted origin", async () => {
   const allowOriginHeader = async (annotations: Record<string, string>) => {
     const request = { target: "/", headers: { origin: "https://other.test" } };
-    return (await send("/", { "enable-cors": "true", ...annotations }, request)).headers["access-control-allow-origin"];
+    return (await sendThroughIngress("/", { "enable-cors": "true", ...annotations }, request)).headers[
+      "access-control-allow-origin"
+    ];
   };
   expect(await allowOriginHeader({})).toBe("*");
   expect(await allowOriginHeader({ "cors-allow-origin": "https://a.test, *" })).toBe("*");

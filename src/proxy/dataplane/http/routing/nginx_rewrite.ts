@@ -1,6 +1,6 @@
 import type { HttpVariable, NginxRedirect, NginxRewrite } from "../../../../ingress/http_nginx.ts";
 import type { LocalResponse } from "../error_pages.ts";
-import { expand, type RequestContext } from "./nginx_variables.ts";
+import { expandTemplate, type RequestContext } from "./nginx_variables.ts";
 import { encodePath, encodeQueryText, encodeUnprintable, pathOf, queryOf } from "./request_path.ts";
 
 /** A ".." segment, as any common server would recognise it. */
@@ -14,8 +14,8 @@ const isDecoded = ({ variable }: HttpVariable) => variable === "capture" || vari
  * rewrite uses a variable and the new path has a ".." segment. For example, a rewrite from "/app(.*)" to "/public/$1"
  * would turn "/app../x" into "/public/../x".
  */
-export function rewrittenTarget(rewrite: NginxRewrite, context: RequestContext): string | undefined {
-  const expanded = expand(rewrite.path, context);
+export function nginxRewriteTarget(rewrite: NginxRewrite, context: RequestContext): string | undefined {
+  const expanded = expandTemplate(rewrite.path, context);
   const path = expanded.startsWith("/") ? expanded : `/${expanded}`;
   if (parentSegment.test(path) && rewrite.path.some((part) => typeof part !== "string")) return undefined;
   const query = queryFor(rewrite, context).replaceAll("#", "%23");
@@ -23,7 +23,7 @@ export function rewrittenTarget(rewrite: NginxRewrite, context: RequestContext):
 }
 
 export function nginxRedirectResponse(redirect: NginxRedirect, context: RequestContext): LocalResponse {
-  const url = expand(redirect.url, context, (value, part) => (isDecoded(part) ? encodePath(value) : value));
+  const url = expandTemplate(redirect.url, context, (value, part) => (isDecoded(part) ? encodePath(value) : value));
   const query = queryFor(redirect, context);
   const location = encodeUnprintable(url) + (query === "" ? "" : `?${query}`);
   return { status: redirect.status, headers: ["location", location], body: "" };
@@ -35,7 +35,7 @@ function queryFor({ query, keepsQuery }: NginxRewrite | NginxRedirect, context: 
   if (query === undefined) return originalQuery;
   // nginx escapes captures only if the path contains "%" or "+".
   const escapesCaptures = /[%+]/.test(pathOf(target));
-  const expandedQuery = expand(query, context, (value, part) =>
+  const expandedQuery = expandTemplate(query, context, (value, part) =>
     escapesCaptures && isDecoded(part) ? encodeQueryText(value) : value,
   );
   return encodeUnprintable(expandedQuery) + (originalQuery === "" ? "" : `&${originalQuery}`);

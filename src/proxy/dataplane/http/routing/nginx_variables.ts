@@ -1,7 +1,7 @@
 import type { HttpTemplate, HttpVariable } from "../../../../ingress/http_nginx.ts";
 import type { Client, ClientRequest } from "../interfaces.ts";
 import { cookieValue } from "./cookies.ts";
-import { asBytes, queryOf } from "./request_path.ts";
+import { queryOf, utf8ByteString } from "./request_path.ts";
 import { headerValue, type Match } from "./route_table.ts";
 
 /** The request data from which nginx variables, such as $host and $1, get their values. */
@@ -15,14 +15,14 @@ export interface RequestContext {
  * Replaces the nginx variables in a template with their values, after passing each value through `encode`. Returns a
  * byte string, in which each character stands for one byte.
  */
-export function expand(
+export function expandTemplate(
   template: HttpTemplate,
   context: RequestContext,
   encode: (value: string, variable: HttpVariable) => string = (value) => value,
 ): string {
   let text = "";
   for (const part of template)
-    text += typeof part === "string" ? asBytes(part) : encode(variableValue(part, context) ?? "", part);
+    text += typeof part === "string" ? utf8ByteString(part) : encode(variableValue(part, context) ?? "", part);
   return text;
 }
 

@@ -5,7 +5,7 @@ const ambiguousSyntax = /[%\\;]|\/\/|\/\./;
  * Limits on the number and total length of a path's interpretations, to bound the work per request. Ordinary URLs have
  * only a few interpretations.
  */
-const maxReadings = 64;
+const maxInterpretations = 64;
 const maxTotalLength = 32_768;
 
 const withoutParameters = (path: string) => path.replace(/;[^/]*/g, "");
@@ -13,7 +13,7 @@ const withSingleSlashes = (path: string) => path.replace(/\/{2,}/g, "/");
 /**
  * Decodes the percent escapes that cannot change the structure of a path. The characters `. / \ ; ? # %` stay escaped.
  */
-const withTextDecoded = (path: string) => path.replace(/%(?!2[35ef]|3[bf]|5c)[0-9a-f]{2}/gi, percentDecoded);
+const decodeNonStructuralEscapes = (path: string) => path.replace(/%(?!2[35ef]|3[bf]|5c)[0-9a-f]{2}/gi, percentDecoded);
 
 /**
  * The stages in which a backend server may process a path, in order. Each stage lists alternative transformations. A
@@ -40,16 +40,18 @@ const stages: readonly (readonly ((path: string) => string)[])[] = [
  * The ways in which a backend may interpret a request path. Empty if the path is unambiguous, and undefined if there
  * are too many interpretations to check.
  */
-export function pathReadings(rawPath: string): Iterable<string> | undefined {
+export function pathInterpretations(rawPath: string): Iterable<string> | undefined {
   if (!ambiguousSyntax.test(rawPath)) return [];
-  const path = withTextDecoded(rawPath);
+  const path = decodeNonStructuralEscapes(rawPath);
   if (!ambiguousSyntax.test(path)) return [];
-  const readings = new Set([path]);
-  for (const steps of stages) {
-    for (const reading of [...readings]) for (const step of steps) readings.add(step(reading));
-    if (readings.size > maxReadings || readings.size * path.length > maxTotalLength) return undefined;
+  const interpretations = new Set([path]);
+  for (const transforms of stages) {
+    for (const interpretation of [...interpretations])
+      for (const transform of transforms) interpretations.add(transform(interpretation));
+    if (interpretations.size > maxInterpretations || interpretations.size * path.length > maxTotalLength)
+      return undefined;
   }
-  return readings;
+  return interpretations;
 }
 
 /** Removes dot segments as in RFC 3986, 5.2.4. Empty segments are preserved, and ".." stops at the root. */

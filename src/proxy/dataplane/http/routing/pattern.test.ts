@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { literalPrefix, planRegex } from "../../../../ingress/regex/regex_plan.ts";
 import { compilePattern, patternsLoading } from "./pattern.ts";
 
-async function run(pattern: string, input: string, ignoreCase = false) {
+async function matchPattern(pattern: string, input: string, ignoreCase = false) {
   const compiled = compilePattern(pattern, "start", ignoreCase);
   await patternsLoading();
   const result = compiled === undefined ? "unusable" : compiled(input);
@@ -26,7 +26,7 @@ test.each<[string, string, string[] | undefined]>([
   ["/ä", "/\xc3\xa4", ["/\xc3\xa4"]],
   ["/(.*)/(.*)/x", "/\xff/b/x", ["/\xff/b/x", "\xff", "b"]],
 ])("%s matches %j as PCRE does", async (pattern, input, expected) => {
-  expect(await run(pattern, input)).toEqual(expected);
+  expect(await matchPattern(pattern, input)).toEqual(expected);
 });
 
 test.each([
@@ -51,13 +51,13 @@ test.each(["/(a+)+$", "/(a|a)*$", "/(.*)(.*)(.*)(.*)x", "/((?:[a-z]+/?)+)$"])(
   "%s runs in linear time",
   async (pattern) => {
     expect(planRegex(pattern, "start")).toMatchObject({ engine: "re2" });
-    expect(await run(pattern, `/${"a".repeat(8000)}!`)).toBeUndefined();
+    expect(await matchPattern(pattern, `/${"a".repeat(8000)}!`)).toBeUndefined();
   },
 );
 
-test("a slow pattern with lookaround is run only on short input", async () => {
+test("a slow pattern with lookaround matches short input, and reports long input as too long", async () => {
   const pattern = "/(?!x)(.*)/(.*)/y";
-  expect([await run(pattern, "/a/b/y"), await run(pattern, "/".repeat(4000))]).toEqual([
+  expect([await matchPattern(pattern, "/a/b/y"), await matchPattern(pattern, "/".repeat(4000))]).toEqual([
     ["/a/b/y", "a", "b"],
     "tooLong",
   ]);
@@ -85,7 +85,7 @@ test("agrees with JavaScript's RegExp on the common syntax", async () => {
   const input = fc.string({ unit: fc.constantFrom("a", "b", "A", "/", "."), maxLength: 6 });
   const property = fc.asyncProperty(regex, input, fc.boolean(), async (pattern, text, ignoreCase) => {
     const matches = new RegExp(`^(?:${pattern})`, ignoreCase ? "i" : "").test(text);
-    expect(typeof (await run(pattern, text, ignoreCase))).toBe(matches ? "object" : "undefined");
+    expect(typeof (await matchPattern(pattern, text, ignoreCase))).toBe(matches ? "object" : "undefined");
     if (matches) expect(text.toLowerCase().startsWith(literalPrefix(pattern))).toBe(true);
   });
   await fc.assert(property, { seed: 1, numRuns: 500 });

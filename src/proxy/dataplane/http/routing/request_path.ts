@@ -33,7 +33,7 @@ export function percentDecoded(text: string): string {
 }
 
 /** Encodes text as UTF-8, and returns a string with one character per byte. */
-export function asBytes(text: string): string {
+export function utf8ByteString(text: string): string {
   return /^[\x20-\x7e]*$/.test(text) ? text : Buffer.from(text).toString("latin1");
 }
 

@@ -1,7 +1,7 @@
 import type { HttpPathMatch, HttpRoute, HttpValueMatch } from "../../../../ingress/http_state.ts";
 import type { Headers } from "../messages/fields.ts";
 import { compilePattern, type Pattern } from "./pattern.ts";
-import { asBytes, normalisePath, percentDecoded, queryOf, queryValue } from "./request_path.ts";
+import { normalisePath, percentDecoded, queryOf, queryValue, utf8ByteString } from "./request_path.ts";
 
 /** The parts of a request that select a route. */
 export interface RoutedRequest {
@@ -17,15 +17,15 @@ export type Condition = (request: RoutedRequest) => boolean;
 const noCaptures: readonly string[] = [];
 
 /** Returns a function that matches a normalised path, or undefined if the route's regular expression is unusable. */
-export function pathTest(match: HttpPathMatch): Pattern | undefined {
+export function compilePathMatcher(match: HttpPathMatch): Pattern | undefined {
   if (match.type === "regex") return compilePattern(match.value, "start", match.ignoreCase);
   if (match.type === "textPrefix") {
     // A "textPrefix" is a plain string prefix, which may end in the middle of a segment. Its dot segments are not
     // removed, because the prefix "/." must match "/.git".
-    const text = percentDecoded(asBytes(match.value)).replace(/\/{2,}/g, "/");
+    const text = percentDecoded(utf8ByteString(match.value)).replace(/\/{2,}/g, "/");
     return (path) => (path.startsWith(text) ? noCaptures : undefined);
   }
-  const value = normalisePath(asBytes(match.value)) ?? match.value;
+  const value = normalisePath(utf8ByteString(match.value)) ?? match.value;
   if (match.type === "exact") return (path) => (path === value ? noCaptures : undefined);
   const prefix = value.endsWith("/") ? value.slice(0, -1) : value;
   if (prefix === "") return (path) => (path.startsWith("/") ? noCaptures : undefined);
@@ -38,21 +38,21 @@ export function conditionsOf({ method, headers = [], query = [] }: HttpRoute): C
   const conditions: Condition[] = [];
   if (method !== undefined) conditions.push((request) => request.method === method);
   for (const match of headers) {
-    const matches = valueTest(match);
+    const matches = compileValueMatcher(match);
     conditions.push((request) => matches(headerValue(request.headers, match.name)));
   }
   for (const match of query) {
-    const matches = valueTest(match);
+    const matches = compileValueMatcher(match);
     conditions.push(({ target }) => {
       const value = queryValue(queryOf(target), match.name);
-      return matches(value && asBytes(value));
+      return matches(value && utf8ByteString(value));
     });
   }
   return conditions;
 }
 
-function valueTest({ type, value }: HttpValueMatch): (actual: string | undefined) => boolean {
-  const bytes = asBytes(value);
+function compileValueMatcher({ type, value }: HttpValueMatch): (actual: string | undefined) => boolean {
+  const bytes = utf8ByteString(value);
   if (type === "exact") return (actual) => actual === bytes;
   const pattern = compilePattern(value, "whole");
   return (actual) => actual !== undefined && Array.isArray(pattern?.(actual));

@@ -13,7 +13,7 @@ const host = (name: string, ...routes: HttpRoute[]): HttpHost => ({ name, routes
 const matchAllPaths: HttpPathMatch = { type: "prefix", value: "/" };
 
 /** Returns the key of the route that matches the request, or "none" if no route matches. */
-function find(
+function findRouteKey(
   hosts: readonly HttpHost[],
   hostname: string,
   target = "/",
@@ -24,27 +24,27 @@ function find(
   return typeof found === "string" ? found : found.route.key;
 }
 
-describe("the host", () => {
+describe("host matching", () => {
   const hosts = [
-    host("", route("any", matchAllPaths)),
-    { ...host("*.example.com", route("one", matchAllPaths)), wildcardLabels: "one" as const },
-    host("*.many.com", route("many", matchAllPaths)),
+    host("", route("default", matchAllPaths)),
+    { ...host("*.example.com", route("single-label", matchAllPaths)), wildcardLabels: "one" as const },
+    host("*.many.com", route("multi-label", matchAllPaths)),
     host("shop.example.com", route("shop", { type: "exact", value: "/only" })),
   ];
   test.each([
     ["shop.example.com", "none"],
-    ["api.example.com", "one"],
-    ["a.b.example.com", "any"],
-    ["example.com", "any"],
-    ["a.b.many.com", "many"],
-    ["many.com", "any"],
-    ["other", "any"],
+    ["api.example.com", "single-label"],
+    ["a.b.example.com", "default"],
+    ["example.com", "default"],
+    ["a.b.many.com", "multi-label"],
+    ["many.com", "default"],
+    ["other", "default"],
   ])("%s selects the route %s", (hostname, key) => {
-    expect(find(hosts, hostname)).toBe(key);
+    expect(findRouteKey(hosts, hostname)).toBe(key);
   });
 });
 
-describe("the path", () => {
+describe("path matching", () => {
   test.each<[HttpPathMatch["type"], string, string, boolean]>([
     ["prefix", "/foo", "/foo", true],
     ["prefix", "/foo", "/foo/", true],
@@ -60,7 +60,7 @@ describe("the path", () => {
     ["regex", "(", "/(", false],
     ["prefix", "/käse", "/k%C3%A4se/1", true],
   ])("matches a %s path %s against %s", (type, value, target, matches) => {
-    expect(find([host("", route("it", { type, value }))], "a", target)).toBe(matches ? "it" : "none");
+    expect(findRouteKey([host("", route("web", { type, value }))], "a", target)).toBe(matches ? "web" : "none");
   });
 
   test.each([
@@ -74,7 +74,7 @@ describe("the path", () => {
     ["/a%", undefined],
     ["/a%00", undefined],
     ["*", "*"],
-  ])("%s is normalised to %s, so that no spelling bypasses a rule", (path, normal) => {
+  ])("%s is normalised to %s before route matching", (path, normal) => {
     expect(normalisePath(path)).toBe(normal);
   });
 });
@@ -91,13 +91,13 @@ test("the first route that matches the method, headers and query wins", () => {
       route("rest", matchAllPaths),
     ),
   ];
-  expect(find(hosts, "a", "/", { method: "POST" })).toBe("post");
-  expect(find(hosts, "a", "/?beta=yes", { headers: ["x-version", "2"] })).toBe("both");
-  expect(find(hosts, "a", "/?beta=no", { headers: ["x-version", "2"] })).toBe("rest");
-  expect(find(hosts, "a", "/?beta=yes")).toBe("rest");
+  expect(findRouteKey(hosts, "a", "/", { method: "POST" })).toBe("post");
+  expect(findRouteKey(hosts, "a", "/?beta=yes", { headers: ["x-version", "2"] })).toBe("both");
+  expect(findRouteKey(hosts, "a", "/?beta=no", { headers: ["x-version", "2"] })).toBe("rest");
+  expect(findRouteKey(hosts, "a", "/?beta=yes")).toBe("rest");
 });
 
 test("a query parameter is found after a second question mark", () => {
-  const hosts = [host("", route("it", matchAllPaths, { query: [{ name: "b", type: "exact", value: "ä" }] }))];
-  expect(find(hosts, "a", "/?next=/x?y&b=%C3%A4")).toBe("it");
+  const hosts = [host("", route("web", matchAllPaths, { query: [{ name: "b", type: "exact", value: "ä" }] }))];
+  expect(findRouteKey(hosts, "a", "/?next=/x?y&b=%C3%A4")).toBe("web");
 });

@@ -1,10 +1,10 @@
 import type { HttpHost, HttpRoute } from "../../../../ingress/http_state.ts";
 import { literalPrefix } from "../../../../ingress/regex/regex_plan.ts";
 import { isGuarded } from "../../../../ingress/route_guards.ts";
-import { pathReadings } from "./path_readings.ts";
+import { pathInterpretations } from "./path_readings.ts";
 import type { Pattern } from "./pattern.ts";
-import { asBytes, normalisePath, pathOf } from "./request_path.ts";
-import { type Condition, conditionsOf, pathTest, type RoutedRequest } from "./route_conditions.ts";
+import { normalisePath, pathOf, utf8ByteString } from "./request_path.ts";
+import { type Condition, compilePathMatcher, conditionsOf, type RoutedRequest } from "./route_conditions.ts";
 
 export { headerValue } from "./route_conditions.ts";
 
@@ -43,7 +43,7 @@ interface Entry<T> {
 interface HostRoutes<T> {
   readonly entries: readonly Entry<T>[];
   /** Whether any route of the host has access control. */
-  readonly hasGuards: boolean;
+  readonly hasAccessControl: boolean;
 }
 
 interface Wildcard<T> extends HostRoutes<T> {
@@ -61,13 +61,13 @@ export class RouteTable<T> {
   readonly #exact = new Map<string, HostRoutes<T>>();
   /** The wildcard hosts, longest suffix first. */
   readonly #wildcards: Wildcard<T>[] = [];
-  #defaultHost: HostRoutes<T> = { entries: [], hasGuards: false };
+  #defaultHost: HostRoutes<T> = { entries: [], hasAccessControl: false };
 
   constructor(hosts: readonly HttpHost[], dataFor: (route: HttpRoute) => T) {
     for (const { name, wildcardLabels, routes } of hosts) {
       const entries = routes.map((route) => entryOf(route, dataFor(route)));
-      const host = { entries, hasGuards: routes.some(isGuarded) };
-      if (host.hasGuards) recordShadowedRoutes(entries);
+      const host = { entries, hasAccessControl: routes.some(isGuarded) };
+      if (host.hasAccessControl) recordShadowedRoutes(entries);
       if (name === "") this.#defaultHost = host;
       else if (name.startsWith("*."))
         this.#wildcards.push({ ...host, suffix: name.slice(1), isOneLabel: wildcardLabels === "one" });
@@ -80,13 +80,13 @@ export class RouteTable<T> {
     const rawPath = pathOf(request.target);
     const path = normalisePath(rawPath);
     if (path === undefined) return "badPath";
-    const { entries, hasGuards } = this.#routesOf(request.host);
+    const { entries, hasAccessControl } = this.#routesOf(request.host);
     const match = firstMatch(entries, path, request);
-    if (typeof match === "string" || !hasGuards) return match;
+    if (typeof match === "string" || !hasAccessControl) return match;
 
     // A backend may interpret the path differently from the proxy, for example "/admin;x" as "/admin". So look up the
     // route for each possible interpretation, and apply that route's access control too.
-    const interpretations = pathReadings(rawPath);
+    const interpretations = pathInterpretations(rawPath);
     if (interpretations === undefined) return "badPath";
     const candidates = [...(match.alsoGuardedBy ?? [])];
     for (const interpretation of interpretations) {
@@ -130,12 +130,12 @@ function firstMatch<T>(
 
 function entryOf<T>(route: HttpRoute, data: T): Entry<T> {
   const entry = { route, data, conditions: conditionsOf(route), shadowedEntries: [] };
-  const matchPath = pathTest(route.path);
+  const matchPath = compilePathMatcher(route.path);
   if (matchPath !== undefined) return { ...entry, matchPath };
   if (!isGuarded(route)) return { ...entry, matchPath: () => undefined };
   // This route has access control and an unusable pattern. Skipping it would pass its requests to an unprotected route,
   // so respond with 503 to every path that the pattern could match.
-  const prefix = asBytes(literalPrefix(route.path.value)).toLowerCase();
+  const prefix = utf8ByteString(literalPrefix(route.path.value)).toLowerCase();
   return {
     ...entry,
     route: { ...route, filters: [{ type: "answer", status: 503, body: "Service Unavailable\n" }] },
@@ -148,15 +148,15 @@ function entryOf<T>(route: HttpRoute, data: T): Entry<T> {
  * requests for a protected "/api". Recording "/api" as shadowed lets its access control apply to those requests.
  */
 function recordShadowedRoutes<T>(entries: readonly Entry<T>[]): void {
-  const literals = entries.map(({ route: { path } }) =>
+  const literalPrefixes = entries.map(({ route: { path } }) =>
     // Treat a dot without a quantifier, as in "/.env", as a literal dot, because that is almost always the intent.
     path.type === "regex" ? literalPrefix(path.value.replace(/(?<!\\)\.(?![*+?{])/g, "\\.")) : path.value,
   );
   for (const [at, { route, shadowedEntries }] of entries.entries()) {
-    const literal = literals[at] ?? "";
+    const literal = literalPrefixes[at] ?? "";
     if (literal === route.path.value) continue;
     const isShadowed = (otherIndex: number) =>
-      otherIndex > at && (literals[otherIndex]?.length ?? 0) > Math.max(1, literal.length);
+      otherIndex > at && (literalPrefixes[otherIndex]?.length ?? 0) > Math.max(1, literal.length);
     shadowedEntries.push(...entries.filter((_, otherIndex) => isShadowed(otherIndex)));
   }
 }

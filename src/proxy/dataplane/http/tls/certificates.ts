@@ -7,7 +7,7 @@ import type { KeyPair } from "../transport/wire.ts";
  * Validates key pairs and caches the results. For each configuration update, call `acquire` for every certificate, then
  * call `commit`. An unchanged pair is returned as the same object, so that its cached TLS context can be reused.
  */
-export class KeyPairs {
+export class KeyPairCache {
   readonly #onInvalid: (hosts: readonly string[], reason: string) => void;
   #currentPairs = new Map<string, KeyPair | undefined>();
   #nextPairs = new Map<string, KeyPair | undefined>();
@@ -22,7 +22,7 @@ export class KeyPairs {
     if (this.#nextPairs.has(cacheKey)) return this.#nextPairs.get(cacheKey);
     const pair = this.#currentPairs.has(cacheKey)
       ? this.#currentPairs.get(cacheKey)
-      : this.#check({ certificate, key }, hosts);
+      : this.#validate({ certificate, key }, hosts);
     this.#nextPairs.set(cacheKey, pair);
     return pair;
   }
@@ -33,7 +33,7 @@ export class KeyPairs {
     this.#nextPairs = new Map();
   }
 
-  #check(pair: KeyPair, hosts: readonly string[]): KeyPair | undefined {
+  #validate(pair: KeyPair, hosts: readonly string[]): KeyPair | undefined {
     // After a restart, the proxy may restore its configuration from disk without the private keys. An empty key is
     // therefore not reported as invalid.
     if (pair.key === "") return undefined;
@@ -55,7 +55,7 @@ export class Certificates {
   readonly #fallback: () => KeyPair;
 
   /** If two certificates have the same host, the first wins. `fallback` is used for names without a certificate. */
-  constructor(certificates: readonly HttpCertificate[], pairs: KeyPairs, fallback: () => KeyPair) {
+  constructor(certificates: readonly HttpCertificate[], pairs: KeyPairCache, fallback: () => KeyPair) {
     this.#fallback = fallback;
     for (const certificate of certificates) {
       const pair = pairs.acquire(certificate);

@@ -37,18 +37,18 @@ export function parseClientHello(bytes: Buffer): { readonly serverName: string }
 /** Reads a TLS vector with a length prefix of `prefixBytes` bytes. Returns its content and the bytes that follow it. */
 function readVector(
   bytes: Buffer | undefined,
-  size: 1 | 2,
+  prefixBytes: 1 | 2,
 ): { readonly content: Buffer; readonly rest: Buffer } | undefined {
-  if (bytes === undefined || bytes.length < size) return undefined;
-  const end = size + bytes.readUIntBE(0, size);
-  return end > bytes.length ? undefined : { content: bytes.subarray(size, end), rest: bytes.subarray(end) };
+  if (bytes === undefined || bytes.length < prefixBytes) return undefined;
+  const end = prefixBytes + bytes.readUIntBE(0, prefixBytes);
+  return end > bytes.length ? undefined : { content: bytes.subarray(prefixBytes, end), rest: bytes.subarray(end) };
 }
 
 function serverNameIn(hello: Buffer): { readonly serverName: string } | "invalid" {
   // Skip to the extensions. They follow the version and random value (34 bytes) and three vectors: the session ID, the
   // cipher suites and the compression methods.
-  const afterMethods = readVector(readVector(readVector(hello.subarray(34), 1)?.rest, 2)?.rest, 1)?.rest;
-  let extensions = afterMethods?.length === 0 ? afterMethods : readVector(afterMethods, 2)?.content;
+  const extensionsBlock = readVector(readVector(readVector(hello.subarray(34), 1)?.rest, 2)?.rest, 1)?.rest;
+  let extensions = extensionsBlock?.length === 0 ? extensionsBlock : readVector(extensionsBlock, 2)?.content;
   while (extensions !== undefined && extensions.length > 0) {
     const extension = readVector(extensions.subarray(2), 2);
     if (extension !== undefined && extensions.readUInt16BE(0) === serverNameExtension) {

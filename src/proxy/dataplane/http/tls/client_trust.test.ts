@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { HttpRoute } from "../../../../ingress/http_state.ts";
-import { ClientTrusts } from "./client_trust.ts";
+import { ClientTrustTable } from "./client_trust.ts";
 
 const settings = { type: "clientCertificate", verify: "on", depth: 1, passCertificate: false } as const;
 
@@ -10,27 +10,29 @@ const route = (ca: string, extra: { readonly inHandshake?: true } = {}): HttpRou
   filters: [{ ...settings, ca, ...extra }],
   backends: [],
 });
-const trustsOf = (routes: readonly HttpRoute[], previous?: ClientTrusts) =>
-  new ClientTrusts([{ port: 443, tls: true, hosts: [{ name: "", routes }] }], previous);
+const createTrustTable = (routes: readonly HttpRoute[], previous?: ClientTrustTable) =>
+  new ClientTrustTable([{ port: 443, tls: true, hosts: [{ name: "", routes }] }], previous);
 /** Returns the client certificate settings of a host that has these routes. */
-const trustOf = (...routes: HttpRoute[]) => trustsOf(routes).forServerName("app.test");
+const hostTrustFor = (...routes: HttpRoute[]) => createTrustTable(routes).forServerName("app.test");
 
 test("the handshake advertises each CA once, and advertises no CAs if they are too large in total", () => {
-  expect(trustOf(route("a"), route("b"), route("a"))?.advertisedCas).toBe("ab");
-  expect(trustOf(route("a"), route("b".repeat(32 << 10)))?.advertisedCas).toBe("");
+  expect(hostTrustFor(route("a"), route("b"), route("a"))?.advertisedCas).toBe("ab");
+  expect(hostTrustFor(route("a"), route("b".repeat(32 << 10)))?.advertisedCas).toBe("");
 });
 
-test("invalid clients are disconnected only if every route requires the same CA", () => {
+test("the handshake requires a client certificate only if every route sets inHandshake and has the same CA", () => {
   const strictRoute = (ca: string) => route(ca, { inHandshake: true });
-  expect(trustOf(strictRoute("a"), strictRoute("a"))?.required?.ca).toBe("a");
+  expect(hostTrustFor(strictRoute("a"), strictRoute("a"))?.requiredCa?.ca).toBe("a");
   for (const other of [strictRoute("b"), route("a"), { ...route("a"), filters: [] }])
-    expect(trustOf(strictRoute("a"), other)?.required).toBeUndefined();
+    expect(hostTrustFor(strictRoute("a"), other)?.requiredCa).toBeUndefined();
 });
 
-test("reuses the trust object of unchanged CAs, so that the TLS context is reused", () => {
-  const before = trustsOf([route("a"), route("b")]);
-  expect(trustsOf([route("a"), route("b")], before).forServerName("app.test")).toBe(before.forServerName("app.test"));
-  expect(trustsOf([route("a"), route("c")], before).forServerName("app.test")).not.toBe(
+test("a host keeps the same ClientTrust object while its CAs are unchanged, so that its TLS context is reused", () => {
+  const before = createTrustTable([route("a"), route("b")]);
+  expect(createTrustTable([route("a"), route("b")], before).forServerName("app.test")).toBe(
+    before.forServerName("app.test"),
+  );
+  expect(createTrustTable([route("a"), route("c")], before).forServerName("app.test")).not.toBe(
     before.forServerName("app.test"),
   );
 });

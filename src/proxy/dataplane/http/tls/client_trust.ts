@@ -19,7 +19,7 @@ interface FilterVerifier {
  * Tracks which CAs each host trusts for client certificates. Routes from several namespaces can share a host, and
  * therefore a TLS handshake (see src/ingress/DESIGN.md).
  */
-export class ClientTrusts {
+export class ClientTrustTable {
   /**
    * The trusted CAs, by host name. A host without a CA maps to undefined, so that it does not inherit the CAs of a
    * wildcard or of the default host ("").
@@ -35,7 +35,7 @@ export class ClientTrusts {
   readonly #sharedPems: HttpState["sharedPems"];
 
   /** Unchanged objects are taken from `previous`, so that parsed CAs and TLS contexts are reused. */
-  constructor(listeners: readonly HttpListener[], previous?: ClientTrusts, sharedPems?: HttpState["sharedPems"]) {
+  constructor(listeners: readonly HttpListener[], previous?: ClientTrustTable, sharedPems?: HttpState["sharedPems"]) {
     this.#sharedPems = sharedPems;
     for (const host of listeners.flatMap(({ tls, hosts }) => (tls ? hosts : []))) {
       if (host.wildcardLabels === "many") this.#multiLabelSuffixes.push(host.name.slice(1));
@@ -51,7 +51,7 @@ export class ClientTrusts {
     return this.#hosts.get(name ?? (suffix === undefined ? "" : `*${suffix}`));
   }
 
-  #trustOf({ routes }: HttpHost, previous: ClientTrusts): ClientTrust | undefined {
+  #trustOf({ routes }: HttpHost, previous: ClientTrustTable): ClientTrust | undefined {
     const filtersByRoute = routes.map(({ filters = [] }) =>
       filters.filter((filter) => filter.type === "clientCertificate"),
     );
@@ -65,12 +65,14 @@ export class ClientTrusts {
     const requiredCa = isRequired ? filters.find(({ inHandshake }) => inHandshake) : undefined;
     const trustKey = `${verifiers.map(({ verifier }) => verifier.id)} ${requiredCa?.depth}`;
     const trust =
-      this.#trustsByKey.get(trustKey) ?? previous.#trustsByKey.get(trustKey) ?? sharedTrust(verifiers, requiredCa);
+      this.#trustsByKey.get(trustKey) ??
+      previous.#trustsByKey.get(trustKey) ??
+      createClientTrust(verifiers, requiredCa);
     this.#trustsByKey.set(trustKey, trust);
     return trust;
   }
 
-  #verifierOf({ ca, crl }: ClientCa, previous: ClientTrusts): FilterVerifier {
+  #verifierOf({ ca, crl }: ClientCa, previous: ClientTrustTable): FilterVerifier {
     const byCrl = this.#verifiers.get(ca) ?? new Map<string | undefined, FilterVerifier>();
     const verifier = byCrl.get(crl) ?? previous.#verifiers.get(ca)?.get(crl) ?? this.#createVerifier(ca, crl);
     this.#verifiers.set(ca, byCrl.set(crl, verifier));
@@ -83,12 +85,12 @@ export class ClientTrusts {
   }
 }
 
-function sharedTrust(verifiers: readonly FilterVerifier[], requiredCa: ClientCa | undefined): ClientTrust {
+function createClientTrust(verifiers: readonly FilterVerifier[], requiredCa: ClientCa | undefined): ClientTrust {
   const cas = [...new Set(verifiers.map(({ verifier }) => verifier.ca))];
   const bytes = cas.reduce((sum, ca) => sum + ca.length, 0);
   return {
     advertisedCas: bytes <= maxAdvertisedBytes ? cas.join("") : "",
-    required: requiredCa,
+    requiredCa,
     verify: (chain, { ca, crl, depth }) =>
       verifiers.find((entry) => entry.ca === ca && entry.crl === crl)?.verifier.verify(chain, depth) ?? notRequested,
   };

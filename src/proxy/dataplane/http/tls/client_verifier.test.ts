@@ -32,7 +32,7 @@ function expectVerdict(isValid: boolean, chain: readonly string[], trusted = ["r
   pki.write("lists.pem", crl ?? "");
   pki.write("chain.pem", pemOf(chain));
   const options = ["-no-CApath", "-no-CAstore", "-trusted", "trusted.pem", "-untrusted", "chain.pem"];
-  let byOpenssl = true;
+  let opensslAccepts = true;
   try {
     openssl(
       "verify",
@@ -45,13 +45,13 @@ function expectVerdict(isValid: boolean, chain: readonly string[], trusted = ["r
       `${chain[0]}.crt`,
     );
   } catch {
-    byOpenssl = false;
+    opensslAccepts = false;
   }
-  const byVerifier = verify(chain, trusted, crl).status === "verified";
-  expect({ byVerifier, byOpenssl }).toEqual({ byVerifier: isValid, byOpenssl: isValid });
+  const verifierAccepts = verify(chain, trusted, crl).status === "verified";
+  expect({ verifierAccepts, opensslAccepts }).toEqual({ verifierAccepts: isValid, opensslAccepts: isValid });
 }
 
-test("a certificate chain must end at a self-signed CA that the route trusts", () => {
+test("a certificate chain must end at a trusted, self-signed CA", () => {
   expectVerdict(true, ["ann"]);
   expectVerdict(true, ["bob", "namesake", "middle"]);
   expectVerdict(true, ["bob"], ["middle", "root"]);
@@ -66,14 +66,14 @@ test("rejects a certificate that names the CA as its issuer but is not signed by
   expectVerdict(true, ["forged"], ["namesake", "root"]);
 });
 
-test("the depth counts the intermediate CAs that the client sends", () => {
+test("the depth limits the number of intermediate CAs", () => {
   issue("lower", "/CN=Lower", "middle", caExtension);
   issue("deep", "/CN=deep", "lower");
   const statuses = [1, 2].map((depth) => verify(["deep", "lower", "middle"], ["root"], undefined, depth).status);
   expect(statuses).toEqual(["invalid", "verified"]);
 });
 
-test.each([-1, 31])("a certificate is rejected outside its validity period, on day %d", (day) => {
+test.each([-1, 31])("a 30-day certificate is rejected if the clock is moved by %d days", (day) => {
   setSystemTime(Date.now() + day * 86_400_000);
   expect(verify(["ann"]).status).toBe("invalid");
 });
@@ -124,7 +124,7 @@ test.each([
   }
 });
 
-test("if there are revocation lists, every CA in the chain needs a current list", () => {
+test("if any revocation list is configured, every CA in the chain needs an unexpired list", () => {
   const [rootCrl, middleCrl] = [pki.revocationList("root", ["ann"]), pki.revocationList("middle", [])];
   const expired = ["-crl_lastupdate", "20200101000000Z", "-crl_nextupdate", "20200102000000Z"];
   expectVerdict(true, ["bob", "middle"], ["root"], rootCrl + middleCrl);
@@ -154,7 +154,7 @@ test.each([
   ["rsa:2048", ["-md", "sha224"]],
   ["ed25519", []],
 ])("a CA can sign with %s %j", (type, options) => {
-  pki.issueWith("other", undefined, "-newkey", type);
+  pki.issueWithOptions("other", undefined, "-newkey", type);
   issue("leaf", "/CN=leaf", "other");
   expectVerdict(true, ["leaf"], ["other"], pki.revocationList("other", [], ...options));
 });
@@ -167,13 +167,13 @@ test.each([
   [false, "rsa:2048", ["-newkey", "ed25519", "-sha1", "-sigopt", "rsa_padding_mode:pss"]],
   [true, "rsa:2048", ["-newkey", "ed25519", "-sigopt", "rsa_padding_mode:pss", "-sigopt", "rsa_pss_saltlen:max"]],
 ])("validity is %p if a CA with a %s key issues a certificate with %j", (isValid, type, options) => {
-  pki.issueWith("other", undefined, "-newkey", type);
-  pki.issueWith("leaf", "other", ...options);
+  pki.issueWithOptions("other", undefined, "-newkey", type);
+  pki.issueWithOptions("leaf", "other", ...options);
   expectVerdict(isValid, ["leaf"], ["other"]);
 });
 
 test("a root's own signature may use SHA-1", () => {
-  pki.issueWith("other", undefined, "-newkey", "rsa:2048", "-sha1");
+  pki.issueWithOptions("other", undefined, "-newkey", "rsa:2048", "-sha1");
   issue("leaf", "/CN=leaf", "other");
   expectVerdict(true, ["leaf"], ["other"]);
 });
@@ -188,14 +188,14 @@ test.each([
   expectVerdict(isValid, ["leaf"], ["other"]);
 });
 
-test("a root can revoke itself, and an expired list revokes nothing", () => {
+test("a root CA can revoke its own certificate, and an expired revocation list is ignored", () => {
   expectVerdict(false, ["ann"], ["root"], pki.revocationList("root", ["root"]));
   const expired = ["-crl_lastupdate", "20200101000000Z", "-crl_nextupdate", "20200102000000Z"];
   const lists = pki.revocationList("root", ["ann"], ...expired) + pki.revocationList("root", []);
   expectVerdict(true, ["ann"], ["root"], lists);
 });
 
-test("the number of comparisons with name constraints is limited", () => {
+test("rejects a chain that needs too many name constraint comparisons", () => {
   const statuses = [100, 1100].map((length) => {
     const names = (prefix: string) => Array.from({ length }, (_, at) => `${prefix}${at}`).join();
     issue("limited", "/CN=Limited", "root", caExtension, `nameConstraints=${names("excluded;DNS:a")}`);
@@ -205,7 +205,7 @@ test("the number of comparisons with name constraints is limited", () => {
   expect(statuses).toEqual(["verified", "invalid"]);
 });
 
-test("limits signature checks on revocation lists without missing a revocation", () => {
+test("rejects a certificate if its revocation lists need too many signature checks", () => {
   const [emptyCrl, revokingCrl] = [pki.revocationList("root", []), pki.revocationList("root", ["ann"])];
   const [foreignEmptyCrl, foreignRevokingCrl] = [
     pki.revocationList("namesake", []),

@@ -57,7 +57,7 @@ const supportedExtensions: ReadonlySet<string> = new Set([
 const tooComplexMessage = "certificate chain too complex";
 
 /** Counts the work for one chain against the limits. */
-class Budget {
+class WorkBudget {
   #signatures = 0;
   #paths = 0;
   #pathBytes = 0;
@@ -72,7 +72,7 @@ class Budget {
     return !this.isSpent && signed.isSignedBy(issuer.x509);
   }
 
-  chargePath(path: readonly CertificateFields[]): void {
+  countPath(path: readonly CertificateFields[]): void {
     this.#paths++;
     for (const { x509 } of path) this.#pathBytes += x509.raw.length;
   }
@@ -135,7 +135,7 @@ export class ClientVerifier {
       isSelfSigned(ca) ? [] : ca,
     );
     const candidates = [...this.#trusted, ...intermediates];
-    const budget = new Budget();
+    const budget = new WorkBudget();
     const isValid = (path: readonly CertificateFields[]): boolean => {
       const problem = path.length - 2 > depth ? "certificate chain too long" : this.#pathProblem(path, budget);
       reason ??= problem;
@@ -147,16 +147,16 @@ export class ClientVerifier {
         if (!budget.verifySignature(subject, issuer)) return false;
         return roots.has(issuer) ? isValid([...path, issuer]) : reachesRoot(issuer, [...path, issuer]);
       });
-    const isPinned = [...roots].some(({ x509 }) => x509.raw.equals(certificate.raw));
-    if (isPinned ? isValid([leaf]) : reachesRoot(leaf, [leaf])) return { status: "verified", certificate };
+    const isLeafTrustedRoot = [...roots].some(({ x509 }) => x509.raw.equals(certificate.raw));
+    if (isLeafTrustedRoot ? isValid([leaf]) : reachesRoot(leaf, [leaf])) return { status: "verified", certificate };
     if (reason !== undefined) return { status: "invalid", certificate, reason };
     const unknownIssuer = isSelfSigned(leaf) ? "self-signed certificate" : "unable to get local issuer certificate";
     return { status: "untrusted", certificate, reason: unknownIssuer };
   }
 
   /** Checks a path whose signatures are valid. The path starts with the leaf and ends with the root. */
-  #pathProblem(path: readonly CertificateFields[], budget: Budget): string | undefined {
-    budget.chargePath(path);
+  #pathProblem(path: readonly CertificateFields[], budget: WorkBudget): string | undefined {
+    budget.countPath(path);
     if (budget.isSpent) return tooComplexMessage;
     for (const [at, certificate] of path.entries()) {
       const issuer = path[at + 1];
@@ -178,13 +178,18 @@ export class ClientVerifier {
    * Returns an error message if `subject` is revoked. If `mustBeCovered` is true, it is also an error if no unexpired
    * revocation list covers `subject`, as in nginx. Nothing is checked if the route has no revocation lists.
    */
-  #revocationProblem(subject: CertificateFields, issuer: CertificateFields, needsList: boolean, budget: Budget) {
+  #revocationProblem(
+    subject: CertificateFields,
+    issuer: CertificateFields,
+    mustBeCovered: boolean,
+    budget: WorkBudget,
+  ) {
     if (this.crl === undefined) return undefined;
     this.#revocationLists ??= new RevocationLists(this.crl);
     const isAuthentic = (list: SignatureInfo) =>
-      allows(issuer, oids.keyUsage, keyUsages.crlSign) && budget.verifySignature(list, issuer);
+      allowsUsage(issuer, oids.keyUsage, keyUsages.crlSign) && budget.verifySignature(list, issuer);
     if (this.#revocationLists.isRevoked(subject, issuer, isAuthentic)) return "certificate revoked";
-    return !needsList || this.#revocationLists.covers(subject, issuer, isAuthentic)
+    return !mustBeCovered || this.#revocationLists.covers(subject, issuer, isAuthentic)
       ? undefined
       : "unable to get certificate CRL";
   }
@@ -211,18 +216,18 @@ function collectCertificates<T>(items: readonly T[], read: (item: T) => Certific
 function isSelfSigned(certificate: CertificateFields): boolean {
   if (!isSelfIssued(certificate)) return false;
   const { extensions } = certificate;
-  const ownKey = extensions.get(oids.subjectKeyIdentifier)?.value;
-  const issuerKey = childrenOf(extensions.get(oids.authorityKeyIdentifier)?.value).find(
+  const subjectKeyId = extensions.get(oids.subjectKeyIdentifier)?.value;
+  const issuerKeyId = childrenOf(extensions.get(oids.authorityKeyIdentifier)?.value).find(
     ({ tag }) => tag === keyIdentifierTag,
   );
-  return ownKey === undefined || issuerKey === undefined || hexOf(ownKey) === hexOf(issuerKey);
+  return subjectKeyId === undefined || issuerKeyId === undefined || hexOf(subjectKeyId) === hexOf(issuerKeyId);
 }
 
 /**
  * Whether the usage extension `oid` has at least one of `bits` set. A certificate without that extension allows every
  * usage.
  */
-function allows({ extensions }: CertificateFields, oid: string, bits: number): boolean {
+function allowsUsage({ extensions }: CertificateFields, oid: string, bits: number): boolean {
   const extension = extensions.get(oid);
   return extension === undefined || ((extension.value.content[1] ?? 0) & bits) !== 0;
 }
@@ -243,9 +248,9 @@ function usageProblem(certificate: CertificateFields, isLeaf: boolean): string |
   const purposes = extensions.get(oids.extendedKeyUsage)?.value;
   const isForClients = purposes === undefined || childrenOf(purposes).map(hexOf).includes(oids.clientAuth);
   const hasUsage = isLeaf
-    ? allows(certificate, oids.keyUsage, keyUsages.digitalSignature | keyUsages.keyAgreement) &&
-      allows(certificate, oids.netscapeCertType, netscapeClient)
-    : allows(certificate, oids.keyUsage, keyUsages.keyCertSign);
+    ? allowsUsage(certificate, oids.keyUsage, keyUsages.digitalSignature | keyUsages.keyAgreement) &&
+      allowsUsage(certificate, oids.netscapeCertType, netscapeClient)
+    : allowsUsage(certificate, oids.keyUsage, keyUsages.keyCertSign);
   return isForClients && hasUsage ? undefined : "unsupported certificate purpose";
 }
 
@@ -253,7 +258,7 @@ function usageProblem(certificate: CertificateFields, isLeaf: boolean): string |
  * Returns an error message if a CA may not issue certificates. `subordinateCas` lists the intermediate CAs between `ca`
  * and the leaf.
  */
-function issuerProblem(ca: CertificateFields, below: readonly CertificateFields[], isRoot: boolean) {
+function issuerProblem(ca: CertificateFields, subordinateCas: readonly CertificateFields[], isRoot: boolean) {
   const { extensions, isVersion1 } = ca;
   const constraints = childrenOf(extensions.get(oids.basicConstraints)?.value);
   const isCa = constraints.some(({ tag, content }) => tag === derTags.boolean && content[0] !== 0);
@@ -261,7 +266,7 @@ function issuerProblem(ca: CertificateFields, below: readonly CertificateFields[
   const isImplicitCa = isVersion1 || (!extensions.has(oids.basicConstraints) && extensions.has(oids.keyUsage));
   if (!isCa && !(isRoot && isImplicitCa)) return "invalid CA certificate";
   // Self-issued certificates, which a CA uses to roll over its key, do not count towards the path length.
-  const { length } = below.filter((certificate) => !isSelfIssued(certificate));
+  const { length } = subordinateCas.filter((certificate) => !isSelfIssued(certificate));
   const pathLength = constraints.find(({ tag }) => tag === derTags.integer);
   const isTooLong = pathLength !== undefined && length > Number.parseInt(hexOf(pathLength), 16);
   return isTooLong ? "path length constraint exceeded" : undefined;

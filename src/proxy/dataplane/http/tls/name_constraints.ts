@@ -52,9 +52,12 @@ export function satisfiesNameConstraints(path: readonly CertificateFields[]): bo
 
 function areAllowed(names: readonly Name[], permitted: readonly Name[], excluded: readonly Name[]): boolean {
   return names.every((name) => {
-    const bases = permitted.filter(({ tag }) => tag === name.tag);
-    const isPermitted = bases.length === 0 || bases.some((base) => isWithin(name, base) === true);
-    return isPermitted && excluded.every((base) => base.tag !== name.tag || isWithin(name, base) === false);
+    const permittedOfType = permitted.filter(({ tag }) => tag === name.tag);
+    const isPermitted =
+      permittedOfType.length === 0 || permittedOfType.some((constraint) => isWithin(name, constraint) === true);
+    return (
+      isPermitted && excluded.every((constraint) => constraint.tag !== name.tag || isWithin(name, constraint) === false)
+    );
   });
 }
 
@@ -87,8 +90,8 @@ function namesOf({ subject, extensions }: CertificateFields, isLeaf: boolean): D
  * Whether a name matches a constraint. Returns undefined if the name is malformed or its type is not
  * supported.
  */
-function isWithin({ tag, bytes, text, host }: Name, base: Name): boolean | undefined {
-  const suffix = base.text;
+function isWithin({ tag, bytes, text, host }: Name, constraint: Name): boolean | undefined {
+  const suffix = constraint.text;
   const matchesHost = host === undefined ? undefined : suffix.startsWith(".") ? host.endsWith(suffix) : host === suffix;
   switch (tag) {
     case nameTags.dns:
@@ -103,8 +106,8 @@ function isWithin({ tag, bytes, text, host }: Name, base: Name): boolean | undef
       // The constraint is an address followed by its mask.
       const { length } = bytes;
       const matches = (byte: number, at: number) =>
-        ((byte ^ (base.bytes[at] ?? 0)) & (base.bytes[length + at] ?? 0)) === 0;
-      return length > ipv6Bytes ? undefined : base.bytes.length === 2 * length && bytes.every(matches);
+        ((byte ^ (constraint.bytes[at] ?? 0)) & (constraint.bytes[length + at] ?? 0)) === 0;
+      return length > ipv6Bytes ? undefined : constraint.bytes.length === 2 * length && bytes.every(matches);
     }
     default:
       return undefined;

@@ -15,8 +15,8 @@ distinguished_name=dn
 [shop]
 O=Shop
 [ca]
-default_ca=it
-[it]
+default_ca=test_ca
+[test_ca]
 database=index
 default_md=default
 unique_subject=no
@@ -55,7 +55,7 @@ export class TestPki {
    * Like `issue`, but always creates a CA certificate. `options` are passed to `openssl req` to choose the key type and
    * the signature algorithm.
    */
-  issueWith(name: string, issuer: string | undefined, ...options: string[]): void {
+  issueWithOptions(name: string, issuer: string | undefined, ...options: string[]): void {
     const signer = issuer === undefined ? [] : ["-CA", `${issuer}.crt`, "-CAkey", `${issuer}.key`];
     const files = ["-nodes", "-keyout", `${name}.key`, "-out", `${name}.crt`, "-config", "openssl.cnf"];
     this.openssl("req", "-x509", "-subj", `/CN=${name}`, "-addext", caExtension, ...signer, ...files, ...options);

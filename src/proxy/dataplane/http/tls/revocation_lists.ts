@@ -24,7 +24,7 @@ interface ScopedList extends RevocationList {
 }
 
 /** Checks that the issuer signed the list. The check is expensive, so it runs for as few lists as possible. */
-type IsAuthentic = (list: RevocationList) => boolean;
+type SignatureCheck = (list: RevocationList) => boolean;
 
 /**
  * The revocation lists (CRLs) of one route. If any list is malformed, all lists are discarded, which causes every
@@ -42,15 +42,15 @@ export class RevocationLists {
     }
   }
 
-  isRevoked({ serial }: CertificateFields, issuer: CertificateFields, isAuthentic: IsAuthentic): boolean {
+  isRevoked({ serial }: CertificateFields, issuer: CertificateFields, isAuthentic: SignatureCheck): boolean {
     return this.#currentLists(issuer).some((list) => list.serials.has(serial) && isAuthentic(list));
   }
 
   /** Whether the issuer has a currently valid revocation list whose scope includes the certificate. */
-  covers({ extensions, x509 }: CertificateFields, issuer: CertificateFields, isAuthentic: IsAuthentic): boolean {
+  covers({ extensions, x509 }: CertificateFields, issuer: CertificateFields, isAuthentic: SignatureCheck): boolean {
     const points = new Set(
       childrenOf(extensions.get(oids.crlDistributionPoints)?.value).flatMap((point) =>
-        namesOf(childrenOf(point).find(({ tag }) => tag === scopeTags.distributionPoint)),
+        distributionPointNames(childrenOf(point).find(({ tag }) => tag === scopeTags.distributionPoint)),
       ),
     );
     const isCa = x509.ca;
@@ -64,7 +64,7 @@ export class RevocationLists {
   }
 }
 
-const namesOf = (point: DerElement | undefined): string[] => childrenOf(childrenOf(point)[0]).map(hexOf);
+const distributionPointNames = (point: DerElement | undefined): string[] => childrenOf(childrenOf(point)[0]).map(hexOf);
 
 function withScope(list: RevocationList): ScopedList {
   const { extensions } = list;
@@ -73,7 +73,7 @@ function withScope(list: RevocationList): ScopedList {
   );
   const scope = childrenOf(extensions.get(oids.issuingDistributionPoint)?.value);
   const point = scope.find(({ tag }) => tag === scopeTags.distributionPoint);
-  const names = point && namesOf(point);
+  const names = point && distributionPointNames(point);
   const restrictionTags = [...new Set(scope.filter((field) => field !== point).map(({ tag }) => tag))];
   return {
     ...list,

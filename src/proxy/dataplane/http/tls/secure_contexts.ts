@@ -5,7 +5,7 @@ import type { KeyPair, TlsHost } from "../transport/wire.ts";
 import { isPortableName, readCertificateFields } from "./x509_fields.ts";
 
 /** The cache key for a host that requests no client certificate. */
-const noTrust = {};
+const noClientTrustKey = {};
 
 /**
  * Creates and caches TLS contexts. Each takes 20 kB, so a host's context is created only when a client first needs it.
@@ -16,10 +16,10 @@ export class SecureContexts {
   forHost({ pair, clientTrust }: TlsHost): SecureContext {
     const byTrust = this.#contexts.get(pair) ?? new WeakMap<object, SecureContext>();
     this.#contexts.set(pair, byTrust);
-    const cached = byTrust.get(clientTrust ?? noTrust);
+    const cached = byTrust.get(clientTrust ?? noClientTrustKey);
     if (cached !== undefined) return cached;
     const context = createContext(pair, clientTrust?.advertisedCas);
-    byTrust.set(clientTrust ?? noTrust, context);
+    byTrust.set(clientTrust ?? noClientTrustKey, context);
     return context;
   }
 }

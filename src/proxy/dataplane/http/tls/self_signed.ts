@@ -32,8 +32,8 @@ export function createSelfSigned(name: string, nowMs: number): KeyPair {
   const dayMs = 86_400_000;
   const { privateKey, publicKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
   const subject = der(sequence, der(set, der(sequence, der(oid, commonNameOid), der(utf8, Buffer.from(name)))));
-  const names = der(sequence, der(0x82, Buffer.from(name)));
-  const body = der(
+  const subjectAltNames = der(sequence, der(0x82, Buffer.from(name)));
+  const tbsCertificate = der(
     sequence,
     der(0xa0, der(integer, Buffer.from([2]))),
     der(integer, Buffer.concat([Buffer.from([1]), randomBytes(15)])),
@@ -42,10 +42,10 @@ export function createSelfSigned(name: string, nowMs: number): KeyPair {
     der(sequence, der(generalizedTime, timeText(nowMs - dayMs)), der(generalizedTime, timeText(nowMs + 3650 * dayMs))),
     subject,
     publicKey.export({ type: "spki", format: "der" }),
-    der(0xa3, der(sequence, der(sequence, der(oid, subjectAltNameOid), der(octetString, names)))),
+    der(0xa3, der(sequence, der(sequence, der(oid, subjectAltNameOid), der(octetString, subjectAltNames)))),
   );
-  const signature = sign("sha256", body, privateKey);
-  const certificate = der(sequence, body, ecdsaWithSha256, der(bitString, Buffer.from([0]), signature));
+  const signature = sign("sha256", tbsCertificate, privateKey);
+  const certificate = der(sequence, tbsCertificate, ecdsaWithSha256, der(bitString, Buffer.from([0]), signature));
   const lines = certificate.toString("base64").replace(/.{64}/g, "$&\n").trimEnd();
   return {
     certificate: `-----BEGIN CERTIFICATE-----\n${lines}\n-----END CERTIFICATE-----\n`,

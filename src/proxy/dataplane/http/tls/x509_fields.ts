@@ -195,7 +195,7 @@ export function attributesOf(name: DerElement | undefined): { oid: string; text:
 /** UTF8String, NumericString, PrintableString, TeletexString, IA5String and BMPString. */
 const nameStringTags: readonly number[] = [0x0c, 0x12, 0x13, 0x14, 0x16, tags.bmpString];
 /** Matches a hex-encoded object identifier of at most 32 bytes in which every number is below 2^28. */
-const plainOid = /^(?=.{2,64}$)((?!80)([89a-f].){0,3}[0-7].)+$/;
+const portableOidPattern = /^(?=.{2,64}$)((?!80)([89a-f].){0,3}[0-7].)+$/;
 
 /**
  * Whether all common TLS libraries can parse the distinguished name. This runtime's library, BoringSSL, accepts some
@@ -206,7 +206,7 @@ export function isPortableName(name: DerElement): boolean {
   return (
     attributes.length > 0 &&
     attributes.every(
-      ([oid, value]) => plainOid.test(hexOf(required(oid))) && nameStringTags.includes(required(value).tag),
+      ([oid, value]) => portableOidPattern.test(hexOf(required(oid))) && nameStringTags.includes(required(value).tag),
     )
   );
 }

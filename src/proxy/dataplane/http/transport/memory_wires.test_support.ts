@@ -2,11 +2,11 @@
  * In-memory connections for tests. They let a test control how bytes are split, and run thousands of connections per
  * second.
  */
-import { type AcceptedWire, noEvents, notRequested, type SocketProvider } from "./wire.ts";
+import { type AcceptedWire, noopHandlers, notRequested, type SocketProvider } from "./wire.ts";
 
 /** The proxy's end of an in-memory connection. `Wire` is the proxy's socket interface. */
 export class MemoryWire implements AcceptedWire {
-  events = noEvents;
+  events = noopHandlers;
   whenClosed: (() => void) | undefined;
   readonly protocol = "";
   readonly unwrittenBytes = 0;
@@ -14,11 +14,11 @@ export class MemoryWire implements AcceptedWire {
   output = "";
   isClosed = false;
   wasReset = false;
-  readonly #network: MemoryWires;
+  readonly #network: MemoryNetwork;
   readonly #input: Uint8Array[] = [];
   #isPaused = false;
 
-  constructor(network: MemoryWires) {
+  constructor(network: MemoryNetwork) {
     this.#network = network;
   }
 
@@ -83,7 +83,7 @@ export class MemoryWire implements AcceptedWire {
   startTls(): void {}
 }
 
-export class MemoryWires implements SocketProvider {
+export class MemoryNetwork implements SocketProvider {
   /** The connections that the proxy has opened. */
   backends: MemoryWire[] = [];
   #clients: MemoryWire[] = [];
@@ -95,13 +95,13 @@ export class MemoryWires implements SocketProvider {
     return { port: 80, stop() {} };
   };
 
-  connect: SocketProvider["connect"] = (_options, outcome) => {
+  connect: SocketProvider["connect"] = (_options, callbacks) => {
     let isCancelled = false;
     this.afterEvents(() => {
       if (isCancelled) return;
       const wire = new MemoryWire(this);
       this.backends.push(wire);
-      outcome.opened(wire);
+      callbacks.opened(wire);
     });
     return {
       cancel() {

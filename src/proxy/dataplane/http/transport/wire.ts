@@ -85,7 +85,7 @@ export interface ClientTrust {
    */
   readonly advertisedCas: string;
   /** If set, a client without a valid certificate from this CA is disconnected after the handshake. */
-  readonly required: ClientCa | undefined;
+  readonly requiredCa: ClientCa | undefined;
   /** Verifies the chain that a client sent, which starts with the client's own certificate. */
   verify(chain: readonly X509Certificate[], ca: ClientCa): PeerCertificate;
 }
@@ -128,10 +128,10 @@ export interface WireListenOptions {
    * If true, bytes arrive as `data` events until `startTls` is called, so that a PROXY header or the ClientHello can be
    * read first. This makes the listener slower.
    */
-  readonly hasPreamble?: boolean;
+  readonly readsBeforeTls?: boolean;
 }
 
-export interface WireListening {
+export interface ListeningSocket {
   readonly port: number;
   /** Stops accepting connections. Open connections are not affected. */
   stop(): void;
@@ -151,7 +151,7 @@ export interface WireConnectOptions extends EndpointAddress {
   };
 }
 
-export interface WireOutcome {
+export interface WireConnectCallbacks {
   opened(wire: Wire): void;
   failed(error: Error): void;
 }
@@ -162,14 +162,14 @@ export interface WireOutcome {
  */
 export interface SocketProvider {
   /** `accept` is called as soon as TCP is connected, and must set `events`. */
-  listen(options: WireListenOptions, accept: (wire: AcceptedWire) => void): Promise<WireListening>;
+  listen(options: WireListenOptions, accept: (wire: AcceptedWire) => void): Promise<ListeningSocket>;
   /** Calls exactly one of `opened` and `failed`, never synchronously, and neither after `cancel`. */
-  connect(options: WireConnectOptions, outcome: WireOutcome): { cancel(): void };
+  connect(options: WireConnectOptions, callbacks: WireConnectCallbacks): { cancel(): void };
   /** Sets the handler for errors thrown by event handlers. Such an error is a bug, and resets only its connection. */
   onInternalError(handler: (error: unknown) => void): void;
   /** Runs `callback` after the pending socket events have been handled. Callers use this to combine several writes. */
   afterEvents(callback: () => void): void;
 }
 
-export const noEvents: StreamEvents = { data() {}, drained() {}, ended() {}, closed() {} };
+export const noopHandlers: StreamEvents = { data() {}, drained() {}, ended() {}, closed() {} };
 export const notRequested: PeerCertificate = { status: "notRequested" };

@@ -13,7 +13,7 @@ import {
   type ClientCa,
   type ClientTrust,
   closeTimeoutMs,
-  noEvents,
+  noopHandlers,
   notRequested,
   type PeerCertificate,
   type SocketProvider,
@@ -59,17 +59,17 @@ function flushBatch(): void {
 }
 
 class BunWire implements AcceptedWire {
-  events: StreamEvents = noEvents;
+  events: StreamEvents = noopHandlers;
   protocol = "";
   writtenBytes = 0;
   whenClosed: (() => void) | undefined;
   socket: Socket<BunWire>;
   /** Set only for an accepted TLS connection. */
-  tls: ServerTls | undefined;
+  tls: ServerTlsState | undefined;
   isHandshakeOutdated = false;
   #queue: Uint8Array[] = [];
   #queuedBytes = 0;
-  #finishing = false;
+  #isHalfClosing = false;
   #closing = false;
   #isClosed = false;
 
@@ -97,12 +97,12 @@ class BunWire implements AcceptedWire {
   peerCertificate(ca: ClientCa): PeerCertificate {
     if (this.tls === undefined) return notRequested;
     const { trust, chain = [], tlsHost, serverName = "" } = this.tls;
-    const peer = trust?.verify(chain, ca) ?? notRequested;
-    if (peer.status !== "notRequested") return peer;
+    const resultAtHandshake = trust?.verify(chain, ca) ?? notRequested;
+    if (resultAtHandshake.status !== "notRequested") return resultAtHandshake;
     // The host did not trust `ca` at the time of the handshake. Check whether its configuration has changed since then.
-    const current = tlsHost(serverName).clientTrust?.verify(chain, ca) ?? notRequested;
-    if (current.status !== "notRequested") this.isHandshakeOutdated = true;
-    return trust === undefined ? notRequested : current;
+    const currentResult = tlsHost(serverName).clientTrust?.verify(chain, ca) ?? notRequested;
+    if (currentResult.status !== "notRequested") this.isHandshakeOutdated = true;
+    return trust === undefined ? notRequested : currentResult;
   }
 
   writeText(text: string): void {
@@ -146,7 +146,7 @@ class BunWire implements AcceptedWire {
    * Writes to the kernel, and queues whatever the kernel does not accept. Set `mustCopy` if `bytes` is the batch
    * buffer, which is reused.
    */
-  writeOrQueue(bytes: Uint8Array, from: number, to: number, isShared: boolean): void {
+  writeOrQueue(bytes: Uint8Array, from: number, to: number, mustCopy: boolean): void {
     if (this.#isClosed) return;
     let at = from;
     if (this.#queuedBytes === 0) at += Math.max(0, this.socket.write(bytes, from, to - from));
@@ -154,7 +154,7 @@ class BunWire implements AcceptedWire {
     if (at >= to) return;
     // Copy a small remainder, so that a slow reader does not cause the whole chunk to be retained.
     const remainder =
-      isShared || (to - at) * 2 < bytes.length ? new Uint8Array(bytes.subarray(at, to)) : bytes.subarray(at, to);
+      mustCopy || (to - at) * 2 < bytes.length ? new Uint8Array(bytes.subarray(at, to)) : bytes.subarray(at, to);
     this.#queue.push(remainder);
     this.#queuedBytes += remainder.length;
   }
@@ -169,7 +169,7 @@ class BunWire implements AcceptedWire {
 
   finish(): void {
     if (batchOwner === this) flushBatch();
-    this.#finishing = true;
+    this.#isHalfClosing = true;
     if (this.#queuedBytes === 0 && !this.#isClosed) this.socket.shutdown();
   }
 
@@ -218,7 +218,7 @@ class BunWire implements AcceptedWire {
       this.#queue.shift();
     }
     if (this.#closing) this.#end();
-    else if (this.#finishing) this.socket.shutdown();
+    else if (this.#isHalfClosing) this.socket.shutdown();
     this.events.drained();
   }
 
@@ -240,7 +240,7 @@ class BunWire implements AcceptedWire {
   }
 }
 
-interface ServerTls {
+interface ServerTlsState {
   /** Starts the handshake on a socket that was accepted without TLS. */
   readonly upgrade: ((wire: BunWire, initialData: Uint8Array, offersHttp: boolean) => void) | undefined;
   readonly tlsHost: (serverName: string) => TlsHost;
@@ -322,7 +322,7 @@ function peerChainOf(socket: Socket<BunWire>): X509Certificate[] {
 }
 
 /** Looks up the TLS settings for a server name, and requests a client certificate if they include a client CA. */
-function selectHost(socket: Socket<BunWire>, tls: ServerTls, serverName: string): TlsHost {
+function selectHost(socket: Socket<BunWire>, tls: ServerTlsState, serverName: string): TlsHost {
   const { pair, clientTrust } = tls.tlsHost(serverName);
   const trust = tls.offersHttp === false ? undefined : clientTrust;
   // Do not reject a missing or invalid certificate in the handshake (the `false` argument). The route rejects it later,
@@ -334,7 +334,7 @@ function selectHost(socket: Socket<BunWire>, tls: ServerTls, serverName: string)
 }
 
 /** The options and handlers of a server's TLS sockets. */
-function serverTls(tlsHost: (serverName: string) => TlsHost) {
+function createServerTlsConfig(tlsHost: (serverName: string) => TlsHost) {
   const contexts = new SecureContexts();
   const socket = {
     ...handlers,
@@ -357,7 +357,7 @@ function serverTls(tlsHost: (serverName: string) => TlsHost) {
       wire.protocol = socket.alpnProtocol || "";
       dispatch(wire, () => {
         if (tls.trust !== undefined) tls.chain = peerChainOf(socket);
-        const requiredCa = tls.trust?.required;
+        const requiredCa = tls.trust?.requiredCa;
         if (requiredCa !== undefined && wire.peerCertificate(requiredCa).status !== "verified") wire.reset();
         else onSecured();
       });
@@ -375,9 +375,9 @@ const maxUnsentBytes = 512 << 10;
  * Limits the unsent bytes in the kernel's socket buffer. Without the limit, the kernel buffers 4 MB for each client
  * that stops reading. Accepted sockets inherit the option from the listener.
  */
-function limitUnsentBytes(libc: Libc, listener: number): void {
+function limitUnsentBytes(libc: Libc, listenerFd: number): void {
   libc.setsockopt(
-    listener,
+    listenerFd,
     abi.IPPROTO_TCP,
     abi.TCP_NOTSENT_LOWAT,
     new Uint8Array(Int32Array.of(maxUnsentBytes).buffer),
@@ -385,10 +385,10 @@ function limitUnsentBytes(libc: Libc, listener: number): void {
   );
 }
 
-export const bunWires: SocketProvider = {
-  async listen({ address, port, tlsHost, hasPreamble = false }, accept) {
+export const bunSocketProvider: SocketProvider = {
+  async listen({ address, port, tlsHost, readsBeforeTls = false }, accept) {
     const libc = await loadLibc().catch(() => undefined);
-    const tlsConfig = tlsHost && serverTls(tlsHost);
+    const tlsConfig = tlsHost && createServerTlsConfig(tlsHost);
     const upgrade = (wire: BunWire, initialData: Uint8Array, offersHttp: boolean) => {
       const plainSocket: Socket<BunWire | undefined> = wire.socket;
       plainSocket.data = undefined;
@@ -408,13 +408,13 @@ export const bunWires: SocketProvider = {
     };
     const open = (socket: Socket<BunWire>) => {
       const wire = new BunWire(socket);
-      if (tlsHost !== undefined) wire.tls = { upgrade: hasPreamble ? upgrade : undefined, tlsHost };
-      if (!hasPreamble) tlsConfig?.socket.open(socket);
+      if (tlsHost !== undefined) wire.tls = { upgrade: readsBeforeTls ? upgrade : undefined, tlsHost };
+      if (!readsBeforeTls) tlsConfig?.socket.open(socket);
       dispatch(wire, accept);
     };
     const common = { hostname: address, port, allowHalfOpen: true, reusePort: true, ipv6Only: address === "::" };
     const server =
-      tlsConfig === undefined || hasPreamble
+      tlsConfig === undefined || readsBeforeTls
         ? Bun.listen<BunWire>({ ...common, socket: { ...handlers, open } })
         : Bun.listen<BunWire>({ ...common, tls: tlsConfig.tls, socket: { ...tlsConfig.socket, open } });
     // Safe cast: a listener has `fd`, although Bun's types omit it.
@@ -422,7 +422,7 @@ export const bunWires: SocketProvider = {
     return { port: server.port, stop: () => server.stop(false) };
   },
 
-  connect({ address, port, tls }: WireConnectOptions, outcome) {
+  connect({ address, port, tls }: WireConnectOptions, callbacks) {
     let isSettled = false;
     let handshakingSocket: Socket<BunWire> | undefined;
     const onFailure = (error: Error) => {
@@ -430,7 +430,7 @@ export const bunWires: SocketProvider = {
       isSettled = true;
       eventDepth++;
       try {
-        outcome.failed(error);
+        callbacks.failed(error);
       } finally {
         if (--eventDepth === 0) flushBatch();
       }
@@ -442,7 +442,7 @@ export const bunWires: SocketProvider = {
       handshakingSocket = undefined;
       const wire = new BunWire(socket);
       wire.protocol = tls === undefined ? "" : socket.alpnProtocol || "";
-      dispatch(wire, (openedWire) => outcome.opened(openedWire));
+      dispatch(wire, (openedWire) => callbacks.opened(openedWire));
     };
     const common = { hostname: address, port, allowHalfOpen: true };
     const socket = { ...handlers, connectError() {} };

@@ -3,7 +3,7 @@ import type { StreamEvents } from "../../relay/stream.ts";
 import type { Wire } from "./wire.ts";
 
 /** Adapts a `Wire` (a socket) to the byte stream interface that `Http2Connection` needs. */
-export class WireBytes implements ByteDuplex, StreamEvents {
+export class Http2WireAdapter implements ByteDuplex, StreamEvents {
   readonly #wire: Wire;
   #http2: Http2Connection | undefined;
   #onClosed: (() => void) | undefined;

@@ -7,7 +7,7 @@ import { SecureContexts } from "../tls/secure_contexts.ts";
 import {
   type AcceptedWire,
   closeTimeoutMs,
-  noEvents,
+  noopHandlers,
   notRequested,
   type PeerCertificate,
   type SocketProvider,
@@ -27,19 +27,19 @@ type Handshake = (plain: net.Socket, onSecured: (socket: tls.TLSSocket) => void)
 
 /** Adapts a node:net socket to `Wire`, the ingress proxy's socket interface. */
 class NodeWire implements AcceptedWire {
-  events: StreamEvents = noEvents;
+  events: StreamEvents = noopHandlers;
   protocol = "";
   writtenBytes = 0;
   whenClosed: (() => void) | undefined;
   #socket: net.Socket;
-  readonly #handshake: ((offersHttp: boolean) => Handshake) | undefined;
+  readonly #selectHandshake: ((offersHttp: boolean) => Handshake) | undefined;
   #isCorked = false;
   #isClosed = false;
   #failure: Error | undefined;
 
-  constructor(socket: net.Socket, handshake?: (offersHttp: boolean) => Handshake) {
+  constructor(socket: net.Socket, selectHandshake?: (offersHttp: boolean) => Handshake) {
     this.#socket = socket;
-    this.#handshake = handshake;
+    this.#selectHandshake = selectHandshake;
     this.#attach(socket);
   }
 
@@ -67,7 +67,7 @@ class NodeWire implements AcceptedWire {
     const plainSocket = this.#socket;
     plainSocket.pause().off("data", this.#onData).off("drain", this.#onDrain).off("end", this.#onEnd);
     if (firstChunk.length > 0) plainSocket.unshift(firstChunk);
-    this.#handshake?.(offersHttp)(plainSocket, (socket) => {
+    this.#selectHandshake?.(offersHttp)(plainSocket, (socket) => {
       this.#attach(socket);
       this.#dispatch(onSecured);
     });
@@ -160,7 +160,7 @@ class NodeWire implements AcceptedWire {
 function createHandshake(tlsHost: (serverName: string) => TlsHost, offersHttp: boolean): Handshake {
   const contexts = new SecureContexts();
   const { certificate, key } = tlsHost("").pair;
-  const pending = new Map<string, (socket: tls.TLSSocket) => void>();
+  const onSecuredByConnection = new Map<string, (socket: tls.TLSSocket) => void>();
   const keyOf = (socket: net.Socket) => `${socket.remoteAddress} ${socket.remotePort} ${socket.localAddress}`;
   const server = tls.createServer(
     {
@@ -173,7 +173,7 @@ function createHandshake(tlsHost: (serverName: string) => TlsHost, offersHttp: b
         done(null, contexts.forHost({ ...tlsHost(name.toLowerCase()), clientTrust: undefined })),
     },
     (socket) => {
-      const onSecured = pending.get(keyOf(socket));
+      const onSecured = onSecuredByConnection.get(keyOf(socket));
       if (onSecured === undefined) socket.destroy();
       else onSecured(socket);
     },
@@ -181,28 +181,28 @@ function createHandshake(tlsHost: (serverName: string) => TlsHost, offersHttp: b
   server.on("tlsClientError", (_error, socket) => socket.destroy());
   return (plain, onSecured) => {
     const key = keyOf(plain);
-    pending.set(key, onSecured);
+    onSecuredByConnection.set(key, onSecured);
     plain.once("close", () => {
-      if (pending.get(key) === onSecured) pending.delete(key);
+      if (onSecuredByConnection.get(key) === onSecured) onSecuredByConnection.delete(key);
     });
     server.emit("connection", plain);
   };
 }
 
-export const nodeWires: SocketProvider = {
+export const nodeSocketProvider: SocketProvider = {
   listen({ address, port, tlsHost }, accept) {
     const [httpHandshake, nonHttpHandshake] = [true, false].map(
       (offersHttp) => tlsHost && createHandshake(tlsHost, offersHttp),
     );
-    const handshake =
+    const selectHandshake =
       httpHandshake && nonHttpHandshake && ((offersHttp: boolean) => (offersHttp ? httpHandshake : nonHttpHandshake));
     const server = net.createServer({ allowHalfOpen: true, noDelay: true }, (socket) =>
-      accept(new NodeWire(socket, handshake)),
+      accept(new NodeWire(socket, selectHandshake)),
     );
     return startListening(server, { host: address, port, reusePort: true, ipv6Only: address === "::" });
   },
 
-  connect({ address, port, tls: tlsOptions }, outcome) {
+  connect({ address, port, tls: tlsOptions }, callbacks) {
     const options = { host: address, port, allowHalfOpen: true, noDelay: true };
     const socket =
       tlsOptions === undefined
@@ -218,8 +218,8 @@ export const nodeWires: SocketProvider = {
             ...(tlsOptions.serverName === "" ? {} : { servername: tlsOptions.serverName }),
           });
     return watchConnect(socket, tlsOptions === undefined ? "connect" : "secureConnect", {
-      opened: () => outcome.opened(new NodeWire(socket)),
-      failed: (error) => outcome.failed(error),
+      opened: () => callbacks.opened(new NodeWire(socket)),
+      failed: (error) => callbacks.failed(error),
     });
   },
 

@@ -2,7 +2,7 @@ import type { AffinityCookie } from "../../../../ingress/http_nginx.ts";
 import type { Headers } from "../messages/fields.ts";
 import { cookieValue } from "../routing/cookies.ts";
 import type { LiveBackend } from "../routing/live_backend.ts";
-import { expand, type RequestContext } from "../routing/nginx_variables.ts";
+import { expandTemplate, type RequestContext } from "../routing/nginx_variables.ts";
 import { headerValue } from "../routing/route_table.ts";
 import type { Endpoint } from "./endpoints.ts";
 
@@ -22,29 +22,34 @@ export interface Affinity {
  * configured, the cookie is used, as in ingress-nginx.
  */
 export function affinityOf(backend: LiveBackend, context: RequestContext, nowMs: () => number): Affinity | undefined {
-  const { affinityCookie, hashBy } = backend.state;
+  const { affinityCookie, hashBy } = backend.config;
   if (affinityCookie !== undefined) {
-    const pinnedEndpoint = cookieEndpoint(backend, context.request.headers);
+    const pinnedEndpoint = endpointFromAffinityCookie(backend, context.request.headers);
     return {
       pick: (tried) => (pinnedEndpoint === undefined || tried?.has(pinnedEndpoint) ? undefined : pinnedEndpoint),
       withCookie: (headers, endpoint) =>
         endpoint === undefined || endpoint === pinnedEndpoint
           ? headers
-          : [...headers, "set-cookie", setCookie(affinityCookie, endpoint.affinityToken, context, nowMs())],
+          : [...headers, "set-cookie", formatSetCookie(affinityCookie, endpoint.affinityToken, context, nowMs())],
     };
   }
   if (hashBy === undefined) return undefined;
-  const key = fnv1a(expand(hashBy, context));
+  const key = fnv1a(expandTemplate(hashBy, context));
   return { pick: (tried) => highestScoring(backend.balancer.endpoints, key, tried), withCookie: (headers) => headers };
 }
 
 /** Returns the endpoint that the request's affinity cookie points to, if the backend still has that endpoint. */
-export function cookieEndpoint({ state, balancer }: LiveBackend, headers: Headers): Endpoint | undefined {
-  const value = state.affinityCookie && cookieValue(headers, state.affinityCookie.name);
+export function endpointFromAffinityCookie({ config, balancer }: LiveBackend, headers: Headers): Endpoint | undefined {
+  const value = config.affinityCookie && cookieValue(headers, config.affinityCookie.name);
   return value === undefined ? undefined : balancer.endpoints.find(({ affinityToken }) => affinityToken === value);
 }
 
-function setCookie(cookie: AffinityCookie, value: string, { client, request }: RequestContext, nowMs: number): string {
+function formatSetCookie(
+  cookie: AffinityCookie,
+  value: string,
+  { client, request }: RequestContext,
+  nowMs: number,
+): string {
   const { name, path = "/", domain, maxAgeSeconds, expiresSeconds, sameSite } = cookie;
   const parts = [`${name}=${value}`, `Path=${path}`];
   if (expiresSeconds !== undefined) parts.push(`Expires=${new Date(nowMs + expiresSeconds * 1000).toUTCString()}`);

@@ -7,11 +7,11 @@ import { HeadReader } from "../messages/head_reader.ts";
 import { headerLines, lengthLine, noSpellings, writeChunk, writeLastChunk } from "../messages/serialize.ts";
 import type { Wire } from "../transport/wire.ts";
 
-export interface Http1EndpointOwner {
+export interface Http1ConnectionPool {
   /** Called when the connection is ready for another request. */
-  connectionIdle(connection: Http1Endpoint): void;
+  connectionIdle(connection: Http1BackendConnection): void;
   /** Called when the connection can no longer be used. */
-  connectionLost(connection: Http1Endpoint): void;
+  connectionLost(connection: Http1BackendConnection): void;
 }
 
 /** These methods usually have a body, so Content-Length is sent even if it is 0. */
@@ -20,7 +20,7 @@ const bodyMethods: ReadonlySet<string> = new Set(["POST", "PUT", "PATCH"]);
  * The capitalisation that nginx uses for header names. It applies to headers that the proxy adds and to headers that
  * arrived over HTTP/2.
  */
-const defaultSpellings = new Map(
+const defaultHeaderCasing = new Map(
   [
     "Connection",
     "Content-Length",
@@ -41,12 +41,12 @@ const defaultSpellings = new Map(
 const empty = new Uint8Array();
 
 /** An HTTP/1.1 connection to an endpoint, which has one request in flight at a time. */
-export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
+export class Http1BackendConnection implements StreamEvents, UpstreamRequest, BodySink {
   /** The socket to the endpoint. */
   readonly wire: Wire;
   /** The monotonic time at which the connection became idle. Set by the pool. */
   idleSinceMs = 0;
-  readonly #owner: Http1EndpointOwner;
+  readonly #pool: Http1ConnectionPool;
   readonly #headReader = new HeadReader();
   readonly #bodyReader = new BodyReader();
   /** The event handler of the request in flight. */
@@ -67,9 +67,9 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
   /** Caches the last response head, because the next one is often identical. */
   #lastHead: ResponseHead | undefined;
 
-  constructor(wire: Wire, owner: Http1EndpointOwner) {
+  constructor(wire: Wire, pool: Http1ConnectionPool) {
     this.wire = wire;
-    this.#owner = owner;
+    this.#pool = pool;
     wire.events = this;
   }
 
@@ -81,17 +81,19 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
     return this.wire.unwrittenBytes;
   }
 
-  request(head: UpstreamRequestHead, events: UpstreamEvents, spellings = noSpellings): UpstreamRequest {
+  request(head: UpstreamRequestHead, events: UpstreamEvents, headerCasing = noSpellings): UpstreamRequest {
     this.#events = events;
     this.#method = head.method;
     this.#isChunked = head.length === chunkedBody;
     this.#isRequestSent = false;
     this.#mayUpgrade = head.upgrade !== undefined;
-    const lines = (headers: Headers) => headerLines(headers, spellings, defaultSpellings);
-    const host = `${spellings.get("host") ?? "Host"}: ${head.authority}\r\n`;
+    const lines = (headers: Headers) => headerLines(headers, headerCasing, defaultHeaderCasing);
+    const host = `${headerCasing.get("host") ?? "Host"}: ${head.authority}\r\n`;
     const upgrade = head.upgrade === undefined ? "" : lines(["connection", "upgrade", "upgrade", head.upgrade]);
     const length =
-      head.length !== 0 || bodyMethods.has(head.method) ? lengthLine(head.length, spellings, defaultSpellings) : "";
+      head.length !== 0 || bodyMethods.has(head.method)
+        ? lengthLine(head.length, headerCasing, defaultHeaderCasing)
+        : "";
     this.wire.writeText(
       `${head.method} ${head.target} HTTP/1.1\r\n${host}${lines(head.headers)}${upgrade}${length}\r\n`,
     );
@@ -143,7 +145,7 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
   }
 
   ended(): void {
-    if (this.#bodyReader.endsByClose()) {
+    if (this.#bodyReader.finishOnClose()) {
       this.#isKeepAlive = false;
       this.bodyEnded(undefined);
       this.#finishResponse();
@@ -207,7 +209,7 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
     }
     this.#events = undefined;
     this.#isClosed = true;
-    this.#owner.connectionLost(this);
+    this.#pool.connectionLost(this);
     const rest = at < chunk.length ? chunk.subarray(at) : empty;
     events.switchedProtocols(head.headers, head.upgrade, this.wire, rest, head.spellings);
   }
@@ -230,7 +232,7 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
     // Return the connection to the pool before calling `responseEnded`, so that the client's next request can reuse the
     // connection. Close it instead if the backend responded before the request was sent in full.
     if (this.#isKeepAlive && this.#isRequestSent && !this.#isClosed && this.wire.unwrittenBytes === 0)
-      this.#owner.connectionIdle(this);
+      this.#pool.connectionIdle(this);
     else this.#closeConnection();
     events?.responseEnded(trailers);
   }
@@ -238,7 +240,7 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
   #closeConnection(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#owner.connectionLost(this);
+    this.#pool.connectionLost(this);
     if (this.wire.unwrittenBytes > 0) this.wire.reset();
     else this.wire.close();
   }

@@ -9,11 +9,17 @@ import {
 import { errorCode } from "../../../../protocols/http2/frames.ts";
 import { encodeHeaderList } from "../../../../protocols/http2/hpack.ts";
 import type { UpstreamEvents, UpstreamRequest, UpstreamRequestHead } from "../interfaces.ts";
-import { areValidHttp2Fields, type Headers, lengthOf, trimmedValue, withoutFraming } from "../messages/fields.ts";
+import {
+  areValidHttp2Fields,
+  type Headers,
+  parseContentLength,
+  trimmedValue,
+  withoutFraming,
+} from "../messages/fields.ts";
 import { chunkedBody, noBody } from "../messages/head.ts";
 import { maxHeadBytes } from "../messages/head_reader.ts";
 import type { SocketProvider, Wire } from "../transport/wire.ts";
-import { WireBytes } from "../transport/wire_bytes.ts";
+import { Http2WireAdapter } from "../transport/wire_bytes.ts";
 
 /**
  * Flow-control windows. The connection window is effectively unlimited, because otherwise a few slow clients could
@@ -22,11 +28,11 @@ import { WireBytes } from "../transport/wire_bytes.ts";
 const limits = { streamWindowBytes: 256 << 10, connectionWindowBytes: 1 << 30 };
 
 /** An HTTP/2 connection to an endpoint, which multiplexes requests. */
-export class Http2Endpoint implements Http2ConnectionOwner {
+export class Http2BackendConnection implements Http2ConnectionOwner {
   /** When the connection was last picked for a request, in monotonic time. */
   lastUsedMs = 0;
   readonly http2: Http2Connection;
-  readonly #onLost: (connection: Http2Endpoint) => void;
+  readonly #onLost: (connection: Http2BackendConnection) => void;
 
   readonly #scheme: string;
 
@@ -35,11 +41,11 @@ export class Http2Endpoint implements Http2ConnectionOwner {
     scheme: "http" | "https",
     { afterEvents }: SocketProvider,
     monotonicMs: () => number,
-    onLost: (connection: Http2Endpoint) => void,
+    onLost: (connection: Http2BackendConnection) => void,
   ) {
     this.#onLost = onLost;
     this.#scheme = scheme;
-    const bytes = new WireBytes(wire);
+    const adapter = new Http2WireAdapter(wire);
     const options = {
       ...limits,
       usesManualFlowControl: true,
@@ -47,8 +53,8 @@ export class Http2Endpoint implements Http2ConnectionOwner {
       defer: afterEvents,
       monotonicMs,
     };
-    this.http2 = new Http2Connection(bytes, { ...options, role: "client" }, this);
-    bytes.attach(this.http2, () => onLost(this));
+    this.http2 = new Http2Connection(adapter, { ...options, role: "client" }, this);
+    adapter.attach(this.http2, () => onLost(this));
     wire.keepAlive();
   }
 
@@ -58,7 +64,7 @@ export class Http2Endpoint implements Http2ConnectionOwner {
   }
 
   request(head: UpstreamRequestHead, events: UpstreamEvents): UpstreamRequest {
-    return new Http2Call(this.http2, this.#scheme, head, events);
+    return new Http2UpstreamRequest(this.http2, this.#scheme, head, events);
   }
 
   /** Closes the connection after the requests in flight have finished. */
@@ -81,7 +87,7 @@ export class Http2Endpoint implements Http2ConnectionOwner {
   }
 }
 
-class Http2Call implements StreamOwner, UpstreamRequest {
+class Http2UpstreamRequest implements StreamOwner, UpstreamRequest {
   readonly #http2: Http2Connection;
   readonly #stream: Http2Stream;
   readonly #events: UpstreamEvents;
@@ -90,7 +96,7 @@ class Http2Call implements StreamOwner, UpstreamRequest {
   /** The response bytes still expected according to Content-Length. Undefined if there is no such header. */
   #remainingBytes: number | undefined;
   #isPaused = false;
-  #unreadBytes = 0;
+  #unacknowledgedBytes = 0;
   #isFinished = false;
 
   constructor(http2: Http2Connection, scheme: string, head: UpstreamRequestHead, events: UpstreamEvents) {
@@ -165,7 +171,7 @@ class Http2Call implements StreamOwner, UpstreamRequest {
       }
     }
     if (to > from) {
-      this.#unreadBytes += to - from;
+      this.#unacknowledgedBytes += to - from;
       this.#events.responseData(bytes, from, to);
       if (!this.#isPaused) this.#acknowledgeData();
     }
@@ -174,8 +180,8 @@ class Http2Call implements StreamOwner, UpstreamRequest {
 
   /** Returns flow-control credit for the received bytes, so that the backend can send more. */
   #acknowledgeData(): void {
-    const bytes = this.#unreadBytes;
-    this.#unreadBytes = 0;
+    const bytes = this.#unacknowledgedBytes;
+    this.#unacknowledgedBytes = 0;
     if (bytes > 0) this.#http2.markRead(this.#stream, bytes);
   }
 
@@ -224,7 +230,7 @@ function readHttp2Response(list: HeaderList, method: string, isEnd: boolean): Ht
   for (let at = 2; at < list.length; at += 2) {
     if (list[at] !== "content-length") continue;
     if (contentLength !== undefined) return undefined;
-    contentLength = lengthOf(list[at + 1] ?? "");
+    contentLength = parseContentLength(list[at + 1] ?? "");
     if (contentLength === undefined) return undefined;
   }
   const headers = withoutFraming(list.slice(2).map((text) => trimmedValue(text)));

@@ -3,25 +3,25 @@ import type { Clock, Timer } from "../../../../env/clock.ts";
 import type { HttpBackend } from "../../../../ingress/http_state.ts";
 import type { EndpointAddress } from "../../../state.ts";
 import type { UpstreamEvents, UpstreamRequest, UpstreamRequestHead } from "../interfaces.ts";
-import type { Spellings } from "../messages/fields.ts";
-import type { KeyPair, SocketProvider, WireOutcome } from "../transport/wire.ts";
-import { Http1Endpoint, type Http1EndpointOwner } from "./endpoint_http1.ts";
-import { Http2Endpoint } from "./endpoint_http2.ts";
+import type { HeaderCasing } from "../messages/fields.ts";
+import type { KeyPair, SocketProvider, WireConnectCallbacks } from "../transport/wire.ts";
+import { Http1BackendConnection, type Http1ConnectionPool } from "./endpoint_http1.ts";
+import { Http2BackendConnection } from "./endpoint_http2.ts";
 
 export type EndpointProtocol = HttpBackend["protocol"];
 
 /** A connection that can take a request now. */
 export interface EndpointConnection {
-  request(head: UpstreamRequestHead, events: UpstreamEvents, spellings?: Spellings): UpstreamRequest;
+  request(head: UpstreamRequestHead, events: UpstreamEvents, headerCasing?: HeaderCasing): UpstreamRequest;
 }
 
-export interface EndpointOutcome {
+export interface ConnectCallbacks {
   connected(connection: EndpointConnection): void;
-  refused(reason: string): void;
+  connectFailed(reason: string): void;
 }
 
 export interface EndpointOptions {
-  readonly wires: SocketProvider;
+  readonly socketProvider: SocketProvider;
   readonly clock: Clock;
   /** Resolves an endpoint that has a DNS name instead of an address. */
   readonly addressesOf: (name: string) => Promise<readonly string[]>;
@@ -49,7 +49,7 @@ interface EndpointTarget extends EndpointAddress, Pick<HttpBackend, "protocol" |
 }
 
 /** One endpoint with one protocol, and its connection pool. */
-export class Endpoint implements EndpointAddress, Http1EndpointOwner {
+export class Endpoint implements EndpointAddress, Http1ConnectionPool {
   readonly address: string;
   readonly port: number;
   readonly protocol: EndpointProtocol;
@@ -57,13 +57,13 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
   isConfigured = true;
   readonly #target: EndpointTarget;
   readonly #options: EndpointOptions;
-  readonly #onIdle: () => void;
+  readonly #scheduleSweep: () => void;
   /** The idle HTTP/1.1 connections. The most recently used one is last, and is reused first. */
-  readonly #idleConnections: Http1Endpoint[] = [];
+  readonly #idleConnections: Http1BackendConnection[] = [];
   /** The HTTP/2 connections, each of which is shared by many requests. */
-  readonly #http2Connections: Http2Endpoint[] = [];
+  readonly #http2Connections: Http2BackendConnection[] = [];
   /** The requests that wait for a new HTTP/2 connection. */
-  #http2Waiters: EndpointOutcome[] | undefined;
+  #http2Waiters: ConnectCallbacks[] | undefined;
   #http2Attempt: { cancel(): void } | undefined;
   #affinityToken: string | undefined;
   /**
@@ -74,13 +74,13 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
   /** The IP addresses that this endpoint has connected to. */
   readonly #dialedAddresses = new Set<string>();
 
-  constructor(target: EndpointTarget, options: EndpointOptions, onIdle: () => void) {
+  constructor(target: EndpointTarget, options: EndpointOptions, scheduleSweep: () => void) {
     this.address = target.address;
     this.port = target.port;
     this.protocol = target.protocol;
     this.#target = target;
     this.#options = options;
-    this.#onIdle = onIdle;
+    this.#scheduleSweep = scheduleSweep;
   }
 
   /** Identifies the endpoint in an affinity cookie without revealing its address. */
@@ -90,11 +90,11 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
   }
 
   /** Returns a pooled connection, if there is a suitable one. */
-  takePooledConnection(canResend: boolean): EndpointConnection | undefined {
+  takePooledConnection(canRetry: boolean): EndpointConnection | undefined {
     if (this.#isHttp2) return this.#takeHttp2();
     const newestIdle = this.#idleConnections.at(-1);
     if (newestIdle === undefined) return undefined;
-    if (!canResend && this.#options.clock.monotonicMs() - newestIdle.idleSinceMs > maxIdleWithoutRetryMs)
+    if (!canRetry && this.#options.clock.monotonicMs() - newestIdle.idleSinceMs > maxIdleWithoutRetryMs)
       return undefined;
     this.#idleConnections.pop();
     return newestIdle;
@@ -109,34 +109,34 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
     return this.protocol === "h2c" || this.protocol === "h2";
   }
 
-  #takeHttp2(): Http2Endpoint | undefined {
+  #takeHttp2(): Http2BackendConnection | undefined {
     const connection = this.#http2Connections.find(({ canAcceptRequest }) => canAcceptRequest);
     if (connection !== undefined) connection.lastUsedMs = this.#options.clock.monotonicMs();
     return connection;
   }
 
   /** Opens an HTTP connection. No callback is called after `cancel`. */
-  connect(outcome: EndpointOutcome): { cancel(): void } {
-    if (this.#isHttp2) return this.#connectHttp2(outcome);
-    return this.open({
-      opened: (wire) => outcome.connected(new Http1Endpoint(wire, this)),
-      failed: (error) => outcome.refused(error.message),
+  connect(callbacks: ConnectCallbacks): { cancel(): void } {
+    if (this.#isHttp2) return this.#connectHttp2(callbacks);
+    return this.openSocket({
+      opened: (wire) => callbacks.connected(new Http1BackendConnection(wire, this)),
+      failed: (error) => callbacks.connectFailed(error.message),
     });
   }
 
   /** Opens a TCP or TLS socket (a `Wire`) without starting HTTP on it. */
-  open(outcome: WireOutcome): { cancel(): void } {
-    if (!this.#target.isDnsName) return this.#dial(this.address, outcome);
+  openSocket(callbacks: WireConnectCallbacks): { cancel(): void } {
+    if (!this.#target.isDnsName) return this.#dial(this.address, callbacks);
     let attempt: { cancel(): void } | undefined;
     let isCancelled = false;
     const tryNext = (addresses: readonly string[], remaining: number, error: Error) => {
       if (isCancelled) return;
-      if (remaining === 0) return outcome.failed(error);
+      if (remaining === 0) return callbacks.failed(error);
       const index = this.#nextAddressIndex++;
       attempt = this.#dial(addresses[index % addresses.length] ?? "", {
         opened: (wire) => {
           this.#nextAddressIndex = index;
-          outcome.opened(wire);
+          callbacks.opened(wire);
         },
         failed: (error) => tryNext(addresses, remaining - 1, error),
       });
@@ -153,7 +153,7 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
     };
   }
 
-  #dial(address: string, outcome: WireOutcome): { cancel(): void } {
+  #dial(address: string, callbacks: WireConnectCallbacks): { cancel(): void } {
     const {
       port,
       protocol,
@@ -162,22 +162,22 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
     } = this.#target;
     if (this.#options.isRestricted(address, port)) {
       const error = new Error(`${address}:${port} forwards to pods with a NetworkPolicy: use their Service's name`);
-      return this.#options.clock.schedule(0, () => outcome.failed(error));
+      return this.#options.clock.schedule(0, () => callbacks.failed(error));
     }
     this.#dialedAddresses.add(address);
     const id = this.#target.tls?.clientCertificate;
     const pair = id === undefined ? undefined : this.#options.clientCertificate(id);
     const tls = { serverName, protocols: protocol === "h2" ? ["h2"] : [], verify, pair };
     const isSecure = protocol === "https" || protocol === "h2";
-    return this.#options.wires.connect({ address, port, ...(isSecure ? { tls } : {}) }, outcome);
+    return this.#options.socketProvider.connect({ address, port, ...(isSecure ? { tls } : {}) }, callbacks);
   }
 
   /** Opens one HTTP/2 connection for all requests that arrive while it is being established. */
-  #connectHttp2(outcome: EndpointOutcome): { cancel(): void } {
+  #connectHttp2(callbacks: ConnectCallbacks): { cancel(): void } {
     const waiters = this.#http2Waiters ?? [];
-    waiters.push(outcome);
+    waiters.push(callbacks);
     const cancel = () => {
-      const at = waiters.indexOf(outcome);
+      const at = waiters.indexOf(callbacks);
       if (at >= 0) waiters.splice(at, 1);
       // Cancel the connection attempt once no request is waiting for it. Otherwise a stalled handshake would block
       // every later request.
@@ -187,21 +187,21 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
     };
     if (this.#http2Waiters !== undefined) return { cancel };
     this.#http2Waiters = waiters;
-    const { clock, wires } = this.#options;
-    const settle = (notify: (outcome: EndpointOutcome) => void) => {
+    const { clock, socketProvider } = this.#options;
+    const settle = (notify: (callbacks: ConnectCallbacks) => void) => {
       this.#http2Waiters = undefined;
       for (const waiter of waiters.splice(0)) notify(waiter);
     };
-    this.#http2Attempt = this.open({
+    this.#http2Attempt = this.openSocket({
       opened: (wire) => {
-        const onLost = (connection: Http2Endpoint) => {
+        const onLost = (connection: Http2BackendConnection) => {
           const at = this.#http2Connections.indexOf(connection);
           if (at >= 0) this.#http2Connections.splice(at, 1);
         };
-        const connection = new Http2Endpoint(
+        const connection = new Http2BackendConnection(
           wire,
           this.protocol === "h2" ? "https" : "http",
-          wires,
+          socketProvider,
           () => clock.monotonicMs(),
           onLost,
         );
@@ -209,24 +209,24 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
         if (this.isConfigured) this.#http2Connections.push(connection);
         settle((waiter) => waiter.connected(connection));
         if (!this.isConfigured) connection.drain();
-        else this.#onIdle();
+        else this.#scheduleSweep();
       },
-      failed: (error) => settle((waiter) => waiter.refused(error.message)),
+      failed: (error) => settle((waiter) => waiter.connectFailed(error.message)),
     });
     return { cancel };
   }
 
-  connectionIdle(connection: Http1Endpoint): void {
+  connectionIdle(connection: Http1BackendConnection): void {
     if (!this.isConfigured || this.#idleConnections.length >= maxIdleConnections) {
       connection.close();
       return;
     }
     connection.idleSinceMs = this.#options.clock.monotonicMs();
     this.#idleConnections.push(connection);
-    if (this.#idleConnections.length === 1) this.#onIdle();
+    if (this.#idleConnections.length === 1) this.#scheduleSweep();
   }
 
-  connectionLost(connection: Http1Endpoint): void {
+  connectionLost(connection: Http1BackendConnection): void {
     const at = this.#idleConnections.indexOf(connection);
     if (at >= 0) this.#idleConnections.splice(at, 1);
   }
@@ -252,7 +252,7 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
  * Tracks the backend endpoints in the proxy's configuration. For each configuration update, call `acquireAll` for every
  * backend, then call `commit`. An endpoint that stays configured keeps its `Endpoint` object and its connection pool.
  */
-export class Endpoints {
+export class EndpointRegistry {
   readonly #options: EndpointOptions;
   #currentEndpoints = new Map<string, Endpoint>();
   #nextEndpoints = new Map<string, Endpoint>();

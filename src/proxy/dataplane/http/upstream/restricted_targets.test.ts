@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { RestrictedTargets } from "./restricted_targets.ts";
 
-test("recognises a restricted node port on every host and node address", () => {
+test("a restricted node port matches on both the Node addresses and this host's local addresses", () => {
   const targets = new RestrictedTargets(() => ["172.17.0.1"]);
   expect(targets.has("192.0.2.1", 30080)).toBe(false);
   // A target is restricted if connecting to it would bypass a NetworkPolicy. `addressed` lists individual address:port

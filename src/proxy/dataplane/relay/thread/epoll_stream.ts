@@ -2,17 +2,17 @@ import { ptr } from "bun:ffi";
 import { abi } from "../../../../env/real/linux_abi.ts";
 import type { Stream, StreamEvents } from "../stream.ts";
 import {
+  EPOLLERR,
+  EPOLLHUP,
+  EPOLLIN,
+  EPOLLOUT,
+  EPOLLPRI,
+  EPOLLRDHUP,
   type EventLoop,
-  failed,
-  hungUp,
-  peerFinished,
-  readable,
-  urgent,
   type Watcher,
-  writable,
 } from "./event_loop.ts";
-import { keepAlive, resetOnClose } from "./socket_options.ts";
-import { errno, lastError, system } from "./system_calls.ts";
+import { enableKeepAlive, resetOnClose } from "./socket_options.ts";
+import { errno, lastError, libc } from "./system_calls.ts";
 
 /**
  * The read buffer that all streams in the thread share. Sharing is safe because each stream's data is written or copied
@@ -46,12 +46,12 @@ export class EpollStream implements Stream, Watcher {
     this.#fd = fd;
   }
 
-  handleEvents(events: number): void {
-    if (events & (peerFinished | hungUp | failed | urgent)) this.#mustReadUntilEmpty = true;
-    if (events & (readable | peerFinished | hungUp | failed)) this.#hasInput = true;
-    if (events & writable && this.#queue !== undefined) this.#flush(this.#queue);
+  handleEvents(eventMask: number): void {
+    if (eventMask & (EPOLLRDHUP | EPOLLHUP | EPOLLERR | EPOLLPRI)) this.#mustReadUntilEmpty = true;
+    if (eventMask & (EPOLLIN | EPOLLRDHUP | EPOLLHUP | EPOLLERR)) this.#hasInput = true;
+    if (eventMask & EPOLLOUT && this.#queue !== undefined) this.#flush(this.#queue);
     this.#read();
-    if (!(events & failed)) return;
+    if (!(eventMask & EPOLLERR)) return;
     // The connection was reset. First deliver the data that arrived before the RST. Stop early if the consumer pauses
     // this stream.
     while (this.#mayRead) this.#read();
@@ -68,7 +68,7 @@ export class EpollStream implements Stream, Watcher {
    */
   #read(): void {
     if (!this.#mayRead) return;
-    const count = system.recv(this.#fd, bufferPointer, buffer.byteLength, 0);
+    const count = libc.recv(this.#fd, bufferPointer, buffer.byteLength, 0);
     if (count > 0) {
       this.#hasInput = count === buffer.byteLength || this.#mustReadUntilEmpty;
       this.events?.data(new Uint8Array(buffer, 0, count));
@@ -102,7 +102,7 @@ export class EpollStream implements Stream, Watcher {
   /** Returns the number of bytes that the kernel accepted. */
   #send(chunk: Uint8Array): number {
     if (this.#fd < 0 || chunk.length === 0) return 0;
-    const count = system.send(this.#fd, chunk, chunk.length, abi.MSG_NOSIGNAL);
+    const count = libc.send(this.#fd, chunk, chunk.length, abi.MSG_NOSIGNAL);
     if (count >= 0) return count;
     if (errno() === abi.EAGAIN) return 0;
     const error = lastError("write");
@@ -121,7 +121,7 @@ export class EpollStream implements Stream, Watcher {
     }
     this.#queue = undefined;
     if (this.#afterFlush === "close") this.close();
-    else if (this.#afterFlush === "finish") this.finish();
+    else if (this.#afterFlush === "finish") this.halfClose();
     else this.events?.drained();
   }
 
@@ -134,9 +134,9 @@ export class EpollStream implements Stream, Watcher {
     this.#readLater();
   }
 
-  finish(): void {
+  halfClose(): void {
     if (this.#queue !== undefined) this.#afterFlush ??= "finish";
-    else if (this.#fd >= 0) system.shutdown(this.#fd, abi.SHUT_WR);
+    else if (this.#fd >= 0) libc.shutdown(this.#fd, abi.SHUT_WR);
   }
 
   close(): void {
@@ -144,8 +144,8 @@ export class EpollStream implements Stream, Watcher {
     else this.#afterFlush = "close";
   }
 
-  keepAlive(): void {
-    if (this.#fd >= 0) keepAlive(this.#fd);
+  enableKeepAlive(): void {
+    if (this.#fd >= 0) enableKeepAlive(this.#fd);
   }
 
   reset(): void {

@@ -3,19 +3,19 @@
 import { ptr } from "bun:ffi";
 import type { Clock, Timer } from "../../../../env/clock.ts";
 import { abi } from "../../../../env/real/linux_abi.ts";
-import { lastError, system } from "./system_calls.ts";
+import { lastError, libc } from "./system_calls.ts";
 
-export const { EPOLLIN: readable, EPOLLPRI: urgent, EPOLLOUT: writable } = abi;
-export const { EPOLLERR: failed, EPOLLHUP: hungUp, EPOLLRDHUP: peerFinished } = abi;
+export const { EPOLLIN, EPOLLPRI, EPOLLOUT } = abi;
+export const { EPOLLERR, EPOLLHUP, EPOLLRDHUP } = abi;
 /** Events are edge-triggered (EPOLLET), so each descriptor is registered only once. */
-const allEvents = readable | urgent | writable | peerFinished | abi.EPOLLET;
+const allEvents = EPOLLIN | EPOLLPRI | EPOLLOUT | EPOLLRDHUP | abi.EPOLLET;
 const batchSize = 256;
 /** The size of `struct epoll_event`, in 32-bit words. */
 const eventSize = abi["sizeof(struct epoll_event)"] / 4;
 const dataOffset = abi["offsetof(struct epoll_event, data)"] / 4;
 
 export interface Watcher {
-  handleEvents(events: number): void;
+  handleEvents(eventMask: number): void;
 }
 
 interface PendingTimer {
@@ -24,10 +24,10 @@ interface PendingTimer {
 }
 
 export class EventLoop implements Clock {
-  readonly #fd = system.epoll_create1(abi.EPOLL_CLOEXEC);
+  readonly #fd = libc.epoll_create1(abi.EPOLL_CLOEXEC);
   readonly #events = new Int32Array(batchSize * eventSize);
   readonly #eventsPointer = ptr(this.#events);
-  readonly #registration = new Int32Array(eventSize);
+  readonly #epollCtlEvent = new Int32Array(eventSize);
   /** The watchers, indexed by file descriptor. */
   readonly #watchers: (Watcher | undefined)[] = [];
   /**
@@ -35,7 +35,7 @@ export class EventLoop implements Clock {
    * events is being handled. Each event therefore includes a serial number, and is ignored if that number is outdated.
    */
   readonly #serials: number[] = [];
-  #serial = 0;
+  #lastSerial = 0;
   /**
    * The timers, grouped by delay. Timers with the same delay fire in the order in which they were added, so no sorting
    * is needed. In practice there are only two or three groups.
@@ -70,13 +70,13 @@ export class EventLoop implements Clock {
 
   /** Watches the descriptor until `release`. Returns false if the kernel cannot register it. */
   watch(fd: number, watcher: Watcher): boolean {
-    this.#serial = (this.#serial + 1) | 0;
-    this.#registration[0] = allEvents;
-    this.#registration[dataOffset] = fd;
-    this.#registration[dataOffset + 1] = this.#serial;
-    if (system.epoll_ctl(this.#fd, abi.EPOLL_CTL_ADD, fd, this.#registration) < 0) return false;
+    this.#lastSerial = (this.#lastSerial + 1) | 0;
+    this.#epollCtlEvent[0] = allEvents;
+    this.#epollCtlEvent[dataOffset] = fd;
+    this.#epollCtlEvent[dataOffset + 1] = this.#lastSerial;
+    if (libc.epoll_ctl(this.#fd, abi.EPOLL_CTL_ADD, fd, this.#epollCtlEvent) < 0) return false;
     this.setWatcher(fd, watcher);
-    this.#serials[fd] = this.#serial;
+    this.#serials[fd] = this.#lastSerial;
     return true;
   }
 
@@ -88,14 +88,14 @@ export class EventLoop implements Clock {
   /** Closes the descriptor. Its watcher gets no more events. */
   release(fd: number): void {
     this.#watchers[fd] = undefined;
-    system.close(fd);
+    libc.close(fd);
   }
 
   /** Runs one iteration, waiting at most `timeoutMs` for work. Returns whether any descriptor had an event. */
   runOnce(timeoutMs: number): boolean {
     const waitMs = this.#deferredWork.length > 0 ? 0 : Math.min(timeoutMs, this.#msUntilNextTimer());
     // The count is negative if a signal interrupted the wait.
-    const count = system.epoll_wait(this.#fd, this.#eventsPointer, batchSize, waitMs);
+    const count = libc.epoll_wait(this.#fd, this.#eventsPointer, batchSize, waitMs);
     const events = this.#events;
     for (let at = 0; at < count * eventSize; at += eventSize) {
       const fd = events[at + dataOffset] ?? 0;
@@ -128,6 +128,6 @@ export class EventLoop implements Clock {
   }
 
   close(): void {
-    system.close(this.#fd);
+    libc.close(this.#fd);
   }
 }

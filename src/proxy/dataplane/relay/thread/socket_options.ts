@@ -1,5 +1,5 @@
 import { abi } from "../../../../env/real/linux_abi.ts";
-import { system } from "./system_calls.ts";
+import { libc } from "./system_calls.ts";
 
 /** The TCP keepalive settings, which match Bun's sockets: after 60 s of idle time, ten probes one second apart. */
 const probes = { idleSeconds: 60, intervalSeconds: 1, count: 10 };
@@ -8,7 +8,7 @@ const optionBuffer = new Int32Array(2);
 
 function setOption(fd: number, level: number, name: number, optionValue: number, bytes = 4): void {
   optionBuffer[0] = optionValue;
-  system.setsockopt(fd, level, name, optionBuffer, bytes);
+  libc.setsockopt(fd, level, name, optionBuffer, bytes);
 }
 
 /** Sets TCP_NODELAY. Accepted sockets inherit the option from their listener. */
@@ -25,7 +25,7 @@ export const reuseAddress = (fd: number): void => setOption(fd, abi.SOL_SOCKET, 
 export const resetOnClose = (fd: number): void =>
   setOption(fd, abi.SOL_SOCKET, abi.SO_LINGER, 1, abi["sizeof(struct linger)"]);
 
-export function keepAlive(fd: number): void {
+export function enableKeepAlive(fd: number): void {
   setOption(fd, abi.SOL_SOCKET, abi.SO_KEEPALIVE, 1);
   setOption(fd, abi.IPPROTO_TCP, abi.TCP_KEEPIDLE, probes.idleSeconds);
   setOption(fd, abi.IPPROTO_TCP, abi.TCP_KEEPINTVL, probes.intervalSeconds);

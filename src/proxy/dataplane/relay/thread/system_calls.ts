@@ -40,9 +40,9 @@ function load() {
   throw new AggregateError(failures, `Cannot load the C library (tried ${libcNames.join(", ")})`);
 }
 
-export const system = load();
+export const libc = load();
 
-const errnoPointer = system.__errno_location();
+const errnoPointer = libc.__errno_location();
 if (errnoPointer === null) throw new Error("The C library has no errno");
 /** This thread's errno. It is read directly from memory, because another FFI call could change it. */
 const errnoCell = new Int32Array(toArrayBuffer(errnoPointer, 0, 4));

@@ -5,11 +5,11 @@
 import { abi } from "../../../../env/real/linux_abi.ts";
 import { formatIpv4, ipv4Octets } from "../../../../lib/ipv4.ts";
 import type { EndpointAddress } from "../../../state.ts";
-import type { ConnectOutcome, TcpListener, TcpSockets } from "../stream.ts";
+import type { StreamConnectCallbacks, TcpListener, TcpSockets } from "../stream.ts";
 import { EpollStream } from "./epoll_stream.ts";
-import { type EventLoop, failed, hungUp, type Watcher } from "./event_loop.ts";
+import { EPOLLERR, EPOLLHUP, type EventLoop, type Watcher } from "./event_loop.ts";
 import { resetOnClose, reuseAddress, setNoDelay, setQuickAck } from "./socket_options.ts";
-import { errno, lastError, system } from "./system_calls.ts";
+import { errno, lastError, libc } from "./system_calls.ts";
 
 const socketFlags = abi.SOCK_NONBLOCK | abi.SOCK_CLOEXEC;
 /** The listen backlog. The kernel caps it at net.core.somaxconn. */
@@ -23,19 +23,19 @@ const maxAccepts = 64;
 const acceptRetryMs = 100;
 
 /** A reusable `struct sockaddr_in`, into which accept4 and getsockname write an address. */
-const sockaddr = new Uint8Array(abi["sizeof(struct sockaddr_in)"]);
-const sockaddrView = new DataView(sockaddr.buffer);
-const sockaddrLength = Int32Array.of(sockaddr.length);
+const sockaddrBuffer = new Uint8Array(abi["sizeof(struct sockaddr_in)"]);
+const sockaddrView = new DataView(sockaddrBuffer.buffer);
+const sockaddrLength = Int32Array.of(sockaddrBuffer.length);
 /** The encoded `sockaddr_in` of each endpoint, cached because many connections use the same endpoint object. */
-const sockaddrs = new WeakMap<EndpointAddress, Uint8Array>();
+const sockaddrCache = new WeakMap<EndpointAddress, Uint8Array>();
 
 function sockaddrOf(endpoint: EndpointAddress): Uint8Array {
-  let encoded = sockaddrs.get(endpoint);
+  let encoded = sockaddrCache.get(endpoint);
   if (encoded === undefined) {
     const { address, port } = endpoint;
-    encoded = new Uint8Array(sockaddr.length);
+    encoded = new Uint8Array(sockaddrBuffer.length);
     encoded.set([abi.AF_INET, 0, port >> 8, port & 255, ...ipv4Octets(address)]);
-    sockaddrs.set(endpoint, encoded);
+    sockaddrCache.set(endpoint, encoded);
   }
   return encoded;
 }
@@ -43,7 +43,7 @@ function sockaddrOf(endpoint: EndpointAddress): Uint8Array {
 export function epollTcp(loop: EventLoop): TcpSockets {
   return {
     listen: async (address, port, accept) => new Listener(loop, { address, port }, accept),
-    connect: (endpoint, outcome) => new ConnectAttempt(loop, endpoint, outcome),
+    connect: (endpoint, callbacks) => new ConnectAttempt(loop, endpoint, callbacks),
   };
 }
 
@@ -51,8 +51,8 @@ class Listener implements TcpListener, Watcher {
   readonly port: number;
   readonly #loop: EventLoop;
   readonly #accept: Parameters<TcpSockets["listen"]>[2];
-  #fd = system.socket(abi.AF_INET, abi.SOCK_STREAM | socketFlags, 0);
-  #isAcceptScheduled = false;
+  #fd = libc.socket(abi.AF_INET, abi.SOCK_STREAM | socketFlags, 0);
+  #isAcceptPaused = false;
 
   constructor(loop: EventLoop, listenAddress: EndpointAddress, accept: Parameters<TcpSockets["listen"]>[2]) {
     this.#loop = loop;
@@ -62,37 +62,37 @@ class Listener implements TcpListener, Watcher {
     reuseAddress(fd);
     setNoDelay(fd);
     if (
-      system.bind(fd, sockaddrOf(listenAddress), sockaddr.length) < 0 ||
-      system.listen(fd, backlog) < 0 ||
+      libc.bind(fd, sockaddrOf(listenAddress), sockaddrBuffer.length) < 0 ||
+      libc.listen(fd, backlog) < 0 ||
       !loop.watch(fd, this)
     ) {
       const error = lastError(`listen on ${listenAddress.address}:${listenAddress.port}`);
       this.stop();
       throw error;
     }
-    system.getsockname(fd, sockaddr, sockaddrLength);
+    libc.getsockname(fd, sockaddrBuffer, sockaddrLength);
     this.port = sockaddrView.getUint16(2);
   }
 
   handleEvents(): void {
-    if (this.#isAcceptScheduled) return;
+    if (this.#isAcceptPaused) return;
     for (let count = 0; count < maxAccepts; count++) {
       if (this.#fd < 0) return;
-      const fd = system.accept4(this.#fd, sockaddr, sockaddrLength, socketFlags);
+      const fd = libc.accept4(this.#fd, sockaddrBuffer, sockaddrLength, socketFlags);
       if (fd < 0) {
-        if (errno() !== abi.EAGAIN) this.#loop.schedule(acceptRetryMs, this.#deferAccept());
+        if (errno() !== abi.EAGAIN) this.#loop.schedule(acceptRetryMs, this.#pauseAccepting());
         return;
       }
       this.#register(fd, sockaddrView.getUint32(4), sockaddrView.getUint16(2));
     }
-    this.#loop.defer(this.#deferAccept());
+    this.#loop.defer(this.#pauseAccepting());
   }
 
   /** Pauses accepting connections, and returns a callback that resumes it. */
-  #deferAccept(): () => void {
-    this.#isAcceptScheduled = true;
+  #pauseAccepting(): () => void {
+    this.#isAcceptPaused = true;
     return () => {
-      this.#isAcceptScheduled = false;
+      this.#isAcceptPaused = false;
       this.handleEvents();
     };
   }
@@ -112,13 +112,13 @@ class Listener implements TcpListener, Watcher {
 
 class ConnectAttempt implements Watcher {
   readonly #loop: EventLoop;
-  readonly #outcome: ConnectOutcome;
-  readonly #fd = system.socket(abi.AF_INET, abi.SOCK_STREAM | socketFlags, 0);
+  readonly #callbacks: StreamConnectCallbacks;
+  readonly #fd = libc.socket(abi.AF_INET, abi.SOCK_STREAM | socketFlags, 0);
   #isSettled = false;
 
-  constructor(loop: EventLoop, endpoint: EndpointAddress, outcome: ConnectOutcome) {
+  constructor(loop: EventLoop, endpoint: EndpointAddress, callbacks: StreamConnectCallbacks) {
     this.#loop = loop;
-    this.#outcome = outcome;
+    this.#callbacks = callbacks;
     const fd = this.#fd;
     if (fd >= 0) {
       setNoDelay(fd);
@@ -126,7 +126,7 @@ class ConnectAttempt implements Watcher {
       // go with that data and save a packet.
       setQuickAck(fd, false);
       const isConnecting =
-        system.connect(fd, sockaddrOf(endpoint), sockaddr.length) === 0 || errno() === abi.EINPROGRESS;
+        libc.connect(fd, sockaddrOf(endpoint), sockaddrBuffer.length) === 0 || errno() === abi.EINPROGRESS;
       if (isConnecting && loop.watch(fd, this)) return;
     }
     const error = lastError(`connect to ${endpoint.address}:${endpoint.port}`);
@@ -134,25 +134,25 @@ class ConnectAttempt implements Watcher {
   }
 
   /** Handles the first event on the connecting socket, which reports whether the connection succeeded. */
-  handleEvents(events: number): void {
+  handleEvents(eventMask: number): void {
     if (this.#isSettled) return;
-    if (events & (failed | hungUp)) {
+    if (eventMask & (EPOLLERR | EPOLLHUP)) {
       this.#fail(new Error("the endpoint did not accept the connection"));
       return;
     }
     this.#isSettled = true;
     const backend = new EpollStream(this.#loop, this.#fd);
     this.#loop.setWatcher(this.#fd, backend);
-    backend.events = this.#outcome.opened(backend);
+    backend.events = this.#callbacks.opened(backend);
     // If no data was written, the delayed ACK is still pending, so send it now.
     if (!backend.hasWritten) setQuickAck(this.#fd, true);
-    backend.handleEvents(events);
+    backend.handleEvents(eventMask);
   }
 
   #fail(error: Error): void {
     if (this.#isSettled) return;
     this.cancel();
-    this.#outcome.failed(error);
+    this.#callbacks.failed(error);
   }
 
   cancel(): void {

@@ -20,7 +20,7 @@ const idleCheckMs = 10_000;
  * Runs the garbage collector once when the thread becomes idle, because the runtime collects only when something is
  * allocated. Returns a function to call after each piece of work.
  */
-function collectWhenIdle(clock: Clock): () => void {
+function collectGarbageWhenIdle(clock: Clock): () => void {
   // The states are:
   // - "working": there has been work since the last check.
   // - "quiet": there has been no work since the last check, and another check is scheduled.
@@ -75,7 +75,7 @@ export async function runRelayThread(): Promise<void> {
   };
   const nextCommand = (): ThreadCommand | undefined => receiveMessageOnPort(port)?.message;
 
-  const noteActivity = collectWhenIdle(loop);
+  const noteActivity = collectGarbageWhenIdle(loop);
   while (true) {
     for (let command = hasCommands ? nextCommand() : undefined; command !== undefined; command = nextCommand()) {
       const response: ThreadResponse = await execute(command).then(

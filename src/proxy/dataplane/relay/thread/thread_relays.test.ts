@@ -5,11 +5,11 @@ import { realClock } from "../../../../env/real/clock.ts";
 import type { EndpointAddress } from "../../../state.ts";
 import { SharedBudget } from "../shared_budget.ts";
 import { until } from "../tcp_contract.ts";
-import { system } from "./system_calls.ts";
+import { libc } from "./system_calls.ts";
 import { ThreadRelays } from "./thread_relays.ts";
 
 const address = "127.0.0.1";
-const bind = { address, port: 0, frontend: { address, port: 80 } };
+const bindAddress = { address, port: 0, frontend: { address, port: 80 } };
 const targets = (...endpoints: EndpointAddress[]) => ({ endpoints, affinitySeconds: undefined, relayOptions: {} });
 
 const cleanUps: (() => unknown)[] = [];
@@ -20,21 +20,21 @@ afterEach(async () => {
 /**
  * Starts the proxy's forwarding thread. `relays.open` then opens a port that forwards connections to the given targets.
  */
-async function start(entry = "../../../../main.ts", budget = new SharedBudget(100)) {
+async function startRelayThread(entry = "../../../../main.ts", budget = new SharedBudget(100)) {
   const failures: Error[] = [];
-  const failed = (error: Error) => void failures.push(error);
+  const onFailure = (error: Error) => void failures.push(error);
   const relays = await ThreadRelays.start({
     entry: join(import.meta.dirname, entry),
     clock: realClock,
     budget,
-    onFailure: failed,
+    onFailure,
   });
-  cleanUps.push(() => relays.end());
+  cleanUps.push(() => relays.shutDown());
   return { relays, failures };
 }
 
 /** An echo server that records what it receives. */
-function backend() {
+function startEchoServer() {
   const received = { text: "" };
   const server = Bun.listen({
     hostname: address,
@@ -62,8 +62,8 @@ function roundTrip(port: number): Promise<string> {
 
 test("both threads share one connection limit", async () => {
   const budget = new SharedBudget(3);
-  const { relays } = await start(undefined, budget);
-  const { port } = await relays.open(bind, targets(backend().endpoint));
+  const { relays } = await startRelayThread(undefined, budget);
+  const { port } = await relays.open(bindAddress, targets(startEchoServer().endpoint));
   // Simulate two open connections on the main thread.
   budget.open += 2;
   expect(await roundTrip(port)).toBe("x");
@@ -74,62 +74,60 @@ test("both threads share one connection limit", async () => {
 });
 
 test("reports a port that is in use and keeps accepting commands", async () => {
-  const { relays } = await start();
-  const { endpoint } = backend();
-  expect(await relays.open({ ...bind, ...endpoint }, targets()).catch(String)).toEndWith(
+  const { relays } = await startRelayThread();
+  const { endpoint } = startEchoServer();
+  expect(await relays.open({ ...bindAddress, ...endpoint }, targets()).catch(String)).toEndWith(
     `Cannot listen on ${address}:${endpoint.port}: EADDRINUSE`,
   );
-  expect(await roundTrip((await relays.open(bind, targets(endpoint))).port)).toBe("x");
+  expect(await roundTrip((await relays.open(bindAddress, targets(endpoint))).port)).toBe("x");
 });
 
 test("an endpoint that never accepts is skipped after two seconds", async () => {
   // Create a listening socket (AF_INET = 2, SOCK_STREAM = 1) that never accepts, and fill its accept queue with one
   // client.
-  const listenerFd = system.socket(2, 1, 0);
-  cleanUps.push(() => system.close(listenerFd));
+  const listenerFd = libc.socket(2, 1, 0);
+  cleanUps.push(() => libc.close(listenerFd));
   const socketAddress = Uint8Array.of(2, 0, 0, 0, 127, 0, 0, 1, ...new Uint8Array(8));
   expect([
-    system.bind(listenerFd, socketAddress, 16),
-    system.listen(listenerFd, 0),
-    system.getsockname(listenerFd, socketAddress, Int32Array.of(16)),
+    libc.bind(listenerFd, socketAddress, 16),
+    libc.listen(listenerFd, 0),
+    libc.getsockname(listenerFd, socketAddress, Int32Array.of(16)),
   ]).toEqual([0, 0, 0]);
-  const clientFd = system.socket(2, 1, 0);
-  cleanUps.push(() => system.close(clientFd));
-  expect(system.connect(clientFd, socketAddress, 16)).toBe(0);
-  const { relays } = await start();
+  const clientFd = libc.socket(2, 1, 0);
+  cleanUps.push(() => libc.close(clientFd));
+  expect(libc.connect(clientFd, socketAddress, 16)).toBe(0);
+  const { relays } = await startRelayThread();
   const { port } = await relays.open(
-    bind,
-    targets({ address, port: Buffer.from(socketAddress).readUInt16BE(2) }, backend().endpoint),
+    bindAddress,
+    targets({ address, port: Buffer.from(socketAddress).readUInt16BE(2) }, startEchoServer().endpoint),
   );
   expect(await roundTrip(port)).toBe("x");
 }, 30_000);
 
-test("data after an urgent byte is forwarded without waiting for more data", async () => {
-  const { relays } = await start();
-  const { endpoint, received } = backend();
-  const { port } = await relays.open(bind, targets(endpoint));
-  const fd = system.socket(2, 1, 0);
-  cleanUps.push(() => system.close(fd));
-  expect(system.connect(fd, Uint8Array.of(2, 0, port >> 8, port & 255, 127, 0, 0, 1, ...new Uint8Array(8)), 16)).toBe(
-    0,
-  );
+test("immediately forwards the data that follows a TCP urgent (out-of-band) byte", async () => {
+  const { relays } = await startRelayThread();
+  const { endpoint, received } = startEchoServer();
+  const { port } = await relays.open(bindAddress, targets(endpoint));
+  const fd = libc.socket(2, 1, 0);
+  cleanUps.push(() => libc.close(fd));
+  expect(libc.connect(fd, Uint8Array.of(2, 0, port >> 8, port & 255, 127, 0, 0, 1, ...new Uint8Array(8)), 16)).toBe(0);
   // Set TCP_CORK (level 6, option 3), so that all three writes arrive together. The "!" is sent with MSG_OOB (flag 1).
-  const cork = (on: number) => system.setsockopt(fd, 6, 3, Int32Array.of(on), 4);
+  const cork = (on: number) => libc.setsockopt(fd, 6, 3, Int32Array.of(on), 4);
   cork(1);
   for (const [text, flags] of [
     ["before ", 0],
     ["!", 1],
     ["after", 0],
   ] as const)
-    system.send(fd, Buffer.from(text), text.length, flags);
+    libc.send(fd, Buffer.from(text), text.length, flags);
   cork(0);
   await until(() => received.text.endsWith("after"));
   expect(received.text).toBe("before after");
 }, 30_000);
 
 test("reports a failed thread once and rejects its pending commands", async () => {
-  const { relays, failures } = await start("../../testdata/failing_thread.ts");
-  expect(await relays.open(bind, targets()).catch(String)).toEndWith("The proxy's thread has failed");
+  const { relays, failures } = await startRelayThread("../../testdata/failing_thread.ts");
+  expect(await relays.open(bindAddress, targets()).catch(String)).toEndWith("The proxy's thread has failed");
   await relays.abort();
   expect(failures).toHaveLength(1);
 });

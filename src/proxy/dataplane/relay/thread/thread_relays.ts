@@ -9,7 +9,7 @@ import { abi } from "../../../../env/real/linux_abi.ts";
 import type { LiveRelay, RelayAddress, RelayTargets, TcpRelays } from "../relays.ts";
 import type { SharedBudget } from "../shared_budget.ts";
 import type { ThreadCommand, ThreadResponse, ThreadSetup } from "./commands.ts";
-import { lastError, system } from "./system_calls.ts";
+import { lastError, libc } from "./system_calls.ts";
 
 export interface ThreadOptions {
   /** The executable's entry point, which implements the hidden command `relay-thread`. */
@@ -23,7 +23,7 @@ export interface ThreadOptions {
 export class ThreadRelays implements TcpRelays {
   readonly #clock: Clock;
   readonly #port: MessagePort;
-  readonly #wakeFd = system.eventfd(0, abi.EFD_NONBLOCK | abi.EFD_CLOEXEC);
+  readonly #wakeFd = libc.eventfd(0, abi.EFD_NONBLOCK | abi.EFD_CLOEXEC);
   readonly #pendingResponses: PromiseWithResolvers<number>[] = [];
   #nextRelayId = 0;
   #onFailure: ThreadOptions["onFailure"] | undefined;
@@ -60,7 +60,7 @@ export class ThreadRelays implements TcpRelays {
     if (this.#exitError !== undefined) return;
     this.#exitError = error;
     this.#port.close();
-    system.close(this.#wakeFd);
+    libc.close(this.#wakeFd);
     for (const pending of this.#pendingResponses.splice(0)) pending.reject(error);
     this.#onFailure?.(error);
   }
@@ -70,7 +70,7 @@ export class ThreadRelays implements TcpRelays {
     const pending = Promise.withResolvers<number>();
     this.#pendingResponses.push(pending);
     this.#port.postMessage(command);
-    system.eventfd_write(this.#wakeFd, 1);
+    libc.eventfd_write(this.#wakeFd, 1);
     return pending.promise;
   }
 
@@ -93,7 +93,7 @@ export class ThreadRelays implements TcpRelays {
   }
 
   /** Resets every connection, and stops the thread. */
-  end(): Promise<void> {
+  shutDown(): Promise<void> {
     this.#onFailure = undefined;
     return this.#requestIgnoringErrors({ type: "end" });
   }

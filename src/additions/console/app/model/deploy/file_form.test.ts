@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { emptyFileForm, positionOf, rebaseForm, requestOf, uploadedFile, withFiles } from "./file_form.ts";
 
-test("an upload keeps its bytes, and replaces the file of the same name", () => {
+test("an uploaded file keeps its exact bytes, and replaces an existing file with the same name", () => {
   const script = uploadedFile("a.sh", Buffer.from("#!/bin/sh\r\n"));
   expect(script).toEqual({ path: "a.sh", text: "#!/bin/sh\r\n", isExecutable: true });
   expect(uploadedFile("a.png", Uint8Array.of(0xff, 1)).base64).toBe("/wE=");
@@ -31,7 +31,7 @@ test("finds the line that an error message refers to in a CRLF file", () => {
 });
 
 test("editing saved files preserves concurrent changes from another deploy", () => {
-  const version = (compose: string, config: string, variables: Record<string, string>) => ({
+  const formWith = (compose: string, config: string, variables: Record<string, string>) => ({
     ...emptyFileForm,
     files: [
       { path: "compose.yaml", text: compose },
@@ -39,21 +39,21 @@ test("editing saved files preserves concurrent changes from another deploy", () 
     ],
     variables,
   });
-  const base = version("1", "1", { A: "1", B: "1" });
-  const latest = version("2", "1", { A: "1", B: "2", C: "2" });
-  expect(rebaseForm(version("1", "3", { A: "3", B: "1" }), base, latest)).toEqual(
-    version("2", "3", { A: "3", B: "2", C: "2" }),
+  const base = formWith("1", "1", { A: "1", B: "1" });
+  const latest = formWith("2", "1", { A: "1", B: "2", C: "2" });
+  expect(rebaseForm(formWith("1", "3", { A: "3", B: "1" }), base, latest)).toEqual(
+    formWith("2", "3", { A: "3", B: "2", C: "2" }),
   );
-  expect(() => rebaseForm(version("3", "1", {}), base, latest)).toThrow("changed compose.yaml while you were editing");
+  expect(() => rebaseForm(formWith("3", "1", {}), base, latest)).toThrow("changed compose.yaml while you were editing");
 });
 
-test("a saved variable is kept when its service is removed from the files", () => {
+test("a saved variable is kept even if no Compose service uses it any more", () => {
   const saved = { DB_PASSWORD: "only copy" };
   const form = { ...emptyFileForm, files: [{ path: "", text: "services:" }], variables: { ...saved, TYPO: "1" } };
   expect(requestOf(form, [], saved)?.variables).toEqual(saved);
 });
 
-test("pasted text is a Dockerfile unless its FROM is inside YAML", () => {
+test("pasted text with a FROM line is treated as a Dockerfile, unless that line is embedded in YAML", () => {
   const nameOf = (text: string) => requestOf({ ...emptyFileForm, files: [{ path: "", text }] })?.paths;
   expect(nameOf("\uFEFFFROM busybox\r\nEXPOSE 80")).toEqual(["Dockerfile"]);
   expect(nameOf("# The shop\nARG V=1\nfrom busybox:$V")).toEqual(["Dockerfile"]);

@@ -84,7 +84,7 @@ export function requestOf(
 ): DeployRequest | undefined {
   const files = form.files.filter((file) => !isBlank(file)).map((file) => ({ ...file, path: fileName(file) }));
   if (files.length === 0) return undefined;
-  const isUsed = (name: string) =>
+  const shouldKeep = (name: string) =>
     Object.hasOwn(savedVariables, name) || (usedVariables?.some((one) => one.name === name) ?? true);
   const paths = files.map(({ path }) => path);
   return {
@@ -93,7 +93,7 @@ export function requestOf(
     // and skips a malformed manifest instead of reporting the error.
     ...(paths.includes(pastedManifestName) ? { paths: paths.filter((path) => /\.(ya?ml|json)$/.test(path)) } : {}),
     ...(paths.length === 1 ? { paths } : {}),
-    variables: Object.fromEntries(Object.entries(form.variables).filter(([name, value]) => value && isUsed(name))),
+    variables: Object.fromEntries(Object.entries(form.variables).filter(([name, value]) => value && shouldKeep(name))),
     profiles: form.profiles.split(/[\s,]+/).filter(Boolean),
     name: form.name.trim(),
     namespace: form.namespace.trim(),
@@ -147,7 +147,9 @@ export interface TextPosition {
 
 /** The line that a message such as "compose.yaml, line 3: ..." refers to. */
 export function positionOf(files: readonly RequestFile[], message: string): TextPosition | undefined {
-  const index = files.findIndex((file) => [",", ":", " "].some((next) => message.startsWith(fileName(file) + next)));
+  const index = files.findIndex((file) =>
+    [",", ":", " "].some((separator) => message.startsWith(fileName(file) + separator)),
+  );
   const line = Number(/\bline (\d+)/.exec(message)?.[1]);
   const lines = files[index]?.text?.split(/\r\n?|\n/) ?? [];
   const text = lines[line - 1];

@@ -30,7 +30,7 @@ export const emptyImageForm: ImageForm = {
 
 export type ImageErrors = Partial<Record<keyof ImageForm, string>>;
 
-export const isSecretName = (name: string) => /PASS|SECRET|TOKEN|KEY|AUTH|CREDENTIAL|_PWD?$|DSN/i.test(name);
+export const isSensitiveVariableName = (name: string) => /PASS|SECRET|TOKEN|KEY|AUTH|CREDENTIAL|_PWD?$|DSN/i.test(name);
 
 /** The name from the form, or else one derived from the image, such as "shop" for "ghcr.io/acme/shop:1.2". */
 export function appNameOf({ name, image }: Pick<ImageForm, "name" | "image">): string {
@@ -44,16 +44,16 @@ export function appNameOf({ name, image }: Pick<ImageForm, "name" | "image">): s
  */
 function parseEnvironment(text: string): { readonly values: Map<string, string>; readonly badLine?: number } {
   const values = new Map<string, string>();
-  for (const [at, line] of text.split(/\r\n?|\n/).entries()) {
+  for (const [index, line] of text.split(/\r\n?|\n/).entries()) {
     if (/^\s*(#|$)/.test(line)) continue;
     const [, name, value = ""] = /^(?:export\s+)?([A-Za-z_][\w.-]*)\s*=\s*(.*)$/.exec(line.trim()) ?? [];
-    if (name === undefined) return { values, badLine: at + 1 };
+    if (name === undefined) return { values, badLine: index + 1 };
     values.set(name, /^(["'])(.*)\1$/.exec(value)?.[2] ?? value);
   }
   return { values };
 }
 
-export function imageErrors(form: ImageForm): ImageErrors {
+export function imageFormErrors(form: ImageForm): ImageErrors {
   const [image, port, domain, mountPath] = [
     form.image.trim(),
     form.port.trim(),
@@ -76,7 +76,7 @@ export function imageErrors(form: ImageForm): ImageErrors {
 }
 
 /** Builds the app's objects. The form must have no errors. */
-export function imageObjects(form: ImageForm): object[] {
+export function objectsFromImageForm(form: ImageForm): object[] {
   const name = appNameOf(form);
   const [port, domain, mountPath] = [Number(form.port), form.domain.trim().toLowerCase(), form.mountPath.trim()];
   const labels = { app: name };
@@ -87,7 +87,9 @@ export function imageObjects(form: ImageForm): object[] {
     ...rest,
   });
   const values = [...parseEnvironment(form.environment).values];
-  const secrets = new Map(values.filter(([key, value]) => isSecretName(key) || /:\/\/[^/]*:[^/]*@/.test(value)));
+  const secrets = new Map(
+    values.filter(([key, value]) => isSensitiveVariableName(key) || /:\/\/[^/]*:[^/]*@/.test(value)),
+  );
   const [secretName, claimName] = [`${name}-env`, `${name}-data`];
   const env = values.map(([key, value]) =>
     secrets.has(key)

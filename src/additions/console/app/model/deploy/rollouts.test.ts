@@ -17,7 +17,7 @@ test.each<[string, Partial<ObservedApp["status"]> | undefined, UnfinishedWorkloa
   ["Job", { state: "completed" }, undefined],
   ["Job", undefined, "unknown"],
   ["ConfigMap", undefined, undefined],
-])("a %s with the status %j has the unfinished state %s", (kind, status, expected) => {
+])("a %s with the status %j is reported as %s", (kind, status, expected) => {
   const ref = { apiVersion: kind === "Job" ? "batch/v1" : "apps/v1", kind, namespace: "shop", name: "a" };
   const apps = status ? [{ ...ref, status: { state: "healthy", reason: undefined, ...status } as const }] : [];
   expect(unfinishedWorkloads([ref], apps)[0]?.state).toBe(expected);

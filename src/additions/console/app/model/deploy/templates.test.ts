@@ -4,7 +4,7 @@ import { startControlPlane } from "../../../../../sim/scenarios/control_plane.te
 import { simulate } from "../../../../../sim/simulation.ts";
 import { templateKinds, templateOf } from "./templates.ts";
 
-test("the API accepts every template as it is", async () => {
+test("the API server accepts every example manifest without edits", async () => {
   await simulate(1, async (sim) => {
     // `core` handles API requests. `complete` runs the simulation until a promise settles.
     const { core, kinds, complete } = await startControlPlane(sim, { onlyApi: true });

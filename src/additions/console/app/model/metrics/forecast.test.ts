@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { forecastFindings, lagOf } from "./forecast.ts";
+import { forecastFindings, replicationLagOf } from "./forecast.ts";
 
 /**
  * Builds a node's forecast data. `watchedMinutes` is how long the node has been collecting samples. `ownWrittenBytes`
@@ -18,7 +18,7 @@ const node = (growthBytesPerDay: number | undefined, watchedMinutes = 1440, avai
 const findingTexts = (...args: Parameters<typeof node>) =>
   forecastFindings({ nodes: [node(...args)] }).map(({ severity, finding }) => `${severity} ${finding}`);
 
-test("a disk that will be full within two weeks is reported after two hours of measurement", () => {
+test("after two hours of measurement, a disk is reported if it will be full within two weeks", () => {
   expect(findingTexts(5e9)).toEqual([
     "medium n1: the disk of /var/lib/wherry grows by 5.0 GB a day and will be full in 10 days",
   ]);
@@ -36,7 +36,7 @@ test("clock skew is measured against the server's clock, not the browser's", () 
   ]);
 });
 
-test("a server's lag is the number of revisions it is behind the most up-to-date server", () => {
+test("replication lag counts how many revisions a server is behind the most up-to-date server", () => {
   const nodes = [node(0), { ...node(0), name: "n2", revision: 7 }];
-  expect(["n1", "n2", "n3"].map((name) => lagOf({ nodes }, name))).toEqual([0, 3, undefined]);
+  expect(["n1", "n2", "n3"].map((name) => replicationLagOf({ nodes }, name))).toEqual([0, 3, undefined]);
 });

@@ -9,7 +9,7 @@ import { strings } from "../../strings.ts";
 
 export const daysUntil = (atMs: number, nowMs: number) => (atMs - nowMs) / 86_400_000;
 
-const clockLeewayMs = 5000;
+const maxClockSkewMs = 5000;
 
 export function forecastFindings({ nodes }: Pick<Forecast, "nodes">): Finding[] {
   return [...clockFindings(nodes), ...diskForecastFindings(nodes)];
@@ -17,12 +17,12 @@ export function forecastFindings({ nodes }: Pick<Forecast, "nodes">): Finding[] 
 
 function clockFindings(nodes: Forecast["nodes"]): Finding[] {
   return nodes
-    .filter(({ clockAheadMs }) => Math.abs(clockAheadMs) > clockLeewayMs)
+    .filter(({ clockAheadMs }) => Math.abs(clockAheadMs) > maxClockSkewMs)
     .map(({ name, clockAheadMs }) => ({
       id: "ClockOff",
       about: name,
       severity: "high",
-      finding: strings.home.clockOff(name, Math.round(clockAheadMs / 1000)),
+      finding: strings.home.clockSkew(name, Math.round(clockAheadMs / 1000)),
       risk: strings.home.clockRisk,
       command: "timedatectl set-ntp true   # on both hosts",
       autoFixable: false,
@@ -30,7 +30,7 @@ function clockFindings(nodes: Forecast["nodes"]): Finding[] {
 }
 
 /** How many store revisions a server is behind the most up-to-date server. */
-export function lagOf({ nodes }: Pick<Forecast, "nodes">, name: string): number | undefined {
+export function replicationLagOf({ nodes }: Pick<Forecast, "nodes">, name: string): number | undefined {
   const server = nodes.find((node) => node.name === name);
   return server && Math.max(...nodes.map(({ revision }) => revision)) - server.revision;
 }

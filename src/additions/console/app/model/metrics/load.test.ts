@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
 import type { App } from "../apps.ts";
-import { loadOf, spanOf } from "./load.ts";
+import { loadOf, timeRangeOf } from "./load.ts";
 
 const service = { metadata: { name: "web" } };
 const app = (overrides: object) =>
-  ({ name: "web", typeName: "deployment", parts: [], pods: [], services: [], ...overrides }) as unknown as App;
+  ({ name: "web", typeName: "deployment", dependentNames: [], pods: [], services: [], ...overrides }) as unknown as App;
 const pod = (name: string, ...cpuMillis: (number | null)[]) => ({ name, cpuMillis, memoryBytes: cpuMillis });
 const countSeries = (name: string, ...counts: number[]) => ({ name, counts });
 const allSeries = [
@@ -23,7 +23,7 @@ const allSeries = [
 ];
 
 test("an app's load is summed over its pods and Services on all nodes, including deleted pods", () => {
-  expect(loadOf(app({ parts: ["web-a1"], services: [service] }), allSeries, 3, 3_600_000)).toEqual({
+  expect(loadOf(app({ dependentNames: ["web-a1"], services: [service] }), allSeries, 3, 3_600_000)).toEqual({
     times: [1800, 2700, 3600],
     cpuMillis: [null, 10, 21],
     memoryBytes: [null, 10, 21],
@@ -36,7 +36,7 @@ test("an app's load is summed over its pods and Services on all nodes, including
 });
 
 test("the time range grows with the app's age, up to a day", () => {
-  expect([1, 30, 200, 300, 100_000].map((minutes) => spanOf(minutes * 60_000).minutes)).toEqual([
+  expect([1, 30, 200, 300, 100_000].map((minutes) => timeRangeOf(minutes * 60_000).minutes)).toEqual([
     15, 60, 240, 1440, 1440,
   ]);
 });

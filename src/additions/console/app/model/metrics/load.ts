@@ -14,7 +14,7 @@ export interface Load {
 }
 
 /** Returns the chart's time range: a day, or less for a recently created app, so that its data fills the chart. */
-export function spanOf(ageMs: number): Omit<TimeSeriesQuery, "namespace"> {
+export function timeRangeOf(ageMs: number): Omit<TimeSeriesQuery, "namespace"> {
   const minutes = [15, 60, 240].find((span) => ageMs < (span - 1) * 60_000) ?? 1440;
   return { minutes, steps: minutes === 1440 ? 288 : minutes };
 }
@@ -25,21 +25,21 @@ export function loadOf(app: App, allSeries: readonly NodeTimeSeries[], steps: nu
   const stepMinutes = allSeries[0]?.stepMinutes ?? 1;
   const perStep = <T>(select: (step: number) => T) =>
     Array.from({ length: allSeries.length === 0 ? 0 : steps }, (_, step) => select(step));
-  const sums = (select: (pod: (typeof podSeries)[number]) => readonly (number | null)[]) =>
+  const sumUsage = (select: (pod: (typeof podSeries)[number]) => readonly (number | null)[]) =>
     perStep((step) => {
       const values = podSeries.flatMap((pod) => select(pod)[step] ?? []);
       return values.length === 0 ? null : values.reduce((sum, value) => sum + value, 0);
     });
-  const counts = (all: readonly CountSeries[]) =>
+  const sumCounts = (all: readonly CountSeries[]) =>
     perStep((step) => all.reduce((sum, one) => sum + (one.counts[step] ?? 0), 0));
   const services = new Set(app.services.map(({ metadata }) => metadata.name));
   const requests = allSeries.flatMap((nodeSeries) => nodeSeries.requests.filter(({ name }) => services.has(name)));
   return {
     times: perStep((step) => Math.round(nowMs / 1000) - (steps - 1 - step) * stepMinutes * 60),
-    cpuMillis: sums(({ cpuMillis }) => cpuMillis),
-    memoryBytes: sums(({ memoryBytes }) => memoryBytes),
-    requestsPerMinute: counts(requests).map((count) => count / stepMinutes),
-    restarts: counts(allSeries.flatMap(({ restarts }) => restarts.filter(({ name }) => isPodOf(app, name)))),
+    cpuMillis: sumUsage(({ cpuMillis }) => cpuMillis),
+    memoryBytes: sumUsage(({ memoryBytes }) => memoryBytes),
+    requestsPerMinute: sumCounts(requests).map((count) => count / stepMinutes),
+    restarts: sumCounts(allSeries.flatMap(({ restarts }) => restarts.filter(({ name }) => isPodOf(app, name)))),
   };
 }
 
@@ -47,10 +47,10 @@ export function loadOf(app: App, allSeries: readonly NodeTimeSeries[], steps: nu
  * Whether the pod belongs to the app. Deleted pods are recognised by their generated names. `dependentNames` holds the
  * names of the app's ReplicaSets or Jobs.
  */
-function isPodOf({ name, typeName, parts, pods }: App, pod: string): boolean {
-  if (pods.some(({ metadata }) => metadata.name === pod)) return true;
-  if (parts.some((ownerName) => pod.startsWith(`${ownerName}-`))) return true;
-  const nameSuffix = pod.startsWith(`${name}-`) ? pod.slice(name.length + 1) : "";
+function isPodOf({ name, typeName, dependentNames, pods }: App, podName: string): boolean {
+  if (pods.some(({ metadata }) => metadata.name === podName)) return true;
+  if (dependentNames.some((ownerName) => podName.startsWith(`${ownerName}-`))) return true;
+  const nameSuffix = podName.startsWith(`${name}-`) ? podName.slice(name.length + 1) : "";
   return typeName === "statefulset"
     ? /^\d+$/.test(nameSuffix)
     : typeName === "daemonset" && /^[a-z0-9]{5}$/.test(nameSuffix);

@@ -21,14 +21,14 @@ export function plotMarkersOf(revisions: readonly Revision[], events: readonly O
     const created: PlotMarker = {
       atMs: Date.parse(createdAt),
       kind: "deploy",
-      text: strings.load.deploy(number, images.map(shortImage)),
+      text: strings.metrics.rolloutMarker(number, images.map(shortImage)),
     };
     // A rollback reuses an old ReplicaSet, so only an event shows when the rollback happened.
     const isRollback = revisions.some((other) => other.number < number && other.createdAt > createdAt);
     const rollbackEvent =
       isRollback && events.find(({ message }) => message?.startsWith(`Scaled up replica set ${name} from 0 `));
     return rollbackEvent
-      ? [created, { ...created, atMs: lastSeenMs(rollbackEvent), text: strings.load.rollback(created.text) }]
+      ? [created, { ...created, atMs: lastSeenMs(rollbackEvent), text: strings.metrics.rollbackMarker(created.text) }]
       : [created];
   });
   const warnings = events

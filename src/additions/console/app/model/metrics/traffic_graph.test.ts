@@ -13,14 +13,16 @@ test("callers are placed above their targets, and apps without traffic come last
 });
 
 test("sixty apps fit the width of a phone without overflow or overlap", () => {
-  const keys = Array.from({ length: 60 }, (_, at) => `app${at}`);
-  const calls = keys.slice(1).map((key, at) => call(keys[Math.floor(at / 7)] ?? "", key));
+  const keys = Array.from({ length: 60 }, (_, index) => `app${index}`);
+  const calls = keys.slice(1).map((key, index) => call(keys[Math.floor(index / 7)] ?? "", key));
   const width = 330;
   const { boxes, height } = trafficGraphOf(keys, calls, width);
   expect(boxes).toHaveLength(60);
-  for (const [at, { x, y }] of boxes.entries()) {
+  for (const [index, { x, y }] of boxes.entries()) {
     expect([x >= 0, x + boxWidth <= width, y + boxHeight <= height]).toEqual([true, true, true]);
-    const overlappingBoxes = boxes.slice(at + 1).filter((other) => other.y === y && Math.abs(other.x - x) < boxWidth);
+    const overlappingBoxes = boxes
+      .slice(index + 1)
+      .filter((other) => other.y === y && Math.abs(other.x - x) < boxWidth);
     expect(overlappingBoxes).toEqual([]);
   }
 });

@@ -35,14 +35,14 @@ export interface TrafficGraph {
 
 export const boxWidth = 106;
 export const boxHeight = 44;
-const [gap, rowGap, layerGap] = [8, 14, 56];
+const [columnGap, rowGap, layerGap] = [8, 14, 56];
 
 export function keyOf(peer: TrafficPeer): string {
   return "name" in peer ? `${peer.kind}/${peer.namespace}/${peer.name}` : peer.kind;
 }
 
-export const callsOf = (calls: readonly TrafficFlow[]): Call[] =>
-  calls.map(({ from, to, bytesPerSecond }) => ({ from: keyOf(from), to: keyOf(to), bytesPerSecond }));
+export const callsOf = (flows: readonly TrafficFlow[]): Call[] =>
+  flows.map(({ from, to, bytesPerSecond }) => ({ from: keyOf(from), to: keyOf(to), bytesPerSecond }));
 
 /** Computes the layout. `keys` identifies all boxes to display. Boxes without any traffic are placed last. */
 export function trafficGraphOf(keys: readonly string[], calls: readonly Call[], width: number): TrafficGraph {
@@ -50,7 +50,7 @@ export function trafficGraphOf(keys: readonly string[], calls: readonly Call[], 
   const layers = sortLayers(layersOf(keys, edges), edges);
   const isolated = keys.filter((key) => !edges.some(({ from, to }) => from === key || to === key));
   const boxes = new Map<string, Box>();
-  const columns = Math.max(1, Math.floor((width + gap) / (boxWidth + gap)));
+  const columns = Math.max(1, Math.floor((width + columnGap) / (boxWidth + columnGap)));
   let y = 0;
   for (const layer of [...layers, isolated]) {
     if (layer.length === 0) continue;
@@ -60,9 +60,10 @@ export function trafficGraphOf(keys: readonly string[], calls: readonly Call[], 
     for (let row = 0; row < rows; row++) {
       const keysOfRow = layer.slice(row * boxesPerRow, (row + 1) * boxesPerRow);
       // A row with few boxes gets wider spacing.
-      const pitch = Math.min(boxWidth * 1.7, (width + gap) / keysOfRow.length);
-      const left = (width - (keysOfRow.length - 1) * pitch - boxWidth) / 2;
-      for (const [at, key] of keysOfRow.entries()) boxes.set(key, { key, x: Math.round(left + at * pitch), y });
+      const columnStride = Math.min(boxWidth * 1.7, (width + columnGap) / keysOfRow.length);
+      const left = (width - (keysOfRow.length - 1) * columnStride - boxWidth) / 2;
+      for (const [index, key] of keysOfRow.entries())
+        boxes.set(key, { key, x: Math.round(left + index * columnStride), y });
       y += boxHeight + rowGap;
     }
     y += layerGap - rowGap;
@@ -78,11 +79,11 @@ export function trafficGraphOf(keys: readonly string[], calls: readonly Call[], 
 }
 
 function lineOf({ from, to, bytesPerSecond }: Call, start: Box, end: Box): Line {
-  const isDown = end.y > start.y;
+  const pointsDown = end.y > start.y;
   const [x1, x2] = [start.x + boxWidth / 2, end.x + boxWidth / 2];
-  const y1 = isDown ? start.y + boxHeight : start.y;
+  const y1 = pointsDown ? start.y + boxHeight : start.y;
   // Leave space for the arrowhead.
-  const y2 = isDown ? end.y - 5 : end.y + boxHeight + 5;
+  const y2 = pointsDown ? end.y - 5 : end.y + boxHeight + 5;
   const bend = (y2 - y1) / 2;
   // The width grows logarithmically above 1 kB per second.
   const width = 1.2 + 0.7 * Math.max(0, Math.log10(bytesPerSecond / 1000));
@@ -100,12 +101,12 @@ function lineOf({ from, to, bytesPerSecond }: Call, start: Box, end: Box): Line 
  * a cycle are ignored.
  */
 function layersOf(keys: readonly string[], calls: readonly Call[]): string[][] {
-  const callers = Map.groupBy(withoutCycles(keys, calls), ({ to }) => to);
+  const incomingCalls = Map.groupBy(withoutCycles(keys, calls), ({ to }) => to);
   const depths = new Map<string, number>();
   const depthOf = (key: string): number => {
-    const known = depths.get(key);
-    if (known !== undefined) return known;
-    const depth = Math.max(-1, ...(callers.get(key) ?? []).map(({ from }) => depthOf(from))) + 1;
+    const cachedDepth = depths.get(key);
+    if (cachedDepth !== undefined) return cachedDepth;
+    const depth = Math.max(-1, ...(incomingCalls.get(key) ?? []).map(({ from }) => depthOf(from))) + 1;
     depths.set(key, depth);
     return depth;
   };
@@ -119,7 +120,7 @@ function layersOf(keys: readonly string[], calls: readonly Call[]): string[][] {
 
 function withoutCycles(keys: readonly string[], calls: readonly Call[]): Call[] {
   const byCaller = Map.groupBy(calls, ({ from }) => from);
-  const called = new Set(calls.map(({ to }) => to));
+  const calledKeys = new Set(calls.map(({ to }) => to));
   const acyclicCalls: Call[] = [];
   const visited = new Set<string>();
   const onCurrentPath = new Set<string>();
@@ -135,22 +136,24 @@ function withoutCycles(keys: readonly string[], calls: readonly Call[]): Call[] 
     onCurrentPath.delete(key);
   };
   // Start at the boxes without callers. Then visit the remaining boxes, which are reachable only from cycles.
-  for (const key of keys) if (!called.has(key)) visit(key);
+  for (const key of keys) if (!calledKeys.has(key)) visit(key);
   for (const key of keys) visit(key);
   return acyclicCalls;
 }
 
 /** Orders each layer from left to right by the mean position of each box's callers, which reduces crossing lines. */
 function sortLayers(layers: readonly string[][], calls: readonly Call[]): string[][] {
-  const callers = Map.groupBy(calls, ({ to }) => to);
+  const incomingCalls = Map.groupBy(calls, ({ to }) => to);
   const positions = new Map<string, number>();
   return layers.map((layer) => {
     const meanCallerPosition = (key: string) => {
-      const known = (callers.get(key) ?? []).flatMap(({ from }) => positions.get(from) ?? []);
-      return known.length === 0 ? 0.5 : known.reduce((sum, position) => sum + position, 0) / known.length;
+      const callerPositions = (incomingCalls.get(key) ?? []).flatMap(({ from }) => positions.get(from) ?? []);
+      return callerPositions.length === 0
+        ? 0.5
+        : callerPositions.reduce((sum, position) => sum + position, 0) / callerPositions.length;
     };
     const sorted = [...layer].sort((a, b) => meanCallerPosition(a) - meanCallerPosition(b));
-    for (const [at, key] of sorted.entries()) positions.set(key, (at + 0.5) / sorted.length);
+    for (const [index, key] of sorted.entries()) positions.set(key, (index + 0.5) / sorted.length);
     return sorted;
   });
 }

@@ -16,10 +16,10 @@ export interface Usage {
   readonly memoryBytes: number;
 }
 
-export function usageOf(parts: readonly { readonly cpu: string; readonly memory: string }[]): Usage {
+export function usageOf(quantities: readonly { readonly cpu: string; readonly memory: string }[]): Usage {
   let cpuMilli = 0;
   let memoryBytes = 0;
-  for (const { cpu, memory } of parts) {
+  for (const { cpu, memory } of quantities) {
     cpuMilli += milliValue(parseQuantity(cpu));
     memoryBytes += integerValue(parseQuantity(memory));
   }
@@ -27,9 +27,10 @@ export function usageOf(parts: readonly { readonly cpu: string; readonly memory:
 }
 
 /** Formats CPU usage, such as "120m" or "1.2 cores". */
-export function cpuText(milli: number): string {
-  return milli < 1000 ? `${Math.round(milli)}m` : `${(milli / 1000).toFixed(1)} cores`;
+export function cpuText(millicores: number): string {
+  return millicores < 1000 ? `${Math.round(millicores)}m` : `${(millicores / 1000).toFixed(1)} cores`;
 }
 
 /** Formats CPU usage as a percentage. As in `docker stats`, 100% is one core. */
-export const cpuPercentText = (milli: number) => `${milli < 100 ? (milli / 10).toFixed(1) : Math.round(milli / 10)}%`;
+export const cpuPercentText = (millicores: number) =>
+  `${millicores < 100 ? (millicores / 10).toFixed(1) : Math.round(millicores / 10)}%`;

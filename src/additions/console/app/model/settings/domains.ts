@@ -3,7 +3,7 @@
  * pure.
  */
 
-import { hasAllPorts } from "../../../../../kinds/core/service/annotations.ts";
+import { forwardsAllPorts } from "../../../../../kinds/core/service/annotations.ts";
 import type { Observed } from "../../../../../kinds/kind.ts";
 import type { Ingress } from "../../../../../kinds/networking/ingress.ts";
 import { composeProjectLabel } from "../../../../wherry_api/deploy/compose_label.ts";
@@ -59,8 +59,8 @@ export function portsOf({ services, template, pods }: Pick<App, "services" | "te
   const all = tcpPortsOf<{ port: number; protocol?: string | undefined }>(
     servicePorts.length > 0 ? servicePorts : containerPorts,
   );
-  const unique = all.filter(({ port }, at) => all.findIndex((other) => other.port === port) === at);
-  return { ports: unique.map(({ port }) => port), obvious: defaultHttpPort(unique)?.port };
+  const unique = all.filter(({ port }, index) => all.findIndex((other) => other.port === port) === index);
+  return { ports: unique.map(({ port }) => port), defaultPort: defaultHttpPort(unique)?.port };
 }
 
 /**
@@ -87,10 +87,11 @@ export function planDomain(
   { host, port, tls }: NewDomain,
   objects: Pick<ClusterObjects, "services" | "ingresses">,
 ) {
-  const unusedName = (wanted: string, taken: readonly { readonly metadata: App["metadata"] }[]) => {
+  const unusedName = (baseName: string, existingObjects: readonly { readonly metadata: App["metadata"] }[]) => {
     for (let number = 1; ; number++) {
-      const name = number === 1 ? wanted : `${wanted.slice(0, 58)}-${number}`;
-      if (!taken.some(({ metadata }) => metadata.namespace === app.namespace && metadata.name === name)) return name;
+      const name = number === 1 ? baseName : `${baseName.slice(0, 58)}-${number}`;
+      if (!existingObjects.some(({ metadata }) => metadata.namespace === app.namespace && metadata.name === name))
+        return name;
     }
   };
   const candidates = app.services.flatMap(({ metadata, spec }) =>
@@ -99,7 +100,9 @@ export function planDomain(
   const existingPort = candidates.find((one) => one.port === port) ?? candidates.find((one) => one.targetPort === port);
   // A Compose app has a Service that forwards all ports. An Ingress needs a declared port, so add the port to that
   // Service.
-  const composeService = app.services.find((service) => hasAllPorts(service) && service.metadata.name === app.name);
+  const composeService = app.services.find(
+    (service) => forwardsAllPorts(service) && service.metadata.name === app.name,
+  );
   if (existingPort === undefined && composeService !== undefined) {
     const { name, resourceVersion } = composeService.metadata;
     const patch = {
@@ -110,9 +113,9 @@ export function planDomain(
     return { ingress, servicePatch: { name, patch } };
   }
   const preferredName = app.name.replaceAll(".", "-").slice(0, 58);
-  const isFree = unusedName(preferredName, objects.services) === preferredName;
+  const isNameAvailable = unusedName(preferredName, objects.services) === preferredName;
   const serviceName =
-    existingPort?.service ?? (isFree ? preferredName : unusedName(`${preferredName}-http`, objects.services));
+    existingPort?.service ?? (isNameAvailable ? preferredName : unusedName(`${preferredName}-http`, objects.services));
   const backend = serviceBackend(serviceName, existingPort?.port ?? port);
   const ingress = hostIngress(unusedName(serviceName, objects.ingresses), host, backend, tls);
   if (existingPort !== undefined) return { ingress };

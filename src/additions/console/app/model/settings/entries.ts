@@ -1,15 +1,15 @@
 /** Reads and edits the values of a config object (a Secret or a ConfigMap) as text. The functions here are pure. */
 import { EditConflict } from "./workload.ts";
 
-export type StoreKind = "Secret" | "ConfigMap";
+export type ConfigKind = "Secret" | "ConfigMap";
 
-export interface StoreName {
-  readonly kind: StoreKind;
+export interface ConfigRef {
+  readonly kind: ConfigKind;
   readonly name: string;
 }
 
 /** A Secret or a ConfigMap. */
-export interface Store {
+export interface ConfigObject {
   readonly metadata: {
     readonly resourceVersion?: string;
     readonly labels?: Readonly<Record<string, string>>;
@@ -19,15 +19,15 @@ export interface Store {
   readonly data?: Readonly<Record<string, string>>;
 }
 
-export const pluralOf = (kind: StoreKind) => (kind === "Secret" ? "secrets" : "configmaps");
+export const pluralOf = (kind: ConfigKind) => (kind === "Secret" ? "secrets" : "configmaps");
 
-export function encodeValue(kind: StoreKind, text: string): string {
+export function encodeValue(kind: ConfigKind, text: string): string {
   if (kind === "ConfigMap") return text;
   return btoa(Array.from(new TextEncoder().encode(text), (byte) => String.fromCharCode(byte)).join(""));
 }
 
 /** Decodes a stored value. Returns undefined if it is not UTF-8, because editing it in a form would corrupt it. */
-export function decodeValue(kind: StoreKind, stored: string): string | undefined {
+export function decodeValue(kind: ConfigKind, stored: string): string | undefined {
   if (kind === "ConfigMap") return stored;
   try {
     const bytes = Uint8Array.from(atob(stored), (character) => character.charCodeAt(0));
@@ -37,7 +37,7 @@ export function decodeValue(kind: StoreKind, stored: string): string | undefined
   }
 }
 
-export function storedValue({ data = {} }: Store, key: string): string | undefined {
+export function storedValue({ data = {} }: ConfigObject, key: string): string | undefined {
   return Object.hasOwn(data, key) ? data[key] : undefined;
 }
 
@@ -47,7 +47,12 @@ export const isValidKey = (key: string) => /^[\w.-]{1,253}$/.test(key) && key !=
  * Builds a merge patch for the edited keys, conditional on the resourceVersion of `latest`. A value of undefined in
  * `edits` removes the key. Throws EditConflict if an edited key has changed between `base` and `latest`.
  */
-export function keysPatch(kind: StoreKind, base: Store, latest: Store, edits: ReadonlyMap<string, string | undefined>) {
+export function keysPatch(
+  kind: ConfigKind,
+  base: ConfigObject,
+  latest: ConfigObject,
+  edits: ReadonlyMap<string, string | undefined>,
+) {
   const conflicts = [...edits.keys()].filter((key) => storedValue(base, key) !== storedValue(latest, key));
   if (conflicts.length > 0) throw new EditConflict(conflicts);
   const data = [...edits].map(([key, text]) => [key, text === undefined ? null : encodeValue(kind, text)]);

@@ -6,15 +6,15 @@
  * variable between `value` and `valueFrom`, because a later `apply` could not merge the two. The functions here are
  * pure.
  */
-import { composeProjectLabel, environmentLabel } from "../../../../wherry_api/deploy/compose_label.ts";
-import { labelValueOf, valuesLabel } from "../../../../wherry_api/deploy/values_label.ts";
+import { composeEnvironmentLabel, composeProjectLabel } from "../../../../wherry_api/deploy/compose_label.ts";
+import { environmentOwnerLabel, labelValueOf } from "../../../../wherry_api/deploy/values_label.ts";
 import {
+  type ConfigKind,
+  type ConfigObject,
+  type ConfigRef,
   decodeValue,
   encodeValue,
   isValidKey,
-  type Store,
-  type StoreKind,
-  type StoreName,
   storedValue,
 } from "./entries.ts";
 import { type Container, containersPatch, EditConflict, type Patch, type Workload } from "./workload.ts";
@@ -27,10 +27,10 @@ export interface Variable {
    * Where the value comes from. "plain" is a literal value, and "expanded" contains references such as $(NAME).
    * "computed" is set by the kubelet, as with the downward API, and cannot be edited.
    */
-  readonly kind: "plain" | "expanded" | "computed" | StoreKind;
+  readonly kind: "plain" | "expanded" | "computed" | ConfigKind;
   /** The variable's value. Undefined if it is unreadable, missing or binary. */
   readonly value: string | undefined;
-  readonly source?: StoreName;
+  readonly source?: ConfigRef;
   /**
    * The variable's entry in `env`. Undefined for a variable from `envFrom`, which can be overridden but not removed.
    */
@@ -38,7 +38,7 @@ export interface Variable {
   /**
    * If this variable overrides a variable from `envFrom`, the Secret or ConfigMap that defines the overridden variable.
    */
-  readonly overrides?: StoreName | undefined;
+  readonly overrides?: ConfigRef | undefined;
 }
 
 export interface VariableEdit extends Pick<Variable, "name" | "kind" | "entry"> {
@@ -57,9 +57,9 @@ function referenceOf({ valueFrom }: EnvVar) {
   );
 }
 
-function importsOf({ envFrom = [] }: Container) {
+function envFromSourcesOf({ envFrom = [] }: Container) {
   return envFrom.map(({ secretRef, configMapRef, prefix = "" }) => {
-    const source: StoreName = {
+    const source: ConfigRef = {
       kind: secretRef ? "Secret" : "ConfigMap",
       name: (secretRef ?? configMapRef)?.name ?? "",
     };
@@ -67,15 +67,21 @@ function importsOf({ envFrom = [] }: Container) {
   });
 }
 
-export function sourcesOf(container: Container): StoreName[] {
+export function sourcesOf(container: Container): ConfigRef[] {
   const referenced = (container.env ?? []).flatMap((entry) => referenceOf(entry) ?? []);
-  return [...importsOf(container).map(({ source }) => source), ...referenced.map(({ kind, name }) => ({ kind, name }))];
+  return [
+    ...envFromSourcesOf(container).map(({ source }) => source),
+    ...referenced.map(({ kind, name }) => ({ kind, name })),
+  ];
 }
 
 /** The container's effective variables: `env` overrides `envFrom`, and a later entry overrides an earlier one. */
-export function variablesOf(container: Container, storeOf: (source: StoreName) => Store | undefined): Variable[] {
-  const imported = importsOf(container).flatMap(({ source, prefix }) =>
-    Object.entries(storeOf(source)?.data ?? {}).map(
+export function variablesOf(
+  container: Container,
+  configObjectOf: (source: ConfigRef) => ConfigObject | undefined,
+): Variable[] {
+  const envFromVariables = envFromSourcesOf(container).flatMap(({ source, prefix }) =>
+    Object.entries(configObjectOf(source)?.data ?? {}).map(
       ([key, stored]): Variable => ({
         name: prefix + key,
         kind: source.kind,
@@ -89,8 +95,8 @@ export function variablesOf(container: Container, storeOf: (source: StoreName) =
     const reference = referenceOf(entry);
     if (reference !== undefined) {
       const source = { kind: reference.kind, name: reference.name };
-      const store = storeOf(source);
-      const stored = store && storedValue(store, reference.key);
+      const configObject = configObjectOf(source);
+      const stored = configObject && storedValue(configObject, reference.key);
       return { name, kind: source.kind, value: stored && decodeValue(source.kind, stored), source, entry };
     }
     if (valueFrom !== undefined)
@@ -104,10 +110,10 @@ export function variablesOf(container: Container, storeOf: (source: StoreName) =
     return { name, kind: "plain", value: value.replaceAll("$$", "$"), entry };
   });
   const variablesWithOverrides = envVariables.map((variable) => {
-    const overrides = imported.findLast(({ name }) => name === variable.name)?.source;
+    const overrides = envFromVariables.findLast(({ name }) => name === variable.name)?.source;
     return overrides ? { ...variable, overrides } : variable;
   });
-  const byName = new Map([...imported, ...variablesWithOverrides].map((variable) => [variable.name, variable]));
+  const byName = new Map([...envFromVariables, ...variablesWithOverrides].map((variable) => [variable.name, variable]));
   return [...byName.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
@@ -118,7 +124,7 @@ export const looksSecret = (name: string, value: string) =>
 
 export interface EnvironmentPlan {
   /** The objects to create before the patch is applied. */
-  readonly objects: readonly { readonly kind: StoreKind; readonly metadata: { readonly name: string } }[];
+  readonly objects: readonly { readonly kind: ConfigKind; readonly metadata: { readonly name: string } }[];
   /** Builds the workload's patch from its latest version. Throws EditConflict. */
   patch(latest: Workload): Patch;
 }
@@ -137,8 +143,8 @@ export function planEnvironment(
   // For a Compose app, add the Compose labels too. A later `compose up` then deletes the Secret when it is no longer
   // used by any revision of the workload.
   const labels = {
-    [valuesLabel]: labelValueOf(app.name),
-    ...(project === undefined ? {} : { [composeProjectLabel]: project, [environmentLabel]: app.name }),
+    [environmentOwnerLabel]: labelValueOf(app.name),
+    ...(project === undefined ? {} : { [composeProjectLabel]: project, [composeEnvironmentLabel]: app.name }),
   };
   const keyOf = (edit: VariableEdit) => {
     const isUnique = edits.every((other) => other === edit || other.name !== edit.name);

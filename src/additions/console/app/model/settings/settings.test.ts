@@ -10,12 +10,12 @@ import {
   type ContainerField,
   fieldProblem,
   fieldsPatch,
-  stopPatch,
-  volumesAtRisk,
+  stopOrStartPatch,
+  volumesSharedDuringRollout,
   type Workload,
 } from "./workload.ts";
 
-const project = { "compose.wherry.io/project": "shop" };
+const projectLabels = { "compose.wherry.io/project": "shop" };
 const workloadOf = (container: Container, spec: object = {}): Workload => ({
   spec: { replicas: 1, template: { spec: { containers: [container] } }, ...spec },
 });
@@ -25,7 +25,13 @@ const serviceOf = (name: string, ...ports: number[]) =>
 
 function appOf(name: string, overrides: Partial<App> = {}, claims: readonly string[] = []): App {
   const volumes = claims.map((claimName) => ({ name: claimName, persistentVolumeClaim: { claimName } }));
-  const base = { name, uid: name, typeName: "deployment", namespace: "shop", metadata: { name, labels: project } };
+  const base = {
+    name,
+    uid: name,
+    typeName: "deployment",
+    namespace: "shop",
+    metadata: { name, labels: projectLabels },
+  };
   // Safe cast: the code under test reads no other field.
   return { ...base, template: { containers: [], volumes }, pods: [], services: [], ingresses: [], ...overrides } as App;
 }
@@ -40,7 +46,7 @@ describe("environment", () => {
     isNew: false,
     ...overrides,
   });
-  const plan = (...edits: VariableEdit[]) => planEnvironment({ name: "web", labels: project }, edits, "x");
+  const plan = (...edits: VariableEdit[]) => planEnvironment({ name: "web", labels: projectLabels }, edits, "x");
 
   test("variables come from env and envFrom, and a value that cannot be read is undefined", () => {
     const variables = variablesOf(web, ({ name }) =>
@@ -53,13 +59,13 @@ describe("environment", () => {
     ]);
   });
 
-  test("changed values go into new objects, and overrides come first in env", () => {
+  test("edited values go into a new Secret or ConfigMap, and overrides of envFrom variables come first in env", () => {
     const { objects, patch } = plan(
       edit({ name: "PASSWORD", kind: "Secret", entry: password, value: "pé" }),
       edit({ name: "HOST", kind: "ConfigMap", value: "b" }),
     );
     expect(objects).toMatchObject([
-      { kind: "Secret", metadata: { name: "web-env-x", labels: project }, data: { PASSWORD: "cMOp" } },
+      { kind: "Secret", metadata: { name: "web-env-x", labels: projectLabels }, data: { PASSWORD: "cMOp" } },
       { kind: "ConfigMap", data: { HOST: "b" } },
     ]);
     expect(containerIn(patch(workloadOf(web))).env).toEqual([
@@ -108,7 +114,7 @@ test("a Secret patch contains only the edited keys, and detects concurrent chang
 });
 
 describe("workload", () => {
-  test("resources are set and removed, and a concurrent change of the image is reported", () => {
+  test("requests and limits can be set and removed, and a concurrent image change is a conflict", () => {
     const web = workloadOf({ name: "web", image: "a", resources: { limits: { cpu: "1", "example.com/gpu": "1" } } });
     const patch = fieldsPatch(web, [
       { container: "web", field: "limits.cpu", before: "1", value: "" },
@@ -129,23 +135,24 @@ describe("workload", () => {
   });
 
   test("a stopped app starts with its previous number of replicas", () => {
-    const stop = stopPatch(workloadOf({ name: "web" }, { replicas: 3 }), true);
-    expect(stop.spec).toEqual({ replicas: 0 });
-    expect(stopPatch(stop as Workload, true)).toEqual({});
-    expect(stopPatch(stop as Workload, false).spec).toEqual({ replicas: 3 });
+    const stopped = stopOrStartPatch(workloadOf({ name: "web" }, { replicas: 3 }), true);
+    expect(stopped.spec).toEqual({ replicas: 0 });
+    expect(stopOrStartPatch(stopped as Workload, true)).toEqual({});
+    expect(stopOrStartPatch(stopped as Workload, false).spec).toEqual({ replicas: 3 });
   });
 
-  test("only a rolling update with a surge puts a single replica's volume at risk", () => {
+  test("the old and new pod of a single-replica app share a volume only in a rolling update with maxSurge above 0", () => {
     const spec = {
       containers: [{ name: "db", volumeMounts: [{ name: "a", mountPath: "/a" }] }],
       volumes: [{ name: "a", persistentVolumeClaim: { claimName: "a" } }],
     };
-    const countAtRisk = (type: string, maxSurge: string) =>
-      volumesAtRisk({ spec: { template: { spec }, strategy: { type, rollingUpdate: { maxSurge } } } }).length;
+    const countShared = (type: string, maxSurge: string) =>
+      volumesSharedDuringRollout({ spec: { template: { spec }, strategy: { type, rollingUpdate: { maxSurge } } } })
+        .length;
     expect([
-      countAtRisk("RollingUpdate", "25%"),
-      countAtRisk("RollingUpdate", "0%"),
-      countAtRisk("Recreate", "1"),
+      countShared("RollingUpdate", "25%"),
+      countShared("RollingUpdate", "0%"),
+      countShared("Recreate", "1"),
     ]).toEqual([1, 0, 0]);
   });
 });
@@ -162,7 +169,7 @@ describe("domains", () => {
       { services, ingresses },
     );
 
-  test("a domain reuses the app's Service if it exposes the port, and otherwise gets a new Service", () => {
+  test("adding a domain reuses a Service that already exposes the port, or else creates a Service", () => {
     expect(plan(8080)).toMatchObject({
       ingress: {
         metadata: { name: "web-2" },
@@ -171,20 +178,20 @@ describe("domains", () => {
     });
     expect(plan(80).service).toBeUndefined();
     expect(plan(3000).service).toMatchObject({ metadata: { name: "web-http" }, spec: { selector: { app: "web" } } });
-    expect([portsOf(app).obvious, portsOf(appOf("db", { services: [serviceOf("db", 5432, 9187)] })).obvious]).toEqual([
-      80,
-      undefined,
-    ]);
+    expect([
+      portsOf(app).defaultPort,
+      portsOf(appOf("db", { services: [serviceOf("db", 5432, 9187)] })).defaultPort,
+    ]).toEqual([80, undefined]);
   });
 
-  test("a domain for a Compose app adds its port to the app's existing Service", () => {
-    const compose = stored<Service>({
+  test("adding a domain to a Compose app adds the port to the app's existing Service", () => {
+    const composeService = stored<Service>({
       metadata: { name: "web", annotations: { "wherry.io/all-ports": "true" } },
       spec: {},
     });
     const domain = { host: "b.example.com", port: 3000, tls: undefined };
-    const { service, servicePatch } = planDomain({ ...app, services: [compose] }, {}, domain, {
-      services: [compose],
+    const { service, servicePatch } = planDomain({ ...app, services: [composeService] }, {}, domain, {
+      services: [composeService],
       ingresses,
     });
     expect([service, servicePatch?.patch.spec.ports.map(({ port }) => port)]).toEqual([undefined, [3000]]);

@@ -55,13 +55,13 @@ export function containersPatch(
   editedNames: readonly string[],
   change: (container: Container) => object,
 ): Patch {
-  const pod = (spec?.jobTemplate?.spec ?? spec)?.template?.spec ?? { containers: [] };
-  const missing = editedNames.filter((name) => !containersOf(pod).some((one) => one.name === name));
+  const podSpec = (spec?.jobTemplate?.spec ?? spec)?.template?.spec ?? { containers: [] };
+  const missing = editedNames.filter((name) => !containersOf(podSpec).some((one) => one.name === name));
   if (missing.length > 0) throw new EditConflict(missing.map((name) => `the container ${name}`));
   const applyChange = (list: readonly Container[] | undefined) =>
     list?.map((one) => (editedNames.includes(one.name) ? change(one) : one));
   const template = {
-    spec: { containers: applyChange(pod.containers), initContainers: applyChange(pod.initContainers) },
+    spec: { containers: applyChange(podSpec.containers), initContainers: applyChange(podSpec.initContainers) },
   };
   return { spec: spec?.jobTemplate === undefined ? { template } : { jobTemplate: { spec: { template } } } };
 }
@@ -87,8 +87,8 @@ export function fieldValue({ image = "", resources }: Container, field: Containe
 }
 
 /** Returns why the field is invalid, or undefined if it is valid. `formText` returns the text entered in a field. */
-export function fieldProblem(field: ContainerField, values: (field: ContainerField) => string): string | undefined {
-  const text = values(field);
+export function fieldProblem(field: ContainerField, formText: (field: ContainerField) => string): string | undefined {
+  const text = formText(field);
   if (field === "image") return /^\S+$/.test(text) ? undefined : "Enter an image, such as nginx:1.27";
   if (text === "") return undefined;
   const [resourceSection, name] = pathOfField(field);
@@ -103,7 +103,7 @@ export function fieldProblem(field: ContainerField, values: (field: ContainerFie
     (resourceSection === "limits" || !/[kKMG]/.test(text))
   )
     return `${text} is less than 6Mi. Use the unit Mi or Gi`;
-  const limit = tryParseQuantity(values(name === "cpu" ? "limits.cpu" : "limits.memory"));
+  const limit = tryParseQuantity(formText(name === "cpu" ? "limits.cpu" : "limits.memory"));
   return limit !== undefined && compareQuantities(quantity, limit) > 0
     ? "The request must not exceed the limit"
     : undefined;
@@ -137,7 +137,7 @@ export function fieldsPatch(workload: Workload, edits: readonly FieldEdit[]): Pa
  * Returns the volumes that the old and the new pod would both write to during a rolling update. Only an app with one
  * replica is checked.
  */
-export function volumesAtRisk(workload: Workload): string[] {
+export function volumesSharedDuringRollout(workload: Workload): string[] {
   const { strategy, replicas = 1 } = workload.spec ?? {};
   const surges = strategy?.type === "RollingUpdate" && Number.parseInt(`${strategy.rollingUpdate?.maxSurge}`, 10) !== 0;
   return surges && replicas === 1 ? sharedVolumes(workload) : [];
@@ -166,7 +166,7 @@ export function isAppStopped({ uid, replicas, template }: App, cronJobs: Cluster
  * Builds the patch that stops or starts the workload. It matches `wherry compose stop` and `start`, so the CLI can
  * start an app that the console stopped, and vice versa.
  */
-export function stopPatch(workload: Workload, shouldStop: boolean): Patch {
+export function stopOrStartPatch(workload: Workload, shouldStop: boolean): Patch {
   const { metadata, spec } = workload;
   if (isStopped(workload) === shouldStop) return {};
   if (spec?.jobTemplate !== undefined) return { spec: { suspend: shouldStop } };

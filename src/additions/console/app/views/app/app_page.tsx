@@ -20,9 +20,13 @@ import type { ViewProps } from "../../view_props.ts";
 import { StateNotice } from "../sources/source_parts.tsx";
 import { eventsOf } from "./events.tsx";
 import { appTabs, overviewTab } from "./tabs.ts";
-import { Why } from "./why.tsx";
+import { DiagnosisCard } from "./why.tsx";
 
-export function AppPage({ cluster, nowMs, rest: [namespace = "", typeName = "", name = "", tabName] }: ViewProps) {
+export function AppPage({
+  cluster,
+  nowMs,
+  routeParams: [namespace = "", typeName = "", name = "", tabName],
+}: ViewProps) {
   const events = useLive<Observed<Event>>(pathOf("v1", "events", namespace));
   const nodes = useLive<Observed<Node>>(pathOf("v1", "nodes", undefined));
   const claims = useLive<Observed<PersistentVolumeClaim>>(pathOf("v1", "persistentvolumeclaims", namespace));
@@ -62,16 +66,16 @@ export function AppPage({ cluster, nowMs, rest: [namespace = "", typeName = "", 
   if (app === undefined && !cluster.loaded) return <p class="loading">{strings.loading}</p>;
   if (app === undefined)
     return (
-      <Empty icon="search" title={strings.app.gone}>
-        <p>{strings.app.goneHint}</p>
+      <Empty icon="search" title={strings.app.notFound}>
+        <p>{strings.app.notFoundHint}</p>
         <a class="button" href={linkTo("apps")}>
-          {strings.app.all}
+          {strings.app.backToApps}
         </a>
       </Empty>
     );
   const relatedObjects = {
     events: events.items,
-    past: pastEvents,
+    pastEvents,
     sources: origins.sources,
     nodes: nodes.items,
     claims: claims.items,
@@ -112,7 +116,11 @@ export function AppPage({ cluster, nowMs, rest: [namespace = "", typeName = "", 
       />
       {source?.state === "Failed" && tab === overviewTab && <StateNotice source={source} />}
       {app.health === "bad" && tab === overviewTab && (
-        <Why app={app} observation={observationOf(app, relatedObjects, nowMs)} canRollBack={revisions.length > 1} />
+        <DiagnosisCard
+          app={app}
+          observation={observationOf(app, relatedObjects, nowMs)}
+          canRollBack={revisions.length > 1}
+        />
       )}
       <tab.View
         app={app}

@@ -20,7 +20,7 @@ export function AttachedResources({ app, claims }: Pick<AppTabProps, "app" | "cl
   return (
     <Card title={texts.title}>
       <table>
-        <TableHead names={[texts.name, texts.uses, strings.app.status]} />
+        <TableHead names={[texts.name, texts.usedAs, strings.app.status]} />
         <tbody>
           {visibleResources.map((resource) => (
             <tr key={`${resource.kind}/${resource.name}`}>
@@ -32,7 +32,7 @@ export function AttachedResources({ app, claims }: Pick<AppTabProps, "app" | "cl
                 )}{" "}
                 <span class="quiet">{resource.kind}</span>
               </td>
-              <td data-name={texts.uses}>{resource.uses.map(texts.use).join(", ")}</td>
+              <td data-name={texts.usedAs}>{resource.uses.map(texts.use).join(", ")}</td>
               <td data-name={strings.app.status}>{stateOf(resource) || null}</td>
             </tr>
           ))}

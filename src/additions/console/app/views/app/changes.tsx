@@ -17,19 +17,19 @@ export function Changes({ app, events, nowMs }: Pick<AppTabProps, "app" | "event
   const [changes, showMoreButton] = useShowMore(appChanges(app, events, relatedObjects), 10);
   if (changes.length === 0) return null;
   return (
-    <Card title={texts.changes}>
+    <Card title={texts.recentChanges}>
       <table class="changes">
-        <TableHead names={[texts.object, texts.by, texts.fields, strings.apps.age]} />
+        <TableHead names={[texts.object, texts.changedBy, texts.changedFields, strings.apps.age]} />
         <tbody>
-          {changes.map(({ object, by, isUser, at, fields }) => (
-            <tr key={`${object}${by}${at}${fields[0]}`}>
+          {changes.map(({ object, author, isAuthorUser, at, fields }) => (
+            <tr key={`${object}${author}${at}${fields[0]}`}>
               <td>{object}</td>
-              <td data-name={texts.by}>
-                <span class={isUser ? undefined : "quiet"}>
-                  <Icon name={isUser ? "user" : "terminal"} /> {by}
+              <td data-name={texts.changedBy}>
+                <span class={isAuthorUser ? undefined : "quiet"}>
+                  <Icon name={isAuthorUser ? "user" : "terminal"} /> {author}
                 </span>
               </td>
-              <td data-name={texts.fields}>
+              <td data-name={texts.changedFields}>
                 {fields.slice(0, maxFields).join(", ") || texts.created}
                 {fields.length > maxFields && texts.andMore(fields.length - maxFields)}
               </td>

@@ -1,6 +1,6 @@
 import type { Event } from "../../../../../kinds/core/event_versions.ts";
 import type { Observed } from "../../../../../kinds/kind.ts";
-import { ownNameMatcher } from "../../../../diagnosis/causes/event_history.ts";
+import { relatedNameMatcher } from "../../../../diagnosis/causes/event_history.ts";
 import { lastSeenMs } from "../../../../diagnosis/pod_view.ts";
 import { lastLinesAnnotation } from "../../../../wherry_api/cluster/event_history.ts";
 import { Age, useShowMore } from "../../components.tsx";
@@ -15,12 +15,12 @@ import { Badge } from "../../ui/index.ts";
  */
 export function eventsOf(
   app: App,
-  events: readonly Observed<Event>[],
-  past: readonly Observed<Event>[],
+  liveEvents: readonly Observed<Event>[],
+  pastEvents: readonly Observed<Event>[],
 ): Observed<Event>[] {
-  const belongsToApp = ownNameMatcher({ ...subjectOf(app), pods: app.pods, claims: [] });
-  const liveUids = new Set(events.map(({ metadata }) => metadata.uid));
-  return [...events, ...past.filter(({ metadata }) => !liveUids.has(metadata.uid))]
+  const belongsToApp = relatedNameMatcher({ ...subjectOf(app), pods: app.pods, claims: [] });
+  const liveUids = new Set(liveEvents.map(({ metadata }) => metadata.uid));
+  return [...liveEvents, ...pastEvents.filter(({ metadata }) => !liveUids.has(metadata.uid))]
     .filter(({ involvedObject }) => belongsToApp(involvedObject.name ?? ""))
     .map((event) => ({ event, atMs: lastSeenMs(event) }))
     .sort((a, b) => b.atMs - a.atMs)
@@ -43,7 +43,7 @@ export function Events({ events, nowMs }: { readonly events: readonly Observed<E
                 <Badge tone={event.type === "Warning" ? "warning" : "neutral"}>{event.reason}</Badge> {event.message}
                 {lines !== undefined && (
                   <details>
-                    <summary>{strings.app.lastLines}</summary>
+                    <summary>{strings.app.lastLogLines}</summary>
                     <pre class="last-lines">{lines}</pre>
                   </details>
                 )}

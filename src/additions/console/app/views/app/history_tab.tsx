@@ -1,5 +1,5 @@
-import { command } from "../../../../diagnosis/command_text.ts";
-import { changeReason } from "../../../../wherry_api/cluster/event_history.ts";
+import { wherryCommand } from "../../../../diagnosis/command_text.ts";
+import { changeEventReason } from "../../../../wherry_api/cluster/event_history.ts";
 import { Card, Command } from "../../components.tsx";
 import { strings } from "../../strings.ts";
 import { Changes } from "./changes.tsx";
@@ -13,8 +13,8 @@ export function HistoryTab({ app, revisions, events, nowMs }: AppTabProps) {
       <Revisions app={app} revisions={revisions} nowMs={nowMs} />
       <Changes app={app} events={events} nowMs={nowMs} />
       <Card title={strings.app.events}>
-        <Events events={events.filter(({ reason }) => reason !== changeReason)} nowMs={nowMs} />
-        <Command line={command(["events", "--since", "7d"], app.namespace)} />
+        <Events events={events.filter(({ reason }) => reason !== changeEventReason)} nowMs={nowMs} />
+        <Command line={wherryCommand(["events", "--since", "7d"], app.namespace)} />
       </Card>
     </>
   );

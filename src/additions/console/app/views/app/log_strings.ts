@@ -4,11 +4,11 @@
 export const logStrings = {
   search: "Search",
   follow: "Follow",
-  waiting: "No log output yet.",
-  notFound: "No matching lines.",
-  dropped: "Older lines are hidden. Use the search to find them.",
+  noOutput: "No log output yet.",
+  noMatches: "No matching lines.",
+  olderLinesHidden: "Older lines are hidden. Use the search to find them.",
   allPods: "All pods",
-  gone: (pod: string) => `${pod} (deleted)`,
-  some: (followed: number, all: number) =>
+  deletedPod: (pod: string) => `${pod} (deleted)`,
+  followLimitReached: (followed: number, all: number) =>
     `Following ${followed} of ${all} containers. Select a pod to see the others.`,
 } as const;

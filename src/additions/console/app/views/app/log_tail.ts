@@ -1,9 +1,9 @@
 import { useEffect, useState } from "preact/hooks";
 import type { LastLogLines } from "../../../../diagnosis/observation.ts";
-import { isContainerFailing, lastTermination, statusesOf } from "../../../../diagnosis/pod_view.ts";
-import { call } from "../../api.ts";
+import { containerStatusesOf, isContainerFailing, lastTermination } from "../../../../diagnosis/pod_view.ts";
+import { fetchApi } from "../../api.ts";
 import type { App } from "../../model/apps.ts";
-import { pathOf, withoutQuorum } from "../../model/paths.ts";
+import { allowingStaleRead, pathOf } from "../../model/paths.ts";
 
 export interface LogTail extends LastLogLines {
   /** Whether the container that wrote these lines has terminated. */
@@ -22,34 +22,36 @@ export function useLogTail({ namespace, status }: App, nowMs: number): LogTail |
   // If no pod is failing, read a healthy pod's log. This helps with an unreachable app, because the log often shows
   // which port the app listens on.
   const pod = status.failingPods[0] ?? status.pods.at(-1);
-  const startedContainers = (pod ? statusesOf(pod) : []).filter((one) => one.state?.running ?? lastTermination(one));
+  const startedContainers = (pod ? containerStatusesOf(pod) : []).filter(
+    (one) => one.state?.running ?? lastTermination(one),
+  );
   const container =
     startedContainers.find((one) => lastTermination(one)?.exitCode && isContainerFailing(one, nowMs)) ??
     startedContainers.find((one) => isContainerFailing(one, nowMs)) ??
     startedContainers.at(-1);
   const hasExited = container !== undefined && isContainerFailing(container, nowMs) && !!lastTermination(container);
-  const previous = hasExited && container.state?.terminated === undefined;
-  const name = pod?.metadata.name;
+  const needsPreviousLog = hasExited && container.state?.terminated === undefined;
+  const podName = pod?.metadata.name;
   useEffect(() => {
-    if (name === undefined || container === undefined) return undefined;
+    if (podName === undefined || container === undefined) return undefined;
     let isCurrent = true;
     const query = new URLSearchParams({
       container: container.name,
-      previous: `${previous}`,
+      previous: `${needsPreviousLog}`,
       tailLines: `${tailLines}`,
     });
-    const path = withoutQuorum(`${pathOf("v1", "pods", namespace, name)}/log?${query}`);
-    call(path, { accept: "*/*", signal: AbortSignal.timeout(timeoutMs) })
+    const path = allowingStaleRead(`${pathOf("v1", "pods", namespace, podName)}/log?${query}`);
+    fetchApi(path, { accept: "*/*", signal: AbortSignal.timeout(timeoutMs) })
       .then((response) => response.text())
       .then((text) => {
         const lines = text.trim() === "" ? [] : text.trimEnd().split("\n");
-        if (isCurrent) setTail({ pod: name, container: container.name, lines, hasExited });
+        if (isCurrent) setTail({ pod: podName, container: container.name, lines, hasExited });
       })
       // Ignore errors. The diagnosis is then displayed without the log, and the next refresh tries again.
       .catch(() => undefined);
     return () => {
       isCurrent = false;
     };
-  }, [name, container?.name, container?.restartCount, previous, nowMs]);
-  return tail !== undefined && tail.pod === name && tail.lines.length > 0 ? tail : undefined;
+  }, [podName, container?.name, container?.restartCount, needsPreviousLog, nowMs]);
+  return tail !== undefined && tail.pod === podName && tail.lines.length > 0 ? tail : undefined;
 }

@@ -1,7 +1,7 @@
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import type { Event } from "../../../../../kinds/core/event_versions.ts";
 import type { Observed } from "../../../../../kinds/kind.ts";
-import { command } from "../../../../diagnosis/command_text.ts";
+import { wherryCommand } from "../../../../diagnosis/command_text.ts";
 import { lastSeenMs } from "../../../../diagnosis/pod_view.ts";
 import { lastLinesAnnotation } from "../../../../wherry_api/cluster/event_history.ts";
 import { Card, Command, Search } from "../../components.tsx";
@@ -31,13 +31,13 @@ export function Logs({ app, events }: LogsProps) {
   const [selectedPodName, setSelectedPodName] = useState("");
   const pod = app.pods.find(({ metadata }) => metadata.name === selectedPodName);
   const pods = pod === undefined ? app.pods : [pod];
-  const target =
+  const defaultTarget =
     pod !== undefined
       ? [selectedPodName]
       : [`${app.typeName}/${app.name}`, ...(app.typeName === "pod" ? [] : ["--all-pods"])];
   // The logs command does not accept a CronJob, so name one of its pods instead.
   const logsTarget =
-    app.typeName === "cronjob" && pod === undefined ? [app.pods.at(-1)?.metadata.name ?? app.name] : target;
+    app.typeName === "cronjob" && pod === undefined ? [app.pods.at(-1)?.metadata.name ?? app.name] : defaultTarget;
   const podSelect = useMemo(
     () => (
       <select
@@ -55,22 +55,22 @@ export function Logs({ app, events }: LogsProps) {
   );
   return (
     <Card title={strings.app.logs}>
-      <Lines key={pod?.metadata.uid} pods={pods} events={pod === undefined ? events : []} podSelect={podSelect} />
-      <Command line={command(["logs", "-f", ...logsTarget, "--all-containers", "--prefix"], app.namespace)} />
+      <LogViewer key={pod?.metadata.uid} pods={pods} events={pod === undefined ? events : []} podSelect={podSelect} />
+      <Command line={wherryCommand(["logs", "-f", ...logsTarget, "--all-containers", "--prefix"], app.namespace)} />
     </Card>
   );
 }
 
-interface LinesProps extends Pick<App, "pods">, Pick<LogsProps, "events"> {
+interface LogViewerProps extends Pick<App, "pods">, Pick<LogsProps, "events"> {
   readonly podSelect: preact.VNode;
 }
 
-function Lines({ pods, events, podSelect }: LinesProps) {
+function LogViewer({ pods, events, podSelect }: LogViewerProps) {
   const [search, setSearch] = useState("");
   const [isFollowing, setFollowing] = useState(true);
   const [batchCount, setBatchCount] = useState(0);
   const logBox = useRef<HTMLDivElement>(null);
-  const { lines, add, live, seenPods } = useMemo(() => {
+  const { lines, addLine, liveLogs, seenPods } = useMemo(() => {
     const storedLines = new LogLines(maxStoredLines);
     let isRenderScheduled = false;
     const addLine = (label: string, text: string, atMs: number) => {
@@ -82,11 +82,11 @@ function Lines({ pods, events, podSelect }: LinesProps) {
         setBatchCount((count) => count + 1);
       }, renderIntervalMs);
     };
-    return { lines: storedLines, add: addLine, live: new LiveLogs(addLine), seenPods: new Set<string>() };
+    return { lines: storedLines, addLine, liveLogs: new LiveLogs(addLine), seenPods: new Set<string>() };
   }, []);
   const sources = useMemo(() => sourcesOf(pods), [pods]);
-  useEffect(() => live.follow(sources.slice(0, maxFollowedLogs)), [sources]);
-  useEffect(() => () => live.follow([]), []);
+  useEffect(() => liveLogs.follow(sources.slice(0, maxFollowedLogs)), [sources]);
+  useEffect(() => () => liveLogs.follow([]), []);
   useEffect(() => {
     for (const { metadata } of pods) seenPods.add(metadata.name);
     const deletedPodEvents = events.filter(({ involvedObject }) => !seenPods.has(involvedObject.name ?? ""));
@@ -94,12 +94,12 @@ function Lines({ pods, events, podSelect }: LinesProps) {
       const [name = "", lastLines] = [event.involvedObject.name, event.metadata.annotations?.[lastLinesAnnotation]];
       if (lastLines === undefined) continue;
       seenPods.add(name);
-      for (const text of lastLines.split("\n")) add(logStrings.gone(name), text, lastSeenMs(event));
+      for (const text of lastLines.split("\n")) addLine(logStrings.deletedPod(name), text, lastSeenMs(event));
     }
   }, [events, pods]);
   // While the Follow checkbox is off, `renderKey` is a constant, so new lines are not rendered.
-  const version = isFollowing ? batchCount : -1;
-  const rows = useMemo(() => lines.newest(maxShownLines, search).map(rowOf), [version, search]);
+  const renderKey = isFollowing ? batchCount : -1;
+  const rows = useMemo(() => lines.newest(maxShownLines, search).map(rowOf), [renderKey, search]);
   useLayoutEffect(() => {
     if (isFollowing && logBox.current !== null) logBox.current.scrollTop = 0;
   }, [isFollowing, search]);
@@ -107,7 +107,7 @@ function Lines({ pods, events, podSelect }: LinesProps) {
   return (
     <>
       <div class="bar">
-        <Search name={logStrings.search} value={search} set={setSearch} />
+        <Search label={logStrings.search} value={search} onChange={setSearch} />
         {podSelect}
         <label>
           <input
@@ -118,12 +118,14 @@ function Lines({ pods, events, podSelect }: LinesProps) {
           {logStrings.follow}
         </label>
       </div>
-      {sources.length > maxFollowedLogs && <p class="quiet">{logStrings.some(maxFollowedLogs, sources.length)}</p>}
+      {sources.length > maxFollowedLogs && (
+        <p class="quiet">{logStrings.followLimitReached(maxFollowedLogs, sources.length)}</p>
+      )}
       {/* biome-ignore lint/a11y/noNoninteractiveTabindex: it must be scrollable by keyboard */}
       <div class="logs" ref={logBox} tabIndex={0} role="log" aria-label={strings.app.logs} aria-live="off">
         <div>
-          {rows.length === maxShownLines && <p class="quiet">{logStrings.dropped}</p>}
-          {rows.length === 0 && <p class="quiet">{search === "" ? logStrings.waiting : logStrings.notFound}</p>}
+          {rows.length === maxShownLines && <p class="quiet">{logStrings.olderLinesHidden}</p>}
+          {rows.length === 0 && <p class="quiet">{search === "" ? logStrings.noOutput : logStrings.noMatches}</p>}
           {rows}
         </div>
       </div>

@@ -7,7 +7,7 @@ import {
 } from "../../../../wherry_api/metrics/forecast.ts";
 import { Age, Card, Failure } from "../../components.tsx";
 import { usePolled } from "../../hooks.ts";
-import { loadOf, spanOf } from "../../model/metrics/load.ts";
+import { loadOf, timeRangeOf } from "../../model/metrics/load.ts";
 import { plotMarkersOf } from "../../model/metrics/plot_markers.ts";
 import { cpuPercentText } from "../../model/metrics/usage.ts";
 import { strings } from "../../strings.ts";
@@ -15,43 +15,60 @@ import { Empty } from "../../ui/index.ts";
 import { Plot } from "./plot.tsx";
 import type { AppTabProps } from "./tab_props.ts";
 
-const { load: texts } = strings;
+const { metrics: texts } = strings;
 const countText = (count: number) => count.toLocaleString("en", { maximumFractionDigits: 1, notation: "compact" });
 
 /** Whether there are at least two samples, which a line chart needs. */
 const hasEnoughSamples = (values: readonly (number | null)[]) => values.filter((value) => value !== null).length > 1;
-const hasCounts = (values: readonly number[]) => values.some((value) => value > 0);
+const hasNonZeroCount = (values: readonly number[]) => values.some((value) => value > 0);
 
 /**
  * Charts an app's CPU, memory, HTTP requests and restarts for up to a day. Rollouts and warning events appear as
  * markers. Empty charts are omitted.
  */
 export function MetricsTab({ app, revisions, events, nowMs }: AppTabProps) {
-  const span = spanOf(nowMs - Date.parse(app.createdAt));
+  const timeRange = timeRangeOf(nowMs - Date.parse(app.createdAt));
   // In the response, `silent` lists the nodes that returned no data.
   const { value, failure } = usePolled<TimeSeries>(
-    `${legacyTimeSeriesPath}?${formatTimeSeriesQuery({ ...span, namespace: app.namespace })}`,
+    `${legacyTimeSeriesPath}?${formatTimeSeriesQuery({ ...timeRange, namespace: app.namespace })}`,
     30_000,
   );
-  const load = useMemo(() => loadOf(app, value?.nodes ?? [], span.steps, Date.now()), [value]);
+  const series = useMemo(() => loadOf(app, value?.nodes ?? [], timeRange.steps, Date.now()), [value]);
   if (value === undefined) return failure ? <Failure failure={failure} /> : <p class="loading">{strings.loading}</p>;
-  const visibleMarkers = plotMarkersOf(revisions, events).filter(({ atMs }) => atMs >= (load.times[0] ?? 0) * 1000);
+  const visibleMarkers = plotMarkersOf(revisions, events).filter(({ atMs }) => atMs >= (series.times[0] ?? 0) * 1000);
   const plots = [
-    hasEnoughSamples(load.cpuMillis) && { name: strings.apps.cpu, values: load.cpuMillis, text: cpuPercentText },
-    hasEnoughSamples(load.memoryBytes) && { name: strings.apps.memory, values: load.memoryBytes, text: formatBytes },
-    hasCounts(load.requestsPerMinute) && { name: texts.requests, values: load.requestsPerMinute, text: countText },
-    hasCounts(load.restarts) && { name: strings.app.restarts, values: load.restarts, text: countText, isCount: true },
+    hasEnoughSamples(series.cpuMillis) && {
+      name: strings.apps.cpu,
+      values: series.cpuMillis,
+      formatValue: cpuPercentText,
+    },
+    hasEnoughSamples(series.memoryBytes) && {
+      name: strings.apps.memory,
+      values: series.memoryBytes,
+      formatValue: formatBytes,
+    },
+    hasNonZeroCount(series.requestsPerMinute) && {
+      name: texts.requests,
+      values: series.requestsPerMinute,
+      formatValue: countText,
+    },
+    hasNonZeroCount(series.restarts) && {
+      name: strings.app.restarts,
+      values: series.restarts,
+      formatValue: countText,
+      isCount: true,
+    },
   ].filter((plot) => plot !== false);
   return (
-    <Card title={texts.title(strings.minutes(span.minutes))}>
+    <Card title={texts.title(strings.minutes(timeRange.minutes))}>
       {plots.length === 0 && (
-        <Empty icon="chart" title={texts.none}>
-          <p>{texts.noneHint}</p>
+        <Empty icon="chart" title={texts.emptyTitle}>
+          <p>{texts.emptyHint}</p>
         </Empty>
       )}
       <div class="plots">
         {plots.map((plot) => (
-          <Plot key={plot.name} times={load.times} marks={visibleMarkers} {...plot} />
+          <Plot key={plot.name} times={series.times} markers={visibleMarkers} {...plot} />
         ))}
       </div>
       <ul class="marks">
@@ -61,7 +78,7 @@ export function MetricsTab({ app, revisions, events, nowMs }: AppTabProps) {
           </li>
         ))}
       </ul>
-      {value.silent.length > 0 && <p class="quiet">{strings.traffic.silent + value.silent.join(", ")}</p>}
+      {value.silent.length > 0 && <p class="quiet">{strings.traffic.noDataFrom + value.silent.join(", ")}</p>}
     </Card>
   );
 }

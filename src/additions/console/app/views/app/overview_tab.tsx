@@ -11,30 +11,33 @@ import type { AppTabProps } from "./tab_props.ts";
 
 const { app: texts } = strings;
 
-export function OverviewTab({ app, claims, revisions: [latest], nowMs }: AppTabProps) {
+export function OverviewTab({ app, claims, revisions: [latestRevision], nowMs }: AppTabProps) {
   const usage = useAppUsage(app.namespace)(app);
   const restarts = app.pods.reduce((sum, pod) => sum + (Number.parseInt(`${podSummary(pod).restarts}`, 10) || 0), 0);
-  const offersDomain = app.ingresses.length === 0 && !app.typeName.endsWith("job");
+  const showsAddDomainLink = app.ingresses.length === 0 && !app.typeName.endsWith("job");
   return (
     <>
       <dl class="facts">
-        <Stat name={texts.ready} tone={app.health === "bad" && app.ready < app.wanted ? "bad" : undefined}>
+        <Stat name={texts.podsReady} tone={app.health === "bad" && app.ready < app.wanted ? "bad" : undefined}>
           {app.ready}/{app.wanted}
         </Stat>
         <Stat name={texts.restarts}>{restarts}</Stat>
         {usage && <Stat name={strings.apps.cpu}>{cpuPercentText(usage.cpuMilli)}</Stat>}
         {usage && <Stat name={strings.apps.memory}>{formatBytes(usage.memoryBytes)}</Stat>}
-        <Stat name={latest ? texts.revision(latest.number) : texts.created}>
-          <Age since={latest?.createdAt ?? app.createdAt} nowMs={nowMs} /> {strings.ago}
+        <Stat name={latestRevision ? texts.revision(latestRevision.number) : texts.created}>
+          <Age since={latestRevision?.createdAt ?? app.createdAt} nowMs={nowMs} /> {strings.ago}
         </Stat>
       </dl>
-      {(app.addresses.length > 0 || offersDomain) && (
-        <Card title={texts.reached} actions={offersDomain && <a href={linkToApp(app, "domains")}>{texts.addDomain}</a>}>
+      {(app.addresses.length > 0 || showsAddDomainLink) && (
+        <Card
+          title={texts.addresses}
+          actions={showsAddDomainLink && <a href={linkToApp(app, "domains")}>{texts.addDomain}</a>}
+        >
           <ul class="addresses">
             {app.addresses.slice(0, 20).map((address) => (
               <li key={address.text}>
                 <AddressLink address={address} />
-                {address.isInternal && <small>{texts.internal}</small>}
+                {address.isInternal && <small>{texts.internalOnly}</small>}
               </li>
             ))}
           </ul>

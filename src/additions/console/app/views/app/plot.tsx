@@ -8,8 +8,8 @@ interface PlotProps {
   readonly times: readonly number[];
   readonly values: readonly (number | null)[];
   /** Formats a value for the axis and the hover label. */
-  readonly text: (value: number) => string;
-  readonly marks: readonly PlotMarker[];
+  readonly formatValue: (value: number) => string;
+  readonly markers: readonly PlotMarker[];
   /** Whether the values are counts. Counts are drawn as bars instead of a line. */
   readonly isCount?: boolean;
 }
@@ -20,11 +20,11 @@ const integerTickSteps = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11].flatMap((power) 
 );
 const timeFormat = new Intl.DateTimeFormat("en-GB", { timeStyle: "short" });
 
-export function Plot({ name, times, values, text, marks, isCount = false }: PlotProps) {
+export function Plot({ name, times, values, formatValue, markers, isCount = false }: PlotProps) {
   const container = useRef<HTMLDivElement>(null);
   const hoverLabel = useRef<HTMLSpanElement>(null);
-  const latestMarks = useRef(marks);
-  latestMarks.current = marks;
+  const latestMarkers = useRef(markers);
+  latestMarkers.current = markers;
   const plot = useRef<uPlot>(undefined);
   useEffect(() => {
     const parent = container.current;
@@ -38,11 +38,11 @@ export function Plot({ name, times, values, text, marks, isCount = false }: Plot
     const axis = { stroke: colourGetter("--soft"), grid: line, ticks: line };
     const bars = isCount ? uPlot.paths.bars?.({ size: [0.7, 12], align: -1 }) : undefined;
     const updateHoverLabel = ({ cursor: { idx }, data }: uPlot) => {
-      const at = idx ?? data[0].length - 1;
-      const [time = 0, value] = [data[0][at], data[1]?.[at]];
+      const sampleIndex = idx ?? data[0].length - 1;
+      const [time = 0, value] = [data[0][sampleIndex], data[1]?.[sampleIndex]];
       if (hoverLabel.current)
         hoverLabel.current.textContent =
-          typeof value === "number" ? `${text(value)}, ${timeFormat.format(time * 1000)}` : "";
+          typeof value === "number" ? `${formatValue(value)}, ${timeFormat.format(time * 1000)}` : "";
     };
     const chart = new uPlot(
       {
@@ -53,7 +53,7 @@ export function Plot({ name, times, values, text, marks, isCount = false }: Plot
         scales: { y: { range: (_, __, highest) => [0, Math.max(1, highest) * 1.15] } },
         axes: [
           { ...axis, size: 30, space: 70, values: (_, ticks) => ticks.map((time) => timeFormat.format(time * 1000)) },
-          { ...axis, size: 64, incrs: integerTickSteps, values: (_, ticks) => ticks.map(text) },
+          { ...axis, size: 64, incrs: integerTickSteps, values: (_, ticks) => ticks.map(formatValue) },
         ],
         series: [
           {},
@@ -67,7 +67,7 @@ export function Plot({ name, times, values, text, marks, isCount = false }: Plot
         hooks: {
           draw: [
             (drawnPlot) =>
-              drawMarks(drawnPlot, latestMarks.current, {
+              drawMarkers(drawnPlot, latestMarkers.current, {
                 deploy: colourGetter("--good")(),
                 event: colourGetter("--bad")(),
               }),
@@ -82,17 +82,17 @@ export function Plot({ name, times, values, text, marks, isCount = false }: Plot
     plot.current = chart;
     const resizeObserver = new ResizeObserver(() => chart.setSize({ width: parent.clientWidth, height }));
     resizeObserver.observe(parent);
-    const scheme = matchMedia("(prefers-color-scheme: dark)");
-    scheme.onchange = () => chart.redraw();
+    const darkModeQuery = matchMedia("(prefers-color-scheme: dark)");
+    darkModeQuery.onchange = () => chart.redraw();
     return () => {
-      scheme.onchange = null;
+      darkModeQuery.onchange = null;
       resizeObserver.disconnect();
       chart.destroy();
     };
   }, []);
   useEffect(
     () => plot.current?.setData([[...times], [...values]]),
-    [times, values, marks.map(({ atMs }) => atMs).join()],
+    [times, values, markers.map(({ atMs }) => atMs).join()],
   );
   return (
     <figure class="plot">
@@ -108,9 +108,9 @@ export function Plot({ name, times, values, text, marks, isCount = false }: Plot
  * Draws the markers: a dashed line for a rollout and a wedge for an event, so that they can be distinguished without
  * colour.
  */
-function drawMarks(
+function drawMarkers(
   plot: uPlot,
-  marks: readonly PlotMarker[],
+  markers: readonly PlotMarker[],
   colours: Readonly<Record<PlotMarker["kind"], string>>,
 ): void {
   const { ctx, bbox } = plot;
@@ -118,7 +118,7 @@ function drawMarks(
   ctx.save();
   ctx.lineWidth = devicePixelRatio * 1.5;
   ctx.setLineDash([unit, unit]);
-  for (const { atMs, kind } of marks) {
+  for (const { atMs, kind } of markers) {
     // A marker that is newer than the last sample is drawn at the right edge.
     const x = Math.min(plot.valToPos(atMs / 1000, "x", true), bbox.left + bbox.width);
     if (!(x >= bbox.left)) continue;

@@ -1,7 +1,7 @@
 import { podSummary } from "../../../../../kinds/core/pod/summary.ts";
 import type { Pod } from "../../../../../kinds/core/pod.ts";
 import type { Observed } from "../../../../../kinds/kind.ts";
-import { isDone, isReady } from "../../../../diagnosis/pod_view.ts";
+import { isReady, isSucceededOrDeleting } from "../../../../diagnosis/pod_view.ts";
 import { Age, useShowMore } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
@@ -61,7 +61,7 @@ export function Pods({ app, nowMs }: { readonly app: App; readonly nowMs: number
 
 function toneOf({ status }: App, pod: Observed<Pod>) {
   if (status.failingPods.includes(pod)) return "bad";
-  return isDone(pod) ? "neutral" : isReady(pod) ? "good" : "info";
+  return isSucceededOrDeleting(pod) ? "neutral" : isReady(pod) ? "good" : "info";
 }
 
 function runningContainers({ status }: Observed<Pod>): string[] {

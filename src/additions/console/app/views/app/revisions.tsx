@@ -1,5 +1,5 @@
 import { useMemo, useState } from "preact/hooks";
-import { command } from "../../../../diagnosis/command_text.ts";
+import { wherryCommand } from "../../../../diagnosis/command_text.ts";
 import { applyChange } from "../../api.ts";
 import { Card, Command, Failure } from "../../components.tsx";
 import { type App, shortImage } from "../../model/apps.ts";
@@ -30,14 +30,15 @@ export function Revisions({ app, revisions, nowMs }: RevisionsProps) {
   const [current, previous] = revisions;
   const from = revisions.find(({ number }) => number === selection.from) ?? previous;
   const to = revisions.find(({ number }) => number === selection.to) ?? current;
-  const lines = useMemo(() => differenceOf(from?.template, to?.template), [from, to]);
-  const { record, source } = originOf(useOrigins(app.namespace), app);
+  const diffLines = useMemo(() => differenceOf(from?.template, to?.template), [from, to]);
+  const { record, source: gitSource } = originOf(useOrigins(app.namespace), app);
   // A release is one deploy of the whole project, whereas a revision holds only this workload's pod template.
   const hasReleases = useReleases(app.namespace)(record?.id).length > 0;
   if (from === undefined || to === undefined) return null;
   const releaseHint = hasReleases && (
     <Notice tone="info">
-      {texts.scope} {source && texts.source(source.name)} <a href={linkToProject(app)}>{texts.link}</a>
+      {texts.scopeNote} {gitSource && texts.gitOverwriteNote(gitSource.name)}{" "}
+      <a href={linkToProject(app)}>{texts.releasesLink}</a>
     </Notice>
   );
   const rollBack = async () => {
@@ -47,8 +48,8 @@ export function Revisions({ app, revisions, nowMs }: RevisionsProps) {
         {releaseHint}
       </>
     );
-    const question = { title: texts.confirm(from.number), text, verb: texts.verb };
-    if (!(await confirmAction({ ...question, button: "primary" }))) return;
+    const confirmation = { title: texts.confirmTitle(from.number), text, confirmLabel: texts.confirmLabel };
+    if (!(await confirmAction({ ...confirmation, buttonStyle: "primary" }))) return;
     setRestoredRevision(undefined);
     await run(async () => {
       await applyChange({
@@ -65,7 +66,7 @@ export function Revisions({ app, revisions, nowMs }: RevisionsProps) {
   return (
     <Card title={texts.title}>
       {releaseHint}
-      {restoredRevision !== undefined && <Notice tone="good">{texts.done(restoredRevision)}</Notice>}
+      {restoredRevision !== undefined && <Notice tone="good">{texts.rolledBack(restoredRevision)}</Notice>}
       <div class="bar">
         {(["from", "to"] as const).map((side) => (
           <select
@@ -88,9 +89,9 @@ export function Revisions({ app, revisions, nowMs }: RevisionsProps) {
         ))}
       </div>
       <pre class="manifest difference">
-        {lines.length === 0 && texts.same}
-        {lines.map(({ sign, text }, at) => (
-          <div key={`${at}${text}`} class={sign === "+" ? "added" : sign === "-" ? "removed" : ""}>
+        {diffLines.length === 0 && texts.identical}
+        {diffLines.map(({ sign, text }, index) => (
+          <div key={`${index}${text}`} class={sign === "+" ? "added" : sign === "-" ? "removed" : ""}>
             {sign} {text}
           </div>
         ))}
@@ -99,9 +100,9 @@ export function Revisions({ app, revisions, nowMs }: RevisionsProps) {
         <div class="bar">
           <button type="button" disabled={isBusy} onClick={rollBack}>
             <Icon name="history" />
-            {texts.back(from.number)}
+            {texts.rollBackTo(from.number)}
           </button>
-          <Command line={command(undoArguments, app.namespace)} />
+          <Command line={wherryCommand(undoArguments, app.namespace)} />
         </div>
       )}
       <Failure failure={failure} />

@@ -9,14 +9,14 @@ import { strings } from "../../strings.ts";
 import { Icon } from "../../ui/index.ts";
 import { useLogTail } from "./log_tail.ts";
 
-interface WhyProps {
+interface DiagnosisCardProps {
   readonly app: App;
   readonly observation: Observation;
   readonly canRollBack: boolean;
 }
 
 /** Shows why an app is failing, as the `wherry why` command does: the root cause, the last log lines and the remedy. */
-export function Why({ app, observation, canRollBack }: WhyProps) {
+export function DiagnosisCard({ app, observation, canRollBack }: DiagnosisCardProps) {
   const tail = useLogTail(app, observation.nowMs);
   const diagnosis = diagnose({ ...observation, lastLogLines: tail?.hasExited ? [tail] : [] });
   const [cause, ...otherCauses] = diagnosis.causes;
@@ -35,7 +35,7 @@ export function Why({ app, observation, canRollBack }: WhyProps) {
       {cause?.evidence !== undefined && <p class="evidence">{cause.evidence}</p>}
       {lines !== undefined && (
         <>
-          <h3>{strings.app.lastLines}</h3>
+          <h3>{strings.app.lastLogLines}</h3>
           {/* biome-ignore lint/a11y/noNoninteractiveTabindex: it must be scrollable by keyboard */}
           <pre class="last-lines" ref={logBox} tabIndex={0}>
             {lines}
@@ -45,7 +45,7 @@ export function Why({ app, observation, canRollBack }: WhyProps) {
       {cause && <Remedy cause={cause} />}
       {otherCauses.map((other) => (
         <details key={`${other.id}${other.summary}`}>
-          <summary>{strings.app.also(other.summary)}</summary>
+          <summary>{strings.app.otherCause(other.summary)}</summary>
           {other.evidence !== undefined && <p class="evidence">{other.evidence}</p>}
           <Remedy cause={other} />
         </details>
@@ -55,7 +55,7 @@ export function Why({ app, observation, canRollBack }: WhyProps) {
           {lines !== undefined && (
             <a class="button" href={tabLink("logs")}>
               <Icon name="logs" />
-              {strings.app.allLogs}
+              {strings.app.showFullLog}
             </a>
           )}
           {canRollBack && (

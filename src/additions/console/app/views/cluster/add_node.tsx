@@ -3,7 +3,7 @@ import type { Secret } from "../../../../../kinds/core/secret.ts";
 import type { Observed } from "../../../../../kinds/kind.ts";
 import { humanDuration } from "../../../../../lib/duration.ts";
 import type { JoinRole } from "../../../../wherry_api/cluster/bootstrap_token.ts";
-import { call, read } from "../../api.ts";
+import { fetchApi, fetchJson } from "../../api.ts";
 import { Card, Command, Failure, TableHead } from "../../components.tsx";
 import { linkTo, usePolled } from "../../hooks.ts";
 import { joinCommand, roles, serverUrl, type TokenSummary, tokenSummary } from "../../model/joining.ts";
@@ -41,8 +41,8 @@ export function AddNode({ members, nowMs }: ViewProps) {
   const create = (event: SubmitEvent) => {
     event.preventDefault();
     void run(async () => {
-      const body = JSON.stringify({ ttlSeconds, role, description: text.description });
-      const { token } = await read<{ readonly token: string }>("/wherry/v1/tokens", { method: "POST", body });
+      const body = JSON.stringify({ ttlSeconds, role, description: text.tokenDescription });
+      const { token } = await fetchJson<{ readonly token: string }>("/wherry/v1/tokens", { method: "POST", body });
       setCreatedToken({ role, token, existingHosts: new Set(hosts.keys()) });
       secrets.refresh();
     });
@@ -61,12 +61,12 @@ export function AddNode({ members, nowMs }: ViewProps) {
           {voters.length > 0 && <Notice tone="info">{text.advice(voters.length)}</Notice>}
           <fieldset class="choices" aria-label={text.role}>
             {roles.map((name) => (
-              <Choice key={name} group="role" checked={role === name} set={() => setRole(name)}>
+              <Choice key={name} group="role" checked={role === name} onChange={() => setRole(name)}>
                 <b>{text.roles[name][0]}</b> <small>{text.roles[name][1]}</small>
               </Choice>
             ))}
           </fieldset>
-          <Field label={text.validity}>
+          <Field label={text.lifetimeLabel}>
             <select value={ttlSeconds} onChange={({ currentTarget }) => setTtlSeconds(Number(currentTarget.value))}>
               {Object.entries(text.lifetimes).map(([seconds, title]) => (
                 <option key={seconds} value={seconds}>
@@ -100,21 +100,21 @@ interface JoinInstructionsProps extends CreatedToken {
 
 function JoinInstructions({ role, token, existingHosts, server, hosts }: JoinInstructionsProps) {
   const newHosts = [...hosts].filter(([name]) => !existingHosts.has(name));
-  const unit = role === "witness" ? "wherry-witness" : "wherry";
+  const systemdUnit = role === "witness" ? "wherry-witness" : "wherry";
   return (
-    <Card title={text.run}>
-      <p>{text.runText}</p>
+    <Card title={text.joinTitle}>
+      <p>{text.joinInstructions}</p>
       <p>
         <Command line={joinCommand(role, server, token)} />
       </p>
       <p>
-        {text.systemd}
-        <Command line={`systemctl enable --now ${unit}`} />
+        {text.systemdHint}
+        <Command line={`systemctl enable --now ${systemdUnit}`} />
       </p>
       {newHosts.length === 0 && <Notice tone="info">{text.waiting}</Notice>}
       {newHosts.map(([name, isReady]) => (
         <Notice key={name} tone={isReady ? "good" : "info"}>
-          {isReady ? text.arrived(name) : text.joined(name)}
+          {isReady ? text.nodeReady(name) : text.nodeStarting(name)}
         </Notice>
       ))}
     </Card>
@@ -131,16 +131,17 @@ function Tokens({ tokens, onRevoked, nowMs }: TokensProps) {
   const texts = strings.tokens;
   const { run, isBusy, failure } = useAction();
   const revoke = async (id: string) => {
-    if (!(await confirmAction({ title: texts.revokeTitle(id), text: texts.revokeText, verb: texts.revoke }))) return;
+    if (!(await confirmAction({ title: texts.revokeTitle(id), text: texts.revokeText, confirmLabel: texts.revoke })))
+      return;
     const path = `${secretsPath}/bootstrap-token-${encodeURIComponent(id)}`;
-    if (await run(() => call(path, { method: "DELETE" }))) onRevoked(id);
+    if (await run(() => fetchApi(path, { method: "DELETE" }))) onRevoked(id);
   };
-  const expiry = (time: string) => {
+  const expiryText = (time: string) => {
     const remainingMs = Date.parse(time) - nowMs;
-    return time === "" ? texts.never : remainingMs > 0 ? texts.within(humanDuration(remainingMs)) : texts.expired;
+    return time === "" ? texts.never : remainingMs > 0 ? texts.expiresIn(humanDuration(remainingMs)) : texts.expired;
   };
   if (tokens.length === 0) return <p class="quiet">{texts.none}</p>;
-  const [, role, expires, description] = texts.columns;
+  const [, roleHeader, expiresHeader, descriptionHeader] = texts.columns;
   return (
     <>
       <table>
@@ -149,9 +150,11 @@ function Tokens({ tokens, onRevoked, nowMs }: TokensProps) {
           {tokens.map((token) => (
             <tr key={token.id}>
               <td class="mono">{token.id}</td>
-              <td data-name={role}>{token.roles.length === roles.length ? texts.anyRole : token.roles.join(", ")}</td>
-              <td data-name={expires}>{expiry(token.expiresAt)}</td>
-              <td data-name={description}>{token.description}</td>
+              <td data-name={roleHeader}>
+                {token.roles.length === roles.length ? texts.anyRole : token.roles.join(", ")}
+              </td>
+              <td data-name={expiresHeader}>{expiryText(token.expiresAt)}</td>
+              <td data-name={descriptionHeader}>{token.description}</td>
               <td class="number">
                 <button type="button" class="danger" disabled={isBusy} onClick={() => revoke(token.id)}>
                   {texts.revoke}

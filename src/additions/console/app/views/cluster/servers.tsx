@@ -2,8 +2,8 @@ import { useState } from "preact/hooks";
 import { integerValue, milliValue, parseQuantity } from "../../../../../kinds/machinery/quantity.ts";
 import { formatBytes } from "../../../../../lib/byte_size.ts";
 import { versionInKubelet } from "../../../../../lib/version.ts";
-import { isDone, isReady } from "../../../../diagnosis/pod_view.ts";
-import { isRunning, upgradePath } from "../../../../upgrade/paths.ts";
+import { isReady, isSucceededOrDeleting } from "../../../../diagnosis/pod_view.ts";
+import { isUpgradeRunning, upgradePath } from "../../../../upgrade/paths.ts";
 import type { UpgradeOverview } from "../../../../upgrade/status.ts";
 import { type Forecast, legacyForecastPath } from "../../../../wherry_api/metrics/forecast.ts";
 import type { Cluster } from "../../cluster.ts";
@@ -11,7 +11,7 @@ import { Failure } from "../../components.tsx";
 import { linkTo, type Polled, usePolled } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
 import type { Members } from "../../model/members.ts";
-import { lagOf } from "../../model/metrics/forecast.ts";
+import { replicationLagOf } from "../../model/metrics/forecast.ts";
 import { cpuText, type UsageOfNode, usageOf } from "../../model/metrics/usage.ts";
 import { strings } from "../../strings.ts";
 import { Badge, Icon, Notice, PageHeader } from "../../ui/index.ts";
@@ -50,9 +50,9 @@ export function Servers({ cluster, members }: ServersProps) {
         </a>
       </PageHeader>
       <Failure failure={nodes.failure} />
-      {upgrade !== undefined && isRunning(upgrade) ? (
+      {upgrade !== undefined && isUpgradeRunning(upgrade) ? (
         <Notice tone="info">
-          {text.upgrade.inProgress} <a href={linkTo("servers", "upgrade")}>{text.upgrade.follow}</a>
+          {text.upgrade.inProgress} <a href={linkTo("servers", "upgrade")}>{text.upgrade.showProgress}</a>
         </Notice>
       ) : (
         versions.length > 1 && <Notice tone="warning">{text.versions(versions)}</Notice>
@@ -72,36 +72,36 @@ export function Servers({ cluster, members }: ServersProps) {
                 <h2>{name}</h2>
                 <Badge tone={ready ? "good" : "bad"}>{ready ? text.ready : text.notReady}</Badge>
               </div>
-              <Role members={members.value} name={name} lag={forecast && lagOf(forecast, name)} />
+              <RaftRole members={members.value} name={name} lag={forecast && replicationLagOf(forecast, name)} />
               {version !== undefined && <p class="quiet">{strings.servers.version(version)}</p>}
               {totalUsage !== undefined && (
                 <>
                   <Meter
                     name={strings.servers.cpu}
-                    share={totalUsage.cpuMilli / milliValue(parseQuantity(cpu))}
+                    fraction={totalUsage.cpuMilli / milliValue(parseQuantity(cpu))}
                     text={`${cpuText(totalUsage.cpuMilli)} / ${cpu}`}
                   />
                   <Meter
                     name={strings.servers.memory}
-                    share={totalUsage.memoryBytes / integerValue(parseQuantity(memory))}
+                    fraction={totalUsage.memoryBytes / integerValue(parseQuantity(memory))}
                     text={`${formatBytes(totalUsage.memoryBytes)} / ${formatBytes(integerValue(parseQuantity(memory)))}`}
                   />
                 </>
               )}
               <p>{strings.servers.pods(pods.length)}</p>
-              <Pods apps={apps} node={name} chosen={selectedAppKey} choose={selectApp} />
+              <Pods apps={apps} node={name} selectedAppKey={selectedAppKey} selectApp={selectApp} />
             </section>
           );
         })}
         {membersWithoutNode?.map(({ id, name }) => (
           <section class="card server" key={id}>
             <h2>{name}</h2>
-            <Role members={members.value} name={name} />
+            <RaftRole members={members.value} name={name} />
           </section>
         ))}
       </div>
-      <Traffic apps={apps} chosen={selectedAppKey} choose={selectApp} />
-      {members.failure !== undefined && <p class="quiet">{strings.servers.noMembers}</p>}
+      <Traffic apps={apps} selectedKey={selectedAppKey} onSelect={selectApp} />
+      {members.failure !== undefined && <p class="quiet">{strings.servers.membersForbidden}</p>}
     </>
   );
 }
@@ -110,14 +110,14 @@ interface PodsProps {
   readonly apps: readonly App[];
   readonly node: string;
   /** The key of the app that the user has selected, here or in the traffic graph. */
-  readonly chosen: string | undefined;
-  readonly choose: (key: string | undefined) => void;
+  readonly selectedAppKey: string | undefined;
+  readonly selectApp: (key: string | undefined) => void;
 }
 
 /** The pods on a node, grouped by app. */
-function Pods({ apps, node, chosen, choose }: PodsProps) {
+function Pods({ apps, node, selectedAppKey, selectApp }: PodsProps) {
   const appsOnNode = apps.flatMap((app) => {
-    const pods = app.pods.filter((pod) => pod.spec.nodeName === node && !isDone(pod));
+    const pods = app.pods.filter((pod) => pod.spec.nodeName === node && !isSucceededOrDeleting(pod));
     return pods.length === 0
       ? []
       : [{ app, key: keyOfApp(app), count: pods.length, ready: pods.filter(isReady).length }];
@@ -129,9 +129,9 @@ function Pods({ apps, node, chosen, choose }: PodsProps) {
           <button
             type="button"
             class={ready === count ? "up" : "down"}
-            aria-pressed={key === chosen}
+            aria-pressed={key === selectedAppKey}
             title={`${app.namespace}/${app.name}: ${ready}/${count}`}
-            onClick={() => choose(key === chosen ? undefined : key)}
+            onClick={() => selectApp(key === selectedAppKey ? undefined : key)}
           >
             {app.name}
             {ready < count ? ` ${ready}/${count}` : count > 1 ? ` \u00d7${count}` : ""}
@@ -142,14 +142,14 @@ function Pods({ apps, node, chosen, choose }: PodsProps) {
   );
 }
 
-interface RoleProps {
+interface RaftRoleProps {
   readonly members: Members | undefined;
   readonly name: string;
   /** The number of changes by which this member is behind. */
   readonly lag?: number | undefined;
 }
 
-function Role({ members, name, lag }: RoleProps) {
+function RaftRole({ members, name, lag }: RaftRoleProps) {
   const member = members?.members.find((one) => one.name === name);
   if (member === undefined) return null;
   const { connected, isLeader, role, roundTripMs } = member;
@@ -157,7 +157,7 @@ function Role({ members, name, lag }: RoleProps) {
   const roundTripText = roundTripMs === undefined || isLeader || !connected ? "" : `, ${roundTripMs.toFixed(1)} ms`;
   return (
     <p class={connected ? "role" : "role away"}>
-      {strings.servers.member}: {role === "witness" ? `${strings.servers.witness}, ` : ""}
+      {strings.servers.storeRole}: {role === "witness" ? `${strings.servers.witness}, ` : ""}
       {state}
       {connected && !isLeader && lag !== undefined && `, ${strings.servers.lag(lag)}`}
       {roundTripText}
@@ -165,11 +165,11 @@ function Role({ members, name, lag }: RoleProps) {
   );
 }
 
-function Meter({ name, share, text }: { readonly name: string; readonly share: number; readonly text: string }) {
+function Meter({ name, fraction, text }: { readonly name: string; readonly fraction: number; readonly text: string }) {
   return (
     <label class="meter">
       {name}
-      <meter min={0} max={1} high={0.85} value={Number.isFinite(share) ? share : 0} />
+      <meter min={0} max={1} high={0.85} value={Number.isFinite(fraction) ? fraction : 0} />
       <span>{text}</span>
     </label>
   );

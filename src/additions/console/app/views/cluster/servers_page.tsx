@@ -4,7 +4,7 @@ import { Servers } from "./servers.tsx";
 import { UpgradePage } from "./upgrade.tsx";
 
 export function ServersPage(props: ViewProps) {
-  const [page] = props.rest;
+  const [page] = props.routeParams;
   const Page = page === "add" ? AddNode : page === "upgrade" ? UpgradePage : Servers;
   return <Page {...props} />;
 }

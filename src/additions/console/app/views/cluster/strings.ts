@@ -3,7 +3,7 @@ export const strings = {
   title: "Servers",
   notReady: "Not ready",
   ready: "Ready",
-  versions: (versions: readonly string[]) => `The nodes run different versions: ${versions.join(", ")}.`,
+  versions: (mixedVersions: readonly string[]) => `The nodes run different versions: ${mixedVersions.join(", ")}.`,
   add: {
     title: "Add a node",
     role: "Role",
@@ -18,16 +18,17 @@ export const strings = {
         : voters === 2
           ? "This cluster has two voting members, so its API stops if either fails. Add a server or a witness."
           : `This cluster has ${voters} voting members. Add further hosts as agents, because more servers slow down writes.`,
-    validity: "The token expires in",
+    lifetimeLabel: "The token expires in",
     lifetimes: { 3600: "1 hour", 86400: "24 hours", 604800: "7 days" },
     create: "Create join command",
-    run: "Run this on the new host",
-    runText: "Install the same version of Wherry there first, and run the command as root. It is shown only once.",
-    systemd: "When it is ready, press Ctrl-C, and run it under systemd:",
+    joinTitle: "Run this on the new host",
+    joinInstructions:
+      "Install the same version of Wherry there first, and run the command as root. It is shown only once.",
+    systemdHint: "When it is ready, press Ctrl-C, and run it under systemd:",
     waiting: "Waiting for the node to join…",
-    joined: (name: string) => `${name} has joined, and is starting.`,
-    arrived: (name: string) => `${name} has joined, and is ready.`,
-    description: "Created in the console",
+    nodeStarting: (name: string) => `${name} has joined, and is starting.`,
+    nodeReady: (name: string) => `${name} has joined, and is ready.`,
+    tokenDescription: "Created in the console",
   },
   tokens: {
     title: "Join tokens",
@@ -36,7 +37,7 @@ export const strings = {
     anyRole: "any",
     never: "never",
     expired: "expired",
-    within: (duration: string) => `in ${duration}`,
+    expiresIn: (duration: string) => `in ${duration}`,
     revoke: "Revoke",
     revokeTitle: (id: string) => `Revoke the token ${id}?`,
     revokeText: "No more nodes can join with it. Nodes that have joined are not affected.",
@@ -44,18 +45,18 @@ export const strings = {
   upgrade: {
     title: "Upgrade",
     subtitle: (versions: readonly string[]) => `The nodes run Wherry ${versions.join(", ")}.`,
-    form: "Upgrade from a release archive",
+    formTitle: "Upgrade from a release archive",
     archive: "Release archive",
     archiveHint: "wherry-VERSION-linux-ARCH.tar.xz, one for each architecture in the cluster",
-    sums: "SHA256SUMS file",
-    checksum: "Or paste the archive's SHA-256 checksum",
+    checksumFile: "SHA256SUMS file",
+    pasteChecksum: "Or paste the archive's SHA-256 checksum",
     checksumHint: "The checksum detects a damaged download. It does not prove who built the archive.",
-    backup: "Back up the cluster's state first. Turn this off with an external etcd (--skip-backup).",
+    backUpFirst: "Back up the cluster's state first. Turn this off with an external etcd (--skip-backup).",
     start: "Verify and upgrade",
     noChecksum: (name: string) => `Choose the release's SHA256SUMS, or paste the 64-digit checksum of ${name}.`,
     notListed: (name: string) => `The checksum file does not list ${name}. Use the SHA256SUMS of the same release.`,
-    tooLarge: (name: string) => `${name} is empty or too large to be part of a release.`,
-    damaged: (name: string, found: string, wanted: string) =>
+    invalidSize: (name: string) => `${name} is empty or too large to be part of a release.`,
+    checksumMismatch: (name: string, found: string, wanted: string) =>
       `${name} is damaged: its SHA-256 checksum is ${found}, not ${wanted}. Download it again. Nothing was changed.`,
     verifying: "Verifying the checksum",
     uploading: "Uploading the archive",
@@ -63,8 +64,8 @@ export const strings = {
     confirmTitle: "Upgrade every node?",
     confirmText: (name: string) =>
       `The checksum of ${name} is correct. Its executable will run as root on every node.\n\nNodes restart one at a time, and apps keep running. A node that does not become healthy is rolled back.`,
-    to: (version: string) => `Upgrade to ${version}`,
-    from: (version: string) => `Rollback from ${version}`,
+    upgradeTo: (version: string) => `Upgrade to ${version}`,
+    rollbackFrom: (version: string) => `Rollback from ${version}`,
     phases: {
       backup: "Taking a backup",
       staging: "Sending the archive",
@@ -72,7 +73,7 @@ export const strings = {
       succeeded: "Succeeded",
       failed: "Stopped",
     },
-    states: {
+    nodeStates: {
       pending: "Waiting",
       staged: "Has the archive",
       restarting: "Restarting",
@@ -81,17 +82,17 @@ export const strings = {
       failed: "Failed",
     },
     columns: ["Node", "Role", "From", "To", "State"],
-    started: (user: string, age: string) => `Started by ${user} ${age} ago.`,
-    continues: "It continues if you close this page.",
+    startedBy: (user: string, age: string) => `Started by ${user} ${age} ago.`,
+    runsInBackground: "It continues if you close this page.",
     restarting: "This server is restarting. The page reconnects by itself.",
-    saved: (path: string, node: string, passphraseFile: string) =>
+    backupLocation: (path: string, node: string, passphraseFile: string) =>
       `The backup is ${path} on ${node}, and its passphrase is in ${passphraseFile}.`,
-    retry: "Fix the cause, and start it again to continue.",
-    skipped: (node: string, reason: string, version: string) =>
+    retryHint: "Fix the cause, and start it again to continue.",
+    rollbackSkipped: (node: string, reason: string, version: string) =>
       `${node} was not rolled back: ${reason}. It stays on ${version} until you roll back again.`,
     reload: "Reload the console",
     inProgress: "An upgrade is in progress.",
-    follow: "Show its progress",
+    showProgress: "Show its progress",
     rollback: "Roll back",
     rollbackTitle: (version: string) => `Roll back from ${version}?`,
     rollbackText: "Each upgraded node returns to its previous executable, one at a time. Your data is not rolled back.",

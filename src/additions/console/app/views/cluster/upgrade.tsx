@@ -1,8 +1,8 @@
 import { useEffect, useState } from "preact/hooks";
 import { ageOf } from "../../../../../lib/duration.ts";
-import { isRunning, upgradePath } from "../../../../upgrade/paths.ts";
+import { isUpgradeRunning, upgradePath } from "../../../../upgrade/paths.ts";
 import type { Upgrade, UpgradeOverview } from "../../../../upgrade/status.ts";
-import { read } from "../../api.ts";
+import { fetchJson } from "../../api.ts";
 import { Card, Failure, TableHead } from "../../components.tsx";
 import { linkTo, usePolled } from "../../hooks.ts";
 import { Badge, confirmAction, Field, Notice, PageHeader, useAction } from "../../ui/index.ts";
@@ -23,7 +23,7 @@ const stateTones = {
 } as const;
 
 const requestUpgrade = (request: object) =>
-  read<Upgrade>(upgradePath, { method: "POST", body: JSON.stringify(request) });
+  fetchJson<Upgrade>(upgradePath, { method: "POST", body: JSON.stringify(request) });
 
 export function UpgradePage({ nowMs }: ViewProps) {
   const versions = versionsOf(useNodes().items);
@@ -32,21 +32,23 @@ export function UpgradePage({ nowMs }: ViewProps) {
   // (`previousId`), because the server may restart before the next poll.
   const [startedUpgrade, setStartedUpgrade] = useState<{
     readonly upgrade: Upgrade;
-    readonly replaces: string | undefined;
+    readonly previousId: string | undefined;
   }>();
   const upgrade =
-    startedUpgrade !== undefined && startedUpgrade.replaces === value?.upgrade?.id
+    startedUpgrade !== undefined && startedUpgrade.previousId === value?.upgrade?.id
       ? startedUpgrade.upgrade
       : value?.upgrade;
-  const begin = async (request: object) =>
-    setStartedUpgrade({ upgrade: await requestUpgrade(request), replaces: value?.upgrade?.id });
-  const isBusy = upgrade !== undefined && isRunning(upgrade);
+  const startUpgrade = async (request: object) =>
+    setStartedUpgrade({ upgrade: await requestUpgrade(request), previousId: value?.upgrade?.id });
+  const isUpgrading = upgrade !== undefined && isUpgradeRunning(upgrade);
   const [hasSeenUpgradeRun, setHasSeenUpgradeRun] = useState(false);
-  useEffect(() => setHasSeenUpgradeRun((before) => before || isBusy), [isBusy]);
+  useEffect(() => setHasSeenUpgradeRun((before) => before || isUpgrading), [isUpgrading]);
   const rollbackAction = useAction();
   const confirmRollback = async ({ version }: Upgrade) => {
-    if (await confirmAction({ title: text.rollbackTitle(version), text: text.rollbackText, verb: text.rollback }))
-      await rollbackAction.run(() => begin({ rollback: true, skipBackup: upgrade?.backup === undefined }));
+    if (
+      await confirmAction({ title: text.rollbackTitle(version), text: text.rollbackText, confirmLabel: text.rollback })
+    )
+      await rollbackAction.run(() => startUpgrade({ rollback: true, skipBackup: upgrade?.backup === undefined }));
   };
   // An `Upgrade` without an archive is a rollback. A rollback can be repeated if it failed or skipped a node.
   const canRollBack =
@@ -59,12 +61,12 @@ export function UpgradePage({ nowMs }: ViewProps) {
         subtitle={versions.length > 0 && text.subtitle(versions)}
         back={{ title: strings.title, href: linkTo("servers") }}
       >
-        {hasSeenUpgradeRun && !isBusy && (
+        {hasSeenUpgradeRun && !isUpgrading && (
           <button type="button" class="primary" onClick={() => location.reload()}>
             {text.reload}
           </button>
         )}
-        {upgrade !== undefined && !isBusy && canRollBack && hasChangedNodes && (
+        {upgrade !== undefined && !isUpgrading && canRollBack && hasChangedNodes && (
           <button
             type="button"
             class="danger"
@@ -75,34 +77,39 @@ export function UpgradePage({ nowMs }: ViewProps) {
           </button>
         )}
       </PageHeader>
-      {isBusy && failure !== undefined ? <Notice tone="info">{text.restarting}</Notice> : <Failure failure={failure} />}
+      {isUpgrading && failure !== undefined ? (
+        <Notice tone="info">{text.restarting}</Notice>
+      ) : (
+        <Failure failure={failure} />
+      )}
       <Failure failure={rollbackAction.failure} />
       {upgrade !== undefined && <Progress upgrade={upgrade} nowMs={nowMs} />}
-      {value !== undefined && !isBusy && <UpgradeForm begin={begin} />}
+      {value !== undefined && !isUpgrading && <UpgradeForm startUpgrade={startUpgrade} />}
     </>
   );
 }
 
 function Progress({ upgrade, nowMs }: { readonly upgrade: Upgrade; readonly nowMs: number }) {
   const { archive, version, phase, error, backup, nodes, startedBy, startedAt } = upgrade;
-  const [, role, from, to, state] = text.columns;
+  const [, roleHeader, fromHeader, toHeader, stateHeader] = text.columns;
   const badge = (
     <span role="status">
       <Badge tone={phase === "failed" ? "bad" : phase === "succeeded" ? "good" : "info"}>{text.phases[phase]}</Badge>
     </span>
   );
   return (
-    <Card title={archive === undefined ? text.from(version) : text.to(version)} actions={badge}>
+    <Card title={archive === undefined ? text.rollbackFrom(version) : text.upgradeTo(version)} actions={badge}>
       <p class="quiet lines">
-        {text.started(startedBy, ageOf(startedAt, Math.max(nowMs, Date.parse(startedAt))))}{" "}
-        {isRunning(upgrade) && text.continues} {backup && text.saved(backup.path, backup.node, backup.passphraseFile)}
+        {text.startedBy(startedBy, ageOf(startedAt, Math.max(nowMs, Date.parse(startedAt))))}{" "}
+        {isUpgradeRunning(upgrade) && text.runsInBackground}{" "}
+        {backup && text.backupLocation(backup.path, backup.node, backup.passphraseFile)}
       </p>
-      {error !== undefined && <p class="failure">{`${error}\n${text.retry}`}</p>}
+      {error !== undefined && <p class="failure">{`${error}\n${text.retryHint}`}</p>}
       {nodes.map(
         ({ name, skipped }) =>
           skipped !== undefined && (
             <p key={name} class="failure">
-              {text.skipped(name, skipped, version)}
+              {text.rollbackSkipped(name, skipped, version)}
             </p>
           ),
       )}
@@ -114,11 +121,11 @@ function Progress({ upgrade, nowMs }: { readonly upgrade: Upgrade; readonly nowM
               <td>
                 <b>{node.name}</b>
               </td>
-              <td data-name={role}>{node.role}</td>
-              <td data-name={from}>{node.from}</td>
-              <td data-name={to}>{node.to}</td>
-              <td data-name={state}>
-                <Badge tone={stateTones[node.state]}>{text.states[node.state]}</Badge>
+              <td data-name={roleHeader}>{node.role}</td>
+              <td data-name={fromHeader}>{node.from}</td>
+              <td data-name={toHeader}>{node.to}</td>
+              <td data-name={stateHeader}>
+                <Badge tone={stateTones[node.state]}>{text.nodeStates[node.state]}</Badge>
               </td>
             </tr>
           ))}
@@ -128,34 +135,34 @@ function Progress({ upgrade, nowMs }: { readonly upgrade: Upgrade; readonly nowM
   );
 }
 
-function UpgradeForm({ begin }: { readonly begin: (request: object) => Promise<void> }) {
+function UpgradeForm({ startUpgrade }: { readonly startUpgrade: (request: object) => Promise<void> }) {
   const [files, setFiles] = useState<readonly File[]>([]);
   const [checksumFile, setChecksumFile] = useState<File>();
   const [checksum, setChecksum] = useState("");
-  const [backUp, setBackUp] = useState(true);
+  const [shouldBackUp, setShouldBackUp] = useState(true);
   const [step, setStep] = useState<{ readonly title: string; readonly fraction?: number }>();
   const { run, isBusy, failure } = useAction();
-  const upgrade = async () => {
+  const verifyAndUpgrade = async () => {
     setStep({ title: text.verifying });
     const archives = [];
     for (const file of files) archives.push({ file, sha256: await verifyArchive(file, checksumFile, checksum) });
     setStep(undefined);
-    const question = {
+    const confirmation = {
       title: text.confirmTitle,
       text: text.confirmText(files.map(({ name }) => name).join(" and ")),
-      verb: text.title,
+      confirmLabel: text.title,
     };
-    if (!(await confirmAction({ ...question, button: "primary" }))) return;
+    if (!(await confirmAction({ ...confirmation, buttonStyle: "primary" }))) return;
     const uploaded = await uploadArchives(archives, (fraction) => setStep({ title: text.uploading, fraction }));
     setStep({ title: text.checking });
-    await begin({ ...uploaded, skipBackup: !backUp });
+    await startUpgrade({ ...uploaded, skipBackup: !shouldBackUp });
   };
   const submit = (event: SubmitEvent) => {
     event.preventDefault();
-    if (files.length > 0) void run(upgrade);
+    if (files.length > 0) void run(verifyAndUpgrade);
   };
   return (
-    <Card title={text.form}>
+    <Card title={text.formTitle}>
       <form onSubmit={submit}>
         <Field label={text.archive} hint={text.archiveHint}>
           <input
@@ -165,15 +172,15 @@ function UpgradeForm({ begin }: { readonly begin: (request: object) => Promise<v
             onChange={({ currentTarget }) => setFiles(Array.from(currentTarget.files ?? []))}
           />
         </Field>
-        <Field label={text.sums}>
+        <Field label={text.checksumFile}>
           <input type="file" onChange={({ currentTarget }) => setChecksumFile(currentTarget.files?.[0])} />
         </Field>
-        <Field label={text.checksum} hint={text.checksumHint}>
+        <Field label={text.pasteChecksum} hint={text.checksumHint}>
           <input class="mono" value={checksum} onInput={({ currentTarget }) => setChecksum(currentTarget.value)} />
         </Field>
         <div class="choices">
-          <Choice checked={backUp} set={setBackUp}>
-            {text.backup}
+          <Choice checked={shouldBackUp} onChange={setShouldBackUp}>
+            {text.backUpFirst}
           </Choice>
         </div>
         {isBusy && step !== undefined && (

@@ -1,7 +1,7 @@
 /** Verifies a release archive in the browser, and uploads it. Each node verifies it again. */
 import { checksumInList } from "../../../../../lib/checksum_list.ts";
 import { archivePath, chunkBytes } from "../../../../upgrade/paths.ts";
-import { read } from "../../api.ts";
+import { fetchJson } from "../../api.ts";
 import { strings } from "./strings.ts";
 
 const messages = strings.upgrade;
@@ -10,19 +10,25 @@ const messages = strings.upgrade;
  * Computes and returns the archive's SHA-256 checksum. Throws if it differs from the checksum that the user pasted, or
  * from the entry in `checksumFile` (a SHA256SUMS file).
  */
-export async function verifyArchive(archive: File, sums: File | undefined, pasted: string): Promise<string> {
+export async function verifyArchive(
+  archive: File,
+  checksumFile: File | undefined,
+  pastedText: string,
+): Promise<string> {
   const { name, size } = archive;
-  if (size === 0 || size > 2 ** 30) throw new Error(messages.tooLarge(name));
-  if (sums !== undefined && sums.size > 2 ** 20) throw new Error(messages.tooLarge(sums.name));
-  const pastedChecksum = /^\s*([0-9a-f]{64})(\s|$)/i.exec(pasted)?.[1]?.toLowerCase();
-  if (pastedChecksum === undefined && (sums === undefined || pasted.trim() !== ""))
+  if (size === 0 || size > 2 ** 30) throw new Error(messages.invalidSize(name));
+  if (checksumFile !== undefined && checksumFile.size > 2 ** 20)
+    throw new Error(messages.invalidSize(checksumFile.name));
+  const pastedChecksum = /^\s*([0-9a-f]{64})(\s|$)/i.exec(pastedText)?.[1]?.toLowerCase();
+  if (pastedChecksum === undefined && (checksumFile === undefined || pastedText.trim() !== ""))
     throw new Error(messages.noChecksum(name));
-  const listedChecksum = sums && checksumInList(await sums.text(), name);
-  if (sums !== undefined && listedChecksum === undefined) throw new Error(messages.notListed(name));
+  const listedChecksum = checksumFile && checksumInList(await checksumFile.text(), name);
+  if (checksumFile !== undefined && listedChecksum === undefined) throw new Error(messages.notListed(name));
   const digest = new Uint8Array(await crypto.subtle.digest("SHA-256", await archive.arrayBuffer()));
   const actual = Array.from(digest, (byte) => byte.toString(16).padStart(2, "0")).join("");
   for (const expected of [pastedChecksum, listedChecksum])
-    if (expected !== undefined && expected !== actual) throw new Error(messages.damaged(name, actual, expected));
+    if (expected !== undefined && expected !== actual)
+      throw new Error(messages.checksumMismatch(name, actual, expected));
   return actual;
 }
 
@@ -50,7 +56,7 @@ export async function uploadArchives(
       onProgress((uploaded.length + offset / size) / archives.length);
       const data = await base64Of(file.slice(offset, offset + chunkBytes));
       const body = JSON.stringify({ sha256, size, offset, node, keep, data });
-      ({ node } = await read<{ readonly node: string }>(archivePath, { method: "PUT", body }));
+      ({ node } = await fetchJson<{ readonly node: string }>(archivePath, { method: "PUT", body }));
     }
     uploaded.push({ sha256, size });
   }

@@ -38,32 +38,35 @@ export function BackupPage({ backup }: { readonly backup: string }) {
       {value !== undefined && (
         <Field label={text.namespace}>
           <select value={namespace} onChange={({ currentTarget }) => setNamespace(currentTarget.value)}>
-            <option value="">{text.choose}</option>
+            <option value="">{text.chooseNamespace}</option>
             {value.namespaces.map((name) => (
               <option key={name}>{name}</option>
             ))}
           </select>
         </Field>
       )}
-      {value !== undefined && namespace !== "" && <Namespace key={namespace} access={access} namespace={namespace} />}
+      {value !== undefined && namespace !== "" && (
+        <NamespaceContents key={namespace} access={access} namespace={namespace} />
+      )}
     </>
   );
 }
 
 type SavedClaim = BackupContentsSummary["claims"][number];
 
-function Namespace({ access, namespace }: { readonly access: BackupAccess; readonly namespace: string }) {
+function NamespaceContents({ access, namespace }: { readonly access: BackupAccess; readonly namespace: string }) {
   const { value, failure } = useQuery<BackupContentsSummary>("backups/contents", { ...access, namespace });
-  const [openClaim, setOpenClaim] = useState<SavedClaim>();
-  const [scope, setScope] = useState<RestoreScope>();
+  const [browsedClaim, setBrowsedClaim] = useState<SavedClaim>();
+  const [restoreScope, setRestoreScope] = useState<RestoreScope>();
   if (value === undefined)
     return failure === undefined ? <p class="loading">{strings.loading}</p> : <Failure failure={failure} />;
-  if (scope !== undefined) return <RestoreForm access={access} scope={scope} cancel={() => setScope(undefined)} />;
+  if (restoreScope !== undefined)
+    return <RestoreForm access={access} scope={restoreScope} cancel={() => setRestoreScope(undefined)} />;
   const { claims, objects, dataProblem } = value;
   return (
     <>
       <div class="bar">
-        <button type="button" class="primary" onClick={() => setScope({ namespace })}>
+        <button type="button" class="primary" onClick={() => setRestoreScope({ namespace })}>
           {text.restoreNamespace}
         </button>
       </div>
@@ -75,17 +78,17 @@ function Namespace({ access, namespace }: { readonly access: BackupAccess; reado
             <li key={claim.name}>
               <span>
                 <b>{claim.name}</b>{" "}
-                <Badge tone={claim.hasData ? "good" : "warning"}>{claim.hasData ? text.saved : text.notSaved}</Badge>
+                <Badge tone={claim.hasData ? "good" : "warning"}>{claim.hasData ? text.hasData : text.noData}</Badge>
                 {claim.warnings.length > 0 && <small class="problem">{claim.warnings.join("; ")}</small>}
               </span>
-              <button type="button" disabled={!claim.hasData} onClick={() => setOpenClaim(claim)}>
+              <button type="button" disabled={!claim.hasData} onClick={() => setBrowsedClaim(claim)}>
                 {text.files}
               </button>
               <button
                 type="button"
                 aria-label={text.restoreItem(claim.name)}
                 disabled={!claim.hasData}
-                onClick={() => setScope({ namespace, claim: claim.name })}
+                onClick={() => setRestoreScope({ namespace, claim: claim.name })}
               >
                 {text.restore}
               </button>
@@ -93,12 +96,12 @@ function Namespace({ access, namespace }: { readonly access: BackupAccess; reado
           ))}
         </ul>
       </Card>
-      {openClaim !== undefined && (
+      {browsedClaim !== undefined && (
         <Files
-          key={openClaim.name}
+          key={browsedClaim.name}
           access={access}
-          claim={openClaim}
-          restore={(path) => setScope({ namespace, claim: openClaim.name, path })}
+          claim={browsedClaim}
+          restore={(path) => setRestoreScope({ namespace, claim: browsedClaim.name, path })}
         />
       )}
       <Card title={text.objects(objects.length)}>

@@ -7,7 +7,7 @@ import { backupsTone, clusterRestoreCommand } from "../../model/backups.ts";
 import { Empty, Icon, Notice, useAction } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
 import { JobCards, useJobs } from "./jobs.tsx";
-import { send } from "./requests.ts";
+import { sendDataRequest } from "./requests.ts";
 import { strings } from "./strings.ts";
 
 const text = strings.backups;
@@ -39,8 +39,8 @@ export function Backups({ nowMs }: ViewProps) {
     return (
       <>
         {notices}
-        <Empty icon="backup" title={text.none}>
-          <p>{text.noneText}</p>
+        <Empty icon="backup" title={text.emptyTitle}>
+          <p>{text.emptyText}</p>
           <a class="button primary" href={scheduleLink}>
             {text.setUp}
           </a>
@@ -48,8 +48,8 @@ export function Backups({ nowMs }: ViewProps) {
       </>
     );
   const tone = backupsTone(overview);
-  const last = backups[0]?.created ?? overview.last;
-  const dueMs = Date.parse(due ?? "") - nowMs;
+  const lastBackupTime = backups[0]?.created ?? overview.last;
+  const msUntilNextBackup = Date.parse(due ?? "") - nowMs;
   const isBusy = action.isBusy || jobsState.jobs.some(({ kind, state }) => kind === "backup" && state === "running");
   return (
     <>
@@ -57,23 +57,27 @@ export function Backups({ nowMs }: ViewProps) {
         <Stat name={text.state} tone={tone}>
           {text.states[tone]}
         </Stat>
-        <Stat name={text.last}>
-          {last === undefined ? text.never : strings.ago(ageOf(last, Math.max(nowMs, Date.parse(last))))}
+        <Stat name={text.lastBackup}>
+          {lastBackupTime === undefined
+            ? text.never
+            : strings.ago(ageOf(lastBackupTime, Math.max(nowMs, Date.parse(lastBackupTime))))}
         </Stat>
-        <Stat name={text.next}>{dueMs > 0 ? strings.within(humanDuration(dueMs)) : text.due}</Stat>
+        <Stat name={text.nextBackup}>
+          {msUntilNextBackup > 0 ? strings.inDuration(humanDuration(msUntilNextBackup)) : text.dueNow}
+        </Stat>
       </dl>
       <div class="bar">
         <button
           type="button"
           class="primary"
           disabled={isBusy}
-          onClick={() => action.run(() => send("POST", "backups").then(jobsState.refresh))}
+          onClick={() => action.run(() => sendDataRequest("POST", "backups").then(jobsState.refresh))}
         >
           <Icon name="backup" />
-          {text.now}
+          {text.backUpNow}
         </button>
         <a class="button" href={scheduleLink}>
-          {text.change}
+          {text.changeSchedule}
         </a>
         <span class="quiet destination">
           {text.summary(strings.schedule.intervals[schedule.schedule] ?? schedule.schedule, schedule.to)}
@@ -82,7 +86,7 @@ export function Backups({ nowMs }: ViewProps) {
       <Failure failure={action.failure} />
       {notices}
       {backups.length > 0 && <BackupTable backups={backups} />}
-      {backups.length === 0 && problems.length === 0 && <Notice tone="info">{text.first}</Notice>}
+      {backups.length === 0 && problems.length === 0 && <Notice tone="info">{text.firstBackupPending}</Notice>}
       <ClusterRestore schedule={schedule} />
     </>
   );
@@ -90,8 +94,8 @@ export function Backups({ nowMs }: ViewProps) {
 
 function BackupTable({ backups }: Pick<BackupsOverview, "backups">) {
   const [visibleBackups, showMoreButton] = useShowMore(backups, 15);
-  const keptBeyondPolicy = backups.filter(({ keptBecause }) => keptBecause !== undefined);
-  const [, type, contents, archive] = text.columns;
+  const keptPastRetention = backups.filter(({ keptBecause }) => keptBecause !== undefined);
+  const [, typeHeader, contentsHeader, sizeHeader] = text.columns;
   return (
     <Card title={text.title}>
       <table class="data">
@@ -101,24 +105,24 @@ function BackupTable({ backups }: Pick<BackupsOverview, "backups">) {
             <tr key={name}>
               <td>
                 <time dateTime={created}>{localTime(created)}</time>
-                {keptBecause && <small class="kept-reason">{text.kept(keptBecause)}</small>}
+                {keptBecause && <small class="kept-reason">{text.keptBecause(keptBecause)}</small>}
               </td>
-              <td data-name={type}>{isScheduled ? text.scheduled : text.manual}</td>
-              <td data-name={contents}>{hasVolumeData ? text.withVolumes : text.objectsOnly}</td>
-              <td data-name={archive}>{formatFileSize(bytes)}</td>
+              <td data-name={typeHeader}>{isScheduled ? text.scheduled : text.manual}</td>
+              <td data-name={contentsHeader}>{hasVolumeData ? text.withVolumes : text.objectsOnly}</td>
+              <td data-name={sizeHeader}>{formatFileSize(bytes)}</td>
               <td class="number">
-                <a href={linkTo("data", "backups", name)}>{text.open}</a>
+                <a href={linkTo("data", "backups", name)}>{text.browseAndRestore}</a>
               </td>
             </tr>
           ))}
         </tbody>
       </table>
       {showMoreButton}
-      {keptBeyondPolicy.length > 0 && (
+      {keptPastRetention.length > 0 && (
         <>
-          <p class="quiet">{text.keptNote}</p>
+          <p class="quiet">{text.deleteKeptHint}</p>
           <Command
-            line={`wherry backup schedule --release ${keptBeyondPolicy.length === 1 ? keptBeyondPolicy[0]?.name : "FILE"}`}
+            line={`wherry backup schedule --release ${keptPastRetention.length === 1 ? keptPastRetention[0]?.name : "FILE"}`}
           />
         </>
       )}
@@ -129,10 +133,10 @@ function BackupTable({ backups }: Pick<BackupsOverview, "backups">) {
 
 function ClusterRestore({ schedule }: { readonly schedule: ScheduleSummary }) {
   return (
-    <Card title={text.cluster}>
+    <Card title={text.clusterRestoreTitle}>
       <p>
-        {schedule.s3 && `${text.clusterS3} `}
-        {text.clusterText}
+        {schedule.s3 && `${text.clusterRestoreS3Hint} `}
+        {text.clusterRestoreText}
       </p>
       <Command line={clusterRestoreCommand(schedule, strings.key.fileName)} />
     </Card>

@@ -6,11 +6,11 @@ interface ChoiceProps {
   /** If undefined, the input is uncontrolled. */
   readonly checked?: boolean;
   readonly disabled?: boolean;
-  readonly set: (checked: boolean) => void;
+  readonly onChange: (checked: boolean) => void;
   readonly children: ComponentChildren;
 }
 
-export function Choice({ group, checked, disabled = false, set, children }: ChoiceProps) {
+export function Choice({ group, checked, disabled = false, onChange, children }: ChoiceProps) {
   return (
     <label class="option">
       <input
@@ -18,7 +18,7 @@ export function Choice({ group, checked, disabled = false, set, children }: Choi
         name={group}
         checked={checked}
         disabled={disabled}
-        onChange={({ currentTarget }) => set(currentTarget.checked)}
+        onChange={({ currentTarget }) => onChange(currentTarget.checked)}
       />
       <span>{children}</span>
     </label>

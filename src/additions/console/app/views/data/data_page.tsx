@@ -9,11 +9,11 @@ import { Trash } from "./trash.tsx";
 import { Volumes } from "./volumes.tsx";
 
 const pages = { volumes: Volumes, backups: Backups, trash: Trash } as const;
-const names = ["volumes", "backups", "trash"] as const;
+const tabNames = ["volumes", "backups", "trash"] as const;
 
 export function DataPage(props: ViewProps) {
-  const [tab, subpage] = props.rest;
-  const current = names.find((name) => name === tab) ?? "volumes";
+  const [tab, subpage] = props.routeParams;
+  const current = tabNames.find((name) => name === tab) ?? "volumes";
   if (current === "backups" && subpage)
     return subpage === "schedule" ? <SchedulePage /> : <BackupPage key={subpage} backup={subpage} />;
   const Page = pages[current];
@@ -21,7 +21,7 @@ export function DataPage(props: ViewProps) {
     <>
       <PageHeader title={strings.title} />
       <Tabs
-        tabs={names.map((name) => ({
+        tabs={tabNames.map((name) => ({
           title: strings[name].title,
           href: linkTo("data", name),
           isCurrent: name === current,

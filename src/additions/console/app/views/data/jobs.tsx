@@ -57,8 +57,8 @@ function JobCard({ job, nowMs }: { readonly job: DataJob; readonly nowMs: number
   return (
     <Card title={`${text.kinds[kind]} ${subject}`} actions={badge}>
       <p class="quiet">
-        {text.started(job.user, ageOf(job.startedAt, Math.max(nowMs, Date.parse(job.updatedAt))), job.server)}{" "}
-        {isRunning && text.continues}
+        {text.startedBy(job.user, ageOf(job.startedAt, Math.max(nowMs, Date.parse(job.updatedAt))), job.server)}{" "}
+        {isRunning && text.runsInBackground}
       </p>
       {isRunning && (
         <p>

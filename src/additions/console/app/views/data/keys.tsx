@@ -7,7 +7,7 @@ import type { ScheduleSummary } from "../../../../wherry_api/storage/data_api.ts
 import { Card, Failure } from "../../components.tsx";
 import { Field, Icon, Notice, useAction } from "../../ui/index.ts";
 import { Choice } from "./choice.tsx";
-import { send } from "./requests.ts";
+import { sendDataRequest } from "./requests.ts";
 import { strings } from "./strings.ts";
 
 const text = strings.key;
@@ -20,44 +20,46 @@ export interface NewKey {
   readonly recipient: string;
   readonly isDownloaded?: boolean;
   /** Whether the user has confirmed that they saved the key. The backup schedule cannot use the key until then. */
-  readonly isStored?: boolean;
+  readonly isSavedByUser?: boolean;
 }
 
 interface KeyCardProps {
-  readonly current: ScheduleSummary | undefined;
-  readonly generated: NewKey | undefined;
-  readonly set: (key: NewKey) => void;
+  readonly schedule: ScheduleSummary | undefined;
+  readonly newKey: NewKey | undefined;
+  readonly onChange: (key: NewKey) => void;
 }
 
-export function KeyCard({ current, generated, set }: KeyCardProps) {
+export function KeyCard({ schedule, newKey, onChange }: KeyCardProps) {
   const { run, isBusy, failure } = useAction();
-  if (generated === undefined)
+  if (newKey === undefined)
     return (
       <Card title={text.title}>
-        <p>{current === undefined ? text.explanation : current.recipients ? text.current : text.passphrase}</p>
-        {current?.recipients && <p class="lines mono">{current.recipients.join("\n")}</p>}
+        <p>
+          {schedule === undefined ? text.explanation : schedule.recipients ? text.usesPublicKey : text.usesPassphrase}
+        </p>
+        {schedule?.recipients && <p class="lines mono">{schedule.recipients.join("\n")}</p>}
         <button
           type="button"
           disabled={isBusy}
-          onClick={() => run(() => send<NewKey>("POST", "backups/key").then(set))}
+          onClick={() => run(() => sendDataRequest<NewKey>("POST", "backups/key").then(onChange))}
         >
           <Icon name="key" />
-          {current === undefined ? text.generate : text.replace}
+          {schedule === undefined ? text.generate : text.replace}
         </button>
         <Failure failure={failure} />
       </Card>
     );
   const download = () => {
-    const content = `# public key: ${generated.recipient}\n${generated.identity}\n`;
+    const content = `# public key: ${newKey.recipient}\n${newKey.identity}\n`;
     const href = URL.createObjectURL(new Blob([content], { type: "text/plain" }));
     Object.assign(document.createElement("a"), { href, download: text.fileName }).click();
     setTimeout(() => URL.revokeObjectURL(href), 60_000);
-    set({ ...generated, isDownloaded: true });
+    onChange({ ...newKey, isDownloaded: true });
   };
   return (
     <Card title={text.title}>
       <Notice tone="warning">
-        {text.warning} {current !== undefined && text.earlier}
+        {text.warning} {schedule !== undefined && text.oldKeyNote}
       </Notice>
       <p>
         <button type="button" onClick={download}>
@@ -66,11 +68,11 @@ export function KeyCard({ current, generated, set }: KeyCardProps) {
         </button>
       </p>
       <Choice
-        checked={generated.isStored ?? false}
-        disabled={!generated.isDownloaded}
-        set={(isStored) => set({ ...generated, isStored })}
+        checked={newKey.isSavedByUser ?? false}
+        disabled={!newKey.isDownloaded}
+        onChange={(isSavedByUser) => onChange({ ...newKey, isSavedByUser })}
       >
-        {text.stored}
+        {text.confirmSaved}
       </Choice>
     </Card>
   );
@@ -86,7 +88,7 @@ interface KeyPromptProps {
 export function KeyPrompt({ reason, wasRejected, submit }: KeyPromptProps) {
   const [pastedKey, setPastedKey] = useState("");
   const [error, setError] = useState<string>();
-  const choose = async (file: File | undefined) => {
+  const submitKeyFile = async (file: File | undefined) => {
     if (file === undefined) return;
     if (file.size > maxKeyBytes) setError(text.tooLarge);
     else submit(await file.text());
@@ -101,9 +103,9 @@ export function KeyPrompt({ reason, wasRejected, submit }: KeyPromptProps) {
       <Notice tone={wasRejected ? "bad" : "info"}>{reason}</Notice>
       <form onSubmit={unlock}>
         <Field label={text.file} error={error}>
-          <input type="file" onChange={({ currentTarget }) => choose(currentTarget.files?.[0])} />
+          <input type="file" onChange={({ currentTarget }) => submitKeyFile(currentTarget.files?.[0])} />
         </Field>
-        <Field label={text.pasted} hint={text.use}>
+        <Field label={text.pasteLabel} hint={text.privacyHint}>
           <input
             type="password"
             autocomplete="off"

@@ -1,9 +1,9 @@
 import { useEffect, useState } from "preact/hooks";
 import { dataPath } from "../../../../wherry_api/storage/data_api.ts";
-import { ApiFailure, read } from "../../api.ts";
+import { ApiFailure, fetchJson } from "../../api.ts";
 
-export function send<T>(method: "POST" | "PUT" | "DELETE", route: string, body: object = {}): Promise<T> {
-  return read<T>(`${dataPath}/${route}`, { method, body: JSON.stringify(body) });
+export function sendDataRequest<T>(method: "POST" | "PUT" | "DELETE", route: string, body: object = {}): Promise<T> {
+  return fetchJson<T>(`${dataPath}/${route}`, { method, body: JSON.stringify(body) });
 }
 
 interface Result<T> {
@@ -22,7 +22,7 @@ export function useQuery<T>(route: string, request: object): Result<T> {
     const abortController = new AbortController();
     const { signal } = abortController;
     const settle = (outcome: Result<T>) => signal.aborted || setResult({ ...outcome, body });
-    read<T>(`${dataPath}/${route}`, { method: "POST", body, signal }).then(
+    fetchJson<T>(`${dataPath}/${route}`, { method: "POST", body, signal }).then(
       (value) => settle({ value }),
       (error) => settle({ failure: error instanceof ApiFailure ? error : new ApiFailure(0, String(error)) }),
     );

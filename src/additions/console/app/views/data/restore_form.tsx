@@ -4,7 +4,7 @@ import { Card, Failure } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
 import { confirmAction, Field, Notice, useAction } from "../../ui/index.ts";
 import { Choice } from "./choice.tsx";
-import { type BackupAccess, send } from "./requests.ts";
+import { type BackupAccess, sendDataRequest } from "./requests.ts";
 import { strings } from "./strings.ts";
 
 const text = strings.restore;
@@ -42,8 +42,8 @@ function describeClaimRestore(preview: ClaimPreview, path: string | undefined): 
   const notes = warnings.map((warning) => `Warning: ${warning}.`);
   return [
     actionText,
-    ...(time === undefined ? [] : [text.from(time)]),
-    ...(pods.length > 0 ? [text.restarts(pods)] : []),
+    ...(time === undefined ? [] : [text.dataTime(time)]),
+    ...(pods.length > 0 ? [text.podsToRestart(pods)] : []),
     ...notes,
   ].join(" ");
 }
@@ -54,11 +54,11 @@ export function RestoreForm({ access, scope, cancel }: RestoreFormProps) {
   // restores a copy under a new name.
   const modes =
     claim === undefined
-      ? { missing: text.missing, inPlace: text.namespaceInPlace, beside: text.namespaceBeside }
-      : { beside: text.beside, inPlace: text.inPlace };
+      ? { missing: text.onlyMissing, inPlace: text.namespaceInPlace, beside: text.asNewNamespace }
+      : { beside: text.asNewVolume, inPlace: text.inPlace };
   const [mode, setMode] = useState(claim === undefined ? "missing" : "beside");
   const [newName, setNewName] = useState(`${claim ?? namespace}-restored`);
-  const [lastPreview, setLastPreview] = useState<RestorePreview & { readonly choice: string }>();
+  const [lastPreview, setLastPreview] = useState<RestorePreview & { readonly settingsKey: string }>();
   const [overrides, setOverrides] = useState({
     allowMixed: false,
     allowSecondWriter: false,
@@ -75,37 +75,37 @@ export function RestoreForm({ access, scope, cancel }: RestoreFormProps) {
   };
   const settingsKey = `${mode} ${newName} ${Object.values(overrides)}`;
   // A preview is valid only for the settings that it was computed with.
-  const preview = lastPreview?.choice === settingsKey ? lastPreview : undefined;
+  const preview = lastPreview?.settingsKey === settingsKey ? lastPreview : undefined;
   const subject = [path, claim && `volume ${claim}`].filter(Boolean).join(" in ") || `namespace ${namespace}`;
   const showPreview = (event: SubmitEvent) => {
     event.preventDefault();
     void run(async () =>
-      setLastPreview({ ...(await send<RestorePreview>("POST", "backups/preview", request)), choice: settingsKey }),
+      setLastPreview({ ...(await sendDataRequest<RestorePreview>("POST", "backups/preview", request)), settingsKey }),
     );
   };
   const restore = async ({ origin, warnings, created, claims }: RestorePreview) => {
     const replacesData = claims.some(({ action }) => action === "replace");
     const lines = [
       ...[origin, ...warnings].map((line) => `${line}.`),
-      ...(created.length > 0 ? [`${text.created(created.length)}.`] : []),
+      ...(created.length > 0 ? [`${text.createdCount(created.length)}.`] : []),
       ...claims.map((each) => describeClaimRestore(each, path)),
     ];
     const isConfirmed = await confirmAction({
-      title: text.confirm(subject),
+      title: text.confirmTitle(subject),
       text: lines.join("\n\n"),
-      verb: text.verb,
+      confirmLabel: text.confirmLabel,
       typeToConfirm: replacesData ? (claim ?? namespace) : undefined,
-      button: replacesData ? "danger" : "primary",
+      buttonStyle: replacesData ? "danger" : "primary",
     });
-    if (isConfirmed && (await run(() => send("POST", "backups/restore", request))))
+    if (isConfirmed && (await run(() => sendDataRequest("POST", "backups/restore", request))))
       location.hash = linkTo("data", "backups");
   };
   return (
     <Card title={text.title(subject)}>
       <form onSubmit={showPreview}>
-        <fieldset class="choices" aria-label={text.how}>
+        <fieldset class="choices" aria-label={text.modeLabel}>
           {Object.entries(modes).map(([name, label]) => (
-            <Choice key={name} group="mode" checked={mode === name} set={() => setMode(name)}>
+            <Choice key={name} group="mode" checked={mode === name} onChange={() => setMode(name)}>
               {label}
             </Choice>
           ))}
@@ -122,7 +122,7 @@ export function RestoreForm({ access, scope, cancel }: RestoreFormProps) {
               <Choice
                 key={name}
                 checked={overrides[name]}
-                set={() => setOverrides({ ...overrides, [name]: !overrides[name] })}
+                onChange={() => setOverrides({ ...overrides, [name]: !overrides[name] })}
               >
                 {text[name]}
               </Choice>
@@ -132,7 +132,7 @@ export function RestoreForm({ access, scope, cancel }: RestoreFormProps) {
         <div class="buttons">
           {preview !== undefined && (
             <button type="button" class="primary" disabled={isBusy} onClick={() => restore(preview)}>
-              {text.run}
+              {text.restoreNow}
             </button>
           )}
           <button type="submit" class={preview === undefined ? "primary" : undefined} disabled={isBusy}>
@@ -154,8 +154,8 @@ function Preview({ preview, path }: { readonly preview: RestorePreview; readonly
   const isRisky = ({ action, warnings }: ClaimPreview) =>
     action === "replace" || action === "none" || warnings.length > 0;
   const lists = [
-    [text.created(created.length), created],
-    [text.unchanged(unchanged.length), unchanged],
+    [text.createdCount(created.length), created],
+    [text.unchangedCount(unchanged.length), unchanged],
   ] as const;
   return (
     <div class="restore-preview">
@@ -165,7 +165,7 @@ function Preview({ preview, path }: { readonly preview: RestorePreview; readonly
           {warning}.
         </Notice>
       ))}
-      {isEmpty && <Notice tone="info">{text.nothing}</Notice>}
+      {isEmpty && <Notice tone="info">{text.noChanges}</Notice>}
       {claims.map((claim) => (
         <Notice key={claim.name} tone={isRisky(claim) ? "warning" : "info"}>
           {describeClaimRestore(claim, path)}

@@ -1,7 +1,7 @@
 import { useState } from "preact/hooks";
-import { vanishedPhrase } from "../../../../backup/backup_problem.ts";
+import { lostBackupsPhrase } from "../../../../backup/backup_problem.ts";
 import { type BackupsOverview, dataPath, type ScheduleSummary } from "../../../../wherry_api/storage/data_api.ts";
-import { read } from "../../api.ts";
+import { fetchJson } from "../../api.ts";
 import { Card, Failure } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
 import { withEdits } from "../../model/edited_fields.ts";
@@ -9,7 +9,7 @@ import { confirmAction, Field, PageHeader, useAction } from "../../ui/index.ts";
 import { useBackups } from "./backups.tsx";
 import { Choice } from "./choice.tsx";
 import { KeyCard, type NewKey } from "./keys.tsx";
-import { send } from "./requests.ts";
+import { sendDataRequest } from "./requests.ts";
 import { strings } from "./strings.ts";
 
 const text = strings.schedule;
@@ -17,7 +17,7 @@ const backupsLink = linkTo("data", "backups");
 const retentionKeys = ["last", "daily", "weekly", "monthly"] as const;
 const destinationFields = ["type", "path", "url", "endpoint", "region", "accessKeyId", "secret"] as const;
 
-const readSchedule = async () => (await read<BackupsOverview>(`${dataPath}/backups`)).schedule;
+const readSchedule = async () => (await fetchJson<BackupsOverview>(`${dataPath}/backups`)).schedule;
 
 export function SchedulePage() {
   const { value, failure } = useBackups(3_600_000);
@@ -25,7 +25,7 @@ export function SchedulePage() {
     <>
       <PageHeader title={text.title} back={{ title: strings.backups.title, href: backupsLink }} />
       <Failure failure={failure} />
-      {value !== undefined && <ScheduleForm current={value.schedule} hasVanished={value.hasVanished === true} />}
+      {value !== undefined && <ScheduleForm schedule={value.schedule} hasLostBackups={value.hasVanished === true} />}
     </>
   );
 }
@@ -45,17 +45,17 @@ function initialValues(current: ScheduleSummary | undefined) {
 }
 
 interface ScheduleFormProps {
-  readonly current: ScheduleSummary | undefined;
+  readonly schedule: ScheduleSummary | undefined;
   /** True if the last backup failed because the earlier backups have vanished from the destination. */
-  readonly hasVanished: boolean;
+  readonly hasLostBackups: boolean;
 }
 
-function ScheduleForm({ current: polled, hasVanished }: ScheduleFormProps) {
+function ScheduleForm({ schedule: polled, hasLostBackups }: ScheduleFormProps) {
   // Keep the schedule as it was when the form opened, so that polling does not change what counts as an edit.
   const [scheduleAtOpen] = useState(polled);
   const [values, setValues] = useState(initialValues(scheduleAtOpen));
   const [createDirectory, setCreateDirectory] = useState(false);
-  const [volumes, setVolumes] = useState(scheduleAtOpen?.volumes ?? true);
+  const [includeVolumes, setIncludeVolumes] = useState(scheduleAtOpen?.volumes ?? true);
   // `bindMounts` stays undefined until the user clicks its checkbox. A schedule from an earlier Wherry version lacks
   // this setting, and saving must not add it silently.
   const [bindMounts, setBindMounts] = useState<boolean>();
@@ -69,7 +69,7 @@ function ScheduleForm({ current: polled, hasVanished }: ScheduleFormProps) {
       setValues((before) => ({ ...before, [name]: value })),
   });
   const isBucket = values.type === "bucket";
-  const hasKey = key === undefined ? scheduleAtOpen !== undefined : key.isStored;
+  const hasKey = key === undefined ? scheduleAtOpen !== undefined : key.isSavedByUser;
   const submitAndGoBack = async (request: () => Promise<unknown>) => {
     if (await run(request)) location.hash = backupsLink;
   };
@@ -78,11 +78,11 @@ function ScheduleForm({ current: polled, hasVanished }: ScheduleFormProps) {
     const confirmation = {
       title: text.changeTitle,
       text: text.changeText,
-      verb: text.save,
-      button: "primary",
+      confirmLabel: text.save,
+      buttonStyle: "primary",
     } as const;
     if (!hasKey || (scheduleAtOpen !== undefined && !(await confirmAction(confirmation)))) return;
-    await submitAndGoBack(async () => send("PUT", "backups/schedule", requestOf(await readSchedule())));
+    await submitAndGoBack(async () => sendDataRequest("PUT", "backups/schedule", requestOf(await readSchedule())));
   };
   /**
    * Builds the save request. The API replaces the whole schedule, so unedited fields are taken from the latest stored
@@ -102,23 +102,31 @@ function ScheduleForm({ current: polled, hasVanished }: ScheduleFormProps) {
     const { interval, cron } = valuesForGroup("interval", "cron");
     const schedule = interval === "custom" ? cron : interval;
     const retention = Object.fromEntries(retentionKeys.map((unit) => [unit, Number(merged[unit])]));
-    const savesVolumes = volumes === scheduleAtOpen?.volumes ? (latest?.volumes ?? volumes) : volumes;
+    const includeVolumesToSend =
+      includeVolumes === scheduleAtOpen?.volumes ? (latest?.volumes ?? includeVolumes) : includeVolumes;
     // Omit the optional fields unless they are needed, because a server on an earlier release rejects unknown fields.
     const bindMountsToSend = scheduleAtOpen === undefined ? (bindMounts ?? true) : bindMounts;
     const optionalFields = {
-      bindMounts: savesVolumes ? bindMountsToSend : undefined,
+      bindMounts: includeVolumesToSend ? bindMountsToSend : undefined,
       acceptMissing: acceptMissing || undefined,
     };
-    return { ...destination, ...optionalFields, schedule, retention, volumes: savesVolumes, recipient: key?.recipient };
+    return {
+      ...destination,
+      ...optionalFields,
+      schedule,
+      retention,
+      volumes: includeVolumesToSend,
+      recipient: key?.recipient,
+    };
   };
   const turnOff = async () => {
-    const consequences = text.offText(scheduleAtOpen?.recipients === undefined);
-    if (await confirmAction({ title: text.offTitle, text: consequences, verb: text.off }))
-      await submitAndGoBack(() => send("DELETE", "backups/schedule"));
+    const consequences = text.turnOffText(scheduleAtOpen?.recipients === undefined);
+    if (await confirmAction({ title: text.turnOffTitle, text: consequences, confirmLabel: text.turnOff }))
+      await submitAndGoBack(() => sendDataRequest("DELETE", "backups/schedule"));
   };
   return (
     <form onSubmit={save}>
-      <Card title={text.where}>
+      <Card title={text.destinationTitle}>
         <Field label={text.type}>
           <select {...inputProps("type")}>
             <option value="directory">{text.directory}</option>
@@ -153,18 +161,18 @@ function ScheduleForm({ current: polled, hasVanished }: ScheduleFormProps) {
             <Field label={text.path} hint={text.pathHint}>
               <input {...inputProps("path")} placeholder="/mnt/backups" />
             </Field>
-            <Choice checked={createDirectory} set={setCreateDirectory}>
-              {text.create}
+            <Choice checked={createDirectory} onChange={setCreateDirectory}>
+              {text.createDirectory}
             </Choice>
           </div>
         )}
-        {(hasVanished || acceptMissing || failure?.message.includes(vanishedPhrase)) && (
-          <Choice checked={acceptMissing} set={setAcceptMissing}>
+        {(hasLostBackups || acceptMissing || failure?.message.includes(lostBackupsPhrase)) && (
+          <Choice checked={acceptMissing} onChange={setAcceptMissing}>
             {text.acceptMissing}
           </Choice>
         )}
       </Card>
-      <Card title={text.when}>
+      <Card title={text.intervalTitle}>
         <div class="fields">
           <Field label={text.interval} hint={text.timeZone}>
             <select {...inputProps("interval")}>
@@ -188,28 +196,28 @@ function ScheduleForm({ current: polled, hasVanished }: ScheduleFormProps) {
             </Field>
           ))}
         </div>
-        <Choice checked={volumes} set={setVolumes}>
-          {text.volumes}
+        <Choice checked={includeVolumes} onChange={setIncludeVolumes}>
+          {text.includeVolumes}
         </Choice>
         <Choice
-          checked={volumes && (bindMounts ?? scheduleAtOpen?.bindMounts ?? true)}
-          disabled={!volumes}
-          set={setBindMounts}
+          checked={includeVolumes && (bindMounts ?? scheduleAtOpen?.bindMounts ?? true)}
+          disabled={!includeVolumes}
+          onChange={setBindMounts}
         >
           {text.bindMounts}
         </Choice>
       </Card>
-      <KeyCard current={scheduleAtOpen} generated={key} set={setKey} />
+      <KeyCard schedule={scheduleAtOpen} newKey={key} onChange={setKey} />
       <div class="buttons">
         <button type="submit" class="primary" disabled={isBusy || !hasKey}>
           {text.save}
         </button>
         {scheduleAtOpen !== undefined && (
           <button type="button" class="danger" disabled={isBusy} onClick={turnOff}>
-            {text.off}
+            {text.turnOff}
           </button>
         )}
-        {!hasKey && <span class="quiet">{strings.key.needed}</span>}
+        {!hasKey && <span class="quiet">{strings.key.downloadFirst}</span>}
       </div>
       <Failure failure={failure} />
     </form>

@@ -7,9 +7,9 @@ import { Badge, confirmAction, Empty, useAction } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
 import { Choice } from "./choice.tsx";
 import { JobCards, useJobs } from "./jobs.tsx";
-import { send } from "./requests.ts";
+import { sendDataRequest } from "./requests.ts";
 import { strings } from "./strings.ts";
-import { ListState } from "./volumes.tsx";
+import { ListingNotices } from "./volumes.tsx";
 
 const text = strings.trash;
 const dayMs = 86_400_000;
@@ -26,36 +26,45 @@ export function Trash({ namespace, nowMs }: ViewProps) {
   const undelete = async ({ id, name, kind }: TrashItem) => {
     const options = { replace: false, partial: false, allowMixed: false };
     const namespaceOptions = kind === "namespace" ? (["allowSecondWriter", "allowNewUsers"] as const) : [];
-    const question = (
+    const dialogBody = (
       <>
         <p>{text.undeleteText}</p>
         {(["replace", "partial", "allowMixed", ...namespaceOptions] as const).map((option) => (
-          <Choice key={option} set={(checked) => Object.assign(options, { [option]: checked })}>
+          <Choice key={option} onChange={(checked) => Object.assign(options, { [option]: checked })}>
             {text[option]}
           </Choice>
         ))}
       </>
     );
     if (
-      await confirmAction({ title: text.undeleteTitle(name), text: question, verb: text.undelete, button: "primary" })
+      await confirmAction({
+        title: text.undeleteTitle(name),
+        text: dialogBody,
+        confirmLabel: text.undelete,
+        buttonStyle: "primary",
+      })
     )
-      await run(() => send("POST", "trash/undelete", { id, ...options }).then(refresh));
+      await run(() => sendDataRequest("POST", "trash/undelete", { id, ...options }).then(refresh));
   };
   const purge = async (item: TrashItem) => {
     const { id, name } = item;
-    const question = { title: text.purgeTitle(name), text: text.purgeText(contentsOf(item)), verb: text.purge };
-    if (await confirmAction({ ...question, typeToConfirm: name }))
-      await run(() => send("POST", "trash/purge", { id }).finally(listing.refresh));
+    const confirmation = {
+      title: text.purgeTitle(name),
+      text: text.purgeText(contentsOf(item)),
+      confirmLabel: text.purge,
+    };
+    if (await confirmAction({ ...confirmation, typeToConfirm: name }))
+      await run(() => sendDataRequest("POST", "trash/purge", { id }).finally(listing.refresh));
   };
-  const [, contents, deleted, expires] = text.columns;
+  const [, contentsHeader, deletedHeader, expiresHeader] = text.columns;
   return (
     <>
       <Failure failure={failure} />
       <JobCards jobs={jobs} nowMs={nowMs} />
-      <ListState listing={listing} />
+      <ListingNotices listing={listing} />
       {items?.length === 0 && (
-        <Empty icon="trash" title={text.none}>
-          <p>{text.noneText}</p>
+        <Empty icon="trash" title={text.emptyTitle}>
+          <p>{text.emptyText}</p>
         </Empty>
       )}
       {items !== undefined && items.length > 0 && (
@@ -73,18 +82,18 @@ export function Trash({ namespace, nowMs }: ViewProps) {
                       {item.reason !== "deleted" && `, ${text.replacedBy(item.reason)}`}
                     </small>
                   </td>
-                  <td data-name={contents}>{contentsOf(item)}</td>
-                  <td data-name={deleted}>
+                  <td data-name={contentsHeader}>{contentsOf(item)}</td>
+                  <td data-name={deletedHeader}>
                     {strings.ago(ageOf(item.deletedAt, Math.max(nowMs, Date.parse(item.deletedAt))))}
                   </td>
-                  <td data-name={expires}>
+                  <td data-name={expiresHeader}>
                     {item.keptBecause === undefined ? (
                       <Badge tone={remainingMs < dayMs ? "warning" : "neutral"}>
-                        {remainingMs > 0 ? strings.within(humanDuration(remainingMs)) : text.soon}
+                        {remainingMs > 0 ? strings.inDuration(humanDuration(remainingMs)) : text.soon}
                       </Badge>
                     ) : (
                       <>
-                        <Badge tone="neutral">{text.kept}</Badge>
+                        <Badge tone="neutral">{text.keptUntilPurged}</Badge>
                         <small>{text.keptBecause(item.keptBecause)}</small>
                       </>
                     )}
@@ -105,7 +114,7 @@ export function Trash({ namespace, nowMs }: ViewProps) {
           </tbody>
         </table>
       )}
-      {listing.value?.isFiltered && <p class="quiet">{strings.filtered}</p>}
+      {listing.value?.isFiltered && <p class="quiet">{strings.filteredByPermission}</p>}
     </>
   );
 }

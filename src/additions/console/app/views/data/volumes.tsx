@@ -23,11 +23,11 @@ export function Volumes({ namespace, cluster, nowMs }: ViewProps) {
   const appsOf = (volume: VolumeSummary) => cluster.apps.filter((app) => usesVolume(app, volume, claims));
   return (
     <>
-      <ListState listing={listing} />
+      <ListingNotices listing={listing} />
       {listing.value && (
-        <VolumeTable volumes={listing.value.items} appsOf={appsOf} none={text.noneText} nowMs={nowMs} />
+        <VolumeTable volumes={listing.value.items} appsOf={appsOf} emptyText={text.emptyText} nowMs={nowMs} />
       )}
-      {listing.value?.isFiltered && <p class="quiet">{strings.filtered}</p>}
+      {listing.value?.isFiltered && <p class="quiet">{strings.filteredByPermission}</p>}
     </>
   );
 }
@@ -37,13 +37,13 @@ export function VolumesTab({ app, claims, nowMs }: AppTabProps) {
   const volumes = listing.value?.items.filter((volume) => usesVolume(app, volume, claims));
   return (
     <>
-      <ListState listing={listing} />
-      {volumes && <VolumeTable volumes={volumes} none={text.noneOfApp} nowMs={nowMs} />}
+      <ListingNotices listing={listing} />
+      {volumes && <VolumeTable volumes={volumes} emptyText={text.appHasNoVolumes} nowMs={nowMs} />}
     </>
   );
 }
 
-export function ListState({ listing: { value, failure } }: { readonly listing: Polled<DataList<unknown>> }) {
+export function ListingNotices({ listing: { value, failure } }: { readonly listing: Polled<DataList<unknown>> }) {
   return (
     <>
       <Failure failure={failure} />
@@ -62,7 +62,7 @@ interface VolumeTableProps {
   /** Returns the apps that use a volume. If omitted, the table has no App column. */
   readonly appsOf?: (volume: VolumeSummary) => readonly App[];
   /** The text to show if there are no volumes. */
-  readonly none: string;
+  readonly emptyText: string;
   readonly nowMs: number;
 }
 
@@ -70,15 +70,15 @@ interface VolumeTableProps {
  * Lists volumes with their status. A volume has a `hold` while an operation, such as a restore, keeps pods from using
  * it.
  */
-export function VolumeTable({ volumes, appsOf, none, nowMs }: VolumeTableProps) {
+export function VolumeTable({ volumes, appsOf, emptyText, nowMs }: VolumeTableProps) {
   const [visibleVolumes, showMoreButton] = useShowMore(volumes, 100);
   if (volumes.length === 0)
     return (
-      <Empty icon="volume" title={text.none}>
-        <p>{none}</p>
+      <Empty icon="volume" title={text.emptyTitle}>
+        <p>{emptyText}</p>
       </Empty>
     );
-  const [, app, used, node, storageClass, replica, backup] = text.columns;
+  const [, appHeader, usedHeader, nodeHeader, classHeader, replicaHeader, backupHeader] = text.columns;
   const neverBackedUpCount = volumes.filter(
     (each) => !each.lastGoodBackup && each.lastBackupResult !== "excluded",
   ).length;
@@ -86,11 +86,11 @@ export function VolumeTable({ volumes, appsOf, none, nowMs }: VolumeTableProps) 
     <>
       {neverBackedUpCount > 0 && (
         <Notice tone="warning">
-          {text.neverSaved(neverBackedUpCount)} <a href={linkTo("data", "backups")}>{text.toBackups}</a>
+          {text.neverBackedUp(neverBackedUpCount)} <a href={linkTo("data", "backups")}>{text.openBackups}</a>
         </Notice>
       )}
       <table class="data">
-        <TableHead names={text.columns.filter((name) => appsOf !== undefined || name !== app)} />
+        <TableHead names={text.columns.filter((name) => appsOf !== undefined || name !== appHeader)} />
         <tbody>
           {visibleVolumes.map((volume) => (
             <tr key={volume.name}>
@@ -101,7 +101,7 @@ export function VolumeTable({ volumes, appsOf, none, nowMs }: VolumeTableProps) 
                 {volume.hold && <small class="problem">{volume.hold.message}</small>}
               </td>
               {appsOf && (
-                <td data-name={app}>
+                <td data-name={appHeader}>
                   {appsOf(volume).map((each) => (
                     <a key={each.name} class="address" href={linkTo("app", each.namespace, each.typeName, each.name)}>
                       {each.name}
@@ -109,19 +109,19 @@ export function VolumeTable({ volumes, appsOf, none, nowMs }: VolumeTableProps) 
                   ))}
                 </td>
               )}
-              <td data-name={used}>
+              <td data-name={usedHeader}>
                 {volume.usedBytes === undefined ? "–" : formatBytes(volume.usedBytes)}
-                {volume.capacity && <small>{text.of(volume.capacity)}</small>}
+                {volume.capacity && <small>{text.ofCapacity(volume.capacity)}</small>}
               </td>
-              <td data-name={node}>{volume.node}</td>
-              <td data-name={storageClass}>{volume.storageClass}</td>
-              <td data-name={replica}>
+              <td data-name={nodeHeader}>{volume.node}</td>
+              <td data-name={classHeader}>{volume.storageClass}</td>
+              <td data-name={replicaHeader}>
                 <div>
                   <RatingBadge {...replicaRating(volume)} />
                   {volume.replication?.reason && <small>{volume.replication.reason}</small>}
                 </div>
               </td>
-              <td data-name={backup}>
+              <td data-name={backupHeader}>
                 <RatingBadge {...backupRating(volume, nowMs)} />
               </td>
             </tr>

@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import { fieldManager, read } from "../../api.ts";
+import { fetchJson, fieldManager } from "../../api.ts";
 import { Failure } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
 import { templateOf } from "../../model/deploy/templates.ts";
@@ -20,8 +20,8 @@ interface NewObject {
 }
 
 /** The page #/create/API_VERSION/PLURAL, which creates an object from a YAML template. */
-export function CreateObject({ rest, namespace = "default" }: ViewProps) {
-  const [apiVersion, plural] = [rest[0] || "apps/v1", rest[1] || "deployments"];
+export function CreateObject({ routeParams, namespace = "default" }: ViewProps) {
+  const [apiVersion, plural] = [routeParams[0] || "apps/v1", routeParams[1] || "deployments"];
   const { kinds: servedKinds, isLoaded, failure } = useKinds();
   const kinds = servedKinds.filter(({ verbs }) => verbs.includes("create"));
   const selectedKind = kinds.find((kind) => kind.groupVersion === apiVersion && kind.plural === plural);
@@ -32,27 +32,27 @@ export function CreateObject({ rest, namespace = "default" }: ViewProps) {
       </PageHeader>
       <Failure failure={failure} />
       {selectedKind === undefined ? (
-        isLoaded && <Notice tone="warning">{texts.unknown(plural)}</Notice>
+        isLoaded && <Notice tone="warning">{texts.unknownResource(plural)}</Notice>
       ) : (
-        <Draft key={`${apiVersion} ${plural}`} kind={selectedKind} namespace={namespace} />
+        <DraftEditor key={`${apiVersion} ${plural}`} kind={selectedKind} namespace={namespace} />
       )}
     </>
   );
 }
 
-function Draft({ kind, namespace }: { readonly kind: ServedKind; readonly namespace: string }) {
+function DraftEditor({ kind, namespace }: { readonly kind: ServedKind; readonly namespace: string }) {
   const [draft, setDraft] = useState({ text: templateOf(kind, namespace), isValid: true });
   const { run, isBusy, failure } = useAction();
-  const send = async (text: string, query = "") => {
+  const postDraft = async (text: string, query = "") => {
     const object = await parseDraft<NewObject>(text);
     if (object.apiVersion !== kind.groupVersion || object.kind !== kind.kind)
-      throw new Error(texts.otherKind(kind.groupVersion, kind.kind));
+      throw new Error(texts.kindMismatch(kind.groupVersion, kind.kind));
     const path = pathOf(
       kind.groupVersion,
       kind.plural,
       kind.isNamespaced ? object.metadata?.namespace || namespace : undefined,
     );
-    return read<NewObject>(
+    return fetchJson<NewObject>(
       `${path}?fieldValidation=Strict&fieldManager=${encodeURIComponent(fieldManager())}${query}`,
       {
         method: "POST",
@@ -62,7 +62,7 @@ function Draft({ kind, namespace }: { readonly kind: ServedKind; readonly namesp
   };
   const create = () =>
     run(async () => {
-      const { metadata } = await send(draft.text);
+      const { metadata } = await postDraft(draft.text);
       location.hash = linkTo("object", kind.groupVersion, kind.plural, metadata?.namespace ?? "", metadata?.name ?? "");
     });
   return (
@@ -72,16 +72,16 @@ function Draft({ kind, namespace }: { readonly kind: ServedKind; readonly namesp
           {texts.create}
         </button>
         <a class="button quiet" href={linkTo("deploy", "file")}>
-          {texts.several}
+          {texts.deployFileLink}
         </a>
       </div>
       <Failure failure={failure} />
       <Editor
         resource={kind}
         kind={kind.kind}
-        initial={draft.text}
-        changed={(text, isValid) => setDraft({ text, isValid })}
-        dryRun={(text) => send(text, "&dryRun=All")}
+        initialText={draft.text}
+        onChange={(text, isValid) => setDraft({ text, isValid })}
+        dryRun={(text) => postDraft(text, "&dryRun=All")}
       />
     </>
   );

@@ -14,10 +14,10 @@ import {
   savedFilesSecret,
   savedRequestKey,
 } from "../../../../deploy/route/protocol.ts";
-import { read } from "../../api.ts";
+import { fetchJson } from "../../api.ts";
 import { pathOf } from "../../model/paths.ts";
-import { decodeValue, type Store } from "../../model/settings/entries.ts";
-import { followRun } from "./run_stream.ts";
+import { type ConfigObject, decodeValue } from "../../model/settings/entries.ts";
+import { startAndFollowRun } from "./run_stream.ts";
 import { strings } from "./strings.ts";
 
 export const tooLargeError = () => new Error(strings.file.tooLarge(maxRequestBytes / 1000));
@@ -28,10 +28,10 @@ function bodyOf(request: object): string {
   return body;
 }
 
-const query = async <T>(action: string, request: object) =>
-  read<T>(`${deployPath}/${action}`, { method: "POST", body: bodyOf(request), isRead: true });
+const queryDeployApi = async <T>(action: string, request: object) =>
+  fetchJson<T>(`${deployPath}/${action}`, { method: "POST", body: bodyOf(request), isRead: true });
 
-export const inspectFiles = (request: DeployRequest) => query<Inspection>("inspect", request);
+export const inspectFiles = (request: DeployRequest) => queryDeployApi<Inspection>("inspect", request);
 
 const hazardIdsOf = (preview: Preview | undefined) => preview?.hazards.map(({ id }) => id) ?? [];
 
@@ -44,9 +44,9 @@ async function previewWithHazardsConfirmed<T>(
   request: object,
   previewOf: (response: T) => Preview | undefined,
 ) {
-  const response = await query<T>(action, request);
+  const response = await queryDeployApi<T>(action, request);
   const allow = hazardIdsOf(previewOf(response));
-  return allow.length === 0 ? response : query<T>(action, { ...request, allow });
+  return allow.length === 0 ? response : queryDeployApi<T>(action, { ...request, allow });
 }
 
 export const previewFiles = (request: DeployRequest) =>
@@ -58,13 +58,13 @@ export const previewRemoval = (request: RemovalRequest) =>
 export const previewRollback = (request: ReleaseRollbackRequest) =>
   previewWithHazardsConfirmed<RollbackPreview>("preview-rollback", request, ({ preview }) => preview);
 
-export const readReleaseLog = (request: ReleaseRequest) => query<ReleaseLog>("release-log", request);
+export const readReleaseLog = (request: ReleaseRequest) => queryDeployApi<ReleaseLog>("release-log", request);
 
 /** Returns the request fields that confirm a preview: its digest and the IDs of its hazards. */
 export const confirmationOf = (preview: Preview) => ({ digest: preview.digest, allow: hazardIdsOf(preview) });
 
 export const applyFiles = async (request: DeployRequest, onEvents: (events: readonly ApplyEvent[]) => void) =>
-  followRun("apply", bodyOf(request), onEvents);
+  startAndFollowRun("apply", bodyOf(request), onEvents);
 
 /**
  * Returns the API path of the Secret that stores a project's deployed files. Underscores in the project's name become
@@ -74,7 +74,7 @@ export const savedFilesSecretPath = (namespace: string, name: string) =>
   pathOf("v1", "secrets", namespace, savedFilesSecret(name.replaceAll("_", "-")));
 
 /** Parses the value under `key` in the Secret as JSON. Returns undefined if the value is missing or malformed. */
-export function parseSavedJson({ data }: Store, key: string): unknown {
+export function parseSavedJson({ data }: ConfigObject, key: string): unknown {
   try {
     return JSON.parse(decodeValue("Secret", data?.[key] ?? "") ?? "");
   } catch {
@@ -82,7 +82,7 @@ export function parseSavedJson({ data }: Store, key: string): unknown {
   }
 }
 
-export function savedRequestOf(secret: Store): DeployRequest | undefined {
+export function savedRequestOf(secret: ConfigObject): DeployRequest | undefined {
   // Check only the files here. The server validates the rest when the request is sent again.
   const request = parseSavedJson(secret, savedRequestKey) as DeployRequest | undefined;
   const files = request?.files;
@@ -92,7 +92,7 @@ export function savedRequestOf(secret: Store): DeployRequest | undefined {
 }
 
 export async function readSavedRequest(namespace: string, name: string): Promise<DeployRequest> {
-  const request = savedRequestOf(await read<Store>(savedFilesSecretPath(namespace, name)));
-  if (request === undefined) throw new Error(strings.file.notSaved(name));
+  const request = savedRequestOf(await fetchJson<ConfigObject>(savedFilesSecretPath(namespace, name)));
+  if (request === undefined) throw new Error(strings.file.savedFilesUnreadable(name));
   return request;
 }

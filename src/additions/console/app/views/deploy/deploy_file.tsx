@@ -1,6 +1,6 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import { type Inspection, savedFilesLabel } from "../../../../deploy/route/protocol.ts";
-import { metadataList } from "../../../../diagnosis/causes/ingress_causes.ts";
+import { metadataListMediaType } from "../../../../diagnosis/causes/ingress_causes.ts";
 import { Card, Failure } from "../../components.tsx";
 import { linkTo, usePolled } from "../../hooks.ts";
 import {
@@ -33,7 +33,7 @@ const typingPauseMs = 600;
  * - #/deploy/file/NAMESPACE/NAME/redeploy opens the preview directly. That deploy replaces the pods even if nothing has
  *   changed.
  */
-export function DeployFile({ rest: [, savedNamespace = "", savedName, step], namespace, nowMs }: ViewProps) {
+export function DeployFile({ routeParams: [, savedNamespace = "", savedName, step], namespace, nowMs }: ViewProps) {
   const [saved, setSaved] = useState<FileForm>();
   const { run, failure } = useAction();
   const readSaved = async () => formOf(await readSavedRequest(savedNamespace, savedName ?? ""));
@@ -41,7 +41,13 @@ export function DeployFile({ rest: [, savedNamespace = "", savedName, step], nam
     if (savedName) void run(async () => setSaved(await readSaved()));
   }, []);
   if (!savedName)
-    return <FileFormView initial={{ ...emptyFileForm, namespace: namespace ?? "" }} nowMs={nowMs} filter={namespace} />;
+    return (
+      <FileFormView
+        initial={{ ...emptyFileForm, namespace: namespace ?? "" }}
+        nowMs={nowMs}
+        namespaceFilter={namespace}
+      />
+    );
   if (saved === undefined) return <Failure failure={failure} />;
   return <FileFormView initial={saved} readSaved={readSaved} isRedeploy={step === "redeploy"} nowMs={nowMs} />;
 }
@@ -53,12 +59,12 @@ interface FileFormProps {
   readonly isRedeploy?: boolean;
   readonly nowMs: number;
   /** The namespace whose saved files are listed (default: all). */
-  readonly filter?: string | undefined;
+  readonly namespaceFilter?: string | undefined;
 }
 
-function FileFormView({ initial, readSaved, isRedeploy, nowMs, filter }: FileFormProps) {
+function FileFormView({ initial, readSaved, isRedeploy, nowMs, namespaceFilter }: FileFormProps) {
   const [form, setForm] = useState(initial);
-  const [selected, setSelected] = useState(0);
+  const [selectedIndex, setSelectedIndex] = useState(0);
   const [inspection, setInspection] = useInspection(form);
   const [problems, setProblems] = useState<readonly string[]>([]);
   const [hasNewVariables, setHasNewVariables] = useState(false);
@@ -78,7 +84,7 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, filter }: FileFor
       base.current = latest;
       setForm(merged);
       const request = requestOf(merged);
-      if (request === undefined) throw new Error(texts.empty);
+      if (request === undefined) throw new Error(texts.noFiles);
       const response = await previewFiles({ ...request, recreate });
       const { preview, problem = "", variables, servicesToBuild } = response;
       const usedVariables = response.isDockerfileApp ? undefined : variables;
@@ -102,19 +108,22 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, filter }: FileFor
     // Decide whether to warn that the deploy reverts changes made in the cluster. A redeploy's preview shows this
     // directly, unless images must be built: their placeholders always appear as changes. In all other cases, use
     // `isOutdated`.
-    const reverts = plan.request.recreate && !plan.servicesToBuild?.length ? revertsChanges(plan.preview) : isOutdated;
-    return <Review {...plan} reverts={reverts} nowMs={nowMs} back={() => setPlan(undefined)} />;
+    const revertsClusterChanges =
+      plan.request.recreate && !plan.servicesToBuild?.length ? revertsChanges(plan.preview) : isOutdated;
+    return (
+      <Review {...plan} revertsClusterChanges={revertsClusterChanges} nowMs={nowMs} onBack={() => setPlan(undefined)} />
+    );
   }
 
   const submit = (event: Event) => {
     event.preventDefault();
     showPreview();
   };
-  const lineButton = (problem: string) => {
+  const goToLineButton = (problem: string) => {
     const position = positionOf(form.files, problem);
     if (position === undefined) return null;
-    const show = () => {
-      setSelected(position.index);
+    const selectLine = () => {
+      setSelectedIndex(position.index);
       // Wait for the next render, when the textarea contains the newly selected file.
       requestAnimationFrame(() => {
         const area = textarea.current;
@@ -124,7 +133,7 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, filter }: FileFor
       });
     };
     return (
-      <button type="button" onClick={show}>
+      <button type="button" onClick={selectLine}>
         {strings.goToLine(position.line)}
       </button>
     );
@@ -137,23 +146,25 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, filter }: FileFor
   });
   return (
     <form onSubmit={submit}>
-      {requestOf(form) === undefined && <SavedList namespace={filter} />}
-      {isOutdated && <Notice tone="warning">{strings.review.reverts}</Notice>}
+      {requestOf(form) === undefined && <SavedFilesLinks namespace={namespaceFilter} />}
+      {isOutdated && <Notice tone="warning">{strings.review.revertWarning}</Notice>}
       <FileEditor
         files={form.files}
-        selected={selected}
+        selectedIndex={selectedIndex}
         inspection={inspection}
         textarea={textarea}
-        change={(files, index) => {
+        onChange={(files, index) => {
           update({ files });
-          setSelected(index);
+          setSelectedIndex(index);
         }}
       />
       <Variables
         variables={inspection?.variables ?? []}
         values={form.variables}
         canAdd={inspection?.isDockerfileApp}
-        set={(name, value) => setForm((before) => ({ ...before, variables: { ...before.variables, [name]: value } }))}
+        onChange={(name, value) =>
+          setForm((before) => ({ ...before, variables: { ...before.variables, [name]: value } }))
+        }
       />
       <Card title={texts.project}>
         <div class="fields">
@@ -167,7 +178,7 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, filter }: FileFor
             <input {...inputProps("profiles")} />
           </Field>
         </div>
-        <DomainFields values={form} set={update} />
+        <DomainFields values={form} onChange={update} />
         {form.files.some(({ text = "" }) => /\bbuild"?:/.test(text)) && (
           <label class="choice">
             <input
@@ -183,8 +194,8 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, filter }: FileFor
           {texts.prune}
         </label>
       </Card>
-      {hasNewVariables && <Notice tone="info">{texts.newVariables}</Notice>}
-      <PreviewButton action={action} problems={problems} extra={lineButton} />
+      {hasNewVariables && <Notice tone="info">{texts.variablesRequired}</Notice>}
+      <PreviewButton action={action} problems={problems} renderAfterProblem={goToLineButton} />
     </form>
   );
 }
@@ -240,12 +251,12 @@ interface SecretList {
 }
 
 /** Links to the saved files of earlier deployments. It is empty for a user who may not list Secrets. */
-function SavedList({ namespace }: { readonly namespace: string | undefined }) {
+function SavedFilesLinks({ namespace }: { readonly namespace: string | undefined }) {
   const path = `${pathOf("v1", "secrets", namespace)}?labelSelector=${savedFilesLabel}`;
-  const items = usePolled<SecretList>(path, 60_000, metadataList).value?.items ?? [];
+  const items = usePolled<SecretList>(path, 60_000, metadataListMediaType).value?.items ?? [];
   if (items.length === 0) return null;
   return (
-    <Card title={texts.saved}>
+    <Card title={texts.savedFilesTitle}>
       <div class="buttons">
         {items.map(({ metadata: { namespace: secretNamespace, labels } }) => {
           const name = labels[savedFilesLabel] ?? "";

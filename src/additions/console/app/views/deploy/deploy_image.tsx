@@ -6,8 +6,8 @@ import {
   emptyImageForm,
   type ImageErrors,
   type ImageForm,
-  imageErrors,
-  imageObjects,
+  imageFormErrors,
+  objectsFromImageForm,
 } from "../../model/deploy/image_form.ts";
 import { Field, useAction } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
@@ -25,23 +25,23 @@ export function DeployImage({ namespace = "", nowMs }: ViewProps) {
   const [problems, setProblems] = useState<readonly string[]>([]);
   const [plan, setPlan] = useState<Plan>();
   const action = useAction();
-  if (plan !== undefined) return <Review {...plan} nowMs={nowMs} back={() => setPlan(undefined)} />;
+  if (plan !== undefined) return <Review {...plan} nowMs={nowMs} onBack={() => setPlan(undefined)} />;
 
   const submit = (event: TargetedEvent<HTMLFormElement>) => {
     event.preventDefault();
-    const formErrors = imageErrors(form);
+    const formErrors = imageFormErrors(form);
     setErrors(formErrors);
     setProblems([]);
     const [firstInvalidField] = Object.keys(formErrors);
     if (firstInvalidField !== undefined)
       return event.currentTarget.querySelector<HTMLElement>(`[name=${firstInvalidField}]`)?.focus();
     void action.run(async () => {
-      const text = JSON.stringify({ apiVersion: "v1", kind: "List", items: imageObjects(form) });
+      const text = JSON.stringify({ apiVersion: "v1", kind: "List", items: objectsFromImageForm(form) });
       const request = { files: [{ path: manifestPath, text }], namespace: form.namespace.trim() };
       const { preview, problem = "" } = await previewFiles(request);
       const previewProblems = preview?.problems ?? [problem];
       if (preview?.changes.some(({ object, action: verb }) => object.kind === "Deployment" && verb !== "create"))
-        setProblems([texts.exists(appNameOf(form), preview.namespace)]);
+        setProblems([texts.alreadyExists(appNameOf(form), preview.namespace)]);
       else if (preview === undefined || previewProblems.length > 0)
         setProblems(previewProblems.map((one) => one.replace(`${manifestPath}, line 1: `, "")));
       else setPlan({ request, preview });
@@ -89,7 +89,7 @@ export function DeployImage({ namespace = "", nowMs }: ViewProps) {
           </Field>
         </div>
       </Card>
-      <Card title={texts.data}>
+      <Card title={texts.dataTitle}>
         <Field label={texts.environment} hint={texts.environmentHint} error={errors.environment}>
           <textarea {...plainTextInputProps} {...inputProps("environment")} rows={4} />
         </Field>

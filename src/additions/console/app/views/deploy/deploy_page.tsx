@@ -20,7 +20,7 @@ const methods: readonly DeployMethod[] = [
 ];
 
 export function DeployPage(props: ViewProps) {
-  const current = methods.find(({ name }) => name === props.rest[0]) ?? fromFile;
+  const current = methods.find(({ name }) => name === props.routeParams[0]) ?? fromFile;
   return (
     <div class="deploy">
       <PageHeader title={strings.title} />
@@ -31,7 +31,7 @@ export function DeployPage(props: ViewProps) {
           isCurrent: name === current.name,
         }))}
       />
-      <current.View key={props.rest.slice(1).join("/")} {...props} />
+      <current.View key={props.routeParams.slice(1).join("/")} {...props} />
     </div>
   );
 }

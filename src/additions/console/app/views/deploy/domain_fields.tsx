@@ -5,10 +5,10 @@ import { strings } from "./strings.ts";
 
 interface DomainFieldsProps {
   readonly values: DomainForm;
-  readonly set: (change: Partial<DomainForm>) => void;
+  readonly onChange: (change: Partial<DomainForm>) => void;
 }
 
-export function DomainFields({ values, set }: DomainFieldsProps) {
+export function DomainFields({ values, onChange }: DomainFieldsProps) {
   const { domain: texts } = strings;
   return (
     <div class="fields">
@@ -18,7 +18,7 @@ export function DomainFields({ values, set }: DomainFieldsProps) {
           inputMode="url"
           placeholder="shop.example.com"
           value={values.host}
-          onInput={({ currentTarget }) => set({ host: currentTarget.value })}
+          onInput={({ currentTarget }) => onChange({ host: currentTarget.value })}
         />
       </Field>
       <Field label={texts.port} hint={texts.portHint}>
@@ -28,13 +28,13 @@ export function DomainFields({ values, set }: DomainFieldsProps) {
           max={65_535}
           placeholder={texts.automatic}
           value={values.port}
-          onInput={({ currentTarget }) => set({ port: currentTarget.value })}
+          onInput={({ currentTarget }) => onChange({ port: currentTarget.value })}
         />
       </Field>
       <Field label={strings.image.tls}>
         <select
           value={values.tls}
-          onChange={({ currentTarget }) => set({ tls: currentTarget.value === "internal" ? "internal" : "auto" })}
+          onChange={({ currentTarget }) => onChange({ tls: currentTarget.value === "internal" ? "internal" : "auto" })}
         >
           <option value="auto">{strings.image.tlsModes.auto}</option>
           <option value="internal">{strings.image.tlsModes.internal}</option>

@@ -10,43 +10,43 @@ import { strings } from "./strings.ts";
 
 interface FileEditorProps {
   readonly files: readonly RequestFile[];
-  readonly selected: number;
+  readonly selectedIndex: number;
   readonly inspection: Inspection | undefined;
   readonly textarea: RefObject<HTMLTextAreaElement | null>;
-  readonly change: (files: readonly RequestFile[], selected: number) => void;
+  readonly onChange: (files: readonly RequestFile[], selectedIndex: number) => void;
 }
 
 const { file: texts } = strings;
 
 /** The pasted and uploaded files, one of which is shown for editing. */
-export function FileEditor({ files, selected, inspection, textarea, change }: FileEditorProps) {
+export function FileEditor({ files, selectedIndex, inspection, textarea, onChange }: FileEditorProps) {
   const uploadAction = useAction();
-  const file = files[selected] ?? { path: "", text: "" };
+  const file = files[selectedIndex] ?? { path: "", text: "" };
   const isSinglePastedFile = files.length === 1 && file.path === "";
-  const edit = (fields: Partial<RequestFile>, index = selected) =>
-    change(
-      files.map((one, at) => (at === index ? { ...one, ...fields } : one)),
+  const updateFile = (fields: Partial<RequestFile>, index = selectedIndex) =>
+    onChange(
+      files.map((one, fileIndex) => (fileIndex === index ? { ...one, ...fields } : one)),
       index,
     );
-  const add = (newFiles: readonly RequestFile[]) => {
+  const addFiles = (newFiles: readonly RequestFile[]) => {
     const all = withFiles(files, newFiles);
     const fileToShow = newFiles.find(({ path }) => /compose\.ya?ml$/.test(path)) ?? newFiles[0];
-    if (fileToShow !== undefined) change(all, all.indexOf(fileToShow));
+    if (fileToShow !== undefined) onChange(all, all.indexOf(fileToShow));
   };
   const upload = (chosenFiles: readonly File[]) =>
     uploadAction.run(async () => {
       const pathOf = (one: File) => one.webkitRelativePath.replace(/^[^/]*\//, "") || one.name;
       const filesToUpload = chosenFiles.filter((one) => !/(^|\/)(\.git|node_modules)\//.test(pathOf(one)));
       if (filesToUpload.reduce((sum, { size }) => sum + size, 0) > maxRequestBytes) throw tooLargeError();
-      add(
+      addFiles(
         await Promise.all(
           filesToUpload.map(async (one) => uploadedFile(pathOf(one), new Uint8Array(await one.arrayBuffer()))),
         ),
       );
     });
-  const create = () => {
+  const addEmptyFile = () => {
     const names = files.map(fileName);
-    add([{ path: names.includes(".env") ? `file-${files.length + 1}` : ".env", text: "" }]);
+    addFiles([{ path: names.includes(".env") ? `file-${files.length + 1}` : ".env", text: "" }]);
   };
   const unusedPaths = inspection?.unusedFiles ?? [];
   return (
@@ -56,7 +56,7 @@ export function FileEditor({ files, selected, inspection, textarea, change }: Fi
         <>
           <UploadButton title={texts.upload} upload={upload} />
           <UploadButton title={texts.uploadDirectory} upload={upload} isDirectory />
-          <button type="button" disabled={isSinglePastedFile && !file.text?.trim()} onClick={create}>
+          <button type="button" disabled={isSinglePastedFile && !file.text?.trim()} onClick={addEmptyFile}>
             <Icon name="plus" />
             {texts.newFile}
           </button>
@@ -66,8 +66,13 @@ export function FileEditor({ files, selected, inspection, textarea, change }: Fi
       <Failure failure={uploadAction.failure} />
       {!isSinglePastedFile && (
         <div class="bar file-list">
-          {files.map((one, at) => (
-            <button key={at} type="button" aria-pressed={at === selected} onClick={() => change(files, at)}>
+          {files.map((one, index) => (
+            <button
+              key={index}
+              type="button"
+              aria-pressed={index === selectedIndex}
+              onClick={() => onChange(files, index)}
+            >
               <Icon name="file" />
               {fileName(one)}
               {!inspection?.problem && unusedPaths.includes(fileName(one)) && <small>{texts.unused}</small>}
@@ -76,18 +81,18 @@ export function FileEditor({ files, selected, inspection, textarea, change }: Fi
         </div>
       )}
       {file.text === undefined ? (
-        <p class="quiet">{texts.binary}</p>
+        <p class="quiet">{texts.binaryFileNote}</p>
       ) : (
         <div class="field">
           <textarea
             {...plainTextInputProps}
             ref={textarea}
-            aria-label={isSinglePastedFile ? texts.pasted : texts.contents(fileName(file))}
+            aria-label={isSinglePastedFile ? texts.pasteLabel : texts.contents(fileName(file))}
             placeholder={isSinglePastedFile ? texts.placeholder : undefined}
             rows={16}
             wrap="off"
             value={file.text.replaceAll(/\r\n?/g, "\n")}
-            onInput={({ currentTarget }) => edit({ text: currentTarget.value })}
+            onInput={({ currentTarget }) => updateFile({ text: currentTarget.value })}
           />
         </div>
       )}
@@ -98,13 +103,13 @@ export function FileEditor({ files, selected, inspection, textarea, change }: Fi
               {...plainTextInputProps}
               value={file.path}
               placeholder={fileName(file)}
-              onInput={({ currentTarget }) => edit({ path: currentTarget.value })}
+              onInput={({ currentTarget }) => updateFile({ path: currentTarget.value })}
             />
           </Field>
           <button
             type="button"
             class="danger"
-            onClick={() => change(files.length > 1 ? files.toSpliced(selected, 1) : emptyFileForm.files, 0)}
+            onClick={() => onChange(files.length > 1 ? files.toSpliced(selectedIndex, 1) : emptyFileForm.files, 0)}
           >
             {texts.remove}
           </button>
@@ -118,12 +123,14 @@ export function FileEditor({ files, selected, inspection, textarea, change }: Fi
             );
             return (
               <p key={path}>
-                {texts.missing(path)}{" "}
+                {texts.missingFile(path)}{" "}
                 <button
                   type="button"
-                  onClick={() => (sameNameIndex < 0 ? add([{ path, text: "" }]) : edit({ path }, sameNameIndex))}
+                  onClick={() =>
+                    sameNameIndex < 0 ? addFiles([{ path, text: "" }]) : updateFile({ path }, sameNameIndex)
+                  }
                 >
-                  {sameNameIndex < 0 ? texts.add(path) : texts.use(files[sameNameIndex]?.path ?? "")}
+                  {sameNameIndex < 0 ? texts.addFile(path) : texts.useFile(files[sameNameIndex]?.path ?? "")}
                 </button>
               </p>
             );
@@ -143,7 +150,7 @@ interface UploadButtonProps {
 
 function UploadButton({ title, isDirectory = false, upload }: UploadButtonProps) {
   const input = useRef<HTMLInputElement>(null);
-  const open = () => {
+  const openFilePicker = () => {
     if (input.current === null) return;
     input.current.webkitdirectory = isDirectory;
     input.current.click();
@@ -155,7 +162,7 @@ function UploadButton({ title, isDirectory = false, upload }: UploadButtonProps)
   };
   return (
     <>
-      <button type="button" onClick={open}>
+      <button type="button" onClick={openFilePicker}>
         <Icon name={isDirectory ? "directory" : "upload"} />
         {title}
       </button>

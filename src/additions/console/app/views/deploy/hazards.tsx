@@ -8,11 +8,11 @@ type Hazards = readonly Omit<Hazard, "kind">[];
  * Shows a checkbox for each hazard, which is a risk such as data loss that the user must confirm. The browser does not
  * submit the enclosing form until all are checked.
  */
-export function HazardChoices({ hazards }: { readonly hazards: Hazards }) {
+export function HazardCheckboxes({ hazards }: { readonly hazards: Hazards }) {
   if (hazards.length === 0) return null;
   return (
     <Notice tone="bad">
-      <strong>{strings.review.hazards}</strong>
+      <strong>{strings.review.hazardsWarning}</strong>
       {hazards.map(({ id, message, remedy }) => (
         <label key={id} class="choice hazard">
           <input type="checkbox" required />
@@ -29,7 +29,7 @@ export function HazardChoices({ hazards }: { readonly hazards: Hazards }) {
 export function confirmHazards(
   hazards: Hazards,
   title: string = strings.review.hazardsTitle,
-  verb: string = strings.review.deploy,
+  confirmLabel: string = strings.review.deploy,
 ): Promise<boolean> {
-  return confirmAction({ title, verb, text: <HazardChoices hazards={hazards} /> });
+  return confirmAction({ title, confirmLabel, text: <HazardCheckboxes hazards={hazards} /> });
 }

@@ -1,18 +1,18 @@
 import type { ComponentChildren } from "preact";
 import { Failure } from "../../components.tsx";
 import { Notice } from "../../ui/index.ts";
-import type { RunningAction } from "../../ui/use_action.ts";
+import type { ActionRunner } from "../../ui/use_action.ts";
 import { strings } from "./strings.ts";
 
 interface PreviewButtonProps {
-  readonly action: RunningAction;
+  readonly action: ActionRunner;
   readonly problems: readonly string[];
   /** Renders additional content after each problem, such as a button. */
-  readonly extra?: (problem: string) => ComponentChildren;
+  readonly renderAfterProblem?: (problem: string) => ComponentChildren;
 }
 
 /** The footer of a deploy form: the problems from the last preview, and the Preview button. */
-export function PreviewButton({ action, problems, extra }: PreviewButtonProps) {
+export function PreviewButton({ action, problems, renderAfterProblem }: PreviewButtonProps) {
   return (
     <>
       <Failure failure={action.failure} />
@@ -21,7 +21,7 @@ export function PreviewButton({ action, problems, extra }: PreviewButtonProps) {
           <strong>{strings.unchangedOnError}</strong>
           {problems.map((problem) => (
             <p key={problem} class="problem">
-              {problem} {extra?.(problem)}
+              {problem} {renderAfterProblem?.(problem)}
             </p>
           ))}
         </Notice>
@@ -30,7 +30,7 @@ export function PreviewButton({ action, problems, extra }: PreviewButtonProps) {
         <button type="submit" class="primary" aria-busy={action.isBusy}>
           {action.isBusy ? strings.previewing : strings.preview}
         </button>
-        <span class="quiet">{strings.subtitle}</span>
+        <span class="quiet">{strings.previewHint}</span>
       </div>
     </>
   );

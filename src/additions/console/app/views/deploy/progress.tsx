@@ -8,7 +8,7 @@ import { type UnfinishedWorkload, unfinishedWorkloads } from "../../model/deploy
 import { linkToProject } from "../../model/projects.ts";
 import { Icon, Notice } from "../../ui/index.ts";
 import { LogText } from "../releases/log_text.tsx";
-import { errorsOf, outcomeOf } from "./run_stream.ts";
+import { errorsOf, hasRunSucceeded } from "./run_stream.ts";
 import { strings } from "./strings.ts";
 
 interface ProgressProps {
@@ -18,22 +18,30 @@ interface ProgressProps {
    * A second preview, which lists the changes that have not been applied yet. Set only if the result of the deploy is
    * unknown.
    */
-  readonly remaining: Preview | undefined;
+  readonly remainingChanges: Preview | undefined;
   readonly isRunning: boolean;
   readonly nowMs: number;
-  readonly back: () => void;
+  readonly onBack: () => void;
   /** Replaces the default texts, for example on the rollback page. */
   readonly wording?: Readonly<Record<"running" | "succeeded" | "failed" | "back", string>>;
 }
 
 const { progress: texts } = strings;
 
-export function Progress({ preview, events, remaining, isRunning, nowMs, back, wording = texts }: ProgressProps) {
-  const isOk = outcomeOf(events);
+export function Progress({
+  preview,
+  events,
+  remainingChanges,
+  isRunning,
+  nowMs,
+  onBack,
+  wording = texts,
+}: ProgressProps) {
+  const isOk = hasRunSucceeded(events);
   const errors = errorsOf(events);
   const buildLog = events.flatMap((event) => (event.type === "build" ? event.text : [])).join("");
   // An "orphan" is an object that is no longer in the files but stays in the cluster, so it needs no change.
-  const remainingCount = remaining?.changes.filter(
+  const remainingCount = remainingChanges?.changes.filter(
     ({ action }) => action !== "unchanged" && action !== "orphan",
   ).length;
   const objects = events.flatMap((event) =>
@@ -60,12 +68,12 @@ export function Progress({ preview, events, remaining, isRunning, nowMs, back, w
     <>
       {isOk === undefined && (
         <Notice tone={isRunning ? "info" : "warning"}>
-          {isRunning ? wording.running : texts.lost(remainingCount)}
+          {isRunning ? wording.running : texts.connectionLost(remainingCount)}
         </Notice>
       )}
       {isOk === true && (
         <Result
-          success={wording.succeeded}
+          successText={wording.succeeded}
           unfinished={preview.project === undefined ? unfinishedWorkloads(objects, apps) : []}
         />
       )}
@@ -88,8 +96,8 @@ export function Progress({ preview, events, remaining, isRunning, nowMs, back, w
       {steps.length > 0 && (
         <Card title={texts.title}>
           <div class="deploy-steps" role="log">
-            {steps.map(({ icon, text }, at) => (
-              <div key={at}>
+            {steps.map(({ icon, text }, index) => (
+              <div key={index}>
                 <Icon name={icon} />
                 <span>{text}</span>
               </div>
@@ -97,7 +105,7 @@ export function Progress({ preview, events, remaining, isRunning, nowMs, back, w
           </div>
         </Card>
       )}
-      <button type="button" disabled={isRunning} onClick={back}>
+      <button type="button" disabled={isRunning} onClick={onBack}>
         {wording.back}
       </button>
     </>
@@ -106,16 +114,16 @@ export function Progress({ preview, events, remaining, isRunning, nowMs, back, w
 
 interface ResultProps {
   readonly unfinished: readonly UnfinishedWorkload[];
-  readonly success: string;
+  readonly successText: string;
 }
 
-function Result({ unfinished, success }: ResultProps) {
-  if (unfinished.length === 0) return <Notice tone="good">{success}</Notice>;
+function Result({ unfinished, successText }: ResultProps) {
+  if (unfinished.length === 0) return <Notice tone="good">{successText}</Notice>;
   return (
     <Notice tone={unfinished.some(({ state }) => state === "failing") ? "bad" : "info"}>
       <strong>{texts.applied}</strong>
-      {unfinished.map(({ name, state, reason }, at) => (
-        <p key={at}>{texts.unfinished[state](name, reason === undefined ? "" : `: ${reason}`)}</p>
+      {unfinished.map(({ name, state, reason }, index) => (
+        <p key={index}>{texts.unfinished[state](name, reason === undefined ? "" : `: ${reason}`)}</p>
       ))}
     </Notice>
   );
@@ -125,7 +133,7 @@ function DeployedApps({ apps }: { readonly apps: readonly App[] }) {
   const [first] = apps;
   if (first === undefined) return null;
   return (
-    <Card title={texts.apps} actions={<a href={linkToProject(first)}>{texts.project}</a>}>
+    <Card title={texts.apps} actions={<a href={linkToProject(first)}>{texts.openProject}</a>}>
       <ul class="deploy-changes">
         {apps.map((app) => (
           <li key={`${app.namespace}/${app.typeName}/${app.name}`} class="row">

@@ -9,8 +9,8 @@ import { savedFilesSecret } from "../../../../deploy/route/protocol.ts";
 import { linkTo } from "../../hooks.ts";
 import { confirmAction, Notice } from "../../ui/index.ts";
 import { confirmationOf, previewRemoval } from "./deploy_api.ts";
-import { HazardChoices } from "./hazards.tsx";
-import { errorsOf, followRun, outcomeOf } from "./run_stream.ts";
+import { HazardCheckboxes } from "./hazards.tsx";
+import { errorsOf, hasRunSucceeded, startAndFollowRun } from "./run_stream.ts";
 import { strings } from "./strings.ts";
 
 const { removal: texts } = strings;
@@ -21,9 +21,9 @@ interface Removal {
   readonly name: string;
   readonly request: RemovalRequest;
   /** The Git source that would re-create the apps, if any. */
-  readonly source?: string | undefined;
+  readonly gitSource?: string | undefined;
   /** The Helm release that would re-create the apps, if any. */
-  readonly helm?: string | undefined;
+  readonly helmRelease?: string | undefined;
   readonly domains: readonly string[];
 }
 
@@ -32,79 +32,92 @@ interface RemovalOption {
   readonly preview: Preview;
 }
 
-async function previewOption(baseRequest: RemovalRequest, volumes: boolean): Promise<RemovalOption> {
-  const request = { ...baseRequest, volumes, onlyToTrash: true };
+async function loadRemovalOption(baseRequest: RemovalRequest, deleteVolumes: boolean): Promise<RemovalOption> {
+  const request = { ...baseRequest, volumes: deleteVolumes, onlyToTrash: true };
   const preview = await previewRemoval(request);
-  if (preview.problems.length > 0) throw new Error(texts.unchanged(preview.problems.join("\n")));
+  if (preview.problems.length > 0) throw new Error(texts.nothingDeleted(preview.problems.join("\n")));
   return { request, preview };
 }
 
 /** Shows what is deleted, deletes it if the user agrees, and then opens the list of apps. */
 export async function confirmAndRemove(removal: Removal): Promise<void> {
   const { subject, name, request } = removal;
-  const keepVolumes = await previewOption(request, false);
+  const keepVolumes = await loadRemovalOption(request, false);
   // Previewing the deletion of the volumes can fail, for example if the user may not delete PVCs. In that case, the
   // only option is to keep the volumes.
-  const trashVolumes = await previewOption(request, true).catch(() => keepVolumes);
+  const trashVolumes = await loadRemovalOption(request, true).catch(() => keepVolumes);
   let chosen = trashVolumes;
   const text = (
-    <RemovalEffects {...removal} keeping={keepVolumes} trashing={trashVolumes} choose={(one) => (chosen = one)} />
+    <RemovalEffects
+      {...removal}
+      keepVolumes={keepVolumes}
+      trashVolumes={trashVolumes}
+      onChoose={(one) => (chosen = one)}
+    />
   );
-  const question = { title: texts.question[subject](name), verb: texts.verb[subject], typeToConfirm: name, text };
-  if (!(await confirmAction(question))) return;
-  const page = location.hash;
-  const events = await followRun("remove", JSON.stringify({ ...chosen.request, ...confirmationOf(chosen.preview) }));
-  if (outcomeOf(events)) {
+  const confirmation = {
+    title: texts.confirmTitle[subject](name),
+    confirmLabel: texts.confirmLabel[subject],
+    typeToConfirm: name,
+    text,
+  };
+  if (!(await confirmAction(confirmation))) return;
+  const hashAtStart = location.hash;
+  const events = await startAndFollowRun(
+    "remove",
+    JSON.stringify({ ...chosen.request, ...confirmationOf(chosen.preview) }),
+  );
+  if (hasRunSucceeded(events)) {
     // Open the app list only if the user is still on the same page.
-    if (location.hash === page) location.hash = linkTo("apps");
+    if (location.hash === hashAtStart) location.hash = linkTo("apps");
     return;
   }
   // Report the failure in a dialog, because the app's page may be gone by now.
-  const cause = errorsOf(events).join("\n") || texts.unknown;
-  await confirmAction({ title: texts.failed, text: cause, verb: texts.close, button: "primary" });
+  const cause = errorsOf(events).join("\n") || texts.resultUnknown;
+  await confirmAction({ title: texts.failed, text: cause, confirmLabel: texts.close, buttonStyle: "primary" });
 }
 
 interface EffectsProps extends Removal {
   /** The option that keeps the volumes. */
-  readonly keeping: RemovalOption;
+  readonly keepVolumes: RemovalOption;
   /** The option that moves the volumes to the trash. */
-  readonly trashing: RemovalOption;
-  readonly choose: (choice: RemovalOption) => void;
+  readonly trashVolumes: RemovalOption;
+  readonly onChoose: (choice: RemovalOption) => void;
 }
 
-function RemovalEffects({ source, helm, domains, keeping, trashing, choose }: EffectsProps) {
-  const [choice, setChoice] = useState(trashing);
-  const deletedBy = ({ preview }: RemovalOption) =>
+function RemovalEffects({ gitSource, helmRelease, domains, keepVolumes, trashVolumes, onChoose }: EffectsProps) {
+  const [choice, setChoice] = useState(trashVolumes);
+  const objectsDeletedBy = ({ preview }: RemovalOption) =>
     preview.changes.flatMap(({ action, object }) => (action === "delete" ? object : []));
-  const volumes = deletedBy(trashing).filter(({ kind }) => kind === claimKind);
-  const objects = deletedBy(choice).filter(({ kind }) => kind !== claimKind);
+  const volumes = objectsDeletedBy(trashVolumes).filter(({ kind }) => kind === claimKind);
+  const objects = objectsDeletedBy(choice).filter(({ kind }) => kind !== claimKind);
   const { kept, hazards } = choice.preview;
   const toggle = () => {
-    const other = choice === trashing ? keeping : trashing;
+    const other = choice === trashVolumes ? keepVolumes : trashVolumes;
     setChoice(other);
-    choose(other);
+    onChoose(other);
   };
   return (
     <>
-      {source && hazards.length === 0 && <Notice tone="warning">{texts.source(source)}</Notice>}
-      {helm && <Notice tone="warning">{texts.helm(helm)}</Notice>}
+      {gitSource && hazards.length === 0 && <Notice tone="warning">{texts.gitSourceWarning(gitSource)}</Notice>}
+      {helmRelease && <Notice tone="warning">{texts.helmWarning(helmRelease)}</Notice>}
       <ul class="effects">
-        <li>{texts.deleted(objects.map(({ kind, name }) => `${kind} ${name}`))}</li>
-        {objects.some(({ name }) => name.startsWith(savedFilesSecret(""))) && <li>{texts.savedFiles}</li>}
-        {domains.length > 0 && <li>{texts.domains(domains)}</li>}
+        <li>{texts.deletedObjects(objects.map(({ kind, name }) => `${kind} ${name}`))}</li>
+        {objects.some(({ name }) => name.startsWith(savedFilesSecret(""))) && <li>{texts.savedFilesWarning}</li>}
+        {domains.length > 0 && <li>{texts.lostAddresses(domains)}</li>}
         {kept.map(({ object, reason }) => (
-          <li key={`${object.kind}/${object.name}`}>{strings.review.kept(object, reason)}</li>
+          <li key={`${object.kind}/${object.name}`}>{strings.review.keptBecause(object, reason)}</li>
         ))}
         {volumes.length === 0 && <li>{texts.noVolumes}</li>}
       </ul>
-      <HazardChoices hazards={hazards} />
+      <HazardCheckboxes hazards={hazards} />
       {volumes.length > 0 && (
         <>
           <label class="choice">
-            <input type="checkbox" checked={choice === trashing} onChange={toggle} />
-            {texts.volumes(volumes.map(({ name }) => name))}
+            <input type="checkbox" checked={choice === trashVolumes} onChange={toggle} />
+            {texts.trashVolumes(volumes.map(({ name }) => name))}
           </label>
-          <small>{texts.trash}</small>
+          <small>{texts.trashHint}</small>
         </>
       )}
     </>

@@ -5,9 +5,9 @@ import type { ApplyEvent, DeployRequest } from "../../../../deploy/route/protoco
 import { Card, Failure } from "../../components.tsx";
 import { Badge, confirmAction, Icon, Notice, useAction } from "../../ui/index.ts";
 import { applyFiles, confirmationOf, previewFiles } from "./deploy_api.ts";
-import { confirmHazards, HazardChoices } from "./hazards.tsx";
+import { confirmHazards, HazardCheckboxes } from "./hazards.tsx";
 import { Progress } from "./progress.tsx";
-import { hazardsOf, outcomeOf } from "./run_stream.ts";
+import { hasRunSucceeded, hazardsOf } from "./run_stream.ts";
 import { strings } from "./strings.ts";
 
 /** A deploy request and its preview. The preview may list hazards (risks that the user must confirm), but no errors. */
@@ -22,9 +22,9 @@ interface ReviewProps extends Plan {
    * True if the request is based on saved files and the app has been changed since they were saved. Deploying would
    * revert those changes.
    */
-  readonly reverts?: boolean;
+  readonly revertsClusterChanges?: boolean;
   readonly nowMs: number;
-  readonly back: () => void;
+  readonly onBack: () => void;
 }
 
 const { review: texts } = strings;
@@ -44,14 +44,14 @@ const rank = ({ action }: Change) => Object.keys(tones).indexOf(action);
 const titleOf = ({ object }: Change) => `${object.kind} ${object.name}`;
 
 /** Shows a preview, and applies it if the user agrees. */
-export function Review({ request, preview, servicesToBuild = [], reverts, nowMs, back }: ReviewProps) {
+export function Review({ request, preview, servicesToBuild = [], revertsClusterChanges, nowMs, onBack }: ReviewProps) {
   const [events, setEvents] = useState<readonly ApplyEvent[]>();
   const [remaining, setRemaining] = useState<Preview>();
   const { run, isBusy, failure } = useAction();
-  const top = useRef<HTMLDivElement>(null);
+  const topElement = useRef<HTMLDivElement>(null);
   // Move the keyboard focus to the top, because the button that was focused is no longer on the page.
   useEffect(() => {
-    top.current?.focus({ preventScroll: true });
+    topElement.current?.focus({ preventScroll: true });
     scrollTo(0, 0);
   }, [events === undefined]);
   const deploy = async (event: SubmitEvent) => {
@@ -59,8 +59,12 @@ export function Review({ request, preview, servicesToBuild = [], reverts, nowMs,
     const removedObjects = preview.changes
       .filter(({ action }) => action === "delete" || action === "replace")
       .map(titleOf);
-    const question = { title: texts.confirmTitle, text: texts.confirmText(removedObjects), verb: texts.deploy };
-    if (removedObjects.length > 0 && !(await confirmAction(question))) return;
+    const confirmation = {
+      title: texts.confirmTitle,
+      text: texts.confirmText(removedObjects),
+      confirmLabel: texts.deploy,
+    };
+    if (removedObjects.length > 0 && !(await confirmAction(confirmation))) return;
     setEvents([]);
     const hasStarted = await run(async () => {
       const confirmedRequest = { ...request, ...confirmationOf(preview) };
@@ -73,19 +77,19 @@ export function Review({ request, preview, servicesToBuild = [], reverts, nowMs,
       }
       // The server reported no result, for example because it restarted. Preview again to find out what is left to
       // apply.
-      if (outcomeOf(allEvents) === undefined)
+      if (hasRunSucceeded(allEvents) === undefined)
         setRemaining((await previewFiles(request).catch(() => undefined))?.preview);
     });
     if (!hasStarted) setEvents(undefined);
   };
   return (
-    <div class="review" ref={top} tabIndex={-1}>
+    <div class="review" ref={topElement} tabIndex={-1}>
       {events === undefined ? (
         <form onSubmit={deploy}>
-          <HazardChoices hazards={preview.hazards} />
-          {reverts && <Notice tone="warning">{texts.reverts}</Notice>}
-          {request.recreate && <Notice tone="info">{texts.recreates}</Notice>}
-          {servicesToBuild.length > 0 && <Notice tone="info">{texts.builds(servicesToBuild)}</Notice>}
+          <HazardCheckboxes hazards={preview.hazards} />
+          {revertsClusterChanges && <Notice tone="warning">{texts.revertWarning}</Notice>}
+          {request.recreate && <Notice tone="info">{texts.recreateNotice}</Notice>}
+          {servicesToBuild.length > 0 && <Notice tone="info">{texts.buildNotice(servicesToBuild)}</Notice>}
           <Changes preview={preview} />
           <Failure failure={failure} />
           <div class="buttons">
@@ -93,7 +97,7 @@ export function Review({ request, preview, servicesToBuild = [], reverts, nowMs,
               <Icon name="deploy" />
               {texts.deploy}
             </button>
-            <button type="button" onClick={back}>
+            <button type="button" onClick={onBack}>
               {texts.back}
             </button>
           </div>
@@ -102,10 +106,10 @@ export function Review({ request, preview, servicesToBuild = [], reverts, nowMs,
         <Progress
           preview={preview}
           events={events}
-          remaining={remaining}
+          remainingChanges={remaining}
           isRunning={isBusy}
           nowMs={nowMs}
-          back={back}
+          onBack={onBack}
         />
       )}
     </div>
@@ -143,7 +147,7 @@ export function Changes({ preview: { namespace, changes, notes, kept }, wording 
         {changed.length < changes.length && <p class="quiet">{texts.unchanged(changes.length - changed.length)}</p>}
         {kept.map(({ object, reason }) => (
           <p key={JSON.stringify(object)} class="quiet">
-            {texts.kept(object, reason)}
+            {texts.keptBecause(object, reason)}
           </p>
         ))}
         {changed.some(({ action, object }) => action === "orphan" && object.kind !== "PersistentVolumeClaim") && (

@@ -5,8 +5,8 @@
  * Each run has an ID, so that the page can reconnect to it. Disconnects are common if the browser is on a cluster node:
  * every pod start changes the node's IP addresses, and Chromium then aborts all requests.
  */
-import { type ApplyEvent, deployPath, runParameter } from "../../../../deploy/route/protocol.ts";
-import { ApiFailure, call } from "../../api.ts";
+import { type ApplyEvent, deployPath, operationIdParameter } from "../../../../deploy/route/protocol.ts";
+import { ApiFailure, fetchApi } from "../../api.ts";
 import { linesOf } from "../../live_objects.ts";
 
 /** A stream that is silent for this long is reconnected. The server sends an empty line every 15 seconds. */
@@ -19,12 +19,12 @@ const maxRetries = 300;
  * ends with a "done" event, unless the server restarted or was unreachable for minutes. Throws if the server rejects
  * the run.
  */
-export async function followRun(
+export async function startAndFollowRun(
   action: "apply" | "rollback" | "remove" | "stop" | "start",
   body: string,
   onEvents?: (events: readonly ApplyEvent[]) => void,
 ): Promise<readonly ApplyEvent[]> {
-  const query = `?${runParameter}=${crypto.randomUUID()}`;
+  const query = `?${operationIdParameter}=${crypto.randomUUID()}`;
   let events: readonly ApplyEvent[] = [];
   let hasStarted = false;
   for (let retries = 0; retries < maxRetries; retries++) {
@@ -34,7 +34,7 @@ export async function followRun(
     try {
       // If the server has already received this start request, repeating it attaches to the existing run.
       const request = { method: "POST", signal: abortController.signal, ...(hasStarted ? {} : { body }) };
-      const response = await call(`${deployPath}/${hasStarted ? "follow" : action}${query}`, request);
+      const response = await fetchApi(`${deployPath}/${hasStarted ? "follow" : action}${query}`, request);
       hasStarted = true;
       let receivedCount = 0;
       for await (const line of linesOf(response)) {
@@ -61,7 +61,7 @@ export async function followRun(
 }
 
 /** Whether the run succeeded, or undefined if its result is unknown. */
-export const outcomeOf = (events: readonly ApplyEvent[]) => events.find((event) => event.type === "done")?.isOk;
+export const hasRunSucceeded = (events: readonly ApplyEvent[]) => events.find((event) => event.type === "done")?.isOk;
 
 export const errorsOf = (events: readonly ApplyEvent[]) =>
   events.flatMap((event) => (event.type === "error" ? [event.text] : []));

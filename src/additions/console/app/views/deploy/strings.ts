@@ -1,9 +1,9 @@
 /** The UI strings for deploying and deleting apps. */
-const count = (number: number, noun: string) => `${number} ${noun}${number === 1 ? "" : "s"}`;
+const pluralize = (number: number, noun: string) => `${number} ${noun}${number === 1 ? "" : "s"}`;
 
 export const strings = {
   title: "Deploy",
-  subtitle: "You see the changes before anything is applied.",
+  previewHint: "You see the changes before anything is applied.",
   methods: { file: "Compose or manifest", image: "Image", git: "Git repository" },
   preview: "Preview",
   previewing: "Checking…",
@@ -22,14 +22,14 @@ export const strings = {
     domainHint: "Optional. It must resolve to this cluster.",
     tls: "Certificate",
     tlsModes: { auto: "Let's Encrypt", internal: "The cluster's internal CA", none: "None (HTTP only)" },
-    data: "Configuration and data",
+    dataTitle: "Configuration and data",
     environment: "Environment variables",
     environmentHint:
       "One NAME=value on each line. Passwords, tokens and keys are recognised by name and go into a Secret.",
     mountPath: "Volume path",
     mountPathHint: "Optional. Files in this directory survive restarts and updates.",
     size: "Volume size in GiB",
-    exists: (name: string, namespace: string) =>
+    alreadyExists: (name: string, namespace: string) =>
       `The app ${name} already exists in the namespace ${namespace}. Choose another name, or change the app in its settings.`,
   },
   domain: {
@@ -41,10 +41,10 @@ export const strings = {
   },
   file: {
     files: "Files",
-    pasted: "Compose file or manifest",
+    pasteLabel: "Compose file or manifest",
     placeholder: "Paste a compose.yaml, a Dockerfile or Kubernetes manifests here",
     contents: (name: string) => `Contents of ${name}`,
-    binary: "This file is not UTF-8 text, so it cannot be edited here.",
+    binaryFileNote: "This file is not UTF-8 text, so it cannot be edited here.",
     fileName: "File name",
     fileNameHint: "Relative to the project's directory, such as nginx/default.conf.",
     upload: "Upload files",
@@ -52,24 +52,24 @@ export const strings = {
     newFile: "New file",
     remove: "Remove file",
     unused: "not used",
-    missing: (path: string) => `The project refers to ${path}, which is not among the files.`,
+    missingFile: (path: string) => `The project refers to ${path}, which is not among the files.`,
     missingHint: "That is right for a data directory: it gets a volume, which keeps its data in later deployments.",
-    add: (path: string) => `Add ${path}`,
-    use: (path: string) => `Use ${path}`,
+    addFile: (path: string) => `Add ${path}`,
+    useFile: (path: string) => `Use ${path}`,
     tooLarge: (kilobytes: number) =>
       `The files are larger than ${kilobytes} kB in total. Remove some of them, or deploy from a Git repository.`,
-    empty: "Paste or upload a file first.",
-    newVariables: "The file needs variables. Enter their values, then preview again.",
+    noFiles: "Paste or upload a file first.",
+    variablesRequired: "The file needs variables. Enter their values, then preview again.",
     variables: "Variables",
     newVariable: "New variable",
     addVariable: "Add variable",
     buildsNamedImages: "Also build the services that have both image and build.",
-    showValues: "Show passwords",
+    showPasswords: "Show passwords",
     inEnvFile: "Set in .env",
-    fallback: (value: string) => (value === "" ? "Optional" : `Default: ${value}`),
-    generated: "Leave it empty, and a value is generated once and then kept.",
-    generatedDomain: "A domain, such as app.example.com. Leave it empty to get a name under sslip.io.",
-    needed: "The file has no default.",
+    defaultValueHint: (value: string) => (value === "" ? "Optional" : `Default: ${value}`),
+    generatedValueHint: "Leave it empty, and a value is generated once and then kept.",
+    generatedDomainHint: "A domain, such as app.example.com. Leave it empty to get a name under sslip.io.",
+    noDefaultHint: "The file has no default.",
     project: "Project",
     name: "Name",
     nameHint:
@@ -78,22 +78,22 @@ export const strings = {
     profiles: "Profiles",
     profilesHint: "Optional. Also start the services of these Compose profiles.",
     prune: "Delete services and objects that are no longer in the files. Volumes are never deleted.",
-    saved: "Deployed earlier",
+    savedFilesTitle: "Deployed earlier",
     edit: (name: string) => `Edit ${name}`,
-    notSaved: (name: string) => `The saved files of ${name} cannot be read.`,
+    savedFilesUnreadable: (name: string) => `The saved files of ${name} cannot be read.`,
   },
   review: {
     title: (namespace: string) => `Changes in the namespace ${namespace}`,
     nothing: "The cluster already matches these files.",
     notes: "Notes",
-    builds: (services: readonly string[]) =>
+    buildNotice: (services: readonly string[]) =>
       `The cluster first builds ${services.join(", ")}. If a build fails, the running app is not changed.`,
-    recreates: "The pods are replaced even if nothing has changed. Files outside volumes are lost.",
-    reverts:
+    recreateNotice: "The pods are replaced even if nothing has changed. Files outside volumes are lost.",
+    revertWarning:
       "The saved files or variables differ from what runs. If the app was changed in another way, for example with wherry compose up, this deployment reverts that change.",
     hazardsTitle: "Deploy anyway?",
-    hazards: "This would lose something. Confirm each item to continue.",
-    kept: ({ kind, name }: { readonly kind: string; readonly name: string }, reason: string) =>
+    hazardsWarning: "This would lose something. Confirm each item to continue.",
+    keptBecause: ({ kind, name }: { readonly kind: string; readonly name: string }, reason: string) =>
       `${kind} ${name} is kept, because ${reason}.`,
     actions: {
       create: "Create",
@@ -103,7 +103,7 @@ export const strings = {
       orphan: "Not in the file",
       unchanged: "Unchanged",
     },
-    unchanged: (number: number) => `${count(number, "object")} unchanged`,
+    unchanged: (number: number) => `${pluralize(number, "object")} unchanged`,
     orphans:
       "Objects that are no longer in the file keep running. To delete them, go back and select the option under Project.",
     before: "Before",
@@ -125,42 +125,45 @@ export const strings = {
       unknown: (name: string) => `The state of ${name} is unknown.`,
     },
     failed: "The deployment did not succeed.",
-    lost: (remainingCount: number | undefined) =>
+    connectionLost: (remainingCount: number | undefined) =>
       remainingCount === undefined
         ? "The server cannot be reached, so the result is unknown. Preview again to see what is left."
-        : `The server restarted during the deployment. ${remainingCount === 0 ? "All changes were applied." : `Deploy again to apply the remaining ${count(remainingCount, "change")}.`}`,
-    project: "Open the project",
+        : `The server restarted during the deployment. ${remainingCount === 0 ? "All changes were applied." : `Deploy again to apply the remaining ${pluralize(remainingCount, "change")}.`}`,
+    openProject: "Open the project",
     actions: { created: "Created", configured: "Changed", unchanged: "Unchanged", deleted: "Deleted" },
     apps: "Apps",
     back: "Back to the form",
   },
   removal: {
-    verb: { app: "Delete app", project: "Delete project" },
-    question: { app: (name: string) => `Delete ${name}?`, project: (name: string) => `Delete the project ${name}?` },
-    deleted: (names: readonly string[]) => `Deleted permanently: ${names.join(", ")}`,
-    domains: (names: readonly string[]) => `Addresses that stop working: ${names.join(", ")}`,
-    volumes: (names: readonly string[]) => `Move the volumes to the trash: ${names.join(", ")}`,
-    trash:
+    confirmLabel: { app: "Delete app", project: "Delete project" },
+    confirmTitle: {
+      app: (name: string) => `Delete ${name}?`,
+      project: (name: string) => `Delete the project ${name}?`,
+    },
+    deletedObjects: (names: readonly string[]) => `Deleted permanently: ${names.join(", ")}`,
+    lostAddresses: (names: readonly string[]) => `Addresses that stop working: ${names.join(", ")}`,
+    trashVolumes: (names: readonly string[]) => `Move the volumes to the trash: ${names.join(", ")}`,
+    trashHint:
       "By default, an administrator can restore them for seven days. If the trash is turned off, their data is lost.",
-    savedFiles:
+    savedFilesWarning:
       "The saved files and variables are deleted too, including any password that you entered and that a kept volume needs.",
     noVolumes: "No volume is deleted.",
-    source: (name: string) =>
+    gitSourceWarning: (name: string) =>
       `The Git source ${name} creates it again at its next sync. Remove it from the repository, or remove the source.`,
-    helm: (release: string) =>
+    helmWarning: (release: string) =>
       `The Helm release ${release} stays installed, and its next upgrade creates the app again.`,
-    unchanged: (cause: string) => `Nothing was deleted: ${cause}`,
+    nothingDeleted: (cause: string) => `Nothing was deleted: ${cause}`,
     failed: "The deletion did not finish",
-    unknown: "The server restarted or cannot be reached. Check what is left, and delete it again.",
+    resultUnknown: "The server restarted or cannot be reached. Check what is left, and delete it again.",
     close: "Close",
   },
   create: {
     title: "Create an object",
     objects: "Objects",
     create: "Create",
-    several: "Deploy a whole file",
-    unknown: (plural: string) => `The cluster has no resource ${plural} that can be created.`,
-    otherKind: (apiVersion: string, kind: string) =>
+    deployFileLink: "Deploy a whole file",
+    unknownResource: (plural: string) => `The cluster has no resource ${plural} that can be created.`,
+    kindMismatch: (apiVersion: string, kind: string) =>
       `Expected apiVersion ${apiVersion} and kind ${kind}. To create another kind, choose it above.`,
   },
 };

@@ -1,7 +1,7 @@
 import { useState } from "preact/hooks";
 import type { Variable } from "../../../../deploy/read/input.ts";
 import { Card } from "../../components.tsx";
-import { isSecretName } from "../../model/deploy/image_form.ts";
+import { isSensitiveVariableName } from "../../model/deploy/image_form.ts";
 import { Field } from "../../ui/index.ts";
 import { plainTextInputProps } from "./preview_button.tsx";
 import { strings } from "./strings.ts";
@@ -14,7 +14,7 @@ interface VariablesProps {
    * declare the variables that the app needs.
    */
   readonly canAdd?: boolean | undefined;
-  readonly set: (name: string, value: string) => void;
+  readonly onChange: (name: string, value: string) => void;
 }
 
 const { file: texts } = strings;
@@ -23,19 +23,19 @@ export const lacksValue = ({ isNeeded, isInEnvFile }: Variable) => isNeeded && !
 
 function hintOf({ isNeeded, isInEnvFile, generate, fallback = "" }: Variable): string {
   if (isInEnvFile) return texts.inEnvFile;
-  if (generate) return generate === "domain" ? texts.generatedDomain : texts.generated;
-  return isNeeded ? texts.needed : texts.fallback(fallback);
+  if (generate) return generate === "domain" ? texts.generatedDomainHint : texts.generatedValueHint;
+  return isNeeded ? texts.noDefaultHint : texts.defaultValueHint(fallback);
 }
 
-export function Variables({ variables: declared, values, canAdd, set }: VariablesProps) {
+export function Variables({ variables: declared, values, canAdd, onChange }: VariablesProps) {
   const [isRevealed, setRevealed] = useState(false);
   const variables: readonly Variable[] = canAdd
     ? Object.keys(values).map((name) => ({ name, isNeeded: false, isInEnvFile: false }))
     : declared;
   if (variables.length === 0 && !canAdd) return null;
-  const revealCheckbox = variables.some(({ name }) => isSecretName(name)) && (
+  const revealCheckbox = variables.some(({ name }) => isSensitiveVariableName(name)) && (
     <label>
-      <input type="checkbox" checked={isRevealed} onChange={() => setRevealed(!isRevealed)} /> {texts.showValues}
+      <input type="checkbox" checked={isRevealed} onChange={() => setRevealed(!isRevealed)} /> {texts.showPasswords}
     </label>
   );
   return (
@@ -48,16 +48,16 @@ export function Variables({ variables: declared, values, canAdd, set }: Variable
               <input
                 {...plainTextInputProps}
                 // "new-password" keeps a password manager from filling in the user's console sign-in token.
-                {...(isSecretName(variable.name) && !isRevealed
+                {...(isSensitiveVariableName(variable.name) && !isRevealed
                   ? { type: "password", autocomplete: "new-password" }
                   : {})}
                 value={Object.hasOwn(values, variable.name) ? values[variable.name] : ""}
-                onInput={({ currentTarget }) => set(variable.name, currentTarget.value)}
+                onInput={({ currentTarget }) => onChange(variable.name, currentTarget.value)}
               />
             </Field>
           ))}
       </div>
-      {canAdd && <NewVariable add={(name) => Object.hasOwn(values, name) || set(name, "")} />}
+      {canAdd && <NewVariable add={(name) => Object.hasOwn(values, name) || onChange(name, "")} />}
     </Card>
   );
 }

@@ -4,17 +4,17 @@ import { Failure } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
 import { resourceOf, verbsOf } from "../../model/actions.ts";
 import type { App, ClusterObjects } from "../../model/apps.ts";
-import { domainsOf, type Project, projectOf, workloadRef } from "../../model/projects.ts";
-import { isAppStopped, isEditable, stopPatch } from "../../model/settings/workload.ts";
+import { externalAddressesOf, type Project, projectOf, workloadRef } from "../../model/projects.ts";
+import { isAppStopped, isEditable, stopOrStartPatch } from "../../model/settings/workload.ts";
 import { strings as sharedStrings } from "../../strings.ts";
 import { confirmAction, Icon, Notice, PageHeader, useAction } from "../../ui/index.ts";
 import { confirmHazards } from "../deploy/hazards.tsx";
 import { confirmAndRemove } from "../deploy/removal.tsx";
-import { errorsOf, followRun, hazardsOf, outcomeOf } from "../deploy/run_stream.ts";
+import { errorsOf, hasRunSucceeded, hazardsOf, startAndFollowRun } from "../deploy/run_stream.ts";
 import { updateWorkload } from "../settings/requests.ts";
 import { restartPatch, rollOut } from "../settings/rollout.tsx";
 import { strings as settingsStrings } from "../settings/strings.ts";
-import { requestSource } from "../sources/source_api.ts";
+import { sendSourceRequest } from "../sources/source_api.ts";
 import type { SavedFiles } from "./saved_files.tsx";
 import { strings } from "./strings.ts";
 
@@ -24,15 +24,15 @@ interface ProjectHeaderProps {
    * The original name of a Compose project, such as "my_shop". `project.name` comes from a label, and would be
    * "my-shop". Undefined for other kinds of project.
    */
-  readonly exactName: string | undefined;
+  readonly composeName: string | undefined;
   readonly cronJobs: ClusterObjects["cronJobs"];
   readonly sources: readonly Source[];
-  readonly saved: SavedFiles | undefined;
+  readonly savedFiles: SavedFiles | undefined;
   /**
    * Whether the data on how the project was deployed has loaded. The buttons are disabled until then, because their
    * actions depend on it.
    */
-  readonly isReady: boolean;
+  readonly isLoaded: boolean;
 }
 
 /**
@@ -42,48 +42,55 @@ interface ProjectHeaderProps {
 async function forEachApp(apps: readonly App[], change: (app: App) => Promise<unknown>): Promise<void> {
   const failures: string[] = [];
   for (const app of apps) await change(app).catch((error: Error) => failures.push(`${app.name}: ${error.message}`));
-  if (failures.length > 0) throw new Error(strings.partial(failures));
+  if (failures.length > 0) throw new Error(strings.partialFailure(failures));
 }
 
-export function ProjectHeader({ project, exactName, cronJobs, sources, saved, isReady }: ProjectHeaderProps) {
+export function ProjectHeader({ project, composeName, cronJobs, sources, savedFiles, isLoaded }: ProjectHeaderProps) {
   const { name, namespace, origin, apps } = project;
   const { run, isBusy, failure } = useAction();
   const [notes, setNotes] = useState<readonly string[]>([]);
   const [source] = sources;
   const stoppableApps = apps.filter(({ typeName }) => isEditable(typeName));
   const isStopped = (app: App) => isAppStopped(app, cronJobs);
-  const editLink = source ? linkTo("sources", source.name, "edit") : saved?.editLink;
+  const editLink = source ? linkTo("sources", source.name, "edit") : savedFiles?.editLink;
   const redeploy = async () => {
-    if (saved !== undefined) return location.assign(`${saved.editLink}/redeploy`);
+    if (savedFiles !== undefined) return location.assign(`${savedFiles.editLink}/redeploy`);
     const text = source ? sources.map((one) => strings.syncText(one.name)).join("\n") : strings.restartText(name);
-    if (!(await confirmAction({ title: strings.redeployTitle(name), text, verb: strings.redeploy, button: "primary" })))
+    if (
+      !(await confirmAction({
+        title: strings.redeployTitle(name),
+        text,
+        confirmLabel: strings.redeploy,
+        buttonStyle: "primary",
+      }))
+    )
       return;
-    for (const one of sources) await requestSource("POST", [one.name, "sync"]);
+    for (const one of sources) await sendSourceRequest("POST", [one.name, "sync"]);
     const restartableApps = apps.filter(({ typeName }) => verbsOf(resourceOf(typeName), ["patch"]).includes("restart"));
     if (!source) await forEachApp(restartableApps, (app) => rollOut(app, { patch: () => restartPatch(app) }));
   };
   const setStopped = async (shouldStop: boolean) => {
-    const question = {
+    const confirmation = {
       title: settingsStrings.run.stopTitle(name),
       text: strings.stopText,
-      verb: settingsStrings.run.stop,
+      confirmLabel: settingsStrings.run.stop,
     };
-    if (shouldStop && !(await confirmAction(question))) return;
-    if (exactName === undefined)
-      return forEachApp(stoppableApps, (app) => updateWorkload(app, (latest) => stopPatch(latest, shouldStop)));
+    if (shouldStop && !(await confirmAction(confirmation))) return;
+    if (composeName === undefined)
+      return forEachApp(stoppableApps, (app) => updateWorkload(app, (latest) => stopOrStartPatch(latest, shouldStop)));
     // Let the server stop or start a Compose project, because the server follows the `depends_on` order.
-    const send = (allow?: readonly string[]) =>
-      followRun(shouldStop ? "stop" : "start", JSON.stringify({ namespace, project: exactName, allow }));
+    const sendRequest = (allow?: readonly string[]) =>
+      startAndFollowRun(shouldStop ? "stop" : "start", JSON.stringify({ namespace, project: composeName, allow }));
     setNotes([]);
-    let events = await send();
+    let events = await sendRequest();
     // A hazard is a risk, such as data loss, that the user must confirm. `allow` lists the confirmed hazards.
     const hazards = hazardsOf(events);
     if (hazards.length > 0) {
       if (!(await confirmHazards(hazards, strings.startAnyway, settingsStrings.run.start))) return;
-      events = await send(hazards.map(({ id }) => id));
+      events = await sendRequest(hazards.map(({ id }) => id));
     }
     setNotes(events.flatMap((event) => (event.type === "note" ? event.text : [])));
-    if (!outcomeOf(events)) throw new Error(errorsOf(events).join("\n") || strings.unknown);
+    if (!hasRunSucceeded(events)) throw new Error(errorsOf(events).join("\n") || strings.resultUnknown);
   };
   const remove = () =>
     confirmAndRemove({
@@ -94,17 +101,17 @@ export function ProjectHeader({ project, exactName, cronJobs, sources, saved, is
         // `forgets` makes the server also delete the project's saved files, its variables and its record of applied
         // objects.
         forgets: true,
-        ...(exactName ? { project: exactName } : { workloads: apps.map(workloadRef) }),
+        ...(composeName ? { project: composeName } : { workloads: apps.map(workloadRef) }),
       },
-      source: source?.name,
-      helm: origin === "helm" ? name : undefined,
-      domains: domainsOf(apps.filter((app) => !exactName || projectOf(app).origin === "compose")),
+      gitSource: source?.name,
+      helmRelease: origin === "helm" ? name : undefined,
+      domains: externalAddressesOf(apps.filter((app) => !composeName || projectOf(app).origin === "compose")),
     });
   const button = (icon: "restart" | "stop" | "play" | "trash", title: string, action: () => Promise<void>) => (
     <button
       type="button"
       class={icon === "trash" ? "danger" : undefined}
-      disabled={isBusy || !isReady}
+      disabled={isBusy || !isLoaded}
       onClick={() => run(action)}
     >
       <Icon name={icon} />
@@ -114,7 +121,7 @@ export function ProjectHeader({ project, exactName, cronJobs, sources, saved, is
   return (
     <>
       <PageHeader
-        back={{ title: sharedStrings.app.all, href: linkTo("apps") }}
+        back={{ title: sharedStrings.app.backToApps, href: linkTo("apps") }}
         title={name}
         subtitle={strings.subtitle(namespace)}
       >

@@ -16,23 +16,23 @@ import { strings as sharedStrings } from "../../strings.ts";
 import { Empty } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
 import { AddressLink, AppTable, linkToApp } from "../apps.tsx";
-import { ListState, useVolumes, VolumeTable } from "../data/volumes.tsx";
+import { ListingNotices, useVolumes, VolumeTable } from "../data/volumes.tsx";
 import { Releases } from "../releases/releases.tsx";
 import { useReleases } from "../releases/use_releases.ts";
-import { useStores } from "../settings/stores.ts";
+import { useConfigObjects } from "../settings/stores.ts";
 import { Commits, SourceLine, StateNotice } from "../sources/source_parts.tsx";
 import { ProjectHeader } from "./project_header.tsx";
-import { SavedDeployments, useSavedFiles, useUnrecordedId } from "./saved_files.tsx";
+import { SavedDeployments, useLegacyFilesId, useSavedFiles } from "./saved_files.tsx";
 import { strings } from "./strings.ts";
 
 /** The page #/project/NAMESPACE/NAME. */
-export function ProjectPage({ cluster, nowMs, rest: [namespace, name] }: ViewProps) {
+export function ProjectPage({ cluster, nowMs, routeParams: [namespace, name] }: ViewProps) {
   const project = projectsOf(cluster.apps).find(({ key }) => key === `${namespace}/${name}`);
   if (project !== undefined) return <ProjectView key={project.key} project={project} cluster={cluster} nowMs={nowMs} />;
   if (!cluster.loaded) return <p class="loading">{sharedStrings.loading}</p>;
   return (
-    <Empty icon="search" title={strings.gone}>
-      <p>{sharedStrings.app.goneHint}</p>
+    <Empty icon="search" title={strings.notFound}>
+      <p>{sharedStrings.app.notFoundHint}</p>
     </Empty>
   );
 }
@@ -54,23 +54,23 @@ function ProjectView({ project, cluster, nowMs }: ProjectProps & Pick<ViewProps,
   const [record, otherRecord] = records;
   const releasesOf = useReleases(namespace);
   const hasReleases = records.some((one) => releasesOf(one.id).length > 0);
-  const id = otherRecord ? undefined : record?.id;
+  const recordId = otherRecord ? undefined : record?.id;
   const isCompose = project.origin === "compose";
   // Earlier Wherry versions stored no record, so their saved files must be looked up separately.
-  const unrecordedId = useUnrecordedId(project, origins.loaded && !isCompose && !record && sources.length === 0);
-  const savedFiles = useSavedFiles(isCompose ? project : (id ?? unrecordedId.id), sources.length === 0);
-  const isLoaded = origins.loaded && unrecordedId.loaded && savedFiles.loaded;
+  const legacyFiles = useLegacyFilesId(project, origins.loaded && !isCompose && !record && sources.length === 0);
+  const savedFiles = useSavedFiles(isCompose ? project : (recordId ?? legacyFiles.id), sources.length === 0);
+  const isLoaded = origins.loaded && legacyFiles.loaded && savedFiles.loaded;
   const addresses = apps.flatMap((app) => app.addresses.filter(({ isInternal }) => !isInternal));
   const variables = sources.flatMap((source) => source.variables).concat(savedFiles.files?.variables ?? []);
   return (
     <>
       <ProjectHeader
         project={project}
-        exactName={isCompose ? (id?.name ?? project.name) : undefined}
+        composeName={isCompose ? (recordId?.name ?? project.name) : undefined}
         cronJobs={cluster.objects.cronJobs}
         sources={sources}
-        saved={savedFiles.files}
-        isReady={isLoaded}
+        savedFiles={savedFiles.files}
+        isLoaded={isLoaded}
       />
       <section class="card project">
         <div class="project-header">
@@ -85,7 +85,7 @@ function ProjectView({ project, cluster, nowMs }: ProjectProps & Pick<ViewProps,
             <StateNotice source={source} />
           </div>
         ))}
-        {sources.length === 0 && isLoaded && <p>{savedFiles.files ? strings.saved : strings.notSaved}</p>}
+        {sources.length === 0 && isLoaded && <p>{savedFiles.files ? strings.filesSaved : strings.filesNotSaved}</p>}
       </Card>
       {records.map(({ id: { type, name } }) => (
         <Releases key={`${type}/${name}`} id={{ type, name, namespace }} showsName={records.length > 1} nowMs={nowMs} />
@@ -113,7 +113,7 @@ function ProjectView({ project, cluster, nowMs }: ProjectProps & Pick<ViewProps,
         />
       </Card>
       <Volumes project={project} nowMs={nowMs} />
-      <Variables apps={apps} namespace={namespace} ofProject={variables} />
+      <Variables apps={apps} namespace={namespace} projectVariables={variables} />
     </>
   );
 }
@@ -149,13 +149,13 @@ function Volumes({ project: { namespace, name, apps }, nowMs }: ProjectProps) {
   );
   return (
     <Card title={strings.volumes} actions={<a href={linkTo("data", "backups")}>{strings.backups}</a>}>
-      <ListState listing={listing} />
+      <ListingNotices listing={listing} />
       {volumes?.length === 0 && <p>{strings.noVolumes}</p>}
       {volumes?.[0] && (
         <VolumeTable
           volumes={volumes}
           appsOf={(volume) => apps.filter((app) => usesVolume(app, volume, claims))}
-          none={strings.noVolumes}
+          emptyText={strings.noVolumes}
           nowMs={nowMs}
         />
       )}
@@ -166,14 +166,14 @@ function Volumes({ project: { namespace, name, apps }, nowMs }: ProjectProps) {
 interface VariablesProps {
   readonly apps: readonly App[];
   readonly namespace: string;
-  readonly ofProject: readonly string[];
+  readonly projectVariables: readonly string[];
 }
 
 /** Lists only the variables' names. Each service's Environment tab shows and changes the values. */
-function Variables({ apps, namespace, ofProject: projectVariables }: VariablesProps) {
+function Variables({ apps, namespace, projectVariables }: VariablesProps) {
   const containers = (app: App) => containersOf(app.template);
-  const { storeOf } = useStores(namespace, apps.flatMap(containers).flatMap(sourcesOf));
-  const namesOf = (app: App) => containers(app).flatMap((one) => variablesOf(one, storeOf).map(({ name }) => name));
+  const { objectOf } = useConfigObjects(namespace, apps.flatMap(containers).flatMap(sourcesOf));
+  const namesOf = (app: App) => containers(app).flatMap((one) => variablesOf(one, objectOf).map(({ name }) => name));
   const renderNames = (names: readonly string[]) => (
     <dd class="mono">{[...new Set(names)].join(", ") || strings.none}</dd>
   );
@@ -182,7 +182,7 @@ function Variables({ apps, namespace, ofProject: projectVariables }: VariablesPr
       <dl class="project-variables">
         {projectVariables.length > 0 && (
           <div>
-            <dt>{strings.ofProject}</dt>
+            <dt>{strings.projectVariables}</dt>
             {renderNames(projectVariables)}
           </div>
         )}

@@ -10,10 +10,10 @@ import {
 } from "../../../../deploy/route/protocol.ts";
 import { Age } from "../../components.tsx";
 import { linkTo, usePolled } from "../../hooks.ts";
-import { savedNameOf } from "../../model/origins.ts";
+import { manifestSetNameOf } from "../../model/origins.ts";
 import { pathOf } from "../../model/paths.ts";
 import type { Project } from "../../model/projects.ts";
-import type { Store } from "../../model/settings/entries.ts";
+import type { ConfigObject } from "../../model/settings/entries.ts";
 import { strings as sharedStrings } from "../../strings.ts";
 import { Badge, Icon } from "../../ui/index.ts";
 import { parseSavedJson, savedFilesSecretPath, savedRequestOf } from "../deploy/deploy_api.ts";
@@ -25,21 +25,21 @@ export interface SavedFiles {
   readonly history: readonly PastDeployment[];
 }
 
-type SavedSecret = Store & { readonly metadata: { readonly labels?: Readonly<Record<string, string>> } };
+type SavedSecret = ConfigObject & { readonly metadata: { readonly labels?: Readonly<Record<string, string>> } };
 
 /**
  * Finds the namespace and name of a project's saved files, if an earlier Wherry version deployed the project. Those
  * versions stored no deployment record, which normally provides the name. Each Secret with saved files lists the
  * objects that were deployed, so this searches those lists for the project's apps.
  */
-export function useUnrecordedId({ namespace, apps }: Project, isEnabled: boolean) {
+export function useLegacyFilesId({ namespace, apps }: Project, isEnabled: boolean) {
   const path = isEnabled ? `${pathOf("v1", "secrets", namespace)}?labelSelector=${savedFilesLabel}` : undefined;
   const { value, failure } = usePolled<{ readonly items?: readonly SavedSecret[] }>(path, 60_000);
-  const saved = (value?.items ?? []).map((secret) => ({
+  const manifestSets = (value?.items ?? []).map((secret) => ({
     name: secret.metadata.labels?.[savedFilesLabel],
     objects: parseSavedJson(secret, savedObjectsKey),
   }));
-  const name = savedNameOf(saved, apps);
+  const name = manifestSetNameOf(manifestSets, apps);
   return {
     id: name === undefined ? undefined : { namespace, name },
     loaded: !isEnabled || (value ?? failure) !== undefined,
@@ -51,7 +51,7 @@ export function useSavedFiles(
   isEnabled: boolean,
 ) {
   const path = id && isEnabled ? savedFilesSecretPath(id.namespace, id.name) : undefined;
-  const { value, failure } = usePolled<Store>(path, 10_000);
+  const { value, failure } = usePolled<ConfigObject>(path, 10_000);
   const request = value && savedRequestOf(value);
   const history = value && parseSavedJson(value, savedHistoryKey);
   const files: SavedFiles | undefined = id &&

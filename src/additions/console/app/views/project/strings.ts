@@ -1,6 +1,6 @@
 /** The UI strings of a project's page. */
 export const strings = {
-  gone: "This project does not exist",
+  notFound: "This project does not exist",
   subtitle: (namespace: string) => `Project in the namespace ${namespace}`,
   edit: "Edit",
   redeploy: "Redeploy",
@@ -11,13 +11,14 @@ export const strings = {
   redeployTitle: (name: string) => `Redeploy ${name}?`,
   startAnyway: "Start anyway?",
   stopText: "Its services are unavailable until you start them. Their settings, domains and volumes stay.",
-  partial: (failures: readonly string[]) => `These services were not changed:\n${failures.join("\n")}`,
-  unknown: "The server restarted or cannot be reached. Check the services, and try again.",
+  partialFailure: (failures: readonly string[]) => `These services were not changed:\n${failures.join("\n")}`,
+  resultUnknown: "The server restarted or cannot be reached. Check the services, and try again.",
   delete: "Delete",
   services: "Services",
   source: "Source",
-  saved: "The files and variables are saved in the cluster. Choose Edit to change them.",
-  notSaved: "The files are not stored in the cluster, or you may not read them. To change them, deploy them again.",
+  filesSaved: "The files and variables are saved in the cluster. Choose Edit to change them.",
+  filesNotSaved:
+    "The files are not stored in the cluster, or you may not read them. To change them, deploy them again.",
   deployments: "Deployments",
   succeeded: "Applied",
   failed: "Failed",
@@ -29,6 +30,6 @@ export const strings = {
   backups: "Backups",
   noVolumes: "Its services have no volumes.",
   variables: "Variables",
-  ofProject: "Set for the files",
+  projectVariables: "Set for the files",
   none: "None",
 } as const;

@@ -2,7 +2,7 @@ import { useEffect, useState } from "preact/hooks";
 import type { DeploymentId } from "../../../../deploy/record/record.ts";
 import { appliedReleases, type Release } from "../../../../deploy/releases/release.ts";
 import type { ReleaseLog } from "../../../../deploy/route/protocol.ts";
-import { command } from "../../../../diagnosis/command_text.ts";
+import { wherryCommand } from "../../../../diagnosis/command_text.ts";
 import { Card, Command, Failure } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
 import { Badge, Icon, useAction } from "../../ui/index.ts";
@@ -18,9 +18,9 @@ const tones = { deployed: "good", failed: "bad", unfinished: "warning" } as cons
 const originalReleaseNumber = ({ restores, number }: Release) => restores ?? number;
 
 function canRestore(release: Release, current: Release | undefined): boolean {
-  const isRunning =
+  const isAlreadyDeployed =
     current?.outcome === "deployed" && originalReleaseNumber(current) === originalReleaseNumber(release);
-  return release.outcome === "deployed" && release.isSaved === true && !isRunning;
+  return release.outcome === "deployed" && release.isSaved === true && !isAlreadyDeployed;
 }
 
 interface ReleasesProps {
@@ -40,7 +40,7 @@ export function Releases({ id, showsName, nowMs }: ReleasesProps) {
   const [current] = appliedReleases(releases);
   if (releases.length === 0) return null;
   return (
-    <Card title={showsName ? strings.titleOf(id.name) : strings.title}>
+    <Card title={showsName ? strings.titleWithName(id.name) : strings.title}>
       <ul class="deploy-changes releases">
         {releases.map((release) => (
           <li key={release.number}>
@@ -58,7 +58,7 @@ export function Releases({ id, showsName, nowMs }: ReleasesProps) {
           </li>
         ))}
       </ul>
-      <Command line={command(["releases", id.name], id.namespace)} />
+      <Command line={wherryCommand(["releases", id.name], id.namespace)} />
     </Card>
   );
 }
@@ -72,12 +72,12 @@ interface ReleaseProps {
 /** Shows the release's number, commit, user and age. */
 export function ReleaseTitle({ release, nowMs }: Omit<ReleaseProps, "id">) {
   const { number, restores, commit, user, via, at, failure } = release;
-  const origin = [`${user} (${strings.via.get(via) ?? via})`, ago(at, nowMs)];
+  const bylineParts = [`${user} (${strings.via.get(via) ?? via})`, ago(at, nowMs)];
   return (
     <span class="release-title">
       <strong>{strings.release(number)}</strong>
-      {restores !== undefined && ` (${strings.restores(restores)})`} {commit && <CommitLine commit={commit} />}
-      <small>{origin.concat(commit ? strings.committedBy(commit.author) : []).join(", ")}</small>
+      {restores !== undefined && ` (${strings.rollbackNote(restores)})`} {commit && <CommitLine commit={commit} />}
+      <small>{bylineParts.concat(commit ? strings.committedBy(commit.author) : []).join(", ")}</small>
       {failure && <small>{failure}</small>}
     </span>
   );

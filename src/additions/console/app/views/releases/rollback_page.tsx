@@ -10,10 +10,10 @@ import { Icon, Notice, PageHeader, useAction } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
 import { Choice } from "../data/choice.tsx";
 import { confirmationOf, previewRollback } from "../deploy/deploy_api.ts";
-import { HazardChoices } from "../deploy/hazards.tsx";
+import { HazardCheckboxes } from "../deploy/hazards.tsx";
 import { Progress } from "../deploy/progress.tsx";
 import { Changes } from "../deploy/review.tsx";
-import { followRun } from "../deploy/run_stream.ts";
+import { startAndFollowRun } from "../deploy/run_stream.ts";
 import { ReleaseTitle } from "./releases.tsx";
 import { strings } from "./strings.ts";
 import { useReleases } from "./use_releases.ts";
@@ -21,7 +21,11 @@ import { useReleases } from "./use_releases.ts";
 const { rollback: texts } = strings;
 
 /** The page #/rollback/NAMESPACE/TYPE/NAME/NUMBER, which previews a rollback and then runs it. */
-export function RollbackPage({ rest, rest: [namespace = "", type, name = "", numberText], nowMs }: ViewProps) {
+export function RollbackPage({
+  routeParams,
+  routeParams: [namespace = "", type, name = "", numberText],
+  nowMs,
+}: ViewProps) {
   const id = { type: type === "manifests" ? type : "compose", namespace, name } as const;
   const number = Number(numberText);
   const release = useReleases(namespace)(id).find((one) => one.number === number);
@@ -33,7 +37,7 @@ export function RollbackPage({ rest, rest: [namespace = "", type, name = "", num
           <ReleaseTitle release={release} nowMs={nowMs} />
         </p>
       )}
-      <RollbackForm key={rest.join("/")} target={{ id, number }} nowMs={nowMs} />
+      <RollbackForm key={routeParams.join("/")} target={{ id, number }} nowMs={nowMs} />
     </div>
   );
 }
@@ -57,10 +61,10 @@ function RollbackForm({ target, nowMs }: { readonly target: ReleaseRequest; read
       <Progress
         preview={preview}
         events={events}
-        remaining={undefined}
+        remainingChanges={undefined}
         isRunning={isBusy}
         nowMs={nowMs}
-        back={() => showPreview(request)}
+        onBack={() => showPreview(request)}
         wording={texts}
       />
     );
@@ -71,19 +75,19 @@ function RollbackForm({ target, nowMs }: { readonly target: ReleaseRequest; read
     const body = JSON.stringify({ ...request, ...confirmationOf(preview) });
     setEvents([]);
     scrollTo(0, 0);
-    if (!(await run(() => followRun("rollback", body, setEvents)))) setEvents(undefined);
+    if (!(await run(() => startAndFollowRun("rollback", body, setEvents)))) setEvents(undefined);
   };
   return (
     <form onSubmit={rollBack}>
       <Notice tone="info">
-        {texts.data} {source && texts.pauses(source)}
+        {texts.dataNotice} {source && texts.sourcePauseNotice(source)}
       </Notice>
       {problems.map((text) => (
         <Notice key={text} tone="bad">
           {text}
         </Notice>
       ))}
-      {preview && <HazardChoices hazards={preview.hazards} />}
+      {preview && <HazardCheckboxes hazards={preview.hazards} />}
       {preview && <Changes preview={preview} wording={texts} />}
       <Card title={texts.options}>
         <fieldset class="rollback-options" disabled={isBusy}>
@@ -91,9 +95,9 @@ function RollbackForm({ target, nowMs }: { readonly target: ReleaseRequest; read
             <Choice
               key={key}
               checked={request[key] === true}
-              set={(value) => showPreview({ ...request, [key]: value })}
+              onChange={(value) => showPreview({ ...request, [key]: value })}
             >
-              {texts.choices[key]}
+              {texts.optionLabels[key]}
             </Choice>
           ))}
         </fieldset>

@@ -1,10 +1,10 @@
 /** The UI strings for releases, revisions and rollbacks. */
 export const strings = {
   title: "Releases",
-  titleOf: (name: string) => `Releases of ${name}`,
+  titleWithName: (name: string) => `Releases of ${name}`,
   release: (number: number) => `Release ${number}`,
   outcomes: { deployed: "Deployed", failed: "Failed", unfinished: "Not finished" },
-  restores: (number: number) => `rollback to ${number}`,
+  rollbackNote: (number: number) => `rollback to ${number}`,
   // Labels for where a deploy was started.
   via: new Map([
     ["cli", "command line"],
@@ -23,23 +23,24 @@ export const strings = {
     title: "Revisions",
     from: "From",
     to: "To",
-    same: "These revisions are identical.",
-    back: (revision: number) => `Roll back to revision ${revision}`,
-    confirm: (revision: number) => `Roll back to revision ${revision}?`,
+    identical: "These revisions are identical.",
+    rollBackTo: (revision: number) => `Roll back to revision ${revision}`,
+    confirmTitle: (revision: number) => `Roll back to revision ${revision}?`,
     consequences: "This replaces all pods of this app. Volumes, ConfigMaps and Secrets are not rolled back.",
-    verb: "Roll back",
-    done: (revision: number) => `Rolled back to revision ${revision}. The pods are being replaced.`,
-    scope: "A revision holds only this app's pod template. Use it to undo a change that you made in the app's tabs.",
-    source: (name: string) => `The Git source ${name} overwrites it at its next commit or sync.`,
-    link: "To undo a deploy, roll back to one of the project's releases.",
+    confirmLabel: "Roll back",
+    rolledBack: (revision: number) => `Rolled back to revision ${revision}. The pods are being replaced.`,
+    scopeNote:
+      "A revision holds only this app's pod template. Use it to undo a change that you made in the app's tabs.",
+    gitOverwriteNote: (name: string) => `The Git source ${name} overwrites it at its next commit or sync.`,
+    releasesLink: "To undo a deploy, roll back to one of the project's releases.",
   },
   rollback: {
     subtitle: (name: string) => `Restores the images, variables and files of ${name}, without building.`,
-    data: "Data in volumes and databases is left as it is. A migration is not undone.",
-    pauses: (source: string) =>
+    dataNotice: "Data in volumes and databases is left as it is. A migration is not undone.",
+    sourcePauseNotice: (source: string) =>
       `The Git source ${source} will be paused, so pushes are not deployed until you resume it.`,
     options: "Options",
-    choices: {
+    optionLabels: {
       prune: "Remove the services that the release does not have, but not their volumes",
       runJobs: "Also restore its Jobs, such as a migration, which runs them if they differ (--run-jobs)",
       byTag: "Use the images that the tags name now, instead of those that the release ran (--by-tag)",

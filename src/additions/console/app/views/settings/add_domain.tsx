@@ -39,7 +39,7 @@ export function AddDomain({ app, cluster, secretNames }: AddDomainProps) {
   const { run, isBusy, failure } = useAction();
   const portsId = useId();
   // Preselect a port if it is clearly the app's HTTP port.
-  const { ports, obvious: defaultPort } = portsOf(app);
+  const { ports, defaultPort } = portsOf(app);
   const { issuer, chain, key, port = `${defaultPort ?? ""}` } = draft;
   const usesPastedCertificate = issuer === "own" && draft.secretName === "";
   const inputProps = (field: keyof Draft) => ({
@@ -49,7 +49,7 @@ export function AddDomain({ app, cluster, secretNames }: AddDomainProps) {
       setDraft((before) => ({ ...before, [field]: value }));
     },
   });
-  const add = async () => {
+  const addDomain = async () => {
     const host = draft.host.trim().toLowerCase();
     const problems = {
       host: domainProblem(host, cluster.objects.ingresses),
@@ -84,10 +84,10 @@ export function AddDomain({ app, cluster, secretNames }: AddDomainProps) {
   };
   const submit = (event: SubmitEvent) => {
     event.preventDefault();
-    void run(add);
+    void run(addDomain);
   };
   return (
-    <Card title={texts.add}>
+    <Card title={texts.addTitle}>
       <form onSubmit={submit}>
         <div class="fields">
           <Field label={texts.columns.host} error={errors.host}>

@@ -1,6 +1,6 @@
 import { Card, Failure } from "../../components.tsx";
 import type { App } from "../../model/apps.ts";
-import { domainsOf, linkToProject, workloadRef } from "../../model/projects.ts";
+import { externalAddressesOf, linkToProject, workloadRef } from "../../model/projects.ts";
 import { useAction } from "../../ui/index.ts";
 import { confirmAndRemove } from "../deploy/removal.tsx";
 import type { Managers } from "./managed.tsx";
@@ -15,12 +15,12 @@ export function DeleteCard({ app, managers }: { readonly app: App; readonly mana
   const { run, isBusy, failure } = useAction();
   const request = { namespace: app.namespace, workloads: [workloadRef(app)] };
   const remove = () =>
-    confirmAndRemove({ ...managers, subject: "app", name: app.name, request, domains: domainsOf([app]) });
+    confirmAndRemove({ ...managers, subject: "app", name: app.name, request, domains: externalAddressesOf([app]) });
   return (
-    <Card title={texts.title} actions={managers.project && <a href={linkToProject(app)}>{texts.project}</a>}>
+    <Card title={texts.title} actions={managers.project && <a href={linkToProject(app)}>{texts.openProject}</a>}>
       <p class="quiet">{texts.hint}</p>
       <button type="button" class="danger" aria-busy={isBusy} onClick={() => run(remove)}>
-        {texts.app}
+        {texts.deleteApp}
       </button>
       <Failure failure={failure} />
     </Card>

@@ -7,14 +7,14 @@ import {
   tlsSecretName,
 } from "../../../../diagnosis/app_settings/certificate_status.ts";
 import { tlsSecretSelector } from "../../../../diagnosis/causes/ingress_causes.ts";
-import { command } from "../../../../diagnosis/command_text.ts";
+import { wherryCommand } from "../../../../diagnosis/command_text.ts";
 import {
   internalCaConfigMap,
   tlsAnnotation,
   tlsModes,
   tlsRetryAnnotation,
 } from "../../../../wherry_api/networking/tls_annotation.ts";
-import { applyChange, read } from "../../api.ts";
+import { applyChange, fetchJson } from "../../api.ts";
 import { Card, Command, Failure, TableHead } from "../../components.tsx";
 import { useLive } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
@@ -29,11 +29,11 @@ import { strings } from "./strings.ts";
 
 const { domains: texts } = strings;
 const tones = { none: "neutral", pending: "warning", ready: "good", failing: "bad" } as const;
-const modeOf = ({ metadata }: Observed<Ingress>) =>
+const tlsModeOf = ({ metadata }: Observed<Ingress>) =>
   tlsModes.find((mode) => mode === metadata.annotations?.[tlsAnnotation]);
 const ingressPath = ({ metadata }: Observed<Ingress>) =>
   pathOf("networking.k8s.io/v1", "ingresses", metadata.namespace, metadata.name);
-const printCaCommand = command(
+const printCaCommand = wherryCommand(
   ["get", "configmap", internalCaConfigMap.name, "-o", "jsonpath={.data.ca\\.crt}"],
   internalCaConfigMap.namespace,
 );
@@ -54,7 +54,7 @@ export function DomainsTab({ app, cluster, nowMs }: AppTabProps) {
       : undefined;
     return { ...domain, status: certificateStatus({ ...domain, events: events.items, secret, nowMs }) };
   });
-  const retry = ({ ingress }: Domain) =>
+  const retryIssuance = ({ ingress }: Domain) =>
     mergePatch(ingressPath(ingress), { metadata: { annotations: { [tlsRetryAnnotation]: `${Date.now()}` } } });
   return (
     <>
@@ -84,8 +84,8 @@ export function DomainsTab({ app, cluster, nowMs }: AppTabProps) {
               <p>
                 <b>{texts.failing(domain.host)}</b> {status.reason}
               </p>
-              {modeOf(domain.ingress) === "auto" && (
-                <button type="button" onClick={() => run(() => retry(domain))}>
+              {tlsModeOf(domain.ingress) === "auto" && (
+                <button type="button" onClick={() => run(() => retryIssuance(domain))}>
                   {texts.retry}
                 </button>
               )}
@@ -94,9 +94,9 @@ export function DomainsTab({ app, cluster, nowMs }: AppTabProps) {
         )}
         <Failure failure={failure} />
         {domains.length > 0 && <p class="quiet footnote">{texts.dnsHint}</p>}
-        {domains.some(({ ingress }) => modeOf(ingress) === "internal") && (
+        {domains.some(({ ingress }) => tlsModeOf(ingress) === "internal") && (
           <>
-            <p class="quiet footnote">{texts.trust}</p>
+            <p class="quiet footnote">{texts.trustCaHint}</p>
             <Command line={printCaCommand} />
           </>
         )}
@@ -143,7 +143,7 @@ function DomainRow({
       <td data-name={texts.columns.certificate}>
         <span role="status">
           <Badge tone={tones[state]}>{texts.states[state]}</Badge>{" "}
-          {state !== "none" && <span class="quiet">{texts.issuers[modeOf(ingress) ?? "own"]}</span>}
+          {state !== "none" && <span class="quiet">{texts.issuers[tlsModeOf(ingress) ?? "own"]}</span>}
         </span>
       </td>
       <td data-name={texts.columns.dns}>
@@ -151,7 +151,7 @@ function DomainRow({
           {addresses.length === 0 && <span class="quiet">{texts.noAddress}</span>}
           {addresses.map((address) => (
             <div key={address} class="mono">
-              {texts.record(address)}
+              {texts.dnsRecord(address)}
             </div>
           ))}
         </div>
@@ -166,10 +166,11 @@ function DomainRow({
 }
 
 async function removeDomain(app: App, { host, ingress }: Domain): Promise<void> {
-  if (!(await confirmAction({ title: texts.removeTitle(host), text: texts.removeText, verb: texts.remove }))) return;
+  if (!(await confirmAction({ title: texts.removeTitle(host), text: texts.removeText, confirmLabel: texts.remove })))
+    return;
   const path = ingressPath(ingress);
   await retryOnConflict(async () => {
-    const latest = await read<Observed<Ingress>>(path);
+    const latest = await fetchJson<Observed<Ingress>>(path);
     const { uid, resourceVersion } = latest.metadata;
     const spec = withoutDomain(app, latest, host);
     if (spec !== undefined) return mergePatch(path, { metadata: { resourceVersion }, spec });

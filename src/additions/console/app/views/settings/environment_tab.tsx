@@ -2,7 +2,7 @@ import { useState } from "preact/hooks";
 import { Card, Failure } from "../../components.tsx";
 import type { App } from "../../model/apps.ts";
 import { attachedResourcesOf } from "../../model/attached_resources.ts";
-import { pluralOf, type StoreName } from "../../model/settings/entries.ts";
+import { type ConfigRef, pluralOf } from "../../model/settings/entries.ts";
 import { planEnvironment, sourcesOf, type VariableEdit, variablesOf } from "../../model/settings/environment.ts";
 import { containersOf, isEditable } from "../../model/settings/workload.ts";
 import { Notice, useAction } from "../../ui/index.ts";
@@ -12,7 +12,7 @@ import { KeysForm } from "./keys_form.tsx";
 import { ManagedNotice, useManagers } from "./managed.tsx";
 import { randomSuffix } from "./requests.ts";
 import { rollOut } from "./rollout.tsx";
-import { useStores } from "./stores.ts";
+import { useConfigObjects } from "./stores.ts";
 import { strings } from "./strings.ts";
 import { Variables } from "./variables.tsx";
 
@@ -25,10 +25,10 @@ export const EnvironmentTab = ({ app }: AppTabProps) => <Environment key={app.ui
 
 function Environment({ app }: { readonly app: App }) {
   const containers = containersOf(app.template);
-  const stores = useStores(app.namespace, containers.flatMap(sourcesOf));
+  const configObjects = useConfigObjects(app.namespace, containers.flatMap(sourcesOf));
   const managers = useManagers(app);
   const [edits, setEdits] = useState<readonly VariableEdit[]>([]);
-  const [outcome, setOutcome] = useState<string>();
+  const [successMessage, setSuccessMessage] = useState<string>();
   const action = useAction();
   const save = async () => {
     const { objects, patch } = planEnvironment(app, edits, randomSuffix());
@@ -39,11 +39,11 @@ function Environment({ app }: { readonly app: App }) {
     const rolloutTiming = await rollOut(app, { patch, objects: objectsToCreate });
     if (rolloutTiming === undefined) return;
     setEdits((current) => current.filter((edit) => !edits.includes(edit)));
-    setOutcome(strings.saved[rolloutTiming]);
+    setSuccessMessage(strings.saved[rolloutTiming]);
   };
   const containerVariables = containers.map((container) => ({
     name: container.name,
-    variables: variablesOf(container, stores.storeOf),
+    variables: variablesOf(container, configObjects.objectOf),
   }));
   // A Secret or ConfigMap is never edited in place here: the changed values go into a new copy. List the originals for
   // a notice, except for the app's own earlier copies (APP-env-*).
@@ -55,15 +55,15 @@ function Environment({ app }: { readonly app: App }) {
       : `${source.kind} ${source.name}`;
   });
   // A variable from `envFrom` has no `entry` in `env`. Editing such a variable adds an entry that overrides it.
-  const overrides = edits.filter(({ entry, isNew }) => entry === undefined && !isNew).map(({ name }) => name);
+  const overriddenNames = edits.filter(({ entry, isNew }) => entry === undefined && !isNew).map(({ name }) => name);
   return (
     <>
       {isEditable(app.typeName) ? (
         <ManagedNotice {...managers} />
       ) : (
-        <Notice tone="info">{strings.fixed(app.kind)}</Notice>
+        <Notice tone="info">{strings.containersNotEditable(app.kind)}</Notice>
       )}
-      <Failure failure={stores.failure} />
+      <Failure failure={configObjects.failure} />
       <div>
         {containerVariables.map(({ name, variables }) => (
           <Variables
@@ -74,21 +74,23 @@ function Environment({ app }: { readonly app: App }) {
             variables={variables}
             edits={edits.filter(({ container }) => container === name)}
             setEdits={(containerEdits) => {
-              setOutcome(undefined);
+              setSuccessMessage(undefined);
               setEdits([...edits.filter(({ container }) => container !== name), ...containerEdits]);
             }}
           />
         ))}
         <SaveBar
-          count={edits.length}
-          verb={app.pods.length > 0 && app.typeName !== "cronjob" ? strings.saveAndRestart : strings.save}
+          unsavedCount={edits.length}
+          saveLabel={app.pods.length > 0 && app.typeName !== "cronjob" ? strings.saveAndRestart : strings.save}
           action={action}
-          outcome={outcome}
+          successMessage={successMessage}
           save={save}
           discard={() => setEdits([])}
         >
-          {managers.source && overrides.length > 0 && <Notice tone="warning">{texts.outranksGit(overrides)}</Notice>}
-          {sourcesToCopy.length > 0 && <p class="quiet">{texts.copied([...new Set(sourcesToCopy)])}</p>}
+          {managers.source && overriddenNames.length > 0 && (
+            <Notice tone="warning">{texts.overridesGitWarning(overriddenNames)}</Notice>
+          )}
+          {sourcesToCopy.length > 0 && <p class="quiet">{texts.storedInCopyNote([...new Set(sourcesToCopy)])}</p>}
         </SaveBar>
       </div>
       <MountedFiles app={app} />
@@ -97,7 +99,7 @@ function Environment({ app }: { readonly app: App }) {
 }
 
 function MountedFiles({ app }: { readonly app: App }) {
-  const [openStore, setOpenStore] = useState<StoreName>();
+  const [editedObject, setEditedObject] = useState<ConfigRef>();
   const mounted = attachedResourcesOf(app).flatMap(({ kind, name, uses }) => {
     const paths = uses.filter((use) => use.startsWith("/"));
     // Skip the cluster's CA, which every pod with a ServiceAccount token mounts.
@@ -107,7 +109,7 @@ function MountedFiles({ app }: { readonly app: App }) {
   if (mounted.length === 0) return null;
   return (
     <>
-      <Card title={texts.files}>
+      <Card title={texts.mountedFilesTitle}>
         <ul class="value-rows">
           {mounted.map(({ kind, name, paths }) => (
             <li key={`${kind}/${name}`} class="value-row">
@@ -117,7 +119,11 @@ function MountedFiles({ app }: { readonly app: App }) {
               </div>
               <span class="mono">{paths.join(", ")}</span>
               <div class="buttons">
-                <button type="button" aria-label={`${texts.edit} ${name}`} onClick={() => setOpenStore({ kind, name })}>
+                <button
+                  type="button"
+                  aria-label={`${texts.edit} ${name}`}
+                  onClick={() => setEditedObject({ kind, name })}
+                >
                   {texts.edit}
                 </button>
               </div>
@@ -125,8 +131,13 @@ function MountedFiles({ app }: { readonly app: App }) {
           ))}
         </ul>
       </Card>
-      {openStore && (
-        <KeysForm key={`${openStore.kind}/${openStore.name}`} {...openStore} namespace={app.namespace} app={app} />
+      {editedObject && (
+        <KeysForm
+          key={`${editedObject.kind}/${editedObject.name}`}
+          {...editedObject}
+          namespace={app.namespace}
+          app={app}
+        />
       )}
     </>
   );

@@ -23,16 +23,26 @@ interface ValueRowProps {
   /** The kind of unsaved change to this row. Undefined if the row is unchanged. */
   readonly state: keyof typeof texts.states | undefined;
   /** Undefined if the value cannot be changed. */
-  readonly change: ((value: string) => void) | undefined;
+  readonly onChange: ((value: string) => void) | undefined;
   /** Undefined if the row cannot be removed. */
-  readonly remove: (() => void) | undefined;
-  readonly undo: () => void;
+  readonly onRemove: (() => void) | undefined;
+  readonly onUndo: () => void;
 }
 
 const tones = { new: "good", changed: "info", removed: "bad" } as const;
 
 /** One key or variable with its value. A masked value is not put in the DOM until the user reveals it. */
-export function ValueRow({ name, note, value, placeholder, isMasked, state, change, remove, undo }: ValueRowProps) {
+export function ValueRow({
+  name,
+  note,
+  value,
+  placeholder,
+  isMasked,
+  state,
+  onChange,
+  onRemove,
+  onUndo,
+}: ValueRowProps) {
   const [isRevealed, setRevealed] = useState(false);
   const isHidden = isMasked && !isRevealed;
   return (
@@ -51,11 +61,11 @@ export function ValueRow({ name, note, value, placeholder, isMasked, state, chan
         <textarea
           {...noTextAssistance}
           rows={1}
-          aria-label={texts.of(name)}
+          aria-label={texts.labelOf(name)}
           placeholder={value === undefined ? placeholder : undefined}
-          readOnly={change === undefined}
+          readOnly={onChange === undefined}
           value={value ?? ""}
-          onInput={({ currentTarget }) => change?.(currentTarget.value)}
+          onInput={({ currentTarget }) => onChange?.(currentTarget.value)}
         />
       )}
       <div class="buttons">
@@ -70,12 +80,12 @@ export function ValueRow({ name, note, value, placeholder, isMasked, state, chan
           </button>
         )}
         {state !== undefined ? (
-          <button type="button" class="quiet" aria-label={`${texts.undo} ${name}`} onClick={undo}>
+          <button type="button" class="quiet" aria-label={`${texts.undo} ${name}`} onClick={onUndo}>
             {texts.undo}
           </button>
         ) : (
-          remove && (
-            <button type="button" class="quiet" aria-label={`${texts.remove} ${name}`} onClick={remove}>
+          onRemove && (
+            <button type="button" class="quiet" aria-label={`${texts.remove} ${name}`} onClick={onRemove}>
               <Icon name="trash" />
             </button>
           )
@@ -87,32 +97,32 @@ export function ValueRow({ name, note, value, placeholder, isMasked, state, chan
 
 interface AddRowProps {
   /** Returns an error message, or undefined if the name is valid. */
-  readonly problemOf: (name: string) => string | undefined;
+  readonly validateName: (name: string) => string | undefined;
   /** Returns the default state of the "Secret" checkbox. The form has that checkbox only if this function is given. */
   readonly suggestsSecret?: (name: string, value: string) => boolean;
   readonly add: (name: string, value: string, isSecret: boolean) => void;
 }
 
-export function AddRow({ problemOf, suggestsSecret, add }: AddRowProps) {
-  const [{ name, value, marked, error }, setDraft] = useState<{
+export function AddRow({ validateName, suggestsSecret, add }: AddRowProps) {
+  const [{ name, value, secretChoice, error }, setDraft] = useState<{
     name: string;
     value: string;
     /** The state of the "Secret" checkbox, once the user has changed it. */
-    marked?: boolean;
+    secretChoice?: boolean;
     error?: string;
   }>({ name: "", value: "" });
   const update = (change: object) => setDraft((before) => ({ ...before, error: "", ...change }));
-  const isSecret = marked ?? suggestsSecret?.(name, value) ?? false;
+  const isSecret = secretChoice ?? suggestsSecret?.(name, value) ?? false;
   const submit = (event: SubmitEvent) => {
     event.preventDefault();
-    const problem = problemOf(name.trim());
+    const problem = validateName(name.trim());
     if (problem !== undefined) return update({ error: problem });
     add(name.trim(), value, isSecret);
     setDraft({ name: "", value: "" });
   };
   return (
     <form class="value-row add-row" onSubmit={submit}>
-      <Field label={texts.name} error={error} hint={name !== "" && !error && texts.pending}>
+      <Field label={texts.name} error={error} hint={name !== "" && !error && texts.notAddedHint}>
         <input
           {...noTextAssistance}
           class="mono"
@@ -134,7 +144,7 @@ export function AddRow({ problemOf, suggestsSecret, add }: AddRowProps) {
             <input
               type="checkbox"
               checked={isSecret}
-              onChange={({ currentTarget }) => update({ marked: currentTarget.checked })}
+              onChange={({ currentTarget }) => update({ secretChoice: currentTarget.checked })}
             />
             {strings.environment.secret}
           </label>
@@ -146,11 +156,11 @@ export function AddRow({ problemOf, suggestsSecret, add }: AddRowProps) {
 }
 
 interface SaveBarProps {
-  readonly count: number;
-  readonly verb: string;
+  readonly unsavedCount: number;
+  readonly saveLabel: string;
   readonly action: ReturnType<typeof useAction>;
   /** The message to show after a successful save. */
-  readonly outcome: string | undefined;
+  readonly successMessage: string | undefined;
   readonly isValid?: boolean;
   readonly save: () => Promise<unknown>;
   readonly discard: () => void;
@@ -158,15 +168,24 @@ interface SaveBarProps {
 }
 
 /** A bar with Save and Discard buttons, which stays visible while there are unsaved changes. */
-export function SaveBar({ count, verb, action, outcome, isValid = true, save, discard, children }: SaveBarProps) {
-  const hasChanges = count > 0;
+export function SaveBar({
+  unsavedCount,
+  saveLabel,
+  action,
+  successMessage,
+  isValid = true,
+  save,
+  discard,
+  children,
+}: SaveBarProps) {
+  const hasChanges = unsavedCount > 0;
   useEffect(() => {
     if (!hasChanges) return undefined;
     const warn = (event: Event) => event.preventDefault();
     addEventListener("beforeunload", warn);
     return () => removeEventListener("beforeunload", warn);
   }, [hasChanges]);
-  if (!hasChanges && outcome === undefined) return null;
+  if (!hasChanges && successMessage === undefined) return null;
   return (
     <div class="save-bar">
       {hasChanges ? (
@@ -175,16 +194,16 @@ export function SaveBar({ count, verb, action, outcome, isValid = true, save, di
           {children}
           <div class="buttons">
             <button type="button" class="primary" disabled={action.isBusy || !isValid} onClick={() => action.run(save)}>
-              {verb}
+              {saveLabel}
             </button>
             <button type="button" disabled={action.isBusy} onClick={() => action.run(async () => discard())}>
               {strings.discard}
             </button>
-            <span class="quiet">{strings.unsaved(count)}</span>
+            <span class="quiet">{strings.unsaved(unsavedCount)}</span>
           </div>
         </div>
       ) : (
-        <Notice tone="good">{outcome}</Notice>
+        <Notice tone="good">{successMessage}</Notice>
       )}
     </div>
   );

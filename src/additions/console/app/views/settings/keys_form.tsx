@@ -1,19 +1,19 @@
 import { useState } from "preact/hooks";
-import { environmentLabel } from "../../../../wherry_api/deploy/compose_label.ts";
-import { valuesLabel } from "../../../../wherry_api/deploy/values_label.ts";
-import { read } from "../../api.ts";
+import { composeEnvironmentLabel } from "../../../../wherry_api/deploy/compose_label.ts";
+import { environmentOwnerLabel } from "../../../../wherry_api/deploy/values_label.ts";
+import { fetchJson } from "../../api.ts";
 import { Card, Failure } from "../../components.tsx";
 import { usePolled } from "../../hooks.ts";
 import { resourceOf, verbsOf } from "../../model/actions.ts";
 import type { App } from "../../model/apps.ts";
-import { pathOf, withoutQuorum } from "../../model/paths.ts";
+import { allowingStaleRead, pathOf } from "../../model/paths.ts";
 import {
+  type ConfigObject,
+  type ConfigRef,
   decodeValue,
   isValidKey,
   keysPatch,
   pluralOf,
-  type Store,
-  type StoreName,
   storedValue,
 } from "../../model/settings/entries.ts";
 import { confirmAction, Notice, useAction } from "../../ui/index.ts";
@@ -24,7 +24,7 @@ import { strings } from "./strings.ts";
 
 const { keys: texts } = strings;
 
-export interface KeysFormProps extends StoreName {
+export interface KeysFormProps extends ConfigRef {
   readonly namespace: string;
   /** The app to restart after a change. */
   readonly app?: App;
@@ -32,7 +32,7 @@ export interface KeysFormProps extends StoreName {
 
 interface Draft {
   /** The object as it was when the user began editing. */
-  readonly base: Store;
+  readonly base: ConfigObject;
   /** The new value of each edited key. A value of undefined removes the key. */
   readonly edits: ReadonlyMap<string, string | undefined>;
 }
@@ -40,41 +40,48 @@ interface Draft {
 /** A form that edits the keys of a Secret or a ConfigMap in place. */
 export function KeysForm({ kind, name, namespace, app }: KeysFormProps) {
   const path = pathOf("v1", pluralOf(kind), namespace, name);
-  const { value: latest, failure, refresh } = usePolled<Store>(withoutQuorum(path), 10_000);
+  const { value: latest, failure, refresh } = usePolled<ConfigObject>(allowingStaleRead(path), 10_000);
   const [draft, setDraft] = useState<Draft>();
-  const [outcome, setOutcome] = useState<string>();
+  const [successMessage, setSuccessMessage] = useState<string>();
   const action = useAction();
   const restartAction = useAction();
   const base = draft?.base ?? latest;
   if (base === undefined) return <Failure failure={failure} />;
   const edits: Draft["edits"] = draft?.edits ?? new Map();
-  const update = (newEdits: Draft["edits"]) => {
-    setOutcome(undefined);
+  const setEdits = (newEdits: Draft["edits"]) => {
+    setSuccessMessage(undefined);
     setDraft(newEdits.size === 0 ? undefined : { base, edits: newEdits });
   };
-  const set = (key: string, value: string | undefined) => update(new Map(edits).set(key, value));
+  const setKey = (key: string, value: string | undefined) => setEdits(new Map(edits).set(key, value));
   const discard = () => {
-    update(new Map());
+    setEdits(new Map());
     refresh();
   };
   const canRestart = app !== undefined && verbsOf(resourceOf(app.typeName), ["patch"]).includes("restart");
-  const verb = canRestart ? strings.saveAndRestart : strings.save;
+  const saveLabel = canRestart ? strings.saveAndRestart : strings.save;
   const save = async () => {
-    const question = { title: texts.title(kind, name), text: texts.text([...edits.keys()]), verb };
+    const confirmation = {
+      title: texts.confirmTitle(kind, name),
+      text: texts.confirmText([...edits.keys()]),
+      confirmLabel: saveLabel,
+    };
     let isSaved = false;
     const write = async () => {
-      await retryOnConflict(async () => mergePatch(path, keysPatch(kind, base, await read<Store>(path), edits)));
+      await retryOnConflict(async () =>
+        mergePatch(path, keysPatch(kind, base, await fetchJson<ConfigObject>(path), edits)),
+      );
       isSaved = true;
       discard();
     };
     if (!canRestart) {
-      if (await confirmAction({ ...question, button: "primary" })) await write().then(() => setOutcome(texts.saved));
+      if (await confirmAction({ ...confirmation, buttonStyle: "primary" }))
+        await write().then(() => setSuccessMessage(texts.saved));
       return;
     }
     try {
-      const rolloutTiming = await rollOut(app, { question, before: write, patch: () => restartPatch(app) });
+      const rolloutTiming = await rollOut(app, { confirmation, beforeApply: write, patch: () => restartPatch(app) });
       if (rolloutTiming !== undefined)
-        setOutcome(rolloutTiming === "now" ? texts.savedAndRestarted : strings.saved[rolloutTiming]);
+        setSuccessMessage(rolloutTiming === "now" ? texts.savedAndRestarted : strings.saved[rolloutTiming]);
     } catch (error) {
       if (!isSaved) throw error;
       // The values were saved, but the restart failed. Show the error through `restartAction`, because the save bar is
@@ -85,13 +92,15 @@ export function KeysForm({ kind, name, namespace, app }: KeysFormProps) {
     }
   };
   const keys = [...new Set([...Object.keys(base.data ?? {}), ...edits.keys()])];
-  const isVersioned = [environmentLabel, valuesLabel].some((label) => base.metadata.labels?.[label] !== undefined);
+  const belongsToRevision = [composeEnvironmentLabel, environmentOwnerLabel].some(
+    (label) => base.metadata.labels?.[label] !== undefined,
+  );
   const helmRelease = base.metadata.annotations?.["meta.helm.sh/release-name"];
   return (
     <div>
       <Card title={`${kind} ${name}`}>
         {base.immutable && <Notice tone="info">{texts.immutable(kind)}</Notice>}
-        {isVersioned && <Notice tone="warning">{texts.versioned}</Notice>}
+        {belongsToRevision && <Notice tone="warning">{texts.belongsToRevision}</Notice>}
         {helmRelease !== undefined && app === undefined && <Notice tone="warning">{texts.helm(helmRelease)}</Notice>}
         {keys.length === 0 && <p class="quiet">{texts.none}</p>}
         <ul class="value-rows">
@@ -107,24 +116,31 @@ export function KeysForm({ kind, name, namespace, app }: KeysFormProps) {
                 placeholder={strings.value.binary}
                 isMasked={kind === "Secret"}
                 state={edits.has(key) ? state : undefined}
-                change={base.immutable || value === undefined ? undefined : (text) => set(key, text)}
-                remove={base.immutable ? undefined : () => set(key, undefined)}
-                undo={() => update(new Map([...edits].filter(([other]) => other !== key)))}
+                onChange={base.immutable || value === undefined ? undefined : (text) => setKey(key, text)}
+                onRemove={base.immutable ? undefined : () => setKey(key, undefined)}
+                onUndo={() => setEdits(new Map([...edits].filter(([other]) => other !== key)))}
               />
             );
           })}
         </ul>
         {!base.immutable && (
           <AddRow
-            problemOf={(key) =>
+            validateName={(key) =>
               keys.includes(key) ? strings.value.exists(key) : isValidKey(key) ? undefined : texts.badKey
             }
-            add={set}
+            add={setKey}
           />
         )}
       </Card>
       <Failure failure={restartAction.failure} />
-      <SaveBar count={edits.size} verb={verb} action={action} outcome={outcome} save={save} discard={discard} />
+      <SaveBar
+        unsavedCount={edits.size}
+        saveLabel={saveLabel}
+        action={action}
+        successMessage={successMessage}
+        save={save}
+        discard={discard}
+      />
     </div>
   );
 }

@@ -32,8 +32,8 @@ export function ManagedNotice({ source, helm, project }: Managers) {
   if (source !== undefined)
     return (
       <Notice tone="warning">
-        {texts.source} <a href={linkTo("sources", source)}>{source}</a>
-        {texts.sourceEffect}
+        {texts.beforeSourceLink} <a href={linkTo("sources", source)}>{source}</a>
+        {texts.afterSourceLink}
       </Notice>
     );
   if (helm !== undefined) return <Notice tone="warning">{texts.helm(helm)}</Notice>;

@@ -2,7 +2,7 @@
  * The write requests of the settings forms. Each runs with the user's permissions, and names the user as its field
  * manager.
  */
-import { ApiFailure, applyChange, read } from "../../api.ts";
+import { ApiFailure, applyChange, fetchJson } from "../../api.ts";
 import { changeRequestOf, type Resource, resourceOf } from "../../model/actions.ts";
 import type { App } from "../../model/apps.ts";
 import { pathOf } from "../../model/paths.ts";
@@ -31,8 +31,8 @@ export async function retryOnConflict<T>(write: () => Promise<T>): Promise<T> {
 }
 
 export async function readWorkload(app: App): Promise<Workload> {
-  const workload = await read<Workload>(workloadPath(app));
-  if (workload.metadata?.uid !== app.uid) throw new Error(strings.replaced(app.name));
+  const workload = await fetchJson<Workload>(workloadPath(app));
+  if (workload.metadata?.uid !== app.uid) throw new Error(strings.appWasRecreated(app.name));
   return workload;
 }
 
@@ -58,7 +58,7 @@ export interface NewObject {
  * Creates the objects, then calls `afterCreate`. If the server rejects any of these requests, the objects created so
  * far are deleted.
  */
-export async function createAll(namespace: string, objects: readonly NewObject[], finish?: () => Promise<void>) {
+export async function createAll(namespace: string, objects: readonly NewObject[], afterCreate?: () => Promise<void>) {
   const created: NewObject[] = [];
   try {
     for (const object of objects) {
@@ -66,12 +66,12 @@ export async function createAll(namespace: string, objects: readonly NewObject[]
       await applyChange({ method: "POST", path, contentType: "application/json", body: object.body });
       created.push(object);
     }
-    await finish?.();
+    await afterCreate?.();
   } catch (error) {
     // Keep the objects after a lost response (status 0) or a server error. The last request may have succeeded anyway,
     // so the objects may be in use.
-    const isUncertain = error instanceof ApiFailure && (error.status === 0 || error.status >= 500);
-    for (const { resource, body } of isUncertain ? [] : created)
+    const mayHaveSucceeded = error instanceof ApiFailure && (error.status === 0 || error.status >= 500);
+    for (const { resource, body } of mayHaveSucceeded ? [] : created)
       await applyChange(changeRequestOf({ verb: "delete" }, resource, { namespace, name: body.metadata.name })).catch(
         () => undefined,
       );

@@ -1,6 +1,6 @@
 /** Changes that replace an app's pods, and their confirmation dialogs. */
 import { type Scalable, scaleWarning } from "../../../../diagnosis/app_settings/scale_warning.ts";
-import { read } from "../../api.ts";
+import { fetchJson } from "../../api.ts";
 import { changeRequestOf, type Resource, resourceOf, type Target } from "../../model/actions.ts";
 import type { App } from "../../model/apps.ts";
 import { pathOf } from "../../model/paths.ts";
@@ -8,7 +8,7 @@ import {
   type Patch,
   recreateStrategy,
   rolloutTimingOf,
-  volumesAtRisk,
+  volumesSharedDuringRollout,
   type Workload,
 } from "../../model/settings/workload.ts";
 import { confirmAction, Notice } from "../../ui/index.ts";
@@ -24,44 +24,44 @@ interface Rollout {
    * The confirmation dialog to show. Without it, the user is asked only if old and new pods would write to the same
    * volume.
    */
-  readonly question?: { readonly title: string; readonly text: string; readonly verb: string };
+  readonly confirmation?: { readonly title: string; readonly text: string; readonly confirmLabel: string };
   /** Runs after the user has confirmed, and before the change is applied. */
-  readonly before?: () => Promise<void>;
+  readonly beforeApply?: () => Promise<void>;
 }
 
 /**
  * Asks for confirmation if needed, and applies the change. The result says when the change takes effect, such as "now"
  * or "nextStart". It is undefined if the user cancels.
  */
-export async function rollOut(app: App, { patch, objects = [], question, before }: Rollout) {
+export async function rollOut(app: App, { patch, objects = [], confirmation, beforeApply }: Rollout) {
   const workload = await readWorkload(app);
   // Build the patch now and discard it, so that a conflict is thrown before anything is created.
   patch(workload);
-  const volumes = volumesAtRisk(workload);
+  const volumes = volumesSharedDuringRollout(workload);
   let usesRecreate = volumes.length > 0;
-  if (question !== undefined || usesRecreate) {
+  if (confirmation !== undefined || usesRecreate) {
     const text = (
       <>
-        {question && <p>{question.text}</p>}
+        {confirmation && <p>{confirmation.text}</p>}
         {usesRecreate && (
           <>
-            <Notice tone="warning">{strings.overlap.text(volumes)}</Notice>
+            <Notice tone="warning">{strings.sharedVolumeWarning.text(volumes)}</Notice>
             <label class="choice">
               <input
                 type="checkbox"
                 defaultChecked
                 onChange={({ currentTarget }) => (usesRecreate = currentTarget.checked)}
               />
-              {strings.overlap.choice}
+              {strings.sharedVolumeWarning.useRecreate}
             </label>
           </>
         )}
       </>
     );
-    const { title = strings.restart.title(app.name), verb = strings.saveAndRestart } = question ?? {};
-    if (!(await confirmAction({ title, text, verb, button: "primary" }))) return undefined;
+    const { title = strings.restart.title(app.name), confirmLabel = strings.saveAndRestart } = confirmation ?? {};
+    if (!(await confirmAction({ title, text, confirmLabel, buttonStyle: "primary" }))) return undefined;
   }
-  await before?.();
+  await beforeApply?.();
   const patchWithStrategy = (latest: Workload) => ({
     spec: { ...patch(latest).spec, ...(usesRecreate && recreateStrategy) },
   });
@@ -85,7 +85,7 @@ export async function confirmScale({ groupVersion, plural }: Resource, targets: 
   if (replicas <= 1) return true;
   const warnings: string[] = [];
   for (const [namespace, selected] of Map.groupBy(targets, (target) => target.namespace)) {
-    const list = async (path: string) => (await read<{ readonly items?: Scalable[] }>(path)).items ?? [];
+    const list = async (path: string) => (await fetchJson<{ readonly items?: Scalable[] }>(path)).items ?? [];
     const claims = await list(pathOf("v1", "persistentvolumeclaims", namespace)).catch(() => []);
     for (const workload of await list(pathOf(groupVersion, plural, namespace))) {
       const isSelected = selected.some(({ name }) => name === workload.metadata?.name);
@@ -96,5 +96,5 @@ export async function confirmScale({ groupVersion, plural }: Resource, targets: 
   if (warnings.length === 0) return true;
   const omittedNote = warnings.length > maxWarnings ? [strings.run.moreWarnings(warnings.length - maxWarnings)] : [];
   const text = [...warnings.slice(0, maxWarnings), ...omittedNote].join("\n\n");
-  return confirmAction({ title: strings.run.scaleTitle, text, verb: strings.run.scaleAnyway });
+  return confirmAction({ title: strings.run.scaleTitle, text, confirmLabel: strings.run.scaleAnyway });
 }

@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import { command } from "../../../../diagnosis/command_text.ts";
+import { wherryCommand } from "../../../../diagnosis/command_text.ts";
 import { applyChange } from "../../api.ts";
 import { Card, Command, Failure } from "../../components.tsx";
 import { linkTo, usePolled } from "../../hooks.ts";
@@ -17,7 +17,7 @@ import {
   fieldValue,
   isAppStopped,
   isEditable,
-  stopPatch,
+  stopOrStartPatch,
 } from "../../model/settings/workload.ts";
 import { confirmAction, Field, Icon, Notice, useAction } from "../../ui/index.ts";
 import type { AppTabProps } from "../app/tab_props.ts";
@@ -38,9 +38,9 @@ function Settings({ app, cluster }: AppTabProps) {
       {isEditable(app.typeName) ? (
         <ManagedNotice {...managers} />
       ) : (
-        <Notice tone="info">{strings.fixed(app.kind)}</Notice>
+        <Notice tone="info">{strings.containersNotEditable(app.kind)}</Notice>
       )}
-      <RunCard app={app} stopped={stopped} />
+      <LifecycleCard app={app} stopped={stopped} />
       {isEditable(app.typeName) && <ContainerForms app={app} />}
       <DeleteCard app={app} managers={managers} />
     </>
@@ -54,10 +54,10 @@ interface Autoscalers {
   }[];
 }
 
-function RunCard({ app, stopped }: { readonly app: App; readonly stopped: boolean }) {
+function LifecycleCard({ app, stopped }: { readonly app: App; readonly stopped: boolean }) {
   const { run: texts } = strings;
   const [replicasInput, setReplicasInput] = useState<string>();
-  const [outcome, setOutcome] = useState<string>();
+  const [successMessage, setSuccessMessage] = useState<string>();
   const { run, isBusy, failure } = useAction();
   const resource = resourceOf(app.typeName);
   // The console actions, such as "scale" and "restart", that this resource supports through a PATCH request.
@@ -69,14 +69,14 @@ function RunCard({ app, stopped }: { readonly app: App; readonly stopped: boolea
   const autoscaler = autoscalers.value?.items?.find(
     ({ spec: { scaleTargetRef: target } }) => target.kind === app.kind && target.name === app.name,
   );
-  const runAction = (action: () => Promise<string | undefined>) => {
-    setOutcome(undefined);
-    void run(async () => setOutcome(await action()));
+  const runAndShowMessage = (action: () => Promise<string | undefined>) => {
+    setSuccessMessage(undefined);
+    void run(async () => setSuccessMessage(await action()));
   };
   const replicas = Number(replicasInput ?? app.replicas);
   const scale = (event: SubmitEvent) => {
     event.preventDefault();
-    runAction(async () => {
+    runAndShowMessage(async () => {
       const isConfirmed = await (replicas === 0 ? confirmStop() : confirmScale(resource, [app], replicas));
       if (isConfirmed) await applyChange(changeRequestOf({ verb: "scale", replicas }, resource, app));
       setReplicasInput(undefined);
@@ -84,18 +84,18 @@ function RunCard({ app, stopped }: { readonly app: App; readonly stopped: boolea
     });
   };
   const restart = async () => {
-    const question = { ...strings.restart, title: strings.restart.title(app.name) };
-    const rolloutTiming = await rollOut(app, { question, patch: () => restartPatch(app) });
+    const confirmation = { ...strings.restart, title: strings.restart.title(app.name) };
+    const rolloutTiming = await rollOut(app, { confirmation, patch: () => restartPatch(app) });
     return rolloutTiming && (rolloutTiming === "now" ? strings.restart.done : strings.saved[rolloutTiming]);
   };
   const confirmStop = () =>
     confirmAction({
       title: texts.stopTitle(app.name),
       text: app.typeName === "cronjob" ? texts.suspendText : texts.stopText,
-      verb: texts.stop,
+      confirmLabel: texts.stop,
     });
   const toggleStopped = async () => {
-    if (stopped || (await confirmStop())) await updateWorkload(app, (latest) => stopPatch(latest, !stopped));
+    if (stopped || (await confirmStop())) await updateWorkload(app, (latest) => stopOrStartPatch(latest, !stopped));
     return undefined;
   };
   const manifestLink = (
@@ -118,25 +118,31 @@ function RunCard({ app, stopped }: { readonly app: App; readonly stopped: boolea
             />
           </label>
           <button type="submit">{texts.scale}</button>
-          <Command line={command(["scale", `${app.typeName}/${app.name}`, `--replicas=${replicas}`], app.namespace)} />
+          <Command
+            line={wherryCommand(["scale", `${app.typeName}/${app.name}`, `--replicas=${replicas}`], app.namespace)}
+          />
         </form>
       )}
       {isEditable(app.typeName) && (
         <div class="buttons" aria-busy={isBusy}>
           {verbs.includes("restart") && !stopped && (
-            <button type="button" onClick={() => runAction(restart)}>
+            <button type="button" onClick={() => runAndShowMessage(restart)}>
               <Icon name="restart" />
-              {strings.restart.verb}
+              {strings.restart.confirmLabel}
             </button>
           )}
-          <button type="button" class={stopped ? "primary" : undefined} onClick={() => runAction(toggleStopped)}>
+          <button
+            type="button"
+            class={stopped ? "primary" : undefined}
+            onClick={() => runAndShowMessage(toggleStopped)}
+          >
             <Icon name={stopped ? "play" : "stop"} />
             {stopped ? texts.start : texts.stop}
           </button>
         </div>
       )}
       <Failure failure={failure} />
-      {outcome && <Notice tone="good">{outcome}</Notice>}
+      {successMessage && <Notice tone="good">{successMessage}</Notice>}
     </Card>
   );
 }
@@ -144,7 +150,7 @@ function RunCard({ app, stopped }: { readonly app: App; readonly stopped: boolea
 function ContainerForms({ app }: { readonly app: App }) {
   const { container: texts } = strings;
   const [edits, setEdits] = useState<readonly FieldEdit[]>([]);
-  const [outcome, setOutcome] = useState<string>();
+  const [successMessage, setSuccessMessage] = useState<string>();
   const action = useAction();
   const containers = containersOf(app.template);
   const editOf = ({ name }: Container, field: ContainerField) =>
@@ -163,7 +169,7 @@ function ContainerForms({ app }: { readonly app: App }) {
       before: previousEdit?.before ?? fieldValue(container, field),
       value: text.trim(),
     };
-    setOutcome(undefined);
+    setSuccessMessage(undefined);
     setEdits([
       ...edits.filter((one) => one !== previousEdit),
       ...(edit.value === fieldValue(container, field) ? [] : [edit]),
@@ -173,7 +179,7 @@ function ContainerForms({ app }: { readonly app: App }) {
     const rolloutTiming = await rollOut(app, { patch: (latest) => fieldsPatch(latest, edits) });
     if (rolloutTiming === undefined) return;
     setEdits((current) => current.filter((edit) => !edits.includes(edit)));
-    setOutcome(strings.saved[rolloutTiming]);
+    setSuccessMessage(strings.saved[rolloutTiming]);
   };
   const renderField = (container: Container, field: ContainerField) => (
     <Field key={field} label={texts[field]} error={problemOf(container, field)}>
@@ -195,10 +201,10 @@ function ContainerForms({ app }: { readonly app: App }) {
         </Card>
       ))}
       <SaveBar
-        count={edits.length}
-        verb={app.pods.length > 0 && app.typeName !== "cronjob" ? strings.saveAndRestart : strings.save}
+        unsavedCount={edits.length}
+        saveLabel={app.pods.length > 0 && app.typeName !== "cronjob" ? strings.saveAndRestart : strings.save}
         action={action}
-        outcome={outcome}
+        successMessage={successMessage}
         isValid={containers.every((container) => containerFields.every((field) => !problemOf(container, field)))}
         save={save}
         discard={() => setEdits([])}

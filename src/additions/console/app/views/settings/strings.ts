@@ -1,5 +1,5 @@
 /** The UI strings of an app's Settings, Environment and Domains tabs. */
-const list = (names: readonly string[]) => names.join(", ");
+const joinNames = (names: readonly string[]) => names.join(", ");
 
 export const strings = {
   save: "Save",
@@ -14,30 +14,32 @@ export const strings = {
     paused: "Saved. The rollout is paused, so the change applies when you resume it.",
     onDelete: "Saved. The update strategy is OnDelete, so each pod changes when you delete it.",
   },
-  fixed: (kind: string) => `The containers of a ${kind} cannot be changed here. Deploy it again with the new values.`,
-  replaced: (name: string) => `Nothing was changed, because ${name} was deleted and created again. Reload the page.`,
+  containersNotEditable: (kind: string) =>
+    `The containers of a ${kind} cannot be changed here. Deploy it again with the new values.`,
+  appWasRecreated: (name: string) =>
+    `Nothing was changed, because ${name} was deleted and created again. Reload the page.`,
   managed: {
-    source: "This app is managed by the Git source",
-    sourceEffect:
+    beforeSourceLink: "This app is managed by the Git source",
+    afterSourceLink:
       ". Make changes in the repository. Its next sync resets the values that it sets on the app itself, and leaves all others.",
     helm: (release: string) =>
       `This app is managed by the Helm release ${release}. The next helm upgrade overwrites the values that the chart sets, so change them there too.`,
     compose: (project: string) =>
       `Deploying the Compose project ${project} again overwrites the values that its file sets, so change them there too.`,
   },
-  overlap: {
+  sharedVolumeWarning: {
     text: (volumes: readonly string[]) =>
       `A rolling update starts the new pod before the old one stops, and both would write to ${volumes.join(" and ")}. This can corrupt a database.`,
-    choice: "Stop the old pod first, now and in later updates",
+    useRecreate: "Stop the old pod first, now and in later updates",
   },
   restart: {
-    verb: "Restart",
+    confirmLabel: "Restart",
     title: (name: string) => `Restart ${name}?`,
     text: "Its pods are replaced. Files outside volumes are lost.",
     done: "The app is restarting.",
   },
   value: {
-    of: (name: string) => `Value of ${name}`,
+    labelOf: (name: string) => `Value of ${name}`,
     show: "Show",
     hide: "Hide",
     remove: "Remove",
@@ -48,7 +50,7 @@ export const strings = {
     binary: "Binary data",
     states: { new: "New", changed: "Changed", removed: "Removed" },
     exists: (name: string) => `${name} already exists. Change it in the list`,
-    pending: "Choose Add to include this entry",
+    notAddedHint: "Choose Add to include this entry",
   },
   environment: {
     title: "Variables",
@@ -56,23 +58,24 @@ export const strings = {
     none: "This container has no variables other than those of its image.",
     secret: "Secret",
     badName: 'Enter a name without spaces or "=", such as LOG_LEVEL',
-    expanded: "$(NAME) is replaced by that variable",
-    computed: "Set by the node",
+    expansionNote: "$(NAME) is replaced by that variable",
+    setByNodeNote: "Set by the node",
     unreadable: "The current value is missing or cannot be read",
     paste: "Paste .env",
-    pasted: "Contents of a .env file",
+    pasteFieldLabel: "Contents of a .env file",
     pasteHint: "Existing variables are changed. New ones that look like passwords or keys are marked as secret.",
     import: "Add variables",
-    empty: "The text has no line of the form NAME=VALUE",
-    unset: (name: string) =>
+    noVariablesInText: "The text has no line of the form NAME=VALUE",
+    undefinedVariable: (name: string) =>
       `$${name} is not defined in the text. If the dollar sign is part of a value, put the value in single quotes`,
     notEditable: (name: string) => `${name} is set by the node. Remove it from the text`,
-    copied: (sources: readonly string[]) =>
-      `The changed values are stored in a new copy, so that you can roll back. Other apps that use ${list(sources)} keep the old values.`,
-    overrides: (store: string) => `Overrides ${store}. Later changes there have no effect until you remove this value.`,
-    outranksGit: (names: readonly string[]) =>
-      `${list(names)} will outrank Git: no commit or sync restores the repository's value, and the source shows the override as drift.`,
-    files: "Mounted Secrets and ConfigMaps",
+    storedInCopyNote: (sources: readonly string[]) =>
+      `The changed values are stored in a new copy, so that you can roll back. Other apps that use ${joinNames(sources)} keep the old values.`,
+    overrides: (objectName: string) =>
+      `Overrides ${objectName}. Later changes there have no effect until you remove this value.`,
+    overridesGitWarning: (names: readonly string[]) =>
+      `${joinNames(names)} will outrank Git: no commit or sync restores the repository's value, and the source shows the override as drift.`,
+    mountedFilesTitle: "Mounted Secrets and ConfigMaps",
     edit: "Edit",
   },
   // The form that edits the keys of a Secret or a ConfigMap.
@@ -82,11 +85,11 @@ export const strings = {
     helm: (release: string) =>
       `The next helm upgrade of the release ${release} overwrites the values that its chart sets.`,
     immutable: (kind: string) => `This ${kind} is immutable. To change it, delete it and create it again.`,
-    versioned:
+    belongsToRevision:
       "This object belongs to a revision of an app. Change its values in the app's Environment tab, so that you can roll back.",
-    title: (kind: string, name: string) => `Change ${kind} ${name}?`,
-    text: (keys: readonly string[]) =>
-      `This overwrites ${list(keys)} for every app that uses the object. A rollback does not restore the old values.`,
+    confirmTitle: (kind: string, name: string) => `Change ${kind} ${name}?`,
+    confirmText: (keys: readonly string[]) =>
+      `This overwrites ${joinNames(keys)} for every app that uses the object. A rollback does not restore the old values.`,
     saved: "Saved. Restart the apps that use these values, unless they reload them.",
     savedAndRestarted: "Saved. The app is restarting.",
     notRestarted: (cause: string) => `The values were saved, but the app was not restarted: ${cause}`,
@@ -132,14 +135,14 @@ export const strings = {
       own: "You renew it yourself.",
       none: "Traffic is not encrypted.",
     },
-    record: (address: string) => `${address.includes(":") ? "AAAA" : "A"} ${address}`,
+    dnsRecord: (address: string) => `${address.includes(":") ? "AAAA" : "A"} ${address}`,
     noAddress: "No node serves it yet",
     dnsHint: "Create the record at your DNS provider. If the cluster is behind NAT, use its public address.",
-    trust: "To trust the cluster's CA, install the certificate that this command prints:",
+    trustCaHint: "To trust the cluster's CA, install the certificate that this command prints:",
     retry: "Retry now",
     actions: "Actions",
     failing: (host: string) => `The certificate for ${host} is failing:`,
-    add: "Add a domain",
+    addTitle: "Add a domain",
     submit: "Add domain",
     port: "Port",
     portHint: "The port on which the app serves HTTP.",
@@ -157,7 +160,7 @@ export const strings = {
   deletion: {
     title: "Delete",
     hint: "You see what is removed before anything is deleted.",
-    app: "Delete app",
-    project: "Open the project",
+    deleteApp: "Delete app",
+    openProject: "Open the project",
   },
 } as const;

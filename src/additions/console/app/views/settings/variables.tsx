@@ -43,7 +43,7 @@ export function Variables({ app, container, title, variables, edits, setEdits }:
     const kind = variable?.kind ?? (isSecret ? "Secret" : "plain");
     return [...otherEdits, { container, name, kind, entry: variable?.entry, isNew: variable === undefined, value }];
   };
-  const set = (name: string, value: string | undefined, isSecret?: boolean) =>
+  const setVariable = (name: string, value: string | undefined, isSecret?: boolean) =>
     setEdits(withValue(edits, name, value, isSecret));
   const paste = (values: Readonly<Record<string, string>>) => {
     for (const name of Object.keys(values)) {
@@ -60,7 +60,9 @@ export function Variables({ app, container, title, variables, edits, setEdits }:
   };
   const noteOf = ({ kind, source }: Pick<Variable, "kind" | "source">) => {
     if (source === undefined)
-      return { expanded: texts.expanded, computed: texts.computed, plain: "", Secret: kind, ConfigMap: kind }[kind];
+      return { expanded: texts.expansionNote, computed: texts.setByNodeNote, plain: "", Secret: kind, ConfigMap: kind }[
+        kind
+      ];
     return (
       <>
         {source.kind}{" "}
@@ -100,16 +102,16 @@ export function Variables({ app, container, title, variables, edits, setEdits }:
               placeholder={texts.unreadable}
               isMasked={kind === "Secret" || kind === "ConfigMap"}
               state={edit && (edit.isNew ? "new" : edit.value === undefined ? "removed" : "changed")}
-              change={canEdit && kind !== "computed" ? (value) => set(name, value) : undefined}
-              remove={canEdit && entry !== undefined ? () => set(name, undefined) : undefined}
-              undo={() => setEdits(edits.filter((one) => one !== edit))}
+              onChange={canEdit && kind !== "computed" ? (value) => setVariable(name, value) : undefined}
+              onRemove={canEdit && entry !== undefined ? () => setVariable(name, undefined) : undefined}
+              onUndo={() => setEdits(edits.filter((one) => one !== edit))}
             />
           );
         })}
       </ul>
       {canEdit && (
         <AddRow
-          problemOf={(name) =>
+          validateName={(name) =>
             rows.some((one) => one.name === name)
               ? strings.value.exists(name)
               : isVariableName(name)
@@ -117,7 +119,7 @@ export function Variables({ app, container, title, variables, edits, setEdits }:
                 : texts.badName
           }
           suggestsSecret={looksSecret}
-          add={set}
+          add={setVariable}
         />
       )}
     </Card>
@@ -132,17 +134,17 @@ function PasteForm({ paste }: { readonly paste: (values: Readonly<Record<string,
     void run(async () => {
       // Reject a $NAME reference to an undefined variable. Compose replaces such a reference with an empty string,
       // which would silently truncate a password like "abc$def".
-      const unset = (name: string) => {
-        throw new Error(texts.unset(name));
+      const rejectUndefinedVariable = (name: string) => {
+        throw new Error(texts.undefinedVariable(name));
       };
-      const values = parseEnvFile(text, ".env", {}, { unset });
-      if (Object.keys(values).length === 0) throw new Error(texts.empty);
+      const values = parseEnvFile(text, ".env", {}, { onUnset: rejectUndefinedVariable });
+      if (Object.keys(values).length === 0) throw new Error(texts.noVariablesInText);
       paste(values);
     });
   };
   return (
     <form class="paste" onSubmit={submit}>
-      <Field label={texts.pasted} hint={texts.pasteHint} error={failure?.message}>
+      <Field label={texts.pasteFieldLabel} hint={texts.pasteHint} error={failure?.message}>
         <textarea
           {...noTextAssistance}
           rows={6}

@@ -30,18 +30,18 @@ export function AddSource({ namespace }: { readonly namespace: string | undefine
   const key = inspectionKeyOf(form.values);
   const inspection = lastInspection?.key === key ? lastInspection.result : undefined;
   // `detected` is the type of project found in the repository: "compose", "dockerfile" or "manifests".
-  const isDetected = inspection?.detected !== undefined;
-  const hasSettings = isDetected && inspection.detected !== "manifests";
+  const isTypeDetected = inspection?.detected !== undefined;
+  const showsDomainAndVariables = isTypeDetected && inspection.detected !== "manifests";
   const submit = (event: SubmitEvent) => {
     event.preventDefault();
     void run(async () => {
       // Send only the visible fields, because hidden ones may have been filled in for another repository.
-      const values = hasSettings ? form.values : { ...form.values, host: "", port: "", variables: "" };
+      const values = showsDomainAndVariables ? form.values : { ...form.values, host: "", port: "", variables: "" };
       const visibleVariables = Object.entries(variables).filter(([name]) =>
         inspection?.variables.some((one) => one.name === name),
       );
       const request = newSourceOf(values, namespace, Object.fromEntries(visibleVariables));
-      if (!isDetected) return setLastInspection({ key, result: await inspectSource(request) });
+      if (!isTypeDetected) return setLastInspection({ key, result: await inspectSource(request) });
       const source = await saveSource("POST", [], request);
       if (source) location.hash = linkTo("sources", source.name);
     });
@@ -62,15 +62,15 @@ export function AddSource({ namespace }: { readonly namespace: string | undefine
         </SourceFields>
       </div>
       {inspection && <InspectionCard inspection={inspection} />}
-      {hasSettings && (
+      {showsDomainAndVariables && (
         <>
           <Variables
             variables={inspection.variables}
             values={variables}
-            set={(name, value) => setVariables((before) => ({ ...before, [name]: value }))}
+            onChange={(name, value) => setVariables((before) => ({ ...before, [name]: value }))}
           />
           <Card title={strings.settings}>
-            <DomainFields values={form.values} set={form.set} />
+            <DomainFields values={form.values} onChange={form.set} />
             <Field label={inspection.variables[0] ? text.otherVariables : text.variables} hint={text.variablesHint}>
               <textarea {...form.input("variables")} rows={3} />
             </Field>
@@ -80,7 +80,7 @@ export function AddSource({ namespace }: { readonly namespace: string | undefine
       <Failure failure={failure} />
       <div class="buttons">
         <button type="submit" class="primary" disabled={isBusy}>
-          {isBusy ? text.checking : isDetected ? text.submit : text.inspect}
+          {isBusy ? text.checking : isTypeDetected ? text.submit : text.inspect}
         </button>
       </div>
     </form>
@@ -93,7 +93,7 @@ function InspectionCard({ inspection }: { readonly inspection: SourceInspection 
   const summaryLines =
     detected === "manifests"
       ? objects.map((object) => objectText(object, namespace))
-      : services.map(({ name, isBuilt }) => `${name}: ${isBuilt ? texts.built : texts.image}`);
+      : services.map(({ name, isBuilt }) => `${name}: ${isBuilt ? texts.built : texts.usesExistingImage}`);
   return (
     <Card title={texts.title}>
       <p class="release-title">

@@ -1,6 +1,6 @@
 import { useEffect, useState } from "preact/hooks";
 import type { BuildLogPage, SourceBuild } from "../../../../sources/source.ts";
-import { ApiFailure, read } from "../../api.ts";
+import { ApiFailure, fetchJson } from "../../api.ts";
 import { Card, Failure } from "../../components.tsx";
 import { maxShownLogLength } from "../../model/log_lines.ts";
 import { Badge } from "../../ui/index.ts";
@@ -51,7 +51,7 @@ function useBuildLog(source: string, { id, state }: SourceBuild) {
     /** Reads the next part of the log. Returns true if polling should continue. */
     const readMore = async () => {
       const path = `${sourcePath(source, "build-log")}?build=${encodeURIComponent(id)}&offset=${offset}`;
-      const page = await read<BuildLogPage>(path, { signal: AbortSignal.timeout(requestTimeoutMs) });
+      const page = await fetchJson<BuildLogPage>(path, { signal: AbortSignal.timeout(requestTimeoutMs) });
       setFailure(undefined);
       if (isStopped || page.build !== id) return state === "running";
       [text, offset] = [(text + page.text).slice(-maxShownLogLength), page.offset];
@@ -59,13 +59,13 @@ function useBuildLog(source: string, { id, state }: SourceBuild) {
       return page.isRunning || page.text !== "";
     };
     // Shows the error. Returns true if polling should continue. Status 0 means that there was no response.
-    const shouldRetry = (error: unknown) => {
+    const handleError = (error: unknown) => {
       const cause = error instanceof ApiFailure ? error : new ApiFailure(0, String(error));
       setFailure(cause);
       return cause.status === 0 || cause.status >= 429;
     };
     const poll = async () => {
-      if (!isStopped && (await readMore().catch(shouldRetry))) setTimeout(poll, pollIntervalMs);
+      if (!isStopped && (await readMore().catch(handleError))) setTimeout(poll, pollIntervalMs);
     };
     void poll();
     return () => {

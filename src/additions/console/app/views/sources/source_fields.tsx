@@ -19,7 +19,7 @@ export function useSourceForm(stored: SourceForm) {
   const values = { ...stored, ...edits };
   const set = (change: Partial<SourceForm>) => setEdits((before) => ({ ...before, ...change }));
   /** Returns the props for the input that edits `key`. */
-  const input = (key: TextKey) =>
+  const inputProps = (key: TextKey) =>
     ({
       value: values[key],
       autocomplete: "off",
@@ -28,7 +28,7 @@ export function useSourceForm(stored: SourceForm) {
       onInput: ({ currentTarget }: { readonly currentTarget: { readonly value: string } }) =>
         set({ [key]: currentTarget.value }),
     }) as const;
-  return { values, set, input, reset: () => setEdits({}) };
+  return { values, set, input: inputProps, reset: () => setEdits({}) };
 }
 
 interface SourceFieldsProps {
@@ -41,7 +41,7 @@ interface SourceFieldsProps {
 
 export function SourceFields({ form: { values, set, input }, source, children }: SourceFieldsProps) {
   const text = strings.form;
-  const credentials = credentialsFor(values.url);
+  const credentialFields = credentialsFor(values.url);
   const storedVariables = source?.variables.join(", ");
   return (
     <>
@@ -53,7 +53,7 @@ export function SourceFields({ form: { values, set, input }, source, children }:
           <input {...input("path")} placeholder={text.pathPlaceholder} />
         </Field>
       </div>
-      {source && source.type !== "manifests" && <DomainFields values={values} set={set} />}
+      {source && source.type !== "manifests" && <DomainFields values={values} onChange={set} />}
       {source && (
         <Field
           label={text.variables}
@@ -62,13 +62,17 @@ export function SourceFields({ form: { values, set, input }, source, children }:
           <textarea {...input("variables")} rows={3} />
         </Field>
       )}
-      {credentials.length > 0 && (
-        <details open={credentials.includes("sshKey") || undefined}>
-          <summary>{text.private}</summary>
-          {credentials.map((key) => {
+      {credentialFields.length > 0 && (
+        <details open={credentialFields.includes("sshKey") || undefined}>
+          <summary>{text.privateRepository}</summary>
+          {credentialFields.map((key) => {
             const [label, hint] = text.credentials[key];
             return (
-              <Field key={key} label={label} hint={source?.credentials.includes(key) ? text.stored : hint}>
+              <Field
+                key={key}
+                label={label}
+                hint={source?.credentials.includes(key) ? text.credentialStoredHint : hint}
+              >
                 {key === "token" ? (
                   <input {...input(key)} type="password" autocomplete="new-password" />
                 ) : key === "username" ? (
@@ -93,7 +97,7 @@ export function SourceFields({ form: { values, set, input }, source, children }:
           </Field>
         </div>
         {checkboxKeys.map((key) => (
-          <Choice key={key} checked={values[key]} set={(isOn) => set({ [key]: isOn })}>
+          <Choice key={key} checked={values[key]} onChange={(isOn) => set({ [key]: isOn })}>
             {text[key]}
           </Choice>
         ))}

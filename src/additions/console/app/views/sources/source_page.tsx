@@ -16,9 +16,9 @@ import { confirmHazards } from "../deploy/hazards.tsx";
 import { Releases, ReleaseTitle } from "../releases/releases.tsx";
 import { useReleases } from "../releases/use_releases.ts";
 import { BuildCard } from "./build_log.tsx";
-import { requestSource, saveSource, sourcePath } from "./source_api.ts";
+import { saveSource, sendSourceRequest, sourcePath } from "./source_api.ts";
 import { SourceFields, useSourceForm } from "./source_fields.tsx";
-import { ago, CommitLine, Commits, StateBadge, StateNotice, useRollback } from "./source_parts.tsx";
+import { ago, CommitLine, Commits, StateBadge, StateNotice, useCurrentRollback } from "./source_parts.tsx";
 import { strings } from "./strings.ts";
 import { CommitStatusCard, WebhookCard } from "./webhook.tsx";
 
@@ -26,7 +26,7 @@ import { CommitStatusCard, WebhookCard } from "./webhook.tsx";
  * The page of one Git source (a repository that the cluster deploys from), at #/sources/NAME. The suffix /edit opens
  * its settings.
  */
-export function SourcePage({ rest: [name = "", step], cluster, nowMs }: ViewProps) {
+export function SourcePage({ routeParams: [name = "", subpage], cluster, nowMs }: ViewProps) {
   const { value: source, failure, refresh } = usePolled<Source>(sourcePath(name), 1500);
   const action = useAction();
   const back = { title: strings.title, href: linkTo("sources") };
@@ -37,14 +37,14 @@ export function SourcePage({ rest: [name = "", step], cluster, nowMs }: ViewProp
         {failure === undefined ? <p class="loading">{strings.loading}</p> : <Failure failure={failure} />}
       </>
     );
-  const post = (verb: string) => action.run(() => requestSource("POST", [name, verb])).then(refresh);
+  const post = (verb: string) => action.run(() => sendSourceRequest("POST", [name, verb])).then(refresh);
   const sync = async (verb: "sync" | "rebuild") => {
-    const question = { title: strings.syncTitle, text: strings.syncText, verb: strings[verb] };
+    const question = { title: strings.syncTitle, text: strings.syncText, confirmLabel: strings[verb] };
     if (source.status.drift.length === 0 || (await confirmAction(question))) await post(verb);
   };
   const remove = async () => {
-    const question = { title: strings.removeTitle(name), text: strings.removeText, verb: strings.remove };
-    if ((await confirmAction(question)) && (await action.run(() => requestSource("DELETE", [name]))))
+    const question = { title: strings.removeTitle(name), text: strings.removeText, confirmLabel: strings.remove };
+    if ((await confirmAction(question)) && (await action.run(() => sendSourceRequest("DELETE", [name]))))
       location.hash = back.href;
   };
   // Hazards are risks, such as data loss, that a user must approve before the commit is deployed.
@@ -52,7 +52,7 @@ export function SourcePage({ rest: [name = "", step], cluster, nowMs }: ViewProp
   const approve = async () => {
     const takeOverFields = hazards && (await confirmHazards(hazards)) && (await confirmTakeOver(source));
     if (takeOverFields)
-      await requestSource("POST", [name, "approve"], {
+      await sendSourceRequest("POST", [name, "approve"], {
         commit: commit?.id,
         hazards: hazards.map(({ id }) => id),
         ...takeOverFields,
@@ -99,7 +99,7 @@ export function SourcePage({ rest: [name = "", step], cluster, nowMs }: ViewProp
       <Differences source={source} />
       <WebhookCard key={name} source={source} nowMs={nowMs} onChanged={refresh} />
       <CommitStatusCard source={source} nowMs={nowMs} onChanged={refresh} />
-      <Settings source={source} isOpen={step === "edit"} onSaved={refresh} />
+      <Settings source={source} isOpen={subpage === "edit"} onSaved={refresh} />
     </>
   );
 }
@@ -151,7 +151,7 @@ function History({ source, nowMs }: { readonly source: Source; readonly nowMs: n
 function Summary({ source, nowMs }: { readonly source: Source; readonly nowMs: number }) {
   const { spec, status } = source;
   const { applied } = status;
-  const rollback = useRollback(source);
+  const rollback = useCurrentRollback(source);
   const rows = [
     [strings.repository, spec.url],
     [strings.form.ref, spec.ref || strings.form.refPlaceholder],
@@ -162,7 +162,7 @@ function Summary({ source, nowMs }: { readonly source: Source; readonly nowMs: n
     [strings.columns.checked, ago(source.checkedAt, nowMs)],
   ];
   return (
-    <Card title={strings.deployed}>
+    <Card title={strings.deployedCommit}>
       {rollback && <ReleaseTitle release={rollback} nowMs={nowMs} />}
       {!rollback && !applied && <p>{strings.nothingApplied}</p>}
       {!rollback && applied && (
@@ -199,7 +199,7 @@ function Differences({ source: { status, namespace, state } }: { readonly source
                   <span class="mono">{isMissing ? strings.missing : fields.join(", ")}</span>
                   {override && (
                     <p>
-                      {strings.override(override.message)} <Command line={override.command} />
+                      {strings.overrideWarning(override.message)} <Command line={override.command} />
                     </p>
                   )}
                 </li>
@@ -209,8 +209,8 @@ function Differences({ source: { status, namespace, state } }: { readonly source
         </Card>
       )}
       {removed.length > 0 && (
-        <Card title={strings.removed}>
-          <p>{strings.removedText}</p>
+        <Card title={strings.removedFromGit}>
+          <p>{strings.removedFromGitText}</p>
           <TextList items={removed.map((object) => objectText(object, namespace))} />
         </Card>
       )}
@@ -240,7 +240,7 @@ function TextList({ items }: { readonly items: readonly string[] }) {
  */
 async function confirmTakeOver({ user }: Source): Promise<{ readonly takeOver: boolean } | undefined> {
   const takeOver = (await whoAmI()) !== user;
-  const question = { title: strings.takeOverTitle, text: strings.takeOverText(user), verb: strings.takeOver };
+  const question = { title: strings.takeOverTitle, text: strings.takeOverText(user), confirmLabel: strings.takeOver };
   return !takeOver || (await confirmAction(question)) ? { takeOver } : undefined;
 }
 
@@ -279,7 +279,7 @@ function Settings({ source, isOpen, onSaved }: SettingsProps) {
             <input {...form.input("url")} required />
           </Field>
           {values.url.trim() !== savedValues.url && source.credentials.length > 0 && (
-            <Choice checked={values.keepCredentials} set={(keepCredentials) => form.set({ keepCredentials })}>
+            <Choice checked={values.keepCredentials} onChange={(keepCredentials) => form.set({ keepCredentials })}>
               {strings.keepCredentials}
             </Choice>
           )}

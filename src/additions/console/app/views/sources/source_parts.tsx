@@ -37,13 +37,13 @@ export function StateBadge({ source }: { readonly source: Parameters<typeof stat
  * Returns the current release if it is a rollback. After a rollback, the running commit differs from the last commit
  * that the source applied.
  */
-export function useRollback({ namespace, status }: Source): Release | undefined {
+export function useCurrentRollback({ namespace, status }: Source): Release | undefined {
   const [current] = appliedReleases(useReleases(namespace)(status.deployment));
   return current?.restores === undefined ? undefined : current;
 }
 
 export function DeployedCommit({ source }: { readonly source: Source }) {
-  const commit = (useRollback(source) ?? source.status.applied)?.commit;
+  const commit = (useCurrentRollback(source) ?? source.status.applied)?.commit;
   return commit ? <CommitLine commit={commit} /> : null;
 }
 
@@ -83,11 +83,11 @@ export function StateNotice({ source: { name, pausedBy, state, status }, childre
     ) : null;
   // `hazards` are risks, such as data loss, that a user must approve before the commit is deployed.
   const { commit, hazards, reason, message, logLines = [] } = error;
-  const title = hazards ? strings.waiting : (failureTitles.get(reason) ?? strings.rejected);
+  const title = hazards ? strings.awaitingApproval : (failureTitles.get(reason) ?? strings.cannotDeploy);
   return (
     <Notice tone={hazards ? "warning" : "bad"}>
       <strong>
-        {commit === undefined && reason !== "Degraded" ? strings.failed : `${title} `}
+        {commit === undefined && reason !== "Degraded" ? strings.syncFailed : `${title} `}
         {commit && <CommitLine commit={commit} />}
       </strong>
       <div class="source-message">{hazards?.map((hazard) => hazard.message).join("\n") ?? message}</div>
@@ -104,7 +104,7 @@ export function Commits({ source, nowMs }: { readonly source: Source; readonly n
     <ul class="deploy-changes">
       {source.status.history?.map(({ commit, at, isOk }) => (
         <li key={at} class="row">
-          <Badge tone={isOk ? "good" : "bad"}>{isOk ? strings.applied : strings.notApplied}</Badge>
+          <Badge tone={isOk ? "good" : "bad"}>{isOk ? strings.applied : strings.applyFailed}</Badge>
           <span>
             <CommitLine commit={commit} />
           </span>

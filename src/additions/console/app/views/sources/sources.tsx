@@ -9,7 +9,7 @@ import { ago, CommitLine, DeployedCommit, StateBadge } from "./source_parts.tsx"
 import { strings } from "./strings.ts";
 
 export function Sources(props: ViewProps) {
-  const [name] = props.rest;
+  const [name] = props.routeParams;
   return name ? <SourcePage key={name} {...props} /> : <SourceList {...props} />;
 }
 

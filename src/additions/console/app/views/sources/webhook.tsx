@@ -3,11 +3,11 @@ import { useState } from "preact/hooks";
 import type { Source } from "../../../../sources/source.ts";
 import { shortCommit } from "../../../../sources/source_text.ts";
 import type { WebhookChange, WebhookSetup } from "../../../../sources/webhooks/webhook.ts";
-import { read } from "../../api.ts";
+import { fetchJson } from "../../api.ts";
 import { Card, Command, Failure } from "../../components.tsx";
 import { confirmAction, Field, Notice, useAction } from "../../ui/index.ts";
 import { plainTextInputProps } from "../deploy/preview_button.tsx";
-import { requestSource, sourcePath } from "./source_api.ts";
+import { sendSourceRequest, sourcePath } from "./source_api.ts";
 import { ago } from "./source_parts.tsx";
 import { strings } from "./strings.ts";
 
@@ -22,14 +22,16 @@ export function WebhookCard({ source: { name, webhook, spec }, nowMs, onChanged 
   const [setup, setSetup] = useState<WebhookSetup>();
   const { run, isBusy, failure } = useAction();
   // Enables the webhook if necessary, and shows its URL and secret.
-  const show = async (change: WebhookChange = {}) =>
-    setSetup(await read<WebhookSetup>(sourcePath(name, "webhook"), { method: "POST", body: JSON.stringify(change) }));
+  const setUpAndShow = async (change: WebhookChange = {}) =>
+    setSetup(
+      await fetchJson<WebhookSetup>(sourcePath(name, "webhook"), { method: "POST", body: JSON.stringify(change) }),
+    );
   const rotate = async () => {
-    if (await confirmAction(texts.rotate)) await show({ rotate: true });
+    if (await confirmAction(texts.rotate)) await setUpAndShow({ rotate: true });
   };
   const disable = async () => {
     if (!(await confirmAction(texts.disable))) return;
-    await requestSource("DELETE", [name, "webhook"]);
+    await sendSourceRequest("DELETE", [name, "webhook"]);
     setSetup(undefined);
   };
   const button = (title: string, action: () => Promise<void>) => (
@@ -41,15 +43,15 @@ export function WebhookCard({ source: { name, webhook, spec }, nowMs, onChanged 
   return (
     <Card title={texts.title}>
       <p>
-        {webhook === undefined && texts.off(spec.intervalSeconds)}
+        {webhook === undefined && texts.pollingHint(spec.intervalSeconds)}
         {webhook && (delivery ? texts.delivered(ago(delivery.at, nowMs), delivery.result) : texts.noDelivery)}
       </p>
       {webhook && setup && <WebhookValues setup={setup} />}
       <Failure failure={failure} />
       <div class="buttons">
-        {!(webhook && setup) && button(webhook ? texts.show : texts.enable, show)}
-        {webhook && button(texts.rotate.verb, rotate)}
-        {webhook && button(texts.disable.verb, disable)}
+        {!(webhook && setup) && button(webhook ? texts.show : texts.enable, setUpAndShow)}
+        {webhook && button(texts.rotate.confirmLabel, rotate)}
+        {webhook && button(texts.disable.confirmLabel, disable)}
       </div>
     </Card>
   );
@@ -82,7 +84,7 @@ export function CommitStatusCard({ source: { name, commitStatus }, nowMs, onChan
   const { commitStatus: texts } = strings;
   const { run, isBusy, failure } = useAction();
   const send = (method: string, body?: object) =>
-    void run(() => requestSource(method, [name, "commit-status"], body)).then(onChanged);
+    void run(() => sendSourceRequest(method, [name, "commit-status"], body)).then(onChanged);
   const submit = (event: SubmitEvent & { readonly currentTarget: HTMLFormElement }) => {
     event.preventDefault();
     send("PUT", Object.fromEntries([...new FormData(event.currentTarget)].filter(([, value]) => value !== "")));
@@ -92,7 +94,7 @@ export function CommitStatusCard({ source: { name, commitStatus }, nowMs, onChan
     <Card title={texts.title}>
       {commitStatus === undefined ? (
         <details>
-          <summary>{texts.off}</summary>
+          <summary>{texts.setupPrompt}</summary>
           <form class="source-form" onSubmit={submit}>
             <div class="fields">
               <Field label={texts.token} hint={texts.tokenHint}>
@@ -119,7 +121,7 @@ export function CommitStatusCard({ source: { name, commitStatus }, nowMs, onChan
       ) : (
         <>
           <p class="source-message">
-            {texts.on(commitStatus.apiUrl)}{" "}
+            {texts.reportingTo(commitStatus.apiUrl)}{" "}
             {report && texts.reported(shortCommit({ id: report.commit }), report.state, ago(report.at, nowMs))}
           </p>
           {commitStatus.error && <Notice tone="bad">{commitStatus.error}</Notice>}

@@ -1,9 +1,9 @@
 /** Random Ingresses for one host, and random requests that tend to hit their paths. */
 import fc from "fast-check";
 import { credentials, host, type TestRequest } from "../ingress_bench.test_support.ts";
-import type { Site } from "./nginx.test_support.ts";
+import type { TestIngress } from "./nginx.test_support.ts";
 
-type Annotations = Site["annotations"];
+type Annotations = TestIngress["annotations"];
 
 export const services = ["a", "b", "c", "d"];
 
@@ -15,11 +15,11 @@ const concat = (...parts: fc.Arbitrary<string>[]) => fc.tuple(...parts).map((all
 const sometimes = (rarity: number, annotations: fc.Arbitrary<Annotations>) =>
   fc.oneof({ arbitrary: fc.constant<Annotations>({}), weight: rarity - 1 }, { arbitrary: annotations, weight: 1 });
 /** Generates a group of related annotations. The first is always present, and the others are optional. */
-const group = (model: Record<string, fc.Arbitrary<string>>): fc.Arbitrary<Annotations> =>
+const annotationGroup = (model: Record<string, fc.Arbitrary<string>>): fc.Arbitrary<Annotations> =>
   fc.record(model, { requiredKeys: Object.keys(model).slice(0, 1) });
 
-const bases = ["/app", "/app/admin", "/api", "/API", "/v1.0"];
-const textPath = fc.oneof(oneOf("/"), concat(oneOf(...bases), oneOf("", "", "/")));
+const basePaths = ["/app", "/app/admin", "/api", "/API", "/v1.0"];
+const literalPath = fc.oneof(oneOf("/"), concat(oneOf(...basePaths), oneOf("", "", "/")));
 const regexPath = concat(
   oneOf("", "/app", "/api", "/(?i)api", "/(?-i)app", "/(app|api)", "/(?:v1\\.0)"),
   oneOf(
@@ -35,7 +35,7 @@ const regexPath = concat(
     "/(\\w+)\\b(\\S*)",
   ),
 );
-const anyRegexPath = fc.oneof(regexPath, concat(oneOf(...bases), oneOf("(/|$)(.*)", "(.*)")));
+const anyRegexPath = fc.oneof(regexPath, concat(oneOf(...basePaths), oneOf("(/|$)(.*)", "(.*)")));
 
 const capture = oneOf("$1", "$2");
 const pathPart = fc.oneof(capture, oneOf("-x", "/", "/base/", ".php", "$uri", "$host", "$arg_a", "$request_uri"));
@@ -60,18 +60,24 @@ const optionalAnnotations = fc
   .tuple(
     sometimes(
       8,
-      group({ "permanent-redirect": redirectUrl, "permanent-redirect-code": fc.oneof(redirectCode, oneOf("308")) }),
+      annotationGroup({
+        "permanent-redirect": redirectUrl,
+        "permanent-redirect-code": fc.oneof(redirectCode, oneOf("308")),
+      }),
     ),
-    sometimes(16, group({ "temporal-redirect": redirectUrl, "temporal-redirect-code": redirectCode })),
-    sometimes(8, group({ "relative-redirects": oneOf("true") })),
-    sometimes(8, group({ "from-to-www-redirect": oneOf("true") })),
-    sometimes(5, group({ "upstream-vhost": oneOf("in.test", "in.test:81", "$service_name.$namespace.svc", "$host") })),
+    sometimes(16, annotationGroup({ "temporal-redirect": redirectUrl, "temporal-redirect-code": redirectCode })),
+    sometimes(8, annotationGroup({ "relative-redirects": oneOf("true") })),
+    sometimes(8, annotationGroup({ "from-to-www-redirect": oneOf("true") })),
+    sometimes(
+      5,
+      annotationGroup({ "upstream-vhost": oneOf("in.test", "in.test:81", "$service_name.$namespace.svc", "$host") }),
+    ),
     sometimes(5, fc.constant({ "auth-type": "basic", "auth-secret": "users" })),
-    sometimes(8, group({ "allowlist-source-range": oneOf("127.0.0.0/8", "192.0.2.0/24") })),
-    sometimes(6, group({ "proxy-body-size": oneOf("0", "8", "1k") })),
+    sometimes(8, annotationGroup({ "allowlist-source-range": oneOf("127.0.0.0/8", "192.0.2.0/24") })),
+    sometimes(6, annotationGroup({ "proxy-body-size": oneOf("0", "8", "1k") })),
     sometimes(
       4,
-      group({
+      annotationGroup({
         "enable-cors": oneOf("true", "true", "false"),
         "cors-allow-origin": oneOf("*", "https://a.test", "https://*.a.test, null", "http://b.test:81,https://A.test"),
         "cors-allow-credentials": oneOf("true", "false"),
@@ -84,28 +90,31 @@ const optionalAnnotations = fc
   )
   .map((all): Annotations => Object.assign({}, ...all));
 
-const rewriteAnnotations = group({ "rewrite-target": rewriteTarget, "x-forwarded-prefix": oneOf("/app", "/$host") });
-const textRule = fc.record({
-  path: textPath,
-  type: oneOf<Site["type"]>("Prefix", "Prefix", "Exact", "ImplementationSpecific"),
+const rewriteAnnotations = annotationGroup({
+  "rewrite-target": rewriteTarget,
+  "x-forwarded-prefix": oneOf("/app", "/$host"),
+});
+const literalRule = fc.record({
+  path: literalPath,
+  type: oneOf<TestIngress["type"]>("Prefix", "Prefix", "Exact", "ImplementationSpecific"),
   annotations: sometimes(6, rewriteAnnotations),
 });
 const regexRule = fc.record({
   path: anyRegexPath,
-  type: oneOf<Site["type"]>("ImplementationSpecific"),
-  annotations: fc.oneof(rewriteAnnotations, rewriteAnnotations, group({ "use-regex": oneOf("true") })),
+  type: oneOf<TestIngress["type"]>("ImplementationSpecific"),
+  annotations: fc.oneof(rewriteAnnotations, rewriteAnnotations, annotationGroup({ "use-regex": oneOf("true") })),
 });
-const site = fc.tuple(fc.oneof(textRule, textRule, regexRule), optionalAnnotations);
+const ingressArbitrary = fc.tuple(fc.oneof(literalRule, literalRule, regexRule), optionalAnnotations);
 
 /** Generates the Ingresses of one host. Their paths are unique, because nginx rejects duplicate locations. */
-export const sites: fc.Arbitrary<Site[]> = fc
+export const ingressesArbitrary: fc.Arbitrary<TestIngress[]> = fc
   .tuple(
-    fc.uniqueArray(site, {
+    fc.uniqueArray(ingressArbitrary, {
       minLength: 1,
       maxLength: services.length,
       selector: ([{ path }]) => path.replace(/\/$/, ""),
     }),
-    sometimes(5, group({ "app-root": oneOf("/app", "/login$is_args$args", "/a%20b?c=d", "/app/#/start") })),
+    sometimes(5, annotationGroup({ "app-root": oneOf("/app", "/login$is_args$args", "/a%20b?c=d", "/app/#/start") })),
   )
   .map(([all, appRoot]) =>
     all.map(([rule, optional], at) => ({
@@ -116,19 +125,19 @@ export const sites: fc.Arbitrary<Site[]> = fc
   );
 
 const plainPiece = oneOf("/", "/", "/x", "/admin", "/a/b", "x", "7", ".php", "/style.css");
-const oddPiece = oneOf(
+const unusualPiece = oneOf(
   ..."// /. /.. /../ .. %2e %2E%2e %2F %2f %252F %5C \\ ; ;v=1 %3B %3F %23 %25 %20 + %2B & %26 = %0A %0D%0A %09".split(
     " ",
   ),
   ...`%C3%A4 %FF %61 %41 : @ , ' " < | [ ] { ^ ~ * ! $1 % %zz %00`.split(" "),
 );
 const target = concat(
-  oneOf("/", "/app", "/app", ...bases, "/App", "/%61pp", "//app", "/v1x0"),
-  joinedRepeats(fc.oneof(plainPiece, oddPiece), 0, 4),
+  oneOf("/", "/app", "/app", ...basePaths, "/App", "/%61pp", "//app", "/v1x0"),
+  joinedRepeats(fc.oneof(plainPiece, unusualPiece), 0, 4),
   oneOf("", "", "", "?", "?a=1", "?page=2&A=%2F+x", "?a=/../?b", "?&"),
 );
 
-export const request: fc.Arbitrary<TestRequest> = fc
+export const requestArbitrary: fc.Arbitrary<TestRequest> = fc
   .record({
     target,
     host: fc.oneof(

@@ -12,7 +12,7 @@ import { host, htpasswd, send, type TestRequest, type TestResponse } from "../in
 export const nginxBinary = Bun.which("nginx") ?? ["/usr/sbin/nginx"].find(existsSync);
 
 /** An Ingress with one rule. */
-export interface Site {
+export interface TestIngress {
   readonly service: string;
   readonly path: string;
   readonly type: "Exact" | "Prefix" | "ImplementationSpecific";
@@ -20,10 +20,10 @@ export interface Site {
 }
 
 const quoted = (text: string) => `"${text.replace(/["\\]/g, "\\$&")}"`;
-const hasRewrite = ({ path, annotations }: Site) => (annotations["rewrite-target"] ?? path) !== path;
-export const usesRegex = (site: Site) => hasRewrite(site) || site.annotations["use-regex"] === "true";
+const hasRewrite = ({ path, annotations }: TestIngress) => (annotations["rewrite-target"] ?? path) !== path;
+export const usesRegex = (ingress: TestIngress) => hasRewrite(ingress) || ingress.annotations["use-regex"] === "true";
 
-function corsDirectives({ annotations }: Site): string[] {
+function corsDirectives({ annotations }: TestIngress): string[] {
   if (annotations["enable-cors"] !== "true") return [];
   const option = (name: string, fallback = "") => annotations[`cors-${name}`] ?? fallback;
   const origins = option("allow-origin", "*").split(/, */);
@@ -50,8 +50,8 @@ function corsDirectives({ annotations }: Site): string[] {
   ];
 }
 
-function directives(site: Site, port: number, directory: string): string {
-  const { annotations, path, service } = site;
+function locationDirectives(ingress: TestIngress, port: number, directory: string): string {
+  const { annotations, path, service } = ingress;
   const ifSet = (name: string, directive: (value: string) => string) =>
     annotations[name] === undefined ? "" : directive(annotations[name]);
   const redirect = (kind: string, fallback: string) =>
@@ -59,7 +59,7 @@ function directives(site: Site, port: number, directory: string): string {
   return [
     `set $namespace shop; set $service_name ${service};`,
     ifSet("allowlist-source-range", (range) => `allow ${range}; deny all;`),
-    ...corsDirectives(site),
+    ...corsDirectives(ingress),
     ifSet(
       "auth-type",
       () => `auth_basic x; auth_basic_user_file ${directory}/users; proxy_set_header Authorization "";`,
@@ -69,8 +69,8 @@ function directives(site: Site, port: number, directory: string): string {
     "proxy_set_header X-Forwarded-Host $http_host; proxy_set_header X-Forwarded-Proto $scheme;",
     annotations["relative-redirects"] === "true" ? "absolute_redirect off;" : "",
     redirect("temporal", "302") || redirect("permanent", "301"),
-    hasRewrite(site) ? ifSet("rewrite-target", (to) => `rewrite ${quoted(`(?i)${path}`)} ${quoted(to)} break;`) : "",
-    hasRewrite(site)
+    hasRewrite(ingress) ? ifSet("rewrite-target", (to) => `rewrite ${quoted(`(?i)${path}`)} ${quoted(to)} break;`) : "",
+    hasRewrite(ingress)
       ? ifSet("x-forwarded-prefix", (prefix) => `proxy_set_header X-Forwarded-Prefix ${quoted(prefix)};`)
       : "",
     `proxy_pass http://127.0.0.1:${port}; proxy_redirect off;`,
@@ -81,35 +81,40 @@ function directives(site: Site, port: number, directory: string): string {
  * Returns the nginx `location` selectors, longest path first. A Prefix path gets two locations: an exact match and a
  * match for its subpaths.
  */
-function selectors(sites: readonly Site[]): [selector: string, site: Site][] {
-  const isRegex = sites.some(usesRegex);
-  const exactPaths = sites.filter(({ type }) => type === "Exact").map(({ path }) => path);
-  const sorted = [...sites].sort((a, b) => b.path.length - a.path.length || (a.path > b.path ? -1 : 1));
-  return sorted.flatMap((site) => {
-    const { path, type } = site;
+function locationSelectors(ingresses: readonly TestIngress[]): [selector: string, site: TestIngress][] {
+  const isRegex = ingresses.some(usesRegex);
+  const exactPaths = ingresses.filter(({ type }) => type === "Exact").map(({ path }) => path);
+  const sorted = [...ingresses].sort((a, b) => b.path.length - a.path.length || (a.path > b.path ? -1 : 1));
+  return sorted.flatMap((ingress) => {
+    const { path, type } = ingress;
     const parts: [path: string, isExact: boolean][] = [];
-    if (type !== "Prefix" || path === "/" || usesRegex(site)) parts.push([path, type === "Exact"]);
+    if (type !== "Prefix" || path === "/" || usesRegex(ingress)) parts.push([path, type === "Exact"]);
     else {
       parts.push([path.endsWith("/") ? path : `${path}/`, false]);
       if (!exactPaths.includes(path)) parts.push([path, true]);
     }
-    return parts.map(([text, isExact]): [string, Site] => [
+    return parts.map(([text, isExact]): [string, TestIngress] => [
       isRegex ? `~* ${quoted(`^${text}`)}` : `${isExact ? "= " : ""}${quoted(text)}`,
-      site,
+      ingress,
     ]);
   });
 }
 
-function configuration(sites: readonly Site[], portOf: (service: string) => number, directory: string): string {
+function configuration(
+  ingresses: readonly TestIngress[],
+  portOf: (service: string) => number,
+  directory: string,
+): string {
   const listen = `listen unix:${directory}/socket;`;
-  const locations = selectors(sites).map(
-    ([selector, site]) => `location ${selector} {\n${directives(site, portOf(site.service), directory)}\n}`,
+  const locations = locationSelectors(ingresses).map(
+    ([selector, ingress]) =>
+      `location ${selector} {\n${locationDirectives(ingress, portOf(ingress.service), directory)}\n}`,
   );
-  const appRoot = sites.map(({ annotations }) => annotations["app-root"]).find((path) => path !== undefined);
-  const hasRoot = sites.some(({ path, type }) => path === "/" && type !== "Exact");
-  const redirectsWww = sites.some(({ annotations }) => annotations["from-to-www-redirect"] === "true");
+  const appRoot = ingresses.map(({ annotations }) => annotations["app-root"]).find((path) => path !== undefined);
+  const hasRoot = ingresses.some(({ path, type }) => path === "/" && type !== "Exact");
+  const redirectsWww = ingresses.some(({ annotations }) => annotations["from-to-www-redirect"] === "true");
   const tempPathDirectives = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(
-    (use) => `${use}_temp_path ${directory};`,
+    (moduleName) => `${moduleName}_temp_path ${directory};`,
   );
   return `daemon off; master_process off; pid ${directory}/pid; error_log stderr notice; events {}
 http {
@@ -128,13 +133,13 @@ http {
 }
 
 export async function withNginx(
-  sites: readonly Site[],
+  ingresses: readonly TestIngress[],
   portOf: (service: string) => number,
-  use: (send: (request: TestRequest) => Promise<TestResponse>) => Promise<void>,
+  runTest: (send: (request: TestRequest) => Promise<TestResponse>) => Promise<void>,
 ): Promise<void> {
   const directory = mkdtempSync(join(tmpdir(), "wherry-nginx-"));
   writeFileSync(join(directory, "users"), htpasswd);
-  writeFileSync(join(directory, "nginx.conf"), configuration(sites, portOf, directory));
+  writeFileSync(join(directory, "nginx.conf"), configuration(ingresses, portOf, directory));
   const nginx = spawn(nginxBinary ?? "nginx", ["-e", "stderr", "-p", directory, "-c", "nginx.conf"]);
   const exited = once(nginx, "close");
   try {
@@ -148,7 +153,7 @@ export async function withNginx(
       exited.then(() => reject(new Error(`nginx exited: ${log}`)), reject);
     });
     const path = join(directory, "socket");
-    await use((request) =>
+    await runTest((request) =>
       send({ path }, { ...request, headers: { ...request.headers, "x-test-address": "127.0.0.1" } }),
     );
   } finally {

@@ -1,87 +1,92 @@
 /** Sends the same requests through Wherry and through nginx, and compares what the backend and the client receive. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import fc from "fast-check";
-import { IngressBench, nginxIngress, type TestRequest, type TestResponse } from "../ingress_bench.test_support.ts";
+import { IngressFixture, nginxIngress, type TestRequest, type TestResponse } from "../ingress_bench.test_support.ts";
 import { encodePath, normalisePath, pathOf, percentDecoded } from "../request_path.ts";
-import { request, services, sites } from "./generators.test_support.ts";
-import { nginxBinary, type Site, usesRegex, withNginx } from "./nginx.test_support.ts";
+import { ingressesArbitrary, requestArbitrary, services } from "./generators.test_support.ts";
+import { nginxBinary, type TestIngress, usesRegex, withNginx } from "./nginx.test_support.ts";
 
-let bench: IngressBench;
+let fixture: IngressFixture;
 beforeAll(async () => {
-  bench = await IngressBench.start(Object.fromEntries(services.map((service) => [service, 1])));
+  fixture = await IngressFixture.start(Object.fromEntries(services.map((service) => [service, 1])));
 });
-afterAll(() => bench.close());
+afterAll(() => fixture.close());
 
 const comparedRequestHeaders = /^(?:host|authorization|content-length|x-forwarded-(?:host|prefix|proto))$/;
 const filterHeaders = (headers: TestResponse["headers"], names: RegExp) =>
   Object.fromEntries(Object.entries(headers).filter(([name]) => names.test(name)));
 
-function comparableResult({ status, headers, received }: TestResponse) {
+function comparableResult({ status, headers, backendRequest }: TestResponse) {
   return {
     status,
     location: headers.location,
     cors: filterHeaders(headers, /^access-control-/),
-    received: received && { ...received, headers: filterHeaders(received.headers, comparedRequestHeaders) },
+    backendRequest: backendRequest && {
+      ...backendRequest,
+      headers: filterHeaders(backendRequest.headers, comparedRequestHeaders),
+    },
   };
 }
 
-interface Case {
-  readonly sites: readonly Site[];
+interface ComparisonCase {
+  readonly ingresses: readonly TestIngress[];
   readonly request: TestRequest;
   readonly path: string | undefined;
-  readonly ours: ReturnType<typeof comparableResult>;
-  readonly theirs: ReturnType<typeof comparableResult>;
+  readonly wherry: ReturnType<typeof comparableResult>;
+  readonly nginx: ReturnType<typeof comparableResult>;
 }
 
-const canDenyWithStatus = ({ annotations }: Site, status: number) =>
+const canDenyWithStatus = ({ annotations }: TestIngress, status: number) =>
   (status === 401 && "auth-type" in annotations) || (status === 403 && "allowlist-source-range" in annotations);
 /**
  * Whether Wherry may also apply another route's access control to the request. That happens if the path is ambiguous,
  * or if a regular expression shadows the other route.
  */
-const mayInheritAccessControl = ({ sites, request }: Case) =>
-  /[\\;]|\/\/|\/\.|%(?:2[35ef]|3[bf]|5c)/i.test(pathOf(request.target)) || sites.some(({ path }) => path.includes("("));
-const differsOnlyInLocation = ({ ours: wherry, theirs: nginx }: Case, normalise: (location: string) => string) =>
+const mayInheritAccessControl = ({ ingresses, request }: ComparisonCase) =>
+  /[\\;]|\/\/|\/\.|%(?:2[35ef]|3[bf]|5c)/i.test(pathOf(request.target)) ||
+  ingresses.some(({ path }) => path.includes("("));
+const differsOnlyInLocation = ({ wherry, nginx }: ComparisonCase, normalise: (location: string) => string) =>
   Bun.deepEquals(
     { ...wherry, location: normalise(wherry.location ?? "") },
     { ...nginx, location: normalise(nginx.location ?? "") },
   );
 
-const withPlainHost = (location: string) =>
+const withCanonicalHost = (location: string) =>
   location.replace(/^http:\/\/shop\.test(?:\.|:8080)?\//i, "http://shop.test/");
-const redirectsToDecodedPath = ({ annotations }: Site) =>
+const redirectsToDecodedPath = ({ annotations }: TestIngress) =>
   Object.entries(annotations).some(([name, value]) =>
     (name.endsWith("-redirect") ? /\$uri/ : /:\/\/.*\$\d/).test(value),
   );
 
 /** The intended differences from nginx. Each has a row in the table in docs/reference/ingress-nginx.md. */
-const intendedDifferences: Readonly<Record<string, (testCase: Case) => boolean>> = {
+const intendedDifferences: Readonly<Record<string, (testCase: ComparisonCase) => boolean>> = {
   "access control of another route": (testCase) => {
-    const { sites, ours: wherry, theirs: nginx } = testCase;
-    if (!mayInheritAccessControl(testCase) || nginx.received === undefined) return false;
-    if (wherry.received === undefined) return sites.some((site) => canDenyWithStatus(site, wherry.status));
-    const { authorization, ...headers } = nginx.received.headers;
-    const withoutPassword = { ...nginx, received: { ...nginx.received, headers } };
+    const { ingresses, wherry, nginx } = testCase;
+    if (!mayInheritAccessControl(testCase) || nginx.backendRequest === undefined) return false;
+    if (wherry.backendRequest === undefined)
+      return ingresses.some((ingress) => canDenyWithStatus(ingress, wherry.status));
+    const { authorization, ...headers } = nginx.backendRequest.headers;
+    const withoutPassword = { ...nginx, backendRequest: { ...nginx.backendRequest, headers } };
     return (
-      sites.some((site) => canDenyWithStatus(site, 401)) &&
+      ingresses.some((ingress) => canDenyWithStatus(ingress, 401)) &&
       authorization !== undefined &&
       Bun.deepEquals(wherry, withoutPassword)
     );
   },
-  "rewrite to a parent directory": ({ ours: wherry, theirs: nginx }) =>
-    wherry.status === 400 && /[/\\]\.\.(?:[/\\;]|$)/.test(percentDecoded(pathOf(nginx.received?.target ?? ""))),
-  "Exact path on a host with regular expressions": ({ sites, path }) =>
-    sites.some(usesRegex) && sites.some((site) => site.type === "Exact" && site.path === path),
-  "Prefix with a trailing slash": ({ sites, path }) =>
-    sites.some((site) => site.type === "Prefix" && site.path.toLowerCase() === `${path?.toLowerCase()}/`),
-  "host and port in a redirect": (testCase) => differsOnlyInLocation(testCase, withPlainHost),
+  "rewrite to a parent directory": ({ wherry, nginx }) =>
+    wherry.status === 400 && /[/\\]\.\.(?:[/\\;]|$)/.test(percentDecoded(pathOf(nginx.backendRequest?.target ?? ""))),
+  "Exact path on a host with regular expressions": ({ ingresses, path }) =>
+    ingresses.some(usesRegex) && ingresses.some((ingress) => ingress.type === "Exact" && ingress.path === path),
+  "Prefix with a trailing slash": ({ ingresses, path }) =>
+    ingresses.some((ingress) => ingress.type === "Prefix" && ingress.path.toLowerCase() === `${path?.toLowerCase()}/`),
+  "host and port in a redirect": (testCase) => differsOnlyInLocation(testCase, withCanonicalHost),
   "escapes in a redirect": (testCase) => {
-    const { sites, path = "", ours: wherry, theirs: nginx } = testCase;
-    if (!sites.some(redirectsToDecodedPath) || encodePath(path) === path) return false;
+    const { ingresses, path = "", wherry, nginx } = testCase;
+    if (!ingresses.some(redirectsToDecodedPath) || encodePath(path) === path) return false;
     // nginx copies a decoded line break into the Location header, which truncates the header. So the two locations
     // cannot be compared.
     if (/[\r\n]/.test(path)) return wherry.location !== undefined && wherry.status === nginx.status;
-    return differsOnlyInLocation(testCase, (location) => percentDecoded(percentDecoded(withPlainHost(location))));
+    return differsOnlyInLocation(testCase, (location) => percentDecoded(percentDecoded(withCanonicalHost(location))));
   },
 };
 
@@ -91,29 +96,29 @@ test.skipIf(nginxBinary === undefined)(
     const tally = new Map<string, number>();
     const count = (outcome: string) => tally.set(outcome, (tally.get(outcome) ?? 0) + 1);
     const property = fc.asyncProperty(
-      sites,
-      fc.array(request, { maxLength: 40, size: "max" }),
-      async (sites, requests) => {
-        await bench.apply(
-          ...sites.map(({ service, path, type, annotations }) =>
+      ingressesArbitrary,
+      fc.array(requestArbitrary, { maxLength: 40, size: "max" }),
+      async (ingresses, requests) => {
+        await fixture.apply(
+          ...ingresses.map(({ service, path, type, annotations }) =>
             nginxIngress(service, annotations, { paths: [{ path, type, to: service }] }),
           ),
         );
         await withNginx(
-          sites,
-          (service) => bench.portsOf(service)[0] ?? 0,
+          ingresses,
+          (service) => fixture.portsOf(service)[0] ?? 0,
           async (sendToNginx) => {
             for (const request of requests) {
               const [wherry, nginx] = [
-                comparableResult(await bench.send(request)),
+                comparableResult(await fixture.send(request)),
                 comparableResult(await sendToNginx(request)),
               ];
               const testCase = {
-                sites,
+                ingresses,
                 request,
                 path: normalisePath(pathOf(request.target)),
-                ours: wherry,
-                theirs: nginx,
+                wherry,
+                nginx,
               };
               const sameOutcome = Bun.deepEquals(wherry, nginx) ? `same ${wherry.status}` : undefined;
               const outcome =
