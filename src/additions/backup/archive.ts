@@ -84,7 +84,7 @@ export async function* writeArchive(
     yield* pieces;
     yield tarPadding(size);
   };
-  const decoder = new SnapshotDecoder("the cluster's state", { versions: "check" });
+  const decoder = new SnapshotDecoder("the cluster's state", { versions: "verifyOnly" });
   let state: SnapshotState | undefined;
   let partNumber = 0;
   let pieces: Uint8Array[] = [];
@@ -116,14 +116,14 @@ export async function* writeArchive(
 }
 
 /**
- * Reads and verifies a backup. `name` is used in error messages. With `versions: "check"`, the whole snapshot is
+ * Reads and verifies a backup. `name` is used in error messages. With `versions: "verifyOnly"`, the whole snapshot is
  * verified, but the stored objects are not kept in memory. Throws BackupError if the input is not a backup, is damaged,
  * or has a newer format.
  */
 export async function readArchive(
   name: string,
   archive: AsyncIterable<Uint8Array>,
-  options?: { readonly versions: "keep" | "check" },
+  options?: { readonly versions: "load" | "verifyOnly" },
 ): Promise<Backup> {
   let manifest: Manifest | undefined;
   let checksums: string | undefined;

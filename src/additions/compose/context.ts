@@ -25,12 +25,12 @@ export interface LocalFile {
 /** Reads files on the host where the command runs. */
 export interface LocalDirectories {
   /**
-   * Reads a file, or all files in a directory. Returns undefined if the path does not exist. `files` is "large" if the
-   * files do not fit in a ConfigMap or Secret.
+   * Reads a file, or all files in a directory. Returns undefined if the path does not exist. `files` is "tooLarge" if
+   * the files do not fit in a ConfigMap or Secret.
    */
   read(
     path: string,
-  ): Promise<{ readonly kind: "file" | "directory"; readonly files: readonly LocalFile[] | "large" } | undefined>;
+  ): Promise<{ readonly kind: "file" | "directory"; readonly files: readonly LocalFile[] | "tooLarge" } | undefined>;
   /** This host's node name, or undefined if it is not a node. Called only if the project mounts local paths. */
   nodeName(): Promise<string | undefined>;
 }

@@ -31,7 +31,7 @@ async function convert(text: string, host: Host = {}) {
   const files = { readText: async (path: string) => fileContents[path] };
   const read = async (path: string) => {
     const [content, kind] = [fileContents[path], oversizedPaths[path]];
-    if (kind !== undefined) return { kind, files: "large" as const };
+    if (kind !== undefined) return { kind, files: "tooLarge" as const };
     if (content === undefined) return undefined;
     return { kind: "file" as const, files: [{ path: "", mode: 0o644, bytes: Buffer.from(content) }] };
   };

@@ -26,7 +26,7 @@ function compare(declaredShape: Shape, before: unknown, after: unknown): Changes
     case "message":
     case "map":
       return compareFields(shape, isRecord(before) ? before : {}, isRecord(after) ? after : {});
-    case "items":
+    case "keyedList":
     case "set":
       return compareItems(shape, Array.isArray(before) ? before : [], Array.isArray(after) ? after : []);
     default:
@@ -96,7 +96,7 @@ function fieldShape(shape: Extract<Shape, { type: "message" | "map" }>, name: st
 }
 
 function compareItems(
-  shape: Extract<Shape, { type: "items" | "set" }>,
+  shape: Extract<Shape, { type: "keyedList" | "set" }>,
   before: readonly unknown[],
   after: readonly unknown[],
 ): Changes | undefined {
@@ -104,7 +104,7 @@ function compareItems(
   // Fast path: if both lists have the same keys in the same order, compare the items pairwise. This avoids computing
   // the FieldsV1 key of unchanged items.
   if (
-    shape.type === "items" &&
+    shape.type === "keyedList" &&
     before.length === after.length &&
     before.every((item, at) => sameKeys(shape, item, after[at]))
   ) {
@@ -120,16 +120,16 @@ function compareItems(
   for (const [step, newItem] of newItems) {
     const oldItem = oldItems.get(step);
     if (oldItem === undefined)
-      itemChanges.recordChanged(step, shape.type === "items" ? allFieldsOf(shape.item(), newItem) : leafMember);
-    else if (shape.type === "items") itemChanges.recordChild(step, compare(shape.item(), oldItem, newItem));
+      itemChanges.recordChanged(step, shape.type === "keyedList" ? allFieldsOf(shape.item(), newItem) : leafMember);
+    else if (shape.type === "keyedList") itemChanges.recordChild(step, compare(shape.item(), oldItem, newItem));
   }
   for (const [step, oldItem] of oldItems)
     if (!newItems.has(step))
-      itemChanges.recordRemoved(step, shape.type === "items" ? allFieldsOf(shape.item(), oldItem) : leafMember);
+      itemChanges.recordRemoved(step, shape.type === "keyedList" ? allFieldsOf(shape.item(), oldItem) : leafMember);
   return itemChanges.result();
 }
 
-function sameKeys(shape: Extract<Shape, { type: "items" }>, a: unknown, b: unknown): boolean {
+function sameKeys(shape: Extract<Shape, { type: "keyedList" }>, a: unknown, b: unknown): boolean {
   return isRecord(a) && isRecord(b) && shape.keys.every((key) => ownField(a, key) === ownField(b, key));
 }
 
@@ -137,7 +137,10 @@ function sameKeys(shape: Extract<Shape, { type: "items" }>, a: unknown, b: unkno
  * Indexes a list's items by their FieldsV1 key ("step"). If several items have the same key, the first is used.
  * Validation rejects duplicates elsewhere.
  */
-function itemsByStep(shape: Extract<Shape, { type: "items" | "set" }>, list: readonly unknown[]): Map<string, unknown> {
+function itemsByStep(
+  shape: Extract<Shape, { type: "keyedList" | "set" }>,
+  list: readonly unknown[],
+): Map<string, unknown> {
   const items = new Map<string, unknown>();
   for (const item of list) {
     const step = shape.type === "set" ? valueStep(item) : stepOf(shape, item);
@@ -146,7 +149,7 @@ function itemsByStep(shape: Extract<Shape, { type: "items" | "set" }>, list: rea
   return items;
 }
 
-function stepOf(shape: Extract<Shape, { type: "items" }>, item: unknown): string | undefined {
+function stepOf(shape: Extract<Shape, { type: "keyedList" }>, item: unknown): string | undefined {
   try {
     return itemStep(shape, item);
   } catch (error) {
@@ -167,10 +170,10 @@ function allFieldsOf(declaredShape: Shape, value: unknown): FieldSet {
       isEmpty = false;
       set[fieldStep(name)] = allFieldsOf(fieldShape(shape, name), child);
     }
-  } else if ((shape.type === "items" || shape.type === "set") && Array.isArray(value))
+  } else if ((shape.type === "keyedList" || shape.type === "set") && Array.isArray(value))
     for (const [step, item] of itemsByStep(shape, value)) {
       isEmpty = false;
-      set[step] = shape.type === "items" ? allFieldsOf(shape.item(), item) : leafMember;
+      set[step] = shape.type === "keyedList" ? allFieldsOf(shape.item(), item) : leafMember;
     }
   return isEmpty ? leafMember : set;
 }

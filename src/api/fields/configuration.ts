@@ -10,7 +10,7 @@ export class ConfigurationError extends Error {
   override readonly name = "ConfigurationError";
 }
 
-type ListShape = Extract<Shape, { type: "items" | "set" }>;
+type ListShape = Extract<Shape, { type: "keyedList" | "set" }>;
 type ObjectShape = Extract<Shape, { type: "message" | "map" }>;
 
 function fieldShape(shape: ObjectShape, name: string): Shape {
@@ -51,9 +51,9 @@ function specifiedFields(declaredShape: Shape, value: unknown): FieldSet | undef
       if (fieldSet !== undefined) set[fieldStep(name)] = fieldSet;
       else if (!isSchemaField) set[fieldStep(name)] = leafMember;
     }
-  } else if (shape.type === "items" || shape.type === "set") {
+  } else if (shape.type === "keyedList" || shape.type === "set") {
     for (const item of Array.isArray(value) ? value : []) {
-      const childSet = shape.type === "items" ? specifiedFields(shape.item(), item) : undefined;
+      const childSet = shape.type === "keyedList" ? specifiedFields(shape.item(), item) : undefined;
       const step = tryStepOf(shape, item);
       if (step !== undefined)
         set[step] = childSet === undefined || isEmptySet(childSet) ? leafMember : { ".": leafMember, ...childSet };
@@ -83,7 +83,7 @@ function merge(declaredShape: Shape, live: unknown, config: unknown, path: strin
     }
     return result;
   }
-  if ((shape.type === "items" || shape.type === "set") && Array.isArray(config))
+  if ((shape.type === "keyedList" || shape.type === "set") && Array.isArray(config))
     return mergeItems(shape, Array.isArray(live) ? live : [], config, path);
   return copyJson(config);
 }
@@ -188,7 +188,7 @@ function removeFields(declaredShape: Shape, value: unknown, set: FieldSet): unkn
     }
     return Object.keys(result).length === 0 ? undefined : result;
   }
-  if ((shape.type === "items" || shape.type === "set") && Array.isArray(value)) {
+  if ((shape.type === "keyedList" || shape.type === "set") && Array.isArray(value)) {
     const rest = value.flatMap((item: unknown): unknown[] => {
       const step = tryStepOf(shape, item);
       const itemFieldsToRemove = step === undefined ? undefined : ownField(set, step);
@@ -238,6 +238,6 @@ function childShapeOf(
     return { shape: childShape, isStructField: childShape !== undefined };
   }
   if (shape.type === "map") return { shape: shape.value(), isStructField: false };
-  if (shape.type === "items") return { shape: shape.item(), isStructField: false };
+  if (shape.type === "keyedList") return { shape: shape.item(), isStructField: false };
   return { shape: undefined, isStructField: false };
 }

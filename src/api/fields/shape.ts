@@ -5,12 +5,17 @@ import { type Fields, ownField } from "../registry/object.ts";
 
 /**
  * Describes how server-side apply tracks field ownership within a value: per struct field ("message"), per map key
- * ("map"), per keyed list item ("items"), per set value ("set"), or for the value as a unit ("atomic").
+ * ("map"), per keyed list item ("keyedList"), per set value ("set"), or for the value as a unit ("atomic").
  */
 export type Shape =
   | { readonly type: "message"; readonly field: (name: string) => Shape | undefined; readonly schema: Message }
   | { readonly type: "map"; readonly value: () => Shape }
-  | { readonly type: "items"; readonly keys: readonly string[]; readonly item: () => Shape; readonly defaults: Fields }
+  | {
+      readonly type: "keyedList";
+      readonly keys: readonly string[];
+      readonly item: () => Shape;
+      readonly defaults: Fields;
+    }
   | { readonly type: "set" }
   | { readonly type: "atomic" }
   /** The value has no schema. An object is treated as a map, and any other value is atomic. */
@@ -63,7 +68,7 @@ function makeShape(type: Type, options: Field["options"]): Shape {
       const { item } = type;
       let shape: Shape | undefined;
       return {
-        type: "items",
+        type: "keyedList",
         keys: [...keys].sort(),
         item: () => (shape ??= makeShape(item, {})),
         defaults: item.type === "message" ? keyDefaults(item, keys) : {},
@@ -93,7 +98,7 @@ function keyDefaults(item: Message, keys: readonly string[]): Fields {
   return defaults;
 }
 
-type Items = Extract<Shape, { type: "items" }>;
+type Items = Extract<Shape, { type: "keyedList" }>;
 
 /** Thrown if a list item has no valid key. The message matches Kubernetes'. */
 export class KeyError extends Error {

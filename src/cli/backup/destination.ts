@@ -56,14 +56,14 @@ export async function openDestination(cli: Cli, text: string, access?: S3Access)
 }
 
 /**
- * Decrypts a backup and verifies all of its contents. With `versions: "check"`, the stored objects are verified but not
- * kept in memory.
+ * Decrypts a backup and verifies all of its contents. With `versions: "verifyOnly"`, the stored objects are verified
+ * but not kept in memory.
  */
 export async function readBackup(
   cli: Cli,
   file: string,
   flags: DecryptionFlags,
-  options?: { readonly versions: "keep" | "check" },
+  options?: { readonly versions: "load" | "verifyOnly" },
 ): Promise<Backup & { readonly decryption: Decryption }> {
   const path = resolveLocation(cli, file);
   const content = (await openDestination(cli, directoryOf(path))).read(baseName(path))[Symbol.asyncIterator]();

@@ -43,7 +43,7 @@ export function localDirectories(cli: Cli): LocalDirectories {
       for await (const entry of files.walk(path)) {
         if (entry.type !== "file") continue;
         size += entry.size;
-        if (size > maxBytes || found.length >= maxFiles) return { kind, files: "large" };
+        if (size > maxBytes || found.length >= maxFiles) return { kind, files: "tooLarge" };
         const chunks: Uint8Array[] = [];
         for await (const chunk of entry.read()) chunks.push(chunk);
         found.push({ path: entry.path, mode: entry.mode, bytes: Buffer.concat(chunks) });

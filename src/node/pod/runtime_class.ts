@@ -35,13 +35,13 @@ export async function runtimeHandlerOf(podContext: PodContext, pod: Observed<Pod
  * Checks whether the pod's IP is still in its network namespace. A runtime with its own network stack, such as gVisor,
  * moves the IP into that stack when a container starts. Returns:
  * - "present" if the IP is still in the namespace.
- * - "held" if a running container has taken the IP.
+ * - "takenByContainer" if a running container has taken the IP.
  * - "lost" if a container took the IP and has since exited.
  */
 export async function addressState(
   podContext: PodContext,
   sandbox: ObservedSandbox | undefined,
-): Promise<"present" | "held" | "lost"> {
+): Promise<"present" | "takenByContainer" | "lost"> {
   const address = sandbox?.podAddress?.split("/")[0];
   if (!podContext.pod?.spec.runtimeClassName || sandbox?.pid === undefined || address === undefined) return "present";
   const table = await podContext.context.files.readFile(`/proc/${sandbox.pid}/net/fib_trie`, 65_536);
@@ -49,7 +49,7 @@ export async function addressState(
   const isInUse = podContext
     .observation()
     .containers.some((one) => one.state === "running" && one.sandboxId === sandbox.id);
-  return isInUse ? "held" : "lost";
+  return isInUse ? "takenByContainer" : "lost";
 }
 
 /**
@@ -63,7 +63,7 @@ export async function ensurePodAddress(podContext: PodContext, pod: Observed<Pod
   const sandbox = runningSandbox(podContext.observation());
   const state = await addressState(podContext, sandbox);
   if (state === "lost") await podNetwork.attach(podContext.identity.uid, sandbox?.pid ?? 0, sandbox?.podAddress ?? "");
-  if (state === "held")
+  if (state === "takenByContainer")
     throw new ConfigError(
       `the runtime of RuntimeClass "${pod.spec.runtimeClassName}" gives the pod's network to one container at a time, ` +
         'and another container has it. For gVisor, add "--network=host" to its runtimeArgs in daemon.json',

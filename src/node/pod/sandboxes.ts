@@ -89,7 +89,7 @@ export class PodSandboxes {
       // Do not reattach while a runtime with its own network stack, such as gVisor, holds the pod's IP. Reattaching
       // would replace the veth that the runtime is using.
       const sandbox = this.#podContext.observation().sandboxes.find(({ id }) => id === sandboxId);
-      if ((await addressState(this.#podContext, sandbox)) !== "held")
+      if ((await addressState(this.#podContext, sandbox)) !== "takenByContainer")
         await context.podNetwork.attach(identity.uid, pid, address);
     }
     this.#attachedId = sandboxId;

@@ -52,8 +52,7 @@ export class SimDocker implements SimDaemon {
   readonly programs = new Map<string, (container: ContainerConfig) => readonly string[]>();
   /** Called at the instant when a container has started. */
   onStart: (containerId: string) => void = () => undefined;
-  /** The event listeners. They receive "cut" when the event stream is disconnected. */
-  readonly #listeners = new Set<(event: RuntimeEvent | "cut") => void>();
+  readonly #listeners = new Set<(event: RuntimeEvent | "disconnected") => void>();
   handlers: readonly RuntimeHandler[] = ["", "runc"].map((name) => ({ name, recursiveReadOnly: true }));
   /** The /etc/passwd and /etc/group that every image contains. */
   accounts: ImageAccounts = { passwd: "root:x:0:0::/root:/bin/sh\n", group: "root:x:0:\n" };
@@ -138,7 +137,7 @@ export class SimDocker implements SimDaemon {
   /** Makes the daemon stop responding. Containers keep running. */
   becomeUnavailable(): void {
     this.#available = false;
-    for (const listener of [...this.#listeners]) listener("cut");
+    for (const listener of [...this.#listeners]) listener("disconnected");
   }
 
   /** Makes the daemon respond again after `becomeUnavailable`. */
@@ -148,7 +147,7 @@ export class SimDocker implements SimDaemon {
 
   /** Restarts the daemon without live-restore, which kills all containers and sandboxes. */
   restart(): void {
-    for (const listener of [...this.#listeners]) listener("cut");
+    for (const listener of [...this.#listeners]) listener("disconnected");
     for (const container of this.containers.values())
       if (container.state === "running") this.#markExited(container, 137);
     for (const sandbox of this.sandboxes.values()) if (sandbox.state === "running") this.#markSandboxExited(sandbox);
@@ -300,7 +299,7 @@ export class SimDocker implements SimDaemon {
     for (const listener of [...this.#listeners]) listener(event);
   }
 
-  listen(listener: (event: RuntimeEvent | "cut") => void): () => void {
+  listen(listener: (event: RuntimeEvent | "disconnected") => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }

@@ -94,8 +94,8 @@ export interface SimDaemon {
   pull(name: string): void;
   removeImage(reference: string): boolean;
   emit(event: RuntimeEvent): void;
-  /** The listener receives "cut" when the event stream breaks. Returns a function that unsubscribes it. */
-  listen(listener: (event: RuntimeEvent | "cut") => void): () => void;
+  /** Returns a function that unsubscribes the listener. */
+  listen(listener: (event: RuntimeEvent | "disconnected") => void): () => void;
 }
 
 export class SimRuntime implements ContainerRuntime {
@@ -301,7 +301,7 @@ export class SimRuntime implements ContainerRuntime {
         continue;
       }
       // Start with an event for no particular pod, which signals that the stream has (re)connected.
-      const queue: (RuntimeEvent | "cut")[] = [{ type: "other", podUid: "" }];
+      const queue: (RuntimeEvent | "disconnected")[] = [{ type: "other", podUid: "" }];
       let wake: () => void = () => undefined;
       const unsubscribe = this.#docker.listen((event) => {
         queue.push(event);
@@ -312,7 +312,7 @@ export class SimRuntime implements ContainerRuntime {
       try {
         while (!signal.aborted) {
           const event = queue.shift();
-          if (event === "cut") break;
+          if (event === "disconnected") break;
           if (event !== undefined) yield event;
           else
             await new Promise<void>((resolve) => {

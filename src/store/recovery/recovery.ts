@@ -78,9 +78,9 @@ export async function findDamage(disk: Disk, directory: string): Promise<string[
     }
   };
   const newestSnapshot = await readOrRecordDamage(() =>
-    readSnapshotFile(disk, snapshotPath(directory), { versions: "check" }),
+    readSnapshotFile(disk, snapshotPath(directory), { versions: "verifyOnly" }),
   );
-  const readPrevious = () => readSnapshotFile(disk, previousSnapshotPath(directory), { versions: "check" });
+  const readPrevious = () => readSnapshotFile(disk, previousSnapshotPath(directory), { versions: "verifyOnly" });
   const snapshot = newestSnapshot ?? (await readOrRecordDamage(readPrevious));
   const path = walDirectory(directory);
   const logExists = await hasLog(disk, directory);

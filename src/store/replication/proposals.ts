@@ -183,13 +183,12 @@ export interface Rejection {
  */
 export class ProposalDeduplicator {
   #term = 0;
-  readonly #offers = new Map<bigint, Map<number, Rejection | "taken">>();
+  readonly #offers = new Map<bigint, Map<number, Rejection | "alreadyAccepted">>();
 
   /**
-   * Returns the earlier decision on this offer. If there is none, records the offer as accepted ("taken") and returns
-   * "new".
+   * Returns the earlier decision on this offer. If there is none, records the offer as accepted and returns "new".
    */
-  recordOffer(session: bigint, term: number, offer: number): Rejection | "taken" | "new" {
+  recordOffer(session: bigint, term: number, offer: number): Rejection | "alreadyAccepted" | "new" {
     if (term !== this.#term) {
       this.#term = term;
       this.#offers.clear();
@@ -201,7 +200,7 @@ export class ProposalDeduplicator {
     }
     const decision = offers.get(offer);
     if (decision !== undefined) return decision;
-    offers.set(offer, "taken");
+    offers.set(offer, "alreadyAccepted");
     if (offers.size > maxRememberedOffers)
       for (const oldest of offers.keys()) {
         offers.delete(oldest);

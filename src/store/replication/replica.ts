@@ -540,8 +540,7 @@ export class Replica {
     for (const { number, isMembershipChange, data } of proposals) {
       if (!this.#isLeaderIn(term)) break;
       const previousResult = this.#deduplicator.recordOffer(session, term, number);
-      // "taken" means that this offer was already accepted, so this is a duplicate.
-      if (previousResult === "taken") continue;
+      if (previousResult === "alreadyAccepted") continue;
       const rejection =
         previousResult === "new" ? await this.#tryAppendForwarded(term, isMembershipChange, data) : previousResult;
       if (rejection === undefined) continue;

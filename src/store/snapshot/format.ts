@@ -124,7 +124,7 @@ export function* encodeSnapshot(state: SnapshotState, heads: Iterable<Version>):
 
 /**
  * Decodes a snapshot incrementally, buffering about one frame. If the input is corrupt, it throws Corrupt with `path`
- * and the offset. With `versions: "check"`, it only verifies the file and discards the versions.
+ * and the offset. With `versions: "verifyOnly"`, it only verifies the file and discards the versions.
  */
 export class SnapshotDecoder {
   readonly #path: string;
@@ -146,9 +146,9 @@ export class SnapshotDecoder {
   #versionCount = 0;
   readonly #versions: Version[] = [];
 
-  constructor(path: string, options: { readonly versions: "keep" | "check" } = { versions: "keep" }) {
+  constructor(path: string, options: { readonly versions: "load" | "verifyOnly" } = { versions: "load" }) {
     this.#path = path;
-    this.#keepVersions = options.versions === "keep";
+    this.#keepVersions = options.versions === "load";
   }
 
   /** The contents of the first frame, or undefined until it has been decoded. */

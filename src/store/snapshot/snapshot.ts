@@ -95,13 +95,13 @@ export async function readSnapshot(disk: Disk, directory: string): Promise<Loade
 }
 
 /**
- * Reads the snapshot at `path`, if it exists. Pass `versions: "check"` to verify the file without loading its keys and
- * values.
+ * Reads the snapshot at `path`, if it exists. Pass `versions: "verifyOnly"` to verify the file without loading its keys
+ * and values.
  */
 export async function readSnapshotFile(
   disk: Disk,
   path: string,
-  options?: { readonly versions: "keep" | "check" },
+  options?: { readonly versions: "load" | "verifyOnly" },
 ): Promise<LoadedSnapshot | undefined> {
   let file: Awaited<ReturnType<Disk["open"]>>;
   try {

@@ -174,7 +174,7 @@ export class SnapshotTransfer {
   async #verifyLocalSnapshot(): Promise<void> {
     const { disk, directory, log, onCorrupt } = this.#options;
     try {
-      await readSnapshotFile(disk, snapshotPath(directory), { versions: "check" });
+      await readSnapshotFile(disk, snapshotPath(directory), { versions: "verifyOnly" });
     } catch (error) {
       log.error("this member's snapshot is damaged; writing a new one", { error: describeError(error) });
       onCorrupt();

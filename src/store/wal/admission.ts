@@ -26,7 +26,7 @@ export class WalSpaceReservations {
   }
 
   hasSpace(bytes: number): boolean {
-    return this.#options.wal.checkSpace(this.#reservedBytes + bytes) === "yes";
+    return this.#options.wal.checkSpace(this.#reservedBytes + bytes) === "available";
   }
 
   /** Whether the disk has no space for `bytes`, and no new segment is being prepared. */
@@ -70,7 +70,7 @@ export class WalSpaceReservations {
     while (true) {
       checkAlive();
       const spaceStatus = wal.checkSpace(this.#reservedBytes + bytes);
-      if (spaceStatus === "yes") {
+      if (spaceStatus === "available") {
         this.#reservedBytes += bytes;
         return;
       }

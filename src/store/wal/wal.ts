@@ -184,12 +184,12 @@ export class Wal {
    * Checks whether `bytes` are guaranteed to fit. `bytes` is the total size of all entries that have reserved space but
    * are not yet appended. If the result is "wait", call again after `waitForNextSegment()`.
    */
-  checkSpace(bytes: number): "yes" | "wait" | "full" {
+  checkSpace(bytes: number): "available" | "wait" | "full" {
     const availableBytes =
       this.#spare === undefined
         ? this.#current.size - this.#offset - reservedBytes
         : this.#spare.size - firstRecordOffset - reservedBytes;
-    if (bytes <= availableBytes) return "yes";
+    if (bytes <= availableBytes) return "available";
     if (this.#sparePreparation !== undefined) return "wait";
     if (this.#spare !== undefined) return "wait";
     return "full";

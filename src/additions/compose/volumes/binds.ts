@@ -50,7 +50,7 @@ export async function mountBind(
       target,
     );
   }
-  const files = localSource?.files === "large" ? undefined : localSource?.files;
+  const files = localSource?.files === "tooLarge" ? undefined : localSource?.files;
   for (const file of files ?? []) warnIfUsesDockerDns(context, where, file.bytes);
   const isFile = localSource?.kind === "file";
   if (localSource === undefined && options?.create_host_path === false) context.reject(`${where} does not exist`);
@@ -98,7 +98,7 @@ export async function mountBind(
     volume,
     claim.isSeparate ? anonymousVolumeIdentity(names, target) : identity,
     backing,
-    localSource?.files === "large",
+    localSource?.files === "tooLarge",
   );
   collector.add({ persistentVolumeClaim: { claimName: claim.name } }, mountFields);
 }

@@ -31,7 +31,7 @@ export async function mountConfigOrSecret(
   const { file } = definition;
   const localContent = typeof file === "string" ? await context.directories.read(file) : undefined;
   const sourceFile =
-    localContent?.kind === "file" && localContent.files !== "large" ? localContent.files[0] : undefined;
+    localContent?.kind === "file" && localContent.files !== "tooLarge" ? localContent.files[0] : undefined;
   const isWorldReadable = (bits: number) => (bits & 0o004) !== 0;
   // Compose mounts the original file, which keeps its Unix owner and mode. A copy is equivalent only if the file is
   // readable by all users.
@@ -45,7 +45,7 @@ export async function mountConfigOrSecret(
   }
   if (typeof file === "string")
     collector.recordMount({ type: "bind", target: mountPath }, pathIdentity(context, file), { type: "copy" });
-  if (localContent?.files === "large")
+  if (localContent?.files === "tooLarge")
     throw new ComposeError(`${fieldPath}: ${String(file)} is too large to copy to the cluster`);
   const content = sourceFile?.bytes ?? inlineContent(context, definition, fieldPath);
   warnIfUsesDockerDns(context, fieldPath, content);

@@ -58,8 +58,7 @@ async function startCluster(sim: Simulation) {
   const starts: string[] = [];
   const startedContainers = new Set<unknown>();
   node.docker.listen((event) => {
-    // "cut" means that the event stream was disconnected.
-    if (event === "cut" || event.type !== "started") return;
+    if (event === "disconnected" || event.type !== "started") return;
     const running = containers().filter(({ state }) => state === "running");
     maxConcurrentWriters = Math.max(
       maxConcurrentWriters,

@@ -75,7 +75,7 @@ const isPulledAtStart = ({ image, imagePullPolicy }: ImageSpec) => imagePullPoli
 
 /**
  * Finds a reference to the exact image that a container last ran. Instead of a reference, it may return:
- * - "tagged": the container's tag still points to that image, so no pinning is needed.
+ * - "tagUnchanged": the container's tag still points to that image, so no pinning is needed.
  * - "missing": the node no longer has the image.
  * - "unknown": the node cannot provide a reference.
  */
@@ -83,14 +83,14 @@ export async function findLastRunImage(
   inspect: InspectImage,
   container: ImageSpec,
   { node, id }: { readonly node: string; readonly id: string },
-): Promise<{ readonly reference: string } | "tagged" | "missing" | "unknown"> {
+): Promise<{ readonly reference: string } | "tagUnchanged" | "missing" | "unknown"> {
   const isAlwaysPulled = isPulledAtStart(container);
   const taggedImage = isAlwaysPulled ? undefined : await inspect(node, container.image);
   if (taggedImage === "unknown") return "unknown";
-  if (taggedImage?.id === id) return "tagged";
+  if (taggedImage?.id === id) return "tagUnchanged";
   const previousImage = await inspect(node, id);
   if (previousImage === "unknown") return "unknown";
-  if (previousImage !== undefined && previousImage.id === taggedImage?.id) return "tagged";
+  if (previousImage !== undefined && previousImage.id === taggedImage?.id) return "tagUnchanged";
   // `id` is Docker's image ID for a Compose service, but can be a registry digest for other containers.
   const digest = id.includes("@") ? id : previousImage?.pulledAs;
   // Prefer a digest, because other nodes can pull a digest, but not an ID.
@@ -118,7 +118,7 @@ export async function pinnedImages(
       const { image, imagePullPolicy } = containersOf(workload.object).find((one) => one.name === name) ?? {};
       if (image === undefined || images.has(name)) continue;
       const previousImage = await findLastRunImage(inspect, { image, imagePullPolicy }, { node, id });
-      if (previousImage === "tagged" || previousImage === "unknown") continue;
+      if (previousImage === "tagUnchanged" || previousImage === "unknown") continue;
       if (previousImage === "missing")
         throw new DeployError(
           `nothing was changed, because ${name} ran an image that ${node} no longer has, and would get the current ${image}. To accept that, ${howToUpdate}`,

@@ -35,7 +35,7 @@ export interface AppVersion extends PlanOptions {
   /** The node on which the deploy command runs. By default it runs outside the cluster, as on a laptop. */
   readonly node?: string;
   readonly directory?: string;
-  /** File contents by path in the project. The content "large" stands for a file that is too large to copy. */
+  /** File contents by path in the project. The content "tooLarge" stands for a file that is too large to copy. */
   readonly files?: Readonly<Record<string, string>>;
   readonly environment?: Readonly<Record<string, string>>;
   /** The name of the Git source that deploys this version (default: a user deploys it). */
@@ -180,8 +180,8 @@ async function composeBundleOf(version: AppVersion): Promise<Bundle> {
       bytes: Buffer.from(content),
     }));
     if (found.length === 0) return undefined;
-    const isLarge = found.some(([, content]) => content === "large");
-    return { kind: wanted in files ? "file" : "directory", files: isLarge ? "large" : copies } as const;
+    const isLarge = found.some(([, content]) => content === "tooLarge");
+    return { kind: wanted in files ? "file" : "directory", files: isLarge ? "tooLarge" : copies } as const;
   };
   const parsed = await readProject([{ path: `${directory}/compose.yaml`, text }], {
     environment,

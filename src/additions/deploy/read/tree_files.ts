@@ -67,7 +67,7 @@ export class TreeFiles implements ProjectFiles, LocalDirectories {
     if (files.length === 0) return void this.missingMounts.add(name);
     const isLarge =
       files.length > maxCopiedFiles || files.reduce((sum, one) => sum + one.bytes.length, 0) > maxCopiedBytes;
-    return { kind: file === undefined ? "directory" : "file", files: isLarge ? "large" : files };
+    return { kind: file === undefined ? "directory" : "file", files: isLarge ? "tooLarge" : files };
   }
 
   get requestedPaths(): string[] {

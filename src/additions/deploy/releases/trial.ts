@@ -55,19 +55,19 @@ export function servingWorkloads(workloads: readonly ObjectRef[], objects: reado
   });
 }
 
-/** Returns the failing rollout, if there is one. Otherwise returns "passed", or "open" if the trial must continue. */
+/** Returns the failing rollout, if any. Otherwise returns "passed", or "undecided" if the trial must continue. */
 export function verdictOf(
   trial: Pick<Trial, "workloads">,
   rollouts: readonly RolloutIssue[],
   workloads: readonly LiveWorkload[],
   ageMs: number,
-): RolloutIssue | "passed" | "open" {
+): RolloutIssue | "passed" | "undecided" {
   const watched = new Set(trial.workloads.map(keyOf));
   const pending = rollouts.filter(({ object }) => watched.has(keyOf(object)));
   // Also check the health state, which stays "degraded" while a container looks ready between two crashes.
   const isUnstable = workloads.some(({ ref, health }) => watched.has(keyOf(ref)) && health && hasProblem(health.state));
   const hasPassed = pending.length === 0 && !isUnstable && ageMs >= minTrialMs;
-  return pending.find(({ isFailing }) => isFailing) ?? (hasPassed ? "passed" : "open");
+  return pending.find(({ isFailing }) => isFailing) ?? (hasPassed ? "passed" : "undecided");
 }
 
 /**

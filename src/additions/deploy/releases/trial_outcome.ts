@@ -58,6 +58,6 @@ export async function checkTrial(
   const allWorkloadsActive =
     live.length === workloads.length &&
     live.every(({ ref, health }) => ref.kind === "CronJob" || (health && health.state !== "stopped"));
-  if (verdict === "open" || (verdict === "passed" && release.failure !== undefined && !allWorkloadsActive)) return;
+  if (verdict === "undecided" || (verdict === "passed" && release.failure !== undefined && !allWorkloadsActive)) return;
   await storeVerdict(context, id, release.number, verdict);
 }

@@ -68,7 +68,7 @@ export async function checkTrial(
   const { applied, unfinished, rollouts = [] } = state.status;
   let { trial } = state.status;
   if (trial === undefined || trial.hasPassed || applied === undefined || unfinished !== undefined) return;
-  // The verdict is "passed", "open", or the rollout that is failing.
+  // The verdict is "passed", "undecided", or the rollout that is failing.
   const verdict = verdictOf(trial, rollouts, workloads, state.context.clock.now() - Date.parse(applied.at));
   if (typeof verdict === "object" && trial.failure === undefined) {
     const message = `${objectText(verdict.object, definition.namespace)}: ${verdict.message}`;

@@ -96,7 +96,7 @@ export class NodeInstallation implements NodeUpgradeHandler {
       await this.#files.recordPreviousVersion(executable, version).catch(() => undefined);
       if (await this.#probation.load()) nextAction = await this.#withLock(() => this.#probation.beforeStart());
     }
-    if (nextAction === "execute") this.#options.execute(executable, this.#options.args);
+    if (nextAction === "reexec") this.#options.execute(executable, this.#options.args);
     return nextAction === "start" ? undefined : 0;
   }
 
@@ -164,7 +164,7 @@ export class NodeInstallation implements NodeUpgradeHandler {
         throw new Error(`cannot replace ${executable}: ${describeError(error)}`);
       });
       print(`installed Wherry ${attempt.version} as ${executable}`);
-      return isInterrupted ? "exit" : "execute";
+      return isInterrupted ? "exit" : "reexec";
     } catch (error) {
       print(`the upgrade failed, so this node stays on Wherry ${version}: ${describeError(error)}`);
       await this.#finishAttempt({ ...attempt, phase: "failed", error: describeError(error) });

@@ -28,10 +28,10 @@ const trialMarginMs = 5000;
 const readyTimeoutMs = 180_000;
 
 /**
- * What the process does next: "start" starts the node, "execute" replaces the process with the installed executable
+ * What the process does next: "start" starts the node, "reexec" replaces the process with the installed executable
  * (execve), and "exit" exits.
  */
-export type NextAction = "start" | "execute" | "exit";
+export type NextAction = "start" | "reexec" | "exit";
 
 const ProbationState = z.object({
   version: z.string(),
@@ -170,12 +170,12 @@ export class Probation {
         print(`${reason}, but ${installedVersion} was installed meanwhile; starting it`);
         await this.#files.discardStaged();
         await this.#endProbation();
-        return "execute";
+        return "reexec";
       }
       await installPrevious(this.#files, { dataDir, version, executable, reason });
       print(`rolled back to Wherry ${previousVersion}, because ${reason}`);
       await this.#endProbation();
-      return "execute";
+      return "reexec";
     } catch (error) {
       print(`${reason}, but it is not rolled back: ${describeError(error)}`);
       await this.#files.discardStaged().catch(() => undefined);

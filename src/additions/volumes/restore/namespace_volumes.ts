@@ -2,8 +2,8 @@
  * Handles the volumes of a namespace that is being restored from a backup. It reserves the volumes that still exist for
  * their restored claims, and reports the claims whose volumes are gone.
  *
- * restored_claims.ts makes a plan for each claim. The action "hold" leaves the claim without a volume until the user
- * decides.
+ * restored_claims.ts makes a plan for each claim. The action "leaveUnbound" leaves the claim without a volume until the
+ * user decides.
  */
 
 import type { Client } from "../../../client/client.ts";
@@ -58,7 +58,7 @@ function waitInsteadOfProvisioning(claim: Claim, plan: ClaimPlan): ClaimPlan {
   const { volumeName } = claim.spec;
   if (plan.action !== "provision" || !volumeName) return plan;
   return {
-    action: "hold",
+    action: "leaveUnbound",
     volumeName,
     why: `${plan.why}, and NO DATA for it was restored from the backup. If it was deleted recently, "wherry undelete pvc ${claim.metadata.name} --replace" brings its data back`,
   };
@@ -99,7 +99,7 @@ export class NamespaceVolumeRestorer {
         await (plan.action === "rebind" ? this.#reserveVolume(plan.volume, name) : this.#recreate(plan.volume, name));
       } catch (error) {
         const why = `its volume ${volumeName} could not be reserved (${formatError(error)})`;
-        this.#plans.set(name, { action: "hold", volumeName, why });
+        this.#plans.set(name, { action: "leaveUnbound", volumeName, why });
       }
     }
   }
@@ -144,7 +144,7 @@ export class NamespaceVolumeRestorer {
     const volumeName =
       plan.action === "keep"
         ? original.spec.volumeName
-        : plan.action === "hold"
+        : plan.action === "leaveUnbound"
           ? plan.volumeName
           : plan.volume.metadata.name;
     const { boundByController, bindCompleted } = volumeAnnotations;
@@ -157,7 +157,7 @@ export class NamespaceVolumeRestorer {
         ? { [boundByController]: "yes" }
         : {}),
       // Mark the claim as bound without a volume, so that it becomes Lost and waits until its volumeName is set.
-      ...(plan.action === "hold" && volumeName === undefined ? { [bindCompleted]: "yes" } : {}),
+      ...(plan.action === "leaveUnbound" && volumeName === undefined ? { [bindCompleted]: "yes" } : {}),
     };
     const spec = { ...(isRecord(restorable.spec) ? restorable.spec : {}), volumeName };
     return { ...restorable, metadata: { ...metadata, annotations }, spec };
@@ -174,7 +174,7 @@ export class NamespaceVolumeRestorer {
         await warn(
           `${claim} gets a new volume, which is empty: ${plan.why}. No data for it was restored from the backup`,
         );
-      if (plan.action === "hold") {
+      if (plan.action === "leaveUnbound") {
         isComplete = false;
         const target = `pvc ${name} -n ${this.#namespace}`;
         const advice =
@@ -249,7 +249,7 @@ export class NamespaceVolumeRestorer {
  */
 function isWaitingFor({ metadata, spec, status }: Claim, plan: ClaimPlan): boolean {
   if (status.phase === "Bound" || metadata.deletionTimestamp !== undefined) return false;
-  if (plan.action === "hold") return spec.volumeName === plan.volumeName;
+  if (plan.action === "leaveUnbound") return spec.volumeName === plan.volumeName;
   return "volume" in plan && spec.volumeName === plan.volume.metadata.name;
 }
 

@@ -27,7 +27,7 @@ export type ClaimPlan =
    * Leave the claim without a volume until the user decides what to do. If `volumeName` is absent, the restored claim
    * has the phase Lost.
    */
-  | { readonly action: "hold"; readonly why: string; readonly volumeName?: string };
+  | { readonly action: "leaveUnbound"; readonly why: string; readonly volumeName?: string };
 
 export interface ClaimPlanInput {
   /** The volumes in the backup. */
@@ -51,7 +51,11 @@ export function planRestoredClaim(claim: Claim, state: ClaimPlanInput): ClaimPla
   const volumeName = claim.spec.volumeName || laterBoundVolume?.metadata.name;
   if (volumeName === undefined) return { action: "keep" };
   if (existingVolumes === undefined)
-    return { action: "hold", volumeName, why: `you may not list volumes, so ${volumeName} could not be checked` };
+    return {
+      action: "leaveUnbound",
+      volumeName,
+      why: `you may not list volumes, so ${volumeName} could not be checked`,
+    };
   const wasBound = hasAnnotation(claim, volumeAnnotations.bindCompleted) || laterBoundVolume !== undefined;
   const backedUpVolume = backedUpVolumes.find(({ metadata }) => metadata.name === volumeName);
   const volume = existingVolumes.find(({ metadata }) => metadata.name === volumeName);
@@ -66,7 +70,7 @@ export function planRestoredClaim(claim: Claim, state: ClaimPlanInput): ClaimPla
   if (volume.metadata.deletionTimestamp !== undefined)
     return (
       planNewVolume(claim, volume, `its volume ${volumeName} is being deleted`, existingVolumes) ?? {
-        action: "hold",
+        action: "leaveUnbound",
         volumeName,
         why: `its volume ${volumeName} is being deleted`,
       }
@@ -77,13 +81,13 @@ export function planRestoredClaim(claim: Claim, state: ClaimPlanInput): ClaimPla
     !isSameStorage(backedUpVolume, volume)
   )
     return {
-      action: "hold",
+      action: "leaveUnbound",
       why: `${volumeName} is now a different volume; the original was ${describeLocation(backedUpVolume)}`,
     };
   const { claimRef } = volume.spec;
   if (claimRef !== undefined && !refersToClaim(volume, claim))
     return {
-      action: "hold",
+      action: "leaveUnbound",
       volumeName,
       why: `its volume ${volumeName} was taken by the claim ${claimRef.namespace}/${claimRef.name}`,
     };
@@ -97,11 +101,11 @@ function planWithoutVolume(
   { existingVolumes, nodes, isSameCluster }: ClaimPlanInput & { readonly existingVolumes: readonly Volume[] },
 ): ClaimPlan {
   const goneMessage = `its volume ${volumeName} no longer exists`;
-  if (backedUpVolume === undefined) return { action: "hold", volumeName, why: goneMessage };
+  if (backedUpVolume === undefined) return { action: "leaveUnbound", volumeName, why: goneMessage };
   const sameStorageVolume = existingVolumes.find((volume) => isSameStorage(backedUpVolume, volume));
   if (sameStorageVolume !== undefined)
     return {
-      action: "hold",
+      action: "leaveUnbound",
       why: `${goneMessage}, and its storage now belongs to the volume ${sameStorageVolume.metadata.name}`,
     };
   const node = localPathLocation(backedUpVolume)?.nodeName ?? imageVolumeOf(backedUpVolume)?.node;
@@ -110,7 +114,7 @@ function planWithoutVolume(
   // Re-create the volume only in the same cluster. Elsewhere, the original cluster may still use the storage.
   if (isRetained && isSameCluster && isNodeInCluster) return { action: "recreate", volume: backedUpVolume };
   const why = `${isSameCluster ? goneMessage : `its volume ${volumeName} is not in this cluster`} (it was ${describeLocation(backedUpVolume)})`;
-  return planNewVolume(claim, backedUpVolume, why, existingVolumes) ?? { action: "hold", volumeName, why };
+  return planNewVolume(claim, backedUpVolume, why, existingVolumes) ?? { action: "leaveUnbound", volumeName, why };
 }
 
 /**
@@ -137,7 +141,7 @@ function planNewVolume(
   );
   if (unboundVolume === undefined) return { action: "provision", why };
   return {
-    action: "hold",
+    action: "leaveUnbound",
     why: `${why}, and a new claim could bind to the unrelated volume ${unboundVolume.metadata.name}`,
   };
 }

@@ -15,12 +15,8 @@ export interface EntryState {
   readonly holder?: HolderState | undefined;
 }
 
-/**
- * - "has the data": the volume is in the holder's trash.
- * - "responds": the holder is reachable, but the volume is not in its trash.
- * - "lost": the holder is unreachable.
- */
-type HolderState = "has the data" | "responds" | "lost";
+/** Whether the volume's data is in the holder's trash. */
+type HolderState = "hasData" | "lacksData" | "unreachable";
 
 /**
  * Whether the entry is a secondary copy of a deleted replicated volume: a standby copy or snapshots on a node other
@@ -56,12 +52,12 @@ export function mayBeFromSameDeletion(a: TrashEntry, b: TrashEntry): boolean {
 
 /** Returns the holder's state for a secondary copy. `holderTrash` is undefined if the holder is unreachable. */
 export function holderStateOf(secondaryCopy: TrashEntry, holderTrash: readonly TrashEntry[] | undefined): HolderState {
-  if (holderTrash === undefined) return "lost";
+  if (holderTrash === undefined) return "unreachable";
   const isPrimaryData = (each: TrashEntry) =>
     !isSecondaryCopy(each) &&
     dataKeyOf(each) === dataKeyOf(secondaryCopy) &&
     mayBeFromSameDeletion(each, secondaryCopy);
-  return holderTrash.some(isPrimaryData) ? "has the data" : "responds";
+  return holderTrash.some(isPrimaryData) ? "hasData" : "lacksData";
 }
 
 /**
@@ -99,8 +95,8 @@ function plannedDeletionOf(entry: TrashEntry, { isEmpty, holder }: EntryState): 
   const hasNoSnapshots = entry.pool?.snapshot === undefined;
   return {
     target,
-    remainingCopies: holder === "has the data" && hasNoSnapshots ? [target] : [],
-    isDeletionRequested: holder !== "lost",
+    remainingCopies: holder === "hasData" && hasNoSnapshots ? [target] : [],
+    isDeletionRequested: holder !== "unreachable",
   };
 }
 

@@ -50,7 +50,6 @@ test.each([
 });
 
 test("a standby's copy is redundant only if the holder's entry is from the same deletion", () => {
-  // "responds" means that the holder is reachable, but does not have the data.
-  expect(holderStateOf(entry("b1", 10), [entry("a2", 50)])).toBe("responds");
-  expect(holderStateOf(entry("b1", 10), [entry("a1", 10)])).toBe("has the data");
+  expect(holderStateOf(entry("b1", 10), [entry("a2", 50)])).toBe("lacksData");
+  expect(holderStateOf(entry("b1", 10), [entry("a1", 10)])).toBe("hasData");
 });

@@ -29,8 +29,8 @@ export async function bindPod(registry: Registry, scope: RequestScope, request: 
     name,
     subresource: "binding",
     dryRun: options.dryRun,
-    // "exact" stores the result of `desiredFrom` as it is, so both spec and status can change.
-    part: "exact",
+    // "verbatim" stores the result of `desiredFrom` as it is, so both spec and status can change.
+    part: "verbatim",
     skipsAdmission: true,
     warnings: [],
     desiredFrom: (old) => bindToNode(old, binding.metadata, node, rfc3339(registry.clock.now())),

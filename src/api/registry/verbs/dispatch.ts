@@ -124,7 +124,7 @@ function handleSubresource(call: CallContext, subresource: string): Promise<Core
   if (subresourceKey === "pods./ephemeralcontainers") return handlePartialUpdate(call, "main", withEphemeralContainers);
   if (subresourceKey === "pods./resize") return handlePartialUpdate(call, "main", withResources);
   if (subresourceKey === "namespaces./finalize" && verb === "update")
-    return handlePartialUpdate(call, "exact", withFinalizers);
+    return handlePartialUpdate(call, "verbatim", withFinalizers);
   if (subresourceKey === "pods./binding" && verb === "create") return bindPod(registry, scope, request);
   if (subresourceKey === "pods./eviction" && verb === "create") return evictPod(registry, scope, request);
   if (kind.subresources?.some(({ name }) => name === subresource)) throw methodNotAllowed();
@@ -133,7 +133,7 @@ function handleSubresource(call: CallContext, subresource: string): Promise<Core
 
 /**
  * Handles a subresource that returns the full object but can change only a part of it. `part` is "status", "main"
- * (everything except the status) or "exact" (the result of `discardDisallowedChanges`, stored without validation).
+ * (everything except the status) or "verbatim" (the result of `discardDisallowedChanges`, stored without validation).
  */
 async function handlePartialUpdate(
   call: CallContext,
@@ -143,7 +143,7 @@ async function handlePartialUpdate(
   const { registry, scope, request, name } = call;
   if (request.verb === "get") return respond(call, await getObject(registry, scope, name, request.query));
   if (request.verb !== "update" && request.verb !== "patch") throw methodNotAllowed();
-  if (part !== "exact" && isApply(request)) return apply(call, part, discardDisallowedChanges);
+  if (part !== "verbatim" && isApply(request)) return apply(call, part, discardDisallowedChanges);
   return respond(call, await updateOrPatch(call, part, discardDisallowedChanges));
 }
 

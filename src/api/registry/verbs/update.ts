@@ -40,10 +40,10 @@ export interface UpdateRequest {
    * The part of the object that the request can change:
    * - "main": everything except status.
    * - "status": status, and the metadata that status_metadata.ts allows.
-   * - "exact": whatever `desiredFrom` returns. Validation is skipped, so use this only for changes that the server
+   * - "verbatim": whatever `desiredFrom` returns. Validation is skipped, so use this only for changes that the server
    *   builds itself.
    */
-  readonly part: "main" | "status" | "exact";
+  readonly part: "main" | "status" | "verbatim";
   /**
    * The field manager that will own the changed fields. "precomputed" keeps the managedFields of the desired object, as
    * server-side apply requires. If absent, no manager is recorded, as for a pod binding.
@@ -212,7 +212,7 @@ async function admitAndValidate(
   await mutate(registry.admission, admission);
   if (view && admission.object) view.applyMutations(desired, admission.object);
   if (request.part === "status") copyMetadata(desired, old, statusMetadataRule(kind).resetFields);
-  if (request.part === "exact") {
+  if (request.part === "verbatim") {
     await validate(registry.admission, admission);
     return admission.storeComparisons;
   }

@@ -23,7 +23,7 @@ export function define(cli: Cli) {
     .action(async (file, { volumes, memoryLimit, ...flags }) => {
       if (volumes === false && memoryLimit !== undefined)
         throw new UsageError("--memory-limit has no effect with --no-volumes: remove one of them");
-      const { manifest, decryption } = await readBackup(cli, file, flags, { versions: "check" });
+      const { manifest, decryption } = await readBackup(cli, file, flags, { versions: "verifyOnly" });
       const volumeResult =
         volumes === false ? undefined : await verifyVolumes(cli, file, manifest, decryption, memoryLimit);
       const verdict = volumeResult?.wasSkipped ? "objects intact, volume data NOT VERIFIED" : "intact";

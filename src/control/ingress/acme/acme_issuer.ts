@@ -131,9 +131,9 @@ export class AcmeIssuer {
     const advice = await this.#advisor.advice(current.certificate);
     if (secret.metadata.annotations?.[directoryAnnotation] === undefined) {
       // An older version of Wherry wrote the Secret without recording the CA. Renew now if the certificate appears to
-      // come from another CA: the configured CA does not know it ("unknown"), or it is a leftover staging certificate.
+      // come from another CA: the configured CA does not know it, or it is a leftover staging certificate.
       const isStaging = /\(STAGING\)/.test(new X509Certificate(current.certificate).issuer);
-      if (advice.result === "unknown" || (isStaging && !directoryUrl.includes("staging")))
+      if (advice.result === "unknownCertificate" || (isStaging && !directoryUrl.includes("staging")))
         return { renewAtMs: 0, nextCheckMs: 0 };
       if (advice.result !== "failed") await recordAcmeDirectory(client, secret, directoryUrl);
     }

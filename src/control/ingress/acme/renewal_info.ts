@@ -9,10 +9,10 @@ export interface RenewalAdvice {
    * The outcome of the ARI request:
    * - "window": the CA suggested a renewal window.
    * - "unsupported": the CA or the certificate does not support ARI.
-   * - "unknown": the CA does not recognize the certificate.
+   * - "unknownCertificate": the CA does not recognize the certificate.
    * - "failed": the request failed.
    */
-  readonly result: "window" | "unsupported" | "unknown" | "failed";
+  readonly result: "window" | "unsupported" | "unknownCertificate" | "failed";
   /** A time within the CA's suggested window, or Infinity if there is no window. */
   readonly renewAtMs: number;
   readonly nextCheckMs: number;
@@ -72,7 +72,7 @@ export class RenewalAdvisor {
       return { result: "window", renewAtMs: start + (end - start) * fraction, nextCheckMs: nowMs + intervalMs };
     } catch (error) {
       if (error instanceof AcmeError && (error.status === 400 || error.status === 404))
-        return { result: "unknown", ...withoutWindow };
+        return { result: "unknownCertificate", ...withoutWindow };
       throw error;
     }
   }

@@ -52,13 +52,8 @@ export interface ConnectionOwner {
   onSocketClosed(connection: PeerConnection): void;
 }
 
-/**
- * - "greeting": waiting for the peer's hello.
- * - "waiting": not yet chosen to carry data.
- * - "up": carrying data.
- * - "over": closing or closed.
- */
-type State = "greeting" | "waiting" | "up" | "over";
+/** A "standby" connection has not yet been chosen to carry data. "closed" includes a connection that is closing. */
+type State = "awaitingHello" | "standby" | "active" | "closed";
 
 /** A connection on which TLS has proved that the peer holds `publicKey`. Handles the hello, frames and heartbeats. */
 export class PeerConnection {
@@ -68,7 +63,7 @@ export class PeerConnection {
   readonly #socket: TLSSocket;
   readonly #owner: ConnectionOwner;
   readonly #reader = new MessageReader();
-  #state: State = "greeting";
+  #state: State = "awaitingHello";
   #hello: Hello | undefined;
   /** Messages not yet passed to the socket. */
   #sendQueue: Uint8Array[] = [];
@@ -105,11 +100,11 @@ export class PeerConnection {
   }
 
   get isUp(): boolean {
-    return this.#state === "up";
+    return this.#state === "active";
   }
 
   get isClosed(): boolean {
-    return this.#state === "over";
+    return this.#state === "closed";
   }
 
   /** The peer's hello, once it has arrived. */
@@ -126,7 +121,7 @@ export class PeerConnection {
   }
 
   send(frame: Uint8Array): boolean {
-    if (this.#state !== "up" || this.queuedBytes + frame.length > maxQueuedBytes) return false;
+    if (this.#state !== "active" || this.queuedBytes + frame.length > maxQueuedBytes) return false;
     this.#enqueue(messageTypes.data, frame);
     return true;
   }
@@ -136,7 +131,7 @@ export class PeerConnection {
    * sent a `use` message.
    */
   use(notifyPeer: boolean): void {
-    this.#state = "up";
+    this.#state = "active";
     if (notifyPeer) this.#enqueue(messageTypes.use, emptyPayload);
     this.#ping();
   }
@@ -148,9 +143,9 @@ export class PeerConnection {
 
   /** Closes gracefully: queued data gets one second to be sent. Only `onSocketClosed` is called afterwards. */
   end(reason: string): void {
-    if (this.#state === "over") return;
+    if (this.#state === "closed") return;
     this.#enqueue(messageTypes.bye, Buffer.from(reason));
-    this.#state = "over";
+    this.#state = "closed";
     this.#ticks = 0;
     this.#flush();
     if (this.#sendQueue.length === 0) this.#socket.end();
@@ -158,7 +153,7 @@ export class PeerConnection {
 
   /** Closes at once, and discards queued data. */
   destroy(): void {
-    this.#state = "over";
+    this.#state = "closed";
     this.#socket.destroy();
   }
 
@@ -168,13 +163,13 @@ export class PeerConnection {
    */
   tick(): void {
     this.#ticks++;
-    if (this.#state === "over") {
+    if (this.#state === "closed") {
       if (this.#ticks >= lingerTicks) this.#socket.destroy();
       return;
     }
     // Count quiet ticks during setup too, so that the silence timeout does not restart when the connection is chosen.
     this.#quietTicks++;
-    if (this.#state !== "up") {
+    if (this.#state !== "active") {
       if (this.#ticks >= setupTimeoutTicks)
         this.#closeAndNotify(this.#hello === undefined ? "no hello" : "no decision");
       return;
@@ -221,7 +216,7 @@ export class PeerConnection {
         // down.
         if (this.#isBackedUp) this.#quietTicks = 0;
         if (this.#sendQueue.length > 0) this.#flush();
-        else if (this.#state === "over") this.#socket.end();
+        else if (this.#state === "closed") this.#socket.end();
       });
     }
     this.#isBackedUp = this.#sendQueue.length > 0;
@@ -229,11 +224,11 @@ export class PeerConnection {
 
   #read(chunk: Uint8Array): void {
     this.#quietTicks = 0;
-    if (this.#state === "over") return;
+    if (this.#state === "closed") return;
     try {
       this.#reader.read(chunk, (type, payload) => {
         this.#handleMessage(type, payload);
-        return this.#state !== "over";
+        return this.#state !== "closed";
       });
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
@@ -243,7 +238,7 @@ export class PeerConnection {
 
   #handleMessage(type: number, payload: Uint8Array): void {
     if (type === messageTypes.data) {
-      if (this.#state !== "up") throw new ProtocolError("a frame over a connection that is not in use");
+      if (this.#state !== "active") throw new ProtocolError("a frame over a connection that is not in use");
       this.#owner.onFrame(this, payload);
     } else if (type === messageTypes.ping) {
       if (payload.length !== 8) throw new ProtocolError("a malformed ping");
@@ -251,7 +246,7 @@ export class PeerConnection {
     } else if (type === messageTypes.pong) this.#handlePong(payload);
     else if (type === messageTypes.hello) this.#handleHello(payload);
     else if (type === messageTypes.use) {
-      if (this.#state !== "waiting") throw new ProtocolError("an unexpected message to use this connection");
+      if (this.#state !== "standby") throw new ProtocolError("an unexpected message to use this connection");
       this.#owner.onChosenByPeer(this);
     } else if (type === messageTypes.bye) this.#handleLoss(Buffer.from(payload).toString("utf8", 0, 200));
     else throw new ProtocolError(`a message of the unknown type ${type}`);
@@ -259,13 +254,14 @@ export class PeerConnection {
 
   #handleHello(payload: Uint8Array): void {
     const hello = decodeHello(payload);
-    if (this.#state !== "greeting" || hello === undefined) throw new ProtocolError("a malformed or unexpected hello");
+    if (this.#state !== "awaitingHello" || hello === undefined)
+      throw new ProtocolError("a malformed or unexpected hello");
     if (hello.version !== protocolVersion) {
       this.#closeAndNotify(`it uses version ${hello.version} of the peer protocol, not ${protocolVersion}`);
       return;
     }
     this.#hello = hello;
-    this.#state = "waiting";
+    this.#state = "standby";
     this.#ticks = 0;
     this.#owner.helloReceived(this);
   }
@@ -286,7 +282,7 @@ export class PeerConnection {
   }
 
   #handleLoss(reason: string): void {
-    if (this.#state === "over") return;
+    if (this.#state === "closed") return;
     this.destroy();
     this.#owner.onConnectionLost(this, reason);
   }

@@ -1,7 +1,7 @@
 import type { ConnectionBudget } from "./tcp.ts";
 
-/** The index of each thread's counters. "thread" is the worker thread that forwards connections. */
-const threadIndexes = { main: 0, thread: 1 } as const;
+/** The index of each thread's counters. */
+const threadIndexes = { main: 0, worker: 1 } as const;
 
 /**
  * One connection limit for both threads of the proxy. Each thread counts its own connections, and may use the capacity

@@ -65,8 +65,7 @@ export class FleetChecker {
     ];
     for (const node of nodes)
       node.docker.listen((event) => {
-        // "cut" means that Docker's event stream broke.
-        if (event !== "cut" && event.type === "started") this.#onContainerStarted(node, event.podUid);
+        if (event !== "disconnected" && event.type === "started") this.#onContainerStarted(node, event.podUid);
       });
   }
 

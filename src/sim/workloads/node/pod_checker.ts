@@ -39,8 +39,7 @@ export class PodChecker {
       new WatchChecker(podKind, node, model, clock, (type, object) => this.#onPod(type, object)),
     ];
     node.docker.listen((event) => {
-      // "cut" means that Docker's event stream broke.
-      if (event !== "cut" && event.type === "started") this.#checkNoDuplicateContainers();
+      if (event !== "disconnected" && event.type === "started") this.#checkNoDuplicateContainers();
     });
   }
 

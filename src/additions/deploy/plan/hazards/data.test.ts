@@ -21,8 +21,8 @@ const withAnonymousVolume = { services: serviceWithVolumes("db", "/data") };
 const withoutVolumes = { services: service("db") };
 const withRenamedVolume = { services: serviceWithVolumes("db", "pg:/data"), volumes: "pg: {}" };
 /**
- * A read-only directory, which the deploy copies to the cluster. The content "large" simulates a file that is too large
- * to copy.
+ * A read-only directory, which the deploy copies to the cluster. The content "tooLarge" simulates a file that is too
+ * large to copy.
  */
 const withHtmlDirectory = (content: string) => ({
   services: serviceWithVolumes("db", "./html:/data:ro"),
@@ -193,19 +193,19 @@ const cases: HazardTestCase[] = [
   ],
   [
     "a copied directory becomes too large to copy",
-    [withHtmlDirectory("small"), withHtmlDirectory("large")],
+    [withHtmlDirectory("small"), withHtmlDirectory("tooLarge")],
     dataLossHazard,
   ],
   [
     "a copied directory becomes too large to copy, without a record",
-    [withHtmlDirectory("small"), dropDeploymentRecords, withHtmlDirectory("large")],
+    [withHtmlDirectory("small"), dropDeploymentRecords, withHtmlDirectory("tooLarge")],
     dataLossHazard,
   ],
   ["a copied directory changes", [withHtmlDirectory("small"), withHtmlDirectory("other")], []],
-  ["a large directory stays large", [withHtmlDirectory("large"), withHtmlDirectory("large")], []],
+  ["a large directory stays large", [withHtmlDirectory("tooLarge"), withHtmlDirectory("tooLarge")], []],
   [
     "a large directory is mounted on the server",
-    [withHtmlDirectory("large"), { ...withHtmlDirectory("large"), node: "n1" }],
+    [withHtmlDirectory("tooLarge"), { ...withHtmlDirectory("tooLarge"), node: "n1" }],
     [],
   ],
   ["another configuration file", [withConfigFile("a.conf"), withConfigFile("b.conf")], []],

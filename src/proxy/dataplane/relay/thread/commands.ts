@@ -18,14 +18,14 @@ export interface ThreadSetup {
  * - "open" creates a relay, and "setTargets" replaces its endpoints.
  * - "stop" makes one relay stop accepting connections.
  * - "abort" resets the connections of all relays.
- * - "end" does the same as "abort", and then exits the thread.
+ * - "exit" does the same as "abort", and then exits the thread.
  */
 export type ThreadCommand =
   | { readonly type: "open"; readonly relay: number; readonly bind: RelayAddress; readonly targets: RelayTargets }
   | { readonly type: "setTargets"; readonly relay: number; readonly targets: RelayTargets }
   | { readonly type: "stop"; readonly relay: number }
   | { readonly type: "abort" }
-  | { readonly type: "end" };
+  | { readonly type: "exit" };
 
 /**
  * The forwarding thread's response to a command. For "open", the value is the bound port. For "setTargets", it is the

@@ -42,7 +42,7 @@ export async function runRelayThread(): Promise<void> {
   if (setup === null) throw new Error("wherry relay-thread is internal: only the proxy can start it");
   const { port, wakeFd, budget } = setup;
   const loop = new EventLoop();
-  const relays = new LocalTcpRelays(epollTcp(loop), loop, new SharedBudget(budget.limit, budget.counts, "thread"));
+  const relays = new LocalTcpRelays(epollTcp(loop), loop, new SharedBudget(budget.limit, budget.counts, "worker"));
   const relaysById = new Map<number, LiveRelay>();
   let hasCommands = true;
   const handleEvents = () => {
@@ -68,7 +68,7 @@ export async function runRelayThread(): Promise<void> {
         relaysById.delete(command.relay);
         return 0;
       case "abort":
-      case "end":
+      case "exit":
         await relays.abort();
         return 0;
     }
@@ -83,7 +83,7 @@ export async function runRelayThread(): Promise<void> {
         (error: unknown) => ({ error: describeError(error) }),
       );
       port.postMessage(response);
-      if (command.type === "end") return loop.close();
+      if (command.type === "exit") return loop.close();
     }
     hasCommands = false;
     if (loop.runOnce(maxWaitMs)) noteActivity();

@@ -95,7 +95,7 @@ export class ThreadRelays implements TcpRelays {
   /** Resets every connection, and stops the thread. */
   shutDown(): Promise<void> {
     this.#onFailure = undefined;
-    return this.#requestIgnoringErrors({ type: "end" });
+    return this.#requestIgnoringErrors({ type: "exit" });
   }
 
   /** Sends a command and ignores failures, because a dead thread has nothing left to stop. */
