@@ -50,7 +50,7 @@ export async function withReleaseImages(
       throw new DeployError(
         `nothing was changed, because ${name} ran an image that ${node} no longer has. To use the current ${image} instead, add --by-tag`,
       );
-    // "tagUnchanged" means that the tag still points to the same image. "unknown" means that the node gave no reference.
+    // "unknown" means that the node gave no reference.
     const reference = lastImage === "tagUnchanged" ? image : lastImage === "unknown" ? id : lastImage.reference;
     if (reference.startsWith("sha256:")) preferredNode = node;
     if (reference === image) continue;
