@@ -66,8 +66,8 @@ const formatValues = new Map(Object.entries(formats).map(([name, check]) => [nam
 /** The cost of matching a format's regex. It assumes 128 characters, an upper bound on the regex's length. */
 const patternCost = 128 * costs.pattern;
 const validateCost: CostRule = {
-  estimate: ([, perCharacter = unknownSize]) => ({
-    cost: scaled(scaled(perCharacter, costs.perCharacter), patternCost),
+  estimate: ([, textSize = unknownSize]) => ({
+    cost: scaled(scaled(textSize, costs.perCharacter), patternCost),
   }),
   actual: traversalCost(1).actual,
 };

@@ -159,7 +159,7 @@ export class NodeRegistration {
     const problem = networkProblemOf(node);
     if (problem !== undefined && problem !== (previousNode && networkProblemOf(previousNode)))
       this.#options.events.report(node, "Warning", networkProblemType, problem);
-    // `storeSwitch` is a message that is set if Docker has switched between its classic and containerd image stores.
+    // `imageStoreWarning` is set if Docker has switched between its classic and containerd image stores.
     const imageStoreMessage = this.#runtimeVersion?.imageStoreWarning;
     if (imageStoreMessage !== undefined && imageStoreMessage !== this.#lastImageStoreMessage) {
       this.#options.events.report(node, "Warning", "ImageStoreChanged", imageStoreMessage);

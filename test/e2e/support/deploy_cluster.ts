@@ -80,9 +80,9 @@ export class RealDeployCluster implements DeployCluster {
 
   wherry(checkout: Checkout, argv: readonly string[], killAfterMs: number): Promise<CommandResult> {
     const dataDir = join(this.#directory, "data");
-    const onNode = {
+    const onNode: Partial<HostIo> = {
       runningNodeDataDir: async () => dataDir,
-      programs: realCommandRunner,
+      commandRunner: realCommandRunner,
       listeningPorts: readListeningPorts,
     };
     const effects: HostIo = {

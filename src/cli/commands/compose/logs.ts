@@ -16,7 +16,7 @@ export function define(cli: Cli) {
     throw new InvalidArgumentError("It must be a time such as 2026-01-02T13:23:37Z, or a duration such as 42m.");
   };
   const parseLineCount = (text: string) => (text === "all" || text === "-1" ? -1 : parseCount(text));
-  // `hasOwnF` frees -f for --follow. In most Compose commands, -f means --file.
+  // `overridesShortF` frees -f for --follow. In most Compose commands, -f means --file.
   return composeCommand("Print the logs of a project's containers", {}, { overridesShortF: true })
     .argument("[service...]", "Services whose logs to print (default: all)")
     .option("-f, --follow", "Stream the logs, also of containers that start later")

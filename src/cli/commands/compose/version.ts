@@ -3,7 +3,7 @@ import type { Cli } from "../../cli.ts";
 import { composeCommand } from "../../compose/project_flags.ts";
 
 export function define(cli: Cli) {
-  // `hasOwnF` frees -f for --format. In most Compose commands, -f means --file.
+  // `overridesShortF` frees -f for --format. In most Compose commands, -f means --file.
   return composeCommand("Print Wherry's version, without contacting the server", {}, { overridesShortF: true })
     .addOption(new Option("-f, --format <format>", "Output format").choices(["pretty", "json"]).default("pretty"))
     .option("--short", "Print only the version number")

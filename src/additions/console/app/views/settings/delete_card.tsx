@@ -15,7 +15,14 @@ export function DeleteCard({ app, managers }: { readonly app: App; readonly mana
   const { run, isBusy, failure } = useAction();
   const request = { namespace: app.namespace, workloads: [workloadRef(app)] };
   const remove = () =>
-    confirmAndRemove({ ...managers, subject: "app", name: app.name, request, domains: externalAddressesOf([app]) });
+    confirmAndRemove({
+      gitSource: managers.source,
+      helmRelease: managers.helm,
+      subject: "app",
+      name: app.name,
+      request,
+      domains: externalAddressesOf([app]),
+    });
   return (
     <Card title={texts.title} actions={managers.project && <a href={linkToProject(app)}>{texts.openProject}</a>}>
       <p class="quiet">{texts.hint}</p>
