@@ -14,6 +14,7 @@ import type { ProjectRef } from "./generated_values.ts";
 import { ignoreForbiddenOrNotFound, readRecord } from "./record/store.ts";
 import { readContent } from "./releases/content.ts";
 import { readReleases } from "./releases/ledger.ts";
+import { savedSettingsSecret } from "./route/protocol.ts";
 
 const SavedSettings = z.object({
   host: z.string().optional(),
@@ -38,7 +39,7 @@ export type SavedSettings = z.infer<typeof SavedSettings>;
 
 const settingsLabel = "wherry.io/settings";
 const settingsKey = "settings.json";
-const secretName = (project: string) => `wherry-settings-${objectName(project)}`;
+const secretName = (project: string) => savedSettingsSecret(objectName(project));
 
 export const settingsPath = ({ name, namespace }: ProjectRef) => resourcePath(secretKind, namespace, secretName(name));
 
@@ -86,8 +87,8 @@ export async function withoutRolledBackSettings(
 }
 
 /**
- * Reads the settings from the last release, because `compose down` deletes the settings Secret. Releases are kept as
- * long as the project has data, so a database's saved password can still be recovered.
+ * Reads the settings from the last release, because `compose down` deletes a settings Secret that has no variables.
+ * Releases are kept as long as the project has data.
  */
 async function settingsOfLastRelease(api: RestClient, project: ProjectRef): Promise<SavedSettings | undefined> {
   const id = { type: "compose", ...project } as const;

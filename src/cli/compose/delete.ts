@@ -18,8 +18,9 @@ import {
   checkRemoval,
   deletedObjectsOf,
   isClaim,
-  noteKeptVolumes,
+  noteKeptObjects,
   performRemoval,
+  printNotes,
   removeOneOffContainers,
 } from "./take_down.ts";
 
@@ -55,10 +56,12 @@ export async function deleteProject(
   const volumes = options.volumes ?? (claims.length > 0 && (await confirmVolumeDeletion(cli, names)));
   const request = { ...baseRequest, volumes };
   // Exit with code 2 if a hazard was not accepted.
-  const objectsToDelete = deletedObjectsOf(await withAllowFlagHints(checkRemoval(cli, request), 2));
+  const preview = await withAllowFlagHints(checkRemoval(cli, request), 2);
+  const objectsToDelete = deletedObjectsOf(preview);
   if (!volumes && claims.length > 0)
     await cli.warn(`volumes were not deleted: ${names} (use --volumes to delete them)`);
   if (options.isDry) {
+    await printNotes(cli, preview);
     for (const object of objectsToDelete) await options.show(object);
     return objectsToDelete.length > 0;
   }
@@ -66,7 +69,7 @@ export async function deleteProject(
   const timeout = options.timeoutMs > 0 ? abortAfter(context.clock, options.timeoutMs) : undefined;
   try {
     await removeOneOffContainers(cli, await listOneOffContainers(cli, target));
-    await noteKeptVolumes(
+    await noteKeptObjects(
       cli,
       await performRemoval({ ...context, report, signal: timeout?.signal }, request, options.graceSeconds),
     );

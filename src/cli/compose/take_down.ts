@@ -5,6 +5,7 @@ import type { DeployContext } from "../../additions/deploy/context.ts";
 import { refOf } from "../../additions/deploy/manifest.ts";
 import { removeAndWait } from "../../additions/deploy/objects.ts";
 import type { RemovalRequest } from "../../additions/deploy/plan/plan.ts";
+import { noTrashNote } from "../../additions/deploy/plan/removal.ts";
 import { gracePeriodProblems } from "../../additions/deploy/plan/run_state.ts";
 import type { Preview } from "../../additions/deploy/preview.ts";
 import { ignoreForbiddenOrNotFound } from "../../additions/deploy/record/store.ts";
@@ -73,14 +74,17 @@ export async function takeDown(cli: Cli, target: TargetProject, options: DownOpt
     for (const object of deletedObjectsOf(preview))
       if (isComposeWorkloadKind(object)) await reportStep(cli, "Service", object.name, "would be removed");
       else if (isClaim(object)) await reportStep(cli, "Volume", object.name, "would be removed");
+    await printNotes(cli, preview);
+    await noteKeptObjects(cli, preview);
     return;
   }
   await rememberCurrentImages((await cli.session()).api, target).catch(ignoreForbiddenOrNotFound);
   await removeOneOffContainers(cli, oneOffsToRemove);
   preview = await performRemoval(await composeContext(cli), request, options.graceSeconds);
-  await noteKeptVolumes(cli, preview);
-  if (deletedObjectsOf(preview).some(isClaim))
-    await cli.warn(`note: to get a volume back from the trash, run: wherry undelete pvc NAME -n ${namespace}`);
+  await noteKeptObjects(cli, preview);
+  for (const { name } of deletedObjectsOf(preview).filter(isClaim))
+    if (!preview.notes.includes(noTrashNote(name)))
+      await cli.warn(`note: to get the volume back from the trash, run: wherry undelete pvc ${name} -n ${namespace}`);
   const keptOrphans =
     requestedServices.length > 0
       ? []
@@ -132,9 +136,13 @@ export async function performRemoval(
   return preview;
 }
 
-export async function noteKeptVolumes(cli: Cli, { kept }: Preview): Promise<void> {
-  for (const { object, reason } of kept.filter(({ object }) => isClaim(object)))
-    await cli.warn(`note: the volume ${object.name} is kept, because ${reason}`);
+export async function printNotes(cli: Cli, { notes }: Preview): Promise<void> {
+  for (const note of notes) await cli.warn(`note: ${note}`);
+}
+
+export async function noteKeptObjects(cli: Cli, { kept }: Preview): Promise<void> {
+  for (const { object, reason } of kept)
+    await cli.warn(`note: the ${isClaim(object) ? "volume" : object.kind} ${object.name} is kept, because ${reason}`);
 }
 
 export async function removeOneOffContainers(cli: Cli, containers: readonly Container[]): Promise<void> {

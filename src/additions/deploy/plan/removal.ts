@@ -13,11 +13,14 @@ import { composeEnvironmentLabel } from "../../wherry_api/deploy/compose_label.t
 import { environmentOwnerLabel, labelValueOf } from "../../wherry_api/deploy/values_label.ts";
 import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import { localPathProvisioner } from "../../wherry_api/storage/local_path.ts";
-import { keyOf, refOf } from "../manifest.ts";
+import { keyOf, type ObjectRef, refOf } from "../manifest.ts";
+import { accessRestrictionTypes } from "../record/exposure.ts";
 import type { DeploymentRecord, RecordedService } from "../record/record.ts";
 import { projectOf } from "../record/workloads.ts";
-import { savedFilesLabel } from "../route/protocol.ts";
+import { savedFilesLabel, savedSettingsSecret } from "../route/protocol.ts";
 import { parseSavedObjects } from "../route/saved_files.ts";
+import { settingsIn } from "../saved_settings.ts";
+import { hazard } from "./comparison.ts";
 import type { Hazard } from "./hazard.ts";
 import type { ClusterSnapshot, KeptObject, LiveObject, Plan, RemovalRequest } from "./plan.ts";
 import { removalSteps } from "./removal_steps.ts";
@@ -40,13 +43,21 @@ interface Scope {
   readonly isEntireProject: boolean;
 }
 
+/** The plan's note for a deleted claim whose storage has no trash, such as a CSI volume. */
+export const noTrashNote = (claim: string) =>
+  `the volume ${claim} does not go to the trash. If its reclaim policy is Delete, its data is deleted permanently`;
+
 export function planRemoval(observed: ClusterSnapshot, request: RemovalRequest): Plan {
   const scope = scopeOf(observed, request);
   const claims = request.volumes ? claimsToDelete(scope) : { deleted: [], kept: [] };
   const attached = request.keepsAttached ? { deleted: [], kept: [] } : attachedObjects(scope);
+  const irreplaceable = attached.deleted.flatMap((one) => {
+    const reason = whyAttachedStays(scope, one);
+    return reason === undefined ? [] : [{ object: refOf(one), reason }];
+  });
   const candidates = [
     ...scope.workloads,
-    ...attached.deleted,
+    ...attached.deleted.filter((one) => whyAttachedStays(scope, one) === undefined),
     ...savedFilesSecrets(scope, observed),
     ...claims.deleted,
   ];
@@ -54,10 +65,12 @@ export function planRemoval(observed: ClusterSnapshot, request: RemovalRequest):
   const deleted = steps.flatMap((step) => (step.type === "delete" ? [step.target] : []));
   return {
     steps,
-    hazards: gitSourceHazards(observed, deleted),
+    hazards: [...gitSourceHazards(observed, deleted), ...accessControlHazards(deleted)],
     problems: otherProjectProblems(observed, request),
-    notes: [],
-    kept: [...attached.kept, ...kept, ...claims.kept],
+    notes: ofKinds(deleted, "PersistentVolumeClaim")
+      .filter(({ object }) => !goesToTrash(object))
+      .map(({ name }) => noTrashNote(name)),
+    kept: [...attached.kept, ...irreplaceable, ...kept, ...claims.kept],
     record: nextRecord(scope, deleted),
   };
 }
@@ -118,6 +131,44 @@ function attachedObjects({ request, objects, project, workloads, isEntireProject
     deleted: [...attached, ...affectedIngresses.filter((one) => !sharedIngresses.includes(one))],
     kept: sharedIngresses.map((one) => ({ object: refOf(one), reason: "it also routes to another app" })),
   };
+}
+
+/** The access restrictions that a user has added to a project's Ingress. A Compose file cannot declare any. */
+const addedRestrictions = (one: LiveObject) =>
+  one.kind.kind === "Ingress" && projectOf(one) !== undefined
+    ? accessRestrictionTypes(one.object.metadata?.annotations)
+    : [];
+
+const isSettingsSecret = ({ project }: Scope, { kind, name }: Pick<ObjectRef, "kind" | "name">) =>
+  project !== undefined && kind === "Secret" && name === savedSettingsSecret(project);
+
+/** Returns a reason if the object holds something that the next deploy cannot re-create from the files. */
+function whyAttachedStays(scope: Scope, one: LiveObject): string | undefined {
+  const { request, record } = scope;
+  if (request.forgets) return undefined;
+  const restrictions = addedRestrictions(one);
+  if (restrictions.length > 0)
+    return `the next deploy would not restore its access control (${restrictions.join(", ")}). To delete it, run: wherry delete ingress ${one.name} -n ${request.namespace}`;
+  if (!isSettingsSecret(scope, refOf(one))) return undefined;
+  const isRolledBack = record?.objects.some((entry) => entry.isOrphan && isSettingsSecret(scope, entry));
+  // Keep the variables even if the project has no claims, because an earlier removal may have moved them to the trash.
+  const hasVariables = Object.keys(settingsIn(one.object)?.variables ?? {}).length > 0;
+  return hasVariables && !isRolledBack
+    ? "the project's data may need its saved variables. The next deploy uses them"
+    : undefined;
+}
+
+function accessControlHazards(deleted: readonly LiveObject[]): Hazard[] {
+  return deleted
+    .filter((one) => addedRestrictions(one).length > 0)
+    .map((one) =>
+      hazard(
+        "restriction",
+        ["ingress", one.name],
+        `the Ingress ${one.name} has access control (${addedRestrictions(one).join(", ")}) that a later deploy would not restore`,
+        "If you will deploy the app again, stop it instead",
+      ),
+    );
 }
 
 /**
@@ -252,7 +303,8 @@ function otherProjectProblems(
     .map(({ name }) => `these objects belong to the project ${name}, not ${project}. If you mean it, use -p ${name}`);
 }
 
-function nextRecord({ request, record, objects }: Scope, deleted: readonly LiveObject[]): DeploymentRecord | undefined {
+function nextRecord(scope: Scope, deleted: readonly LiveObject[]): DeploymentRecord | undefined {
+  const { request, record, objects } = scope;
   if (record === undefined) return undefined;
   const remaining = objects.filter((one) => !deleted.includes(one));
   const claims = ofKinds(remaining, "PersistentVolumeClaim");
@@ -279,5 +331,6 @@ function nextRecord({ request, record, objects }: Scope, deleted: readonly LiveO
   const recorded = record.objects.filter((one) =>
     request.project === undefined ? !deletedKeys.has(keyOf(one)) : remainingKeys.has(keyOf(one)),
   );
-  return recorded.length + services.length === 0 ? undefined : { ...record, objects: recorded, services };
+  const isEmpty = services.length === 0 && recorded.every((one) => isSettingsSecret(scope, one));
+  return isEmpty ? undefined : { ...record, objects: recorded, services };
 }

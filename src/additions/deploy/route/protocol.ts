@@ -158,3 +158,6 @@ export interface PastDeployment {
   readonly isOk: boolean;
   readonly log: string;
 }
+
+/** The name of the Secret with a project's saved domain and variables. */
+export const savedSettingsSecret = (project: string) => `wherry-settings-${project}`;

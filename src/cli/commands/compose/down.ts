@@ -11,7 +11,10 @@ const unsupportedFlags = {
 export function define(cli: Cli) {
   return composeCommand("Remove a project's services. Its volumes and its namespace stay", unsupportedFlags)
     .argument("[service...]", "Services to remove (default: all)")
-    .option("-v, --volumes", "Also move the volumes to the trash, except external ones and those of bind mounts")
+    .option(
+      "-v, --volumes",
+      "Also delete the volumes, except external ones and those of bind mounts. Local and replicated volumes go to the trash; others, such as CSI volumes, do not",
+    )
     .option(
       "--remove-orphans",
       "Also remove services that are no longer in the Compose file, and stop the containers of run",

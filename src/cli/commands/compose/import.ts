@@ -113,7 +113,7 @@ export function define(cli: Cli) {
         await revertImport(cli, store, target, record);
       } else if (existsInCluster)
         throw new Error(
-          `the project ${name} already exists in the namespace ${target.namespace}, and an import never overwrites data. To move its volumes to the trash first, run: wherry compose -p ${name} down -v`,
+          `the project ${name} already exists in the namespace ${target.namespace}, and an import never overwrites data. To delete it and its volumes first, run: wherry compose -p ${name} down -v`,
         );
       const plan = await planImport(cli, target, await projectContainers(cli, name), options);
       // After undoing an interrupted import, do not ask again: the user has already agreed to import again, and

@@ -5,7 +5,7 @@
 import { useState } from "preact/hooks";
 import type { RemovalRequest } from "../../../../deploy/plan/plan.ts";
 import type { Preview } from "../../../../deploy/preview.ts";
-import { savedFilesSecret } from "../../../../deploy/route/protocol.ts";
+import { savedFilesSecret, savedSettingsSecret } from "../../../../deploy/route/protocol.ts";
 import { linkTo } from "../../hooks.ts";
 import { confirmAction, Notice } from "../../ui/index.ts";
 import { confirmationOf, previewRemoval } from "./deploy_api.ts";
@@ -103,7 +103,9 @@ function RemovalEffects({ gitSource, helmRelease, domains, keepVolumes, trashVol
       {helmRelease && <Notice tone="warning">{texts.helmWarning(helmRelease)}</Notice>}
       <ul class="effects">
         <li>{texts.deletedObjects(objects.map(({ kind, name }) => `${kind} ${name}`))}</li>
-        {objects.some(({ name }) => name.startsWith(savedFilesSecret(""))) && <li>{texts.savedFilesWarning}</li>}
+        {objects.some(
+          ({ name }) => name.startsWith(savedFilesSecret("")) || name.startsWith(savedSettingsSecret("")),
+        ) && <li>{texts.savedFilesWarning}</li>}
         {domains.length > 0 && <li>{texts.lostAddresses(domains)}</li>}
         {kept.map(({ object, reason }) => (
           <li key={`${object.kind}/${object.name}`}>{strings.review.keptBecause(object, reason)}</li>

@@ -146,7 +146,7 @@ export const strings = {
     trashHint:
       "By default, an administrator can restore them for seven days. If the trash is turned off, their data is lost.",
     savedFilesWarning:
-      "The saved files and variables are deleted too, including any password that you entered and that a kept volume needs.",
+      "The saved files and variables are deleted too, including any password that you entered and that a kept or restored volume needs.",
     noVolumes: "No volume is deleted.",
     gitSourceWarning: (name: string) =>
       `The Git source ${name} creates it again at its next sync. Remove it from the repository, or remove the source.`,
