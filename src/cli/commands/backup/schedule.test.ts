@@ -24,7 +24,7 @@ function fakeCluster(initial?: BackupSchedule) {
         ...extraEnvironment,
       },
     });
-  return { run, schedule: () => BackupSchedule.parse(JSON.parse(stored ?? "")) };
+  return { run, storedJson: () => stored, schedule: () => BackupSchedule.parse(JSON.parse(stored ?? "")) };
 }
 
 /**
@@ -159,4 +159,13 @@ test("WHERRY_BACKUP_PASSPHRASE replaces the passphrase only if both a cron expre
   expect(schedule().seal).toEqual(legacySchedule.seal);
   expect((await run(["schedule", "@daily", "--to", "/backups"])).err).toContain("the key has changed");
   expect(schedule().seal).toEqual({ passphrase: "a long phrase for a test" });
+});
+
+test("the Secret keeps the keys that earlier releases read", async () => {
+  const { run, storedJson } = fakeCluster(legacySchedule);
+  await run(["adopt", `/backups/${manualBackup}`]);
+  expect(storedJson()).toBe(
+    '{"version":1,"set":"2026-01-01T00:00:00Z","schedule":"@daily","to":"/backups","keep":7,' +
+      `"seal":{"passphrase":"correct horse"},"adopted":{"incarnation":"c1","files":["${manualBackup}"]}}`,
+  );
 });
