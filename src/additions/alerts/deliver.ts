@@ -19,9 +19,9 @@ export interface AlertPayload extends MessageText {
   readonly status: "firing" | "resolved" | "test";
   readonly isHighSeverity: boolean;
   readonly alerts: readonly (Pick<Alert, "key" | "finding" | "risk" | "command"> & {
-    readonly severity: Alert["gravity"];
+    readonly severity: Alert["severity"];
     /** The earlier name of `severity`, which existing webhook receivers read. */
-    readonly gravity: Alert["gravity"];
+    readonly gravity: Alert["severity"];
     readonly status: "firing" | "resolved";
     /** RFC 3339. */
     readonly since: string;

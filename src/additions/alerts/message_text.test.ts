@@ -4,17 +4,14 @@ import type { Alert } from "./state.ts";
 
 const nowMs = Date.parse("2026-12-20T02:20:00Z");
 const context = { cluster: "harbour", nowMs, timeZone: "Europe/Berlin" };
-/**
- * Builds an alert in its stored form. `gravity` is the severity, and `told` records which targets have been notified.
- */
 const alert = (key: string, finding: string): Alert => ({
   key,
-  gravity: "high",
+  severity: "high",
   finding,
   risk: "clients cannot reach the app",
   command: "wherry why deployment/web -n shop",
   sinceMs: Date.parse("2026-12-20T02:12:00Z"),
-  told: {},
+  sentTo: {},
 });
 const web = alert("AppDown shop/web", "shop/web is down: 0 of 2 pods ready: CrashLoopBackOff");
 
@@ -32,8 +29,7 @@ test("a message has the problem, its start time, its impact and a command to run
 });
 
 test("a resolution message says how long the problem lasted, and a long list of alerts is truncated", () => {
-  // `goneMs` is the time when the problem was resolved.
-  const cleared = { ...web, sinceMs: nowMs - 2 * 3_600_000, goneMs: nowMs - 3_600_000 };
+  const cleared = { ...web, sinceMs: nowMs - 2 * 3_600_000, resolvedAtMs: nowMs - 3_600_000 };
   const resolved = messageText({ firing: [], reminders: [], resolved: [cleared] }, context);
   expect(resolved.title).toBe("harbour: resolved: shop/web is down");
   expect(resolved.body).toEndWith("It lasted 60m, until 02:20 today (Europe/Berlin).");

@@ -60,7 +60,7 @@ function activeText({ finding, risk, command, sinceMs }: Alert, isReminder: bool
   ].join("\n");
 }
 
-function resolvedText({ finding, sinceMs, goneMs: resolvedAtMs = sinceMs }: Alert, context: MessageContext): string {
+function resolvedText({ finding, sinceMs, resolvedAtMs = sinceMs }: Alert, context: MessageContext): string {
   const duration = humanDuration(Math.max(0, resolvedAtMs - sinceMs));
   return `Resolved: ${finding}.\nIt lasted ${duration}, until ${formatTime(resolvedAtMs, context)}.`;
 }

@@ -1,12 +1,6 @@
 /**
  * Pure functions that decide which alerts to send to which target (such as a webhook), and when. Each alert tracks one
  * finding, which is a problem that a health check detected. DESIGN.md lists the guarantees.
- *
- * The stored state uses these field names:
- * - `gravity`: the alert's severity.
- * - `told`: for each target, when the alert was last sent to it.
- * - `goneMs`: when the problem was resolved.
- * - `lastMs`: for each target, when any message was last sent to it.
  */
 import { type Finding, type Severity, severities } from "../diagnosis/finding.ts";
 import type { AlertSettings } from "./settings.ts";
@@ -58,16 +52,16 @@ export function mergeFindings(
     const finding = unmatchedFindings.get(alert.key);
     unmatchedFindings.delete(alert.key);
     if (finding !== undefined) {
-      const { goneMs: _, ...rest } = alert;
+      const { resolvedAtMs: _, ...rest } = alert;
       const { severity, finding: text, risk, command } = finding;
-      return [{ ...rest, gravity: severity, finding: text, risk, command }];
+      return [{ ...rest, severity, finding: text, risk, command }];
     }
     // The problem cleared before any target was notified, so drop the alert.
-    if (Object.keys(alert.told).length === 0) return [];
-    return [{ ...alert, goneMs: alert.goneMs ?? nowMs }];
+    if (Object.keys(alert.sentTo).length === 0) return [];
+    return [{ ...alert, resolvedAtMs: alert.resolvedAtMs ?? nowMs }];
   });
   const newAlerts = [...unmatchedFindings].map(([key, { severity, finding, risk, command }]): Alert => {
-    return { key, gravity: severity, finding, risk, command, sinceMs: nowMs, told: {} };
+    return { key, severity, finding, risk, command, sinceMs: nowMs, sentTo: {} };
   });
   return { ...state, alerts: [...existingAlerts, ...newAlerts] };
 }
@@ -75,24 +69,28 @@ export function mergeFindings(
 /** The message that is due for the target now, or undefined. */
 export function messageFor(
   target: string,
-  { alerts, lastMs }: AlertState,
+  { alerts, lastMessageAtMs }: AlertState,
   settings: AlertSettings,
   now: { readonly ms: number; readonly isQuiet: boolean },
 ): Message | undefined {
-  if (elapsedMs(lastMs[target] ?? 0, now.ms) < settings.minInterval) return undefined;
-  const eligibleAlerts = alerts.filter(({ gravity }) => !now.isQuiet || gravity === "high");
-  const isNew = ({ told, gravity, goneMs }: Alert) => {
-    const lastSent = told[target];
-    return goneMs === undefined && (lastSent === undefined || isMoreSevere(gravity, lastSent.gravity));
+  if (elapsedMs(lastMessageAtMs[target] ?? 0, now.ms) < settings.minInterval) return undefined;
+  const eligibleAlerts = alerts.filter(({ severity }) => !now.isQuiet || severity === "high");
+  const isNew = ({ sentTo, severity, resolvedAtMs }: Alert) => {
+    const lastSent = sentTo[target];
+    return resolvedAtMs === undefined && (lastSent === undefined || isMoreSevere(severity, lastSent.severity));
   };
   const firing = eligibleAlerts.filter((alert) => isNew(alert) && elapsedMs(alert.sinceMs, now.ms) >= settings.for);
   const resolved = eligibleAlerts.filter(
-    ({ told, goneMs }) => told[target] && goneMs !== undefined && elapsedMs(goneMs, now.ms) >= settings.for,
+    ({ sentTo, resolvedAtMs }) =>
+      sentTo[target] && resolvedAtMs !== undefined && elapsedMs(resolvedAtMs, now.ms) >= settings.for,
   );
-  const reminders = eligibleAlerts.filter(({ told, goneMs, gravity }) => {
-    const lastSent = told[target];
+  const reminders = eligibleAlerts.filter(({ sentTo, resolvedAtMs, severity }) => {
+    const lastSent = sentTo[target];
     return (
-      lastSent && goneMs === undefined && gravity === "high" && elapsedMs(lastSent.atMs, now.ms) >= settings.repeat
+      lastSent &&
+      resolvedAtMs === undefined &&
+      severity === "high" &&
+      elapsedMs(lastSent.atMs, now.ms) >= settings.repeat
     );
   });
   if (firing.length + resolved.length + reminders.length === 0) return undefined;
@@ -108,7 +106,7 @@ export function messageFor(
 }
 
 const sortBySeverity = (alerts: readonly Alert[]) =>
-  severities.flatMap((severity) => alerts.filter((alert) => alert.gravity === severity));
+  severities.flatMap((severity) => alerts.filter((alert) => alert.severity === severity));
 
 /** Records that the target received the message. */
 export function recordDelivery(state: AlertState, target: string, message: Message, nowMs: number): AlertState {
@@ -118,15 +116,15 @@ export function recordDelivery(state: AlertState, target: string, message: Messa
   // back, so that the target is also notified of the resolution.
   const clearedAlerts: Alert[] = message.firing
     .filter(({ key }) => !state.alerts.some((alert) => alert.key === key))
-    .map((alert) => ({ ...alert, told: {}, goneMs: nowMs }));
+    .map((alert) => ({ ...alert, sentTo: {}, resolvedAtMs: nowMs }));
   const alerts = [...state.alerts, ...clearedAlerts].flatMap((alert): Alert[] => {
     if (sentKeys.has(alert.key))
-      return [{ ...alert, told: { ...alert.told, [target]: { atMs: nowMs, gravity: alert.gravity } } }];
+      return [{ ...alert, sentTo: { ...alert.sentTo, [target]: { atMs: nowMs, severity: alert.severity } } }];
     if (!resolvedKeys.has(alert.key)) return [alert];
-    const { [target]: _, ...told } = alert.told;
-    return Object.keys(told).length === 0 ? [] : [{ ...alert, told }];
+    const { [target]: _, ...sentTo } = alert.sentTo;
+    return Object.keys(sentTo).length === 0 ? [] : [{ ...alert, sentTo }];
   });
-  return { ...state, alerts, lastMs: { ...state.lastMs, [target]: nowMs } };
+  return { ...state, alerts, lastMessageAtMs: { ...state.lastMessageAtMs, [target]: nowMs } };
 }
 
 /** Drops the state of targets that are no longer configured. */
@@ -135,8 +133,8 @@ export function withOnlyTargets(state: AlertState, targets: readonly string[]): 
     Object.fromEntries(Object.entries(byTarget).filter(([target]) => targets.includes(target)));
   return {
     ...state,
-    lastMs: configuredOnly(state.lastMs),
-    alerts: state.alerts.map((one) => ({ ...one, told: configuredOnly(one.told) })),
+    lastMessageAtMs: configuredOnly(state.lastMessageAtMs),
+    alerts: state.alerts.map((one) => ({ ...one, sentTo: configuredOnly(one.sentTo) })),
   };
 }
 

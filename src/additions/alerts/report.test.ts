@@ -4,7 +4,7 @@ import { readReport, reportData } from "./report.ts";
 import { readSettings, settingsKey } from "./settings.ts";
 import { noAlerts } from "./state.ts";
 
-// Earlier releases read this text, so its keys must not change.
+// Earlier releases read these keys, so they must not change. report.ts maps them to the field names in memory.
 const storedAlert = {
   key: "NodeNotReady n2",
   gravity: "high",

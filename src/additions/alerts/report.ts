@@ -2,18 +2,19 @@
  * Reads and writes the alert report, which records the delivery state of alerts in the ConfigMap wherry-alerts. The
  * report is read by `wherry status`, by administrators, and by the next leader after a failover.
  */
+
 import { z } from "zod";
+import { jsonWithStoredKeys } from "../../lib/rename_keys.ts";
 import { AlertState } from "./state.ts";
 
 /** Setting this annotation on the wherry-alerts Secret requests a test message (called a "trial" in stored names). */
 export const testAlertAnnotation = "wherry.io/alerts-trial";
 
-/**
- * The result of a test message. `asked` identifies the request: it is a copy of the annotation's value. `results` has
- * one entry for each target (`to`).
- */
+/** The result of a test message. */
 export const TestAlertResult = z.object({
-  asked: z.string(),
+  /** The value of the annotation that requested the test. */
+  requestId: z.string(),
+  /** One entry for each target. `to` is the target's name. */
   results: z.array(z.object({ to: z.string(), problem: z.string().optional() })),
 });
 export type TestAlertResult = z.infer<typeof TestAlertResult>;
@@ -26,10 +27,19 @@ export interface AlertReport {
   readonly testResult: TestAlertResult | undefined;
 }
 
+/** These fields are stored under their original keys, so that earlier releases can read the report. */
+const reportJson = jsonWithStoredKeys({
+  severity: "gravity",
+  resolvedAtMs: "goneMs",
+  sentTo: "told",
+  lastMessageAtMs: "lastMs",
+  requestId: "asked",
+});
+
 export function readReport(data: Readonly<Record<string, string>> | undefined): AlertReport {
   const tryParse = <T>(schema: z.ZodType<T>, text: string | undefined): T | undefined => {
     try {
-      return text === undefined ? undefined : schema.safeParse(JSON.parse(text)).data;
+      return text === undefined ? undefined : schema.safeParse(reportJson.parse(text)).data;
     } catch {
       return undefined;
     }
@@ -43,8 +53,8 @@ export function readReport(data: Readonly<Record<string, string>> | undefined): 
 
 export function reportData({ state, problem, testResult }: AlertReport): Record<string, string> {
   return {
-    ...(state === undefined ? {} : { "state.json": JSON.stringify(state) }),
+    ...(state === undefined ? {} : { "state.json": reportJson.stringify(state) }),
     ...(problem === undefined ? {} : { problem }),
-    ...(testResult === undefined ? {} : { "trial.json": JSON.stringify(testResult) }),
+    ...(testResult === undefined ? {} : { "trial.json": reportJson.stringify(testResult) }),
   };
 }

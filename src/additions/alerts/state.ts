@@ -7,8 +7,7 @@ import { z } from "zod";
 export const Alert = z.object({
   /** The type of problem and the affected object, such as "NodeNotReady n2". */
   key: z.string(),
-  /** The severity. The field keeps its old name so that a leader on an earlier release can read the state. */
-  gravity: z.enum(["high", "medium", "low"]),
+  severity: z.enum(["high", "medium", "low"]),
   // A description of the problem.
   finding: z.string(),
   // The problem's impact.
@@ -17,19 +16,22 @@ export const Alert = z.object({
   command: z.string(),
   sinceMs: z.number(),
   /** When the problem was found to be resolved. Absent while the problem lasts. */
-  goneMs: z.number().optional(),
+  resolvedAtMs: z.number().optional(),
   /** For each target: when this alert was last sent to it, and the severity at that time. */
-  told: z.record(z.string(), z.object({ atMs: z.number(), gravity: z.enum(["high", "medium", "low"]) })),
+  sentTo: z.record(z.string(), z.object({ atMs: z.number(), severity: z.enum(["high", "medium", "low"]) })),
 });
 export type Alert = z.infer<typeof Alert>;
 
-/** The alerting state. It is stored in the ConfigMap wherry-alerts, so that a new leader can continue from it. */
+/**
+ * The alerting state. It is stored in the ConfigMap wherry-alerts, so that a new leader can continue from it.
+ * report.ts maps the field names to the stored keys.
+ */
 export const AlertState = z.object({
   version: z.literal(1),
   alerts: z.array(Alert),
   /** For each target: when the last message was sent to it. */
-  lastMs: z.record(z.string(), z.number()),
+  lastMessageAtMs: z.record(z.string(), z.number()),
 });
 export type AlertState = z.infer<typeof AlertState>;
 
-export const noAlerts: AlertState = { version: 1, alerts: [], lastMs: {} };
+export const noAlerts: AlertState = { version: 1, alerts: [], lastMessageAtMs: {} };

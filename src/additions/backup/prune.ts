@@ -32,8 +32,8 @@ export interface PrunePlan {
 /** Whether the schedule may prune this backup: the schedule either wrote it or adopted it (`wherry backup adopt`). */
 export function isManagedBySchedule(name: string, { schedule, owner, storeClusterId }: PruneOptions): boolean {
   // Ignore adoptions that were made before a restore. A restored cluster inherits the list of adopted backups, but must
-  // not prune them. `incarnation` is the store's cluster ID at the time of the adoption.
-  const adopted = schedule.adopted?.incarnation === storeClusterId ? schedule.adopted : undefined;
+  // not prune them.
+  const adopted = schedule.adopted?.clusterId === storeClusterId ? schedule.adopted : undefined;
   const backup = parseBackupName(name);
   if (backup === undefined) return false;
   if (isWrittenBy(name, owner) || adopted?.files.includes(name)) return true;

@@ -2,9 +2,11 @@
  * The backup schedule. `wherry backup schedule` stores it in a Secret in kube-system, and the leader takes the backups.
  * The results are recorded in a ConfigMap with the same name as the Secret.
  */
+
 import { z } from "zod";
 import type { Disk } from "../../env/disk.ts";
 import type { HttpClient } from "../../env/http.ts";
+import { jsonWithStoredKeys } from "../../lib/rename_keys.ts";
 import { BackupError } from "./backup_error.ts";
 import type { Destination } from "./destination.ts";
 import { directoryDestination } from "./directory.ts";
@@ -34,8 +36,8 @@ export type VolumeSettings = z.infer<typeof VolumeSettings>;
 export const BackupSchedule = z.object({
   version: z.literal(1),
   /** When the schedule was last set, in RFC 3339 format. Setting the schedule triggers an immediate backup. */
-  set: z.string(),
-  /** The schedule's ID, which stays the same when the schedule is changed. If absent, the `set` timestamp is the ID. */
+  configuredAt: z.string(),
+  /** The schedule's ID, which stays the same when the schedule is changed. If absent, `configuredAt` is the ID. */
   id: z.string().optional(),
   /** A cron expression, as in a CronJob. */
   schedule: z.string(),
@@ -63,7 +65,7 @@ export const BackupSchedule = z.object({
   adopted: z
     .object({
       /** The store's cluster ID at the time of the adoption. A restore changes that ID, which cancels the adoption. */
-      incarnation: z.string(),
+      clusterId: z.string(),
       /** A cutoff time (RFC 3339). This cluster's scheduled backups are adopted up to and including that time. */
       until: z.string().optional(),
       /** Further adopted backups, by file name. */
@@ -71,7 +73,7 @@ export const BackupSchedule = z.object({
     })
     .optional(),
   /** The passphrase or the age public keys to encrypt backups with. */
-  seal: z.union([z.object({ passphrase: z.string() }), z.object({ recipients: z.array(z.string()).min(1) })]),
+  encryption: z.union([z.object({ passphrase: z.string() }), z.object({ recipients: z.array(z.string()).min(1) })]),
   s3: z
     .object({
       endpoint: z.string(),
@@ -87,14 +89,14 @@ export const BackupSchedule = z.object({
 export type BackupSchedule = z.infer<typeof BackupSchedule>;
 
 /** Returns the schedule's ID, or else the time at which the schedule was set. */
-export const scheduleIdOf = ({ id, set }: BackupSchedule) => id ?? set;
+export const scheduleIdOf = ({ id, configuredAt }: BackupSchedule) => id ?? configuredAt;
 
 export const isSameDestination = (a: string, b: string): boolean => a.replace(/\/+$/, "") === b.replace(/\/+$/, "");
 
 /** The results of the scheduled backups, as stored in the ConfigMap's data. */
 export const BackupState = z.object({
   /**
-   * A copy of the timestamp `BackupSchedule.set`. It identifies the version of the schedule that these results are for.
+   * A copy of `BackupSchedule.configuredAt`. It identifies the version of the schedule that these results are for.
    */
   set: z.string(),
   // The destination: a directory or an s3:// URL.
@@ -155,20 +157,25 @@ export function keptBackupsOf(state: BackupState | undefined): KeptBackup[] {
 /**
  * Returns the settings to copy into the ConfigMap, where users can read them without access to the schedule's Secret.
  */
-export function publicSettingsOf({ set, to, volumes }: BackupSchedule) {
+export function publicSettingsOf({ configuredAt, to, volumes }: BackupSchedule) {
   const onOrOff = (isOn: boolean) => (isOn ? ("on" as const) : ("off" as const));
   return {
-    set,
+    set: configuredAt,
     to,
     ...(volumes === undefined ? {} : { volumes: onOrOff(volumes !== false) }),
     ...(volumes && volumes.bindMounts !== undefined ? { bindMounts: onOrOff(volumes.bindMounts) } : {}),
   };
 }
 
+/** These fields are stored under their original keys, so that earlier releases can read the schedule. */
+const scheduleJson = jsonWithStoredKeys({ configuredAt: "set", encryption: "seal", clusterId: "incarnation" });
+
+export const serializeSchedule = (schedule: BackupSchedule): string => scheduleJson.stringify(schedule);
+
 export function readSchedule(data: Readonly<Record<string, string>> | undefined): BackupSchedule {
   const text = Buffer.from(data?.[scheduleKey] ?? "", "base64").toString();
   try {
-    return BackupSchedule.parse(JSON.parse(text));
+    return BackupSchedule.parse(scheduleJson.parse(text));
   } catch {
     // The error omits the content, because it is secret.
     throw new BackupError(

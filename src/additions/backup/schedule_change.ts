@@ -3,19 +3,17 @@ import { BackupError } from "./backup_error.ts";
 import { policyOf, type RetentionPolicy, retentionFields } from "./retention.ts";
 import type { BackupSchedule, VolumeSettings } from "./schedule.ts";
 
-/**
- * The settings that a user chooses. The omitted fields are bookkeeping, such as the time when the schedule was `set`.
- */
-export type ScheduleSettings = Omit<BackupSchedule, "version" | "id" | "set" | "adopted" | "released">;
+/** The settings that a user chooses. The omitted fields are bookkeeping. */
+export type ScheduleSettings = Omit<BackupSchedule, "version" | "id" | "configuredAt" | "adopted" | "released">;
 
 type Optional<T> = { readonly [Key in keyof T]?: T[Key] | undefined };
 type BucketAccess = NonNullable<BackupSchedule["s3"]>;
 
 /**
- * The settings to change. Absent settings keep their current values. `schedule` is the cron expression, `to` is the
- * destination, and `seal` is the encryption passphrase or public keys.
+ * The settings to change. Absent settings keep their current values. `schedule` is the cron expression, and `to` is the
+ * destination.
  */
-export interface ScheduleChange extends Optional<Pick<BackupSchedule, "schedule" | "to" | "seal">> {
+export interface ScheduleChange extends Optional<Pick<BackupSchedule, "schedule" | "to" | "encryption">> {
   readonly retention?: Optional<RetentionPolicy> | undefined;
   /** Whether to back up volume data. */
   readonly volumes?: boolean | undefined;
@@ -45,7 +43,7 @@ export function applyChange(
   change: ScheduleChange,
   remembered: RememberedSettings = {},
 ): ScheduleSettings {
-  const { schedule = current?.schedule, to = current?.to, seal: encryption = current?.seal } = change;
+  const { schedule = current?.schedule, to = current?.to, encryption = current?.encryption } = change;
   if (schedule === undefined || to === undefined)
     throw new BackupError("the cluster has no backup schedule, so a new one needs a time and a destination");
   if (encryption === undefined) throw new BackupError("backups are encrypted, so a new schedule needs a key");
@@ -55,7 +53,7 @@ export function applyChange(
     to,
     ...retentionFields(overlay(policy, change.retention)),
     ...changedVolumeSettings(current, change, remembered),
-    seal: encryption,
+    encryption,
     s3: bucketAccess(to, change.s3, current?.s3),
   };
 }

@@ -11,9 +11,9 @@ const sizeText = (bytes: number) =>
   formatQuantity(quantityOf(bytes, bytes % 1024 ** 2 === 0 ? "BinarySI" : "DecimalSI"));
 
 export async function printSettings(cli: Cli, schedule: BackupSchedule): Promise<void> {
-  // The stored schedule names its encryption settings `seal`, and its destination `to`. `volumes` is false if volume
-  // backups are turned off, and undefined if the schedule has no such setting.
-  const { volumes, seal: encryption } = schedule;
+  // `to` is the destination. `volumes` is false if volume backups are turned off, and undefined if the schedule has no
+  // such setting.
+  const { volumes, encryption } = schedule;
   await cli.print(`"${schedule.schedule}" to ${schedule.to}, ${describeRetention(schedule)} are kept`);
   const contents = !volumes ? "only objects" : `volume data, ${volumes.bindMounts ? "with" : "without"} bind mounts`;
   const key = "passphrase" in encryption ? "with a passphrase" : `to ${encryption.recipients.join(", ")}`;

@@ -21,6 +21,6 @@ export async function alertsLine(
   const report = await findAlertReport(api);
   if (report === undefined) return undefined;
   if (report.problem !== undefined) return { text: `FAILED, ${report.problem}`, isHealthy: false };
-  const firing = report.state?.alerts.filter(({ goneMs: resolvedAtMs }) => resolvedAtMs === undefined).length ?? 0;
+  const firing = report.state?.alerts.filter(({ resolvedAtMs }) => resolvedAtMs === undefined).length ?? 0;
   return { text: firing === 0 ? "none firing" : `${firing} firing; run wherry doctor for details`, isHealthy: true };
 }

@@ -157,16 +157,7 @@ export function metricStatusToV1(status: DeepReadonly<MetricStatus>): unknown {
   };
 }
 
-/**
- * Recursively renames every object key. This is needed for the behavior annotation, which uses Go's capitalized field
- * names.
- */
-export function renameKeys(value: unknown, rename: (key: string) => string): unknown {
-  if (Array.isArray(value)) return value.map((item) => renameKeys(item, rename));
-  if (typeof value !== "object" || value === null) return value;
-  return Object.fromEntries(Object.entries(value).map(([key, member]) => [rename(key), renameKeys(member, rename)]));
-}
-
+// The behavior annotation uses Go's capitalized field names.
 export const capitalize = (key: string) => key.charAt(0).toUpperCase() + key.slice(1);
 export const uncapitalize = (key: string) => key.charAt(0).toLowerCase() + key.slice(1);
 

@@ -1,3 +1,4 @@
+import { renameKeys } from "../../lib/rename_keys.ts";
 import { type Conversion, versionsOf } from "../machinery/versions.ts";
 import { ObjectMeta } from "../meta/meta.ts";
 import { type DeepReadonly, type Infer, int32, int64, message, optional, required, string, time } from "../schema.ts";
@@ -18,7 +19,6 @@ import {
   metricStatusToV1,
   metricToV1,
   parseAnnotation,
-  renameKeys,
   uncapitalize,
 } from "./autoscaler_annotations.ts";
 

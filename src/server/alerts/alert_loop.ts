@@ -141,11 +141,11 @@ class AlertLoop {
   /** Sends the test message that `wherry alerts test` requested, if any. */
   async #startTest(secret: Observed<Secret>, settings: AlertSettings): Promise<void> {
     const testId = secret.metadata.annotations?.[testAlertAnnotation];
-    // `testResult.asked` is the ID of the last completed test.
-    if (testId === undefined || testId === this.#report.testResult?.asked || testId === this.#startedTestId) return;
+    if (testId === undefined || testId === this.#report.testResult?.requestId || testId === this.#startedTestId) return;
     this.#startedTestId = testId;
     const testDelivery = this.#notifier.sendTest(settings).then((results) => {
-      if (this.#startedTestId === testId) this.#report = { ...this.#report, testResult: { asked: testId, results } };
+      if (this.#startedTestId === testId)
+        this.#report = { ...this.#report, testResult: { requestId: testId, results } };
     });
     await this.#waitBriefly(testDelivery);
   }
@@ -188,8 +188,7 @@ class AlertLoop {
   async #saveReport(): Promise<void> {
     const { client } = this.#options;
     const { state } = this.#report;
-    // `told` has an entry for each target that was notified of the alert.
-    const alerts = state?.alerts.filter(({ told }) => Object.keys(told).length > 0) ?? [];
+    const alerts = state?.alerts.filter(({ sentTo }) => Object.keys(sentTo).length > 0) ?? [];
     const data = reportData({ ...this.#report, state: { ...(state ?? noAlerts), alerts } });
     const text = JSON.stringify(data);
     if (text === this.#storedJson) return;

@@ -149,15 +149,15 @@ function payloadOf(message: Message, cluster: string, nowMs: number, timeZone: s
   const { firing, reminders, resolved } = message;
   const active = [...firing, ...reminders];
   const payloadEntry = (status: "firing" | "resolved") => (alert: Message["resolved"][number]) => {
-    const { key, gravity, finding, risk, command, sinceMs } = alert;
+    const { key, severity, finding, risk, command, sinceMs } = alert;
     // `gravity` is the legacy name of `severity`. The payload contains both fields.
-    return { status, key, severity: gravity, gravity, finding, risk, command, since: rfc3339(sinceMs) };
+    return { status, key, severity, gravity: severity, finding, risk, command, since: rfc3339(sinceMs) };
   };
   return {
     ...messageText(message, { cluster, nowMs, timeZone }),
     cluster,
     status: active.length > 0 ? "firing" : "resolved",
-    isHighSeverity: active.some(({ gravity }) => gravity === "high"),
+    isHighSeverity: active.some(({ severity }) => severity === "high"),
     alerts: [...active.map(payloadEntry("firing")), ...resolved.map(payloadEntry("resolved"))],
   };
 }

@@ -1,7 +1,13 @@
 import { describe, expect, test } from "bun:test";
 import { BackupError } from "../../additions/backup/backup_error.ts";
 import { backupProblem } from "../../additions/backup/backup_problem.ts";
-import { type BackupSchedule, BackupState, scheduleKey, scheduleObjectRef } from "../../additions/backup/schedule.ts";
+import {
+  type BackupSchedule,
+  BackupState,
+  scheduleKey,
+  scheduleObjectRef,
+  serializeSchedule,
+} from "../../additions/backup/schedule.ts";
 import { type TestCluster, testCluster } from "../../control/cluster.test_support.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
@@ -25,16 +31,15 @@ async function withSchedule(
   await simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     const { clock, client, log } = cluster;
-    // `set` is when the schedule was configured, `to` is the destination, and `seal` is the encryption key.
     const schedule: BackupSchedule = {
       version: 1,
-      set: rfc3339(clock.now()),
+      configuredAt: rfc3339(clock.now()),
       schedule: "0 * * * *",
       to: "/backups",
       keep: 3,
-      seal: { passphrase: "correct horse" },
+      encryption: { passphrase: "correct horse" },
     };
-    const data = { [scheduleKey]: btoa(JSON.stringify(schedule)) };
+    const data = { [scheduleKey]: btoa(serializeSchedule(schedule)) };
     await client.create(secretKind, { metadata: scheduleObjectRef, data });
     const saved: string[] = [];
     const destination = { isBroken: false };
@@ -126,16 +131,16 @@ describe("a hung destination", () => {
       const cluster = testCluster(sim);
       const { clock, client, log } = cluster;
       const secretFor = (to: string) => {
-        const seal = { passphrase: "correct horse" };
+        const encryption = { passphrase: "correct horse" };
         const schedule: BackupSchedule = {
           version: 1,
-          set: rfc3339(clock.now()),
+          configuredAt: rfc3339(clock.now()),
           schedule: "@daily",
           to,
           keep: 3,
-          seal,
+          encryption,
         };
-        return { metadata: scheduleObjectRef, data: { [scheduleKey]: btoa(JSON.stringify(schedule)) } };
+        return { metadata: scheduleObjectRef, data: { [scheduleKey]: btoa(serializeSchedule(schedule)) } };
       };
       await client.create(secretKind, secretFor("/stuck"));
       const attempts: BackupAttempt[] = [];

@@ -56,16 +56,16 @@ const stallTimeoutMs = 20 * 60_000;
 const heartbeatIntervalMs = 10 * 60_000;
 
 /**
- * Returns when the next backup is due, or undefined if it never is. `schedule.set` is the time at which the schedule
- * was configured. If `state.set` differs, the state belongs to an earlier schedule and is ignored.
+ * Returns when the next backup is due, or undefined if it never is. `state.set` is a copy of `configuredAt`. If the two
+ * differ, the state belongs to an earlier schedule and is ignored.
  */
 export function dueAt(schedule: BackupSchedule, state: BackupState | undefined, timeZone: string): number | undefined {
-  if (state?.set !== schedule.set) return Date.parse(schedule.set);
+  if (state?.set !== schedule.configuredAt) return Date.parse(schedule.configuredAt);
   // `tried` is the time of the last attempt, and is set only if that attempt failed. `last` is the time of the last
   // successful backup. `restored` is set if the cluster has just been restored from a backup.
   if (state.tried !== undefined)
     return Date.parse(state.tried) + (state.problem?.includes(lostBackupsPhrase) ? lostBackupsRetryMs : retryMs);
-  if (state.last === undefined || state.restored !== undefined) return Date.parse(schedule.set);
+  if (state.last === undefined || state.restored !== undefined) return Date.parse(schedule.configuredAt);
   const parsed = parseSchedule(schedule.schedule);
   if (typeof parsed === "string") return undefined;
   return nextScheduledTime(parsed.times, Date.parse(state.last), parsed.timeZone ?? timeZone);
@@ -114,7 +114,10 @@ class Scheduler {
     const due = dueAt(schedule, previousState, clock.timeZone ?? "UTC");
     if (due === undefined || clock.now() < due) return;
     const startedAt = rfc3339(clock.now());
-    const outcome = await this.#supervise(schedule, previousState?.set === schedule.set ? previousState : undefined);
+    const outcome = await this.#supervise(
+      schedule,
+      previousState?.set === schedule.configuredAt ? previousState : undefined,
+    );
     // Record nothing if the schedule was changed or turned off meanwhile, because the state ConfigMap no longer
     // describes the schedule that started this backup.
     if (outcome === undefined || (await this.#rereadSchedule(schedule)) === undefined) return;
@@ -230,9 +233,9 @@ class Scheduler {
     error: unknown,
   ): Promise<void> {
     const { client, log, nodeName } = this.#options;
-    const { set, to } = schedule;
+    const { configuredAt, to } = schedule;
     const problem = `on ${nodeName}: ${describeError(error)}`;
-    const due = previousState?.set === set ? previousState.due : set;
+    const due = previousState?.set === configuredAt ? previousState.due : configuredAt;
     // Changing the schedule resets the state, so fall back to the time in the last archive's name.
     const last = previousState?.last ?? parseBackupName((await lastArchive(client, to)) ?? "")?.created;
     // `checked`, `checkedPart` and `checkProblem` describe the last integrity check of the volume data.

@@ -49,15 +49,13 @@ async function setUp(destinationType: string) {
     const archive = async function* () {
       yield new Uint8Array(100);
     };
-    // In a schedule, `set` is when it was configured, `seal` is the encryption key, and `keep` is the number of backups
-    // to retain.
-    const set = rfc3339(backupTimeOnDay(0));
+    const configuredAt = rfc3339(backupTimeOnDay(0));
     const schedule: BackupSchedule = {
       version: 1,
-      set,
+      configuredAt,
       schedule: "@daily",
       keep: 1,
-      seal: encryption,
+      encryption,
       ...destination,
       ...settings,
     };
@@ -111,10 +109,9 @@ describe.each(["directory", "bucket"])("pruning a %s", (destinationType) => {
     const other = await backUpAndGetName(1, { clusterSeed: 2, storeClusterId: "other" });
     await backUpAndGetName(1);
     // A schedule can "adopt" backups that it did not write, which allows it to prune them. `adopted` covers the listed
-    // `files`, and this cluster's scheduled backups up to `until`. `incarnation` is the store's cluster ID at the time
-    // of the adoption.
+    // `files`, and this cluster's scheduled backups up to `until`.
     const ownBackup = await backUpAndGetName(2, {
-      adopted: { incarnation: "first", until: rfc3339(backupTimeOnDay(2)), files: [] },
+      adopted: { clusterId: "first", until: rfc3339(backupTimeOnDay(2)), files: [] },
     });
     expect(await files()).toEqual([other, ownBackup]);
   });
@@ -127,7 +124,7 @@ describe.each(["directory", "bucket"])("pruning a %s", (destinationType) => {
     expect(await files()).toEqual([...original, name]);
     expect(pruned).toEqual({ unadoptedCount: 2 });
 
-    const adopted = { incarnation: "restored", until: rfc3339(backupTimeOnDay(4)), files: [] };
+    const adopted = { clusterId: "restored", until: rfc3339(backupTimeOnDay(4)), files: [] };
     // A restore drill creates a copy of the cluster with yet another cluster ID. The adoption does not apply to that
     // copy.
     const drillBackup = await backUpAndGetName(5, { storeClusterId: "drill", adopted });
@@ -141,7 +138,7 @@ describe.each(["directory", "bucket"])("pruning a %s", (destinationType) => {
     const [adoptedFile, otherFile] = [backupName(backupTimeOnDay(1)), backupName(backupTimeOnDay(2))];
     for (const name of [adoptedFile, otherFile]) await put(name);
     const latest = await backUpAndGetName(3, {
-      adopted: { incarnation: "first", until: rfc3339(backupTimeOnDay(3)), files: [adoptedFile] },
+      adopted: { clusterId: "first", until: rfc3339(backupTimeOnDay(3)), files: [adoptedFile] },
     });
     expect(await files()).toEqual([otherFile, latest]);
   });
@@ -149,9 +146,12 @@ describe.each(["directory", "bucket"])("pruning a %s", (destinationType) => {
   test("prunes the backups of an edited schedule, but not those of a re-created schedule", async () => {
     const { backUpAndGetName, files } = await setUp(destinationType);
     await backUpAndGetName(1);
-    // Editing a schedule keeps its `id`, which defaults to the original `set` time. A re-created schedule has a new
-    // `id`.
-    const changed = await backUpAndGetName(2, { id: rfc3339(backupTimeOnDay(0)), set: rfc3339(backupTimeOnDay(2)) });
+    // Editing a schedule keeps its `id`, which defaults to the original `configuredAt`. A re-created schedule has a
+    // new `id`.
+    const changed = await backUpAndGetName(2, {
+      id: rfc3339(backupTimeOnDay(0)),
+      configuredAt: rfc3339(backupTimeOnDay(2)),
+    });
     const fresh = await backUpAndGetName(3, { id: "another" });
     expect(await files()).toEqual([changed, fresh]);
   });

@@ -58,7 +58,7 @@ export async function runScheduledBackup(
 ): Promise<BackupResult> {
   const { client, clock } = dependencies;
   const { schedule, signal } = attempt;
-  const { to, seal: encryptionKey, s3 } = schedule;
+  const { to, encryption: encryptionKey, s3 } = schedule;
   const storeClusterId = dependencies.storeClusterId();
   const { metadata } = await client.get(namespaceKind, { name: "kube-system" });
   // The owner ID goes into the backup's file name, so that a schedule prunes only its own backups.

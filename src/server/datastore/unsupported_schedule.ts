@@ -55,8 +55,12 @@ export async function reportUnsupportedSchedule(
       const schedule = await findSchedule(client);
       const state = schedule && (await findBackupState(client));
       if (schedule !== undefined && state?.problem !== problem) {
-        // `schedule.set` is the time at which the schedule was configured.
-        await writeBackupState(client, { ...state, ...publicSettingsOf(schedule), due: schedule.set, problem });
+        await writeBackupState(client, {
+          ...state,
+          ...publicSettingsOf(schedule),
+          due: schedule.configuredAt,
+          problem,
+        });
         log.error("the cluster is not backed up", { error: problem });
       }
     } catch (error) {

@@ -1,6 +1,11 @@
 /** Tests backup schedules on a server with an external etcd. An embedded store acts as the etcd. */
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
-import { type BackupSchedule, scheduleKey, scheduleObjectRef } from "../../additions/backup/schedule.ts";
+import {
+  type BackupSchedule,
+  scheduleKey,
+  scheduleObjectRef,
+  serializeSchedule,
+} from "../../additions/backup/schedule.ts";
 import { findBackupState, findSchedule } from "../../additions/volumes/backup/schedule_objects.ts";
 import { rejectBackupSchedules } from "../../server/datastore/unsupported_schedule.ts";
 import { openEmbeddedStore } from "../../store/embedded_store.ts";
@@ -16,14 +21,13 @@ await loadLazyModules();
 
 const setScheduleCommand = "backup schedule @daily --to /mnt/backups";
 const reason = "scheduled backups do not run with an external etcd";
-/** `set` is the time at which the schedule was configured, and `seal` holds the encryption settings. */
 const schedule: BackupSchedule = {
-  ...{ version: 1, set: "2026-01-01T00:00:00Z", schedule: "@daily", to: "/mnt/backups" },
-  ...{ keep: 3, seal: { passphrase: "correct horse" } },
+  ...{ version: 1, configuredAt: "2026-01-01T00:00:00Z", schedule: "@daily", to: "/mnt/backups" },
+  ...{ keep: 3, encryption: { passphrase: "correct horse" } },
 };
 const secret = JSON.stringify({
   ...{ apiVersion: "v1", kind: "Secret", metadata: scheduleObjectRef },
-  stringData: { [scheduleKey]: JSON.stringify(schedule) },
+  stringData: { [scheduleKey]: serializeSchedule(schedule) },
 });
 
 async function boot(sim: Simulation) {

@@ -18,6 +18,7 @@ import {
   scheduleIdOf,
   scheduleKey,
   scheduleObjectRef,
+  serializeSchedule,
 } from "../../backup/schedule.ts";
 import { applyChange, type ScheduleChange, type ScheduleSettings } from "../../backup/schedule_change.ts";
 import {
@@ -65,7 +66,7 @@ export function writeBackupState(client: Client, state: BackupState): Promise<vo
 export function writeSchedule(client: Client, schedule: BackupSchedule): Promise<void> {
   return createOrReplace(client, secretKind, {
     metadata: scheduleObjectRef,
-    stringData: { [scheduleKey]: JSON.stringify(schedule) },
+    stringData: { [scheduleKey]: serializeSchedule(schedule) },
   });
 }
 
@@ -105,7 +106,7 @@ export async function setSchedule(
   settings: ScheduleSettings,
   { release = [], acceptMissing }: ScheduleActions = {},
 ): Promise<BackupSchedule> {
-  const setAt = rfc3339(clock.now());
+  const configuredAt = rfc3339(clock.now());
   const sameDestinationSchedule =
     oldSchedule !== undefined && isSameDestination(oldSchedule.to, settings.to) ? oldSchedule : undefined;
   const released = [...new Set([...(sameDestinationSchedule?.released ?? []), ...release])].slice(-maxReleased);
@@ -116,15 +117,14 @@ export async function setSchedule(
     // Backups that other schedules wrote. The user has allowed this schedule to prune them (`wherry backup adopt`).
     adopted: sameDestinationSchedule?.adopted,
     released: released.length === 0 ? undefined : released,
-    // The time at which the schedule was last set.
-    set: setAt,
+    configuredAt,
   };
   if (oldSchedule !== undefined) await saveToHistory(client, oldSchedule);
   if (acceptMissing === true) await updateDestinationRecord(client, settings.to, { acceptsMissing: true });
   // `kept` lists the backups that outlive the retention policy, and `due` is the time of the next backup.
   const kept = sameDestinationSchedule && (await findBackupState(client))?.kept;
   const check = await lastIntegrityCheck(client, settings.to);
-  await writeBackupState(client, { ...publicSettingsOf(schedule), ...check, kept, due: setAt });
+  await writeBackupState(client, { ...publicSettingsOf(schedule), ...check, kept, due: configuredAt });
   await writeSchedule(client, schedule);
   return schedule;
 }

@@ -37,11 +37,11 @@ export function define(cli: Cli) {
       const body = { metadata: { annotations: { [testAlertAnnotation]: requestedAt } } };
       await api.json({ method: "PATCH", path, contentType: "application/merge-patch+json", body });
       // The annotation tells the leader to send a test message through the normal alerting path. Poll for the result,
-      // whose `asked` field echoes the annotation's timestamp.
+      // whose `requestId` is the annotation's timestamp.
       for (const sinceMs = clock.monotonicMs(); clock.monotonicMs() - sinceMs < timeoutMs; ) {
         await sleep(clock, pollIntervalMs);
         const testReport = (await findAlertReport(api))?.testResult;
-        if (testReport?.asked !== requestedAt) continue;
+        if (testReport?.requestId !== requestedAt) continue;
         for (const { to: target, problem } of testReport.results)
           await cli.print(problem === undefined ? `Sent: ${target}` : `NOT sent: ${target}: ${problem}`);
         if (testReport.results.some(({ problem }) => problem !== undefined)) throw new ExitError(1);

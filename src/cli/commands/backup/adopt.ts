@@ -8,9 +8,8 @@ import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 
 /**
- * The part of the members response that has the cluster ID. The ID is saved with the adopted backups, in a field named
- * `incarnation`. A restore generates a new ID, so a restored cluster does not inherit the permission to prune those
- * backups.
+ * The part of the members response that has the cluster ID. The ID is saved with the adopted backups. A restore
+ * generates a new ID, so a restored cluster does not inherit the permission to prune those backups.
  */
 const ClusterIdResponse = z.object({ clusterId: z.string() });
 
@@ -28,12 +27,10 @@ export function define(cli: Cli) {
       if (schedule === undefined)
         throw new UsageError("the cluster has no backup schedule: see wherry backup schedule --help");
       const files = fileArguments.map((file) => backupNameIn(cli, schedule.to, file));
-      const { clusterId: incarnation } = ClusterIdResponse.parse(
-        await api.json({ method: "GET", path: "/wherry/v1/members" }),
-      );
-      const previouslyAdopted = schedule.adopted?.incarnation === incarnation ? schedule.adopted : undefined;
+      const { clusterId } = ClusterIdResponse.parse(await api.json({ method: "GET", path: "/wherry/v1/members" }));
+      const previouslyAdopted = schedule.adopted?.clusterId === clusterId ? schedule.adopted : undefined;
       const adopted = {
-        incarnation,
+        clusterId,
         until: files.length === 0 ? rfc3339(cli.env.clock.now()) : previouslyAdopted?.until,
         files: [...new Set([...(previouslyAdopted?.files ?? []), ...files])],
       };

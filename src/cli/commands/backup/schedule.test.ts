@@ -1,12 +1,17 @@
 import { expect, test } from "bun:test";
-import { BackupSchedule, scheduleKey } from "../../../additions/backup/schedule.ts";
+import {
+  type BackupSchedule,
+  readSchedule,
+  scheduleKey,
+  serializeSchedule,
+} from "../../../additions/backup/schedule.ts";
 import { type Responder, wherry } from "../../cluster.test_support.ts";
 
 const manualBackup = "wherry-20261101T030000Z.tar.gz.age";
 
 /** Creates a fake cluster that stores the schedule's Secret, and a fake S3 bucket that is empty. */
 function fakeCluster(initial?: BackupSchedule) {
-  let stored = initial && JSON.stringify(initial);
+  let stored = initial && serializeSchedule(initial);
   const respond: Responder = ({ server, method, path, body }) => {
     if (server !== "boat:6443") return new Response("<ListBucketResult></ListBucketResult>");
     if (path === "/wherry/v1/members") return { clusterId: "c1" };
@@ -24,26 +29,23 @@ function fakeCluster(initial?: BackupSchedule) {
         ...extraEnvironment,
       },
     });
-  return { run, storedJson: () => stored, schedule: () => BackupSchedule.parse(JSON.parse(stored ?? "")) };
+  return { run, storedJson: () => stored, schedule: () => readSchedule({ [scheduleKey]: btoa(stored ?? "") }) };
 }
 
-/**
- * A schedule as an older Wherry release stored it. `set` is the time at which it was set, and `seal` is the encryption
- * key.
- */
+/** A schedule from an earlier release, which has no ID and no volume settings. */
 const legacySchedule: BackupSchedule = {
   version: 1,
-  set: "2026-01-01T00:00:00Z",
+  configuredAt: "2026-01-01T00:00:00Z",
   schedule: "@daily",
   to: "/backups",
   keep: 7,
-  seal: { passphrase: "correct horse" },
+  encryption: { passphrase: "correct horse" },
 };
 
 test("a schedule keeps its ID when changed, and gets a new ID after --off", async () => {
   const { run, schedule } = fakeCluster(legacySchedule);
   for (const keep of ["3", "2"]) await run(["schedule", "@hourly", "--to", "/backups", "--keep", keep]);
-  expect(schedule()).toMatchObject({ id: legacySchedule.set, keep: 2 });
+  expect(schedule()).toMatchObject({ id: legacySchedule.configuredAt, keep: 2 });
   await run(["schedule", "--off"]);
   await run(["schedule", "@hourly", "--to", "/backups"]);
   expect(schedule().id).toMatch(/^[\da-f-]{36}$/);
@@ -56,15 +58,15 @@ test("--off warns that other flags have no effect", async () => {
 });
 
 test("adopted backups are forgotten if the cluster ID or the destination changes", async () => {
-  // Adopting a backup allows the schedule to prune it. `incarnation` is the cluster ID at the time of the adoption.
-  const { run, schedule } = fakeCluster({ ...legacySchedule, adopted: { incarnation: "c0", files: ["inherited"] } });
+  // Adopting a backup allows the schedule to prune it.
+  const { run, schedule } = fakeCluster({ ...legacySchedule, adopted: { clusterId: "c0", files: ["inherited"] } });
   expect((await run(["adopt", `/elsewhere/${manualBackup}`])).err).toContain("is not in the schedule's destination");
   expect((await run(["adopt", "notes.txt"])).err).toContain("is not the name of a backup");
   await run(["adopt", `/backups/${manualBackup}`]);
-  expect(schedule().adopted).toEqual({ incarnation: "c1", files: [manualBackup] });
+  expect(schedule().adopted).toEqual({ clusterId: "c1", files: [manualBackup] });
   await run(["adopt"]);
   await run(["schedule", "@hourly", "--to", "/backups"]);
-  expect(schedule().adopted).toEqual({ incarnation: "c1", until: "2026-11-23T12:00:00Z", files: [manualBackup] });
+  expect(schedule().adopted).toEqual({ clusterId: "c1", until: "2026-11-23T12:00:00Z", files: [manualBackup] });
   await run(["schedule", "@hourly", "--to", "/other"]);
   expect(schedule().adopted).toBeUndefined();
 });
@@ -98,7 +100,11 @@ test("a schedule from an earlier release saves volumes only after --volumes is g
   await run(["schedule", "--volumes", "--memory-limit", "1Gi"]);
   await run([...args, "--keep-monthly", "6"]);
   const retention = { last: 7, monthly: 6 };
-  expect(schedule()).toMatchObject({ id: legacySchedule.set, volumes: { memoryLimitBytes: 1024 ** 3 }, retention });
+  expect(schedule()).toMatchObject({
+    id: legacySchedule.configuredAt,
+    volumes: { memoryLimitBytes: 1024 ** 3 },
+    retention,
+  });
   await run(["schedule", "--no-volumes"]);
   expect(schedule().volumes).toBe(false);
   await run(["schedule", "--off"]);
@@ -113,7 +119,7 @@ const fullSchedule: BackupSchedule = {
   keep: 1e6,
   retention: { last: 30, daily: 3, weekly: 4, monthly: 12 },
   volumes: { memoryLimitBytes: 2 ** 30, bindMounts: false, commandLimitMs: 60_000, dumpLimitBytes: 2 ** 20 },
-  seal: { recipients: ["age1one"] },
+  encryption: { recipients: ["age1one"] },
   s3: { endpoint: "https://store.test", region: "eu-west-1", accessKeyId: "key", secretAccessKey: "s", caPem: "CA" },
 };
 const [retention, volumes] = [fullSchedule.retention, fullSchedule.volumes || {}];
@@ -133,11 +139,11 @@ test.each<[string, object]>([
   ["--memory-limit 2Gi", { volumes: { ...volumes, memoryLimitBytes: 2 ** 31 } }],
   ["--command-limit 2m", { volumes: { ...volumes, commandLimitMs: 120_000 } }],
   ["--dump-limit 2Mi", { volumes: { ...volumes, dumpLimitBytes: 2 ** 21 } }],
-  ["--recipient age1two", { seal: { recipients: ["age1two"] } }],
+  ["--recipient age1two", { encryption: { recipients: ["age1two"] } }],
 ])("schedule %s leaves the other settings unchanged", async (args, changed) => {
   const { run, schedule } = fakeCluster(fullSchedule);
   expect(await run(["schedule", ...args.split(" ")])).toMatchObject({ code: 0, out: expect.stringContaining("kept") });
-  expect(schedule()).toEqual({ ...fullSchedule, ...changed, set: expect.any(String) });
+  expect(schedule()).toEqual({ ...fullSchedule, ...changed, configuredAt: expect.any(String) });
 });
 
 test("volume settings are preserved when volume backups are turned off and on again", async () => {
@@ -156,9 +162,9 @@ test("new S3 credentials for the same endpoint keep the stored region and CA", a
 test("WHERRY_BACKUP_PASSPHRASE replaces the passphrase only if both a cron expression and --to are given", async () => {
   const { run, schedule } = fakeCluster(legacySchedule);
   await run(["schedule", "--keep", "3"]);
-  expect(schedule().seal).toEqual(legacySchedule.seal);
+  expect(schedule().encryption).toEqual(legacySchedule.encryption);
   expect((await run(["schedule", "@daily", "--to", "/backups"])).err).toContain("the key has changed");
-  expect(schedule().seal).toEqual({ passphrase: "a long phrase for a test" });
+  expect(schedule().encryption).toEqual({ passphrase: "a long phrase for a test" });
 });
 
 test("the Secret keeps the keys that earlier releases read", async () => {

@@ -109,8 +109,7 @@ export function define(cli: Cli) {
         retention,
         volumes: flags.volumes,
         volumeSettings,
-        // `seal` is the schedule's encryption key.
-        seal: await readNewEncryptionKey(cli, flags, previous, schedule !== undefined && to !== undefined),
+        encryption: await readNewEncryptionKey(cli, flags, previous, schedule !== undefined && to !== undefined),
       };
       const settings = await plannedSettings(client, previous, change).catch((error: unknown) => {
         throw error instanceof BackupError ? new UsageError(error.message) : error;
@@ -120,7 +119,7 @@ export function define(cli: Cli) {
       const actions = { release, acceptMissing: flags.acceptMissing };
       const stored = await setSchedule({ ...cli.env, client }, previous, settings, actions);
       await printSettings(cli, stored);
-      if (previous !== undefined && JSON.stringify(previous.seal) !== JSON.stringify(stored.seal))
+      if (previous !== undefined && JSON.stringify(previous.encryption) !== JSON.stringify(stored.encryption))
         await cli.warn("note: the key has changed. Keep the old one, because earlier backups need it");
       if (previous !== undefined && !isSameDestination(previous.to, stored.to))
         await cli.warn(`note: the backups in ${previous.to} stay there, and are no longer pruned`);
@@ -183,7 +182,7 @@ async function readNewEncryptionKey(
 ) {
   const hasFlag = flags.passphraseFile !== undefined || flags.recipient !== undefined;
   const hasVariable = hasScheduleAndDestination && Boolean(cli.env.environment[passphraseVariable]);
-  if (previous !== undefined && !hasFlag && !(hasVariable && "passphrase" in previous.seal)) {
+  if (previous !== undefined && !hasFlag && !(hasVariable && "passphrase" in previous.encryption)) {
     if (hasVariable)
       await cli.warn(
         `note: ${passphraseVariable} does not replace the schedule's key. To replace it, use --passphrase-file`,

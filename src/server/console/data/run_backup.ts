@@ -21,11 +21,14 @@ const archiveTimeoutMs = 20 * 60_000;
 export async function prepareBackup(context: BackupContext): Promise<{ subject: string; work: JobWork }> {
   const { client, clock, destinations, stopSignal: signal } = context;
   const schedule = await requireSchedule(context);
-  // `to` is the destination. `seal` holds the encryption settings: a passphrase, or public keys for the `age` tool.
-  const { to, s3, seal, volumes } = schedule;
+  // `to` is the destination. `schedule.encryption` is a passphrase, or public keys for the `age` tool.
+  const { to, s3, volumes } = schedule;
   await destinations.runWithTimeout(schedule, (destination) => checkDestination(client, destination));
   if (volumes) await checkRestic(context);
-  const encryption = "passphrase" in seal ? { ...seal, workFactor: lowScryptWorkFactor } : seal;
+  const encryption =
+    "passphrase" in schedule.encryption
+      ? { ...schedule.encryption, workFactor: lowScryptWorkFactor }
+      : schedule.encryption;
   const work: JobWork = async ({ print, warn, showProgress }) => {
     showProgress({ text: "Saving the cluster's objects" });
     const volumeData = volumes

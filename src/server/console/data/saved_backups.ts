@@ -51,11 +51,11 @@ export function restoreContext(context: BackupContext, { print, warn, showProgre
   };
 }
 
-/** Returns the key that the user entered, or else the passphrase from the schedule's encryption settings (`seal`). */
-function decryptionFor({ seal }: BackupSchedule, key: string | undefined): Decryption {
+/** Returns the key that the user entered, or else the passphrase from the schedule's encryption settings. */
+function decryptionFor({ encryption }: BackupSchedule, key: string | undefined): Decryption {
   if (key?.includes("AGE-SECRET-KEY-")) return { identities: identitiesIn(key) };
   if (key !== undefined) return { passphrase: key.replace(/\r?\n$/, "") };
-  if ("passphrase" in seal) return seal;
+  if ("passphrase" in encryption) return encryption;
   throw keyRequiredError("This backup is encrypted, and the cluster does not store its private key.");
 }
 

@@ -101,16 +101,15 @@ async function backupCoverageGaps(client: Client, backups: BackupScheduleStatus,
 }
 
 function summaryOf(stored: BackupSchedule): ScheduleSummary {
-  // `to` is the destination, and `seal` holds the encryption settings. While volume backups are turned off,
-  // `pausedVolumes` holds their previous settings.
-  const { schedule, to, volumes, pausedVolumes, seal, s3 } = stored;
+  // `to` is the destination. While volume backups are turned off, `pausedVolumes` holds their previous settings.
+  const { schedule, to, volumes, pausedVolumes, encryption, s3 } = stored;
   return {
     schedule,
     to,
     retention: policyOf(stored),
     volumes: Boolean(volumes),
     bindMounts: (volumes || pausedVolumes)?.bindMounts === true,
-    recipients: "recipients" in seal ? seal.recipients : undefined,
+    recipients: "recipients" in encryption ? encryption.recipients : undefined,
     s3: s3 && { endpoint: s3.endpoint, region: s3.region, accessKeyId: s3.accessKeyId },
   };
 }
@@ -120,16 +119,15 @@ export async function changeSchedule(context: BackupContext, request: ScheduleRe
   const { client, disk } = context;
   const { recipient, bindMounts, acceptMissing } = request;
   const previousSchedule = await findScheduleToReplace(client);
-  // `seal` is the schedule's field for its encryption settings.
-  const seal = recipient === undefined ? undefined : { recipients: [recipient] };
+  const encryption = recipient === undefined ? undefined : { recipients: [recipient] };
   const settings = await plannedSettings(client, previousSchedule, {
     ...request,
-    seal,
+    encryption,
     volumeSettings: { bindMounts },
   });
   const { to, s3 } = settings;
   // Validate the public key by encrypting test data with it.
-  if (seal !== undefined) await Array.fromAsync(await encryptBackup(testContent(), seal));
+  if (encryption !== undefined) await Array.fromAsync(await encryptBackup(testContent(), encryption));
   if (settings.volumes) await checkRestic(context);
   await context.destinations.runWithTimeout(settings, async (destination) => {
     const mustCreateDirectory = request.createDirectory && s3 === undefined && !(await disk.exists(to));
