@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createHttpHandler } from "../../src/api/http/app.ts";
 import { createApiCore } from "../../src/api/registry/api_core.ts";
-import { createCachingJsonSerializer } from "../../src/api/registry/storage/json_bytes.ts";
+import { createCachingJsonSerializer } from "../../src/api/registry/storage/json_serializer.ts";
 import { ensureSystemObjects } from "../../src/api/registry/system_objects.ts";
 import { realEnv } from "../../src/env/real/env.ts";
 import { allKinds } from "../../src/kinds/all.ts";

@@ -5,7 +5,7 @@ import { createHttpHandler } from "../api/http/app.ts";
 import { createAuthenticator } from "../api/http/authentication.ts";
 import { createApiCore, type RunningApiCore } from "../api/registry/api_core.ts";
 import { silentLog } from "../api/registry/cluster.test_support.ts";
-import { createCachingJsonSerializer } from "../api/registry/storage/json_bytes.ts";
+import { createCachingJsonSerializer } from "../api/registry/storage/json_serializer.ts";
 import { MemoryStore } from "../api/registry/storage/memory_store.test_support.ts";
 import type { HttpListener } from "../env/http.ts";
 import { realClock } from "../env/real/clock.ts";

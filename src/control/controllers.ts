@@ -39,7 +39,7 @@ import { runEndpointSliceMirroring } from "./services/endpoint_slice_mirroring.t
 import { runEndpointsController } from "./services/endpoints.ts";
 import { type LoadBalancerOptions, runLoadBalancerController } from "./services/load_balancer.ts";
 import { runServiceCidrController } from "./services/service_cidr.ts";
-import { runUnsupportedPortReporter } from "./services/unserved_ports.ts";
+import { runUnsupportedPortReporter } from "./services/unsupported_ports.ts";
 import { runAttachments } from "./storage/attachments.ts";
 import { runEphemeralVolumes } from "./storage/ephemeral_volumes.ts";
 import { runExpansionController } from "./storage/expansion.ts";

@@ -12,11 +12,11 @@ import type { HttpState } from "./http_state.ts";
 import { ingressHostsOf } from "./ingress_hosts.ts";
 import { type IngressRoutes, ingressRoutes } from "./ingress_routes.ts";
 import { mergedState } from "./merged_state.ts";
-import { OnDemandSecretWatcher, OnDemandWatcher, type WatchOptions } from "./named_secrets.ts";
+import { OnDemandSecretWatcher, OnDemandWatcher, type WatchOptions } from "./on_demand_watcher.ts";
 import type { HostOwners } from "./owners/host_owners.ts";
 import { ObservedHosts } from "./owners/observed_hosts.ts";
 import { type ReportedRoutes, withShedReports } from "./owners/shed_reports.ts";
-import { applySizeLimit, type Translation } from "./owners/state_budget.ts";
+import { applySizeLimit, type Translation } from "./owners/size_limit.ts";
 import { type SecretUse, secretDataFor } from "./secret_uses.ts";
 
 /** The label that names an EndpointSlice's Service. */

@@ -14,7 +14,7 @@ import type { Random } from "../env/random.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { MetricFamily } from "../lib/prometheus_text.ts";
 import type { ContainerRuntime } from "./container/runtime.ts";
-import type { PluginSockets } from "./csi/plugin_link.ts";
+import type { PluginSockets } from "./csi/plugin_sockets.ts";
 import type { EvictionOptions } from "./eviction/eviction.ts";
 import type { Dialer, HostInfo, PodFiles, ShutdownInhibitor } from "./host.ts";
 import type { ImageOrigins } from "./images/origins.ts";

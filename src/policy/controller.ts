@@ -10,7 +10,7 @@ import type { Observed } from "../kinds/kind.ts";
 import { type NetworkPolicy, networkPolicyKind } from "../kinds/networking/network_policy.ts";
 import { backoffDelayMs } from "../lib/backoff.ts";
 import { type AdmittedClients, admittedClients } from "./admitted_clients.ts";
-import { ComposePolicyWarnings } from "./limit_events.ts";
+import { ComposePolicyWarnings } from "./compose_policy_warnings.ts";
 import { type PolicyInputs, type PolicyPod, policyView } from "./policy_plan.ts";
 import { policyPod } from "./policy_pod.ts";
 import type { NodeNetwork, PolicyFirewall } from "./policy_view.ts";

@@ -7,7 +7,7 @@ import { describeError, type Log } from "../env/log.ts";
 import type { HttpSettings } from "../ingress/http_settings.ts";
 import type { HttpState } from "../ingress/http_state.ts";
 import { ObservedRoutes, type RouteSources } from "../ingress/observed_routes.ts";
-import { applySizeLimit, type Translation } from "../ingress/owners/state_budget.ts";
+import { applySizeLimit, type Translation } from "../ingress/owners/size_limit.ts";
 import { withSharedCas } from "../ingress/shared_cas.ts";
 import { type Node, nodeKind } from "../kinds/core/node.ts";
 import type { Pod } from "../kinds/core/pod.ts";

@@ -22,7 +22,7 @@ import { type Server, startServer } from "../server/server.ts";
 import { version } from "../server/version.ts";
 import type { Store } from "../store/store.ts";
 import { SimBuilderHost } from "./devices/builder.ts";
-import { simDirectoryCopies } from "./devices/directory_copies.ts";
+import { simDirectoryCopies } from "./devices/directory_copier.ts";
 import { SimulatedDisk } from "./devices/disk.ts";
 import { SimDocker } from "./devices/docker.ts";
 import { SimFreezer } from "./devices/freezer.ts";

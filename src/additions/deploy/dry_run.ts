@@ -11,7 +11,7 @@ import { fieldOf } from "../../lib/record.ts";
 import { composeEnvironmentLabel } from "../wherry_api/deploy/compose_label.ts";
 import { type Bundle, implicitNamespace, prerequisiteKinds } from "./bundle.ts";
 import { omitUnchangedVariables } from "./compose/environment_diff.ts";
-import { describeMissingPermissions, type Permission, permissionsToMonitorStartup } from "./compose/rights.ts";
+import { describeMissingPermissions, type Permission, permissionsToMonitorStartup } from "./compose/permissions.ts";
 import { type DeployContext, DeployError } from "./context.ts";
 import { digestOf } from "./digest.ts";
 import { ownersWithUids } from "./execute/deletion.ts";

@@ -2,7 +2,7 @@
 import type { Clock } from "../../env/clock.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { OperationAccess } from "../wherry_api/storage/node_operations.ts";
-import { createNodeRpcClient } from "./caller.ts";
+import { createNodeRpcClient } from "./client.ts";
 import { NodeRpcServer } from "./handlers.ts";
 import type { NodeRpcClient, OperationHandlers } from "./operation.ts";
 

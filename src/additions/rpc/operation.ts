@@ -1,6 +1,6 @@
 /**
  * Node RPC: operations that run on one node. The CLI, the leader or another node can request them through any server's
- * API. Both sides share the operation's definition: `handlers.ts` serves it and `caller.ts` calls it.
+ * API. Both sides share the operation's definition: `handlers.ts` serves it and `client.ts` calls it.
  */
 import type { z } from "zod";
 

@@ -3,7 +3,7 @@ import { z } from "zod";
 import { sleep } from "../../env/clock.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { VirtualClock } from "../../sim/clock.ts";
-import { createNodeRpcClient } from "./caller.ts";
+import { createNodeRpcClient } from "./client.ts";
 import { FakeNodes } from "./nodes.test_support.ts";
 import type { Download, Operation } from "./operation.ts";
 import { decodeFrames, encodeFrame, frameType } from "./wire.ts";

@@ -2,7 +2,7 @@ import { Client } from "../../client/client.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import { connectionTransport } from "../../client/rest/connection_transport.ts";
 import type { Clock } from "../../env/clock.ts";
-import { createNodeRpcClient } from "../rpc/caller.ts";
+import { createNodeRpcClient } from "../rpc/client.ts";
 import type { NodeRpcClient } from "../rpc/operation.ts";
 import { nodeOperationPath } from "../wherry_api/storage/node_operations.ts";
 

@@ -4,7 +4,7 @@ import type { Log } from "../../env/log.ts";
 import { badRequest, notFound, StatusError } from "../../kinds/meta/status_error.ts";
 import { VirtualClock } from "../../sim/clock.ts";
 import { silentLog } from "../registry/cluster.test_support.ts";
-import { createCachingJsonSerializer } from "../registry/storage/json_bytes.ts";
+import { createCachingJsonSerializer } from "../registry/storage/json_serializer.ts";
 import { pod, testServer, token, until } from "./http.test_support.ts";
 
 const podsPath = "/api/v1/namespaces/default/pods";

@@ -4,7 +4,7 @@
  * server.
  */
 
-import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_link.ts";
+import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import type { HttpHandler } from "../../env/http.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Authorizer } from "../authorization.ts";

@@ -1,6 +1,6 @@
 import type { UpgradeService } from "../../additions/upgrade/status.ts";
 import type { ClusterTraffic } from "../../additions/wherry_api/metrics/traffic_report.ts";
-import type { KubeletLookup } from "../../additions/wherry_api/node/kubelet_link.ts";
+import type { KubeletLookup } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { HttpRelay, Peer } from "../../env/http.ts";
 import type { Log } from "../../env/log.ts";

@@ -1,4 +1,4 @@
-import type { KubeletLookup } from "../../additions/wherry_api/node/kubelet_link.ts";
+import type { KubeletLookup } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { HttpClient } from "../../env/http.ts";
 import { describeError, type Log } from "../../env/log.ts";
@@ -37,7 +37,7 @@ import { type NodeIndex, startNodeIndex } from "../rbac/node_index.ts";
 import { watchRoles } from "../rbac/watch_roles.ts";
 import { ServiceResolver } from "../service_resolver.ts";
 import { WebhookClient } from "../webhook_client.ts";
-import { CrdTracker, type CrdTrackerOptions } from "./custom_resources/definitions.ts";
+import { CrdTracker, type CrdTrackerOptions } from "./custom_resources/crd_tracker.ts";
 import { QuotaLedger } from "./quota_ledger.ts";
 import type { Registry, ValueAllocator } from "./registry.ts";
 import { ServiceAllocator } from "./services/allocator.ts";

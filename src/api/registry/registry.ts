@@ -1,4 +1,4 @@
-import type { KubeletLookup } from "../../additions/wherry_api/node/kubelet_link.ts";
+import type { KubeletLookup } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { Log } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
@@ -8,7 +8,7 @@ import type { Compare, Operation } from "../../store/store.ts";
 import type { AdmissionPlugin } from "../admission/admission.ts";
 import type { Authorizer } from "../authorization.ts";
 import type { CoreRequest, Identity } from "../core.ts";
-import type { CrdTracker } from "./custom_resources/definitions.ts";
+import type { CrdTracker } from "./custom_resources/crd_tracker.ts";
 import type { ApiObject, StoredObject } from "./object.ts";
 import type { QuotaLedger } from "./quota_ledger.ts";
 import type { FieldIndexes } from "./storage/field_index.ts";

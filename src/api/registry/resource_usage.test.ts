@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { UsageReport } from "../../additions/wherry_api/metrics/usage_report.ts";
-import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_link.ts";
+import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import { allKinds, fallbackKinds } from "../../kinds/all.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
 import { admin, rejectionOf, TestCluster, valueAt } from "./cluster.test_support.ts";

@@ -28,7 +28,7 @@ import {
 import { BackupContents, imageUsagePredicate } from "../../additions/volumes/restore/contents.ts";
 import type { RestoreSource } from "../../additions/volumes/restore/context.ts";
 import { mappedNode, parseNodeMap } from "../../additions/volumes/restore/node_map.ts";
-import { placeholderNames } from "../../additions/volumes/restore/paths/node_paths.ts";
+import { placeholderNames } from "../../additions/volumes/restore/paths/host_path_restorer.ts";
 import { displayName } from "../../additions/volumes/restore/placement.ts";
 import { savedInventoryInput } from "../../additions/volumes/restore/saved_inventory.ts";
 import { spaceNeeded } from "../../additions/volumes/restore/space.ts";

@@ -16,9 +16,9 @@ import { withBaseBuilds } from "./builds/selection.ts";
 import { listContainers, specOf } from "./containers.ts";
 import { type ComposeDeployment, checkDataNotInUseOnHost, manifestFilter, replanDeployment } from "./deployment.ts";
 import { checkPreview, reportAllowedHazards, unconfirmedHazards, withAllowFlagHints } from "./hazards.ts";
-import { releasePortReservations } from "./held_ports.ts";
 import { workloadNameOf } from "./lifecycle.ts";
 import { outdatedContainers, reachableDockerHosts } from "./node_images.ts";
+import { releasePortReservations } from "./port_reservations.ts";
 import { readNamespace } from "./target.ts";
 
 export interface ProjectApplyOptions {

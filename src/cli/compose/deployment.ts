@@ -30,9 +30,9 @@ import { findListeningWorkloads } from "./builds/listening.ts";
 import { buildsOf } from "./builds/selection.ts";
 import { localDirectories, projectFiles } from "./files.ts";
 import { checkPreview, reportAllowedHazards, withAllowFlagHints } from "./hazards.ts";
-import { releasePortReservations } from "./held_ports.ts";
 import { checkNotWrittenByDocker } from "./import/docker_project.ts";
 import { checkNoImportInProgress } from "./import/record.ts";
+import { releasePortReservations } from "./port_reservations.ts";
 import { projectExists, readNamespace, type TargetWithFiles } from "./target.ts";
 import { serviceNamesIn } from "./workload_fields.ts";
 

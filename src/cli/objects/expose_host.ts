@@ -1,4 +1,7 @@
-import { ingressOrServiceOutcome, ingressOrServiceTimeoutMs } from "../../additions/deploy/execute/entrance_outcome.ts";
+import {
+  ingressOrServiceOutcome,
+  ingressOrServiceTimeoutMs,
+} from "../../additions/deploy/execute/ingress_service_outcome.ts";
 import { awaitOutcome } from "../../additions/deploy/execute/outcome.ts";
 import { wherryCommand } from "../../additions/diagnosis/command_text.ts";
 import { lastSeenMs } from "../../additions/diagnosis/pod_view.ts";

@@ -8,7 +8,7 @@ import type { ClusterSnapshot } from "../../additions/diagnosis/findings/cluster
 import { protectionFindings } from "../../additions/diagnosis/storage/protection_findings.ts";
 import { volumeFindings } from "../../additions/diagnosis/storage/volume_problems.ts";
 import { type VolumeProtection, volumeProtection } from "../../additions/diagnosis/storage/volume_protection.ts";
-import { readReplicationLagMs } from "../../additions/volumes/listing/copy_ages.ts";
+import { readReplicationLagMs } from "../../additions/volumes/listing/replication_lag.ts";
 import { type ReplicaState, replicationParameters } from "../../kinds/storage/replicated.ts";
 import { humanDuration } from "../../lib/duration.ts";
 import type { Cli } from "../cli.ts";

@@ -6,7 +6,7 @@ import { type ClusterRole, clusterRoleKind } from "../../kinds/rbac/cluster_role
 import type { PolicyRule } from "../../kinds/rbac/policy_rule.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { ControlContext } from "../context.ts";
-import { jsonEqual } from "../same.ts";
+import { jsonEqual } from "../json_equal.ts";
 
 /** Fills each ClusterRole that has an aggregationRule with the rules of the ClusterRoles that it selects. */
 export function runClusterRoleAggregation(context: ControlContext, signal: AbortSignal): Promise<void> {

@@ -6,7 +6,7 @@ import { type Secret, secretKind } from "../../kinds/core/secret.ts";
 import { serviceAccountKind } from "../../kinds/core/service_account.ts";
 import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import type { ControlContext } from "../context.ts";
-import { jsonEqual } from "../same.ts";
+import { jsonEqual } from "../json_equal.ts";
 
 const tokenType = "kubernetes.io/service-account-token";
 /** Caps the requeue delay, because a timer of more than 24 days overflows and fires immediately. */

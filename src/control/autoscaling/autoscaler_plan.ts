@@ -9,7 +9,7 @@ import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { milliValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { Proposal } from "./metric_proposal.ts";
-import type { Tolerance } from "./pod_load.ts";
+import type { Tolerance } from "./pod_metric_replicas.ts";
 import { limitReplicas, type ScalingHistory } from "./scaling_limits.ts";
 
 /** The inputs of one scaling decision for a HorizontalPodAutoscaler. */

@@ -12,8 +12,8 @@ import { matchesLabels, parseLabelSelector, SelectorError } from "../../kinds/me
 import { timeMs } from "../../kinds/meta/timestamp.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
+import { jsonEqual } from "../json_equal.ts";
 import type { ObservedPod } from "../pod_state.ts";
-import { jsonEqual } from "../same.ts";
 import {
   type AutoscalerProblem,
   isScaledToZero,

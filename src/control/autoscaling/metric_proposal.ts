@@ -6,7 +6,7 @@ import type { LabelSelector } from "../../kinds/meta/meta.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { ObservedPod } from "../pod_state.ts";
 import type { MetricsClient } from "./metrics.ts";
-import { isWithinTolerance, replicasByRatio, replicasForPodMetrics, type Tolerance } from "./pod_load.ts";
+import { isWithinTolerance, replicasByRatio, replicasForPodMetrics, type Tolerance } from "./pod_metric_replicas.ts";
 
 /** The current state of an autoscaler's target and its pods. */
 export interface WorkloadState {

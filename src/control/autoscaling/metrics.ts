@@ -8,7 +8,7 @@ import { durationMs, timeMs } from "../../kinds/meta/timestamp.ts";
 import { podMetricsKind } from "../../kinds/metrics/usage.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import type { Reading, Readings } from "./pod_load.ts";
+import type { Reading, Readings } from "./pod_metric_replicas.ts";
 
 /**
  * GETs an API path that an extension API server serves. Returns undefined if no server is registered for the group and

@@ -11,8 +11,8 @@ import { podDisruptionBudgetKind } from "../../kinds/policy/pod_disruption_budge
 import type { KindRegistry } from "../../kinds/registry.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
+import { jsonEqual } from "../json_equal.ts";
 import type { ObservedPod } from "../pod_state.ts";
-import { jsonEqual } from "../same.ts";
 import { type Budget, isRelativeToDesiredReplicas, planBudget } from "./budget_plan.ts";
 import { workloadSize } from "./workload_size.ts";
 

@@ -11,7 +11,7 @@ import { customKinds } from "../../kinds/custom/custom_kind.ts";
 import { isPrimaryVersion, mutableCopy, type Observed } from "../../kinds/kind.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 import type { ControlContext } from "../context.ts";
-import { jsonEqual } from "../same.ts";
+import { jsonEqual } from "../json_equal.ts";
 import { decideAcceptedNames } from "./custom_resource_names.ts";
 
 type Definition = Observed<CustomResourceDefinition>;

@@ -6,7 +6,7 @@ import type {
   CustomResourceDefinitionNames,
 } from "../../kinds/apiextensions/definition_messages.ts";
 import { type AnyKind, listKindOf, type Observed } from "../../kinds/kind.ts";
-import { jsonEqual } from "../same.ts";
+import { jsonEqual } from "../json_equal.ts";
 
 type Definition = Observed<CustomResourceDefinition>;
 type Names = Definition["spec"]["names"];

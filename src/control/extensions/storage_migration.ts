@@ -25,7 +25,7 @@ import {
   storageVersionMigrationKind,
 } from "../../kinds/storagemigration/storage_version_migration.ts";
 import type { ControlContext } from "../context.ts";
-import { jsonEqual } from "../same.ts";
+import { jsonEqual } from "../json_equal.ts";
 
 type Context = ControlContext & { readonly kinds: KindRegistry };
 type Migration = Observed<StorageVersionMigration>;

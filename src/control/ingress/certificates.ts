@@ -4,14 +4,14 @@ import { internalCaConfigMap, type TlsMode } from "../../additions/wherry_api/ne
 import { type ControllerOptions, runController } from "../../client/controller.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
 import { createServingCheck } from "../../ingress/ingress_classes.ts";
-import { OnDemandSecretWatcher } from "../../ingress/named_secrets.ts";
+import { OnDemandSecretWatcher } from "../../ingress/on_demand_watcher.ts";
 import { ingressesOverRouteLimit } from "../../ingress/owners/namespace_limits.ts";
 import { ObservedHosts } from "../../ingress/owners/observed_hosts.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { ingressClassKind } from "../../kinds/networking/ingress_class.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
-import { jsonEqual } from "../same.ts";
+import { jsonEqual } from "../json_equal.ts";
 import { AcmeIssuer, type AcmeOptions } from "./acme/acme_issuer.ts";
 import { challengeNodes } from "./acme/http_challenges.ts";
 import { CertificateEvents, eventRepeatMs } from "./certificate_events.ts";

@@ -10,8 +10,8 @@ import { type EndpointSlice, endpointSliceKind } from "../../kinds/discovery/end
 import type { Gateway } from "../../kinds/gateway/gateway.ts";
 import { type Kind, type KubeObject, mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { isAlreadyExists, isNotFound } from "../../kinds/meta/status_error.ts";
+import { jsonEqual } from "../json_equal.ts";
 import { controllerReference } from "../ownership.ts";
-import { jsonEqual } from "../same.ts";
 
 /** MetalLB's annotation for requesting an address, which the load balancer pool also honours. */
 const requestedAddressAnnotation = "metallb.io/loadBalancerIPs";

@@ -6,13 +6,13 @@ import {
   trueCondition,
   withAppendedMessage,
 } from "../../ingress/gateway/gateway_objects.ts";
-import type { RouteReport } from "../../ingress/gateway/placement.ts";
 import {
   type GatewayReport,
   hasTrueCondition,
   insecureValidationType,
   type ListenerReport,
 } from "../../ingress/gateway/reports.ts";
+import type { RouteReport } from "../../ingress/gateway/route_assignments.ts";
 import type { BackendTLSPolicy } from "../../kinds/gateway/backend_tls_policy.ts";
 import type { Gateway, GatewayListenerStatus } from "../../kinds/gateway/gateway.ts";
 import { type GatewayClass, gatewayControllerName } from "../../kinds/gateway/gateway_class.ts";

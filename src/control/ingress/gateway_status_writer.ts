@@ -9,8 +9,8 @@ import { listenerSetKind } from "../../kinds/gateway/listener_set.ts";
 import { tcpRouteKind, tlsRouteKind, udpRouteKind } from "../../kinds/gateway/stream_routes.ts";
 import { type Kind, type KubeObject, mutableCopy, type Observed } from "../../kinds/kind.ts";
 import type { ControlContext } from "../context.ts";
-import type { ErrorCollector } from "../failures.ts";
-import { jsonEqual } from "../same.ts";
+import type { ErrorCollector } from "../error_collector.ts";
+import { jsonEqual } from "../json_equal.ts";
 import { classStatus, gatewayStatus, listenerSetStatus, policyStatus, routeStatus } from "./gateway_status.ts";
 
 const routeKinds = {

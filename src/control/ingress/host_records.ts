@@ -9,7 +9,7 @@ import type { Client } from "../../client/client.ts";
 import { type HostOwners, markerNamespace } from "../../ingress/owners/host_owners.ts";
 import { type Namespace, namespaceKind } from "../../kinds/core/namespace.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { ErrorCollector } from "../failures.ts";
+import { ErrorCollector } from "../error_collector.ts";
 
 /**
  * A hostname belongs to one namespace, and is released some time after that namespace stops using it. This class tracks

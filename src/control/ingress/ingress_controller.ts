@@ -14,9 +14,9 @@ import type { Observed } from "../../kinds/kind.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { ingressClassKind } from "../../kinds/networking/ingress_class.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
-import { ErrorCollector } from "../failures.ts";
+import { ErrorCollector } from "../error_collector.ts";
+import { jsonEqual } from "../json_equal.ts";
 import type { ObservedPod } from "../pod_state.ts";
-import { jsonEqual } from "../same.ts";
 import { hostPortsOf } from "../services/load_balancer_plan.ts";
 import { ensureBuiltInClasses } from "./built_in_classes.ts";
 import {

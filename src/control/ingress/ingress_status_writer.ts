@@ -4,9 +4,9 @@ import type { IngressFinding, IngressRoutes } from "../../ingress/ingress_routes
 import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { type Ingress, ingressKind } from "../../kinds/networking/ingress.ts";
 import type { ControlContext } from "../context.ts";
-import type { ErrorCollector } from "../failures.ts";
-import { jsonEqual } from "../same.ts";
-import { FindingDebouncer } from "./stable_findings.ts";
+import type { ErrorCollector } from "../error_collector.ts";
+import { jsonEqual } from "../json_equal.ts";
+import { FindingDebouncer } from "./finding_debouncer.ts";
 
 /**
  * Selects the node addresses to list in an Ingress's status: "all" (the default) for every node that serves the

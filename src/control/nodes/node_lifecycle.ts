@@ -10,8 +10,8 @@ import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { isConflict, isNotFound } from "../../kinds/meta/status_error.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
+import { jsonEqual } from "../json_equal.ts";
 import { isPodReady } from "../pod_state.ts";
-import { jsonEqual } from "../same.ts";
 
 /** A node is considered unreachable if its Lease has not been renewed for this long. */
 const leaseGraceMs = 50_000;

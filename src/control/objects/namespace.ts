@@ -9,7 +9,7 @@ import { type AnyKind, isPrimaryVersion, mutableCopy, type Observed } from "../.
 import { isConflict, StatusError } from "../../kinds/meta/status_error.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 import type { ControlContext } from "../context.ts";
-import { jsonEqual } from "../same.ts";
+import { jsonEqual } from "../json_equal.ts";
 
 const finalizer = "kubernetes";
 

@@ -13,8 +13,8 @@ import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import type { ResourceName } from "../../kinds/meta/status_error.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 import type { ControlContext } from "../context.ts";
+import { jsonEqual } from "../json_equal.ts";
 import type { ObservedPod } from "../pod_state.ts";
-import { jsonEqual } from "../same.ts";
 
 /** The interval of a full recount, which corrects any wrong usage. */
 const recountIntervalMs = 300_000;

@@ -20,7 +20,7 @@ import {
   type StoredVolume,
   storageClassNameOf,
 } from "../storage/volume_match.ts";
-import { ClaimBindingWaiter } from "./claims_to_bind.ts";
+import { ClaimBindingWaiter } from "./claim_binding_waiter.ts";
 import type { NodeView } from "./node_view.ts";
 import type { FilterFailure, PluginHost, Reservation, SchedulerPlugin } from "./plugin.ts";
 import { StorageCapacity } from "./storage_capacity.ts";

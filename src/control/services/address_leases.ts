@@ -15,7 +15,7 @@ import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { isAlreadyExists, isConflict, isNotFound } from "../../kinds/meta/status_error.ts";
 import { isStrictSubnet, parseCidr } from "../../lib/ip.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
-import { jsonEqual } from "../same.ts";
+import { jsonEqual } from "../json_equal.ts";
 import { isManagedLoadBalancer } from "./load_balancer_plan.ts";
 import type { AddressPool } from "./load_balancer_pool.ts";
 import { watchLoadBalancers } from "./load_balancer_watch.ts";

@@ -6,8 +6,8 @@ import { type Service, serviceKind } from "../../kinds/core/service.ts";
 import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { isAlreadyExists } from "../../kinds/meta/status_error.ts";
 import type { ControlContext } from "../context.ts";
+import { jsonEqual } from "../json_equal.ts";
 import { controllerReference } from "../ownership.ts";
-import { jsonEqual } from "../same.ts";
 import { hasManagedEndpoints, type ObservedService } from "./service_pods.ts";
 
 const namespace = "kube-system";

@@ -4,9 +4,9 @@ import type { Endpoint, EndpointPort, EndpointSlice } from "../../kinds/discover
 import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { ipFamily } from "../../lib/ip.ts";
+import { jsonEqual } from "../json_equal.ts";
 import { controllerReference } from "../ownership.ts";
 import { isPodReady, isPodTerminal, type ObservedPod } from "../pod_state.ts";
-import { jsonEqual } from "../same.ts";
 import { endpointHostnameOf, isHeadless, type ObservedService, portsKey, targetPort } from "./service_pods.ts";
 
 export const managedBy = "endpointslice-controller.k8s.io";

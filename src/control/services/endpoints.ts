@@ -13,8 +13,8 @@ import { serviceKind } from "../../kinds/core/service.ts";
 import { mutableCopy } from "../../kinds/kind.ts";
 import { isAlreadyExists } from "../../kinds/meta/status_error.ts";
 import type { ControlContext } from "../context.ts";
+import { jsonEqual } from "../json_equal.ts";
 import { isPodReady, isPodTerminal, type ObservedPod } from "../pod_state.ts";
-import { jsonEqual } from "../same.ts";
 import { headlessLabel } from "./endpoint_slice_plan.ts";
 import {
   endpointHostnameOf,

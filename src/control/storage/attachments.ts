@@ -12,8 +12,8 @@ import { attachedVolumeName, attachmentName } from "../../kinds/storage/csi_name
 import { replicatedDriver } from "../../kinds/storage/replicated.ts";
 import { volumeAttachmentKind } from "../../kinds/storage/volume_attachment.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
+import { jsonEqual } from "../json_equal.ts";
 import type { ObservedPod } from "../pod_state.ts";
-import { jsonEqual } from "../same.ts";
 import { type Attachment, type DesiredVolume, planAttachments, usesVolumes } from "./attachment_plan.ts";
 import { byClaim, claimKeysOf, claimNamesOf } from "./pod_claims.ts";
 

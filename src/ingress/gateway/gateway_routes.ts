@@ -17,9 +17,9 @@ import {
 } from "./gateway_objects.ts";
 import { gatewayServiceName, portServiceName } from "./gateway_service.ts";
 import { protocolFamily, type ResolvedListener } from "./listeners.ts";
-import { RouteAssignments, type RouteReport } from "./placement.ts";
 import { gatewayHosts, tlsRoutesOf } from "./port_table.ts";
 import { type GatewayReport, gatewayReport } from "./reports.ts";
+import { RouteAssignments, type RouteReport } from "./route_assignments.ts";
 import { resolveCertificate } from "./tls_references.ts";
 
 /**

@@ -14,7 +14,7 @@ export const maxRoutes = 10_000;
  */
 const bytesPerRoute = 2048;
 
-/** The maximum size of the routes and certificates of all namespaces together. state_budget.ts enforces it. */
+/** The maximum size of the routes and certificates of all namespaces together. size_limit.ts enforces it. */
 export const maxStateBytes = 16 * 1024 * 1024;
 
 /** Identifies an object as "kind/namespace/name" in lower case. Its route keys start with this text. */

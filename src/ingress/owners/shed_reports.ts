@@ -1,5 +1,5 @@
 /**
- * The ingress proxy's state has a size limit (see state_budget.ts). Objects that do not fit are "shed": they are not
+ * The ingress proxy's state has a size limit (see size_limit.ts). Objects that do not fit are "shed": they are not
  * served. This file reports shed objects in events and in Gateway API statuses.
  */
 import { tooLargeReason } from "../../additions/wherry_api/networking/host_record.ts";

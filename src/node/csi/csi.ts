@@ -10,7 +10,7 @@ import type { StoragePlugin } from "../volumes/storage_plugin.ts";
 import { Attachments } from "./attachments.ts";
 import { CsiDrivers, type CsiDriversOptions } from "./csi_drivers.ts";
 import { CsiStorage } from "./csi_storage.ts";
-import type { PluginSockets } from "./plugin_link.ts";
+import type { PluginSockets } from "./plugin_sockets.ts";
 import { VolumeDataFiles } from "./volume_data.ts";
 
 export interface CsiOptions {

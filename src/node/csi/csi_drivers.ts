@@ -15,7 +15,7 @@ import { CsiDriver, type NodeInfo } from "./csi_driver.ts";
 import { pluginRegistration } from "./csi_messages.ts";
 import { CsiNodePublisher } from "./csi_node.ts";
 import { callPlugin } from "./plugin_call.ts";
-import type { PluginSocket, PluginSockets } from "./plugin_link.ts";
+import type { PluginSocket, PluginSockets } from "./plugin_sockets.ts";
 
 export interface CsiDriversOptions {
   readonly client: Client;

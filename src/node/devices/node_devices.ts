@@ -8,7 +8,7 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { GrpcError, type GrpcMethods, grpcCodes } from "../../protocols/grpc/grpc.ts";
 import { type AnyContainer, ConfigError } from "../container/environment.ts";
-import type { PluginSockets } from "../csi/plugin_link.ts";
+import type { PluginSockets } from "../csi/plugin_sockets.ts";
 import type { HostInfo, PodFiles } from "../host.ts";
 import type { KubeletRoot } from "../kubelet_root.ts";
 import type { AdmissionRejection } from "../pod/admission.ts";

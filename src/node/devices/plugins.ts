@@ -4,7 +4,7 @@ import { describeError } from "../../env/log.ts";
 import { isExtendedResource } from "../../kinds/core/pod/resource_validation.ts";
 import { type GrpcChannel, grpcCodes } from "../../protocols/grpc/grpc.ts";
 import { callPlugin, DriverError } from "../csi/plugin_call.ts";
-import type { PluginSockets } from "../csi/plugin_link.ts";
+import type { PluginSockets } from "../csi/plugin_sockets.ts";
 import type { Checkpoint } from "./checkpoint.ts";
 import { apiVersion, devicePlugin } from "./messages.ts";
 

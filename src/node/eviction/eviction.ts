@@ -15,7 +15,7 @@ import type { Cgroups } from "../metrics/cgroups.ts";
 import type { DiskStats, FileSystemStats } from "../metrics/disk_stats.ts";
 import { hostProcesses, hostWorkingSetBytes } from "../metrics/host_stats.ts";
 import type { KernelFiles } from "../metrics/kernel_files.ts";
-import type { KubeletOperationMetrics } from "../metrics/kubelet_meters.ts";
+import type { KubeletOperationMetrics } from "../metrics/operation_metrics.ts";
 import type { PodDiskUsage, PodDiskUsageMeter } from "../metrics/pod_disk_usage.ts";
 import type { RuntimeCache } from "../pod/runtime_cache.ts";
 import type { PodFailure } from "../pod/status.ts";

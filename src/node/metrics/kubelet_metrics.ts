@@ -4,9 +4,9 @@ import { processArchitecture } from "../../env/architecture.ts";
 import type { MetricFamily, Sample } from "../../lib/prometheus_text.ts";
 import { mountedVolumes } from "../volumes/pod_volumes.ts";
 import type { DiskStats, FileSystemStats } from "./disk_stats.ts";
-import type { KubeletOperationMetrics } from "./kubelet_meters.ts";
 import { type MeteredStorage, pluginOf } from "./metered_storage.ts";
 import type { MetricsSources } from "./metrics_sources.ts";
+import type { KubeletOperationMetrics } from "./operation_metrics.ts";
 import { processMetrics } from "./process_metrics.ts";
 
 export interface KubeletMetricsSources extends MetricsSources {

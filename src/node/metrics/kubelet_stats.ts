@@ -8,9 +8,9 @@ import type { HostInfo, PodFiles } from "../host.ts";
 import type { RuntimeCache } from "../pod/runtime_cache.ts";
 import type { DiskStats } from "./disk_stats.ts";
 import type { KernelFiles } from "./kernel_files.ts";
-import type { KubeletOperationMetrics } from "./kubelet_meters.ts";
 import type { MeteredStorage } from "./metered_storage.ts";
 import { handleMetricsRequest, type MetricsRoutesSources } from "./metrics_routes.ts";
+import type { KubeletOperationMetrics } from "./operation_metrics.ts";
 import { PodDiskUsageMeter } from "./pod_disk_usage.ts";
 import { UsageTracker } from "./usage_tracker.ts";
 

@@ -19,7 +19,7 @@ import type { NodeDevices } from "../devices/node_devices.ts";
 import type { HostInfo, PodFiles } from "../host.ts";
 import type { ImagePuller } from "../images/puller.ts";
 import type { KubeletRoot } from "../kubelet_root.ts";
-import type { KubeletOperationMetrics } from "../metrics/kubelet_meters.ts";
+import type { KubeletOperationMetrics } from "../metrics/operation_metrics.ts";
 import type { EndpointGate } from "../network/endpoint_gate.ts";
 import type { IpAllocator } from "../network/ip_allocator.ts";
 import type { PodNetwork } from "../network/pod_network_link.ts";

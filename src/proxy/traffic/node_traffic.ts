@@ -4,7 +4,7 @@ import type { HttpState } from "../../ingress/http_state.ts";
 import type { HttpMetrics } from "../http_metrics.ts";
 import { requestsByService, type ServiceHttpTotals } from "./http_requests.ts";
 import type { ReadFlows } from "./kernel_flow.ts";
-import { SlidingWindowSums } from "./recent_sums.ts";
+import { SlidingWindowSums } from "./sliding_window_sums.ts";
 import { retentionMs, TrafficCounter, type TrafficNetworks } from "./traffic_counter.ts";
 
 export interface NodeTrafficOptions {

@@ -7,7 +7,7 @@
 import type { NodeTraffic } from "../../additions/wherry_api/metrics/traffic_report.ts";
 import { formatIp, parseCidr } from "../../lib/ip.ts";
 import type { KernelFlow } from "./kernel_flow.ts";
-import { SlidingWindowSums } from "./recent_sums.ts";
+import { SlidingWindowSums } from "./sliding_window_sums.ts";
 
 export interface TrafficNetworks {
   /** This node's pod CIDR, such as "10.42.0.0/24". */

@@ -3,7 +3,7 @@
  * module too, with a simulated clock, disk and network.
  */
 import { createHash } from "node:crypto";
-import { createNodeRpcClient } from "../../additions/rpc/caller.ts";
+import { createNodeRpcClient } from "../../additions/rpc/client.ts";
 import { NodeRpcServer } from "../../additions/rpc/handlers.ts";
 import type { NodeOperationRequest } from "../../additions/wherry_api/storage/node_operations.ts";
 import { Client } from "../../client/client.ts";

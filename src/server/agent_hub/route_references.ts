@@ -1,7 +1,7 @@
 /** The Secrets and ConfigMaps that the Ingresses and Gateways of the cluster refer to. */
 import { Informers } from "../../client/informers.ts";
-import type { WatchOptions } from "../../ingress/named_secrets.ts";
 import { ObservedRoutes } from "../../ingress/observed_routes.ts";
+import type { WatchOptions } from "../../ingress/on_demand_watcher.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 
 /** Computes the routes in the same way as an agent's proxy, so that both agree on which objects are needed. */

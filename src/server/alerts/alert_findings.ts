@@ -21,7 +21,7 @@ import { sourceFindings } from "../../additions/diagnosis/findings/source_findin
 import type { NodeRpcClient } from "../../additions/rpc/operation.ts";
 import { readBackupObjects } from "../../additions/volumes/backup/read_protection.ts";
 import { readNodeHealth } from "../../additions/volumes/health/node_health.ts";
-import type { KubeletLookup } from "../../additions/wherry_api/node/kubelet_link.ts";
+import type { KubeletLookup } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import type { Client } from "../../client/client.ts";
 import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";

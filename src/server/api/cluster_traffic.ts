@@ -5,7 +5,7 @@ import {
   NodeTraffic,
   nodeTrafficPath,
 } from "../../additions/wherry_api/metrics/traffic_report.ts";
-import type { KubeletLookup } from "../../additions/wherry_api/node/kubelet_link.ts";
+import type { KubeletLookup } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import type { Client } from "../../client/client.ts";
 import { abortAfter, type Clock } from "../../env/clock.ts";
 import { replicaSetKind } from "../../kinds/apps/replica_set.ts";

@@ -1,6 +1,6 @@
 /** Serves the kubelet port for monitoring, with the API server's certificate and authentication. */
 
-import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_link.ts";
+import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import { createAuthenticator, unauthorizedError } from "../../api/http/authentication.ts";
 import { createKubeletHandler } from "../../api/http/kubelet_handler.ts";
 import { sleep } from "../../env/clock.ts";

@@ -5,7 +5,7 @@ import {
   legacyForecastPath,
   legacyTimeSeriesPath,
 } from "../../additions/wherry_api/metrics/forecast.ts";
-import type { KubeletLookup } from "../../additions/wherry_api/node/kubelet_link.ts";
+import type { KubeletLookup } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import type { StatsService } from "../../api/stats_service.ts";
 import type { Client } from "../../client/client.ts";
 import { abortAfter } from "../../env/clock.ts";

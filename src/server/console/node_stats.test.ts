@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_link.ts";
+import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { VirtualClock } from "../../sim/clock.ts";

@@ -13,7 +13,7 @@ import {
   type TimeSeriesQuery,
 } from "../../additions/wherry_api/metrics/forecast.ts";
 import { type UsageTimeSeries, usageTimeSeriesPath } from "../../additions/wherry_api/metrics/usage_report.ts";
-import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_link.ts";
+import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";

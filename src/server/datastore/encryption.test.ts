@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { callAll, type GroupCall } from "../../additions/rpc/call_all.ts";
-import { createNodeRpcClient } from "../../additions/rpc/caller.ts";
+import { createNodeRpcClient } from "../../additions/rpc/client.ts";
 import { silentLog } from "../../api/registry/cluster.test_support.ts";
 import { realRandom } from "../../env/real/random.ts";
 import { VirtualClock } from "../../sim/clock.ts";

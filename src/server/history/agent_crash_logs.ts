@@ -3,7 +3,7 @@
  * agents cannot write to the store.
  */
 
-import type { KubeletLookup } from "../../additions/wherry_api/node/kubelet_link.ts";
+import type { KubeletLookup } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import type { Client } from "../../client/client.ts";
 import { Informer } from "../../client/informer.ts";
 import type { Env } from "../../env/env.ts";

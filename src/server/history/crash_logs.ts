@@ -11,7 +11,7 @@ import {
 } from "../../additions/diagnosis/pod_view.ts";
 import type { HistoryEvent } from "../../additions/history/history_event.ts";
 import { crashReason } from "../../additions/wherry_api/cluster/event_history.ts";
-import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_link.ts";
+import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import { TtlLeases } from "../../api/registry/storage/ttl_leases.ts";
 import type { Informer } from "../../client/informer.ts";
 import { abortAfter } from "../../env/clock.ts";

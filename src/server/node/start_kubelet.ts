@@ -3,7 +3,7 @@
 import type { Fence } from "../../additions/volumes/fencing/fence.ts";
 import { setUpImageVolumeTrash } from "../../additions/volumes/trash/image_volumes.ts";
 import type { NodeTrash } from "../../additions/volumes/trash/node_trash.ts";
-import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_link.ts";
+import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import { gitVersion } from "../../api/http/version.ts";
 import { Informer } from "../../client/informer.ts";
 import type { HttpState } from "../../ingress/http_state.ts";

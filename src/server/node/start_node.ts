@@ -1,7 +1,7 @@
 /** Starts the components that every node runs, whether it is a server or an agent. */
 
 import { upgradeOperation } from "../../additions/upgrade/node_protocol.ts";
-import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_link.ts";
+import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import type { ImageService } from "../../api/image_service.ts";
 import type { Informer } from "../../client/informer.ts";
 import type { HttpState } from "../../ingress/http_state.ts";

@@ -12,7 +12,7 @@ import { readInstallationRecord } from "../../additions/installation/record.ts";
 import { witnessService } from "../../additions/installation/service.ts";
 import { removeGuard } from "../../additions/volumes/fencing/real/guard_process.ts";
 import { poolImageName } from "../../additions/volumes/pool/pool_files.ts";
-import { unmountPoolImage } from "../../additions/volumes/pool/real/release_pool.ts";
+import { unmountPoolImage } from "../../additions/volumes/pool/real/unmount_pool.ts";
 import { TrashIndex, trashDirectoryName, trashIndexName } from "../../additions/volumes/trash/node_trash.ts";
 import { agentStateFile } from "../../additions/wherry_api/cluster/agent_state.ts";
 import type { LocalNode } from "../../cli/cli.ts";

@@ -269,7 +269,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       },
       storageDirectories: realVolumeDirectories,
       loadDirectoryCopier: async () =>
-        (await import("../../additions/volumes/move/real/directory_copies.ts")).realDirectoryCopier,
+        (await import("../../additions/volumes/move/real/directory_copier.ts")).realDirectoryCopier,
       webSocketClient: {
         // Loaded on first use, for the logs and streams of pods on other nodes.
         connect: async (url, options) =>

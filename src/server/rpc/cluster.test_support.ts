@@ -7,7 +7,11 @@
 import { NodeRpcServer } from "../../additions/rpc/handlers.ts";
 import type { NodeUpgradeHandler } from "../../additions/upgrade/node_protocol.ts";
 import { upgradeOperation } from "../../additions/upgrade/node_protocol.ts";
-import type { ByteStream, ContainerStream, KubeletLink } from "../../additions/wherry_api/node/kubelet_link.ts";
+import type {
+  ByteStream,
+  ContainerStream,
+  KubeletLink,
+} from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import { rpcVersionHeader } from "../../api/cluster_service.ts";
 import { testServer } from "../../api/http/http.test_support.ts";
 import type { Clock } from "../../env/clock.ts";

@@ -5,7 +5,7 @@ import type {
   ExecRequest,
   KubeletLink,
   PodRef,
-} from "../../additions/wherry_api/node/kubelet_link.ts";
+} from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import {
   bodyChunks,
   type ClientTls,

@@ -6,7 +6,7 @@
 
 import { NodeRpcServer } from "../../additions/rpc/handlers.ts";
 import { historyPath } from "../../additions/wherry_api/cluster/event_history.ts";
-import type { KubeletLink, PodRef } from "../../additions/wherry_api/node/kubelet_link.ts";
+import type { KubeletLink, PodRef } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import {
   forwardedAccessHeader,
   type NodeOperationRequest,

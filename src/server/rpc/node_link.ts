@@ -1,4 +1,4 @@
-import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_link.ts";
+import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import type { NodeOperationRequest } from "../../additions/wherry_api/storage/node_operations.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 

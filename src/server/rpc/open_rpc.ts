@@ -1,11 +1,11 @@
 /** Connects a server to the other nodes. See ../../additions/rpc/DESIGN.md. */
 
 import { callAll, type GroupCall } from "../../additions/rpc/call_all.ts";
-import { createNodeRpcClient } from "../../additions/rpc/caller.ts";
+import { createNodeRpcClient } from "../../additions/rpc/client.ts";
 import { CallCredentials } from "../../additions/rpc/credentials.ts";
 import { NodeRpcServer } from "../../additions/rpc/handlers.ts";
 import type { NodeRpcClient } from "../../additions/rpc/operation.ts";
-import type { KubeletLink, KubeletLookup } from "../../additions/wherry_api/node/kubelet_link.ts";
+import type { KubeletLink, KubeletLookup } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import type { ApiHandler } from "../../api/http/app.ts";
 import type { RunNodeOperation } from "../../api/volume_service.ts";
 import type { Env } from "../../env/env.ts";

@@ -3,7 +3,7 @@
  */
 
 import type { CallCredentials } from "../../additions/rpc/credentials.ts";
-import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_link.ts";
+import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import { rpcVersionHeader } from "../../api/cluster_service.ts";
 import type { Env } from "../../env/env.ts";
 import { type HttpClient, readBodyText } from "../../env/http.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { z } from "zod";
-import { createNodeRpcClient } from "../../additions/rpc/caller.ts";
+import { createNodeRpcClient } from "../../additions/rpc/client.ts";
 import { maxClockSkewMs } from "../../additions/rpc/credentials.ts";
 import type { Operation } from "../../additions/rpc/operation.ts";
 import { nodeOperationPath } from "../../additions/wherry_api/storage/node_operations.ts";

@@ -4,7 +4,7 @@
  */
 
 import { type CallCredentials, ExpiredCredential, timeHeader } from "../../additions/rpc/credentials.ts";
-import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_link.ts";
+import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import type { ApiHandler } from "../../api/http/app.ts";
 import { readBody } from "../../api/http/codec/body.ts";
 import { errorResponse } from "../../api/http/respond.ts";

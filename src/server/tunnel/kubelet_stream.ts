@@ -8,7 +8,7 @@ import type {
   ContainerStream,
   KubeletLink,
   LogRequest,
-} from "../../additions/wherry_api/node/kubelet_link.ts";
+} from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import { describeError } from "../../env/log.ts";
 import { readStatus } from "../../kinds/meta/read_status.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";

@@ -13,7 +13,7 @@ import {
 } from "../../additions/volumes/restore/cluster_plan.ts";
 import { completeClusterRestore } from "../../additions/volumes/restore/cluster_restore.ts";
 import type { Target } from "../../additions/volumes/restore/operations.ts";
-import { servePaths } from "../../additions/volumes/restore/paths/node_paths.ts";
+import { servePaths } from "../../additions/volumes/restore/paths/host_path_restorer.ts";
 import { findPathUse } from "../../additions/volumes/restore/paths/path_use.ts";
 import { serveRestore } from "../../additions/volumes/restore/serve.ts";
 import { applyTakeover, planTakeover } from "../../additions/volumes/restore/takeover.ts";

@@ -1,5 +1,9 @@
 /** Simulates ARP for load balancer addresses, on a network segment that all hosts share. */
-import type { ArpObservations, HeldAddress, HostAddressManager } from "../../node/load_balancer/address_link.ts";
+import type {
+  ArpObservations,
+  HeldAddress,
+  HostAddressManager,
+} from "../../node/load_balancer/host_address_manager.ts";
 
 export interface Neighbour {
   /** The host's own address. */

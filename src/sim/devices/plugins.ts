@@ -1,6 +1,6 @@
 /** Simulated kubelet plugins behind Unix sockets. A gRPC call invokes the method directly, in virtual time. */
 import type { Clock } from "../../env/clock.ts";
-import type { PluginSocket, PluginSockets } from "../../node/csi/plugin_link.ts";
+import type { PluginSocket, PluginSockets } from "../../node/csi/plugin_sockets.ts";
 import {
   type ClientReceiver,
   type ClientStream,

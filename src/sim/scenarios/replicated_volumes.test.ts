@@ -3,7 +3,7 @@
  * is the file system that stores these volumes.
  */
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { createNodeRpcClient } from "../../additions/rpc/caller.ts";
+import { createNodeRpcClient } from "../../additions/rpc/client.ts";
 import { takeHold } from "../../additions/volumes/hold/hold.ts";
 import { rollbackOperation } from "../../additions/volumes/pool/snapshot_operations.ts";
 import { rollBack } from "../../additions/volumes/pool/snapshot_rollback.ts";

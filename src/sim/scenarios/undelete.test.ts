@@ -3,7 +3,7 @@
  * Wherry keeps them for a limited time.
  */
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { createNodeRpcClient } from "../../additions/rpc/caller.ts";
+import { createNodeRpcClient } from "../../additions/rpc/client.ts";
 import { listDeletions, purgeDeletion } from "../../additions/volumes/trash/deletions.ts";
 import { NodeTrash } from "../../additions/volumes/trash/node_trash.ts";
 import { type UndeleteRequest, undelete } from "../../additions/volumes/trash/undelete.ts";

@@ -8,8 +8,8 @@
  * - Armed: automatic failover is enabled for the volume. This needs the guard.
  */
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
-import { createNodeRpcClient } from "../../additions/rpc/caller.ts";
-import { readReplicationLagMs } from "../../additions/volumes/listing/copy_ages.ts";
+import { createNodeRpcClient } from "../../additions/rpc/client.ts";
+import { readReplicationLagMs } from "../../additions/volumes/listing/replication_lag.ts";
 import { changeRecord } from "../../additions/volumes/replication/change_record.ts";
 import { listCopies } from "../../additions/volumes/replication/copy_list.ts";
 import { deleteCopyOperation } from "../../additions/volumes/replication/operations.ts";

@@ -13,7 +13,7 @@ import type { LoadedSnapshot } from "../snapshot/snapshot.ts";
 import { Snapshotter } from "../snapshot/snapshotter.ts";
 import { SnapshotTransfer } from "../snapshot/transfer.ts";
 import { StoreError } from "../store.ts";
-import { WalSpaceReservations } from "../wal/admission.ts";
+import { WalSpaceReservations } from "../wal/space_reservations.ts";
 import type { Wal, WalContents } from "../wal/wal.ts";
 import { type Command, decodeProposal, encodeProposal } from "./command.ts";
 import type { StatePoint } from "./corruption_check.ts";

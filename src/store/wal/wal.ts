@@ -16,7 +16,7 @@ import {
   type SegmentHeader,
 } from "./format.ts";
 import { type RecoveredSegment, readSegments, replayBatches, segmentPath, zeroTornTail } from "./recovery.ts";
-import { SyncMetrics } from "./sync_meter.ts";
+import { SyncMetrics } from "./sync_metrics.ts";
 
 export interface WalOptions {
   readonly disk: Disk;

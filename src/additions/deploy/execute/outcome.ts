@@ -19,7 +19,7 @@ import { hasCompleted } from "../../wherry_api/deploy/compose_settings.ts";
 import type { DeployContext } from "../context.ts";
 import { type Manifest, podSpecOf, refOf } from "../manifest.ts";
 import { isComposeWorkloadKind } from "../record/workloads.ts";
-import { ingressOrServiceOutcome, ingressOrServiceTimeoutMs, type Outcome } from "./entrance_outcome.ts";
+import { ingressOrServiceOutcome, ingressOrServiceTimeoutMs, type Outcome } from "./ingress_service_outcome.ts";
 
 export type Workload = Pick<Manifest, "kind" | "namespace" | "name" | "object">;
 

@@ -8,8 +8,8 @@ import { imageVolumeClaims, isSameBacking, serviceKey, withImageVolumes } from "
 import { targetKey } from "../record/workloads.ts";
 import { type Comparison, deploymentIdOf, isDeclaredInComposeFiles } from "./comparison.ts";
 import { displacedDeployment } from "./hazards/owner.ts";
-import { isSameIdentity } from "./keep_data.ts";
 import type { LiveObject } from "./plan.ts";
+import { isSameIdentity } from "./reuse_volumes.ts";
 import { usesRollingUpdatesByDefault } from "./rolling_updates.ts";
 
 const sortedByKey = <T>(items: readonly T[], key: (item: T) => string): T[] =>

@@ -4,7 +4,7 @@ import { fieldOf } from "../../../lib/record.ts";
 import { composeEnvironmentLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { type Manifest, refOf, type Target } from "../manifest.ts";
 import { targetKey } from "../record/workloads.ts";
-import { isExternallyExposed } from "./entrances.ts";
+import { isExternallyExposed } from "./external_exposure.ts";
 import type { ClusterSnapshot, KeptObject, LiveObject, Step } from "./plan.ts";
 import { dependenciesOf, isOwnedBy, podTemplateOf, selects, uses } from "./usage.ts";
 

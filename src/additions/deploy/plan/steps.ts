@@ -12,7 +12,7 @@ import {
   onlyRenamesHost,
   opensPortOrRoute,
   withoutNewPortsAndRoutes,
-} from "./entrances.ts";
+} from "./external_exposure.ts";
 import type { Leftovers } from "./leftovers.ts";
 import type { LiveObject, Step } from "./plan.ts";
 import { backendNames, selects } from "./usage.ts";

@@ -10,8 +10,8 @@ import { DeployError } from "../context.ts";
 import { locationOf } from "../location.ts";
 import { type DeployInput, failedRead, type ReadResult } from "./input.ts";
 import { fieldLines } from "./lines.ts";
+import { imagesOrPlaceholders, withProjectRelativePaths } from "./project_relative_paths.ts";
 import { decodeUtf8 } from "./text.ts";
-import { imagesOrPlaceholders, withProjectRelativePaths } from "./tree_builds.ts";
 import { TreeFiles, toVirtualPath, withRelativePaths } from "./tree_files.ts";
 import { variablesIn } from "./variables.ts";
 

@@ -22,7 +22,7 @@ import type { RolloutStatus } from "../../diagnosis/observation.ts";
 import { containerStatusesOf, hasCrashed, isReady, isWithinGrace } from "../../diagnosis/pod_view.ts";
 import { mustKeepRunning } from "../../wherry_api/deploy/built_images.ts";
 import { hasCompleted } from "../../wherry_api/deploy/compose_settings.ts";
-import { ingressOrServiceOutcome } from "../execute/entrance_outcome.ts";
+import { ingressOrServiceOutcome } from "../execute/ingress_service_outcome.ts";
 import { keyOf, type ObjectRef, objectReference } from "../manifest.ts";
 import { containersOf } from "../record/workloads.ts";
 

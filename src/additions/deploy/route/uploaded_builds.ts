@@ -9,7 +9,7 @@ import type { BuiltImages } from "../../compose/context.ts";
 import { type BuildServicesOptions, buildServices, ServiceBuildFailed } from "../builds/build_services.ts";
 import type { PreparedBuild } from "../builds/prepare.ts";
 import { type DeployContext, DeployError } from "../context.ts";
-import { placeholderImage } from "../read/tree_builds.ts";
+import { placeholderImage } from "../read/project_relative_paths.ts";
 import { containersOf, isTopLevelWorkload } from "../record/workloads.ts";
 import { listWorkloads } from "../releases/pods.ts";
 import type { ApplyEvent, SavedBuild } from "./protocol.ts";

@@ -11,7 +11,7 @@ import { isReplicated } from "../../../kinds/storage/replicated.ts";
 import { nodeOfVolume } from "../../inventory/volume_items.ts";
 import type { NodeRpcClient, Operation, OperationHandlers } from "../../rpc/operation.ts";
 import type { Restic } from "../backup/restic.ts";
-import { type NonHolderCopy, readNonHolderCopies } from "../listing/copy_ages.ts";
+import { type NonHolderCopy, readNonHolderCopies } from "../listing/replication_lag.ts";
 import { type Pool, PoolError, snapshotPrefixes } from "../pool/pool.ts";
 import { isVolumeNearlyFull } from "../pool/quota.ts";
 

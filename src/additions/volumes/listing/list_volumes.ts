@@ -6,7 +6,7 @@ import type { Observed } from "../../../kinds/kind.ts";
 import { isReplicated } from "../../../kinds/storage/replicated.ts";
 import { nodeOfVolume } from "../../inventory/volume_items.ts";
 import type { VolumeCluster } from "../cluster.ts";
-import { readReplicationLagMs } from "./copy_ages.ts";
+import { readReplicationLagMs } from "./replication_lag.ts";
 import { type VolumeRow, volumeRow } from "./volume_rows.ts";
 import { volumeSizesOperation } from "./volume_sizes.ts";
 

@@ -12,7 +12,7 @@ import { localPathClass, localPathVolume } from "../../wherry_api/storage/local_
 import type { VolumeCluster } from "../cluster.ts";
 import { volumeInUseOperation } from "../hold/volume_use.ts";
 import { serveVolumeSizes } from "../listing/volume_sizes.ts";
-import type { ByteStream, DirectoryCopier } from "./directory_copies.ts";
+import type { ByteStream, DirectoryCopier } from "./directory_copier.ts";
 import { NodeMoves } from "./node_moves.ts";
 
 /** A node's disk, on which each directory's contents are a single string. */

@@ -21,7 +21,7 @@ import type { NodeRpcClient, OperationContext, OperationHandlers } from "../../r
 import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import { parentOf } from "../paths.ts";
 import type { Trash } from "../trash/trash.ts";
-import type { Baseline, ByteStream, DirectoryCopier } from "./directory_copies.ts";
+import type { Baseline, ByteStream, DirectoryCopier } from "./directory_copier.ts";
 import { locationOf, moveRecordOf } from "./move_record.ts";
 import {
   type CopyProgress,

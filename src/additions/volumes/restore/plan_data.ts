@@ -33,7 +33,7 @@ import {
   pairWithClaim,
   slotFor,
 } from "./members.ts";
-import { placeholderNames } from "./paths/node_paths.ts";
+import { placeholderNames } from "./paths/host_path_restorer.ts";
 import { inspectHostPath } from "./paths/operations.ts";
 import { pathHoldOf } from "./paths/path_hold.ts";
 import { inspectPath, type PathTarget, stagePath } from "./paths/restore_path.ts";

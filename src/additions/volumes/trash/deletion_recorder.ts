@@ -1,6 +1,6 @@
 /**
  * Saves the API objects of a namespace or claim just before they are deleted, so that `wherry undelete` can re-create
- * them. The objects of one deletion form a "deletion record" (kept_objects.ts), which is removed when it expires. This
+ * them. The objects of one deletion form a "deletion record" (deletion_records.ts), which is removed when it expires. This
  * runs on the leader.
  */
 
@@ -16,7 +16,6 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { stringifyJson } from "../../../lib/json/text.ts";
 import { KeyedMutex } from "../../../node/csi/keyed_mutex.ts";
 import { volumeOfClaim } from "../../inventory/volume_items.ts";
-import { ExpiryTracker } from "./expiry.ts";
 import {
   type DeletionContents,
   type DeletionSummary,
@@ -24,7 +23,8 @@ import {
   packContents,
   removeDeletionRecord,
   saveDeletionRecord,
-} from "./kept_objects.ts";
+} from "./deletion_records.ts";
+import { ExpiryTracker } from "./expiry.ts";
 import { claimsIn, metadataOf, objectsToSave, type SavedObject } from "./undeleted_objects.ts";
 
 export interface DeletionRecorderOptions {

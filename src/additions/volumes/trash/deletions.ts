@@ -9,8 +9,8 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import type { KeepReason } from "../../inventory/gate.ts";
 import type { VolumeCluster } from "../cluster.ts";
+import { type DeletionSummary, listDeletionRecords, removeDeletionRecord } from "./deletion_records.ts";
 import { dataKeyOf, holderStateOf, isSecondaryCopy, replacementInfoOf, whyKeepEntry } from "./keep.ts";
-import { type DeletionSummary, listDeletionRecords, removeDeletionRecord } from "./kept_objects.ts";
 import { listTrash, purgeFromTrash, type TrashListing } from "./operations.ts";
 import { separateDeletions } from "./repeated_deletions.ts";
 

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
+import type { DeletionSummary } from "./deletion_records.ts";
 import { dataKeyOf, holderStateOf } from "./keep.ts";
-import type { DeletionSummary } from "./kept_objects.ts";
 import { separateDeletions } from "./repeated_deletions.ts";
 import { poolStorage, TrashEntry } from "./trash.ts";
 

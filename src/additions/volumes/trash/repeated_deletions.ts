@@ -5,8 +5,9 @@
  * A deletion leaves a summary of its API objects, and trash entries on the nodes: one primary copy of the data and, for
  * a replicated volume, secondary copies.
  */
+
+import type { DeletionSummary } from "./deletion_records.ts";
 import { dataKeyOf, isSecondaryCopy, mayBeFromSameDeletion, releasedAtMsOf, sameDeletionWindowMs } from "./keep.ts";
-import type { DeletionSummary } from "./kept_objects.ts";
 import type { TrashEntry } from "./trash.ts";
 
 const timeOf = (entry: TrashEntry) => releasedAtMsOf(entry) ?? entry.trashedAtMs;

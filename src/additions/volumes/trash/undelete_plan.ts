@@ -19,6 +19,7 @@ import {
   planData,
   type Volume,
 } from "./claim_plan.ts";
+import { readDeletionRecord } from "./deletion_records.ts";
 import { type Deletion, listDeletions, oneEntryPerVolume, type TrashContents, undeleteCommand } from "./deletions.ts";
 import {
   type GroupPlan,
@@ -28,7 +29,6 @@ import {
   planGroup,
 } from "./group_plan.ts";
 import { dataKeyOf, replacementInfoOf } from "./keep.ts";
-import { readDeletionRecord } from "./kept_objects.ts";
 import { undeleteOperation } from "./marks.ts";
 import { type UndeleteContext, type UndeleteRequest, waitWhile } from "./undelete_context.ts";
 import { claimsIn, isClaim, metadataOf, type SavedObject } from "./undeleted_objects.ts";

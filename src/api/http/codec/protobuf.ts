@@ -8,7 +8,7 @@ import { narrowInteger } from "../../../lib/json/text.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { MalformedMessage, WireReader, type WireType } from "../../../protocols/protobuf/wire.ts";
 import { maxJsonObjects, scanJson, tooManyObjectsMessage } from "./json_scan.ts";
-import { unwrapUnion, wireFields } from "./protobuf_alternatives.ts";
+import { unwrapUnion, wireFields } from "./protobuf_unions.ts";
 
 const magic = [0x6b, 0x38, 0x73, 0x00];
 const maxDepth = 100;

@@ -7,7 +7,7 @@ import { concatBytes } from "../../../lib/bytes.ts";
 import { stringifyJson } from "../../../lib/json/text.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { stringAt } from "./json_value.ts";
-import { wireFields, wrapUnion } from "./protobuf_alternatives.ts";
+import { wireFields, wrapUnion } from "./protobuf_unions.ts";
 import { doubleField, field, integerField } from "./protobuf_writer.ts";
 import { schemaOf } from "./wire_kinds.ts";
 

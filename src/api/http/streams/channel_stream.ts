@@ -7,7 +7,7 @@
  * - v5 adds the frame [255, channel], which half-closes a channel so that, for example, `cat` sees end of file.
  */
 
-import type { ContainerStream } from "../../../additions/wherry_api/node/kubelet_link.ts";
+import type { ContainerStream } from "../../../additions/wherry_api/node/kubelet_request_handler.ts";
 import type { WebSocketConnection } from "../../../env/http.ts";
 import { describeError } from "../../../env/log.ts";
 import type { StatusError } from "../../../kinds/meta/status_error.ts";

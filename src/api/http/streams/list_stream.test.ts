@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { createCachingJsonSerializer } from "../../registry/storage/json_bytes.ts";
+import { createCachingJsonSerializer } from "../../registry/storage/json_serializer.ts";
 import { encodeList, isLongList, listStream } from "./list_stream.ts";
 
 const listOf = (length: number) => ({

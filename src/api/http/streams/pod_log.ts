@@ -1,4 +1,4 @@
-import type { LogRequest } from "../../../additions/wherry_api/node/kubelet_link.ts";
+import type { LogRequest } from "../../../additions/wherry_api/node/kubelet_request_handler.ts";
 import { containerWaitingMessage } from "../../../kinds/core/pod/waiting_container.ts";
 import { badRequest, invalid, isNotFound, type StatusError } from "../../../kinds/meta/status_error.ts";
 import { isRecord } from "../../../lib/record.ts";

@@ -4,7 +4,7 @@ import type {
   ExecRequest,
   KubeletLink,
   LogRequest,
-} from "../../../additions/wherry_api/node/kubelet_link.ts";
+} from "../../../additions/wherry_api/node/kubelet_request_handler.ts";
 import type { WebSocketConnection } from "../../../env/http.ts";
 import { badRequest, notFound } from "../../../kinds/meta/status_error.ts";
 import { pod, testServer } from "../http.test_support.ts";

@@ -1,4 +1,4 @@
-import type { KubeletLink, PodRef } from "../../../additions/wherry_api/node/kubelet_link.ts";
+import type { KubeletLink, PodRef } from "../../../additions/wherry_api/node/kubelet_request_handler.ts";
 import { badRequest, StatusError } from "../../../kinds/meta/status_error.ts";
 import { authorize } from "../../authorization.ts";
 import { arrayAt, recordAt, stringAt } from "../codec/json_value.ts";

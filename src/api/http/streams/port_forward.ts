@@ -4,7 +4,7 @@
  * - WebSocket channels, with two channels for each requested port.
  */
 
-import type { ByteStream } from "../../../additions/wherry_api/node/kubelet_link.ts";
+import type { ByteStream } from "../../../additions/wherry_api/node/kubelet_request_handler.ts";
 import type { WebSocketConnection } from "../../../env/http.ts";
 import { describeError } from "../../../env/log.ts";
 import { SpdySession, type SpdyStream } from "../../../protocols/spdy/session.ts";

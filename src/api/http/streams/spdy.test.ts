@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { constants, createDeflate, createInflate } from "node:zlib";
 import fc from "fast-check";
-import type { ByteStream } from "../../../additions/wherry_api/node/kubelet_link.ts";
+import type { ByteStream } from "../../../additions/wherry_api/node/kubelet_request_handler.ts";
 import type { WebSocketConnection } from "../../../env/http.ts";
 import { dictionary, EmptyHeaderWriter, HeaderReader } from "../../../protocols/spdy/headers.ts";
 import { Inflate, InflateError } from "../../../protocols/spdy/inflate.ts";

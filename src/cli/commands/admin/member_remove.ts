@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import { takeInventory } from "../../../additions/inventory/inventory.ts";
 import { readInventoryInput } from "../../../additions/volumes/groups/read_inventory.ts";
-import { readNonHolderCopies } from "../../../additions/volumes/listing/copy_ages.ts";
+import { readNonHolderCopies } from "../../../additions/volumes/listing/replication_lag.ts";
 import { describeError } from "../../../env/log.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";

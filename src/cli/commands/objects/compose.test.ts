@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { parse } from "yaml";
 import { type Responder, wherry } from "../../cluster.test_support.ts";
-import { fakeApiServer as cluster } from "../../compose/stored_objects.test_support.ts";
+import { fakeApiServer as cluster } from "../../compose/fake_api_server.test_support.ts";
 
 const composeText = `
 name: shop

@@ -9,7 +9,7 @@ import {
 import { findOwningSource } from "../../../additions/sources/owning_source.ts";
 import type { Cli } from "../../cli.ts";
 import { allowOption, checkPreview, reportAllowedHazards, withAllowFlagHints } from "../../compose/hazards.ts";
-import { releasePortReservations } from "../../compose/held_ports.ts";
+import { releasePortReservations } from "../../compose/port_reservations.ts";
 import { deployContext } from "../../deploy_context.ts";
 import { ExitError } from "../../errors.ts";
 import { parseDurationMs } from "../../flags.ts";

@@ -4,7 +4,7 @@ import { adoptDirectory } from "../../../additions/volumes/move/adopt.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { resolveVolumeArgument } from "../../volumes/named_volume.ts";
+import { resolveVolumeArgument } from "../../volumes/volume_argument.ts";
 import { volumeCluster } from "../../volumes/volume_cluster.ts";
 
 export function define(cli: Cli) {

@@ -3,7 +3,7 @@ import { cancelMove, moveVolume } from "../../../additions/volumes/move/move.ts"
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { progressText } from "../../images/progress.ts";
-import { resolveVolumeArgument } from "../../volumes/named_volume.ts";
+import { resolveVolumeArgument } from "../../volumes/volume_argument.ts";
 import { volumeCluster } from "../../volumes/volume_cluster.ts";
 
 export function define(cli: Cli) {

@@ -8,7 +8,7 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { textWidth } from "../../output/word_wrap.ts";
-import { pastEvents, readDiagnosisInput } from "../../why/observe.ts";
+import { pastEvents, readDiagnosisInput } from "../../why/diagnosis_input.ts";
 import { findTarget } from "../../why/target.ts";
 import { whyText } from "../../why/why_text.ts";
 

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { CommandRunner } from "../../../env/command_runner.ts";
 import { wherry } from "../../cluster.test_support.ts";
-import { fakeApiServer } from "../stored_objects.test_support.ts";
+import { fakeApiServer } from "../fake_api_server.test_support.ts";
 
 test("import uses the node's Docker daemon and ignores the shell's DOCKER_HOST", async () => {
   const commandLines: string[] = [];

@@ -8,7 +8,7 @@ import type { PortSpec, VolumeSpec } from "../../../additions/compose/service_sp
 import type { Manifest } from "../../../additions/deploy/manifest.ts";
 import { planDeploy } from "../../../additions/deploy/plan/deploy.ts";
 import { type Hazard, hazardText } from "../../../additions/deploy/plan/hazard.ts";
-import { reuseExistingVolumes } from "../../../additions/deploy/plan/keep_data.ts";
+import { reuseExistingVolumes } from "../../../additions/deploy/plan/reuse_volumes.ts";
 import { dependenciesOf, selects, uses } from "../../../additions/deploy/plan/usage.ts";
 import { isolates } from "../../../additions/deploy/record/exposure.ts";
 import { observe } from "../../../additions/deploy/record/observe.ts";

@@ -7,8 +7,8 @@ import { type Job, jobKind } from "../../../kinds/batch/job.ts";
 import { mutableCopy, type Observed } from "../../../kinds/kind.ts";
 import { isAlreadyExists, isNamespaceTerminating, isNotFound } from "../../../kinds/meta/status_error.ts";
 import { type ControlContext, eventRecorder } from "../../context.ts";
+import { jsonEqual } from "../../json_equal.ts";
 import { byControllerUid, controllerOf, controllerUids } from "../../ownership.ts";
-import { jsonEqual } from "../../same.ts";
 import { planCronJob, withStartedJob } from "./plan.ts";
 
 /** Starts Jobs on schedule, and deletes old ones. The decisions are in plan.ts. */

@@ -8,6 +8,7 @@ import { podKind } from "../../../kinds/core/pod.ts";
 import { mutableCopy, type Observed } from "../../../kinds/kind.ts";
 import { isAlreadyExists } from "../../../kinds/meta/status_error.ts";
 import { type ControlContext, eventRecorder } from "../../context.ts";
+import { jsonEqual } from "../../json_equal.ts";
 import { enqueueOwnersOnChange } from "../../owner_events.ts";
 import {
   applyOwnershipPlan,
@@ -17,7 +18,6 @@ import {
   indexOwnershipCandidates,
   planOwnership,
 } from "../../ownership.ts";
-import { jsonEqual } from "../../same.ts";
 import { type DeploymentPlan, planDeployment, revisionAnnotation } from "./plan.ts";
 import { hasProgressDeadline, setCondition } from "./status.ts";
 import { sameTemplate } from "./template_hash.ts";

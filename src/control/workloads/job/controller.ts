@@ -9,23 +9,23 @@ import { matchesSelector } from "../../../kinds/meta/label_selector.ts";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import { type ControlContext, eventRecorder } from "../../context.ts";
 import { Expectations } from "../../expectations.ts";
+import { jsonEqual } from "../../json_equal.ts";
 import { enqueueOwnersOnChange } from "../../owner_events.ts";
 import { applyOwnershipPlan, indexOwnershipCandidates, planOwnership } from "../../ownership.ts";
 import { PodControl } from "../../pod_control.ts";
 import type { ObservedPod } from "../../pod_state.ts";
-import { jsonEqual } from "../../same.ts";
 import { waitForAll } from "../wait_for_all.ts";
 import { consecutiveFailures, type PodFailure } from "./back_off.ts";
 import { isFinished } from "./conditions.ts";
 import { type JobPlan, planJob } from "./plan.ts";
 import { hasTrackingFinalizer, trackingFinalizer } from "./pod.ts";
-import { planJobStatus } from "./record.ts";
+import { planJobStatus } from "./status.ts";
 import { addTrackingFinalizer, removeTrackingFinalizer } from "./tracking.ts";
 
 /** Pod changes within this many milliseconds are reconciled together. */
 const batchMs = 50;
 
-/** Runs pods until enough of them have succeeded. plan.ts decides what to do, and record.ts computes the status. */
+/** Runs pods until enough of them have succeeded. plan.ts decides what to do, and status.ts computes the status. */
 export function runJobController(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock } = context;
   const jobs = informers.of(jobKind);

@@ -33,7 +33,7 @@ export interface JobView {
   readonly nowMs: number;
 }
 
-/** The actions to take now. record.ts computes the resulting status. */
+/** The actions to take now. status.ts computes the resulting status. */
 export interface JobPlan {
   /**
    * Whether the Job has succeeded or failed. Set only if this was decided in this reconcile. The remaining pods are

@@ -11,6 +11,7 @@ import type { Kind, KubeObject, Observed } from "../../../kinds/kind.ts";
 import { matchesSelector } from "../../../kinds/meta/label_selector.ts";
 import { type ControlContext, eventRecorder } from "../../context.ts";
 import { Expectations } from "../../expectations.ts";
+import { jsonEqual } from "../../json_equal.ts";
 import { enqueueOwnersOnChange } from "../../owner_events.ts";
 import {
   applyOwnershipPlan,
@@ -22,7 +23,6 @@ import {
 } from "../../ownership.ts";
 import { PodControl, podFromTemplate } from "../../pod_control.ts";
 import { isPodActive } from "../../pod_state.ts";
-import { jsonEqual } from "../../same.ts";
 import { planReplicaSet, type ReplicaFailure, replicaSetStatus, untilNextAvailableMs } from "./plan.ts";
 import { rejectionDelayMs } from "./rejections.ts";
 

@@ -4,8 +4,8 @@ import type { PersistentVolumeClaim } from "../../../kinds/core/persistent_volum
 import { mutableCopy, type Observed } from "../../../kinds/kind.ts";
 import type { OwnerReference } from "../../../kinds/meta/meta.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
+import { jsonEqual } from "../../json_equal.ts";
 import { controllerReference } from "../../ownership.ts";
-import { jsonEqual } from "../../same.ts";
 
 export type ObservedStatefulSet = Observed<StatefulSet>;
 

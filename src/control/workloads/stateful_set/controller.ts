@@ -11,6 +11,7 @@ import { matchesSelector } from "../../../kinds/meta/label_selector.ts";
 import { isAlreadyExists, isNotFound } from "../../../kinds/meta/status_error.ts";
 import { type ControlContext, eventRecorder } from "../../context.ts";
 import { Expectations } from "../../expectations.ts";
+import { jsonEqual } from "../../json_equal.ts";
 import { enqueueOwnersOnChange } from "../../owner_events.ts";
 import {
   applyOwnershipPlan,
@@ -21,7 +22,6 @@ import {
   setOwners,
 } from "../../ownership.ts";
 import type { ObservedPod } from "../../pod_state.ts";
-import { jsonEqual } from "../../same.ts";
 import { applyRevisionStep, excessRevisions, planRevision, type Revision, revisionHashLabel } from "../revisions.ts";
 import { waitForAll } from "../wait_for_all.ts";
 import { claimsOf, isOwnedByEarlierPod, type ObservedStatefulSet, updatedClaimOwners } from "./claims.ts";

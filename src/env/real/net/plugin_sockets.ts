@@ -1,4 +1,4 @@
-/** The Unix sockets of CSI drivers and device plugins. Implements the interface in node/csi/plugin_link.ts. */
+/** The Unix sockets of CSI drivers and device plugins. Implements the interface in node/csi/plugin_sockets.ts. */
 
 import { watch } from "node:fs";
 import { lstat, readdir, rm } from "node:fs/promises";

@@ -17,7 +17,7 @@ import {
 } from "../responses.ts";
 import type { DockerConnection } from "./connection.ts";
 import type { HiddenContainers } from "./hidden_containers.ts";
-import type { DockerImageFiles } from "./image_accounts.ts";
+import type { DockerImageFiles } from "./image_files.ts";
 
 export interface ContainerListOptions {
   readonly connection: DockerConnection;

@@ -37,7 +37,7 @@ import { ContainerList } from "./container_list.ts";
 import { watchDockerEvents } from "./events.ts";
 import { HiddenContainers, markerDirectory } from "./hidden_containers.ts";
 import { hostDevices } from "./host_devices.ts";
-import { DockerImageFiles } from "./image_accounts.ts";
+import { DockerImageFiles } from "./image_files.ts";
 import { DockerImages } from "./images.ts";
 import { type AllPodsLimits, podCgroup, removePodCgroup, setAllPodsLimits, setPodLimits } from "./pod_cgroups.ts";
 import { DockerProcesses } from "./processes.ts";

@@ -12,7 +12,7 @@ import {
   enableAcceptQueueMigration,
   type ListeningProcess,
   wildcardAddress,
-} from "./port_holder.ts";
+} from "./listening_processes.ts";
 import type { LiveRoute } from "./routing/live_route.ts";
 import type { RouteTable } from "./routing/route_table.ts";
 import { ClientTrustTable } from "./tls/client_trust.ts";

@@ -9,7 +9,7 @@ import { isSameBacking } from "../../record/services.ts";
 import { findIn, isKind, projectOf, replicasOf } from "../../record/workloads.ts";
 import { type Comparison, hazard, repositoryOf, type ServiceChange, titleOfService } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
-import { describeBacking, isSameIdentity } from "../keep_data.ts";
+import { describeBacking, isSameIdentity } from "../reuse_volumes.ts";
 import { uses } from "../usage.ts";
 
 const claimKind = "PersistentVolumeClaim";

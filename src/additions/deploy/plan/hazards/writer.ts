@@ -21,9 +21,9 @@ import {
 } from "../../record/workloads.ts";
 import { type Comparison, hazard } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
-import { describeBacking } from "../keep_data.ts";
 import type { Leftovers } from "../leftovers.ts";
 import type { LiveObject } from "../plan.ts";
+import { describeBacking } from "../reuse_volumes.ts";
 
 /** The steps and hazards involved in transferring data or ports from old workloads to new ones. */
 export interface Handover {

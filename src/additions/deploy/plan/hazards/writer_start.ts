@@ -7,8 +7,8 @@ import { overlapsData, servicesOf } from "../../record/services.ts";
 import { isActive, isKind, isTopLevelWorkload, projectOf, targetKey } from "../../record/workloads.ts";
 import { hazard } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
-import { describeBacking } from "../keep_data.ts";
 import type { ClusterSnapshot, LiveObject } from "../plan.ts";
+import { describeBacking } from "../reuse_volumes.ts";
 
 const repositoryOf = ({ image }: RecordedService) => image.replace(/(:[^/]*)?(@.*)?$/, "");
 

@@ -1,7 +1,7 @@
 /** Runs a program with streams as its input and output. */
 import { spawn } from "node:child_process";
 import { toolEnvironment } from "../../../../env/real/host/run_tool.ts";
-import type { ByteStream } from "../directory_copies.ts";
+import type { ByteStream } from "../directory_copier.ts";
 
 interface ToolOptions {
   readonly directory: string;

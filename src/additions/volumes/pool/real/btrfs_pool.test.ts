@@ -19,7 +19,7 @@ import { parseThresholds } from "../../../../node/eviction/thresholds.ts";
 import { expectErrorCode, poolContract } from "../pool_contract.ts";
 import { btrfs, execute } from "./btrfs.ts";
 import { BtrfsPool } from "./btrfs_pool.ts";
-import { unmountPoolImage } from "./release_pool.ts";
+import { unmountPoolImage } from "./unmount_pool.ts";
 
 setDefaultTimeout(120_000);
 

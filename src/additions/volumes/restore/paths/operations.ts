@@ -1,4 +1,4 @@
-/** The requests that the restore of a bind mount or host path sends to a node. `node_paths.ts` handles them. */
+/** The requests that the restore of a bind mount or host path sends to a node. `host_path_restorer.ts` handles them. */
 import { z } from "zod";
 import type { Operation } from "../../../rpc/operation.ts";
 import { Repository } from "../../backup/repository.ts";

@@ -14,8 +14,8 @@ import { areValidHttp2Fields, type Headers } from "../messages/fields.ts";
 import { noBody } from "../messages/head.ts";
 import { maxHeadBytes } from "../messages/head_reader.ts";
 import { type Http2RequestResult, readHttp2Request } from "../messages/request_http2.ts";
+import { Http2WireAdapter } from "../transport/http2_wire_adapter.ts";
 import type { ClientCa, PeerCertificate } from "../transport/wire.ts";
-import { Http2WireAdapter } from "../transport/wire_bytes.ts";
 import type { ClientLink, HttpConnectionOwner } from "./client_link.ts";
 import type { ClientOrigin } from "./trusted_proxy.ts";
 

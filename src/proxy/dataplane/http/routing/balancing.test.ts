@@ -1,6 +1,6 @@
 /** Tests canaries, cookie affinity and upstream hashing, the features that ingress-nginx implements in Lua. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { basicAuth, credentials, IngressFixture, nginxIngress } from "./ingress_bench.test_support.ts";
+import { basicAuth, credentials, IngressFixture, nginxIngress } from "./ingress_fixture.test_support.ts";
 
 type Strings = Readonly<Record<string, string>>;
 

@@ -7,7 +7,7 @@ import { posix } from "node:path";
 import fc from "fast-check";
 import type { HttpRoute } from "../../../../ingress/http_state.ts";
 import { ingressOf } from "../../../../ingress/objects.test_support.ts";
-import { basicAuth, credentials, host, IngressFixture, nginxIngress } from "./ingress_bench.test_support.ts";
+import { basicAuth, credentials, host, IngressFixture, nginxIngress } from "./ingress_fixture.test_support.ts";
 import { percentDecoded } from "./request_path.ts";
 import { RouteTable } from "./route_table.ts";
 

@@ -1,6 +1,6 @@
 /** Fixed examples of ingress-nginx's behaviour. Unlike the tests in nginx_comparison/, these do not need nginx. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
-import { IngressFixture, nginxIngress, type TestRequest } from "./ingress_bench.test_support.ts";
+import { IngressFixture, nginxIngress, type TestRequest } from "./ingress_fixture.test_support.ts";
 
 let fixture: IngressFixture;
 beforeAll(async () => {

@@ -1,7 +1,7 @@
 import type { HttpHost, HttpRoute } from "../../../../ingress/http_state.ts";
 import { literalPrefix } from "../../../../ingress/regex/regex_plan.ts";
 import { isGuarded } from "../../../../ingress/route_guards.ts";
-import { pathInterpretations } from "./path_readings.ts";
+import { pathInterpretations } from "./path_interpretations.ts";
 import type { Pattern } from "./pattern.ts";
 import { normalisePath, pathOf, utf8ByteString } from "./request_path.ts";
 import { type Condition, compilePathMatcher, conditionsOf, type RoutedRequest } from "./route_conditions.ts";

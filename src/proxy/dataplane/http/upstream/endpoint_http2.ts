@@ -18,8 +18,8 @@ import {
 } from "../messages/fields.ts";
 import { chunkedBody, noBody } from "../messages/head.ts";
 import { maxHeadBytes } from "../messages/head_reader.ts";
+import { Http2WireAdapter } from "../transport/http2_wire_adapter.ts";
 import type { SocketProvider, Wire } from "../transport/wire.ts";
-import { Http2WireAdapter } from "../transport/wire_bytes.ts";
 
 /**
  * Flow-control windows. The connection window is effectively unlimited, because otherwise a few slow clients could

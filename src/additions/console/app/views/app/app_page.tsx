@@ -18,9 +18,9 @@ import { strings } from "../../strings.ts";
 import { Empty, Icon, PageHeader, Tabs } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
 import { StateNotice } from "../sources/source_parts.tsx";
+import { DiagnosisCard } from "./diagnosis_card.tsx";
 import { eventsOf } from "./events.tsx";
 import { appTabs, overviewTab } from "./tabs.ts";
-import { DiagnosisCard } from "./why.tsx";
 
 export function AppPage({
   cluster,

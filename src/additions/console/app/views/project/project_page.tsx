@@ -19,7 +19,7 @@ import { AddressLink, AppTable, linkToApp } from "../apps.tsx";
 import { ListingNotices, useVolumes, VolumeTable } from "../data/volumes.tsx";
 import { Releases } from "../releases/releases.tsx";
 import { useReleases } from "../releases/use_releases.ts";
-import { useConfigObjects } from "../settings/stores.ts";
+import { useConfigObjects } from "../settings/config_objects.ts";
 import { Commits, SourceLine, StateNotice } from "../sources/source_parts.tsx";
 import { ProjectHeader } from "./project_header.tsx";
 import { SavedDeployments, useLegacyFilesId, useSavedFiles } from "./saved_files.tsx";

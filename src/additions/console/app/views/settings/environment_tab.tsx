@@ -7,12 +7,12 @@ import { planEnvironment, sourcesOf, type VariableEdit, variablesOf } from "../.
 import { containersOf, isEditable } from "../../model/settings/workload.ts";
 import { Notice, useAction } from "../../ui/index.ts";
 import type { AppTabProps } from "../app/tab_props.ts";
+import { useConfigObjects } from "./config_objects.ts";
 import { SaveBar } from "./form_parts.tsx";
 import { KeysForm } from "./keys_form.tsx";
 import { ManagedNotice, useManagers } from "./managed.tsx";
 import { randomSuffix } from "./requests.ts";
 import { rollOut } from "./rollout.tsx";
-import { useConfigObjects } from "./stores.ts";
 import { strings } from "./strings.ts";
 import { Variables } from "./variables.tsx";
 

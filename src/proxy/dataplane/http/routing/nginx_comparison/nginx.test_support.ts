@@ -7,7 +7,7 @@ import { once } from "node:events";
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { host, htpasswd, send, type TestRequest, type TestResponse } from "../ingress_bench.test_support.ts";
+import { host, htpasswd, send, type TestRequest, type TestResponse } from "../ingress_fixture.test_support.ts";
 
 export const nginxBinary = Bun.which("nginx") ?? ["/usr/sbin/nginx"].find(existsSync);
 

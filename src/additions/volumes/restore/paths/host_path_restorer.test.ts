@@ -18,8 +18,8 @@ import type { Restic, ResticRepository } from "../../backup/restic.ts";
 import type { TrashEntry } from "../../trash/trash.ts";
 import type { RestoreFiles } from "../files.ts";
 import { realRestoreFiles } from "../real/files.ts";
+import { HostPathRestorer, type HostPathRestorerOptions } from "./host_path_restorer.ts";
 import { findExcluded } from "./kept.ts";
-import { HostPathRestorer, type HostPathRestorerOptions } from "./node_paths.ts";
 import type { PathScope } from "./operations.ts";
 
 let testRoot = "";

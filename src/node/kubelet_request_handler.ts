@@ -1,6 +1,6 @@
 /** Serves the API server's logs, exec, attach and port-forward requests for the pods on this node. */
 
-import type { AttachRequest, ExecRequest, LogRequest } from "../additions/wherry_api/node/kubelet_link.ts";
+import type { AttachRequest, ExecRequest, LogRequest } from "../additions/wherry_api/node/kubelet_request_handler.ts";
 import { abortAfter, type Clock } from "../env/clock.ts";
 import type { ContainerStatus } from "../kinds/core/pod/status.ts";
 import { containerWaitingMessage } from "../kinds/core/pod/waiting_container.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { Cluster, service } from "../deploy/plan/cluster.test_support.ts";
 import { projectSwitchHazards } from "./commit_check.ts";
-import { replacedLegacyProject } from "./earlier_release.ts";
+import { replacedLegacyProject } from "./legacy_project.ts";
 
 test.each([
   ["my-shop", "my_shop", []],

@@ -2,8 +2,8 @@ import { afterEach, expect, setSystemTime, test } from "bun:test";
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
-import type { ByteStream } from "../directory_copies.ts";
-import { realDirectoryCopier as copies } from "./directory_copies.ts";
+import type { ByteStream } from "../directory_copier.ts";
+import { realDirectoryCopier as copies } from "./directory_copier.ts";
 
 const { signal } = new AbortController();
 const roots: string[] = [];

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { TestCluster } from "../cluster.test_support.ts";
-import { createCachingJsonSerializer } from "./json_bytes.ts";
+import { createCachingJsonSerializer } from "./json_serializer.ts";
 
 const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 

@@ -24,7 +24,7 @@ import { gatewayClaims, ingressClaims } from "./host_claims.ts";
 import { HostOwners } from "./host_owners.ts";
 import { maxStateBytes } from "./namespace_limits.ts";
 import { withShedReports } from "./shed_reports.ts";
-import { applySizeLimit } from "./state_budget.ts";
+import { applySizeLimit } from "./size_limit.ts";
 import { StateSizes } from "./state_sizes.ts";
 
 interface Objects {

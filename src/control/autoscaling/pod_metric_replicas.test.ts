@@ -1,6 +1,11 @@
 import { describe, expect, test } from "bun:test";
 import type { ObservedPod } from "../pod_state.ts";
-import { type PerPodMetricTarget, type Reading, replicasByRatio, replicasForPodMetrics } from "./pod_load.ts";
+import {
+  type PerPodMetricTarget,
+  type Reading,
+  replicasByRatio,
+  replicasForPodMetrics,
+} from "./pod_metric_replicas.ts";
 
 const nowMs = Date.UTC(2026, 0, 1, 12);
 const timestampAgo = (secondsAgo: number) => new Date(nowMs - secondsAgo * 1000).toISOString().replace(".000Z", "Z");

@@ -3,7 +3,7 @@ import { eventKind } from "../../kinds/core/event.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import { simulate } from "../../sim/simulation.ts";
 import { testCluster } from "../cluster.test_support.ts";
-import { runUnsupportedPortReporter } from "./unserved_ports.ts";
+import { runUnsupportedPortReporter } from "./unsupported_ports.ts";
 
 test("a Service reports ports with an unsupported protocol until they are removed", () =>
   simulate(1, async (sim) => {

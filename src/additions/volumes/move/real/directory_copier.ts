@@ -4,7 +4,7 @@
  */
 import { open, rename, rmdir, unlink } from "node:fs/promises";
 import { dirname } from "node:path";
-import type { Baseline, DirectoryCopier } from "../directory_copies.ts";
+import type { Baseline, DirectoryCopier } from "../directory_copier.ts";
 import { digestBytes, digestOf, type Entry, listEntries } from "./directory_entries.ts";
 import { runTool, toolOutput } from "./tool_stream.ts";
 
