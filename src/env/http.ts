@@ -51,7 +51,7 @@ export interface RawConnection {
  */
 export interface ProtocolSwitch {
   /** The headers of the 101 response, including Upgrade and Connection. */
-  readonly switchTo: Headers;
+  readonly upgradeHeaders: Headers;
   /** Called after the response is written. The connection is closed when the returned promise settles. */
   serveRaw(connection: RawConnection): Promise<void>;
 }

@@ -334,12 +334,11 @@ class Controller implements ProxyController {
     const routes = this.#routes?.current();
     this.#setRoutedEndpoints(routedEndpoints(routes?.forwardedPorts ?? [], serviceCidr));
     const services = this.#observedServices.current();
-    const podHostPorts = await this.#syncHostPorts(services.onAllAddresses);
+    const podHostPorts = await this.#syncHostPorts(services.wildcardListeners);
     // These ports belong to host processes, so the proxy must not forward them.
     const keptPorts = podHostPorts.exemptPorts;
     this.#reportServiceProblems(services.problems);
-    // `services.named` holds the Services' DNS records.
-    const dnsState = this.#dns?.current(services.named, this.#ownDnsAddresses());
+    const dnsState = this.#dns?.current(services.dnsRecords, this.#ownDnsAddresses());
     const http = routes && withSharedCas(this.#httpState(routes, services.listeners, podHostPorts.listeners));
     const otherClusterIps = [...this.#extraClusterIps.values()].sort();
     const extrasJson = JSON.stringify([podHostPorts.listeners, keptPorts, http, otherClusterIps]);

@@ -22,12 +22,12 @@ export interface ServicesView {
    * Additional listeners that use their port on all addresses of the node. If a host process listens on the same port,
    * that process keeps its traffic.
    */
-  readonly onAllAddresses: readonly Listener[];
+  readonly wildcardListeners: readonly Listener[];
   /** The IPs of the endpoints on this node. */
   readonly ownEndpoints: readonly string[];
   readonly healthChecks: readonly HealthCheck[];
   /** The DNS records of the Services: one `DnsService` for each Service that has a DNS name. */
-  readonly named: readonly DnsService[];
+  readonly dnsRecords: readonly DnsService[];
   /** Parts of Services' configuration that cannot be applied. */
   readonly problems: readonly ServiceProblem[];
 }
@@ -42,19 +42,19 @@ export interface ServiceProblem {
 /** The proxy configuration that is derived from one Service. */
 interface ServiceConfig {
   readonly listeners: readonly Listener[];
-  readonly onAllAddresses: readonly Listener[];
+  readonly wildcardListeners: readonly Listener[];
   readonly ownEndpoints: readonly string[];
   readonly healthChecks: readonly HealthCheck[];
-  readonly named: readonly DnsService[];
+  readonly dnsRecords: readonly DnsService[];
   readonly problems: readonly ServiceProblem[];
 }
 
 const emptyConfig: ServiceConfig = {
   listeners: [],
-  onAllAddresses: [],
+  wildcardListeners: [],
   ownEndpoints: [],
   healthChecks: [],
-  named: [],
+  dnsRecords: [],
   problems: [],
 };
 const serviceIndexName = "service";
@@ -155,12 +155,14 @@ export class ObservedServices {
     };
     this.#view = {
       listeners: staleFields.has("listeners") ? concatField("listeners") : oldView.listeners,
-      onAllAddresses: staleFields.has("onAllAddresses") ? concatField("onAllAddresses") : oldView.onAllAddresses,
+      wildcardListeners: staleFields.has("wildcardListeners")
+        ? concatField("wildcardListeners")
+        : oldView.wildcardListeners,
       ownEndpoints: staleFields.has("ownEndpoints")
         ? [...new Set(concatField("ownEndpoints"))].sort()
         : oldView.ownEndpoints,
       healthChecks: staleFields.has("healthChecks") ? concatField("healthChecks") : oldView.healthChecks,
-      named: staleFields.has("named") ? concatField("named") : oldView.named,
+      dnsRecords: staleFields.has("dnsRecords") ? concatField("dnsRecords") : oldView.dnsRecords,
       problems: staleFields.has("problems") ? concatField("problems") : oldView.problems,
     };
     return this.#view;
@@ -171,10 +173,10 @@ export class ObservedServices {
     const listeners = serviceListeners(service, slices, this.#options).sort((a, b) => (a.key < b.key ? -1 : 1));
     return {
       listeners,
-      onAllAddresses: allAddressListeners(service, listeners, this.#options),
+      wildcardListeners: allAddressListeners(service, listeners, this.#options),
       ownEndpoints: localEndpointAddresses(slices, this.#options.nodeName),
       healthChecks: check === undefined ? [] : [check],
-      named: clusterRecordsOf({ namespaces: [], services: [service], slices }).services,
+      dnsRecords: clusterRecordsOf({ namespaces: [], services: [service], slices }).services,
       problems: [
         ...parseProxyAnnotations(service).problems.map((message) => ({
           service,
@@ -191,7 +193,14 @@ export class ObservedServices {
   }
 }
 
-const viewFields = ["listeners", "onAllAddresses", "ownEndpoints", "healthChecks", "named", "problems"] as const;
+const viewFields = [
+  "listeners",
+  "wildcardListeners",
+  "ownEndpoints",
+  "healthChecks",
+  "dnsRecords",
+  "problems",
+] as const;
 
 export function serviceKeyOf({ metadata }: Observed<EndpointSlice>): [string] | undefined {
   const name = metadata.labels?.[serviceNameLabel];

@@ -35,7 +35,7 @@ export { type ConfChange, ConfChangeError, type ConfStep, changeConf, leaveJoint
 export {
   emptyWitnessRecord,
   stepWitness,
-  stepWitnessOnRegister as stepWitnessOn,
+  stepWitnessOnRegister,
   type WitnessRecord,
   type WitnessRegister,
 } from "./witness.ts";

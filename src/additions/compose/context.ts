@@ -1,5 +1,4 @@
 import type { TlsMode } from "../wherry_api/networking/tls_annotation.ts";
-import { composeProjectLabel } from "../wherry_api/storage/image_volumes.ts";
 import type { Project } from "./project.ts";
 import type { ServiceSpec } from "./service_spec.ts";
 
@@ -85,12 +84,10 @@ export interface ConversionContext {
   readonly reject: (text: string) => void;
 }
 
-export const projectLabel = composeProjectLabel;
 /** A workload annotation with the service's dependencies, such as {"db":"service_healthy"}. */
 export const dependsOnAnnotation = "compose.wherry.io/depends-on";
 /** A pod annotation with a digest of the pod's files, so that the pod is re-created when they change. */
 export const filesAnnotation = "compose.wherry.io/files";
-export { composeEnvironmentLabel as environmentLabel } from "../wherry_api/deploy/compose_label.ts";
 
 /** The labels that select a service's pods. */
 export function selectorOf(context: ConversionContext, service: string): Readonly<Record<string, string>> {

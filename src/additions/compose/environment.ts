@@ -1,8 +1,9 @@
 /** A service's environment. Values from `.env`, `env_file` and the shell go into a Secret, not into the workload. */
 // This module uses the default import of node:crypto, so that the test simulator can stub `crypto.scrypt`.
 import crypto from "node:crypto";
+import { composeEnvironmentLabel } from "../wherry_api/deploy/compose_label.ts";
 import { ComposeError } from "./compose_error.ts";
-import { type ConversionContext, environmentLabel, hiddenArgumentPrefix } from "./context.ts";
+import { type ConversionContext, hiddenArgumentPrefix } from "./context.ts";
 import { coolifyGeneratorOf } from "./coolify.ts";
 import { parseEnvFile, parseRawEnvFile } from "./env_file.ts";
 import { lookUp, VariableResolutions } from "./interpolation.ts";
@@ -161,7 +162,7 @@ export class Environment {
       secrets.length === 0 ? "" : await slowDigest(JSON.stringify(data), `${project.name}/${workloadName}`);
     const secretName = `${workloadName}-env-${digest}`;
     if (secrets.length > 0) {
-      const metadata = { name: secretName, labels: { ...labels, [environmentLabel]: workloadName } };
+      const metadata = { name: secretName, labels: { ...labels, [composeEnvironmentLabel]: workloadName } };
       addObject({ apiVersion: "v1", kind: "Secret", metadata, type: "Opaque", data });
     }
     return entries.map(({ name, key, value, isSecret }) =>

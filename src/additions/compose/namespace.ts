@@ -1,5 +1,5 @@
 /** Derives the default namespace of a Compose project. */
-import { projectLabel } from "./context.ts";
+import { composeProjectLabel } from "../wherry_api/storage/image_volumes.ts";
 import { objectName } from "./names.ts";
 
 /**
@@ -41,7 +41,7 @@ export function projectNamespaceObject(project: string) {
     kind: "Namespace",
     metadata: {
       name: projectNamespace(project),
-      labels: { [projectLabel]: objectName(project) },
+      labels: { [composeProjectLabel]: objectName(project) },
       annotations: { [projectNameAnnotation]: project },
     },
   };
@@ -54,7 +54,7 @@ interface Metadata {
 
 /** Returns the project for which the namespace was created, or undefined if it was not created for a project. */
 export function projectOfNamespace({ labels, annotations }: Metadata): string | undefined {
-  return labels?.[projectLabel] === undefined
+  return labels?.[composeProjectLabel] === undefined
     ? undefined
-    : (annotations?.[projectNameAnnotation] ?? labels[projectLabel]);
+    : (annotations?.[projectNameAnnotation] ?? labels[composeProjectLabel]);
 }

@@ -1,13 +1,7 @@
 import { isRecord } from "../../lib/record.ts";
+import { composeProjectLabel } from "../wherry_api/storage/image_volumes.ts";
 import { ComposeError } from "./compose_error.ts";
-import {
-  type BuiltImages,
-  type ComposedObject,
-  type ConversionContext,
-  type Domain,
-  type LocalDirectories,
-  projectLabel,
-} from "./context.ts";
+import type { BuiltImages, ComposedObject, ConversionContext, Domain, LocalDirectories } from "./context.ts";
 import { withCoolifyExtensions } from "./coolify.ts";
 import { type DomainOptions, resolveDomain } from "./domain.ts";
 import { parseEnvFile } from "./env_file.ts";
@@ -89,7 +83,7 @@ export async function projectToObjects(
     builtImages,
     domain: resolveDomain({ specs, builtImages, note }, domainOptions),
     objectNames: names,
-    labels: { [projectLabel]: objectName(project.name) },
+    labels: { [composeProjectLabel]: objectName(project.name) },
     addObject: (object) => void supportingObjects.set(`${object.kind}/${object.metadata.name}`, object),
     composeNamesByObject: new Map(),
     note,

@@ -107,34 +107,34 @@ function checkLinuxNamespaces(
 ): void {
   const where = `services.${service}`;
   const { network_mode: mode = "", userns_mode: userNamespaceMode = "" } = spec;
-  const isSidecar = spec !== mainSpec;
-  if (!isSidecar && !supportedNetworkModes.includes(mode))
+  const sharesMainServicePod = spec !== mainSpec;
+  if (!sharesMainServicePod && !supportedNetworkModes.includes(mode))
     reject(
       `${where}.network_mode: ${mode} is not supported, and the service would get its own network. Use service:NAME`,
     );
-  if (isSidecar && (spec.ports ?? []).length > 0)
+  if (sharesMainServicePod && (spec.ports ?? []).length > 0)
     throw new ComposeError(`${where}.ports cannot be used with network_mode: ${mode}. Publish them in that service`);
-  if (isSidecar)
+  if (sharesMainServicePod)
     note(
       `${where} runs as a container in the pod of the service whose network it uses, and is replaced and scaled with it`,
     );
-  if (isSidecar && mainSpec.network_mode === "none")
+  if (sharesMainServicePod && mainSpec.network_mode === "none")
     note(`${where}.network_mode: the services have no network, except that they can connect to their own node`);
-  if (isSidecar && mainSpec.cap_add?.some((name) => /NET_ADMIN$/i.test(name)))
+  if (sharesMainServicePod && mainSpec.cap_add?.some((name) => /NET_ADMIN$/i.test(name)))
     note(
       `${where}.network_mode: other services and the DNS server are outside the pod's subnet, in the Service CIDR (default: 10.43.0.0/16). If a VPN routes or filters all traffic, exempt that range`,
     );
   if (userNamespaceMode !== "" && userNamespaceMode !== "host")
     reject(`${where}.userns_mode: user namespaces are not supported. Remove the key`);
-  if (isSidecar && spec.runtime !== undefined && spec.runtime !== mainSpec.runtime)
+  if (sharesMainServicePod && spec.runtime !== undefined && spec.runtime !== mainSpec.runtime)
     reject(`${where}.runtime: services that share a network need the same runtime`);
   for (const key of ["pid", "ipc"] as const) {
     const value = spec[key] ?? "";
     const isSupported =
       ["", "private", "shareable"].includes(value) ||
-      (isSidecar ? value === mode || value === mainSpec[key] : value === "host");
+      (sharesMainServicePod ? value === mode || value === mainSpec[key] : value === "host");
     if (!isSupported) note(`${where}.${key}: ${value} is not supported and is ignored: it needs the same network_mode`);
-    if (isSidecar && mainSpec[key] === "host" && value !== "host")
+    if (sharesMainServicePod && mainSpec[key] === "host" && value !== "host")
       reject(
         `${where} would share the host's ${key} namespace with the service whose network it uses. Set ${key}: host in both or in neither`,
       );

@@ -7,9 +7,10 @@ import { type RestClient, resourcePath } from "../../client/rest/api_connection.
 import { findObject, readAnyList } from "../../client/rest/object.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { fieldOf } from "../../lib/record.ts";
-import { type ComposedObject, projectLabel } from "../compose/context.ts";
+import type { ComposedObject } from "../compose/context.ts";
 import { objectName } from "../compose/names.ts";
 import { tlsModes } from "../wherry_api/networking/tls_annotation.ts";
+import { composeProjectLabel } from "../wherry_api/storage/image_volumes.ts";
 import type { ProjectRef } from "./generated_values.ts";
 import { ignoreForbiddenOrNotFound, readRecord } from "./record/store.ts";
 import { readContent } from "./releases/content.ts";
@@ -46,7 +47,10 @@ export const settingsPath = ({ name, namespace }: ProjectRef) => resourcePath(se
 export const settingsSecret = (project: string, settings: SavedSettings): ComposedObject => ({
   apiVersion: "v1",
   kind: "Secret",
-  metadata: { name: secretName(project), labels: { [projectLabel]: objectName(project), [settingsLabel]: "true" } },
+  metadata: {
+    name: secretName(project),
+    labels: { [composeProjectLabel]: objectName(project), [settingsLabel]: "true" },
+  },
   // Parsing puts the keys in the schema's order, so that equal settings give an unchanged Secret.
   data: { [settingsKey]: Buffer.from(JSON.stringify(SavedSettings.parse(settings))).toString("base64") },
 });
@@ -104,5 +108,8 @@ export async function appsDeployedFrom(api: RestClient, directory: string, names
   );
   return (list?.items ?? [])
     .filter((secret) => settingsIn(secret)?.directories.includes(directory))
-    .map(({ metadata }) => ({ name: metadata?.labels?.[projectLabel] ?? "", namespace: metadata?.namespace ?? "" }));
+    .map(({ metadata }) => ({
+      name: metadata?.labels?.[composeProjectLabel] ?? "",
+      namespace: metadata?.namespace ?? "",
+    }));
 }

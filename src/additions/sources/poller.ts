@@ -137,7 +137,8 @@ export class Poller {
       const poll = childAbortController(signal);
       const seenCount = sync.trigger.count;
       const isDue = nextPollMs <= clock.monotonicMs();
-      const error = await sync[isDue ? "poll" : "checkHealth"](source, poll.signal).then(() => "", describeError);
+      const attempt = isDue ? sync.poll(source, poll.signal) : sync.checkHealth(source, poll.signal);
+      const error = await attempt.then(() => "", describeError);
       poll.abort();
       if (error !== "" && error !== lastError && !signal.aborted)
         log.warn("cannot store the status of a Git source; retrying", { source: source.name, error });

@@ -8,7 +8,7 @@ import type { UpgradeCluster, UpgradeNode } from "./cluster.ts";
 import { runUpgrade } from "./coordinator.ts";
 import type { NodeRequest, NodeStatus } from "./node_protocol.ts";
 import { upgradeService } from "./service.ts";
-import { isRunning, type Upgrade, UpgradeRequest } from "./status.ts";
+import { isUpgradeRunning, type Upgrade, UpgradeRequest } from "./status.ts";
 
 const [oldVersion, newVersion] = ["0.2.0", "0.3.0"];
 const archive = { sha256: "a".repeat(64), size: 10, node: "s1" };
@@ -79,7 +79,7 @@ class FakeCluster {
       UpgradeRequest.parse(request),
       "admin",
     );
-    while (isRunning(this.upgrade)) {
+    while (isUpgradeRunning(this.upgrade)) {
       this.#leaderTerm = new AbortController();
       await runUpgrade(this.#asUpgradeCluster(), this.#sim.log, this.#leaderTerm.signal);
     }

@@ -10,7 +10,7 @@ import { StatusError } from "../../kinds/meta/status_error.ts";
 import { isOlderRelease } from "../../lib/version.ts";
 import type { UpgradeCluster } from "./cluster.ts";
 import type { NodeStatus } from "./node_protocol.ts";
-import { chunkBytes, isRunning, legacySoakTimeMs, type NodeProgress, type Upgrade } from "./status.ts";
+import { chunkBytes, isUpgradeRunning, legacySoakTimeMs, type NodeProgress, type Upgrade } from "./status.ts";
 
 const pollMs = 500;
 /**
@@ -39,10 +39,10 @@ export async function runUpgrade(cluster: UpgradeCluster, log: Log, signal: Abor
     const { upgrade, revision } = await cluster.load();
     // During an upgrade, storage formats are pinned to those that the oldest release can read. Remove the pin even if
     // no upgrade is stored, because a cluster that was restored from a backup may still have it.
-    if (upgrade === undefined || !isRunning(upgrade)) return unpinFormats(cluster.client);
+    if (upgrade === undefined || !isUpgradeRunning(upgrade)) return unpinFormats(cluster.client);
     const next = await new UpgradeStep(cluster, upgrade, signal).run();
     if (signal.aborted) return;
-    if (isRunning(next)) {
+    if (isUpgradeRunning(next)) {
       await cluster.save(next, revision);
       continue;
     }

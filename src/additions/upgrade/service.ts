@@ -6,7 +6,13 @@ import { rfc3339, sleep } from "../../env/clock.ts";
 import { type Random, uuid } from "../../env/random.ts";
 import type { UpgradeCluster } from "./cluster.ts";
 import { conflictError, planRollback, planUpgrade } from "./plan.ts";
-import { defaultSoakSeconds, isRunning, type NodeProgress, type Upgrade, type UpgradeService } from "./status.ts";
+import {
+  defaultSoakSeconds,
+  isUpgradeRunning,
+  type NodeProgress,
+  type Upgrade,
+  type UpgradeService,
+} from "./status.ts";
 
 /** How long to wait for a node's status, so that an unreachable node does not delay the overview. */
 const statusTimeoutMs = 1500;
@@ -15,7 +21,7 @@ export function upgradeService(cluster: UpgradeCluster, random: Random): Upgrade
   /** Loads the stored state. Throws if an upgrade is in progress. */
   const loadUnlessRunning = async () => {
     const stored = await cluster.load();
-    if (stored.upgrade === undefined || !isRunning(stored.upgrade)) return stored;
+    if (stored.upgrade === undefined || !isUpgradeRunning(stored.upgrade)) return stored;
     throw conflictError('another upgrade is in progress: follow it with "wherry upgrade --wait"');
   };
   return {
@@ -69,7 +75,7 @@ export function upgradeService(cluster: UpgradeCluster, random: Random): Upgrade
  * queries the nodes, and returns the upgrade with such nodes marked as failed.
  */
 async function withLaterRollbacks(cluster: UpgradeCluster, upgrade: Upgrade): Promise<Upgrade> {
-  if (isRunning(upgrade) || upgrade.archive === undefined) return upgrade;
+  if (isUpgradeRunning(upgrade) || upgrade.archive === undefined) return upgrade;
   const timeoutController = new AbortController();
   const timeout = sleep(cluster.clock, statusTimeoutMs, timeoutController.signal).then(() => undefined);
   const errors: string[] = [];

@@ -4,7 +4,7 @@
  */
 import { z } from "zod";
 
-export { archivePath, chunkBytes, isUpgradeRunning as isRunning, upgradePath } from "./paths.ts";
+export { archivePath, chunkBytes, isUpgradeRunning, upgradePath } from "./paths.ts";
 
 export const Sha256 = z.string().regex(/^[0-9a-f]{64}$/, "must be a SHA-256 checksum in hexadecimal");
 export const ArchiveInfo = z.object({

@@ -141,9 +141,8 @@ async function fetchFromExtension<T>(
   const timeout = abortAfter(options.clock, requestTimeoutMs);
   try {
     const headers = new Headers({ accept: "application/json" });
-    // `repeated` holds headers that are sent once per value, instead of as one comma-separated list.
-    const repeated = identityHeaders(aggregatorIdentity);
-    const request = { url, method: "GET", headers, repeatedHeaders: repeated, body: null, tls, signal: timeout.signal };
+    const repeatedHeaders = identityHeaders(aggregatorIdentity);
+    const request = { url, method: "GET", headers, repeatedHeaders, body: null, tls, signal: timeout.signal };
     return await read(await options.relay.send(request), url);
   } finally {
     timeout.cancel();

@@ -54,7 +54,7 @@ export async function serverSideApply(
   const otherEntries = managerEntries.filter((entry) => entry !== previousEntry);
   const applierEntry: ManagerEntry = {
     ...applier,
-    set: difference(fieldsOf(schema, config), ignoredFields, true),
+    set: difference(fieldsOf(schema, config), ignoredFields, { deep: true }),
     time: previousEntry?.time,
   };
   const mergedObject = mergeConfiguration(schema, live, config);
@@ -70,7 +70,10 @@ export async function serverSideApply(
   for (const entry of otherEntries) {
     const versionChanges = changes.get(entry.apiVersion);
     if (versionChanges === undefined) continue;
-    const conflictingFields = intersection(entry.set, difference(versionChanges.changed, ignoredFields, true));
+    const conflictingFields = intersection(
+      entry.set,
+      difference(versionChanges.changed, ignoredFields, { deep: true }),
+    );
     if (!isEmptySet(conflictingFields)) conflicts.push({ ...entry, set: conflictingFields });
     const set = difference(difference(entry.set, conflictingFields), versionChanges.removed);
     if (!isEmptySet(set)) result.push(set === entry.set ? entry : { ...entry, set });

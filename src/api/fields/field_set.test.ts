@@ -47,8 +47,8 @@ describe("field sets behave like sets of paths:", () => {
 
   test("a deep difference also removes the descendants of a removed field", () => {
     const a = { "f:spec": { "f:replicas": {}, "f:template": { "f:metadata": {} } } };
-    expect(difference(a, setOf("f:spec", "f:template"), true)).toEqual({ "f:spec": { "f:replicas": {} } });
-    expect(isEmptySet(difference(a, setOf("f:spec"), true))).toBe(true);
+    expect(difference(a, setOf("f:spec", "f:template"), { deep: true })).toEqual({ "f:spec": { "f:replicas": {} } });
+    expect(isEmptySet(difference(a, setOf("f:spec"), { deep: true }))).toBe(true);
     expect(difference(a, setOf("f:spec"))).toBe(a);
   });
 });

@@ -65,7 +65,7 @@ function unionNode(a: FieldSet, b: FieldSet): FieldSet {
 }
 
 /** The members of `a` that are not in `b`. With `deep`, descendants of `b`'s members are also removed. */
-export function difference(a: FieldSet, b: FieldSet, deep = false): FieldSet {
+export function difference(a: FieldSet, b: FieldSet, { deep = false } = {}): FieldSet {
   if (isEmptySet(a) || isEmptySet(b)) return a;
   let result: Record<string, FieldSet> | undefined;
   for (const step in a) {
@@ -84,7 +84,7 @@ export function difference(a: FieldSet, b: FieldSet, deep = false): FieldSet {
 function differenceNode(a: FieldSet, b: FieldSet, deep: boolean): FieldSet | undefined {
   if (deep && isMember(b)) return undefined;
   const before = expandLeaf(a);
-  const rest = difference(before, expandLeaf(b), deep);
+  const rest = difference(before, expandLeaf(b), { deep });
   if (rest === before) return a;
   return isEmptySet(rest) ? undefined : collapseLeaf(rest);
 }

@@ -31,7 +31,7 @@ function startClient(clock: VirtualClock, flowControl: FlowControl, name: string
     const from = clock.monotonicMs();
     try {
       // The second argument of `admit` is true for a long-running stream, such as a watch.
-      const { release } = await flowControl.admit(request(name), false);
+      const { release } = await flowControl.admit(request(name), { isStream: false });
       waits.push(clock.monotonicMs() - from);
       await new Promise<void>((resolve) => clock.schedule(100, resolve));
       counts.served++;
@@ -61,27 +61,30 @@ test("a client with many requests does not starve a client with few", async () =
 
 test("a client with requests that never finish cannot take all concurrency slots", async () => {
   const { flowControl } = createFlowControl();
-  const admissions = Array.from({ length: 100 }, () => flowControl.admit(request("slow"), false));
+  const admissions = Array.from({ length: 100 }, () => flowControl.admit(request("slow"), { isStream: false }));
   expect(admissions.filter((result) => !(result instanceof Promise)).length).toBeLessThan(40);
-  expect(flowControl.admit(request("modest"), false)).not.toBeInstanceOf(Promise);
+  expect(flowControl.admit(request("modest"), { isStream: false })).not.toBeInstanceOf(Promise);
 });
 
 test("administrators and nodes are served while other users wait", async () => {
   const { clock, flowControl } = createFlowControl();
   for (const name of ["greedy", "greedier"]) startClient(clock, flowControl, name, 2000);
   await clock.advance(1000);
-  expect(flowControl.admit(request("admin", "system:masters"), false)).not.toBeInstanceOf(Promise);
-  expect(flowControl.admit(request("system:node:n1", "system:nodes"), false)).not.toBeInstanceOf(Promise);
-  expect(flowControl.admit(request("somebody"), false)).toBeInstanceOf(Promise);
+  expect(flowControl.admit(request("admin", "system:masters"), { isStream: false })).not.toBeInstanceOf(Promise);
+  expect(flowControl.admit(request("system:node:n1", "system:nodes"), { isStream: false })).not.toBeInstanceOf(Promise);
+  expect(flowControl.admit(request("somebody"), { isStream: false })).toBeInstanceOf(Promise);
 });
 
 test("streams do not count against the concurrency limit, but are limited per client", async () => {
   const { flowControl } = createFlowControl({ maxStreamsPerFlow: 2 });
-  const streams = [await flowControl.admit(request("ann"), true), await flowControl.admit(request("ann"), true)];
-  expect(() => flowControl.admit(request("ann"), true)).toThrow(/too many requests/);
-  await flowControl.admit(request("bob"), true);
+  const streams = [
+    await flowControl.admit(request("ann"), { isStream: true }),
+    await flowControl.admit(request("ann"), { isStream: true }),
+  ];
+  expect(() => flowControl.admit(request("ann"), { isStream: true })).toThrow(/too many requests/);
+  await flowControl.admit(request("bob"), { isStream: true });
   streams[0]?.release();
-  await flowControl.admit(request("ann"), true);
+  await flowControl.admit(request("ann"), { isStream: true });
   expect(flowControl.metrics().every(({ occupiedSeats }) => occupiedSeats === 0)).toBe(true);
 });
 
@@ -107,10 +110,10 @@ test("a custom FlowSchema assigns a client's requests to another priority level"
     ],
     seats: 1,
   });
-  expect(await flowControl.admit(request("reporter"), false)).toMatchObject({
+  expect(await flowControl.admit(request("reporter"), { isStream: false })).toMatchObject({
     flowSchema: "uid-reports",
     priorityLevel: "uid-narrow",
   });
-  expect(() => flowControl.admit(request("reporter"), false)).toThrow(/too many requests/);
-  expect(await flowControl.admit(request("ann"), false)).toMatchObject({ flowSchema: "" });
+  expect(() => flowControl.admit(request("reporter"), { isStream: false })).toThrow(/too many requests/);
+  expect(await flowControl.admit(request("ann"), { isStream: false })).toMatchObject({ flowSchema: "" });
 });

@@ -75,7 +75,10 @@ export class FlowControl {
    * Admits a request, queuing it if necessary. Throws StatusError 429 if the flow has too many queued requests or open
    * streams.
    */
-  admit(attributes: Attributes, isStream: boolean): AdmissionTicket | Promise<AdmissionTicket> {
+  admit(
+    attributes: Attributes,
+    { isStream }: { readonly isStream: boolean },
+  ): AdmissionTicket | Promise<AdmissionTicket> {
     this.#schemas ??= this.#loadSchemas();
     const schema = this.#schemas.find(({ object }) => matchesFlowSchema(object, attributes));
     // This happens only if the catch-all FlowSchema was changed.

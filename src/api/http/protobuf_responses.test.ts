@@ -60,9 +60,8 @@ test("a protobuf watch sends each event, including a final error, as a length-pr
 });
 
 test("protobuf is offered for a custom resource only if the client requests PartialObjectMetadata", () => {
-  expect(negotiate(protobufType, /* hasTable */ true, /* isCustom */ true)).toBeUndefined();
-  expect(
-    negotiate(`${protobufType};as=PartialObjectMetadata;g=meta.k8s.io;v=v1`, /* hasTable */ true, /* isCustom */ true)
-      ?.format,
-  ).toBe("protobuf");
+  expect(negotiate(protobufType, { isCustom: true })).toBeUndefined();
+  expect(negotiate(`${protobufType};as=PartialObjectMetadata;g=meta.k8s.io;v=v1`, { isCustom: true })?.format).toBe(
+    "protobuf",
+  );
 });

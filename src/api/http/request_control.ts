@@ -135,7 +135,7 @@ export class RequestControl {
     const attributes = requestAttributes(request.method, ctx, identity);
     let ticket: AdmissionTicket | undefined;
     if (flowControl) {
-      const admission = flowControl.admit(attributes, isStream);
+      const admission = flowControl.admit(attributes, { isStream });
       ticket = admission instanceof Promise ? await admission : admission;
       ctx.admittedMs = this.#options.clock.monotonicMs();
       ctx.flowControlUids = ticket;
@@ -176,7 +176,7 @@ export class RequestControl {
     const { flowControl, audit } = this.#options;
     const attributes = requestAttributes(request.method, ctx, identity);
     const ticket =
-      flowControl && !isMaster(identity) ? await flowControl.admit(attributes, /* isStream */ true) : undefined;
+      flowControl && !isMaster(identity) ? await flowControl.admit(attributes, { isStream: true }) : undefined;
     const auditRecord = audit?.begin(ctx, request, attributes, realIdentity);
     let response: UpgradeResult;
     try {
@@ -196,8 +196,8 @@ export class RequestControl {
       const { serve } = response;
       return { ...response, serve: (connection) => serve(connection).finally(complete) };
     } else {
-      const { switchTo, serveRaw } = response;
-      return { switchTo, serveRaw: (connection) => serveRaw(connection).finally(complete) };
+      const { upgradeHeaders, serveRaw } = response;
+      return { upgradeHeaders, serveRaw: (connection) => serveRaw(connection).finally(complete) };
     }
     return response;
   }

@@ -56,11 +56,10 @@ export async function serveResource(options: HttpContext, resource: ResourceRequ
       : (subresourcesOf(kind).find(({ name }) => name === path.subresource)?.verbs ?? []);
   // Offer the Table format only for resources that support "get". The others, such as TokenReview and Eviction, are
   // never stored and have no table columns.
-  const representation = negotiate(
-    request.headers.get("accept"),
-    supportedVerbs.includes("get"),
-    kind.custom !== undefined,
-  );
+  const representation = negotiate(request.headers.get("accept"), {
+    hasTable: supportedVerbs.includes("get"),
+    isCustom: kind.custom !== undefined,
+  });
   if (!representation) {
     checkAccess();
     throw notAcceptable(["application/json", "application/yaml", ...(kind.custom ? [] : [protobufType])]);

@@ -46,7 +46,7 @@ export function apiProxyHandler(api: ApiConnection, rules: ApiProxyRules): HttpH
       const upstream = await api.relay({ path, method, headers, body, signal });
       const { upgradedConnection, status } = upstream;
       if (upgradedConnection)
-        return { switchTo: upstream.headers, serveRaw: (connection) => splice(connection, upgradedConnection) };
+        return { upgradeHeaders: upstream.headers, serveRaw: (connection) => splice(connection, upgradedConnection) };
       removeHopByHopHeaders(upstream.headers);
       const isEmpty = status === 204 || status === 205 || status === 304;
       return new Response(isEmpty ? null : upstream.body, { status, headers: upstream.headers });

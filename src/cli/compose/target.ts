@@ -1,6 +1,5 @@
 /** Locates the Compose project that a command refers to: its exact name and its namespace. */
 
-import { projectLabel } from "../../additions/compose/context.ts";
 import { objectName } from "../../additions/compose/names.ts";
 import { normalisedProjectName, projectNameAnnotation, projectNamespace } from "../../additions/compose/namespace.ts";
 import {
@@ -11,6 +10,7 @@ import {
 import { DeployError } from "../../additions/deploy/context.ts";
 import { loadOrGenerateValues } from "../../additions/deploy/generated_values.ts";
 import { readSettings, type SavedSettings } from "../../additions/deploy/saved_settings.ts";
+import { composeProjectLabel } from "../../additions/wherry_api/storage/image_volumes.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, findObject, readAnyList } from "../../client/rest/object.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
@@ -54,7 +54,7 @@ export interface ProjectObject {
 
 export const workloadKinds: readonly AnyKind[] = [deploymentKind, daemonSetKind, jobKind];
 
-export const projectSelector = (name: string) => `${projectLabel}=${objectName(name)}`;
+export const projectSelector = (name: string) => `${composeProjectLabel}=${objectName(name)}`;
 
 /**
  * Lists the project's objects of the given kinds, in the order of `kinds`. If `namespace` is undefined, searches all

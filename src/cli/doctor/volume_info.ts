@@ -28,7 +28,7 @@ export async function readNonExpiringTrash(cli: Cli): Promise<KeptData[]> {
   const cluster = await volumeCluster(cli);
   const read = async (withSizes: boolean, timeoutMs: number) => {
     const { signal, cancel } = abortAfter(cluster.clock, timeoutMs);
-    const { deletions } = await listDeletions(cluster, withSizes, signal).finally(cancel);
+    const { deletions } = await listDeletions(cluster, { withSizes, signal }).finally(cancel);
     return deletions.flatMap(({ id, kind, namespace, name, entries }) =>
       entries.flatMap(({ keptBecause, nodeName: node, bytes, disk }) => {
         const subject = kind === "pvc" ? `${namespace}/${name}` : name;

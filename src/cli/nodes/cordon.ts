@@ -19,10 +19,10 @@ export function nodeTargets(names: readonly string[], { selector }: CordonFlags,
 export function setCordoned(
   cli: Cli,
   targets: readonly string[],
-  verb: string,
+  verb: "cordon" | "uncordon" | "drain",
   flags: CordonFlags,
-  cordoned: boolean,
 ): Promise<void> {
+  const cordoned = verb !== "uncordon";
   const operation = cordoned ? "cordoned" : "uncordoned";
   return patchEach(cli, targets, verb, flags, "kubectl-cordon", ({ spec }, kind) => {
     if (kind.kind !== "Node") throw new UsageError(`cannot ${verb} a ${kind.kind}: only nodes can be ${operation}`);

@@ -1,7 +1,7 @@
 /** Reads and prints the state of an upgrade. */
 
 import {
-  isRunning,
+  isUpgradeRunning,
   type NodeProgress,
   type Upgrade,
   UpgradeOverview,
@@ -66,7 +66,7 @@ export async function followUpgrade(cli: Cli, initialUpgrade: Upgrade): Promise<
       if (!printed.has(line)) await cli.print(line);
       printed.add(line);
     }
-    if (!isRunning(upgrade)) break;
+    if (!isUpgradeRunning(upgrade)) break;
     await sleep(clock, pollMs);
     try {
       const latest = await readUpgrade(cli);

@@ -1,6 +1,6 @@
 /** Formats the table that `wherry volume list` prints. */
 
-import type { VolumeRow } from "../../additions/volumes/listing/volume_rows.ts";
+import type { VolumeSummary } from "../../additions/wherry_api/storage/data_api.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import { ageOf, humanDuration } from "../../lib/duration.ts";
 import { alignTabs, kubectlTableTabStops } from "../output/tab_writer.ts";
@@ -18,27 +18,27 @@ function table(rows: readonly (readonly string[])[], withNamespace: boolean): st
   return alignTabs(lines.join("\n"), kubectlTableTabStops);
 }
 
-function backupText({ lastGoodBackup, lastBackupResult }: VolumeRow, nowMs: number): string {
+function backupText({ lastGoodBackup, lastBackupResult }: VolumeSummary, nowMs: number): string {
   if (lastBackupResult === "excluded") return "excluded";
   const age = lastGoodBackup === undefined ? "never" : `${ageOf(lastGoodBackup, nowMs)} ago`;
   return lastBackupResult === undefined || lastBackupResult === "good" ? age : `${age} (latest ${lastBackupResult})`;
 }
 
 /** Describes the standby, the node that keeps a copy of a replicated volume. */
-function standbyText({ replication }: VolumeRow): string {
+function standbyText({ replication }: VolumeSummary): string {
   if (replication?.standby === undefined) return replication === undefined ? emptyCell : "none";
   const { standby, copyAgeSeconds } = replication;
   if (copyAgeSeconds === undefined) return `${standby} (no copy yet)`;
   return `${standby} (${humanDuration(copyAgeSeconds * 1000)} old)`;
 }
 
-function statusText({ phase, hold, replication }: VolumeRow): string {
+function statusText({ phase, hold, replication }: VolumeSummary): string {
   // A "hold" locks a volume during an operation such as a restore.
   if (hold !== undefined) return `Held (${hold.operation})`;
   return phase === "Bound" && replication !== undefined ? replication.state : phase;
 }
 
-export function volumeTable(volumes: readonly VolumeRow[], withNamespace: boolean, nowMs: number): string {
+export function volumeTable(volumes: readonly VolumeSummary[], withNamespace: boolean, nowMs: number): string {
   const rows = volumes.map((row) => [
     row.namespace ?? emptyCell,
     row.claim ?? `pv/${row.name}`,

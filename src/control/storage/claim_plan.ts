@@ -29,7 +29,7 @@ export type ClaimPlan =
   | { readonly action: "provision"; readonly provisioner: string; readonly event: ClaimEvent }
   | { readonly action: "wait"; readonly event: ClaimEvent | undefined }
   /** Set the claim's phase to Lost. */
-  | { readonly action: "lose"; readonly event: ClaimEvent };
+  | { readonly action: "markLost"; readonly event: ClaimEvent };
 
 export interface ClaimContext {
   readonly volumes: readonly StoredVolume[];
@@ -48,7 +48,7 @@ export function planClaim(claim: Claim, context: ClaimContext): ClaimPlan {
 
 function planBound(claim: Claim, volumes: readonly StoredVolume[]): ClaimPlan {
   const markLost = (reason: string, message: string): ClaimPlan => ({
-    action: "lose",
+    action: "markLost",
     event: warningEvent(reason, message),
   });
   const { volumeName } = claim.spec;

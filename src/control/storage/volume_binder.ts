@@ -176,7 +176,7 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
         report(claim, plan.event);
         await setClaimStatus(claim, "Pending");
         return { requeueAfterMs: eventRepeatMs };
-      case "lose": {
+      case "markLost": {
         // The volume cache may lag behind the claim cache, so check with the API before reporting data loss.
         const { volumeName } = claim.spec;
         const liveVolume = volumeName
@@ -204,12 +204,12 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
       claim = ifUidMatches(await undefinedIfNotFound(client.get(persistentVolumeClaimKind, claimIdentity)));
     const plan = planVolume(volume, claim);
     switch (plan.action) {
-      case "phase":
+      case "setPhase":
         // Keep the Failed phase, so that the error stays visible.
         if (plan.phase === "Released" && volume.status.phase === "Failed") return;
         await setVolumePhase(volume, plan.phase);
         return;
-      case "lookAtClaim":
+      case "enqueueClaim":
         queue.add(`${claimIdentity.namespace}/${claimIdentity.name}`);
         return;
       case "mismatch": {

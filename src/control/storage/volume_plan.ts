@@ -8,9 +8,9 @@ import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { type Claim, hasAnnotation, hasSameVolumeMode, type StoredVolume } from "./volume_match.ts";
 
 export type VolumePlan =
-  | { readonly action: "phase"; readonly phase: "Available" | "Bound" | "Released" }
+  | { readonly action: "setPhase"; readonly phase: "Available" | "Bound" | "Released" }
   /** The claim is not bound yet. Enqueue it, so that it is bound to this volume or to another. */
-  | { readonly action: "lookAtClaim" }
+  | { readonly action: "enqueueClaim" }
   /** The volume modes differ. Report this on both objects. */
   | { readonly action: "mismatch" }
   /** The claim is bound to another volume, so this one becomes available again. */
@@ -24,15 +24,15 @@ export type VolumePlan =
  */
 export function planVolume(volume: StoredVolume, claim: Claim | undefined): VolumePlan {
   const { claimRef, persistentVolumeReclaimPolicy } = volume.spec;
-  if (claimRef === undefined) return { action: "phase", phase: "Available" };
+  if (claimRef === undefined) return { action: "setPhase", phase: "Available" };
   if (!claimRef.uid) {
     // The volume is pre-bound to a claim that may not exist yet.
-    if (claim === undefined || hasSameVolumeMode(claim, volume)) return { action: "phase", phase: "Available" };
+    if (claim === undefined || hasSameVolumeMode(claim, volume)) return { action: "setPhase", phase: "Available" };
     return { action: "mismatch" };
   }
   if (claim === undefined) return planReleased(volume);
-  if (!claim.spec.volumeName) return { action: hasSameVolumeMode(claim, volume) ? "lookAtClaim" : "mismatch" };
-  if (claim.spec.volumeName === volume.metadata.name) return { action: "phase", phase: "Bound" };
+  if (!claim.spec.volumeName) return { action: hasSameVolumeMode(claim, volume) ? "enqueueClaim" : "mismatch" };
+  if (claim.spec.volumeName === volume.metadata.name) return { action: "setPhase", phase: "Bound" };
   // The claim is bound to another volume. If this volume was provisioned just for that claim, release it so that it is
   // deleted.
   if (hasAnnotation(volume, volumeAnnotations.provisionedBy) && persistentVolumeReclaimPolicy === "Delete")
@@ -54,7 +54,7 @@ function planReleased(volume: StoredVolume): VolumePlan {
       message: "the reclaim policy Recycle is not supported: the volume's data is retained",
     };
   const hasDeleter = !provisioner.startsWith("kubernetes.io/") || deletableHostPath(volume) !== undefined;
-  if (policy !== "Delete" || hasDeleter) return { action: "phase", phase: "Released" };
+  if (policy !== "Delete" || hasDeleter) return { action: "setPhase", phase: "Released" };
   const message =
     hostPath !== undefined
       ? `host_path deleter only supports /tmp/.+ but received provided ${hostPath.path}`

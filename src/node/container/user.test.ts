@@ -12,7 +12,7 @@ async function startNodeWithPod(
   canReadPasswd = true,
 ): Promise<void> {
   node = new TestNode();
-  node.docker.addImage("nginx", /* isPulled */ false, imageUser);
+  node.docker.addImage("nginx", { user: imageUser });
   node.docker.accounts = {
     passwd: "# users\nroot:x:0:0::/:/bin/sh\r\nalice:x:1000:100::/home:/bin/sh\n",
     group: "users:x:100:\nstaff:x:50:\nextra:x:500:bob,alice\r\nother:x:600:malice\n",

@@ -42,7 +42,7 @@ test("removes an image only if Wherry pulled it and no user has tagged it, even 
   const runtime = docker.forCluster("cluster");
   const origins = new ImageOrigins(files, "/data", runtime);
   for (const name of ["present:1", "tool:1", "moved:1", "shop:1", "db:1"]) {
-    docker.addImage(name, /* isPulled */ true);
+    docker.addImage(name, { isPulled: true });
     const pull = { isPublic: true, digest: undefined, isNewToNode: name !== "present:1" };
     await origins.record(name, { id: docker.image(name)?.id ?? "" }, pull);
   }
@@ -74,7 +74,7 @@ test("keeps the images that rollbacks need, and removes nothing if the list of t
   const runtime = docker.forCluster("cluster");
   const origins = new ImageOrigins(new SimPodFiles(), "/data", runtime);
   for (const name of ["id:1", "digest:1", "name:1", "unused:1"]) {
-    docker.addImage(name, /* isPulled */ true);
+    docker.addImage(name, { isPulled: true });
     const pull = { isPublic: true, digest: undefined, isNewToNode: true };
     await origins.record(name, { id: docker.image(name)?.id ?? "" }, pull);
   }

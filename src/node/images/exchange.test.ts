@@ -86,7 +86,7 @@ test("an image that needed credentials or was pulled manually is not served", as
   const first = createNode("n1");
   first.docker.addRegistryImage("private:1");
   expect(await first.tryPull("private:1", "IfNotPresent", [credentials])).toBe(true);
-  first.docker.addImage("by-hand:1", /* isPulled */ true);
+  first.docker.addImage("by-hand:1", { isPulled: true });
   const second = createNode("n2", [first]);
   expect([await second.tryPull("private:1"), await second.tryPull("by-hand:1"), first.served]).toEqual([
     false,

@@ -36,7 +36,7 @@ async function createFixtures({ client, clock, files, docker }: TestNode): Promi
   const runtimeClass = client.create(runtimeClassKind, { metadata: { name: "sandboxed" }, handler: "runsc" });
   await clock.complete(Promise.all([...creations, runtimeClass, client.create(serviceKind, service)]), 1000);
   await files.makeDirectory("/srv/a", 0o755);
-  docker.addImage("pulled", true);
+  docker.addImage("pulled", { isPulled: true });
   docker.addRegistryImage("pulled");
   docker.handlers = [...docker.handlers, { name: "runsc", recursiveReadOnly: false }];
   docker.accounts = { passwd: "root:x:0:0::/:/bin/sh\n", group: "root:x:0:\nwheel:x:10:root\n" };

@@ -117,7 +117,7 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
     const host = { id: request.headers.get(hostIdHeader)?.slice(0, 64) ?? "", address: peer.address };
     await hostGate.admit(agent, host);
     return {
-      switchTo: new Headers({ connection: "Upgrade", upgrade: tunnelProtocol }),
+      upgradeHeaders: new Headers({ connection: "Upgrade", upgrade: tunnelProtocol }),
       async serveRaw(connection) {
         const tunnel = new Tunnel({
           connection,

@@ -91,7 +91,7 @@ export function withServerRoutes(
       throw badRequest(`a call for ${call.purpose} cannot upgrade the connection`);
     const kubelet = kubeletOf(call.node);
     return {
-      switchTo: new Headers({ connection: "Upgrade", upgrade: tunnelProtocol }),
+      upgradeHeaders: new Headers({ connection: "Upgrade", upgrade: tunnelProtocol }),
       async serveRaw(connection) {
         let hasServedStream = false;
         const tunnel = new Tunnel({

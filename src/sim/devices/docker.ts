@@ -74,7 +74,14 @@ export class SimDocker implements SimDaemon {
     for (const name of options.images ?? []) this.addImage(name);
   }
 
-  addImage(name: string, isPulled = false, user = "", architecture?: string): void {
+  addImage(
+    name: string,
+    {
+      isPulled = false,
+      user = "",
+      architecture,
+    }: { isPulled?: boolean; user?: string | undefined; architecture?: string } = {},
+  ): void {
     const tag = name.includes(":") ? name : `${name}:latest`;
     const id = `sha256:${Buffer.from(tag).toString("hex").padEnd(64, "0").slice(0, 64)}`;
     const repository = tag.replace(/@.*|:[^:/]*$/, "");
@@ -242,7 +249,7 @@ export class SimDocker implements SimDaemon {
   pull(name: string): void {
     if (!this.#registry.has(name))
       throw new RuntimeError("ImageNotFound", `Cannot pull the image "${name}": manifest unknown`);
-    this.addImage(name, true);
+    this.addImage(name, { isPulled: true });
   }
 
   run(container: SimContainer): void {

@@ -120,7 +120,7 @@ export class SimulatedHttp implements HttpServer {
     };
     this.#connections.add(close);
     result.serveRaw(server).then(close, close);
-    return { status: 101, headers: result.switchTo, body: null, upgradedConnection: client };
+    return { status: 101, headers: result.upgradeHeaders, body: null, upgradedConnection: client };
   }
 
   /** A client on the same host. The URL's port selects the server. */

@@ -19,7 +19,7 @@ scenario("imageID is Docker's image ID for a Compose service, and a digest for o
 
 scenario("a pod gets an event if its image is built for another architecture", async (shop, cluster) => {
   for (const architecture of ["amd64", "arm64"]) {
-    cluster.node.docker.addImage(`${architecture}:1`, false, "", architecture);
+    cluster.node.docker.addImage(`${architecture}:1`, { architecture });
     await shop.mustRun(`run ${architecture} -n default --image ${architecture}:1`);
   }
   await cluster.sleep(5000);

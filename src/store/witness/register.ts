@@ -1,5 +1,5 @@
 import { describeError, type Log } from "../../env/log.ts";
-import { stepWitnessOn, type WitnessRegister } from "../../raft/raft.ts";
+import { stepWitnessOnRegister, type WitnessRegister } from "../../raft/raft.ts";
 import type { MemberId, Message } from "../../raft/types.ts";
 import type { NewMember } from "../cluster.ts";
 
@@ -15,7 +15,7 @@ export type WitnessMessageHandler = (message: Message) => Promise<Message | unde
 export function createWitnessHandler<Version>(
   registerOf: (witness: MemberId) => WitnessRegister<Version>,
 ): WitnessMessageHandler {
-  return (message) => stepWitnessOn(registerOf(message.to), message.to, message);
+  return (message) => stepWitnessOnRegister(registerOf(message.to), message.to, message);
 }
 
 /**

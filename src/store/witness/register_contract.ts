@@ -1,5 +1,10 @@
 import { afterEach, describe, expect, test } from "bun:test";
-import { emptyWitnessRecord, stepWitnessOn, type WitnessRecord, type WitnessRegister } from "../../raft/raft.ts";
+import {
+  emptyWitnessRecord,
+  stepWitnessOnRegister,
+  type WitnessRecord,
+  type WitnessRegister,
+} from "../../raft/raft.ts";
 import type { Message } from "../../raft/types.ts";
 
 export interface RegisterUnderTest<Version> {
@@ -76,8 +81,8 @@ export function witnessRegisterContract<Version>(name: string, open: () => Promi
         commitTerm: 0,
       });
       const replies = await Promise.all([
-        stepWitnessOn(register, 9n, voteRequest(1n, 8)),
-        stepWitnessOn(register, 9n, voteRequest(2n, 8)),
+        stepWitnessOnRegister(register, 9n, voteRequest(1n, 8)),
+        stepWitnessOnRegister(register, 9n, voteRequest(2n, 8)),
       ]);
       expect(replies.filter((reply) => reply?.type === "requestVoteResponse" && !reply.reject).length).toBe(1);
     });

@@ -3,7 +3,7 @@
  * deploy_sequences.test.ts starts this program in the host's network namespace, with `Options` as JSON. It exits with 1
  * if a sequence fails.
  */
-import { projectLabel } from "../../../src/additions/compose/context.ts";
+import { composeProjectLabel } from "../../../src/additions/wherry_api/storage/image_volumes.ts";
 import { generatePlan } from "../../../src/sim/workloads/deploys/plan.ts";
 import { type ProjectSettings, portCount } from "../../../src/sim/workloads/deploys/project.ts";
 import { runSequence } from "../../../src/sim/workloads/deploys/sequence.ts";
@@ -62,7 +62,7 @@ async function cleanUp(
       "deployments,jobs,services,ingresses",
       "-A",
       "-l",
-      `${projectLabel}=${project}`,
+      `${composeProjectLabel}=${project}`,
       "--no-wait",
     );
     await wherry("delete", "namespace", project, "--no-wait");

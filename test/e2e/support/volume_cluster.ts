@@ -1,7 +1,7 @@
 /** Two servers and a witness on isolated hosts, for the shop test and the volume benchmark. */
 import { join } from "node:path";
 import Docker from "dockerode";
-import type { VolumeRow } from "../../../src/additions/volumes/listing/volume_rows.ts";
+import type { VolumeSummary } from "../../../src/additions/wherry_api/storage/data_api.ts";
 import { type CommandOptions, eventually } from "./command.ts";
 import { loadPostgresImage } from "./database_images.ts";
 import { DockerInNamespace, TestNetwork } from "./docker_in_namespace.ts";
@@ -32,14 +32,14 @@ export async function apply(host: DockerInNamespace, items: readonly object[]): 
   await wherry(host, "apply -f -", { input: JSON.stringify({ apiVersion: "v1", kind: "List", items }) });
 }
 
-export async function volumeOf(host: DockerInNamespace, claim: string): Promise<VolumeRow> {
-  const { items }: { items: VolumeRow[] } = JSON.parse(await wherry(host, "volume list -A -o json"));
+export async function volumeOf(host: DockerInNamespace, claim: string): Promise<VolumeSummary> {
+  const { items }: { items: VolumeSummary[] } = JSON.parse(await wherry(host, "volume list -A -o json"));
   const row = items.find((item) => item.claim === claim);
   if (row === undefined) throw new Error(`no volume has the claim ${claim}`);
   return row;
 }
 
-export function untilProtected(host: DockerInNamespace, claim: string): Promise<VolumeRow> {
+export function untilProtected(host: DockerInNamespace, claim: string): Promise<VolumeSummary> {
   return until(`${claim} to be Protected`, async () => {
     const row = await volumeOf(host, claim);
     if (row.replication?.state === "Protected" && row.replication.reason === undefined) return row;

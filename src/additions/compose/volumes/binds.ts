@@ -87,19 +87,16 @@ export async function mountBind(
   }
   if (localSource?.kind === "file") {
     // The last argument records that the local files are left out.
-    collector.recordMount(volume, identity, { type: "none" }, true);
+    collector.recordMount(volume, identity, { type: "none" }, { omitsFiles: true });
     return context.note(`${where} is too large to copy to the cluster, and is not mounted: add it to the image`);
   }
   const claim = claimForSource(context, names, volume);
   addClaim(context, claim.name);
   collector.pod.needsExclusiveAccess = true;
   const backing = { type: "claim", name: claim.name } as const;
-  collector.recordMount(
-    volume,
-    claim.isSeparate ? anonymousVolumeIdentity(names, target) : identity,
-    backing,
-    localSource?.files === "tooLarge",
-  );
+  collector.recordMount(volume, claim.isSeparate ? anonymousVolumeIdentity(names, target) : identity, backing, {
+    omitsFiles: localSource?.files === "tooLarge",
+  });
   collector.add({ persistentVolumeClaim: { claimName: claim.name } }, mountFields);
 }
 

@@ -65,7 +65,7 @@ export class MountCollector {
     { target, read_only: readOnly, volume }: VolumeSpec,
     identity: DataIdentity,
     backing: Backing,
-    omitsFiles = false,
+    { omitsFiles = false } = {},
   ): void {
     this.mountRecords.push({
       path: cleanPath(target),

@@ -5,16 +5,16 @@ import { deploymentKind } from "../../../kinds/apps/deployment.ts";
 import { jobKind } from "../../../kinds/batch/job.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
-import { projectLabel } from "../../compose/context.ts";
 import { objectName } from "../../compose/names.ts";
 import { projectNamespace, projectOfNamespace } from "../../compose/namespace.ts";
+import { composeProjectLabel } from "../../wherry_api/storage/image_volumes.ts";
 import { DeployError } from "../context.ts";
 import { derivedProjectName, isOtherProject } from "../record/project_name.ts";
 import { ignoreForbiddenOrNotFound, readRecord } from "../record/store.ts";
 
 /** Lists the workloads and PVCs that have the Compose project's label. */
 async function labelledObjects(api: RestClient, namespace: string | undefined, project: string): Promise<AnyObject[]> {
-  const labelSelector = `${projectLabel}=${objectName(project)}`;
+  const labelSelector = `${composeProjectLabel}=${objectName(project)}`;
   const lists = [deploymentKind, daemonSetKind, jobKind, persistentVolumeClaimKind].map((kind) =>
     readAnyList(api, kind, namespace, { labelSelector }).catch(ignoreForbiddenOrNotFound),
   );

@@ -174,7 +174,7 @@ class Execution {
     const finalApply = applies.find((one) => keyOfStep(one) === keyOfStep(step));
     const areWorkloadsUpToDate = finalApply?.publishes?.every((workload) => isUpToDate(this.#checkedPlan, workload));
     if (finalApply !== undefined && areWorkloadsUpToDate && (await this.#runOnce(finalApply))) return;
-    await this.#write(step.manifest, false);
+    await this.#write(step.manifest, { isNew: false });
   }
 
   async #apply(step: StepOf<"apply">): Promise<void> {
@@ -197,7 +197,7 @@ class Execution {
     const applied =
       action === "unchanged" && live !== undefined && this.#options.write === undefined
         ? ({ object: live, before: live, operation: "unchanged" } as const)
-        : await this.#write(manifest, action === "create" || action === "replace");
+        : await this.#write(manifest, { isNew: action === "create" || action === "replace" });
     this.#appliedUids.set(keyOfStep(step), applied.object.metadata?.uid);
     const wasResumedOrRestarted = await this.#resumeOrRestart(manifest, applied, mustRestart === true);
     await context.report({
@@ -208,7 +208,7 @@ class Execution {
     if (manifest.kind.kind === "CustomResourceDefinition") await waitUntilEstablished(context, manifest);
   }
 
-  async #write(manifest: Manifest, isNew: boolean): Promise<ApplyObjectResult> {
+  async #write(manifest: Manifest, { isNew }: { readonly isNew: boolean }): Promise<ApplyObjectResult> {
     const { api, manager } = this.#context;
     const { plan, observed } = this.#checkedPlan;
     const annotations = missingAppliedByAnnotation(

@@ -13,9 +13,9 @@ import { type Pod, podKind } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import { fieldOf, isRecord } from "../../../lib/record.ts";
-import { projectLabel } from "../../compose/context.ts";
 import { mustKeepRunning } from "../../wherry_api/deploy/built_images.ts";
 import { hasCompleted } from "../../wherry_api/deploy/compose_settings.ts";
+import { composeProjectLabel } from "../../wherry_api/storage/image_volumes.ts";
 import type { DeployContext } from "../context.ts";
 import { type Manifest, podSpecOf, refOf } from "../manifest.ts";
 import { isComposeWorkloadKind } from "../record/workloads.ts";
@@ -43,7 +43,7 @@ async function currentPodsOrOutcome(
   if (liveWorkload?.metadata?.uid === undefined || spec?.replicas === 0 || spec?.completions === 0) return "ok";
   if (kind.kind !== "Job" && status?.observedGeneration !== liveWorkload.metadata.generation) return "pending";
   if (spec?.paused === true || status?.succeeded || status?.desiredNumberScheduled === 0) return "ok";
-  const labelSelector = `${projectLabel}=${liveWorkload.metadata.labels?.[projectLabel]},app.kubernetes.io/name=${name}`;
+  const labelSelector = `${composeProjectLabel}=${liveWorkload.metadata.labels?.[composeProjectLabel]},app.kubernetes.io/name=${name}`;
   let owner = liveWorkload.metadata.uid;
   if (kind === deploymentKind) {
     const revision = liveWorkload.metadata.annotations?.[revisionAnnotation];
@@ -87,7 +87,7 @@ export const lostNodeText = ({ spec }: Observed<Pod>) => `its node ${spec.nodeNa
  * because the new pod is not created while the old pod may still be running.
  */
 async function outcomeWithoutNewPods({ api }: DeployContext, { namespace, name, object }: Workload): Promise<Outcome> {
-  const labelSelector = `${projectLabel}=${object.metadata?.labels?.[projectLabel]},app.kubernetes.io/name=${name}`;
+  const labelSelector = `${composeProjectLabel}=${object.metadata?.labels?.[composeProjectLabel]},app.kubernetes.io/name=${name}`;
   const lost = (await readList(api, podKind, namespace, { labelSelector })).find(isOnLostNode);
   return lost === undefined ? "pending" : { problem: lostNodeText(lost), mayBeTransient: true };
 }

@@ -5,13 +5,14 @@ import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core
 import type { Observed } from "../../../kinds/kind.ts";
 import { isReplicated } from "../../../kinds/storage/replicated.ts";
 import { nodeOfVolume } from "../../inventory/volume_items.ts";
+import type { VolumeSummary } from "../../wherry_api/storage/data_api.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { readReplicationLagMs } from "./replication_lag.ts";
-import { type VolumeRow, volumeRow } from "./volume_rows.ts";
+import { volumeRow } from "./volume_rows.ts";
 import { volumeSizesOperation } from "./volume_sizes.ts";
 
 export interface VolumeList {
-  readonly volumes: readonly VolumeRow[];
+  readonly volumes: readonly VolumeSummary[];
   /** One message for each node whose volumes could not be measured. */
   readonly warnings: readonly string[];
 }
@@ -53,7 +54,7 @@ export async function listVolumes(
     Promise.all(volumes.map((volume) => readReplicationLagMs(cluster, volume))),
     ...[...Map.groupBy(volumes.filter(isMeasurable), nodeOfVolume)].map(measure),
   ]);
-  const sortKey = (row: VolumeRow) => `${row.namespace ?? ""} ${row.claim ?? ""} ${row.name}`;
+  const sortKey = (row: VolumeSummary) => `${row.namespace ?? ""} ${row.claim ?? ""} ${row.name}`;
   const rows = volumes
     .map((volume, index) => ({
       ...volumeRow(volume, replicationLagsMs[index]),

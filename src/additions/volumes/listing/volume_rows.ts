@@ -8,10 +8,7 @@ import { nodeOfVolume } from "../../inventory/volume_items.ts";
 import type { VolumeSummary } from "../../wherry_api/storage/data_api.ts";
 import { backupStatusOf } from "../../wherry_api/storage/volume_backup.ts";
 
-/** One row of the list, as printed by `-o json`. A field is absent if it does not apply or is unknown. */
-export type VolumeRow = VolumeSummary;
-
-export function volumeRow(volume: Observed<PersistentVolume>, copyAgeMs: number | undefined): VolumeRow {
+export function volumeRow(volume: Observed<PersistentVolume>, copyAgeMs: number | undefined): VolumeSummary {
   const { metadata, spec, status } = volume;
   const [backup, record, hold] = [backupStatusOf(volume), replicaRecordOf(volume), holdOf(volume)];
   return {

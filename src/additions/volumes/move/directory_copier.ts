@@ -33,7 +33,7 @@ export interface DirectoryCopier {
   /** Records the directory's state before the first pass. */
   recordBaseline(path: string, signal: AbortSignal): Promise<Baseline>;
   /** Streams an archive of the directory. With `isLive`, files may change or disappear while they are read. */
-  archive(path: string, isLive: boolean, signal: AbortSignal): ByteStream;
+  archive(path: string, options: { readonly isLive: boolean }, signal: AbortSignal): ByteStream;
   summarize(path: string, signal: AbortSignal): Promise<DirectorySummary>;
 
   extract(path: string, archive: ByteStream, signal: AbortSignal): Promise<void>;

@@ -194,7 +194,7 @@ export class NodeMoves {
     const existing = this.#baselines.get(volumeName);
     if (part === "live") {
       const baseline = await copier.recordBaseline(path, signal);
-      yield* copier.archive(path, true, signal);
+      yield* copier.archive(path, { isLive: true }, signal);
       dropBaseline();
       this.#baselines.set(volumeName, {
         id,
@@ -203,7 +203,7 @@ export class NodeMoves {
       });
     } else if (part === "all") {
       dropBaseline();
-      yield* copier.archive(path, false, signal);
+      yield* copier.archive(path, { isLive: false }, signal);
     } else if (existing?.id !== id) throw moveRejectedError("the source no longer has the state of the first pass");
     else if (part === "unchanged") yield* existing.baseline.listUnchanged(signal);
     else {

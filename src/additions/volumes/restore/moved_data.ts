@@ -91,7 +91,7 @@ export async function findTrashedData(
   if (!volume.spec.claimRef?.name) return [];
   const savedMs = Date.parse(snapshot?.time ?? volume.metadata.creationTimestamp ?? "") || 0;
   const { signal, cancel } = abortAfter(context.clock, trashTimeoutMs);
-  const { deletions } = await listDeletions(context, false, signal).finally(cancel);
+  const { deletions } = await listDeletions(context, { signal }).finally(cancel);
   return deletions
     .flatMap(({ entries }) => entries)
     .filter((entry) => identityOf(entry.volume) === identityOf(volume))

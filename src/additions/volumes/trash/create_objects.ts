@@ -5,8 +5,9 @@ import { describeError } from "../../../env/log.ts";
 import type { AnyKind, KubeObject } from "../../../kinds/kind.ts";
 import { isAlreadyExists, StatusError } from "../../../kinds/meta/status_error.ts";
 import { parseJson, stringifyJson } from "../../../lib/json/text.ts";
+import type { RestorableObject } from "../../backup/restored_objects.ts";
 import { withoutAllocatedAddresses } from "../../backup/restored_objects.ts";
-import { keyOf, metadataOf, type SavedObject } from "./undeleted_objects.ts";
+import { keyOf, metadataOf } from "./undeleted_objects.ts";
 
 interface Context {
   readonly client: Client;
@@ -14,7 +15,7 @@ interface Context {
   warn(line: string): Promise<void>;
 }
 
-export function kindOf({ plural, object: { apiVersion, kind } }: SavedObject): AnyKind {
+export function kindOf({ plural, object: { apiVersion, kind } }: RestorableObject): AnyKind {
   const [version, group = ""] = String(apiVersion).split("/").reverse();
   const namespaced = !(plural === "namespaces" && group === "");
   // Safe cast: the client needs only these fields, and custom resources have no definition here.
@@ -28,14 +29,14 @@ export function kindOf({ plural, object: { apiVersion, kind } }: SavedObject): A
  */
 export async function createObjects(
   context: Context,
-  objects: readonly SavedObject[],
-  originals: readonly SavedObject[],
+  objects: readonly RestorableObject[],
+  originals: readonly RestorableObject[],
 ): Promise<boolean> {
   const { client } = context;
   const originalMetadata = new Map(originals.map((each) => [keyOf(each), metadataOf(each.object)]));
   /** Maps each object's old UID to its current UID. */
   const uids = new Map<string, string>();
-  const objectsWithoutOwners: SavedObject[] = [];
+  const objectsWithoutOwners: RestorableObject[] = [];
   let isComplete = true;
   for (const each of objects) {
     const name = `${each.plural}/${metadataOf(each.object).name}`;
@@ -72,10 +73,10 @@ export async function createObjects(
 /** Creates the object and returns it, or returns undefined if it already exists. */
 export async function createIfMissing(
   client: Client,
-  savedObject: SavedObject,
-): Promise<SavedObject["object"] | undefined> {
+  savedObject: RestorableObject,
+): Promise<RestorableObject["object"] | undefined> {
   const kind = kindOf(savedObject);
-  const send = async (object: SavedObject["object"]) => {
+  const send = async (object: RestorableObject["object"]) => {
     try {
       // Serialize and parse the object to drop undefined fields, as an HTTP request would.
       return { ...(await client.create(kind, parseJson(stringifyJson(object)) as KubeObject, { restored: true })) };

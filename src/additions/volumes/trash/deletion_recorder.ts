@@ -15,6 +15,7 @@ import type { AnyKind, Observed } from "../../../kinds/kind.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { stringifyJson } from "../../../lib/json/text.ts";
 import { KeyedMutex } from "../../../node/csi/keyed_mutex.ts";
+import type { RestorableObject } from "../../backup/restored_objects.ts";
 import { volumeOfClaim } from "../../inventory/volume_items.ts";
 import {
   type DeletionContents,
@@ -25,7 +26,7 @@ import {
   saveDeletionRecord,
 } from "./deletion_records.ts";
 import { ExpiryTracker } from "./expiry.ts";
-import { claimsIn, metadataOf, objectsToSave, type SavedObject } from "./undeleted_objects.ts";
+import { claimsIn, metadataOf, objectsToSave } from "./undeleted_objects.ts";
 
 export interface DeletionRecorderOptions {
   /** An API client whose writes succeed only while this server is the leader. */
@@ -55,7 +56,7 @@ const idOf = (uid: string) => createHash("sha256").update(uid).digest("hex").sli
 const hasCode = (error: unknown, ...codes: number[]) => error instanceof StatusError && codes.includes(error.code);
 
 type DeletedObjectRef = Pick<DeletionSummary, "kind" | "namespace" | "name"> & { readonly uid: string };
-type CollectedObjects = { readonly objects: readonly SavedObject[]; readonly omitted: readonly string[] };
+type CollectedObjects = { readonly objects: readonly RestorableObject[]; readonly omitted: readonly string[] };
 
 export class DeletionRecorder {
   readonly #options: DeletionRecorderOptions;
@@ -170,7 +171,7 @@ export class DeletionRecorder {
    * Lists the objects as they were when the namespace was deleted. Some may be gone by now, because `kubectl delete -f`
    * deletes the namespace first and then each object. If that revision was compacted, lists the current objects.
    */
-  async #listAt(kind: AnyKind, namespace: string, resourceVersion: string): Promise<SavedObject[]> {
+  async #listAt(kind: AnyKind, namespace: string, resourceVersion: string): Promise<RestorableObject[]> {
     const { client } = this.#options;
     const { items } = await client
       .list(kind, { namespace, resourceVersion, resourceVersionMatch: "Exact" })
@@ -192,7 +193,7 @@ export class DeletionRecorder {
 function trimToSizeLimit({ objects, omitted }: CollectedObjects): CollectedObjects {
   const sized = objects.map((each) => ({ each, bytes: stringifyJson(each.object).length }));
   let total = sized.reduce((sum, { bytes }) => sum + bytes, 0);
-  const dropped = new Set<SavedObject>();
+  const dropped = new Set<RestorableObject>();
   for (const { each, bytes } of sized.sort((a, b) => b.bytes - a.bytes)) {
     if (total <= maxDeletionBytes) break;
     if (each.plural === "persistentvolumeclaims" || each.plural === "namespaces") continue;

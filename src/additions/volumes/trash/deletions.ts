@@ -62,8 +62,7 @@ export interface TrashContents {
 /** Lists the deletions. A node that has not responded when `signal` is aborted counts as unreachable. */
 export async function listDeletions(
   { client, nodeRpc }: VolumeCluster,
-  withSizes = false,
-  signal?: AbortSignal,
+  { withSizes = false, signal }: { readonly withSizes?: boolean; readonly signal?: AbortSignal } = {},
 ): Promise<TrashContents> {
   const [{ summaries }, nodes] = await Promise.all([listDeletionRecords(client), client.listAll(nodeKind)]);
   const retentionMsByNode = new Map<string, number>();

@@ -11,6 +11,7 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
 import { isRecord } from "../../../lib/record.ts";
+import type { RestorableObject } from "../../backup/restored_objects.ts";
 import { nodeOfVolume } from "../../inventory/volume_items.ts";
 import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import { secondWriterProblem } from "../groups/second_writers.ts";
@@ -43,7 +44,7 @@ import {
   volumeNameOf,
   waitUntilVolumeUsable,
 } from "./undelete_steps.ts";
-import { isClaim, metadataOf, objectsToCreate, type SavedObject } from "./undeleted_objects.ts";
+import { isClaim, metadataOf, objectsToCreate } from "./undeleted_objects.ts";
 import { markUndeletedTogether, reportIfUndeletedTogether } from "./undeleted_together.ts";
 
 export type { UndeleteRequest };
@@ -300,7 +301,7 @@ function saveResumeRecord(
   );
 }
 
-function prepareObjects(objects: readonly SavedObject[], claims: readonly PlannedClaim[]): SavedObject[] {
+function prepareObjects(objects: readonly RestorableObject[], claims: readonly PlannedClaim[]): RestorableObject[] {
   return objectsToCreate(objects).flatMap((each) => {
     const name = isClaim(each) ? metadataOf(each.object).name : undefined;
     const plannedClaim = claims.find(({ claim }) => claim.metadata.name === name);
@@ -315,7 +316,7 @@ function prepareObjects(objects: readonly SavedObject[], claims: readonly Planne
  * Sets the claim's volumeName. If that volume is missing, the claim then stays Pending instead of getting a new, empty
  * volume.
  */
-function withVolume({ plural, object }: SavedObject, plannedClaim: PlannedClaim): SavedObject {
+function withVolume({ plural, object }: RestorableObject, plannedClaim: PlannedClaim): RestorableObject {
   const { boundByController } = volumeAnnotations;
   const metadata = metadataOf(object);
   const boundByControllerValue = plannedClaim.claim.metadata.annotations?.[boundByController];

@@ -6,6 +6,7 @@ import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
 import { humanDuration } from "../../../lib/duration.ts";
+import type { RestorableObject } from "../../backup/restored_objects.ts";
 import { volumeOfClaim } from "../../inventory/volume_items.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
 import { readCopyStatusByNode } from "../replication/copy_status.ts";
@@ -31,7 +32,7 @@ import {
 import { dataKeyOf, replacementInfoOf } from "./keep.ts";
 import { undeleteOperation } from "./marks.ts";
 import { type UndeleteContext, type UndeleteRequest, waitWhile } from "./undelete_context.ts";
-import { claimsIn, isClaim, metadataOf, type SavedObject } from "./undeleted_objects.ts";
+import { claimsIn, isClaim, metadataOf } from "./undeleted_objects.ts";
 
 export type PlannedClaim = ClaimState & { readonly plan: ClaimDataPlan };
 
@@ -39,7 +40,7 @@ export type PlannedClaim = ClaimState & { readonly plan: ClaimDataPlan };
 export interface UndeleteSource {
   readonly deletion: Deletion;
   readonly isEntireDeletion: boolean;
-  readonly objects: readonly SavedObject[];
+  readonly objects: readonly RestorableObject[];
   /** The claims to restore. */
   readonly deletedClaims: readonly DeletedClaim[];
 }

@@ -8,22 +8,22 @@ import type { Observed } from "../../../kinds/kind.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { type RestorableObject, restorableObjects } from "../../backup/restored_objects.ts";
 
-export type SavedObject = RestorableObject;
 export type Claim = Observed<PersistentVolumeClaim>;
 
 /** Returns the object's metadata. Safe cast: the API server validated it. */
-export const metadataOf = (object: SavedObject["object"]) => object.metadata as Claim["metadata"];
+export const metadataOf = (object: RestorableObject["object"]) => object.metadata as Claim["metadata"];
 
-export const isClaim = ({ plural, object }: SavedObject) =>
+export const isClaim = ({ plural, object }: RestorableObject) =>
   plural === "persistentvolumeclaims" && object.apiVersion === "v1";
 
 /** Returns the PVCs among the objects. Safe cast: the API server validated them. */
-export const claimsIn = (objects: readonly SavedObject[]) =>
+export const claimsIn = (objects: readonly RestorableObject[]) =>
   objects.filter(isClaim).map(({ object }) => object as unknown as Claim);
 
-export const keyOf = ({ plural, object }: SavedObject) => `${object.apiVersion}/${plural}/${metadataOf(object).name}`;
+export const keyOf = ({ plural, object }: RestorableObject) =>
+  `${object.apiVersion}/${plural}/${metadataOf(object).name}`;
 
-function withoutMetadataFields({ plural, object }: SavedObject, ...fields: readonly string[]): SavedObject {
+function withoutMetadataFields({ plural, object }: RestorableObject, ...fields: readonly string[]): RestorableObject {
   const entries = Object.entries(isRecord(object.metadata) ? object.metadata : {});
   const metadata = Object.fromEntries(entries.filter(([field]) => !fields.includes(field)));
   return { plural, object: { ...object, metadata } };
@@ -34,8 +34,8 @@ function withoutMetadataFields({ plural, object }: SavedObject, ...fields: reado
  * because their controller would otherwise generate new passwords and certificates. It also includes claims that were
  * terminating, because their StatefulSet would otherwise create empty ones.
  */
-export function objectsToCreate(objects: readonly SavedObject[]): RestorableObject[] {
-  const isEphemeral = ({ object }: SavedObject) =>
+export function objectsToCreate(objects: readonly RestorableObject[]): RestorableObject[] {
+  const isEphemeral = ({ object }: RestorableObject) =>
     metadataOf(object).ownerReferences?.some(({ kind, controller }) => kind === "Pod" && controller === true) === true;
   return restorableObjects(
     objects.flatMap((each) => {
@@ -46,7 +46,7 @@ export function objectsToCreate(objects: readonly SavedObject[]): RestorableObje
 }
 
 /** Returns the objects that an undelete would re-create, in their original form but without managedFields. */
-export function objectsToSave(objects: readonly SavedObject[]): SavedObject[] {
+export function objectsToSave(objects: readonly RestorableObject[]): RestorableObject[] {
   const keys = new Set(objectsToCreate(objects).map(keyOf));
   return objects.filter((each) => keys.has(keyOf(each))).map((each) => withoutMetadataFields(each, "managedFields"));
 }

@@ -22,8 +22,8 @@ test.each([
 
 test("a resource without columns falls back from Table to the next accepted type", () => {
   const table = "application/json;as=Table;v=v1;g=meta.k8s.io";
-  expect(negotiate(`${table},application/json`, false)?.as).toBe("object");
-  expect(negotiate(table, false)).toBeUndefined();
+  expect(negotiate(`${table},application/json`, { hasTable: false })?.as).toBe("object");
+  expect(negotiate(table, { hasTable: false })).toBeUndefined();
 });
 
 test("returns undefined if no accepted media type is supported", () => {

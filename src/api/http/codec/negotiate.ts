@@ -48,7 +48,10 @@ export interface Representation {
  * result in a 406. `hasTable` is whether the resource has table columns, and `isCustom` is whether it is a custom
  * resource.
  */
-export function negotiate(accept: string | null, hasTable = true, isCustom = false): Representation | undefined {
+export function negotiate(
+  accept: string | null,
+  { hasTable = true, isCustom = false } = {},
+): Representation | undefined {
   const ranges = parseAccept(accept);
   // Prefer JSON, because objects are stored as JSON and need no encoding. Protobuf is used only if the client accepts
   // nothing else.

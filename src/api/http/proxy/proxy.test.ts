@@ -146,9 +146,8 @@ test("the pod's 101 Switching Protocols response is passed through to the client
     connection: "Upgrade",
     "sec-websocket-protocol": "base64url.bearer.authorization.k8s.io.YWRtaW4, chat",
   });
-  if (!("switchTo" in result)) throw new Error("it was not switched");
-  // `switchTo` holds the headers of the 101 response.
-  expect(result.switchTo.get("sec-websocket-accept")).toBe("x");
+  if (!("upgradeHeaders" in result)) throw new Error("it was not switched");
+  expect(result.upgradeHeaders.get("sec-websocket-accept")).toBe("x");
   expect(sent[0]?.headers.get("upgrade")).toBe("websocket");
   expect(sent[0]?.headers.get("sec-websocket-protocol")?.trim()).toBe("chat");
 });

@@ -50,7 +50,7 @@ export async function reverseProxy(
     const { url, tls, identityHeaders } = upstream;
     const optionalFields = {
       ...(tls === undefined ? {} : { tls }),
-      // The relay sends `repeated` headers as one line per value, instead of joining the values with commas.
+      // The relay sends `repeatedHeaders` as one line per value, instead of joining the values with commas.
       ...(identityHeaders === undefined ? {} : { repeatedHeaders: identityHeaders }),
     };
     response = await relay.send({ url, method, headers, body, signal, ...optionalFields });
@@ -64,9 +64,9 @@ export async function reverseProxy(
     );
   }
   const { upgradedConnection } = response;
-  // `switchTo` holds the headers of the 101 response. After that response, bytes are copied in both directions.
+  // After the 101 response, bytes are copied in both directions.
   if (upgradedConnection)
-    return { switchTo: response.headers, serveRaw: (connection) => splice(connection, upgradedConnection) };
+    return { upgradeHeaders: response.headers, serveRaw: (connection) => splice(connection, upgradedConnection) };
   const { status, headers: responseHeaders, body } = upstream.rewrite ? await upstream.rewrite(response) : response;
   removeHopByHopHeaders(responseHeaders);
   // A 1xx status cannot be a final response.

@@ -36,7 +36,7 @@ export function switchToSpdy(
     upgrade: "SPDY/3.1",
     "x-stream-protocol-version": protocol,
   });
-  return { switchTo: responseHeaders, serveRaw };
+  return { upgradeHeaders: responseHeaders, serveRaw };
 }
 
 export interface ContainerStreamOptions extends ChannelOptions {

@@ -59,7 +59,7 @@ export function conversionWebhook(
 
 /** The webhook responded, but the converted objects are invalid. */
 class InvalidConversionError extends Error {
-  override readonly name = "InvalidConversion";
+  override readonly name = "InvalidConversionError";
 }
 
 function* batches(objects: readonly ReadonlyObject[]): Generator<readonly ReadonlyObject[]> {

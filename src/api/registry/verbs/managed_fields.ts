@@ -64,7 +64,7 @@ export function creatorEntries(
   time: string,
 ): ManagerEntry[] {
   const { changed } = ownableChanges(changesOf(kind.schema, zeroObject(kind.schema), object));
-  const set = difference(changed, ignored, true);
+  const set = difference(changed, ignored, { deep: true });
   return isEmptySet(set) ? [] : [{ ...writer, set, time }];
 }
 

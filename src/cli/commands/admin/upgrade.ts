@@ -1,7 +1,7 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { findLocalNode } from "../../../additions/installation/local_node.ts";
 import { nodeService, witnessService } from "../../../additions/installation/service.ts";
-import { isRunning, Upgrade, upgradePath } from "../../../additions/upgrade/status.ts";
+import { isUpgradeRunning, Upgrade, upgradePath } from "../../../additions/upgrade/status.ts";
 import { describeError } from "../../../env/log.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { goJson } from "../../../lib/json/go_json.ts";
@@ -75,7 +75,7 @@ export function define(cli: Cli) {
       const isSameUpgrade = rollback
         ? latestUpgrade?.archive === undefined
         : archives.some((a) => a.sha256 === latestUpgrade?.archive?.sha256);
-      if (latestUpgrade !== undefined && isRunning(latestUpgrade) && isSameUpgrade)
+      if (latestUpgrade !== undefined && isUpgradeRunning(latestUpgrade) && isSameUpgrade)
         return followUpgrade(cli, latestUpgrade);
       const [timeoutSeconds, soakSeconds] = [timeout, soak].map((ms) => ms && Math.ceil(ms / 1000));
       await followUpgrade(

@@ -1,6 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { projectLabel } from "../../../additions/compose/context.ts";
 import { projectNameIn } from "../../../additions/deploy/compose/project_namespace.ts";
+import { composeProjectLabel } from "../../../additions/wherry_api/storage/image_volumes.ts";
 import { type AnyObject, readAnyList, readList } from "../../../client/rest/object.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import type { Cli } from "../../cli.ts";
@@ -21,12 +21,12 @@ export function define(cli: Cli) {
       if (flags.filter?.startsWith("name=") === false)
         throw new UsageError(`--filter must be name=TEXT, not "${flags.filter}"`);
       const { api } = await cli.session();
-      const listOptions = { labelSelector: projectLabel };
+      const listOptions = { labelSelector: composeProjectLabel };
       const { namespace } = cli.flags;
       const lists = await Promise.all(workloadKinds.map((kind) => readAnyList(api, kind, namespace, listOptions)));
       const pods = await readList(api, podKind, namespace, listOptions);
       const keyOf = ({ metadata }: Pick<AnyObject, "metadata">) =>
-        `${metadata?.labels?.[projectLabel]} ${metadata?.namespace}`;
+        `${metadata?.labels?.[composeProjectLabel]} ${metadata?.namespace}`;
       const keys = new Set(lists.flatMap(({ items }) => items.map(keyOf)).sort());
       const pendingRows = [...keys].map(async (key) => {
         const [label = "", Namespace = ""] = key.split(" ");

@@ -48,7 +48,7 @@ function fakeDockers(overrides: readonly (readonly [RegExp, string | Uint8Array]
     [/^ssh .*image' 'load'/, "Loaded image: shop:2\n"],
     [/^ssh .*wherry kubeconfig/, `192.0.2.200 40000 192.0.2.11 22\n${serverKubeconfig}`],
   ];
-  const programs: CommandRunner = {
+  const commandRunner: CommandRunner = {
     start(program, args, input) {
       const line = [program, ...args].join(" ");
       const files: string[] = [];
@@ -66,7 +66,7 @@ function fakeDockers(overrides: readonly (readonly [RegExp, string | Uint8Array]
       };
     },
   };
-  return { started, programs };
+  return { started, commandRunner };
 }
 
 const serverKubeconfig = `
@@ -93,9 +93,9 @@ const environment = { HOME: "/home/me" };
 const files = { "/home/me/.kube/config": userKubeconfig };
 
 test("connect adds a context with the server's SSH address, and keeps the existing contexts", async () => {
-  const { programs } = fakeDockers();
+  const { commandRunner } = fakeDockers();
   const { saved: savedFiles, err } = await wherry(["connect", "root@boat"], {
-    commandRunner: programs,
+    commandRunner,
     environment,
     files,
   });
@@ -107,7 +107,7 @@ test("connect adds a context with the server's SSH address, and keeps the existi
   // The fake cluster returns 404 for /version, so the connection check fails.
   expect(err).toContain("cannot reach https://192.0.2.11:6443 from this host");
   const nameConflict = await wherry(["connect", "root@boat", "--name", "work"], {
-    commandRunner: programs,
+    commandRunner,
     environment,
     files,
   });
@@ -115,16 +115,16 @@ test("connect adds a context with the server's SSH address, and keeps the existi
     code: 2,
     err: expect.stringContaining('already has a different cluster named "work"'),
   });
-  expect((await wherry(["connect", "--", "-oProxyCommand=x"], { commandRunner: programs, environment })).code).toBe(2);
+  expect((await wherry(["connect", "--", "-oProxyCommand=x"], { commandRunner, environment })).code).toBe(2);
 });
 
 test("push sends a node only the layers that it lacks", async () => {
-  const { started, programs } = fakeDockers();
-  const { code, out } = await wherry(["push", "shop:2", "--to", "root@boat"], { commandRunner: programs });
+  const { started, commandRunner } = fakeDockers();
+  const { code, out } = await wherry(["push", "shop:2", "--to", "root@boat"], { commandRunner });
   expect([code, out]).toEqual([0, expect.stringMatching(/^shop:2 is on root@boat: 1 of 2 layers sent, 0\.0 MB in /)]);
   const load = started.find(({ line }) => line.includes("'load'"));
   expect(load?.files).toEqual(["top/layer.tar", "c.json", "manifest.json"]);
-  expect(await wherry(["push", "gone:1", "--to", "root@boat"], { commandRunner: programs })).toMatchObject({
+  expect(await wherry(["push", "gone:1", "--to", "root@boat"], { commandRunner })).toMatchObject({
     code: 1,
     err: expect.stringContaining("image gone:1 not found"),
   });
@@ -136,12 +136,12 @@ test.each([
 ])(
   "push skips a shared layer, and sends it in a second attempt only if needed (the node's containerd store %s)",
   async (_, listing, includesBaseLayerByAttempt) => {
-    const { started, programs } = fakeDockers([
+    const { started, commandRunner } = fakeDockers([
       [/^docker image save/, tarOf(ociFiles("shop:2", { amd64: ["low", "top"] }))],
       [/^ssh .*'info'/, containerdInfo],
       [/^ssh .*tar -tf/, listing],
     ]);
-    expect(await wherry(["push", "shop:2", "--to", "root@boat"], { commandRunner: programs })).toMatchObject({
+    expect(await wherry(["push", "shop:2", "--to", "root@boat"], { commandRunner })).toMatchObject({
       code: 0,
     });
     const loads = started.filter(({ line }) => line.includes("'load'"));
@@ -155,8 +155,8 @@ const linesWith = (started: readonly StartedCommand[], text: string) =>
   started.map(({ line }) => line).filter((line) => line.includes(text));
 
 test("push sends only the latest tag if the image name has no tag", async () => {
-  const { started, programs } = fakeDockers();
-  expect(await push(programs, "shop")).toMatchObject({ code: 0 });
+  const { started, commandRunner } = fakeDockers();
+  expect(await push(commandRunner, "shop")).toMatchObject({ code: 0 });
   expect(new Set(linesWith(started, "image save"))).toEqual(new Set(["docker image save shop:latest"]));
 });
 
@@ -164,25 +164,25 @@ test.each([
   ["is built for linux/arm64, but the node's architecture is linux/amd64", savedArchive("arm64")],
   ["lacks 1 of its 2 layers", tarOf(new Map([...classicFiles("shop:2", "amd64", ["low", "top"])].slice(1)))],
 ])("push loads nothing if the image %s", async (message, archive) => {
-  const { started, programs } = fakeDockers([[/^docker image save/, archive]]);
-  expect(await push(programs)).toMatchObject({ code: 1, err: expect.stringContaining(message) });
+  const { started, commandRunner } = fakeDockers([[/^docker image save/, archive]]);
+  expect(await push(commandRunner)).toMatchObject({ code: 1, err: expect.stringContaining(message) });
   expect(linesWith(started, "'load'")).toEqual([]);
 });
 
 test("push fails, and restores the tag, if Docker cannot unpack the image", async () => {
-  const { started, programs } = fakeDockers([
+  const { started, commandRunner } = fakeDockers([
     [/^ssh .*'info'/, containerdInfo],
     [/^ssh .*'inspect' '--' 'shop:2'/, '[{"Id":"sha256:old"}]'],
     [/^ssh .*'load'/, "Loaded image: shop:2\nError unpacking image shop:2: no space left on device\n"],
     [/^ssh .*'tag'/, ""],
   ]);
-  expect(await push(programs)).toMatchObject({ code: 1, err: expect.stringContaining("no space left on device") });
+  expect(await push(commandRunner)).toMatchObject({ code: 1, err: expect.stringContaining("no space left on device") });
   expect(started.at(-1)?.line).toEndWith("'tag' '--' 'sha256:old' 'shop:2'");
 });
 
 test("commands over SSH use the Docker endpoint that the node reports", async () => {
-  const { started, programs } = fakeDockers([[/images endpoint/, '{"dockerHost":"unix:///srv/docker.sock"}']]);
-  expect(await push(programs)).toMatchObject({ code: 0 });
+  const { started, commandRunner } = fakeDockers([[/images endpoint/, '{"dockerHost":"unix:///srv/docker.sock"}']]);
+  expect(await push(commandRunner)).toMatchObject({ code: 0 });
   expect(linesWith(started, "$S docker '--host' 'unix:///srv/docker.sock'")).toEqual(linesWith(started, "$S docker"));
   expect(linesWith(started, "'load'")).toHaveLength(1);
 });
@@ -193,21 +193,21 @@ test.each([
   ["keeps an image that has another tag", true, ["gone:1", "mine:1"], 0, []],
   ["keeps all images if the node runs an older Wherry version", undefined, ["gone:1"], 1, []],
 ])("prune %s", async (_, isRemovable, RepoTags, code, removals) => {
-  const { started, programs } = fakeDockers([
+  const { started, commandRunner } = fakeDockers([
     [/images endpoint/, '{"dockerHost":"unix:///d.sock","nodeName":"n1"}'],
     [/'container' 'ls'|'rm'/, ""],
     [/'inspect' '--' 'sha256:g'/, JSON.stringify([{ Id: "sha256:g", RepoTags }])],
   ]);
   const images = [{ id: "sha256:g", names: ["gone:1"], sizeBytes: 1, isRemovable }];
   const respond: Responder = ({ path }) => (path.startsWith("/api/v1/nodes/n1/proxy/") ? images : { items: [] });
-  expect(
-    await wherry(["images", "prune", "--yes", "--to", "boat"], { commandRunner: programs, respond }),
-  ).toMatchObject({ code });
+  expect(await wherry(["images", "prune", "--yes", "--to", "boat"], { commandRunner, respond })).toMatchObject({
+    code,
+  });
   expect(linesWith(started, "'rm'").map((line) => line.slice(line.indexOf("'rm'")))).toEqual(removals);
 });
 
 test("push copies to every ready node, using the SSH user saved by wherry connect", async () => {
-  const { started, programs } = fakeDockers();
+  const { started, commandRunner } = fakeDockers();
   const node = (name: string, address: string, ready: string) => ({
     metadata: { name },
     status: { addresses: [{ type: "InternalIP", address }], conditions: [{ type: "Ready", status: ready }] },
@@ -215,7 +215,7 @@ test("push copies to every ready node, using the SSH user saved by wherry connec
   const nodes = [node("a", "192.0.2.11", "True"), node("b", "192.0.2.12", "True"), node("c", "192.0.2.13", "Unknown")];
   const respond: Responder = () => ({ items: nodes });
   const { out, err } = await wherry(["push", "shop:2"], {
-    commandRunner: programs,
+    commandRunner,
     respond,
     environment,
     files: { "/home/me/.kube/config": connectedKubeconfig },
@@ -266,7 +266,7 @@ test("images list shows each image's nodes and container count", async () => {
 });
 
 test("apply --build builds and pushes images, and restarts outdated pods", async () => {
-  const { programs } = fakeDockers();
+  const { commandRunner } = fakeDockers();
   const executedCommands: string[] = [];
   const hostInspector = {
     inspect: () => Promise.reject(new Error("no host in this test")),
@@ -279,7 +279,7 @@ test("apply --build builds and pushes images, and restarts outdated pods", async
   const compose = "name: shop\nservices: {web: {image: 'shop:2', build: {context: app, args: {A: b c}}}}";
   await wherry(["apply", "-f", "compose.yaml"], { respond, files: { "/home/me/compose.yaml": compose } });
   const { code, requests } = await wherry(["apply", "-f", "compose.yaml", "--build"], {
-    commandRunner: programs,
+    commandRunner,
     hostInspector,
     respond,
     environment,
@@ -304,7 +304,7 @@ test.each([
   };
   const compose = "name: shop\nservices: {web: {image: 'shop:2', build: app}}";
   const { code } = await wherry(["apply", "-f", "compose.yaml", "--build"], {
-    commandRunner: fakeDockers([[/^docker info/, dockerInfo("laptop", "aarch64")]]).programs,
+    commandRunner: fakeDockers([[/^docker info/, dockerInfo("laptop", "aarch64")]]).commandRunner,
     hostInspector: { inspect: () => Promise.reject(new Error("no host in this test")), run },
     respond: fakeApiServer({ "/api/v1/nodes/n1": { metadata: { name: "n1" } } }).respond,
     environment: { ...environment, ...extraEnvironment },
@@ -328,7 +328,7 @@ async function composeBuild(service: object, response: Response | undefined, ...
     commandRunner: fakeDockers([
       [/version'?$/, ""],
       [/inspect.*shop-web/, JSON.stringify([image])],
-    ]).programs,
+    ]).commandRunner,
     hostInspector: { inspect: rejectUnexpectedCall, run },
     localFiles: {
       ...{

@@ -10,5 +10,5 @@ export function define(cli: Cli) {
     .addOption(selectorOption)
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry cordon boat")
-    .action((names, flags) => setCordoned(cli, nodeTargets(names, flags, "cordon"), "cordon", flags, true));
+    .action((names, flags) => setCordoned(cli, nodeTargets(names, flags, "cordon"), "cordon", flags));
 }

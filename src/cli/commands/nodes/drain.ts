@@ -53,7 +53,7 @@ export function define(cli: Cli) {
       } catch (error) {
         throw new UsageError(`--pod-selector must be a valid label selector: ${describeError(error)}`);
       }
-      await setCordoned(cli, targets, "drain", flags, true);
+      await setCordoned(cli, targets, "drain", flags);
       const { api } = await cli.session();
       const { clock } = cli.env;
       const deadlineMs = flags.timeout > 0 ? clock.monotonicMs() + flags.timeout : Number.POSITIVE_INFINITY;

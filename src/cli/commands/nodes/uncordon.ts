@@ -10,5 +10,5 @@ export function define(cli: Cli) {
     .addOption(selectorOption)
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry uncordon boat")
-    .action((names, flags) => setCordoned(cli, nodeTargets(names, flags, "uncordon"), "uncordon", flags, false));
+    .action((names, flags) => setCordoned(cli, nodeTargets(names, flags, "uncordon"), "uncordon", flags));
 }

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { parse } from "yaml";
 import { type Responder, wherry } from "../../cluster.test_support.ts";
-import { fakeApiServer as cluster } from "../../compose/fake_api_server.test_support.ts";
+import { fakeApiServer } from "../../compose/fake_api_server.test_support.ts";
 
 const composeText = `
 name: shop
@@ -33,7 +33,7 @@ test("apply -f compose.yaml --dry-run=client prints the objects without a cluste
 });
 
 test("apply creates dependencies first, and is idempotent", async () => {
-  const { respond } = cluster();
+  const { respond } = fakeApiServer();
   const first = await wherry(["apply", "-f", "compose.yaml"], { files, respond });
   expect(first.code).toBe(0);
   expect(first.out.split("\n").slice(-3, -1)).toEqual(["deployment.apps/db created", "deployment.apps/web created"]);
@@ -42,7 +42,7 @@ test("apply creates dependencies first, and is idempotent", async () => {
 });
 
 test("apply times out if a service's dependency does not become healthy", async () => {
-  const { respond } = cluster({}, { availableReplicas: 0, observedGeneration: 1, succeeded: 1 });
+  const { respond } = fakeApiServer({}, { availableReplicas: 0, observedGeneration: 1, succeeded: 1 });
   const { code, out, err } = await wherry(["apply", "-f", "compose.yaml"], { files, respond });
   expect(code).toBe(1);
   expect(err).toMatch(/web was not applied because db .*wherry why db -n default/);
@@ -55,7 +55,7 @@ test("apply does not take over objects of another project, or objects created ma
     [{ "compose.wherry.io/project": "blog" }, "the project blog"],
     [{}, "add: --allow owner:"],
   ] as const) {
-    const { respond } = cluster({ [path]: { metadata: { name: "db", labels } } });
+    const { respond } = fakeApiServer({ [path]: { metadata: { name: "db", labels } } });
     const { code, err, requests } = await wherry(["apply", "-f", "compose.yaml"], { files, respond });
     expect([code, err]).toEqual([2, expect.stringContaining(expectedMessage)]);
     expect(requests.filter(({ method, path }) => method !== "GET" && !/dryRun|accessreviews/.test(path))).toEqual([]);
@@ -64,7 +64,7 @@ test("apply does not take over objects of another project, or objects created ma
 
 test("delete removes orphaned objects, and removes volumes only after confirmation", async () => {
   const old = { metadata: { name: "old", labels: label } };
-  const { respond, stored } = cluster({ "/apis/apps/v1/namespaces/default/deployments/old": old });
+  const { respond, stored } = fakeApiServer({ "/apis/apps/v1/namespaces/default/deployments/old": old });
   const applyResult = await wherry(["apply", "-f", "compose.yaml"], { files, respond });
   expect(applyResult.err).toContain("wherry delete deployment.apps/old -n default");
   const deleteResult = await wherry(["delete", "-f", "compose.yaml"], { files, respond });
@@ -84,7 +84,7 @@ test("delete removes orphaned objects, and removes volumes only after confirmati
 });
 
 test("delete rejects -l with a Compose file, and deletes nothing", async () => {
-  const { respond, stored } = cluster();
+  const { respond, stored } = fakeApiServer();
   await wherry(["apply", "-f", "compose.yaml"], { files, respond });
   const keys = [...stored.keys()];
   const { code, err } = await wherry(["delete", "-f", "compose.yaml", "-l", "app=web"], { files, respond });
@@ -97,13 +97,13 @@ test("apply prints several objects in one list, as kubectl does", async () => {
   const multiObjectFiles = { "/home/me/a.yaml": `${manifest("a")}---\n${manifest("b")}` };
   const { out } = await wherry(["apply", "-f", "a.yaml", "-o", "json"], {
     files: multiObjectFiles,
-    respond: cluster().respond,
+    respond: fakeApiServer().respond,
   });
   expect(JSON.parse(out)).toMatchObject({ kind: "List", metadata: {}, items: [{ kind: "ConfigMap" }, {}] });
   const singleManifest = { "/home/me/a.yaml": manifest("a") };
   const singleResult = await wherry(["apply", "-f", "a.yaml", "-o", "json"], {
     files: singleManifest,
-    respond: cluster().respond,
+    respond: fakeApiServer().respond,
   });
   expect(JSON.parse(singleResult.out).kind).toBe("ConfigMap");
 });
@@ -124,7 +124,7 @@ test("a Compose file in a directory of manifests is not deployed as a Compose pr
   };
   const { code, out, err } = await wherry(["apply", "-f", "k8s"], {
     files: directoryFiles,
-    respond: cluster().respond,
+    respond: fakeApiServer().respond,
   });
   expect([code, out]).toEqual([1, "configmap/a created\n"]);
   expect(err).toContain('error validating "k8s/docker-compose.yml": apiVersion not set');
@@ -160,9 +160,9 @@ test("accepts hundreds of YAML aliases, and an override file without services", 
 
 test("commands fail if COMPOSE_PROJECT_NAME differs from the name under which the project was deployed", async () => {
   const filesWithEnv = { ...files, "/home/me/.env": "COMPOSE_PROJECT_NAME=fromenv" };
-  const projectOf = ({ stored }: ReturnType<typeof cluster>) =>
+  const projectOf = ({ stored }: ReturnType<typeof fakeApiServer>) =>
     JSON.stringify(stored.get("/apis/apps/v1/namespaces/default/deployments/db")).match(/project":"(\w+)"/)?.[1];
-  const [fresh, old] = [cluster(), cluster()];
+  const [fresh, old] = [fakeApiServer(), fakeApiServer()];
   await wherry(["apply", "-f", "compose.yaml"], { files: filesWithEnv, respond: fresh.respond });
   expect(projectOf(fresh)).toBe("fromenv");
   await wherry(["apply", "-f", "compose.yaml"], { files, respond: old.respond });
@@ -182,7 +182,7 @@ test("commands fail if COMPOSE_PROJECT_NAME differs from the name under which th
 test("a service keeps the Recreate strategy as long as a PVC exists for a VOLUME that its image declares", async () => {
   const record = { namespace: "default", project: "shop", service: "db", slot: "s", path: "/var/lib/db", node: "n1" };
   const annotations = { "compose.wherry.io/image-volume": JSON.stringify({ ...record, dockerVolume: "v" }) };
-  const { respond } = cluster({
+  const { respond } = fakeApiServer({
     "/api/v1/namespaces/default/persistentvolumeclaims/db.x": {
       metadata: { name: "db.x", labels: label, annotations },
     },
@@ -200,7 +200,7 @@ test("a service keeps the Recreate strategy as long as a PVC exists for a VOLUME
 });
 
 test("apply reports a missing namespace once, and changes nothing", async () => {
-  const { respond, stored } = cluster();
+  const { respond, stored } = fakeApiServer();
   const { code, err } = await wherry(["apply", "-n", "new", "-f", "compose.yaml"], { files, respond });
   expect([code, err.match(/does not exist/g)?.length, stored.size]).toEqual([1, 1, 0]);
 });
@@ -209,7 +209,7 @@ test("a project deployed with `compose up` can be updated and removed with `appl
   const commands = ["compose up -d", "apply -f compose.yaml"];
   for (const [first = "", second = ""] of [commands, commands.toReversed()])
     for (const removal of ["compose down -v", "delete -f compose.yaml --volumes"]) {
-      const { respond, stored } = cluster();
+      const { respond, stored } = fakeApiServer();
       const projectFiles = { "/home/me/compose.yaml": composeText.replace("name: shop", "name: My.Shop") };
       const run = async (line: string) => (await wherry(line.split(" "), { files: projectFiles, respond })).code;
       const databaseObjectPaths = () => [...stored.keys()].filter((key) => /(deployments\/db|claims\/data)$/.test(key));
@@ -226,7 +226,7 @@ test("a project with bind-mounted data is redeployed to the same namespace after
     ["compose up -d", "apply -f compose.yaml", "shop"],
     ["apply -f compose.yaml", "compose up -d", "default"],
   ] as const) {
-    const { respond, stored } = cluster({ "/api/v1/nodes/n1": { metadata: { name: "n1" } } });
+    const { respond, stored } = fakeApiServer({ "/api/v1/nodes/n1": { metadata: { name: "n1" } } });
     for (const line of [first, "compose down", second])
       await wherry(line.split(" "), { files: projectFiles, respond, runningNodeDataDir: "/var/lib/wherry" });
     expect([...stored.keys()]).toContain(`/apis/apps/v1/namespaces/${namespace}/deployments/db`);
@@ -239,7 +239,7 @@ test("`compose up` and `apply` reject a risky change until the suggested --allow
     ["compose up -d", 1],
     ["apply -f compose.yaml", 2],
   ] as const) {
-    const { respond } = cluster();
+    const { respond } = fakeApiServer();
     await wherry(line.split(" "), { files, respond });
     const { code, err } = await wherry(line.split(" "), { files: filesWithOtherVolume, respond });
     expect([code, err]).toEqual([exitCode, expect.stringMatching(/add: --allow data:db:\/data\n$/)]);
@@ -253,7 +253,7 @@ test("`compose start` and `compose restart` fail if another service now uses the
   const filesWithService = (name: string) => ({
     "/home/me/compose.yaml": `{name: shop, services: {${name}: {image: db, volumes: ["data:/data"]}}, volumes: {data: }}`,
   });
-  const { respond, stored } = cluster();
+  const { respond, stored } = fakeApiServer();
   await wherry(["compose", "up", "-d"], { files: filesWithService("db"), respond });
   Object.assign(stored.get("/apis/apps/v1/namespaces/shop/deployments/db")?.spec ?? {}, { replicas: 0 });
   await wherry(["compose", "up", "-d"], { files: filesWithService("pg"), respond });
@@ -264,7 +264,7 @@ test("`compose start` and `compose restart` fail if another service now uses the
 });
 
 test("delete without -n reports the namespace in which the project runs", async () => {
-  const { respond } = cluster({
+  const { respond } = fakeApiServer({
     "/apis/apps/v1/namespaces/other/deployments/db": { metadata: { name: "db", labels: label } },
   });
   const { code, err } = await wherry(["delete", "-f", "compose.yaml"], { files, respond });

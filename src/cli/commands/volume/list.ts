@@ -20,7 +20,7 @@ export function define(cli: Cli) {
       const namespace = allNamespaces ? undefined : (await cli.session()).namespace;
       const namespaceHint = namespace === undefined ? "" : ` in namespace ${namespace} (-A lists all namespaces)`;
       if (trash) {
-        const trashListing = await listDeletions(cluster, /* withSizes */ true);
+        const trashListing = await listDeletions(cluster, { withSizes: true });
         const deletions = trashListing.deletions.filter(
           (each) => namespace === undefined || each.namespace === namespace,
         );

@@ -26,7 +26,7 @@ export function define(cli: Cli) {
       if (target === undefined) rejectEmptyNamespace(cli.flags);
       const namespace = target?.namespace ?? cli.flags.namespace;
       const cluster = await volumeCluster(cli);
-      const trash = await listDeletions(cluster, /* withSizes */ true);
+      const trash = await listDeletions(cluster, { withSizes: true });
       const matchingDeletions = trash.deletions.filter(
         (each) =>
           (id === undefined || each.id === id) &&

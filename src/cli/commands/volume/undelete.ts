@@ -46,7 +46,7 @@ export function define(cli: Cli) {
 }
 
 async function printTrash(cli: Cli, asJson: boolean): Promise<void> {
-  const trash = await listDeletions(await volumeCluster(cli), /* withSizes */ true);
+  const trash = await listDeletions(await volumeCluster(cli), { withSizes: true });
   const namespaceFlag = cli.flags.namespace;
   const deletions = trash.deletions.filter(
     ({ namespace }) => namespaceFlag === undefined || namespace === namespaceFlag,

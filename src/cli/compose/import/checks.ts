@@ -4,12 +4,12 @@
  */
 
 import { imageOf } from "../../../additions/compose/container.ts";
-import { projectLabel } from "../../../additions/compose/context.ts";
 import { objectName } from "../../../additions/compose/names.ts";
 import type { Project } from "../../../additions/compose/project.ts";
 import { sizeQuantity } from "../../../additions/compose/units.ts";
 import { explicitNameOrKey } from "../../../additions/compose/volumes/identity.ts";
 import { listRecords } from "../../../additions/deploy/record/store.ts";
+import { composeProjectLabel } from "../../../additions/wherry_api/storage/image_volumes.ts";
 import { localPathProvisioner } from "../../../additions/wherry_api/storage/local_path.ts";
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, findObject, readList } from "../../../client/rest/object.ts";
@@ -290,7 +290,7 @@ export async function checkClaims(
     if (!("claim" in to)) continue;
     const { isExternal, size = "10g" } = composeVolumes.find((item) => item.to.claim === to.claim) ?? {};
     // Omit the project label on an external volume, so that `down -v` does not delete it.
-    const labels = isExternal ? {} : { [projectLabel]: composed.project };
+    const labels = isExternal ? {} : { [composeProjectLabel]: composed.project };
     const claim = composed.objects.find(
       ({ kind, metadata }) => kind === "PersistentVolumeClaim" && metadata.name === to.claim,
     ) ?? {

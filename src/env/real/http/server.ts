@@ -403,10 +403,14 @@ function drained(outgoing: ServerResponse): Promise<void> {
   });
 }
 
-/** Sends a 101 response with the headers in `switchTo`, and then passes the connection to `serveRaw`. */
-async function switchProtocol(socket: Duplex, head: Buffer, { switchTo, serveRaw }: ProtocolSwitch): Promise<void> {
+/** Sends a 101 response with `upgradeHeaders`, and then passes the connection to `serveRaw`. */
+async function switchProtocol(
+  socket: Duplex,
+  head: Buffer,
+  { upgradeHeaders, serveRaw }: ProtocolSwitch,
+): Promise<void> {
   let text = "HTTP/1.1 101 Switching Protocols\r\n";
-  for (const [name, value] of switchTo) text += `${name}: ${value}\r\n`;
+  for (const [name, value] of upgradeHeaders) text += `${name}: ${value}\r\n`;
   socket.write(`${text}\r\n`);
   try {
     await serveRaw(rawConnection(socket, head));
@@ -421,7 +425,7 @@ async function upgrade(handler: HttpHandler, incoming: IncomingMessage, socket: 
   socket.once("close", () => disconnect.abort());
   const result = await handler.upgrade(toRequest(incoming, disconnect.signal), peerOf(incoming.socket));
   if ("protocol" in result) return acceptWebSocket(incoming, socket, head, result);
-  if ("switchTo" in result) return switchProtocol(socket, head, result);
+  if ("upgradeHeaders" in result) return switchProtocol(socket, head, result);
 
   const body = new Uint8Array(await result.arrayBuffer());
   let headers = `HTTP/1.1 ${result.status} ${result.statusText || "Refused"}\r\nconnection: close\r\n`;

@@ -144,7 +144,7 @@ export class LoadBalancerAddresses {
     const previousGuard = this.#guard;
     this.#guard = undefined;
     if (assignments.length > 0) {
-      const script = `trap "" TERM INT HUP; read -r word; [ "$word" = stay ] || for place in "$@"; do ip address del $place; done`;
+      const script = `trap "" TERM INT HUP; read -r word; [ "$word" = stay ] || for assignment in "$@"; do ip address del $assignment; done`;
       const guard = spawn("sh", ["-c", script, "wherry-addresses", ...assignments], {
         stdio: ["pipe", "ignore", "ignore"],
         detached: true,

@@ -19,7 +19,8 @@ test("each dial failure reason is logged only once until the peer reconnects", (
   });
   const failRepeatedly = () => {
     for (let at = 0; at < 40; at++)
-      for (const reason of ["no answer", "EHOSTUNREACH"]) dialer.recordFailure("192.0.2.1:2380", reason, false);
+      for (const reason of ["no answer", "EHOSTUNREACH"])
+        dialer.recordFailure("192.0.2.1:2380", reason, { isRejection: false });
   };
   failRepeatedly();
   expect(lines.length).toBe(2);
@@ -27,10 +28,10 @@ test("each dial failure reason is logged only once until the peer reconnects", (
   failRepeatedly();
   expect(lines.length).toBe(4);
   // The first address rejects the handshake. That rejection is still remembered after a second address fails.
-  dialer.recordFailure("192.0.2.1:2380", "not admitted", true);
-  dialer.recordFailure("other:2380", "getaddrinfo ENOTFOUND other", false);
+  dialer.recordFailure("192.0.2.1:2380", "not admitted", { isRejection: true });
+  dialer.recordFailure("other:2380", "getaddrinfo ENOTFOUND other", { isRejection: false });
   expect(dialer.hasFailedFor("not admitted")).toBe(true);
-  dialer.recordFailure("192.0.2.1:2380", "no answer", false);
+  dialer.recordFailure("192.0.2.1:2380", "no answer", { isRejection: false });
   expect(dialer.hasFailedFor("not admitted")).toBe(false);
   dialer.stop();
 });

@@ -82,7 +82,7 @@ export class Dialer {
   /**
    * Records a failed attempt and schedules the next. A rejection is logged as a warning, because it needs attention.
    */
-  recordFailure(address: string, reason: string, isRejection: boolean): void {
+  recordFailure(address: string, reason: string, { isRejection }: { readonly isRejection: boolean }): void {
     this.#failures++;
     this.#lastFailures.set(address, reason);
     const { log, peerName } = this.#options;
@@ -152,7 +152,7 @@ export class Dialer {
     };
     const fail = (reason: string) => {
       abortAttempt();
-      this.recordFailure(address, reason, false);
+      this.recordFailure(address, reason, { isRejection: false });
     };
     let timeout = clock.schedule(connectTimeoutMs, () => fail("connection timed out"));
     this.#abortAttempt = abortAttempt;

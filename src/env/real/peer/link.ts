@@ -231,7 +231,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
           presentedKey === key
             ? "the peer is not admitted by this server"
             : "the peer at this address has a different key",
-          true,
+          { isRejection: true },
         );
       },
     });
@@ -381,7 +381,8 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     if (!this.#needsConnection(publicKey)) return;
     this.#pairs.delete(publicKey);
     const dialer = this.#dialers.get(publicKey);
-    if (connection.isOutgoing && (!wasInUse || isRejectedAsClone)) dialer?.recordFailure(address, reason, true);
+    if (connection.isOutgoing && (!wasInUse || isRejectedAsClone))
+      dialer?.recordFailure(address, reason, { isRejection: true });
     else dialer?.scheduleAttempt();
   }
 

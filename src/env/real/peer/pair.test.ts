@@ -6,7 +6,7 @@ import { Pair } from "./pair.ts";
  * deciding side, makes that choice. The Pair's actions are recorded as strings such as "use c1" or "drop c2: reason". A
  * connection's `instance` identifies the peer's process. A "clone" is a second process with the peer's key.
  */
-function createPair(isDecidingSide: boolean) {
+function createPair({ isDecidingSide }: { readonly isDecidingSide: boolean }) {
   const actions: string[] = [];
   const createConnection = (name: string, instance = "i1", host = "h1") => ({
     name,
@@ -23,7 +23,7 @@ function createPair(isDecidingSide: boolean) {
 }
 
 test("the deciding side keeps its first connection and drops the second, if the first responds to a probe", () => {
-  const { actions, createConnection, pair: localPair } = createPair(true);
+  const { actions, createConnection, pair: localPair } = createPair({ isDecidingSide: true });
   const [firstConnection, secondConnection] = [createConnection("c1"), createConnection("c2")];
   localPair.helloReceived(firstConnection);
   localPair.helloReceived(secondConnection);
@@ -35,7 +35,7 @@ test("the deciding side keeps its first connection and drops the second, if the 
 });
 
 test("an unresponsive connection is replaced by the waiting one after three ticks", () => {
-  const { actions, createConnection, pair: localPair } = createPair(true);
+  const { actions, createConnection, pair: localPair } = createPair({ isDecidingSide: true });
   localPair.helloReceived(createConnection("c1"));
   localPair.helloReceived(createConnection("c2"));
   localPair.tick();
@@ -46,7 +46,7 @@ test("an unresponsive connection is replaced by the waiting one after three tick
 });
 
 test("a waiting connection takes over at once when the one in use closes", () => {
-  const { actions, createConnection, pair: localPair } = createPair(true);
+  const { actions, createConnection, pair: localPair } = createPair({ isDecidingSide: true });
   const firstConnection = createConnection("c1");
   localPair.helloReceived(firstConnection);
   localPair.helloReceived(createConnection("c2"));
@@ -55,7 +55,7 @@ test("a waiting connection takes over at once when the one in use closes", () =>
 });
 
 test("only the newer of two waiting connections is kept", () => {
-  const { actions, createConnection, pair: localPair } = createPair(true);
+  const { actions, createConnection, pair: localPair } = createPair({ isDecidingSide: true });
   localPair.helloReceived(createConnection("c1"));
   localPair.helloReceived(createConnection("c2"));
   localPair.helloReceived(createConnection("c3"));
@@ -63,7 +63,7 @@ test("only the newer of two waiting connections is kept", () => {
 });
 
 test("a restarted peer replaces its old connection without a probe", () => {
-  const { actions, createConnection, pair: localPair } = createPair(true);
+  const { actions, createConnection, pair: localPair } = createPair({ isDecidingSide: true });
   localPair.helloReceived(createConnection("c1"));
   localPair.helloReceived(createConnection("c2", "i2"));
   expect(actions).toEqual(["use c1", "drop c1: the peer reconnected", "use c2"]);
@@ -72,7 +72,7 @@ test("a restarted peer replaces its old connection without a probe", () => {
 test.each([true, false])(
   "a clone is reported and does not displace the live peer (this side decides: %p)",
   (isDecidingSide) => {
-    const { actions, createConnection, pair: localPair } = createPair(isDecidingSide);
+    const { actions, createConnection, pair: localPair } = createPair({ isDecidingSide });
     const firstConnection = createConnection("c1");
     for (const connection of [
       firstConnection,
@@ -92,7 +92,7 @@ test.each([true, false])(
 test.each([true, false])(
   "a peer that moved to another host is accepted once its old connection closes (this side decides: %p)",
   (isDecidingSide) => {
-    const { actions, createConnection, pair: localPair } = createPair(isDecidingSide);
+    const { actions, createConnection, pair: localPair } = createPair({ isDecidingSide });
     const [firstConnection, thirdConnection] = [createConnection("c1"), createConnection("c3", "i2", "h2")];
     for (const connection of [firstConnection, createConnection("c2", "i2", "h2"), thirdConnection]) {
       if (connection === thirdConnection) localPair.onConnectionLost(firstConnection);
@@ -105,7 +105,7 @@ test.each([true, false])(
 );
 
 test("the non-deciding side uses a connection only after the peer chooses it", () => {
-  const { actions, createConnection, pair: followerPair } = createPair(false);
+  const { actions, createConnection, pair: followerPair } = createPair({ isDecidingSide: false });
   const [firstConnection, secondConnection] = [createConnection("c1"), createConnection("c2")];
   expect(followerPair.hasNoConnections).toBe(true);
   followerPair.helloReceived(firstConnection);

@@ -103,11 +103,10 @@ export class DockerProcesses {
     const stopTimer = new AbortController();
     const timeoutMs = options.timeoutMs;
     const timeoutPromises =
-      timeoutMs === undefined ? [] : [sleep(clock, timeoutMs, stopTimer.signal).then((): "late" => "late")];
-    // "ended" means that the stream closed, and "late" that the command timed out first.
+      timeoutMs === undefined ? [] : [sleep(clock, timeoutMs, stopTimer.signal).then((): "timedOut" => "timedOut")];
     const outcome = await Promise.race([closed, ...timeoutPromises]);
     stopTimer.abort();
-    if (outcome === "late") {
+    if (outcome === "timedOut") {
       const { Pid: pid } = InspectedExec.parse(await this.#connection.request("GET", `/exec/${id}/json`));
       // Docker has no API to kill an exec, so the process is killed directly if it runs on this host.
       if (pid && this.#options.isLocal) {

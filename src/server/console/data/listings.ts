@@ -48,7 +48,7 @@ export async function visibleTrash(
 ): Promise<DataList<TrashItem>> {
   const isFiltered = !canSeeNamespace(undefined);
   // Measure sizes only for users with cluster-wide access, because that scans each node's entire trash.
-  const { deletions, unreachableNodes } = await listDeletions(cluster, /* measure sizes */ !isFiltered);
+  const { deletions, unreachableNodes } = await listDeletions(cluster, { withSizes: !isFiltered });
   const isVisibleAt = await createVisibilityCheck(cluster, canSeeNamespace);
   const items = deletions
     .filter(({ namespace, deletedAtMs }) => isVisibleAt(namespace || undefined, deletedAtMs))

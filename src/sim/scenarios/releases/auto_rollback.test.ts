@@ -102,7 +102,7 @@ for (const restart of [undefined, "on-failure"])
     expect(await pushFailing(shop, files("2", crash))).toContain("the one-shot step migrate has run");
   });
 
-function manifests(kind: string, isBroken: boolean, { step = "1", script = "1" } = {}) {
+function manifests(kind: string, { isBroken = false, step = "1", script = "1" } = {}) {
   const [metadata, labels] = [{ name: "web", namespace: "shop" }, { app: "web" }];
   const env = [{ name: "STEP", value: step }];
   const envFrom = [{ configMapRef: { name: "web" } }];
@@ -125,13 +125,15 @@ function manifests(kind: string, isBroken: boolean, { step = "1", script = "1" }
 
 for (const change of [{ step: "2" }, { script: "2" }])
   scenario(`an init container with a new ${Object.keys(change)} prevents a rollback`, async (shop) => {
-    await shop.mustRun(`source add ${await shop.cluster.push("shop", manifests("Deployment", false))} -n shop`);
-    expect(await pushFailing(shop, manifests("Deployment", true, change))).toContain("migrate of web has run");
+    await shop.mustRun(`source add ${await shop.cluster.push("shop", manifests("Deployment"))} -n shop`);
+    expect(await pushFailing(shop, manifests("Deployment", { ...change, isBroken: true }))).toContain(
+      "migrate of web has run",
+    );
   });
 
 scenario("a rollback replaces a StatefulSet's broken pod", async (shop, cluster) => {
-  await shop.mustRun(`source add ${await shop.cluster.push("shop", manifests("StatefulSet", false))} -n shop`);
-  expect(await pushFailing(shop, manifests("StatefulSet", true))).toContain("rolled back to release 1");
+  await shop.mustRun(`source add ${await shop.cluster.push("shop", manifests("StatefulSet"))} -n shop`);
+  expect(await pushFailing(shop, manifests("StatefulSet", { isBroken: true }))).toContain("rolled back to release 1");
   await cluster.sleep(20_000);
   expect(await shop.mustRun("get pods -n shop")).toMatch(/web-0 +1\/1 +Running +0 /);
 });

@@ -1,7 +1,7 @@
 /** Validates a manifest as it is typed, and finds the field at the cursor. The functions here are pure. */
 
 import { isMap, isNode, isScalar, isSeq, parseDocument } from "yaml";
-import { editorStrings as texts } from "./editor_strings.ts";
+import { editorStrings } from "./editor_strings.ts";
 import { type FieldSchemas, type Schema, typesOf } from "./field_schemas.ts";
 
 export interface Problem {
@@ -21,7 +21,7 @@ export function problemsOf(text: string, schemas: FieldSchemas): Problem[] {
   // Later syntax errors are usually caused by the first one.
   const [error] = errors;
   if (error) return [{ from: error.pos[0], to: Math.min(error.pos[1], text.length), message: error.message }];
-  if (!isMap(contents)) return [{ from: 0, to: text.length, message: texts.notAnObject }];
+  if (!isMap(contents)) return [{ from: 0, to: text.length, message: editorStrings.notAnObject }];
   return [...schemaViolations(contents, schemas.root, undefined, schemas)];
 }
 
@@ -39,13 +39,14 @@ function* schemaViolations(node: unknown, schema: Schema, keyNode: unknown, sche
     const needsQuotes = isScalar(node) && allowedTypes.includes("string");
     yield {
       ...range,
-      message: texts.wrongType(allowedTypes.join(" or "), actualType) + (needsQuotes ? texts.quotingHint : ""),
+      message:
+        editorStrings.wrongType(allowedTypes.join(" or "), actualType) + (needsQuotes ? editorStrings.quotingHint : ""),
     };
   } else if (isScalar(node)) {
-    if (schema.enum && !schema.enum.includes(node.value)) yield { ...range, message: texts.oneOf(schema.enum) };
+    if (schema.enum && !schema.enum.includes(node.value)) yield { ...range, message: editorStrings.oneOf(schema.enum) };
     // kubectl reads a leading zero as octal, but YAML 1.2 reads it as decimal.
     if (actualType === "integer" && /^0\d/.test(node.source ?? ""))
-      yield { ...range, message: texts.leadingZero(`${node.source}`) };
+      yield { ...range, message: editorStrings.leadingZero(`${node.source}`) };
   } else if (isSeq(node)) {
     for (const item of node.items) yield* schemaViolations(item, schemas.itemSchema(schema), undefined, schemas);
   } else if (isMap(node)) {
@@ -56,7 +57,7 @@ function* schemaViolations(node: unknown, schema: Schema, keyNode: unknown, sche
       else
         yield {
           ...rangeOf(key),
-          message: texts.unknownField(name, closestName(name, Object.keys(schema.properties ?? {}))),
+          message: editorStrings.unknownField(name, closestName(name, Object.keys(schema.properties ?? {}))),
         };
     }
   }

@@ -10,7 +10,7 @@ import { wherryCommand } from "../../../diagnosis/command_text.ts";
 import { ApiFailure, fetchJson } from "../api.ts";
 import { Command } from "../components.tsx";
 import type { Resource } from "../model/actions.ts";
-import { editorStrings as texts } from "../model/editor_strings.ts";
+import { editorStrings } from "../model/editor_strings.ts";
 import { FieldSchemas, type OpenApi } from "../model/field_schemas.ts";
 import { cursorAt, type Problem, problemsOf, rangeOfField } from "../model/yaml_problems.ts";
 import { strings } from "../strings.ts";
@@ -105,15 +105,15 @@ export function Editor(props: EditorProps) {
       <div class="editor" ref={container} />
       <aside>
         <div class={`card problems ${validation.state}`} role="status">
-          <h2>{texts.validationStates[validation.state]}</h2>
+          <h2>{editorStrings.validationStates[validation.state]}</h2>
           {validation.problems.map(({ from, line, message }) => (
             <button key={`${from}${message}`} type="button" class="quiet" onClick={() => goTo(from)}>
-              {texts.line(line)} {message}
+              {editorStrings.line(line)} {message}
             </button>
           ))}
         </div>
         {schemas !== undefined && <FieldHelp resource={resource} schemas={schemas} cursorPath={cursorPath} />}
-        <p class="quiet">{texts.keyboardHint}</p>
+        <p class="quiet">{editorStrings.keyboardHint}</p>
       </aside>
     </div>
   );
@@ -168,8 +168,8 @@ function FieldHelp({ resource, schemas, cursorPath }: FieldHelpProps) {
         {describedPath.at(-1) ?? resource.plural} <small>{schemas.typeOf(schema)}</small>
       </h2>
       <p>{schema.description}</p>
-      {schema.enum !== undefined && <p>{texts.oneOf(schema.enum)}</p>}
-      {required.length > 0 && <p>{texts.required(required)}</p>}
+      {schema.enum !== undefined && <p>{editorStrings.oneOf(schema.enum)}</p>}
+      {required.length > 0 && <p>{editorStrings.required(required)}</p>}
       <Command
         line={wherryCommand([
           "explain",

@@ -51,21 +51,26 @@ const isLeftInOldNamespace = ({ backing }: RecordedMount, from: RecordedService 
 const dropsImageVolume = (before: RecordedService | undefined, next: RecordedService, path: string) =>
   next.imageVolumes?.includes(path) === false && before?.imageVolumes?.includes(path) !== false;
 
+/**
+ * Whether a bind mount lacks its local files. Either a PVC replaces the local path, or nothing is mounted (the backing
+ * type "none") because the file is too large to copy.
+ */
+function isEmptyBindMount(mount: RecordedMount | undefined): boolean {
+  const type = mount?.backing.type;
+  return type === "none" || (type === "claim" && mount?.identity?.type === "path");
+}
+
 /** Whether the service loses the data at `old.path`, and the project's files cannot re-create it. */
 function isLost(
   { manifest, next, before, isRenamed }: ServiceChange,
   old: RecordedMount,
   mount: RecordedMount | undefined,
 ): boolean {
-  const type = mount?.backing.type;
-  // The backing type "copy" means files that were copied into a ConfigMap or Secret. "none" means a file that is not
-  // mounted, because it is too large to copy.
-  const isEmptyBind = type === "none" || (type === "claim" && mount?.identity?.type === "path");
   switch (old.backing.type) {
     case "none":
       return false;
-    case "copy":
-      return isEmptyBind;
+    case "copy": // The files were copied into a ConfigMap or Secret.
+      return isEmptyBindMount(mount);
     case "imageVolume":
       if (isRenamed || before?.workload !== next.workload) return true;
       return mount === undefined ? dropsImageVolume(before, next, old.path) : !isImageVolumeClaim(mount, next.workload);
@@ -80,16 +85,46 @@ function isLost(
   // The PVC of an image's VOLUME path is not lost: the node still mounts it if the image declares the path.
   if (mount === undefined && !isRenamed && isImageVolumeClaim(old, next.workload))
     return dropsImageVolume(before, next, old.path);
-  if (!old.isWritable) {
-    const isVolume = old.backing.type !== "hostPath" && old.identity?.type !== "path";
-    return isEmptyBind || (type === "claim" && isVolume);
-  }
-  if (!old.isFile) return true;
-  // The old mount is a single writable file. Removing it is not treated as a loss, because users often omit ":ro" for
-  // files that a service only reads.
+  if (!old.isWritable) return isReadOnlyDataLost(old, mount);
+  return !old.isFile || isWritableFileLost(manifest, old, mount);
+}
+
+/** Whether an empty bind mount replaces a read-only mount, or a different PVC replaces a read-only volume. */
+function isReadOnlyDataLost(old: RecordedMount, mount: RecordedMount | undefined): boolean {
+  const isVolume = old.backing.type !== "hostPath" && old.identity?.type !== "path";
+  return isEmptyBindMount(mount) || (mount?.backing.type === "claim" && isVolume);
+}
+
+/** Whether data is lost when the mount of a single writable file changes. */
+function isWritableFileLost(
+  manifest: ServiceChange["manifest"],
+  old: RecordedMount,
+  mount: RecordedMount | undefined,
+): boolean {
+  // Removing the mount is not treated as a loss, because users often omit ":ro" for files that a service only reads.
   if (mount === undefined) return false;
+  const { type } = mount.backing;
   if (type === "copy") return replicasOf(manifest.object) < 2 && !isKind(manifest, "DaemonSet");
   return type !== "hostPath" || old.identity === undefined || isSameIdentity(old.identity, mount.identity);
+}
+
+/** Whether any service mounts the data of `old` after the deploy. */
+function isStillMounted(
+  allChanges: readonly ServiceChange[],
+  { next, before = next }: ServiceChange,
+  old: RecordedMount,
+): boolean {
+  const usesOldBacking = ({ backing }: RecordedMount) => isSameBacking(backing, old.backing);
+  return allChanges.some((service) => {
+    const mount = service.next.mounts.find(usesOldBacking);
+    if (mount === undefined || isLeftInOldNamespace(old, before, service.next)) return false;
+    const alreadyHadMount = !service.isRenamed && service.before?.mounts.some(usesOldBacking);
+    if (!alreadyHadMount || !old.isWritable) return true;
+    // A service that already shared the writable data may be just a backup job. Count its mount only if the mount is
+    // writable and the detected rename is doubtful.
+    const isRenameDoubtful = repositoryOf(before) !== repositoryOf(next);
+    return mount.isWritable && isRenameDoubtful;
+  });
 }
 
 function lostMountHazard(comparison: Comparison, change: ServiceChange, old: RecordedMount): Hazard | undefined {
@@ -104,20 +139,12 @@ function lostMountHazard(comparison: Comparison, change: ServiceChange, old: Rec
   )
     return undefined;
   // Rename detection can be wrong, so no loss is reported for a renamed service if its data is still mounted somewhere.
-  //
-  // For writable data, the rule is stricter for a service that already had the mount, such as a backup job. That mount
-  // counts only if it is writable and the rename is doubtful, because the image repository has changed too.
-  const usesOldBacking = ({ backing }: RecordedMount) => isSameBacking(backing, old.backing);
-  const isStillMounted = allChanges.some((one) => {
-    const sameDataMount = isLeftInOldNamespace(old, before, one.next)
-      ? undefined
-      : one.next.mounts.find(usesOldBacking);
-    if (sameDataMount === undefined || one.isRenamed || !one.before?.mounts.some(usesOldBacking))
-      return sameDataMount !== undefined;
-    return !old.isWritable || (sameDataMount.isWritable && repositoryOf(before) !== repositoryOf(next));
-  });
   const holdsData = !["imageVolume", "copy"].includes(old.backing.type);
-  if (isRenamed && holdsData && (mount === undefined ? old.identity?.type !== "anonymous" : isStillMounted))
+  if (
+    isRenamed &&
+    holdsData &&
+    (mount === undefined ? old.identity?.type !== "anonymous" : isStillMounted(allChanges, change, old))
+  )
     return undefined;
   const name = titleOfService(bundle, next);
   if (isMoved) {

@@ -3,7 +3,7 @@ import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import type { ByteStream } from "../directory_copier.ts";
-import { realDirectoryCopier as copies } from "./directory_copier.ts";
+import { realDirectoryCopier as copier } from "./directory_copier.ts";
 
 const { signal } = new AbortController();
 const roots: string[] = [];
@@ -31,11 +31,11 @@ async function copyInTwoPasses(source: string, target: string, change: () => voi
   // Advance the clock while recording the baseline. Otherwise the files would count as recently changed, and the second
   // pass would copy all of them again.
   setSystemTime(Date.now() + 10_000);
-  const baseline = await copies.recordBaseline(source, signal);
+  const baseline = await copier.recordBaseline(source, signal);
   setSystemTime();
-  await copies.extract(target, copies.archive(source, true, signal), signal);
+  await copier.extract(target, copier.archive(source, { isLive: true }, signal), signal);
   change();
-  await copies.prune(target, baseline.listUnchanged(signal), signal);
+  await copier.prune(target, baseline.listUnchanged(signal), signal);
   let size = 0;
   const countedChanges = async function* (): ByteStream {
     for await (const chunk of baseline.archiveChanges(signal)) {
@@ -43,8 +43,8 @@ async function copyInTwoPasses(source: string, target: string, change: () => voi
       yield chunk;
     }
   };
-  await copies.extract(target, countedChanges(), signal);
-  expect(await copies.summarize(target, signal)).toEqual(await copies.summarize(source, signal));
+  await copier.extract(target, countedChanges(), signal);
+  expect(await copier.summarize(target, signal)).toEqual(await copier.summarize(source, signal));
   return size;
 }
 
@@ -80,18 +80,18 @@ test.skipIf(process.getuid?.() !== 0)("owners, setuid bits and extended attribut
 
 test("extraction fails if the input stream fails, even after the archive's last byte", async () => {
   const { source, target } = setUp("head -c 1000000 /dev/urandom > f");
-  const archive = Buffer.concat(await Array.fromAsync(copies.archive(source, false, signal)));
+  const archive = Buffer.concat(await Array.fromAsync(copier.archive(source, { isLive: false }, signal)));
   for (const length of [archive.length / 2, archive.length]) {
     const failingStream = async function* (): ByteStream {
       yield archive.subarray(0, length);
       throw new Error("cut");
     };
-    await expect(copies.extract(target, failingStream(), signal)).rejects.toThrow(/^cut$/);
+    await expect(copier.extract(target, failingStream(), signal)).rejects.toThrow(/^cut$/);
   }
   expect(readFileSync(`${source}/f`).length).toBe(1_000_000);
 });
 
 test("a missing source is an error, not an empty archive", async () => {
   const { root } = setUp("true");
-  await expect(Array.fromAsync(copies.archive(`${root}/missing`, true, signal))).rejects.toThrow("missing");
+  await expect(Array.fromAsync(copier.archive(`${root}/missing`, { isLive: true }, signal))).rejects.toThrow("missing");
 });

@@ -48,7 +48,7 @@ async function recordBaseline(directory: string, signal: AbortSignal): Promise<B
   // page was clean.
   await sync(directory, signal);
   const baselineVersions = new Set<string>();
-  for await (const batch of listEntries(directory, true, signal))
+  for await (const batch of listEntries(directory, { isLive: true }, signal))
     for (const entry of batch) if (Number(entry.ctime) < ctimeCutoffSeconds) baselineVersions.add(versionOf(entry));
 
   // If one hard link to a file has changed, all of its links are sent again. tar preserves hard links only within one
@@ -57,15 +57,15 @@ async function recordBaseline(directory: string, signal: AbortSignal): Promise<B
   const isChanged = (entry: Entry) => changedHardLinkInodes.has(entry.inode) || !baselineVersions.has(versionOf(entry));
   return {
     async *listUnchanged(signal) {
-      for await (const batch of listEntries(directory, false, signal))
+      for await (const batch of listEntries(directory, { isLive: false }, signal))
         for (const entry of batch)
           if (!entry.isDirectory && entry.hardLinkCount > 1 && isChanged(entry)) changedHardLinkInodes.add(entry.inode);
-      for await (const batch of listEntries(directory, false, signal))
+      for await (const batch of listEntries(directory, { isLive: false }, signal))
         yield bytesOf(batch.filter((entry) => entry.isDirectory || !isChanged(entry)).map(identityOf));
     },
     archiveChanges(signal) {
       const input = (async function* () {
-        for await (const batch of listEntries(directory, false, signal))
+        for await (const batch of listEntries(directory, { isLive: false }, signal))
           yield bytesOf(batch.filter((entry) => entry.isDirectory || isChanged(entry)).map(({ path }) => `${path}\0`));
       })();
       const fileListOptions = ["--no-recursion", "--null", "--verbatim-files-from", "--no-unquote", "--files-from=-"];
@@ -78,7 +78,7 @@ export const realDirectoryCopier: DirectoryCopier = {
   recordBaseline,
   sync,
 
-  archive: (directory, isLive, signal) =>
+  archive: (directory, { isLive }, signal) =>
     toolOutput("tar", [...createOptions, ...(isLive ? ["--ignore-failed-read"] : []), "."], {
       directory,
       signal,
@@ -90,7 +90,7 @@ export const realDirectoryCopier: DirectoryCopier = {
     // XOR makes the digest independent of the order, which differs between file systems.
     const sum = Buffer.alloc(digestBytes);
     let entries = 0;
-    for await (const batch of listEntries(directory, false, signal))
+    for await (const batch of listEntries(directory, { isLive: false }, signal))
       for (const { attributes } of batch) {
         const digest = digestOf(attributes);
         for (let index = 0; index < digestBytes; index++) sum[index] = (sum[index] ?? 0) ^ digest.charCodeAt(index);
@@ -112,7 +112,7 @@ export const realDirectoryCopier: DirectoryCopier = {
       )
         unchangedDigests.add(buffered.toString("latin1", 0, digestBytes));
     const outdated: Pick<Entry, "path" | "isDirectory">[] = [];
-    for await (const batch of listEntries(directory, false, signal))
+    for await (const batch of listEntries(directory, { isLive: false }, signal))
       for (const entry of batch)
         if (!unchangedDigests.has(identityOf(entry)))
           outdated.push({ path: entry.path, isDirectory: entry.isDirectory });

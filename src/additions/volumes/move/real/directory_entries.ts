@@ -29,7 +29,11 @@ const format = "%y %D:%i %n %C@ %s %m:%U:%G:%Ts\\0%l\\0%p\\0";
 /**
  * Yields the entries in batches, with parents before their children. It skips sockets, because they cannot be copied.
  */
-export async function* listEntries(directory: string, isLive: boolean, signal: AbortSignal): AsyncGenerator<Entry[]> {
+export async function* listEntries(
+  directory: string,
+  { isLive }: { readonly isLive: boolean },
+  signal: AbortSignal,
+): AsyncGenerator<Entry[]> {
   // find exits with 1 if an entry vanishes. That is expected if the directory is still in use (`isLive`).
   const options = { directory, signal, toleratedExitCodes: isLive ? [1] : [] };
   let incompleteEntry = "";

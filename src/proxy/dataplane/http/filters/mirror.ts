@@ -34,7 +34,7 @@ export class Mirror implements UpstreamEvents, ConnectCallbacks, Expiring {
     const idleConnection = endpoint?.takePooledConnection(true);
     if (idleConnection !== undefined) this.connected(idleConnection);
     else if (endpoint !== undefined) this.#connecting = endpoint.connect(this);
-    else this.connectFailed();
+    else this.#finish();
   }
 
   connected(connection: EndpointConnection): void {
@@ -59,7 +59,7 @@ export class Mirror implements UpstreamEvents, ConnectCallbacks, Expiring {
 
   /** Abandons the mirrored request, for example because the original request was not completed. */
   stop(): void {
-    this.connectFailed();
+    this.#finish();
     this.#connecting?.cancel();
     this.#upstreamRequest?.cancel();
     this.#upstreamRequest = undefined;
@@ -85,11 +85,12 @@ export class Mirror implements UpstreamEvents, ConnectCallbacks, Expiring {
     upstreamRequest.finish(undefined);
   }
 
-  /**
-   * Marks the mirrored request as finished and drops its buffered data. The endpoint calls this if it cannot connect.
-   * This class also calls it to clean up whenever the request ends.
-   */
   connectFailed(): void {
+    this.#finish();
+  }
+
+  /** Marks the mirrored request as finished and drops its buffered data. */
+  #finish(): void {
     this.#deadlines.unwatch(this);
     this.#isFinished = true;
     this.#bufferedChunks = [];
@@ -97,13 +98,12 @@ export class Mirror implements UpstreamEvents, ConnectCallbacks, Expiring {
 
   upstreamFailed(): void {
     this.#upstreamRequest = undefined;
-    this.connectFailed();
+    this.#finish();
   }
 
   responseEnded(): void {
     this.#upstreamRequest = undefined;
-    // The request succeeded, but it needs the same cleanup as a failed connection.
-    this.connectFailed();
+    this.#finish();
   }
 
   switchedProtocols(_headers: Headers, _upgrade: string, wire: Wire): void {

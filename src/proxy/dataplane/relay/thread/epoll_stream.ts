@@ -38,8 +38,8 @@ export class EpollStream implements Stream, Watcher {
   #hasReceivedEof = false;
   #isPaused = false;
   #isReadScheduled = false;
-  /** What to do once the write queue is empty. "finish" means to half-close the socket. */
-  #afterFlush: "finish" | "close" | undefined;
+  /** What to do once the write queue is empty. */
+  #afterFlush: "halfClose" | "close" | undefined;
 
   constructor(loop: EventLoop, fd: number) {
     this.#loop = loop;
@@ -121,7 +121,7 @@ export class EpollStream implements Stream, Watcher {
     }
     this.#queue = undefined;
     if (this.#afterFlush === "close") this.close();
-    else if (this.#afterFlush === "finish") this.halfClose();
+    else if (this.#afterFlush === "halfClose") this.halfClose();
     else this.events?.drained();
   }
 
@@ -135,7 +135,7 @@ export class EpollStream implements Stream, Watcher {
   }
 
   halfClose(): void {
-    if (this.#queue !== undefined) this.#afterFlush ??= "finish";
+    if (this.#queue !== undefined) this.#afterFlush ??= "halfClose";
     else if (this.#fd >= 0) libc.shutdown(this.#fd, abi.SHUT_WR);
   }
 

@@ -174,14 +174,15 @@ export function planEnvironment(
       (edit) => JSON.stringify(currentEntryOf(edit)) !== JSON.stringify(edit.entry),
     );
     if (conflicts.length > 0) throw new EditConflict(conflicts.map((edit) => edit.name));
-    const addedEntries = (isNew: boolean) =>
-      containerEdits.filter((edit) => !edit.entry && edit.isNew === isNew).flatMap(entriesOf);
+    const editsWithoutEntry = containerEdits.filter((edit) => !edit.entry);
+    const envFromOverrides = editsWithoutEntry.filter((edit) => !edit.isNew).flatMap(entriesOf);
+    const newEntries = editsWithoutEntry.filter((edit) => edit.isNew).flatMap(entriesOf);
     const existingEntries = env.flatMap((entry) => {
       const edit = containerEdits.find((one) => one.name === entry.name);
       return edit === undefined ? [entry] : entry === currentEntryOf(edit) ? entriesOf(edit) : [];
     });
     // Put overrides of `envFrom` variables first, because $(NAME) can refer only to earlier entries.
-    return { ...container, env: [...addedEntries(false), ...existingEntries, ...addedEntries(true)] };
+    return { ...container, env: [...envFromOverrides, ...existingEntries, ...newEntries] };
   };
   const containers = edits.map(({ container }) => container);
   return { objects, patch: (latest) => containersPatch(latest, containers, applyEdits) };
