@@ -24,3 +24,11 @@ test("the bucket allows a burst, refills at its rate, and never exceeds the burs
   bucket.addTokens(30);
   expect(takeAll()).toBe(10);
 });
+
+test.each([0, 1])("an idle bucket allows only one burst, with %d tokens taken before", (takenBefore) => {
+  let now = 0;
+  const bucket = new TokenBucket(3, 1, () => now);
+  for (let taken = 0; taken < takenBefore; taken++) bucket.take();
+  now += 60_000;
+  expect(Array.from({ length: 4 }, () => bucket.take())).toEqual([true, true, true, false]);
+});

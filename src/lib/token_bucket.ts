@@ -15,11 +15,6 @@ export class TokenBucket {
   }
 
   take(): boolean {
-    if (this.#tokens >= 1) {
-      this.#tokens--;
-      return true;
-    }
-    // Read the clock only when the bucket is empty, which keeps the common case cheap.
     const now = this.#monotonicMs();
     const newTokens = ((now - this.#lastRefillMs) / 1000) * this.#perSecond;
     this.#lastRefillMs = now;
