@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { getEventListeners } from "node:events";
 import { Client } from "../client/client.ts";
 import type { Log } from "../env/log.ts";
 import { namespaceKind } from "../kinds/core/namespace.ts";
@@ -166,4 +167,14 @@ describe("NetworkPolicies on a node", () => {
     await fixture.clock.advance(1000);
     expect(fixture.kernel.applyCount - applyCount).toBeLessThanOrEqual(1);
   });
+});
+
+test("applying policy changes does not leak abort listeners", async () => {
+  await using fixture = new PolicyFixture();
+  await fixture.start();
+  const listenersBefore = getEventListeners(fixture.signal, "abort").length;
+  await fixture.createDenyPolicy();
+  await fixture.clock.advance(1000);
+  expect(fixture.kernel.view).toBeDefined();
+  expect(getEventListeners(fixture.signal, "abort")).toHaveLength(listenersBefore);
 });

@@ -8,6 +8,7 @@ import { describeError } from "../env/log.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { type NetworkPolicy, networkPolicyKind } from "../kinds/networking/network_policy.ts";
+import { aborted, childAbortController } from "../lib/abort.ts";
 import { backoffDelayMs } from "../lib/backoff.ts";
 import { type AdmittedClients, admittedClients } from "./admitted_clients.ts";
 import { ComposePolicyWarnings } from "./compose_policy_warnings.ts";
@@ -164,8 +165,8 @@ export class PolicyController {
   async #apply(signal: AbortSignal): Promise<void> {
     if (this.#policies.list().length > 0 && this.#referencedObjects === undefined)
       this.#referencedObjects = new ReferencedObjects(this.#options, () => this.#markChanged());
-    const aborted = new Promise<void>((resolve) => signal.addEventListener("abort", () => resolve(), { once: true }));
-    await Promise.race([this.#referencedObjects?.synced, aborted]);
+    const wait = childAbortController(signal);
+    await Promise.race([this.#referencedObjects?.synced, aborted(wait.signal)]).finally(() => wait.abort());
     if (signal.aborted) return;
     const generation = this.#observedGeneration;
     const inputs = this.#inputs();
