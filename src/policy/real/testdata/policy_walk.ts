@@ -18,7 +18,7 @@ const namespaceProcesses = hostAddresses.map(() => spawn("unshare", ["-n", "slee
 const [web, checkout, guest, outside] = namespaceProcesses;
 if (!web || !checkout || !guest || !outside) throw new Error("cannot create the network namespaces");
 
-const echoServerScript = `require("node:net").createServer((socket) => socket.pipe(socket)).listen(81, "0.0.0.0")`;
+const echoServerScript = `require("node:net").createServer((socket) => socket.on("error", () => {}).pipe(socket)).listen(81, "0.0.0.0")`;
 
 /**
  * Returns true if `from` can reach the port. "Connection refused" counts as reachable, because packets passed both
@@ -26,7 +26,7 @@ const echoServerScript = `require("node:net").createServer((socket) => socket.pi
  */
 function reaches(from: ChildProcess, address: string, port = 80): boolean {
   const result = runInNamespace(from, "timeout", "1", "bash", "-c", `echo > /dev/tcp/${address}/${port}`);
-  return /refused/.test(result.stderr);
+  return result.status === 0 || /refused/.test(result.stderr);
 }
 
 try {
@@ -143,6 +143,7 @@ try {
       client.stdout.once("data", resolve);
       client.stdin.write(text);
     });
+  assert.ok(reaches(checkout, "10.42.0.2", 81));
   assert.equal(String(await roundTrip("before")), "before");
   await kernel.apply(view(pods, { podSelector, policyTypes: ["Ingress", "Egress"] }));
   assert.equal(String(await roundTrip("after")), "after");
