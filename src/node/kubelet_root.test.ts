@@ -15,7 +15,7 @@ test("paths are translated between /var/lib/kubelet and the node's kubelet root 
 
 test("the pod directories of an earlier version are migrated", async () => {
   const files = new SimPodFiles();
-  await files.writeFile("/data/kubelet/pods/1/etc-hosts", new Uint8Array([1]), 0o644);
+  await files.writeFile("/data/pods/1/etc-hosts", new Uint8Array([1]), 0o644);
   const kubeletRoot = new KubeletRoot("/data");
   await kubeletRoot.create(files);
   expect(await files.list(kubeletRoot.podsDir)).toEqual(["1"]);
