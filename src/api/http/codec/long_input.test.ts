@@ -37,8 +37,6 @@ const inputs: Readonly<Record<string, () => unknown>> = {
       { verbs: ["get"], nonResourceURLs: [`/${"*".repeat(200_000)}x*`] },
       { identity: admin, verb: "get", path: "/a" },
     ),
-  "a Raft peer message that declares 100 million elements": () =>
-    expect(() => decodeFrame(Uint8Array.of(1, 8, 1, 0x80, 0xc2, 0xd7, 0x2f))).toThrow("unexpected end of data"),
   "a binding that names one user many times": () => {
     const index = new RoleIndex();
     const subjects = arrayOf(30_000, () => ({ kind: "User", name: "ann", apiGroup: "rbac.authorization.k8s.io" }));
@@ -91,6 +89,12 @@ test.each(Object.keys(inputs))("parses or rejects quickly: %s", (caseName) => {
     expect(error).toBeInstanceOf(Error);
     expect(error).not.toBeInstanceOf(RangeError);
   }
+  expect(process.cpuUsage(start).user / 1000).toBeLessThan(3000);
+});
+
+test("a Raft peer message that declares 100 million elements is rejected quickly", () => {
+  const start = process.cpuUsage();
+  expect(() => decodeFrame(Uint8Array.of(1, 8, 1, 0x80, 0xc2, 0xd7, 0x2f))).toThrow("unexpected end of data");
   expect(process.cpuUsage(start).user / 1000).toBeLessThan(3000);
 });
 
