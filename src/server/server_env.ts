@@ -12,7 +12,7 @@ import type { ContainerRuntime } from "../node/container/runtime.ts";
 import type { PluginSockets } from "../node/csi/plugin_sockets.ts";
 import type { Dialer, HostInfo, PodFiles, ShutdownInhibitor } from "../node/host.ts";
 import type { DockerVolumes } from "../node/image_volumes/docker_volumes.ts";
-import type { HostAddressManager } from "../node/load_balancer/host_address_manager.ts";
+import type { HostAddressManager } from "../node/load_balancer/host_addresses.ts";
 import type { StorageDirectories } from "../node/local_path/storage_directories.ts";
 import type { DiskStats } from "../node/metrics/disk_stats.ts";
 import type { KernelFiles } from "../node/metrics/kernel_files.ts";

@@ -15,7 +15,7 @@ import { type Clock, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
 import { leaseKind } from "../../kinds/coordination/lease.ts";
-import type { HostAddressManager } from "./host_address_manager.ts";
+import type { HostAddressManager } from "./host_addresses.ts";
 
 export interface AddressAnnouncerOptions {
   readonly client: Client;

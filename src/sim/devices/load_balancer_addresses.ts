@@ -1,9 +1,5 @@
 /** Simulates ARP for load balancer addresses, on a network segment that all hosts share. */
-import type {
-  ArpObservations,
-  HeldAddress,
-  HostAddressManager,
-} from "../../node/load_balancer/host_address_manager.ts";
+import type { ArpObservations, HeldAddress, HostAddressManager } from "../../node/load_balancer/host_addresses.ts";
 
 export interface Neighbour {
   /** The host's own address. */

@@ -1,7 +1,7 @@
 /**
  * Saves the API objects of a namespace or claim just before they are deleted, so that `wherry undelete` can re-create
- * them. The objects of one deletion form a "deletion record" (deletion_records.ts), which is removed when it expires. This
- * runs on the leader.
+ * them. The objects of one deletion form a "deletion record" (deletion_records.ts), which is removed when it expires.
+ * This runs on the leader.
  */
 
 import { createHash } from "node:crypto";

@@ -1,4 +1,4 @@
-/** Assigns load balancer IP addresses to this host. Implements the interface in node/load_balancer/host_address_manager.ts. */
+/** Assigns load balancer IP addresses to this host. Implements node/load_balancer/host_addresses.ts. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { networkInterfaces } from "node:os";
