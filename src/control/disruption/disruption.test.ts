@@ -117,7 +117,7 @@ test("a budget allows no disruptions if its expected pod count is unknown", () =
     expect((await statusOf(cluster, "absolute")).disruptionsAllowed).toBe(1);
     const events = await eventsOf(cluster);
     expect(events).toContainEqual([
-      "relativeCalculateExpectedPodCountFailed",
+      "relative CalculateExpectedPodCountFailed",
       "Failed to calculate the number of expected pods: configmaps does not implement the scale subresource",
     ]);
     expect(events).toContainEqual([
