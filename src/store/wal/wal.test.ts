@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { DiskError } from "../../env/disk.ts";
 import type { Entry } from "../../raft/types.ts";
 import { VirtualClock } from "../../sim/clock.ts";
 import { SimulatedDisk } from "../../sim/devices/disk.ts";
@@ -36,6 +37,30 @@ const entry = (index: number, bytes = 600): Entry => ({
 const hardState = (commit: number) => ({ term: 3, vote: 9n, commit });
 
 describe("The WAL", () => {
+  test.each(["ENOSPC", "EDQUOT"])("stops reporting a full disk when a write succeeds after %s", async (code) => {
+    const { clock, disk, open } = setup(1);
+    // Simulate a copy-on-write filesystem, where even a write to a preallocated file can run out of space.
+    let isDiskFull = false;
+    const openFile = disk.open.bind(disk);
+    disk.open = async (path, ...options) => {
+      const file = await openFile(path, ...options);
+      const write = file.write.bind(file);
+      file.write = (...args) => (isDiskFull ? Promise.reject(new DiskError("write", path, code)) : write(...args));
+      return file;
+    };
+    const { wal } = await open();
+    await wal.waitForNextSegment();
+    isDiskFull = true;
+    const appending = wal.append({ hardState: hardState(0), entries: [entry(1)] });
+    await clock.advance(10_000);
+    expect(wal.isFull).toBe(true);
+    isDiskFull = false;
+    await clock.advance(10_000);
+    await appending;
+    expect(wal.isFull).toBe(false);
+    await wal.close();
+  });
+
   test("keeps the term and vote if the power is cut while old segments are deleted", async () => {
     for (let seed = 1; seed <= 30; seed++) {
       const { clock, disk, open } = setup(seed);

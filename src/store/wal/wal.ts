@@ -229,6 +229,8 @@ export class Wal {
     while (true) {
       try {
         await this.#current.file.write(this.#offset, record);
+        // If the next segment is not allocated yet, the disk may still be full. `#prepareSpare` then clears the flag.
+        if (this.#spare !== undefined) this.#setFull(false);
         return;
       } catch (error) {
         if (!(error instanceof DiskError && (error.code === "ENOSPC" || error.code === "EDQUOT"))) this.#fail(error);
