@@ -1,3 +1,4 @@
+import { localPathProvisioner } from "../../additions/wherry_api/storage/local_path.ts";
 import { type ControllerOptions, runController } from "../../client/controller.ts";
 import { keyOf } from "../../client/object.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
@@ -6,6 +7,7 @@ import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_cl
 import { podKind } from "../../kinds/core/pod.ts";
 import { mutableCopy } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
+import { replicatedDriver } from "../../kinds/storage/replicated.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
@@ -134,6 +136,10 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
         ...controllerAnnotation,
         [volumeAnnotations.bindCompleted]: "yes",
       };
+      // An undeleted claim skips provisioning, but deploys recognise built-in storage by the claim's annotation.
+      const provisioner = volume.metadata.annotations?.[volumeAnnotations.provisionedBy];
+      if (provisioner === localPathProvisioner || provisioner === replicatedDriver)
+        copy.metadata.annotations[volumeAnnotations.provisioner] = provisioner;
       copy.spec.volumeName = volume.metadata.name;
       boundClaim = await client.update(persistentVolumeClaimKind, copy);
     }

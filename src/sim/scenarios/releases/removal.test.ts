@@ -23,6 +23,15 @@ scenario("a removal promises the trash only for volumes that go there", async (s
   expect(await shop.mustRun("compose down -v")).toContain("wherry undelete pvc data -n shop");
 });
 
+scenario("a removal promises the trash for a volume that was undeleted", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, filesWithVolume);
+  await shop.mustRun("compose up --wait");
+  await shop.mustRun("compose down -v");
+  await shop.mustRun("undelete pvc data -n shop");
+  await shop.mustRun("compose up --wait");
+  expect(await shop.mustRun("compose down -v")).toContain("wherry undelete pvc data -n shop");
+});
+
 scenario("access control that was added to a project's Ingress survives a removal", async (shop, cluster) => {
   await cluster.writeProjectFiles(projectDir, composeFile(service("web", { expose: [80] })));
   await shop.mustRun("deploy --host shop.example.com");
