@@ -103,6 +103,11 @@ test("get -f -l fails for an object missing from the cluster only if the object'
   expect([await codeOf("app=web"), await codeOf("app=cache")]).toEqual([1, 0]);
 });
 
+test("get -f -l -o json prints an empty List if nothing matches", async () => {
+  const { out } = await wherry(["get", "-f", "-", "-l", "app=cache", "-o", "json"], { input });
+  expect(JSON.parse(out)).toMatchObject({ kind: "List", items: [] });
+});
+
 test("scale --current-replicas sends the resourceVersion that it read as a precondition", async () => {
   const { requests } = await wherry(["scale", "deploy/web", "--current-replicas=1", "--replicas=2"], {
     respond: () => ({ ...deployment("web"), metadata: { name: "web", resourceVersion: "7" }, spec: { replicas: 1 } }),

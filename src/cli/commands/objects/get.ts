@@ -296,7 +296,7 @@ async function printObjects(
   const objects = sorted.map(({ object }) => object);
   if (format.type === "name") {
     for (const { kind, object } of sorted) await cli.print(kindSlashName(kind, object.metadata?.name ?? ""));
-  } else if (hasList || requests.length > 1) await cli.env.terminal.write(await format.text(asList(objects)));
+  } else if (hasList || requests.length !== 1) await cli.env.terminal.write(await format.text(asList(objects)));
   else if (objects[0] !== undefined) await cli.env.terminal.write(await format.text(objects[0]));
   await reportFailures();
 }
