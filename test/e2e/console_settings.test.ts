@@ -217,6 +217,7 @@ test("a volume that the user keeps outlives a StatefulSet that would delete it",
   const claim = () =>
     field("pvc/data-db-0", ".status.phase} {.metadata.ownerReferences[*].kind}{.metadata.deletionTimestamp");
   await until("the claim is owned", async () => (await claim().catch(String)) === "Bound StatefulSet");
+  await kubectl(["annotate", "statefulset/db", "meta.helm.sh/release-name=shop-db"]);
   await open("app/default/statefulset/db/settings");
   await ui.page.setViewportSize(screens.phone);
   const tab = await ui.page.getByRole("link", { name: "Overview" }).last().boundingBox();
@@ -224,6 +225,7 @@ test("a volume that the user keeps outlives a StatefulSet that would delete it",
   for (const box of [tab, lastTab]) expect(box && box.x >= 0 && box.x + box.width <= screens.phone.width).toBe(true);
   await ui.page.setViewportSize(screens.desktop);
   await button("Delete app").click();
+  expect(await ui.page.getByRole("dialog").textContent()).toContain("The Helm release shop-db stays installed");
   await ui.page.getByLabel("Move the volumes to the trash: data-db-0").uncheck();
   await confirm("Delete app", "db");
   await ui.page.waitForURL(/#\/apps$/);
